@@ -4,9 +4,9 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 
-# The linker sets the version, so the toolchain does not need to run git. Other flags of the
-# caller are kept.
-export GOFLAGS := $(strip $(filter-out -tags=%,$(if $(findstring -buildvcs,$(GOFLAGS)),,-buildvcs=false) $(GOFLAGS)) -tags=hashicorpmetrics)
+# The linker sets the version, so the toolchain does not need to run git. With -trimpath, as in a
+# release, all targets and all checkouts share their compiled packages.
+export GOFLAGS := -buildvcs=false -trimpath $(GOFLAGS)
 
 # Packages for "race" and benchmarks for "bench".
 PKG ?= ./...
@@ -15,7 +15,6 @@ BENCH ?=
 # BENCHFLAGS=-v prints details; PROFILE=DIR writes CPU profiles of the nodes during "write" and "read".
 BENCHFLAGS ?=
 PROFILE ?=
-comma := ,
 bench := go run ./test/bench $(if $(PROFILE),-bin=bin/pprof -profile=$(PROFILE)) $(BENCHFLAGS)
 
 # Duration of "soak".
@@ -44,7 +43,6 @@ demo: build ## build, start three nodes, deploy an application, kill the leader 
 	@exec bin/tools/demo
 
 .PHONY: demo-upgrade
-demo-upgrade: export GOFLAGS += -trimpath # so that the next release, which the demo builds, only has to be linked
 demo-upgrade: build ## the same, but upgrade the servers one after the other instead of killing the leader
 	@go build -o bin/tools/demo ./scripts/demo
 	@exec bin/tools/demo upgrade
@@ -105,13 +103,13 @@ lint: ## gofmt, go mod tidy, go vet, staticcheck
 	@unformatted=$$(gofmt -l .); [[ -z $$unformatted ]] || { echo "not formatted, run gofmt -w on:"; echo "$$unformatted"; exit 1; }
 	go mod tidy -diff
 	go vet ./...
-	go vet -tags=hashicorpmetrics,faults ./test/faults/...
+	go vet -tags=faults ./test/faults/...
 	go vet -C scripts/tools ./...
 	go vet -C scripts/tools/etcdload ./...
-	go vet -tags=hashicorpmetrics,pprof ./cmd/waypoint
+	go vet -tags=pprof ./cmd/waypoint
 	go build -C scripts/tools -o ../../bin/tools/ honnef.co/go/tools/cmd/staticcheck
 	bin/tools/staticcheck ./...
-	bin/tools/staticcheck -tags=hashicorpmetrics,faults ./test/faults/...
+	bin/tools/staticcheck -tags=faults ./test/faults/...
 
 .PHONY: alerts
 alerts: setup-alerts ## check and test the alert rules in docs/alerts.yml
@@ -152,7 +150,7 @@ bench-tools: export CGO_ENABLED := 0
 bench-tools:
 	go build -C scripts/tools/etcdload -o ../../../bin/tools/
 	go build -C scripts/tools -o ../../bin/tools/ github.com/jpillora/chisel
-	$(if $(PROFILE),go build -trimpath -tags=hashicorpmetrics$(comma)pprof -o bin/pprof/ ./cmd/waypoint)
+	$(if $(PROFILE),go build -trimpath -tags=pprof -o bin/pprof/ ./cmd/waypoint)
 
 .PHONY: soak
 soak: build ## run a mixed load for 30 minutes (SOAK=2m: shorter)
@@ -168,7 +166,7 @@ faults: export FAULTS_SEED := $(SEED)
 faults: export FAULTS_DURATION := $(DURATION)
 faults: export FAULTS_NODES := $(NODES)
 faults: build ## inject faults for 20 minutes, as root: SEED=n repeats a run, DURATION=5m, NODES=5, FAULTS=kill,loss
-	FAULTS="$(FAULTS)" go test -count=1 -p=1 -v -timeout=3h -tags=hashicorpmetrics,faults $(if $(SEED),-run='^TestLongRuns$$') ./test/faults$(if $(SEED),,/...)
+	FAULTS="$(FAULTS)" go test -count=1 -p=1 -v -timeout=3h -tags=faults $(if $(SEED),-run='^TestLongRuns$$') ./test/faults$(if $(SEED),,/...)
 	$(if $(SEED)$(FAULTS),,@FUZZTIME=$(or $(FUZZTIME),10s) scripts/fuzz)
 
 .PHONY: setup

@@ -2,6 +2,7 @@ module waypoint
 
 go 1.26.0
 
+// Raft and memberlist ask for v0.7.0, which lacks the package "compat" that both log stores import.
 replace github.com/hashicorp/go-metrics => github.com/hashicorp/go-metrics v0.6.1
 
 require (

@@ -18,7 +18,7 @@ import (
 // must run on and connect to the new nodes.
 func TestRestoreFromASnapshotUnderLoad(t *testing.T) {
 	run := scenario{seed: seed(t), nodes: 3, limit: 10 * time.Minute,
-		repeat: "go test -tags=hashicorpmetrics,faults -run=" + t.Name() + " ./test/faults"}
+		repeat: "go test -tags=faults -run=" + t.Name() + " ./test/faults"}
 	var set *load.Set
 	var apps *load.Apps
 	run.workloads = func(w *testbed) []load.Workload {

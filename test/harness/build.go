@@ -56,7 +56,7 @@ func BuildServer(dir string, tags ...string) error { return build(dir, "waypoint
 const sharedEnv = "WAYPOINT_TEST_BIN"
 
 func build(dir, name string, tags []string, flags ...string) error {
-	args := append([]string{"build", "-tags=" + strings.Join(append([]string{"hashicorpmetrics"}, tags...), ",")}, flags...)
+	args := append([]string{"build", "-trimpath", "-tags=" + strings.Join(tags, ",")}, flags...)
 	shared := os.Getenv(sharedEnv)
 	if shared == "" {
 		return goBuild(dir, name, args)

@@ -9,7 +9,7 @@ import (
 // The entrypoint runs in other people's containers: every dependency, direct or
 // not, makes it bigger and more likely to fail.
 func TestEntrypointDependencies(t *testing.T) {
-	for _, p := range goList(t, "-deps", "-tags=hashicorpmetrics,grpcnotrace", root+"/cmd/waypoint-entrypoint") {
+	for _, p := range goList(t, "-deps", "-tags=grpcnotrace", root+"/cmd/waypoint-entrypoint") {
 		name := short(p.ImportPath)
 		switch {
 		case p.Standard:
