@@ -18,6 +18,7 @@ import (
 	"waypoint/protocol"
 	"waypoint/rollout"
 	rpcauth "waypoint/rpc/auth"
+	"waypoint/rpc/call"
 	rpccluster "waypoint/rpc/cluster"
 	rpcconfig "waypoint/rpc/config"
 	rpcdeployment "waypoint/rpc/deployment"
@@ -29,7 +30,6 @@ import (
 	rpclogs "waypoint/rpc/logs"
 	rpcnode "waypoint/rpc/node"
 	rpcproject "waypoint/rpc/project"
-	"waypoint/rpc/read"
 	rpcrunner "waypoint/rpc/runner"
 	"waypoint/rpc/serve"
 	rpcupload "waypoint/rpc/upload"
@@ -107,30 +107,30 @@ func (a *Agent) assemble(cfg Config, store *state.Store) error {
 // services is every service of a node. Each gets what it needs and no more.
 func (a *Agent) services(store *state.Store) []service {
 	c, m, peer := a.cluster.Consensus, a.cluster.Membership, a.cluster.Peers.Peer
-	id, reader := a.cluster.Self.GetId(), read.New(store, c.ReadBarrier)
+	id, replicated := a.cluster.Self.GetId(), call.NewState(store, c)
 	local := rpcnode.Local{Store: store, Callers: a.server, Instances: a.instances, Runners: a.runners, Archives: a.archives.Status,
 		Authority: a.cluster.Authority.Status}
-	a.hostnames = rpchostname.New(rpchostname.Config{Reader: reader, Applier: c, NodeID: id, Edge: a.edge,
+	a.hostnames = rpchostname.New(rpchostname.Config{State: replicated, NodeID: id, Edge: a.edge,
 		Sealer: a.cluster.Secrets.Keyring, Now: c.Clock.Now, Peer: peer, Logger: a.logger.Named("hostname")})
-	a.images = rpcimage.New(rpcimage.Config{Reader: reader, NodeID: id, Peer: peer, Logger: a.logger.Named("image")})
+	a.images = rpcimage.New(rpcimage.Config{State: replicated, NodeID: id, Peer: peer, Logger: a.logger.Named("image")})
 	return []service{
-		rpcversion.New(rpcversion.Config{Reader: reader, NodeID: id, Servers: m.Roster.Servers}),
-		rpcauth.New(rpcauth.Config{Reader: reader, Applier: c}),
-		rpcproject.New(rpcproject.Config{Reader: reader, Applier: c, Sealer: a.cluster.Secrets.Keyring}),
-		rpcconfig.New(rpcconfig.Config{Reader: reader, Applier: c, Sealer: a.cluster.Secrets.Keyring}),
-		rpcdeployment.New(rpcdeployment.Config{Reader: reader, Applier: c,
+		rpcversion.New(rpcversion.Config{State: replicated, NodeID: id, Servers: m.Roster.Servers}),
+		rpcauth.New(rpcauth.Config{State: replicated}),
+		rpcproject.New(rpcproject.Config{State: replicated, Sealer: a.cluster.Secrets.Keyring}),
+		rpcconfig.New(rpcconfig.Config{State: replicated, Sealer: a.cluster.Secrets.Keyring}),
+		rpcdeployment.New(rpcdeployment.Config{State: replicated,
 			Servers: m.Roster.Servers, URL: a.edge.URL}),
 		a.hostnames,
 		a.images,
-		rpcjob.New(rpcjob.Config{Applier: c, Sealer: a.cluster.Secrets.Keyring, Reader: reader, NodeID: id, Outputs: a.runners,
+		rpcjob.New(rpcjob.Config{Sealer: a.cluster.Secrets.Keyring, State: replicated, NodeID: id, Outputs: a.runners,
 			Peer: peer, Waiting: jobs.Waiting, Logger: a.logger.Named("job")}),
-		rpcrunner.New(rpcrunner.Config{Applier: c, Keyring: a.cluster.Secrets.Keyring, Reader: reader, Runners: a.runners}),
+		rpcrunner.New(rpcrunner.Config{Keyring: a.cluster.Secrets.Keyring, State: replicated, Runners: a.runners}),
 		rpcupload.New(rpcupload.Config{Folders: a.uploads, State: store, NodeID: id, Peer: peer, Logger: a.logger.Named("upload")}),
 		rpcentrypoint.New(a.instances, a.execs),
-		rpclogs.New(rpclogs.Config{Reader: reader, NodeID: id, Local: a.instances, Edge: a.edge, Peer: peer,
+		rpclogs.New(rpclogs.Config{State: replicated, NodeID: id, Local: a.instances, Edge: a.edge, Peer: peer,
 			Logger: a.logger.Named("logs")}),
-		rpcexec.New(rpcexec.Config{Reader: reader, NodeID: id, Local: a.execs, Row: a.instances.Row, Peer: peer, Connect: a.tunnels.Connect, Now: c.Clock.Now}),
-		rpccluster.New(rpccluster.Config{Reader: reader, Applier: c, NodeID: id, Roster: m.Roster, Admission: m.Admission,
+		rpcexec.New(rpcexec.Config{State: replicated, NodeID: id, Local: a.execs, Row: a.instances.Row, Peer: peer, Connect: a.tunnels.Connect, Now: c.Clock.Now}),
+		rpccluster.New(rpccluster.Config{State: replicated, NodeID: id, Roster: m.Roster, Admission: m.Admission,
 			Removal: m.Removal, Leadership: m.Leadership, Clock: consensus.ClockSteps{Consensus: c}, Status: local.Status, Peer: peer,
 			Archive: func(w io.Writer) error { return a.writeArchive(w, store) }, TempFile: a.uploads.TempFile,
 			RootKeys: a.cluster.Secrets.Keyring.IDs, FreeMemory: memlimit.Free, Logger: a.logger.Named("snapshot")}),

@@ -115,13 +115,13 @@ func (b *fixture) addNode() {
 		},
 		Open: b.Keyring.Open,
 	})
-	reader := b.Reader()
+	replicated := b.State()
 	n.server = b.Serve(
-		rpcproject.New(rpcproject.Config{Reader: reader, Applier: b, Sealer: b.Keyring}),
-		rpcconfig.New(rpcconfig.Config{Reader: reader, Applier: b, Sealer: b.Keyring}),
-		rpcdeployment.New(rpcdeployment.Config{Reader: reader, Applier: b, Servers: b.Servers, URL: b.URL}),
-		rpcjob.New(rpcjob.Config{Applier: b, Sealer: b.Keyring, Reader: reader, NodeID: n.id, Outputs: n.runners, Peer: b.peer, Waiting: jobs.Waiting}),
-		rpcrunner.New(rpcrunner.Config{Applier: b, Keyring: b.Keyring, Reader: reader, Runners: n.runners}),
+		rpcproject.New(rpcproject.Config{State: replicated, Sealer: b.Keyring}),
+		rpcconfig.New(rpcconfig.Config{State: replicated, Sealer: b.Keyring}),
+		rpcdeployment.New(rpcdeployment.Config{State: replicated, Servers: b.Servers, URL: b.URL}),
+		rpcjob.New(rpcjob.Config{Sealer: b.Keyring, State: replicated, NodeID: n.id, Outputs: n.runners, Peer: b.peer, Waiting: jobs.Waiting}),
+		rpcrunner.New(rpcrunner.Config{Keyring: b.Keyring, State: replicated, Runners: n.runners}),
 		rpcnode.New(rpcnode.Config{Outputs: n.runners}),
 		rpcupload.New(rpcupload.Config{Folders: b.uploads(), State: b.Store, NodeID: n.id, Peer: b.peer, Logger: b.Logger}),
 		b.tasks,

@@ -36,9 +36,9 @@ type node struct {
 func startNode(t *testing.T) *node {
 	f := rpctest.New(t)
 	server := f.Serve(
-		auth.New(auth.Config{Reader: f.Reader(), Applier: f}),
-		config.New(config.Config{Reader: f.Reader(), Applier: f, Sealer: f.Keyring}),
-		deployment.New(deployment.Config{Reader: f.Reader(), Applier: f, Servers: f.Servers, URL: f.URL}),
+		auth.New(auth.Config{State: f.State()}),
+		config.New(config.Config{State: f.State(), Sealer: f.Keyring}),
+		deployment.New(deployment.Config{State: f.State(), Servers: f.Servers, URL: f.URL}),
 	)
 	f.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop", Apps: []string{"web"}}})
 	fence, _ := f.Job(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "shop"})

@@ -21,7 +21,6 @@ import (
 	"waypoint/internal/token"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/rpc/read"
 )
 
 const (
@@ -31,8 +30,7 @@ const (
 
 // Config holds the dependencies of the service.
 type Config struct {
-	Reader  *read.Reader
-	Applier call.Applier
+	State *call.State
 }
 
 // Service answers for package waypoint.auth.
@@ -53,7 +51,7 @@ func (s *Service) CreateToken(ctx context.Context, req *authpb.CreateTokenReques
 	if err != nil {
 		return nil, err
 	}
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_TokenCreate{TokenCreate: &commandpb.TokenCreate{Token: row}})
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_TokenCreate{TokenCreate: &commandpb.TokenCreate{Token: row}})
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +163,7 @@ func createdBy(ctx context.Context) string {
 
 // ListTokens lists the tokens that the caller manages, oldest first; revoked and expired ones on request.
 func (s *Service) ListTokens(ctx context.Context, req *authpb.ListTokensRequest) (*authpb.ListTokensResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +176,7 @@ func (s *Service) ListTokens(ctx context.Context, req *authpb.ListTokensRequest)
 		return !access.Manages(own, row) || !req.GetAll() && !live(row, born)
 	})
 	answer := &authpb.ListTokensResponse{}
-	answer.Tokens, answer.NextPageToken, err = read.Page(req, rows, shown)
+	answer.Tokens, answer.NextPageToken, err = call.Page(req, rows, shown)
 	return answer, err
 }
 
@@ -194,7 +192,7 @@ func (s *Service) RevokeToken(ctx context.Context, req *authpb.RevokeTokenReques
 	if req.GetId() == "" {
 		return nil, errs.New(errs.Invalid, "the request names no token: give the id that \"waypoint token list\" shows")
 	}
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_TokenRevoke{TokenRevoke: &commandpb.TokenRevoke{Id: req.GetId()}})
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_TokenRevoke{TokenRevoke: &commandpb.TokenRevoke{Id: req.GetId()}})
 	if err != nil {
 		return nil, err
 	}
@@ -205,7 +203,7 @@ func (s *Service) RevokeToken(ctx context.Context, req *authpb.RevokeTokenReques
 func (s *Service) WhoAmI(ctx context.Context, _ *authpb.WhoAmIRequest) (*authpb.WhoAmIResponse, error) {
 	info := call.From(ctx)
 	answer := &authpb.WhoAmIResponse{Kind: "user", Subject: info.Subject, TokenId: info.TokenID}
-	if own := s.cfg.Reader.Local(ctx).Token(info.TokenID); own.GetKind() == authpb.TokenKind_TOKEN_KIND_USER {
+	if own := s.cfg.State.ReadLocal(ctx).Token(info.TokenID); own.GetKind() == authpb.TokenKind_TOKEN_KIND_USER {
 		answer.Role, answer.Projects = access.RoleOf(own), own.GetProjects()
 	}
 	if info.Caller == policypb.Caller_CALLER_RUNNER {

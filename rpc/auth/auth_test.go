@@ -20,7 +20,7 @@ import (
 
 func start(t *testing.T) (*rpctest.Fixture, *rpctest.Server, authpb.AuthClient) {
 	f := rpctest.New(t)
-	server := f.Serve(auth.New(auth.Config{Reader: f.Reader(), Applier: f}))
+	server := f.Serve(auth.New(auth.Config{State: f.State()}))
 	return f, server, authpb.NewAuthClient(server.Dial(f.User))
 }
 

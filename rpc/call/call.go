@@ -1,20 +1,19 @@
-// Package call describes the call being served: its caller, its request id and
-// how current its answer must be. Interceptors store this in the context, and
-// services read it. The package must not know services, state or transport.
+// Package call is what a service needs to answer a call. Info says who calls,
+// under which request id, and how current the answer must be: interceptors store
+// it in the context. State reads and writes the replicated state for that caller,
+// and Page divides long lists.
+//
+// The package must not know services, Raft or transport.
 package call
 
 import (
 	"context"
-	"fmt"
 	"maps"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"waypoint/access"
-	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/policypb"
 	"waypoint/api/versionpb"
@@ -37,7 +36,7 @@ type Info struct {
 	Attempt *deploymentpb.Fence
 	// Scope is what the caller may do, and where. It is empty for an anonymous caller.
 	Scope access.Scope
-	// RequestID is the id that makes the call's commands apply once: a ULID,
+	// RequestID is the id that makes the call's command apply once: a ULID,
 	// or ULID/n. It is never empty while a handler runs.
 	RequestID string
 	// Stale means that the caller accepts this node's local state, which may be
@@ -118,34 +117,6 @@ func (i *Info) Notes() map[string]any {
 // Observed returns the highest index given to Observe, or 0.
 func (i *Info) Observed() uint64 { return i.observed.Load() }
 
-// Command returns the n-th command of the call: kind under the call's request
-// id (id itself for n = 0, id/n after that) and the caller's token id.
-func Command(ctx context.Context, n int, kind commandpb.Kind) *commandpb.Command {
-	info := From(ctx)
-	return &commandpb.Command{
-		RequestId: numbered(info.RequestID, n),
-		TokenId:   info.TokenID,
-		Kind:      kind,
-	}
-}
-
-// numbered returns the id of the n-th command. A caller's own number moves up
-// by eight bits, so that its further calls ULID/1 to ULID/255 stay apart.
-func numbered(requestID string, n int) string {
-	if n == 0 {
-		return requestID
-	}
-	base, suffix, found := strings.Cut(requestID, "/")
-	if !found {
-		return fmt.Sprintf("%s/%d", base, n)
-	}
-	k, err := strconv.Atoi(suffix)
-	if err != nil {
-		return fmt.Sprintf("%s/%d", requestID, n) // refused by the state machine
-	}
-	return fmt.Sprintf("%s/%d", base, k<<8+n)
-}
-
 // ID returns the id of the n-th object that the call makes. It depends on the
 // request id only, so a retried call makes the same command again.
 func ID(ctx context.Context, n int) string {
@@ -161,20 +132,4 @@ func Birth(ctx context.Context) (time.Time, error) {
 		return time.Time{}, errs.New(errs.Invalid, "request id %q is not a ULID: leave it out or send a new one", info.RequestID)
 	}
 	return t, nil
-}
-
-// Applier applies a command to the cluster's state. Refusals and failures are
-// both errors of package errs; the result's Index is set.
-type Applier interface {
-	Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error)
-}
-
-// Apply applies the n-th command of the call and notes its index.
-func Apply(ctx context.Context, applier Applier, n int, kind commandpb.Kind) (*commandpb.Result, error) {
-	result, err := applier.Apply(ctx, Command(ctx, n, kind))
-	if err != nil {
-		return nil, err
-	}
-	From(ctx).Observe(result.GetIndex())
-	return result, nil
 }

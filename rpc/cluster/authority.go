@@ -10,13 +10,12 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm"
 	"waypoint/protocol"
-	"waypoint/rpc/call"
 	"waypoint/state"
 )
 
 // ReplaceAuthority asks the leader to replace the certificate authority.
 func (s *Service) ReplaceAuthority(ctx context.Context, _ *clusterpb.ReplaceAuthorityRequest) (*clusterpb.ReplaceAuthorityResponse, error) {
-	_, err := call.Apply(ctx, s.cfg.Applier, 0, &commandpb.Command_AuthorityReplace{AuthorityReplace: &commandpb.AuthorityReplace{}})
+	_, err := s.cfg.State.Write(ctx, &commandpb.Command_AuthorityReplace{AuthorityReplace: &commandpb.AuthorityReplace{}})
 	if errs.Is(err, errs.Unimplemented) {
 		return nil, errOldServers()
 	}
@@ -30,7 +29,7 @@ func errOldServers() error {
 // ListAuthorities lists the certificate authorities, and who pins them: deployments according to their
 // time, runners and users as they say.
 func (s *Service) ListAuthorities(ctx context.Context, _ *clusterpb.ListAuthoritiesRequest) (*clusterpb.ListAuthoritiesResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}

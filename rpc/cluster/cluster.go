@@ -19,7 +19,6 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/rpc/read"
 )
 
 const (
@@ -55,8 +54,7 @@ type Removal interface {
 
 // Config holds the dependencies of the service.
 type Config struct {
-	Reader     *read.Reader
-	Applier    call.Applier
+	State      *call.State
 	NodeID     string
 	Roster     Roster
 	Admission  Admission
@@ -107,7 +105,7 @@ func (s *Service) Members(ctx context.Context, req *clusterpb.MembersRequest) (*
 	}
 	return &clusterpb.MembersResponse{
 		Members:           members,
-		ActiveNodeVersion: s.cfg.Reader.Local(ctx).Meta().NodeVersion,
+		ActiveNodeVersion: s.cfg.State.ReadLocal(ctx).Meta().NodeVersion,
 	}, nil
 }
 
@@ -132,7 +130,7 @@ func (s *Service) CreateJoinToken(ctx context.Context, req *clusterpb.CreateJoin
 // RemoveNode ends a node's membership. The id of a node that is not a member any more is
 // accepted: the call may be a retry.
 func (s *Service) RemoveNode(ctx context.Context, req *clusterpb.RemoveNodeRequest) (*clusterpb.RemoveNodeResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -77,7 +77,7 @@ const lastVoter = "01JNC00000000000000000000A"
 func start(t *testing.T) (*fake, *rpctest.Fixture, *rpctest.Server) {
 	f, c := rpctest.New(t), &fake{dir: t.TempDir(), freeMemory: math.MaxInt64, receiving: make(chan struct{}, 1)}
 	return c, f, f.Serve(cluster.New(cluster.Config{
-		Reader: f.Reader(), Applier: f, NodeID: f.NodeID, Roster: c, Admission: c, Removal: c, Leadership: c, Clock: c,
+		State: f.State(), NodeID: f.NodeID, Roster: c, Admission: c, Removal: c, Leadership: c, Clock: c,
 		Status: func() *nodepb.StatusResponse { return c.status[f.NodeID] }, Peer: c.peer,
 		Archive: func(w io.Writer) error { return c.archive(w) }, TempFile: c.TempFile, RootKeys: f.Keyring.IDs,
 		FreeMemory: func() int64 { return c.freeMemory }, Logger: f.Logger,

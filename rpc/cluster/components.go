@@ -15,7 +15,7 @@ import (
 // Components lists the builds that the servers talk to: from the state, except for
 // command lines, which each node remembers by itself.
 func (s *Service) Components(ctx context.Context, _ *clusterpb.ComponentsRequest) (*clusterpb.ComponentsResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
-	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 	"waypoint/state"
 )
@@ -17,7 +16,7 @@ const maxLag = 1024
 
 // Drain begins or cancels the drain of a node. The node itself sees that in the state.
 func (s *Service) Drain(ctx context.Context, req *clusterpb.DrainRequest) (*clusterpb.DrainResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -29,12 +28,12 @@ func (s *Service) Drain(ctx context.Context, req *clusterpb.DrainRequest) (*clus
 		return nil, errs.New(errs.Conflict, "node %s is down, so it has no clients to move: start it, or remove it with "+
 			"\"waypoint operator raft remove-peer %[1]s\"", node.GetName())
 	}
-	if _, err := call.Apply(ctx, s.cfg.Applier, 0, &commandpb.Command_NodeDrain{
+	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_NodeDrain{
 		NodeDrain: &commandpb.NodeDrain{Id: node.GetId(), Cancel: req.GetCancel()},
 	}); err != nil {
 		return nil, err
 	}
-	if tx, err = s.cfg.Reader.Tx(ctx); err != nil {
+	if tx, err = s.cfg.State.Read(ctx); err != nil {
 		return nil, errs.New(errs.OutcomeUnknown, "the change was applied, but cannot be read back: %w", err)
 	}
 	return &clusterpb.DrainResponse{Node: tx.Node(node.GetId())}, nil
@@ -43,7 +42,7 @@ func (s *Service) Drain(ctx context.Context, req *clusterpb.DrainRequest) (*clus
 // DrainStatus says what is still connected to a node, and whether the cluster has a
 // quorum without it.
 func (s *Service) DrainStatus(ctx context.Context, req *clusterpb.DrainStatusRequest) (*clusterpb.DrainStatusResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ type Leadership interface {
 // TransferLeader makes another node the leader. If the node leads already, nothing
 // happens.
 func (s *Service) TransferLeader(ctx context.Context, req *clusterpb.TransferLeaderRequest) (*clusterpb.TransferLeaderResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -62,14 +62,14 @@ func (s *Service) RestoreSnapshot(stream restoreStream) error {
 	if err != nil {
 		return err
 	}
-	then, err := saved.Configuration(version.Build(), s.cfg.Reader.Local(stream.Context()), s.cfg.FreeMemory()/restoreCopies)
+	then, err := saved.Configuration(version.Build(), s.cfg.State.ReadLocal(stream.Context()), s.cfg.FreeMemory()/restoreCopies)
 	if errs.Is(err, errs.Exhausted) {
 		s.cfg.Logger.Warn("refused to restore a snapshot", "index", saved.About.GetIndex(), "MiB", size>>20, "error", err)
 	}
 	if err != nil {
 		return err
 	}
-	now, err := s.cfg.Reader.Tx(stream.Context())
+	now, err := s.cfg.State.Read(stream.Context())
 	if err != nil {
 		return err
 	}
@@ -139,21 +139,20 @@ func (s *Service) checkKeys(then *state.Tx) error {
 	return nil
 }
 
-// restore applies the commands. The call's own request id may be too old for them by now.
+// restore applies each command as a call of its own: the stream's request id may be too old by now.
 func (s *Service) restore(stream restoreStream, now state.Meta, commands []*commandpb.Restore) error {
 	ctx, id := stream.Context(), ids.At(now.Time)
 	info := call.From(ctx)
 	for n, part := range commands {
-		result, err := s.cfg.Applier.Apply(ctx, &commandpb.Command{
-			RequestId: ids.Derive(id, n), TokenId: info.TokenID, Kind: &commandpb.Command_Restore{Restore: part},
-		})
+		partCall := &call.Info{RequestID: ids.Derive(id, n), TokenID: info.TokenID}
+		_, err := s.cfg.State.Write(call.With(ctx, partCall), &commandpb.Command_Restore{Restore: part})
 		if err != nil && n > 0 {
 			return errs.New(errs.KindOf(err), "%d of %d parts are restored, run the command again: %w", n, len(commands), err)
 		}
 		if err != nil {
 			return err
 		}
-		info.Observe(result.GetIndex())
+		info.Observe(partCall.Observed())
 	}
 	return nil
 }

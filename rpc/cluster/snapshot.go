@@ -17,7 +17,7 @@ const (
 
 // SaveSnapshot sends an archive of the state. Any node can, also a follower.
 func (s *Service) SaveSnapshot(_ *clusterpb.SaveSnapshotRequest, stream clusterpb.Cluster_SaveSnapshotServer) error {
-	if _, err := s.cfg.Reader.Tx(stream.Context()); err != nil {
+	if _, err := s.cfg.State.Read(stream.Context()); err != nil {
 		return err
 	}
 	select {

@@ -12,7 +12,6 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
 	"waypoint/rpc/call"
-	"waypoint/rpc/read"
 	"waypoint/state"
 )
 
@@ -25,9 +24,8 @@ type Sealer interface {
 
 // Config holds the dependencies of the service.
 type Config struct {
-	Reader  *read.Reader
-	Applier call.Applier
-	Sealer  Sealer
+	State  *call.State
+	Sealer Sealer
 }
 
 // Service answers for package waypoint.config.
@@ -51,7 +49,7 @@ func (s *Service) Set(ctx context.Context, req *configpb.SetRequest) (*configpb.
 	if err != nil {
 		return nil, err
 	}
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_ConfigSet{
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_ConfigSet{
 		ConfigSet: &commandpb.ConfigSet{Changes: changes},
 	})
 	if err != nil {

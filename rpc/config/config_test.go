@@ -21,7 +21,7 @@ import (
 
 func start(t *testing.T) (*rpctest.Fixture, *rpctest.Server, configpb.ConfigClient) {
 	f := rpctest.New(t)
-	server := f.Serve(config.New(config.Config{Reader: f.Reader(), Applier: f, Sealer: f.Keyring}))
+	server := f.Serve(config.New(config.Config{State: f.State(), Sealer: f.Keyring}))
 	f.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop", Apps: []string{"web"}}})
 	return f, server, configpb.NewConfigClient(server.Dial(f.User))
 }

@@ -14,7 +14,6 @@ import (
 	"waypoint/errs"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/rpc/read"
 	"waypoint/state"
 )
 
@@ -35,14 +34,14 @@ func (s *Service) list(ctx context.Context, req *configpb.GetRequest, visible bo
 	if err := checkGet(req); err != nil {
 		return nil, err
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	rows := slices.DeleteFunc(selected(tx, req), func(v *configpb.Variable) bool { return req.GetName() != "" && v.GetName() != req.GetName() })
 	var unreadable error
 	answer := &configpb.GetResponse{}
-	answer.Variables, answer.NextPageToken, err = read.Page(req, rows, func(v *configpb.Variable) *configpb.Variable {
+	answer.Variables, answer.NextPageToken, err = call.Page(req, rows, func(v *configpb.Variable) *configpb.Variable {
 		out := bare(v)
 		if visible {
 			value, err := s.cfg.Sealer.Open(v.GetSealed(), state.ConfigAAD(v.GetScope(), v.GetName()))

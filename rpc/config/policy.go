@@ -29,7 +29,7 @@ func (s *Service) SetPolicy(ctx context.Context, req *configpb.SetPolicyRequest)
 	if err != nil {
 		return nil, err
 	}
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_ConfigPolicySet{
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_ConfigPolicySet{
 		ConfigPolicySet: &commandpb.ConfigPolicySet{Project: req.GetProject(), App: req.GetApp(), Policy: policy},
 	})
 	if err != nil {
@@ -43,7 +43,7 @@ func (s *Service) GetPolicy(ctx context.Context, req *configpb.GetPolicyRequest)
 	if err := checkApp(req.GetProject(), req.GetApp()); err != nil {
 		return nil, err
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,6 @@ import (
 	"waypoint/errs"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/rpc/read"
 )
 
 // CreateBuild records that a build has begun.
@@ -21,7 +20,7 @@ func (s *Service) CreateBuild(ctx context.Context, req *deploymentpb.CreateBuild
 		return nil, err
 	}
 	id := call.ID(ctx, 0)
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_BuildCreate{BuildCreate: &commandpb.BuildCreate{
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_BuildCreate{BuildCreate: &commandpb.BuildCreate{
 		Build: &deploymentpb.Build{Id: id, App: ref, Fence: req.GetFence(), Plugin: req.GetPlugin(), Source: req.GetSource()},
 	}})
 	if err != nil {
@@ -42,7 +41,7 @@ func (s *Service) FinishBuild(ctx context.Context, req *deploymentpb.FinishBuild
 	if err != nil {
 		return nil, err
 	}
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_BuildFinish{BuildFinish: &commandpb.BuildFinish{
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_BuildFinish{BuildFinish: &commandpb.BuildFinish{
 		Id: req.GetId(), Fence: req.GetFence(), Error: names.Truncate(req.GetError(), maxError), Artifact: artifact,
 	}})
 	if err != nil {
@@ -92,12 +91,12 @@ func (s *Service) ListBuilds(ctx context.Context, req *deploymentpb.ListBuildsRe
 	if err != nil {
 		return nil, err
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	answer := &deploymentpb.ListBuildsResponse{}
-	answer.Builds, answer.NextPageToken, err = read.Page(req, tx.Builds(ref, read.Limit(req)), read.Same)
+	answer.Builds, answer.NextPageToken, err = call.Page(req, tx.Builds(ref, call.PageLimit(req)), call.Same)
 	return answer, err
 }
 
@@ -107,7 +106,7 @@ func (s *Service) GetArtifact(ctx context.Context, req *deploymentpb.GetArtifact
 	if err != nil && req.GetId() == "" {
 		return nil, err
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}

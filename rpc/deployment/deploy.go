@@ -11,7 +11,6 @@ import (
 	"waypoint/protocol"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/rpc/read"
 	"waypoint/state"
 )
 
@@ -23,7 +22,7 @@ func (s *Service) CreateDeployment(ctx context.Context, req *deploymentpb.Create
 	if err != nil {
 		return nil, err
 	}
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_DeploymentCreate{DeploymentCreate: &commandpb.DeploymentCreate{
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentCreate{DeploymentCreate: &commandpb.DeploymentCreate{
 		Deployment: deployment, Token: entrypointToken(ctx, deployment, req.GetEntrypointSecretHash()),
 	}})
 	if err != nil {
@@ -33,7 +32,7 @@ func (s *Service) CreateDeployment(ctx context.Context, req *deploymentpb.Create
 		return nil, gone("deployment", deployment.GetId())
 	}
 	// What the instances pin is not in the state: it follows from the time.
-	ca := state.PinnedAt(s.cfg.Reader.Local(ctx).Authority(), rows.GetDeployment().GetCreatedAt().AsTime())
+	ca := state.PinnedAt(s.cfg.State.ReadLocal(ctx).Authority(), rows.GetDeployment().GetCreatedAt().AsTime())
 	return &deploymentpb.CreateDeploymentResponse{
 		Deployment:  rows.GetDeployment(),
 		ServerAddrs: s.cfg.Servers(),
@@ -106,7 +105,7 @@ func (s *Service) FinishDeployment(ctx context.Context, req *deploymentpb.Finish
 	if err := names.Text("the deployment's URL", req.GetUrl()); err != nil {
 		return nil, err
 	}
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_DeploymentFinish{DeploymentFinish: &commandpb.DeploymentFinish{
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentFinish{DeploymentFinish: &commandpb.DeploymentFinish{
 		Id: req.GetId(), Fence: req.GetFence(), Error: names.Truncate(req.GetError(), maxError),
 		Url: req.GetUrl(),
 	}})
@@ -124,7 +123,7 @@ func (s *Service) DestroyDeployment(ctx context.Context, req *deploymentpb.Destr
 	if err := checkFinish(ctx, "deployment", req.GetId(), req.GetFence()); err != nil {
 		return nil, err
 	}
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_DeploymentDestroy{DeploymentDestroy: &commandpb.DeploymentDestroy{
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentDestroy{DeploymentDestroy: &commandpb.DeploymentDestroy{
 		Id: req.GetId(), Fence: req.GetFence(),
 	}})
 	if err != nil {
@@ -138,7 +137,7 @@ func (s *Service) DestroyDeployment(ctx context.Context, req *deploymentpb.Destr
 
 // GetDeployment returns a deployment with its artifact.
 func (s *Service) GetDeployment(ctx context.Context, req *deploymentpb.GetDeploymentRequest) (*deploymentpb.GetDeploymentResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -164,12 +163,12 @@ func (s *Service) ListDeployments(ctx context.Context, req *deploymentpb.ListDep
 	if err != nil {
 		return nil, err
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	answer := &deploymentpb.ListDeploymentsResponse{}
-	answer.Deployments, answer.NextPageToken, err = read.Page(req, tx.Deployments(ref, req.GetDestroyed(), read.Limit(req)),
+	answer.Deployments, answer.NextPageToken, err = call.Page(req, tx.Deployments(ref, req.GetDestroyed(), call.PageLimit(req)),
 		func(d *deploymentpb.Deployment) *deploymentpb.Deployment { return s.withURL(tx, d) })
 	for _, d := range answer.GetDeployments() {
 		if tx.ServingDeployment(d.GetApp()).GetId() == d.GetId() {
@@ -185,7 +184,7 @@ func (s *Service) ListInstances(ctx context.Context, req *deploymentpb.ListInsta
 	if err != nil {
 		return nil, err
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -193,6 +192,6 @@ func (s *Service) ListInstances(ctx context.Context, req *deploymentpb.ListInsta
 		return nil, noDeployment(id)
 	}
 	answer := &deploymentpb.ListInstancesResponse{}
-	answer.Instances, answer.NextPageToken, err = read.Page(req, tx.Instances(ref, req.GetDeploymentId(), req.GetEnded()), read.Same)
+	answer.Instances, answer.NextPageToken, err = call.Page(req, tx.Instances(ref, req.GetDeploymentId(), req.GetEnded()), call.Same)
 	return answer, err
 }

@@ -11,14 +11,12 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
 	"waypoint/rpc/call"
-	"waypoint/rpc/read"
 	"waypoint/state"
 )
 
 // Config holds the dependencies of the service.
 type Config struct {
-	Reader  *read.Reader
-	Applier call.Applier
+	State *call.State
 	// Servers returns the addresses that entrypoints may use, at least one.
 	Servers func() []string
 	// URL returns the URL of a host as this node serves it.

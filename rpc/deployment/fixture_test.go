@@ -24,7 +24,7 @@ type node struct {
 func start(t *testing.T) *node {
 	f := rpctest.New(t)
 	server := f.Serve(deployment.New(deployment.Config{
-		Reader: f.Reader(), Applier: f, Servers: f.Servers, URL: f.URL,
+		State: f.State(), Servers: f.Servers, URL: f.URL,
 	}))
 	f.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop", Apps: []string{"web", "idle"}}})
 	return &node{Fixture: f, t: t, server: server, client: deploymentpb.NewDeploymentServiceClient(server.Dial(f.User))}

@@ -15,7 +15,7 @@ type instances struct {
 
 // Restart requests a restart of the app in all instances of a deployment.
 func (s *instances) Restart(ctx context.Context, req *deploymentpb.RestartRequest) (*deploymentpb.RestartResponse, error) {
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_DeploymentRestart{
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentRestart{
 		DeploymentRestart: &commandpb.DeploymentRestart{Id: req.GetDeploymentId()},
 	})
 	if err != nil {
@@ -32,7 +32,7 @@ func (s *instances) Scale(ctx context.Context, req *deploymentpb.ScaleRequest) (
 	if err := checkFence(ctx, req.GetFence()); err != nil {
 		return nil, err
 	}
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_DeploymentScale{
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentScale{
 		DeploymentScale: &commandpb.DeploymentScale{Id: req.GetDeploymentId(), Fence: req.GetFence(), Instances: req.GetInstances()},
 	})
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 	"waypoint/errs"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/rpc/read"
 )
 
 // CreateRelease records that a release of a deployment has begun.
@@ -21,7 +20,7 @@ func (s *Service) CreateRelease(ctx context.Context, req *deploymentpb.CreateRel
 		return nil, errs.New(errs.Invalid, "the release of %s names no deployment: deploy the app first", refText(ref))
 	}
 	id := call.ID(ctx, 0)
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_ReleaseCreate{ReleaseCreate: &commandpb.ReleaseCreate{
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_ReleaseCreate{ReleaseCreate: &commandpb.ReleaseCreate{
 		Release: &deploymentpb.Release{Id: id, App: ref, Fence: req.GetFence(), DeploymentId: req.GetDeploymentId(), Plugin: req.GetPlugin()},
 	}})
 	if err != nil {
@@ -42,7 +41,7 @@ func (s *Service) FinishRelease(ctx context.Context, req *deploymentpb.FinishRel
 	if err := names.Text("the release's URL", req.GetUrl()); err != nil {
 		return nil, err
 	}
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_ReleaseFinish{ReleaseFinish: &commandpb.ReleaseFinish{
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_ReleaseFinish{ReleaseFinish: &commandpb.ReleaseFinish{
 		Id: req.GetId(), Fence: req.GetFence(), Error: names.Truncate(req.GetError(), maxError),
 		Url: req.GetUrl(), Data: req.GetData(),
 	}})
@@ -61,11 +60,11 @@ func (s *Service) ListReleases(ctx context.Context, req *deploymentpb.ListReleas
 	if err != nil {
 		return nil, err
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	answer := &deploymentpb.ListReleasesResponse{}
-	answer.Releases, answer.NextPageToken, err = read.Page(req, tx.Releases(ref, read.Limit(req)), read.Same)
+	answer.Releases, answer.NextPageToken, err = call.Page(req, tx.Releases(ref, call.PageLimit(req)), call.Same)
 	return answer, err
 }

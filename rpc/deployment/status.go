@@ -11,8 +11,8 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/rpc/read"
 	"waypoint/state"
 )
 
@@ -24,7 +24,7 @@ func (s *Service) Status(ctx context.Context, req *deploymentpb.StatusRequest) (
 	if err != nil {
 		return nil, err
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +33,7 @@ func (s *Service) Status(ctx context.Context, req *deploymentpb.StatusRequest) (
 		return nil, err
 	}
 	answer := &deploymentpb.StatusResponse{}
-	answer.Apps, answer.NextPageToken, err = read.Page(req, refs, func(ref *apppb.Ref) *deploymentpb.AppStatus {
+	answer.Apps, answer.NextPageToken, err = call.Page(req, refs, func(ref *apppb.Ref) *deploymentpb.AppStatus {
 		status := appStatus(tx, ref)
 		for _, h := range tx.Hostnames(ref) {
 			if host := tx.HostOf(h); host != "" {

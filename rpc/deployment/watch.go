@@ -28,7 +28,7 @@ func (s *watches) Watch(req *deploymentpb.WatchRequest, stream grpc.ServerStream
 	}
 	ctx, idle := stream.Context(), false
 	for {
-		changes, tx := state.NewWatchSet(), s.cfg.Reader.Local(ctx)
+		changes, tx := state.NewWatchSet(), s.cfg.State.ReadLocal(ctx)
 		tx.Watch(changes).ObserveApps(filter)
 		at := tx.Meta()
 		if err := stream.Send(&deploymentpb.WatchResponse{Epoch: at.Epoch, Index: at.Index, Heartbeat: idle}); err != nil {

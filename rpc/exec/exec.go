@@ -23,7 +23,6 @@ import (
 	"waypoint/protocol"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/rpc/read"
 	"waypoint/session/exec"
 	"waypoint/state"
 )
@@ -39,7 +38,7 @@ var _ Local = (*exec.Sessions)(nil)
 
 // Config holds the dependencies of the service.
 type Config struct {
-	Reader *read.Reader
+	State  *call.State
 	NodeID string
 	Local  Local
 	// Row returns the row of an instance that is attached to this node, as it will
@@ -160,7 +159,7 @@ func (s *Service) resume(ctx context.Context, open *execpb.Open, side *callerStr
 		if !call.From(ctx).Scope.Sees(state.ObjectOf(row)) {
 			row = nil
 		}
-		if known := s.cfg.Reader.Local(ctx).Watch(changes).Instance(open.GetInstanceId()); known.GetGeneration() >= row.GetGeneration() {
+		if known := s.cfg.State.ReadLocal(ctx).Watch(changes).Instance(open.GetInstanceId()); known.GetGeneration() >= row.GetGeneration() {
 			row = known
 		}
 		if row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED {
@@ -234,9 +233,9 @@ func (s *Service) start(ctx context.Context, open *execpb.Open, side *callerStre
 func (s *Service) view(ctx context.Context) (*state.Tx, error) {
 	bounded, cancel := context.WithTimeout(ctx, barrierWait)
 	defer cancel()
-	tx, err := s.cfg.Reader.Tx(bounded)
+	tx, err := s.cfg.State.Read(bounded)
 	if err != nil && ctx.Err() == nil && (errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Deadline)) {
-		return s.cfg.Reader.Local(ctx), nil
+		return s.cfg.State.ReadLocal(ctx), nil
 	}
 	return tx, err
 }
@@ -246,7 +245,7 @@ func (s *Service) view(ctx context.Context) (*state.Tx, error) {
 func (s *Service) nextInstance(ctx context.Context, open *execpb.Open, tried map[*deploymentpb.Instance]bool) *deploymentpb.Instance {
 	for {
 		changes := state.NewWatchSet()
-		tx := s.cfg.Reader.Local(ctx).Watch(changes)
+		tx := s.cfg.State.ReadLocal(ctx).Watch(changes)
 		if row, err := choose(tx, open, tried); err == nil && !tried[row] {
 			return row
 		}

@@ -35,7 +35,7 @@ func newCluster(t *testing.T) *cluster {
 	c := &cluster{f: rpctest.New(t), peers: &sessiontest.Peers{}}
 	c.b = sessiontest.NewNode(t, c.f, nil)
 	c.a = sessiontest.NewNode(t, c.f, nil, func(n *sessiontest.Node) rpctest.Service {
-		return exec.New(exec.Config{Reader: c.f.Reader(), NodeID: n.ID, Local: n, Row: n.Row, Peer: c.peers.Peer})
+		return exec.New(exec.Config{State: c.f.State(), NodeID: n.ID, Local: n, Row: n.Row, Peer: c.peers.Peer})
 	})
 	c.peers.Connect(c.b, c.a.ID)
 	return c

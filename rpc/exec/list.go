@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"waypoint/api/execpb"
+	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/rpc/read"
 )
 
 // ListSessions lists the records of sessions, newest first.
@@ -14,11 +14,11 @@ func (s *Service) ListSessions(ctx context.Context, req *execpb.ListSessionsRequ
 	if err != nil {
 		return nil, err
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	answer := &execpb.ListSessionsResponse{}
-	answer.Sessions, answer.NextPageToken, err = read.Page(req, tx.ExecSessions(ref, req.GetInstanceId(), req.GetRunning(), read.Limit(req)), read.Same)
+	answer.Sessions, answer.NextPageToken, err = call.Page(req, tx.ExecSessions(ref, req.GetInstanceId(), req.GetRunning(), call.PageLimit(req)), call.Same)
 	return answer, err
 }

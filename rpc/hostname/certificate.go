@@ -12,7 +12,6 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
 	"waypoint/rpc/call"
-	"waypoint/rpc/read"
 	"waypoint/state"
 )
 
@@ -26,7 +25,7 @@ func (s *Service) AddCertificate(ctx context.Context, req *hostnamepb.AddCertifi
 	if err != nil {
 		return nil, err
 	}
-	_, err = call.Apply(ctx, s.cfg.Applier, 0, &commandpb.Command_CertificatePut{CertificatePut: &commandpb.CertificatePut{Certificate: row}})
+	_, err = s.cfg.State.Write(ctx, &commandpb.Command_CertificatePut{CertificatePut: &commandpb.CertificatePut{Certificate: row}})
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +55,7 @@ func (s *Service) readCertificate(req *hostnamepb.AddCertificateRequest) (*hostn
 
 // DeleteCertificate removes a certificate.
 func (s *Service) DeleteCertificate(ctx context.Context, req *hostnamepb.DeleteCertificateRequest) (*hostnamepb.DeleteCertificateResponse, error) {
-	_, err := call.Apply(ctx, s.cfg.Applier, 0, &commandpb.Command_CertificateDelete{CertificateDelete: &commandpb.CertificateDelete{Name: req.GetName()}})
+	_, err := s.cfg.State.Write(ctx, &commandpb.Command_CertificateDelete{CertificateDelete: &commandpb.CertificateDelete{Name: req.GetName()}})
 	if err != nil {
 		return nil, err
 	}
@@ -65,12 +64,12 @@ func (s *Service) DeleteCertificate(ctx context.Context, req *hostnamepb.DeleteC
 
 // ListCertificates returns all certificates, without their keys.
 func (s *Service) ListCertificates(ctx context.Context, req *hostnamepb.ListCertificatesRequest) (*hostnamepb.ListCertificatesResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	answer := &hostnamepb.ListCertificatesResponse{}
-	answer.Certificates, answer.NextPageToken, err = read.Page(req, tx.Certificates(), withoutKey)
+	answer.Certificates, answer.NextPageToken, err = call.Page(req, tx.Certificates(), withoutKey)
 	return answer, err
 }
 

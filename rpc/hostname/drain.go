@@ -31,7 +31,7 @@ type Edge interface {
 
 // Drain waits until no node has requests at the instances of a deployment.
 func (s *Service) Drain(ctx context.Context, req *hostnamepb.DrainRequest) (*hostnamepb.DrainResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (s *Service) Drain(ctx context.Context, req *hostnamepb.DrainRequest) (*hos
 // away from one that restarts. For one that is stopping, this call does: the platform that
 // stops it may not wait until the state has changed.
 func (s *Service) DrainInstance(ctx context.Context, instance *deploymentpb.Instance, stopping bool) {
-	tx := s.cfg.Reader.Local(ctx)
+	tx := s.cfg.State.ReadLocal(ctx)
 	ask := &nodepb.DrainRequest{InstanceId: instance.GetId(), Stopping: stopping}
 	if !stopping {
 		ask.Epoch, ask.Index = tx.Meta().Epoch, tx.Meta().Index

@@ -19,7 +19,6 @@ import (
 	"waypoint/errs"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/rpc/read"
 	"waypoint/state"
 )
 
@@ -28,12 +27,11 @@ const maxDomain = 253 - 64
 
 // Config holds the dependencies of the service.
 type Config struct {
-	Reader  *read.Reader
-	Applier call.Applier
-	Sealer  Sealer // for the keys of certificates
-	NodeID  string
-	Edge    Edge
-	Now     func() time.Time // the cluster's time
+	State  *call.State
+	Sealer Sealer // for the keys of certificates
+	NodeID string
+	Edge   Edge
+	Now    func() time.Time // the cluster's time
 	// Peer returns a connection to another node.
 	Peer   func(nodeID string) (grpc.ClientConnInterface, error)
 	Logger hclog.Logger
@@ -68,7 +66,7 @@ func (s *Service) AddHostname(ctx context.Context, req *hostnamepb.AddHostnameRe
 	if err != nil {
 		return nil, err
 	}
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_HostnameAdd{HostnameAdd: &commandpb.HostnameAdd{
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_HostnameAdd{HostnameAdd: &commandpb.HostnameAdd{
 		Hostname: &hostnamepb.Hostname{Name: name, App: ref},
 	}})
 	if err != nil {
@@ -77,7 +75,7 @@ func (s *Service) AddHostname(ctx context.Context, req *hostnamepb.AddHostnameRe
 	if rows.GetHostname() == nil {
 		return nil, errs.New(errs.NotFound, "%s was added but has been deleted since", name)
 	}
-	return &hostnamepb.AddHostnameResponse{Hostname: s.withURL(s.cfg.Reader.Local(ctx), rows.GetHostname())}, nil
+	return &hostnamepb.AddHostnameResponse{Hostname: s.withURL(s.cfg.State.ReadLocal(ctx), rows.GetHostname())}, nil
 }
 
 // domain returns a domain in the form in which browsers send it: lower case, with
@@ -101,7 +99,7 @@ func (s *Service) DeleteHostname(ctx context.Context, req *hostnamepb.DeleteHost
 	if err != nil {
 		return nil, err
 	}
-	if _, err := call.Apply(ctx, s.cfg.Applier, 0, &commandpb.Command_HostnameDelete{HostnameDelete: &commandpb.HostnameDelete{Name: name}}); err != nil {
+	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_HostnameDelete{HostnameDelete: &commandpb.HostnameDelete{Name: name}}); err != nil {
 		return nil, err
 	}
 	return &hostnamepb.DeleteHostnameResponse{}, nil
@@ -113,12 +111,12 @@ func (s *Service) ListHostnames(ctx context.Context, req *hostnamepb.ListHostnam
 	if err != nil {
 		return nil, err
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	answer := &hostnamepb.ListHostnamesResponse{}
-	answer.Hostnames, answer.NextPageToken, err = read.Page(req, tx.Hostnames(ref),
+	answer.Hostnames, answer.NextPageToken, err = call.Page(req, tx.Hostnames(ref),
 		func(row *hostnamepb.Hostname) *hostnamepb.Hostname { return s.withURL(tx, row) })
 	return answer, err
 }
@@ -134,7 +132,7 @@ func (s *Service) withURL(tx *state.Tx, row *hostnamepb.Hostname) *hostnamepb.Ho
 
 // GetURL returns the URL at which a browser reaches an app or a deployment.
 func (s *Service) GetURL(ctx context.Context, req *hostnamepb.GetURLRequest) (*hostnamepb.GetURLResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +165,7 @@ func noURL(what string) error {
 
 // GetSettings returns the settings of the URL service.
 func (s *Service) GetSettings(ctx context.Context, _ *hostnamepb.GetSettingsRequest) (*hostnamepb.GetSettingsResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +185,7 @@ func (s *Service) SetSettings(ctx context.Context, req *hostnamepb.SetSettingsRe
 	if directory := settings.GetAcmeDirectory(); directory != "" && !strings.HasPrefix(directory, "https://") {
 		return nil, errs.New(errs.Invalid, "%q is not the URL of an ACME directory: it begins with https://", names.Short(directory))
 	}
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_UrlSettingsSet{UrlSettingsSet: &commandpb.URLSettingsSet{Settings: settings}})
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_UrlSettingsSet{UrlSettingsSet: &commandpb.URLSettingsSet{Settings: settings}})
 	if err != nil {
 		return nil, err
 	}

@@ -46,7 +46,7 @@ func (e *edge) Drain(context.Context, *nodepb.DrainRequest) (uint32, error) {
 // start serves a project whose app has two deployments; the first one serves.
 func start(t *testing.T) *fixture {
 	f := &fixture{Fixture: rpctest.New(t), peers: map[string]grpc.ClientConnInterface{}}
-	server := f.Serve(hostname.New(hostname.Config{Reader: f.Reader(), Applier: f, NodeID: f.NodeID, Edge: &f.edge, Sealer: f.Keyring, Now: time.Now, Logger: f.Logger,
+	server := f.Serve(hostname.New(hostname.Config{State: f.State(), NodeID: f.NodeID, Edge: &f.edge, Sealer: f.Keyring, Now: time.Now, Logger: f.Logger,
 		Peer: func(id string) (grpc.ClientConnInterface, error) {
 			if conn := f.peers[id]; conn != nil {
 				return conn, nil

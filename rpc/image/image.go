@@ -14,13 +14,12 @@ import (
 	"waypoint/api/policypb"
 	"waypoint/errs"
 	"waypoint/rpc/call"
-	"waypoint/rpc/read"
 	"waypoint/session/attach"
 )
 
 // Config holds the dependencies of the service.
 type Config struct {
-	Reader *read.Reader
+	State  *call.State
 	NodeID string
 	// Peer returns a connection to another node.
 	Peer    func(nodeID string) (grpc.ClientConnInterface, error)
@@ -94,12 +93,12 @@ func (s *Service) Copy(req *imagepb.Request, stream grpc.ServerStreamingServer[i
 
 // InUse returns which images are in use.
 func (s *Service) InUse(ctx context.Context, req *imagepb.InUseRequest) (*imagepb.InUseResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	reply := &imagepb.InUseResponse{}
-	list, next, err := read.Page(req, tx.Deployments(nil, false, read.Limit(req)), read.Same)
+	list, next, err := call.Page(req, tx.Deployments(nil, false, call.PageLimit(req)), call.Same)
 	if err != nil {
 		return nil, err
 	}

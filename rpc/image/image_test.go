@@ -36,7 +36,7 @@ func start(t *testing.T, n int) []imagepb.ImageServiceClient {
 		}
 		peer := func(id string) (grpc.ClientConnInterface, error) { return servers[id].DialNode(nodes[i]), nil }
 		servers[nodes[i]] = f.Serve(image.New(image.Config{
-			Reader: f.Reader(), NodeID: nodes[i], Peer: peer, Logger: hclog.NewNullLogger(), Silence: 2 * time.Second, Patience: 50 * time.Millisecond,
+			State: f.State(), NodeID: nodes[i], Peer: peer, Logger: hclog.NewNullLogger(), Silence: 2 * time.Second, Patience: 50 * time.Millisecond,
 		}))
 		clients = append(clients, imagepb.NewImageServiceClient(servers[nodes[i]].Dial(token)))
 	}

@@ -123,7 +123,7 @@ func (o *offer) ask(ctx context.Context, req *imagepb.Request, send func(*imagep
 // nodes returns the other nodes, for the registries that are connected to them.
 func (s *Service) nodes(ctx context.Context, req *imagepb.Request, copies bool) []source {
 	var list []source
-	for _, node := range s.cfg.Reader.Local(ctx).Nodes() {
+	for _, node := range s.cfg.State.ReadLocal(ctx).Nodes() {
 		if node.GetId() == s.cfg.NodeID {
 			continue
 		}

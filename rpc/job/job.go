@@ -22,7 +22,6 @@ import (
 	"waypoint/protocol"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/rpc/read"
 	"waypoint/session/runner"
 	"waypoint/state"
 )
@@ -44,9 +43,8 @@ type Sealer interface {
 
 // Config holds the dependencies of the service.
 type Config struct {
-	Applier call.Applier
 	Sealer  Sealer
-	Reader  *read.Reader
+	State   *call.State
 	NodeID  string
 	Outputs Outputs
 	// Peer returns a connection to another node.
@@ -109,7 +107,7 @@ func (s *Service) completed(ctx context.Context, spec *jobpb.Spec) (*jobpb.Spec,
 	if call.From(ctx).Caller != policypb.Caller_CALLER_RUNNER || len(spec.GetDeploymentIds()) == 0 {
 		return spec, nil
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -133,14 +131,14 @@ func (s *Service) Cancel(ctx context.Context, req *jobpb.CancelRequest) (*jobpb.
 
 // write applies a command about one job and returns the job as it then is.
 func (s *Service) write(ctx context.Context, id string, kind commandpb.Kind) (*jobpb.Job, error) {
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, kind)
+	rows, err := s.cfg.State.Write(ctx, kind)
 	if err != nil {
 		return nil, err
 	}
 	if rows.GetJob() == nil {
 		return nil, errs.New(errs.NotFound, "job %s has ended and was pruned", id)
 	}
-	tx, job := s.cfg.Reader.Local(ctx), rows.GetJob()
+	tx, job := s.cfg.State.ReadLocal(ctx), rows.GetJob()
 	if tx.Job(id).GetState() != job.GetState() {
 		return public(job, ""), nil // the local state cannot say what this job waits for
 	}
@@ -149,7 +147,7 @@ func (s *Service) write(ctx context.Context, id string, kind commandpb.Kind) (*j
 
 // Get returns a job.
 func (s *Service) Get(ctx context.Context, req *jobpb.GetRequest) (*jobpb.GetResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -170,15 +168,15 @@ func (s *Service) List(ctx context.Context, req *jobpb.ListRequest) (*jobpb.List
 	if err != nil {
 		return nil, err
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	jobs := tx.Jobs(state.JobFilter{
-		Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace(), States: req.GetStates(), Limit: read.Limit(req),
+		Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace(), States: req.GetStates(), Limit: call.PageLimit(req),
 	})
 	answer := &jobpb.ListResponse{}
-	answer.Jobs, answer.NextPageToken, err = read.Page(req, jobs, func(job *jobpb.Job) *jobpb.Job { return s.explained(tx, job) })
+	answer.Jobs, answer.NextPageToken, err = call.Page(req, jobs, func(job *jobpb.Job) *jobpb.Job { return s.explained(tx, job) })
 	return answer, err
 }
 

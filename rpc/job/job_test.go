@@ -60,7 +60,7 @@ type bench struct {
 func newBench(t *testing.T) *bench {
 	b := &bench{Fixture: rpctest.New(t), T: t, outputs: &outputs{calls: make(chan uint64, 100)}}
 	b.server = b.Serve(job.New(job.Config{
-		Applier: b, Sealer: b.Keyring, Reader: b.Reader(), NodeID: b.NodeID, Outputs: b.outputs,
+		Sealer: b.Keyring, State: b.State(), NodeID: b.NodeID, Outputs: b.outputs,
 		Peer: func(string) (grpc.ClientConnInterface, error) { return nil, errs.New(errs.Unavailable, "no peers") },
 		Waiting: func(_ *state.Tx, j *jobpb.Job) string {
 			if j.GetState() == jobpb.State_STATE_QUEUED {

@@ -50,11 +50,11 @@ func (s *Service) Watch(req *jobpb.WatchRequest, stream jobpb.JobService_WatchSe
 func (s *Service) view(ctx context.Context, id string) (*state.Tx, error) {
 	bounded, cancel := context.WithTimeout(ctx, barrierWait)
 	defer cancel()
-	tx, err := s.cfg.Reader.Tx(bounded)
+	tx, err := s.cfg.State.Read(bounded)
 	if err == nil || ctx.Err() != nil {
 		return tx, err
 	}
-	if tx = s.cfg.Reader.Local(ctx); tx.Job(id) == nil {
+	if tx = s.cfg.State.ReadLocal(ctx); tx.Job(id) == nil {
 		return nil, err
 	}
 	return tx, nil
@@ -98,7 +98,7 @@ func (w *watcher) follow(ctx context.Context) error {
 	var last view
 	for {
 		ws := state.NewWatchSet()
-		tx := w.s.cfg.Reader.Local(ctx).Watch(ws)
+		tx := w.s.cfg.State.ReadLocal(ctx).Watch(ws)
 		job := tx.Job(w.id)
 		if job == nil {
 			return errs.New(errs.NotFound, "job %s has been pruned", w.id)

@@ -80,7 +80,7 @@ func (f *follower) run(ctx context.Context) error {
 func (f *follower) watch(ctx context.Context, group *task.Group) error {
 	for first := true; ; first = false {
 		changes := state.NewWatchSet()
-		tx := f.cfg.Reader.Local(ctx).Watch(changes)
+		tx := f.cfg.State.ReadLocal(ctx).Watch(changes)
 		if err := f.update(ctx, group, tx, first); err != nil {
 			return err
 		}

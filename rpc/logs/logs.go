@@ -21,8 +21,8 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/task"
 	"waypoint/protocol"
+	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/rpc/read"
 	"waypoint/state"
 )
 
@@ -44,7 +44,7 @@ type Local interface {
 // Config holds the dependencies and settings of the service. Zero durations
 // mean the defaults.
 type Config struct {
-	Reader *read.Reader
+	State  *call.State
 	NodeID string
 	Local  Local
 	Edge   Lines // the requests that this node's URL service has answered
@@ -130,7 +130,7 @@ func check(req *logspb.StreamRequest) error {
 func (s *Service) view(ctx context.Context) (*state.Tx, string, error) {
 	bounded, cancel := context.WithTimeout(ctx, barrierWait)
 	defer cancel()
-	tx, err := s.cfg.Reader.Tx(bounded)
+	tx, err := s.cfg.State.Read(bounded)
 	switch {
 	case err == nil:
 		return tx, "", nil
@@ -138,7 +138,7 @@ func (s *Service) view(ctx context.Context) (*state.Tx, string, error) {
 		return nil, "", context.Cause(ctx)
 	case errs.Is(err, errs.Unavailable), errs.Is(err, errs.Deadline):
 		s.cfg.Logger.Debug("logs without a current state", "error", err)
-		return s.cfg.Reader.Local(ctx), "no quorum: showing only the instances that this node knows", nil
+		return s.cfg.State.ReadLocal(ctx), "no quorum: showing only the instances that this node knows", nil
 	}
 	return nil, "", err
 }

@@ -37,7 +37,7 @@ func newCluster(t testing.TB, change func(*sessiontest.Config)) *cluster {
 	c.b = sessiontest.NewNode(t, c.f, change)
 	c.a = sessiontest.NewNode(t, c.f, change, func(n *sessiontest.Node) rpctest.Service {
 		return logs.New(logs.Config{
-			Reader: c.f.Reader(), NodeID: n.ID, Local: n, Edge: &n.Requests, Peer: c.peers.Peer, Logger: c.f.Logger,
+			State: c.f.State(), NodeID: n.ID, Local: n, Edge: &n.Requests, Peer: c.peers.Peer, Logger: c.f.Logger,
 			Hold: 20 * time.Millisecond, Heartbeat: 50 * time.Millisecond,
 		})
 	})

@@ -13,7 +13,6 @@ import (
 	"waypoint/errs"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/rpc/read"
 )
 
 // Sealer seals the values of variables; internal/seal's Keyring is one.
@@ -24,9 +23,8 @@ type Sealer interface {
 
 // Config holds the dependencies of the service.
 type Config struct {
-	Reader  *read.Reader
-	Applier call.Applier
-	Sealer  Sealer
+	State  *call.State
+	Sealer Sealer
 }
 
 // Service answers for package waypoint.project.
@@ -65,7 +63,7 @@ func (s *Service) ApplyProject(ctx context.Context, req *projectpb.ApplyProjectR
 		call.From(ctx).Note("repository", source.GetUrl())
 	}
 	apps := slices.Compact(slices.Sorted(slices.Values(req.GetApps())))
-	rows, err := s.cfg.Reader.Apply(ctx, s.cfg.Applier, &commandpb.Command_ProjectApply{
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_ProjectApply{
 		ProjectApply: &commandpb.ProjectApply{Name: req.GetName(), Apps: apps, Variables: variables, DeleteVariables: req.GetDeleteVariables(),
 			Source: source, DeleteSource: req.GetDeleteSource()},
 	})
@@ -75,7 +73,7 @@ func (s *Service) ApplyProject(ctx context.Context, req *projectpb.ApplyProjectR
 	if rows.GetProject() == nil {
 		return nil, missing(req.GetName())
 	}
-	records := s.cfg.Reader.Local(ctx).Meta().NodeVersion >= 3
+	records := s.cfg.State.ReadLocal(ctx).Meta().NodeVersion >= 3
 	return &projectpb.ApplyProjectResponse{Project: public(rows.GetProject()), RecordsVolumes: records}, nil
 }
 
@@ -84,7 +82,7 @@ func (s *Service) GetProject(ctx context.Context, req *projectpb.GetProjectReque
 	if err := names.Check("project", req.GetName()); err != nil {
 		return nil, err
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -101,12 +99,12 @@ func missing(name string) error {
 
 // ListProjects returns all projects, sorted by name.
 func (s *Service) ListProjects(ctx context.Context, req *projectpb.ListProjectsRequest) (*projectpb.ListProjectsResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	answer := &projectpb.ListProjectsResponse{}
-	answer.Projects, answer.NextPageToken, err = read.Page(req, tx.Projects(), public)
+	answer.Projects, answer.NextPageToken, err = call.Page(req, tx.Projects(), public)
 	return answer, err
 }
 
@@ -116,7 +114,7 @@ func (s *Service) DestroyProject(ctx context.Context, req *projectpb.DestroyProj
 		return nil, err
 	}
 	call.From(ctx).Note("project", req.GetName())
-	_, err := call.Apply(ctx, s.cfg.Applier, 0, &commandpb.Command_ProjectDestroy{
+	_, err := s.cfg.State.Write(ctx, &commandpb.Command_ProjectDestroy{
 		ProjectDestroy: &commandpb.ProjectDestroy{Name: req.GetName()},
 	})
 	if err != nil {
@@ -130,7 +128,7 @@ func (s *Service) ListWorkspaces(ctx context.Context, req *projectpb.ListWorkspa
 	if err := names.Optional("project", req.GetProject()); err != nil {
 		return nil, err
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -138,6 +136,6 @@ func (s *Service) ListWorkspaces(ctx context.Context, req *projectpb.ListWorkspa
 		return nil, missing(req.GetProject())
 	}
 	answer := &projectpb.ListWorkspacesResponse{}
-	answer.Workspaces, answer.NextPageToken, err = read.Page(req, tx.Workspaces(req.GetProject()), read.Same)
+	answer.Workspaces, answer.NextPageToken, err = call.Page(req, tx.Workspaces(req.GetProject()), call.Same)
 	return answer, err
 }

@@ -15,7 +15,7 @@ import (
 
 func start(t *testing.T) projectpb.ProjectServiceClient {
 	f := rpctest.New(t)
-	server := f.Serve(project.New(project.Config{Reader: f.Reader(), Applier: f, Sealer: f.Keyring}))
+	server := f.Serve(project.New(project.Config{State: f.State(), Sealer: f.Keyring}))
 	return projectpb.NewProjectServiceClient(server.Dial(f.User))
 }
 
@@ -91,7 +91,7 @@ func TestMissingProjectsAreNamed(t *testing.T) {
 
 func TestValuesOfVariablesAreNeverAnswered(t *testing.T) {
 	f := rpctest.New(t)
-	server := f.Serve(project.New(project.Config{Reader: f.Reader(), Applier: f, Sealer: f.Keyring}))
+	server := f.Serve(project.New(project.Config{State: f.State(), Sealer: f.Keyring}))
 	client, ctx := projectpb.NewProjectServiceClient(server.Dial(f.User)), t.Context()
 	set := &projectpb.ApplyProjectRequest{Name: "shop", Variables: map[string]string{"password": "hunter2", "gone": ""}}
 	if _, err := client.ApplyProject(ctx, set); err != nil {

@@ -21,7 +21,7 @@ import (
 
 func TestCredentialsOfRepositoriesAreSealed(t *testing.T) {
 	f := rpctest.New(t)
-	server := f.Serve(project.New(project.Config{Reader: f.Reader(), Applier: f, Sealer: f.Keyring}))
+	server := f.Serve(project.New(project.Config{State: f.State(), Sealer: f.Keyring}))
 	client := projectpb.NewProjectServiceClient(server.Dial(f.User))
 	request := &projectpb.ApplyProjectRequest{Name: "shop", Source: &gitpb.Source{
 		Url: "https://example.com/a", Path: "/web/", Username: "me", Problem: "forged", Asked: 9,

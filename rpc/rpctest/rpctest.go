@@ -28,7 +28,7 @@ import (
 	"waypoint/internal/seal"
 	"waypoint/internal/token"
 	"waypoint/protocol"
-	"waypoint/rpc/read"
+	"waypoint/rpc/call"
 	"waypoint/state"
 	"waypoint/version"
 )
@@ -36,7 +36,7 @@ import (
 // term is that of every entry.
 const term = 1
 
-// Fixture is one node in memory. It implements call.Applier.
+// Fixture is one node in memory. It implements call.Consensus.
 type Fixture struct {
 	Store     *state.Store
 	FSM       *fsm.FSM
@@ -130,8 +130,8 @@ func (f *Fixture) CAFingerprint() string {
 	return protocol.Fingerprint(f.CA.cert.Raw)
 }
 
-// Reader returns a reader of the state.
-func (f *Fixture) Reader() *read.Reader { return read.New(f.Store, f.ReadBarrier) }
+// State returns the state for services.
+func (f *Fixture) State() *call.State { return call.NewState(f.Store, f) }
 
 // Apply applies a command as a separate entry.
 func (f *Fixture) Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error) {
@@ -215,7 +215,7 @@ func (f *Fixture) OnApply(hook func(*commandpb.Command) error) {
 	f.applied = hook
 }
 
-// ReadBarrier is a read.ReadBarrier. It calls the hook set with OnReadBarrier, if any.
+// ReadBarrier calls the hook set with OnReadBarrier, if any.
 func (f *Fixture) ReadBarrier(ctx context.Context) error {
 	f.mu.Lock()
 	hook := f.readBarrier

@@ -13,7 +13,6 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/protocol"
 	"waypoint/rpc/call"
-	"waypoint/rpc/read"
 	"waypoint/session/runner"
 )
 
@@ -32,9 +31,8 @@ type Keyring interface {
 
 // Config holds the dependencies of the service.
 type Config struct {
-	Applier call.Applier
 	Keyring Keyring
-	Reader  *read.Reader
+	State   *call.State
 	Runners Runners
 }
 
@@ -52,7 +50,7 @@ func (s *Service) Register(r grpc.ServiceRegistrar) { runnerpb.RegisterRunnerSer
 
 // List returns the runners that are attached, or all that are remembered.
 func (s *Service) List(ctx context.Context, req *runnerpb.ListRequest) (*runnerpb.ListResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +58,7 @@ func (s *Service) List(ctx context.Context, req *runnerpb.ListRequest) (*runnerp
 		return !req.GetAll() && row.GetState() != runnerpb.State_STATE_ATTACHED
 	})
 	answer := &runnerpb.ListResponse{}
-	answer.Runners, answer.NextPageToken, err = read.Page(req, rows, read.Same)
+	answer.Runners, answer.NextPageToken, err = call.Page(req, rows, call.Same)
 	return answer, err
 }
 

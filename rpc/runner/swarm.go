@@ -18,7 +18,7 @@ import (
 
 // GetSwarm returns what is known about the swarm.
 func (s *Service) GetSwarm(ctx context.Context, req *runnerpb.GetSwarmRequest) (*runnerpb.GetSwarmResponse, error) {
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (s *Service) SetSwarm(ctx context.Context, req *runnerpb.SetSwarmRequest) (
 	if swarm.GetId() == "" || len(swarm.GetManagers()) == 0 || swarm.GetJoinToken() == "" {
 		return nil, errs.New(errs.Invalid, "the swarm needs an ID, managers and a join token")
 	}
-	tx, err := s.cfg.Reader.Tx(ctx)
+	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func (s *Service) SetSwarm(ctx context.Context, req *runnerpb.SetSwarmRequest) (
 	if err != nil {
 		return nil, err
 	}
-	_, err = call.Apply(ctx, s.cfg.Applier, 0, &commandpb.Command_SwarmSet{SwarmSet: &commandpb.SwarmSet{Fence: req.GetFence(), Sealed: sealed}})
+	_, err = s.cfg.State.Write(ctx, &commandpb.Command_SwarmSet{SwarmSet: &commandpb.SwarmSet{Fence: req.GetFence(), Sealed: sealed}})
 	return &runnerpb.SetSwarmResponse{}, err
 }
 

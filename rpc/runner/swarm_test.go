@@ -19,7 +19,7 @@ const joinToken = "SWMTKN-1-secret"
 
 func TestOnlyJobsAboutTheSwarmGetTheJoinToken(t *testing.T) {
 	f := rpctest.New(t)
-	server := f.Serve(runner.New(runner.Config{Applier: f, Keyring: f.Keyring, Reader: f.Reader()}))
+	server := f.Serve(runner.New(runner.Config{Keyring: f.Keyring, State: f.State()}))
 	_, token := f.Token(authpb.TokenKind_TOKEN_KIND_RUNNER, "runner")
 	fence, text := f.Job(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_SWARM})
 	other, strange := f.Job(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_NOOP})

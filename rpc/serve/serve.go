@@ -29,7 +29,6 @@ import (
 	"waypoint/protocol"
 	"waypoint/rpc/audit"
 	"waypoint/rpc/policy"
-	"waypoint/rpc/read"
 	"waypoint/state"
 )
 
@@ -63,8 +62,9 @@ type Peers interface {
 // Config configures a server. All fields without a documented default are
 // required.
 type Config struct {
-	Store       *state.Store
-	ReadBarrier read.ReadBarrier
+	Store *state.Store
+	// ReadBarrier is that of call.Consensus.
+	ReadBarrier func(context.Context) error
 	Peers       Peers
 	// Credentials handshake connections. For a certificate to count, AuthInfo must
 	// be credentials.TLSInfo or have the methods of unauthenticatedConn, which limit a connection.

@@ -10,13 +10,12 @@ import (
 
 	"waypoint/api/versionpb"
 	"waypoint/rpc/call"
-	"waypoint/rpc/read"
 	"waypoint/version"
 )
 
 // Config holds the dependencies of the service.
 type Config struct {
-	Reader  *read.Reader
+	State   *call.State
 	NodeID  string
 	Servers func() []string // addresses of all members
 }
@@ -36,7 +35,7 @@ func (s *Service) Register(r grpc.ServiceRegistrar) { versionpb.RegisterVersionS
 // Get returns this node's release and protocol versions. It reads local state
 // only.
 func (s *Service) Get(ctx context.Context, _ *versionpb.GetRequest) (*versionpb.GetResponse, error) {
-	tx := s.cfg.Reader.Local(ctx)
+	tx := s.cfg.State.ReadLocal(ctx)
 	reply := &versionpb.GetResponse{
 		Build:     version.Build(),
 		ClusterId: tx.Meta().ClusterID,

@@ -12,7 +12,7 @@ import (
 
 func TestAnonymousCallersGetTheVersions(t *testing.T) {
 	f := rpctest.New(t)
-	server := f.Serve(version.New(version.Config{Reader: f.Reader(), NodeID: f.NodeID, Servers: f.Servers}))
+	server := f.Serve(version.New(version.Config{State: f.State(), NodeID: f.NodeID, Servers: f.Servers}))
 	for name, conn := range map[string]versionpb.VersionClient{
 		"no headers": versionpb.NewVersionClient(server.DialBare()),
 		"bad token":  versionpb.NewVersionClient(server.Dial("garbage")),
@@ -29,7 +29,7 @@ func TestAnonymousCallersGetTheVersions(t *testing.T) {
 
 func TestCallersWithATokenGetTheMembers(t *testing.T) {
 	f := rpctest.New(t)
-	server := f.Serve(version.New(version.Config{Reader: f.Reader(), NodeID: f.NodeID, Servers: f.Servers}))
+	server := f.Serve(version.New(version.Config{State: f.State(), NodeID: f.NodeID, Servers: f.Servers}))
 	row, token := f.Token(authpb.TokenKind_TOKEN_KIND_RUNNER, "builder")
 	conn := versionpb.NewVersionClient(server.Dial(token))
 	answer, err := conn.Get(t.Context(), &versionpb.GetRequest{})

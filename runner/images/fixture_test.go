@@ -50,7 +50,7 @@ func newNodes(t *testing.T, n int) *nodes {
 		}
 		peer := func(other string) (grpc.ClientConnInterface, error) { return c.servers[other].DialNode(id), nil }
 		c.ids = append(c.ids, id)
-		c.servers[id] = c.Serve(image.New(image.Config{Reader: c.Reader(), NodeID: id, Peer: peer, Logger: hclog.NewNullLogger()}))
+		c.servers[id] = c.Serve(image.New(image.Config{State: c.State(), NodeID: id, Peer: peer, Logger: hclog.NewNullLogger()}))
 	}
 	return c
 }

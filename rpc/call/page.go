@@ -1,4 +1,4 @@
-package read
+package call
 
 import (
 	"encoding/base64"
@@ -22,8 +22,8 @@ type PageRequest interface {
 	GetPageToken() string
 }
 
-// Limit returns how many rows of a list Page needs to answer a request; 0: all.
-func Limit(req PageRequest) int {
+// PageLimit returns how many rows of a list Page needs to answer a request; 0: all.
+func PageLimit(req PageRequest) int {
 	if req.GetPageSize() == 0 || req.GetPageToken() != "" {
 		return 0
 	}

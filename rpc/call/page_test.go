@@ -1,4 +1,4 @@
-package read_test
+package call_test
 
 import (
 	"fmt"
@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"waypoint/api/projectpb"
-	"waypoint/rpc/read"
+	"waypoint/rpc/call"
 )
 
 func projects(names ...string) []*projectpb.Project {
@@ -28,11 +28,11 @@ func TestPagesContinueAfterTheLastRow(t *testing.T) {
 		{projects("a", "b", "d", "e", "f"), "[d e]", true}, // the last one has gone, and another has come
 		{projects("a", "b", "f"), "[f]", false},
 	} {
-		if limit := read.Limit(req); limit > 0 {
+		if limit := call.PageLimit(req); limit > 0 {
 			step.rows = step.rows[:min(limit, len(step.rows))]
 		}
 		var names []string
-		page, next, err := read.Page(req, step.rows, read.Same)
+		page, next, err := call.Page(req, step.rows, call.Same)
 		for _, p := range page {
 			names = append(names, p.GetName())
 		}
@@ -47,7 +47,7 @@ func TestALargeRowIsAPage(t *testing.T) {
 	large := slices.Repeat([]*projectpb.App{{Name: "0123456789"}}, 250_000) // 3 MB
 	rows := projects("a", "b")
 	rows[0].Apps, rows[1].Apps = large, large
-	page, next, err := read.Page(&projectpb.ListProjectsRequest{}, rows, read.Same)
+	page, next, err := call.Page(&projectpb.ListProjectsRequest{}, rows, call.Same)
 	if err != nil || len(page) != 1 || next == "" {
 		t.Errorf("got %d rows, next %q, %v", len(page), next, err)
 	}

@@ -1,4 +1,4 @@
-package read_test
+package call_test
 
 import (
 	"context"
@@ -10,31 +10,37 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/rpc/call"
-	"waypoint/rpc/read"
 	"waypoint/rpc/rpctest"
 	"waypoint/state"
 )
 
 func TestReadsAreFreshUnlessStale(t *testing.T) {
 	f := rpctest.New(t)
-	reader := f.Reader()
-	if _, err := reader.Tx(t.Context()); err != nil {
+	if _, err := f.State().Read(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	f.OnReadBarrier(func(context.Context) error { return errs.New(errs.Unavailable, "no quorum") })
-	if _, err := reader.Tx(t.Context()); !errs.Is(err, errs.Unavailable) {
+	if _, err := f.State().Read(t.Context()); !errs.Is(err, errs.Unavailable) {
 		t.Errorf("fresh read without a quorum: %v", err)
 	}
-	if _, err := reader.Tx(call.With(t.Context(), &call.Info{Stale: true})); err != nil {
+	if _, err := f.State().Read(call.With(t.Context(), &call.Info{Stale: true})); err != nil {
 		t.Errorf("stale read without a quorum: %v", err)
 	}
 }
 
-// applier answers every command with the same result.
-type applier struct{ result *commandpb.Result }
+// leader answers every command with the same result.
+type leader struct {
+	call.Consensus
+	result *commandpb.Result
+}
 
-func (a applier) Apply(context.Context, *commandpb.Command) (*commandpb.Result, error) {
-	return a.result, nil
+func (l leader) Apply(context.Context, *commandpb.Command) (*commandpb.Result, error) {
+	return l.result, nil
+}
+
+// lagging returns the state of a node that never applies what the leader has answered.
+func lagging(result *commandpb.Result) *call.State {
+	return call.NewState(state.New(), leader{result: result})
 }
 
 var submit = &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{
@@ -42,38 +48,45 @@ var submit = &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{
 }}
 
 func TestAWriteIsAnsweredFromItsResult(t *testing.T) {
-	reader := read.New(state.New(), nil) // which has not applied the command
 	answer := &commandpb.Rows{Job: &jobpb.Job{Id: "j1"}}
-	rows, err := reader.Apply(t.Context(), applier{&commandpb.Result{Index: 7, Rows: answer}}, submit)
+	rows, err := lagging(&commandpb.Result{Index: 7, Rows: answer}).Write(t.Context(), submit)
 	if err != nil || rows != answer {
 		t.Errorf("%v, %v", rows, err)
+	}
+}
+
+func TestHighestWriteIsObservedWithoutWaitingForIt(t *testing.T) {
+	info := &call.Info{}
+	for _, index := range []uint64{7, 3} {
+		_, err := lagging(&commandpb.Result{Index: index}).Write(call.With(t.Context(), info), &commandpb.Command_Noop{})
+		if err != nil || info.Observed() != 7 {
+			t.Errorf("after index %d: observed %d, %v", index, info.Observed(), err)
+		}
 	}
 }
 
 func TestARetryReadsTheRow(t *testing.T) {
 	f := rpctest.New(t)
 	ctx := call.With(t.Context(), &call.Info{TokenID: commandpb.NodeTokenID(f.NodeID), RequestID: ids.New()})
-	first, err := f.Reader().Apply(ctx, f, submit)
+	first, err := f.State().Write(ctx, submit)
 	if err != nil || first.GetJob().GetState() != jobpb.State_STATE_QUEUED {
 		t.Fatalf("%v, %v", first, err)
 	}
 	f.Do(&commandpb.Command_JobCancel{JobCancel: &commandpb.JobCancel{Id: "j1"}})
-	again, err := f.Reader().Apply(ctx, f, submit)
+	again, err := f.State().Write(ctx, submit)
 	if err != nil || again.GetJob().GetState() != jobpb.State_STATE_CANCELED {
 		t.Errorf("%v, %v", again, err)
 	}
 }
 
 func TestARetryWhoseRowIsNotHereIsNotDenied(t *testing.T) {
-	reader := read.New(state.New(), nil)
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := reader.Apply(gone, applier{&commandpb.Result{Index: 1}}, submit); !errs.Is(err, errs.Canceled) {
+	if _, err := lagging(&commandpb.Result{Index: 1}).Write(gone, submit); !errs.Is(err, errs.Canceled) {
 		t.Errorf("a canceled call: %v", err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		reader := read.New(state.New(), nil)
-		_, err := reader.Apply(t.Context(), applier{&commandpb.Result{Index: 1}}, submit)
+		_, err := lagging(&commandpb.Result{Index: 1}).Write(t.Context(), submit)
 		if !errs.Is(err, errs.OutcomeUnknown) {
 			t.Errorf("%v (%v); unavailable would say that nothing was written", err, errs.KindOf(err))
 		}

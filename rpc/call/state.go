@@ -1,0 +1,96 @@
+package call
+
+import (
+	"context"
+	"time"
+
+	"waypoint/api/commandpb"
+	"waypoint/errs"
+	"waypoint/fsm"
+	"waypoint/state"
+)
+
+// appliedWait bounds how long a call waits until this node has applied its write.
+const appliedWait = 5 * time.Second
+
+// Consensus is how this node agrees with the others; package cluster/consensus implements it.
+type Consensus interface {
+	// ReadBarrier returns once the local state contains every write that any node
+	// acknowledged before the call. Without a quorum it fails with KIND_UNAVAILABLE.
+	ReadBarrier(ctx context.Context) error
+	// Apply applies a command to the cluster's state. Refusals and failures are
+	// both errors of package errs; the result's Index is set.
+	Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error)
+}
+
+// State is the replicated state, as the call in a context may read and write it.
+type State struct {
+	store     *state.Store
+	consensus Consensus
+}
+
+// NewState returns the state of which store is this node's copy.
+func NewState(store *state.Store, consensus Consensus) *State {
+	return &State{store: store, consensus: consensus}
+}
+
+// Read returns a view that contains every write acknowledged before the call, or
+// the local state as it is if the call allows stale data. Objects that the caller may not
+// know of are not in it.
+func (s *State) Read(ctx context.Context) (*state.Tx, error) {
+	if !From(ctx).Stale {
+		if err := s.consensus.ReadBarrier(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return s.ReadLocal(ctx), nil
+}
+
+// ReadLocal is Read without the read barrier, for watches and for what must work without a
+// quorum. The view may be stale.
+func (s *State) ReadLocal(ctx context.Context) *state.Tx {
+	return s.store.Read().For(From(ctx).Scope)
+}
+
+// Write applies the call's one command under its request id and token, and returns the
+// rows that it changed, if fsm.Rows has any for its kind. They are part of the result,
+// except for a retry: then Write reads them from the state, and rows removed in the
+// meantime are missing.
+func (s *State) Write(ctx context.Context, kind commandpb.Kind) (*commandpb.Rows, error) {
+	info := From(ctx)
+	result, err := s.consensus.Apply(ctx, &commandpb.Command{RequestId: info.RequestID, TokenId: info.TokenID, Kind: kind})
+	if err != nil {
+		return nil, err
+	}
+	info.Observe(result.GetIndex())
+	if result.GetRows() != nil {
+		return result.GetRows(), nil
+	}
+	if fsm.Rows(s.store.Read(), kind) == nil {
+		return nil, nil // a kind without rows need not wait for this node
+	}
+	tx, err := s.at(ctx, result.GetIndex())
+	if err != nil {
+		return nil, err
+	}
+	return fsm.Rows(tx, kind), nil
+}
+
+// at returns a view that contains the write at the given index. If this node does
+// not apply it in time, at returns errs.OutcomeUnknown.
+func (s *State) at(ctx context.Context, index uint64) (*state.Tx, error) {
+	epoch, here := s.store.Index()
+	if here >= index {
+		return s.store.Read(), nil
+	}
+	bounded, cancel := context.WithTimeout(ctx, appliedWait)
+	defer cancel()
+	if err := s.store.WaitIndex(bounded, epoch, index); err != nil {
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		return nil, errs.New(errs.OutcomeUnknown, // not Unavailable, which means that nothing was written
+			"the change was applied, but this node has not caught up with it within %s: read it from another node: %w", appliedWait, err)
+	}
+	return s.store.Read(), nil
+}
