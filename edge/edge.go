@@ -150,10 +150,10 @@ func (e *Edge) RunRedirect(ctx context.Context, listener net.Listener) error {
 
 func (e *Edge) listen(ctx context.Context, server *http.Server, listener net.Listener) error {
 	server.BaseContext = func(net.Listener) context.Context { return ctx }
-	port := e.newPort(listener)
+	clients := e.newClientListener(listener)
 	var accepting task.WaitGroup
-	accepting.Go(func() { port.run(ctx) })
-	err := server.Serve(port) // it closes the port
+	accepting.Go(func() { clients.run(ctx) })
+	err := server.Serve(clients) // it closes the listener
 	accepting.Wait()
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil

@@ -6,7 +6,7 @@ import (
 )
 
 func buildTable() *table[*deploymentpb.Build] {
-	return operationTable[*deploymentpb.Build]("builds")
+	return historyTable[*deploymentpb.Build]("builds")
 }
 
 func artifactTable() *table[*deploymentpb.Artifact] {

@@ -6,7 +6,7 @@ import (
 )
 
 func deploymentTable() *table[*deploymentpb.Deployment] {
-	return operationTable[*deploymentpb.Deployment]("deployments")
+	return historyTable[*deploymentpb.Deployment]("deployments")
 }
 
 type deploymentQueries struct{ *reader }

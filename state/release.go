@@ -6,7 +6,7 @@ import (
 )
 
 func releaseTable() *table[*deploymentpb.Release] {
-	return operationTable[*deploymentpb.Release]("releases")
+	return historyTable[*deploymentpb.Release]("releases")
 }
 
 type releaseQueries struct{ *reader }

@@ -56,34 +56,34 @@ type Config struct {
 // killed. Everything that Run starts ends with it, except for a read from standard
 // input and, after an early end, a write of output, which cannot be interrupted.
 func Run(ctx context.Context, api execpb.ExecClient, cfg Config) (code int, err error) {
-	s := newSession(api, cfg)
+	c := newRemoteCommand(api, cfg)
 	over, written := make(chan struct{}), make(chan struct{})
 	var watching sync.WaitGroup
-	watching.Go(func() { s.watchSignals(over) })
+	watching.Go(func() { c.watchSignals(over) })
 	go func() {
 		defer close(written)
-		s.writeOutput()
+		c.writeOutput()
 	}()
 	if cfg.Open.GetStdin() {
-		go s.readInput()
+		go c.readInput()
 	}
-	stop := context.AfterFunc(ctx, func() { s.abort(errs.New(errs.Canceled, "exec: %w", context.Cause(ctx))) })
-	err = s.carry(ctx)
-	s.finish()
-	s.awaitOutput(written)
+	stop := context.AfterFunc(ctx, func() { c.abort(errs.New(errs.Canceled, "exec: %w", context.Cause(ctx))) })
+	err = c.carry(ctx)
+	c.finish()
+	c.awaitOutput(written)
 	stop()
 	close(over)
 	watching.Wait()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.failure != nil {
-		err = s.failure
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.failure != nil {
+		err = c.failure
 	}
-	return int(s.exit.GetCode()), err
+	return int(c.exit.GetCode()), err
 }
 
-// session is one command in one instance. One stream at a time carries it.
-type session struct {
+// remoteCommand is the client's end of a session. One stream at a time carries it.
+type remoteCommand struct {
 	api    execpb.ExecClient
 	cfg    Config
 	open   *execpb.Open
@@ -110,32 +110,32 @@ type piece struct {
 	output int // 0: standard output, 1: standard error
 }
 
-func newSession(api execpb.ExecClient, cfg Config) *session {
-	s := &session{api: api, cfg: cfg, open: cfg.Open, done: make(chan struct{}), failed: make(chan struct{})}
-	if s.open.GetSessionId() == "" {
-		s.open.SessionId = ids.New()
+func newRemoteCommand(api execpb.ExecClient, cfg Config) *remoteCommand {
+	c := &remoteCommand{api: api, cfg: cfg, open: cfg.Open, done: make(chan struct{}), failed: make(chan struct{})}
+	if c.open.GetSessionId() == "" {
+		c.open.SessionId = ids.New()
 	}
-	s.changed.L = &s.mu
-	return s
+	c.changed.L = &c.mu
+	return c
 }
 
 // carry opens one stream after another until the session has ended or cannot be
 // resumed.
-func (s *session) carry(ctx context.Context) error {
+func (c *remoteCommand) carry(ctx context.Context) error {
 	pause := backoff.New(minPause, maxPause)
 	var lost time.Time // when the last working stream was lost; zero: there was none
 	for {
-		worked, err := s.useStream(ctx, lost)
-		if s.ended() {
+		worked, err := c.useStream(ctx, lost)
+		if c.ended() {
 			return nil
 		}
-		if err := s.permanent(err); err != nil {
+		if err := c.permanent(err); err != nil {
 			return err
 		}
 		if worked || lost.IsZero() {
 			lost = time.Now()
 			pause.Reset()
-			notice := time.AfterFunc(noticeDelay, s.notifyInterruption)
+			notice := time.AfterFunc(noticeDelay, c.notifyInterruption)
 			defer notice.Stop()
 		}
 		left := time.Until(lost.Add(protocol.ExecResumeTimeout))
@@ -153,12 +153,12 @@ type refusedError struct{ error }
 
 // permanent returns the error of a session that cannot continue after this error of
 // its stream; nil if it can.
-func (s *session) permanent(err error) error {
+func (c *remoteCommand) permanent(err error) error {
 	var refused refusedError
 	switch {
 	case errors.As(err, &refused):
 		return fmt.Errorf("exec: %w", refused.error)
-	case s.opened == nil:
+	case c.opened == nil:
 		return err // nothing was started, and the server's message says so
 	case !retryable(err):
 		return fmt.Errorf("exec: %w", err)
@@ -167,20 +167,20 @@ func (s *session) permanent(err error) error {
 }
 
 // notifyInterruption tells the user that the session is interrupted, if it still is.
-func (s *session) notifyInterruption() {
-	s.mu.Lock()
-	interrupted := s.stream == nil || s.stream.openedAt.IsZero()
-	s.mu.Unlock()
-	if interrupted && s.cfg.Notice != nil {
-		s.cfg.Notice("Connection lost; resuming the session ...")
+func (c *remoteCommand) notifyInterruption() {
+	c.mu.Lock()
+	interrupted := c.stream == nil || c.stream.openedAt.IsZero()
+	c.mu.Unlock()
+	if interrupted && c.cfg.Notice != nil {
+		c.cfg.Notice("Connection lost; resuming the session ...")
 	}
 }
 
 // ended reports whether the command has exited or we have ended the session.
-func (s *session) ended() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.exit != nil || s.failure != nil
+func (c *remoteCommand) ended() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.exit != nil || c.failure != nil
 }
 
 func retryable(err error) bool {
@@ -188,49 +188,49 @@ func retryable(err error) bool {
 }
 
 // abort closes the session, which kills its command, without waiting for it.
-func (s *session) abort(cause error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.failure == nil && (s.exit == nil || s.waiting() > 0) {
-		s.failure = cause
-		close(s.failed)
+func (c *remoteCommand) abort(cause error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.failure == nil && (c.exit == nil || c.waiting() > 0) {
+		c.failure = cause
+		close(c.failed)
 	}
-	if s.stream != nil {
-		time.AfterFunc(closeWait, s.stream.cancel)
+	if c.stream != nil {
+		time.AfterFunc(closeWait, c.stream.cancel)
 	}
-	s.changed.Broadcast()
+	c.changed.Broadcast()
 }
 
 // awaitOutput waits until all output is written. After abort it waits only briefly
 // and then drops the rest.
-func (s *session) awaitOutput(written <-chan struct{}) {
+func (c *remoteCommand) awaitOutput(written <-chan struct{}) {
 	select {
 	case <-written:
 		return
-	case <-s.failed:
+	case <-c.failed:
 	}
 	timer := time.NewTimer(closeWait)
 	defer timer.Stop()
 	select {
 	case <-written:
 	case <-timer.C:
-		s.mu.Lock()
-		s.unwritten = nil
-		s.mu.Unlock()
+		c.mu.Lock()
+		c.unwritten = nil
+		c.mu.Unlock()
 	}
 }
 
 // finish lets the other goroutines end when their work is done.
-func (s *session) finish() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	close(s.done)
-	s.changed.Broadcast()
+func (c *remoteCommand) finish() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	close(c.done)
+	c.changed.Broadcast()
 }
 
-func (s *session) finished() bool {
+func (c *remoteCommand) finished() bool {
 	select {
-	case <-s.done:
+	case <-c.done:
 		return true
 	default:
 		return false
@@ -238,4 +238,4 @@ func (s *session) finished() bool {
 }
 
 // waiting returns how many bytes of output are received but not written.
-func (s *session) waiting() int { return s.outputs[0].Waiting() + s.outputs[1].Waiting() }
+func (c *remoteCommand) waiting() int { return c.outputs[0].Waiting() + c.outputs[1].Waiting() }

@@ -29,8 +29,8 @@ func (f *frames) Recv() (*execpb.Output, error) {
 func (f *frames) Send(*execpb.Input) error { return nil }
 
 // talking is a session with ten bytes of input and a stream.
-func talking(outs ...*execpb.Output) (*session, *stream) {
-	s := newSession(nil, Config{Open: &execpb.Open{InstanceId: "i1", Argv: []string{"cat"}, Stdin: true}})
+func talking(outs ...*execpb.Output) (*remoteCommand, *stream) {
+	s := newRemoteCommand(nil, Config{Open: &execpb.Open{InstanceId: "i1", Argv: []string{"cat"}, Stdin: true}})
 	s.input.Write([]byte("0123456789"))
 	l := &stream{raw: &frames{left: outs}, cancel: func() {}}
 	s.stream = l

@@ -13,15 +13,15 @@ import (
 )
 
 // readInput reads standard input. It pauses while the window is full.
-func (s *session) readInput() {
+func (c *remoteCommand) readInput() {
 	buffer := make([]byte, window.MaxBlock)
-	for s.awaitInputRoom() {
-		n, err := s.cfg.Stdin.Read(buffer)
-		s.mu.Lock()
-		s.input.Write(buffer[:n])
-		s.inputEOF = err != nil
-		s.changed.Broadcast()
-		s.mu.Unlock()
+	for c.awaitInputRoom() {
+		n, err := c.cfg.Stdin.Read(buffer)
+		c.mu.Lock()
+		c.input.Write(buffer[:n])
+		c.inputEOF = err != nil
+		c.changed.Broadcast()
+		c.mu.Unlock()
 		if err != nil {
 			return
 		}
@@ -29,62 +29,62 @@ func (s *session) readInput() {
 }
 
 // awaitInputRoom waits until there is room for another block; false at the end.
-func (s *session) awaitInputRoom() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for s.input.Buffered() > window.Size-window.MaxBlock && !s.finished() {
-		s.changed.Wait()
+func (c *remoteCommand) awaitInputRoom() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.input.Buffered() > window.Size-window.MaxBlock && !c.finished() {
+		c.changed.Wait()
 	}
-	return !s.finished()
+	return !c.finished()
 }
 
 // writeOutput writes output in the order in which it came, until the session has
 // ended and all is written.
-func (s *session) writeOutput() {
+func (c *remoteCommand) writeOutput() {
 	for {
-		p, ok := s.nextOutput()
+		p, ok := c.nextOutput()
 		if !ok {
 			return
 		}
-		to := s.cfg.Stdout
+		to := c.cfg.Stdout
 		if p.output == 1 {
-			to = s.cfg.Stderr
+			to = c.cfg.Stderr
 		}
 		if _, err := to.Write(p.data); err != nil {
-			s.abort(fmt.Errorf("exec: write output: %w", err))
+			c.abort(fmt.Errorf("exec: write output: %w", err))
 			return
 		}
-		s.outputWritten(p)
+		c.outputWritten(p)
 	}
 }
 
-func (s *session) nextOutput() (piece, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for len(s.unwritten) == 0 {
-		if s.finished() {
+func (c *remoteCommand) nextOutput() (piece, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for len(c.unwritten) == 0 {
+		if c.finished() {
 			return piece{}, false
 		}
-		s.changed.Wait()
+		c.changed.Wait()
 	}
-	p := s.unwritten[0]
-	s.unwritten[0] = piece{}
-	s.unwritten = s.unwritten[1:]
+	p := c.unwritten[0]
+	c.unwritten[0] = piece{}
+	c.unwritten = c.unwritten[1:]
 	return p, true
 }
 
-func (s *session) outputWritten(p piece) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.outputs[p.output].Consume(len(p.data))
-	if s.stream != nil && s.outputs[0].Unacked()+s.outputs[1].Unacked() >= window.AckInterval {
-		s.stream.ackDue = true
+func (c *remoteCommand) outputWritten(p piece) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.outputs[p.output].Consume(len(p.data))
+	if c.stream != nil && c.outputs[0].Unacked()+c.outputs[1].Unacked() >= window.AckInterval {
+		c.stream.ackDue = true
 	}
-	s.changed.Broadcast()
+	c.changed.Broadcast()
 }
 
 // watchSignals forwards signals and sends pings until over is closed.
-func (s *session) watchSignals(over <-chan struct{}) {
+func (c *remoteCommand) watchSignals(over <-chan struct{}) {
 	interrupts := 0
 	ping := time.NewTicker(protocol.Heartbeat)
 	defer ping.Stop()
@@ -92,38 +92,38 @@ func (s *session) watchSignals(over <-chan struct{}) {
 		select {
 		case <-over:
 			return
-		case sig := <-s.cfg.Signals:
+		case sig := <-c.cfg.Signals:
 			if sig == syscall.SIGINT || sig == syscall.SIGTERM {
 				interrupts++
 			}
 			if interrupts >= maxInterrupts {
-				s.abort(errs.New(errs.Canceled, "exec: interrupted; the command may run for a few more seconds"))
+				c.abort(errs.New(errs.Canceled, "exec: interrupted; the command may run for a few more seconds"))
 				continue
 			}
-			s.forward(sig)
+			c.forward(sig)
 		case <-ping.C:
-			s.mu.Lock()
-			if s.stream != nil {
-				s.stream.pingDue = true
+			c.mu.Lock()
+			if c.stream != nil {
+				c.stream.pingDue = true
 			}
-			s.changed.Broadcast()
-			s.mu.Unlock()
+			c.changed.Broadcast()
+			c.mu.Unlock()
 		}
 	}
 }
 
 // forward queues a signal for the command. Without a stream signals wait, up to
 // maxSignals of them.
-func (s *session) forward(sig os.Signal) {
+func (c *remoteCommand) forward(sig os.Signal) {
 	number, _ := sig.(syscall.Signal)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.changed.Broadcast()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.changed.Broadcast()
 	if sig == syscall.SIGWINCH {
-		s.resized = s.cfg.Size != nil
+		c.resized = c.cfg.Size != nil
 		return
 	}
-	if len(s.signals) < maxSignals {
-		s.signals = append(s.signals, &execpb.Input{Kind: &execpb.Input_Signal{Signal: int32(number)}})
+	if len(c.signals) < maxSignals {
+		c.signals = append(c.signals, &execpb.Input{Kind: &execpb.Input_Signal{Signal: int32(number)}})
 	}
 }

@@ -33,8 +33,8 @@ const (
 // not be written.
 var errFilesMissing = errors.New("some configuration files could not be written")
 
-// attempt is the current attempt to start the child.
-type attempt struct {
+// pendingStart is a start of the child that waits for its files, or to be retried.
+type pendingStart struct {
 	settings *settings
 	final    bool // there are no other settings to fall back to
 	retries  int  // since the last child
@@ -52,7 +52,7 @@ func (s *supervisor) start() {
 // starts it when the files take too long.
 func (s *supervisor) startWith(settings *settings, final bool) {
 	alreadyWaiting := s.phase == writingFiles && !final
-	s.phase, s.attempt.settings, s.attempt.final = writingFiles, settings, final
+	s.phase, s.pending.settings, s.pending.final = writingFiles, settings, final
 	switch {
 	case !s.files.update(&fileUpdate{settings: settings, rewrite: true}):
 		s.launch()
@@ -99,7 +99,7 @@ func (s *supervisor) handleFilesLate() {
 
 func (s *supervisor) launch() {
 	s.timer.Stop()
-	settings := s.attempt.settings
+	settings := s.pending.settings
 	child, err := s.startProcess(settings)
 	if err != nil {
 		s.fallBack(err)
@@ -108,7 +108,7 @@ func (s *supervisor) launch() {
 	s.phase, s.child, s.paused, s.group = running, child, false, processGroup{Group: child.Group}
 	s.starts++
 	s.startedAt = time.Now()
-	s.attempt.retries = 0
+	s.pending.retries = 0
 	delete(s.logged, "start")
 	delete(s.logged, "settings")
 	s.configs.childStarted(settings)
@@ -134,10 +134,10 @@ func (s *supervisor) startProcess(settings *settings) (*Process, error) {
 // fallBack handles a failed start: it retries if the cause may pass, tries older
 // settings, or gives up.
 func (s *supervisor) fallBack(err error) {
-	tried, previous, base := s.attempt.settings, s.configs.current, s.configs.base
+	tried, previous, base := s.pending.settings, s.configs.current, s.configs.base
 	switch {
 	case s.retry(err):
-	case s.attempt.final:
+	case s.pending.final:
 		s.giveUp(err)
 	case previous != nil && !tried.equal(previous):
 		s.configs.failed = tried
@@ -157,10 +157,10 @@ func (s *supervisor) fallBack(err error) {
 func (s *supervisor) retry(err error) bool {
 	temporary := errors.Is(err, syscall.EAGAIN) || errors.Is(err, syscall.ENOMEM) || errors.Is(err, syscall.ETXTBSY)
 	first := s.starts == 0
-	if !temporary || first && s.attempt.retries+1 >= firstAttempts {
+	if !temporary || first && s.pending.retries+1 >= firstAttempts {
 		return false
 	}
-	s.attempt.retries++
+	s.pending.retries++
 	s.phase = waitingForConfig
 	s.logOnce("start", "cannot start the command, retrying: %v", err)
 	if first {

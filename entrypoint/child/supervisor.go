@@ -78,7 +78,7 @@ type supervisor struct {
 	child   *Process          // nil: not running
 	paused  bool              // the child was last seen stopped, as by Ctrl-Z
 	group   processGroup
-	attempt attempt
+	pending pendingStart
 	starts  uint32 // of the child so far
 	port    uint32 // of the newest child; 0: none
 	result  Result
@@ -196,7 +196,7 @@ func (s *supervisor) handleTimeout() {
 	case s.phase == writingFiles || s.phase == running:
 		s.handleFilesLate()
 	case s.phase != waitingForConfig:
-	case s.configs.received() || s.starts > 0 || s.attempt.retries > 0:
+	case s.configs.received() || s.starts > 0 || s.pending.retries > 0:
 		s.start()
 	case s.cfg.RequireConfig:
 		s.logf("waiting for the configuration before starting the command, because %s is set", EnvRequireConfig)

@@ -63,27 +63,7 @@ type Sessions struct {
 	dropped  atomic.Int64 // records since the last one that was written
 
 	mu   sync.Mutex
-	byID map[string]*session
-}
-
-// session is one session while this node carries it.
-type session struct {
-	id       string
-	token    string                 // id of the token that opened it
-	row      *deploymentpb.Instance // of its instance
-	record   *record                // nil: it has none
-	end      context.CancelCauseFunc
-	moved    <-chan struct{}      // closed when it is to be resumed over another connection
-	started  atomic.Bool          // the command may have been started, but the instance has not confirmed it
-	accepted bool                 // the instance has answered; guarded by Sessions.mu
-	calls    chan *entrypointCall // of capacity 1
-	done     chan struct{}        // closed at the end
-}
-
-// entrypointCall is the Exec call of an entrypoint.
-type entrypointCall struct {
-	Stream
-	first *execpb.Output // that came with the first message, if any
+	byID map[string]*relay
 }
 
 // New returns an empty set of sessions. Run must be called, for it ends them.
@@ -91,7 +71,7 @@ func New(cfg Config) *Sessions {
 	cfg.Node = cfg.Node.WithDefaults()
 	cfg.Timeout = cmp.Or(cfg.Timeout, protocol.ExecOpenTimeout)
 	life := attach.NewLifetime(cfg.Node.Logger)
-	return &Sessions{cfg: cfg, life: life, recorder: attach.NewRecorder(cfg.Node, life), byID: map[string]*session{}}
+	return &Sessions{cfg: cfg, life: life, recorder: attach.NewRecorder(cfg.Node, life), byID: map[string]*relay{}}
 }
 
 // Run waits until ctx ends. Then it ends all sessions, and writes the records
@@ -136,19 +116,19 @@ func (s *Sessions) run(ctx context.Context, open *execpb.Open, client Client, re
 		return err
 	}
 	defer leave()
-	session, err := s.open(open, end)
+	r, err := s.open(open, end)
 	if err != nil {
 		return err
 	}
-	defer s.close(session)
+	defer s.close(r)
 	if recorded {
-		session.record = newRecord(s, client, open, session.row)
-		client = session.record
+		r.record = newRecord(s, client, open, r.row)
+		client = r.record
 	}
-	err = s.serve(ctx, session, open, client)
-	session.record.lost(err)
+	err = s.serve(ctx, r, open, client)
+	r.record.lost(err)
 	callerLeft := errors.Is(context.Cause(caller), context.Canceled) // nobody reads the error
-	if err != nil && session.started.Load() && !callerLeft {
+	if err != nil && r.started.Load() && !callerLeft {
 		return errs.New(errs.OutcomeUnknown, "exec: the command may have been started, check before you run it again: %w", err)
 	}
 	return err
@@ -156,7 +136,7 @@ func (s *Sessions) run(ctx context.Context, open *execpb.Open, client Client, re
 
 // open adds a session and asks the instance to open it. A session that is resumed
 // while this node still carries it is taken over.
-func (s *Sessions) open(open *execpb.Open, end context.CancelCauseFunc) (*session, error) {
+func (s *Sessions) open(open *execpb.Open, end context.CancelCauseFunc) (*relay, error) {
 	id := open.GetSessionId()
 	if len(open.GetArgv()) == 0 {
 		return nil, errs.New(errs.Invalid, "exec: no command given")
@@ -180,25 +160,25 @@ func (s *Sessions) open(open *execpb.Open, end context.CancelCauseFunc) (*sessio
 	if older != nil {
 		older.end(errs.New(errs.Canceled, "exec: session %s was resumed over another connection", id))
 	}
-	session := &session{
+	r := &relay{
 		id: id, token: open.GetTokenId(), row: row, end: end, moved: moved,
 		calls: make(chan *entrypointCall, 1), done: make(chan struct{}),
 	}
-	s.byID[id] = session
-	return session, nil
+	s.byID[id] = r
+	return r, nil
 }
 
-func (s *Sessions) close(session *session) {
+func (s *Sessions) close(r *relay) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.byID[session.id] == session {
-		delete(s.byID, session.id)
+	if s.byID[r.id] == r {
+		delete(s.byID, r.id)
 	}
-	close(session.done)
+	close(r.done)
 }
 
 // serve waits for the instance's call and carries the session over it.
-func (s *Sessions) serve(ctx context.Context, session *session, open *execpb.Open, client Client) error {
+func (s *Sessions) serve(ctx context.Context, r *relay, open *execpb.Open, client Client) error {
 	limit := s.cfg.Timeout
 	if open.GetResume() != nil {
 		limit = min(limit, resumeTimeout) // the client has other nodes to try
@@ -206,12 +186,12 @@ func (s *Sessions) serve(ctx context.Context, session *session, open *execpb.Ope
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	select {
-	case call := <-session.calls:
-		return session.pump(ctx, s.life, open, client, call)
+	case call := <-r.calls:
+		return r.pump(ctx, s.life, open, client, call)
 	case <-timer.C:
-		return errs.New(errs.Unavailable, "exec: instance %s did not answer within %s: its entrypoint may be busy or gone", session.row.GetId(), limit)
-	case <-session.moved:
-		return session.errMoved()
+		return errs.New(errs.Unavailable, "exec: instance %s did not answer within %s: its entrypoint may be busy or gone", r.row.GetId(), limit)
+	case <-r.moved:
+		return r.errMoved()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -225,38 +205,30 @@ func (s *Sessions) ServeExec(ctx context.Context, stream Stream, deploymentID st
 	if err != nil {
 		return err
 	}
-	session, err := s.accept(first, deploymentID)
+	r, err := s.accept(first, deploymentID)
 	if err != nil {
 		return err
 	}
-	session.calls <- &entrypointCall{Stream: stream, first: first.GetOutput()}
+	r.calls <- &entrypointCall{Stream: stream, first: first.GetOutput()}
 	select {
-	case <-session.done:
+	case <-r.done:
 		return nil
 	case <-ctx.Done():
-		<-session.done // the pump sees its stream fail
+		<-r.done // the pump sees its stream fail
 		return context.Cause(ctx)
 	}
 }
 
-func (s *Sessions) accept(first *entrypointpb.ExecUp, deploymentID string) (*session, error) {
+func (s *Sessions) accept(first *entrypointpb.ExecUp, deploymentID string) (*relay, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	session := s.byID[first.GetSessionId()]
+	r := s.byID[first.GetSessionId()]
 	switch {
-	case session == nil || session.row.GetDeploymentId() != deploymentID || session.row.GetId() != first.GetInstanceId():
+	case r == nil || r.row.GetDeploymentId() != deploymentID || r.row.GetId() != first.GetInstanceId():
 		return nil, errs.New(errs.NotFound, "exec: no session %s waits for this instance here", first.GetSessionId())
-	case session.accepted:
+	case r.accepted:
 		return nil, errs.New(errs.Conflict, "exec: session %s has an instance already", first.GetSessionId())
 	}
-	session.accepted = true
-	return session, nil
-}
-
-func (s *session) errMoved() error {
-	return errs.New(errs.Unavailable, "exec: instance %s has moved to another connection", s.row.GetId())
-}
-
-func errLost(err error) error {
-	return errs.New(errs.Unavailable, "exec: the connection to the instance was lost: %w", err)
+	r.accepted = true
+	return r, nil
 }

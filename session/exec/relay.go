@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 	"time"
 
+	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
 	"waypoint/errs"
 	"waypoint/internal/task"
@@ -18,18 +20,38 @@ const (
 	exitAckWait = 2 * time.Second // for the acknowledgment of the exit
 )
 
+// relay connects the client of a session with its instance, until either stream ends.
+type relay struct {
+	id       string
+	token    string                 // id of the token that opened it
+	row      *deploymentpb.Instance // of its instance
+	record   *record                // nil: it has none
+	end      context.CancelCauseFunc
+	moved    <-chan struct{}      // closed when it is to be resumed over another connection
+	started  atomic.Bool          // the command may have been started, but the instance has not confirmed it
+	accepted bool                 // the instance has answered; guarded by Sessions.mu
+	calls    chan *entrypointCall // of capacity 1
+	done     chan struct{}        // closed at the end
+}
+
+// entrypointCall is the Exec call of an entrypoint.
+type entrypointCall struct {
+	Stream
+	first *execpb.Output // that came with the first message, if any
+}
+
 // pump carries both directions until one of them ends the session. Each holds one
 // message at a time; flow control of the streams does the rest.
-func (s *session) pump(ctx context.Context, life *attach.Lifetime, open *execpb.Open, client Client, call *entrypointCall) error {
+func (r *relay) pump(ctx context.Context, life *attach.Lifetime, open *execpb.Open, client Client, call *entrypointCall) error {
 	if err := call.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: open}}); err != nil {
 		return errLost(err)
 	}
 	if open.GetResume() == nil {
-		s.started.Store(true)
-		s.record.start() // whatever the instance answers
+		r.started.Store(true)
+		r.record.start() // whatever the instance answers
 	}
 	outputs, inputs, closed := make(chan error, 1), make(chan error, 1), make(chan struct{}, 1)
-	if !life.Go(func() { outputs <- task.Protect(func() error { return s.pumpOutput(client, call) }) }) ||
+	if !life.Go(func() { outputs <- task.Protect(func() error { return r.pumpOutput(client, call) }) }) ||
 		!life.Go(func() { inputs <- task.Protect(func() error { return pumpInput(ctx, client, call, closed) }) }) {
 		return attach.ErrShutdown()
 	}
@@ -52,8 +74,8 @@ func (s *session) pump(ctx context.Context, life *attach.Lifetime, open *execpb.
 			late = timer.C
 		case <-late:
 			return errs.New(errs.Unavailable, "exec: session closed; the instance has not reported the exit code within %s", closeWait)
-		case <-s.moved:
-			return s.errMoved()
+		case <-r.moved:
+			return r.errMoved()
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -72,11 +94,11 @@ func await(ctx context.Context, direction <-chan error, limit time.Duration) {
 }
 
 // pumpOutput returns nil after the last message of the session.
-func (s *session) pumpOutput(client Client, call *entrypointCall) error {
+func (r *relay) pumpOutput(client Client, call *entrypointCall) error {
 	out := call.first
 	for {
 		if out != nil {
-			s.started.Store(false)
+			r.started.Store(false)
 			if err := client.Send(out); err != nil {
 				return err
 			}
@@ -120,4 +142,12 @@ func pumpInput(ctx context.Context, client Client, stream Stream, closed chan<- 
 			return nil
 		}
 	}
+}
+
+func (r *relay) errMoved() error {
+	return errs.New(errs.Unavailable, "exec: instance %s has moved to another connection", r.row.GetId())
+}
+
+func errLost(err error) error {
+	return errs.New(errs.Unavailable, "exec: the connection to the instance was lost: %w", err)
 }

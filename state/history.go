@@ -11,25 +11,25 @@ import (
 	"waypoint/api/deploymentpb"
 )
 
-// operation is what builds, artifacts, deployments and releases have in common.
-type operation interface {
+// historyRow is what builds, artifacts, deployments and releases have in common.
+type historyRow interface {
 	proto.Message
 	GetId() string
 	GetApp() *apppb.Ref
 	GetCreatedAt() *timestamppb.Timestamp
 }
 
-// numbered is an operation that counts within its app and workspace and may be
+// numbered is a historyRow that counts within its app and workspace and may be
 // made by a job's attempt.
 type numbered interface {
-	operation
+	historyRow
 	GetSequence() uint64
 	GetFence() *deploymentpb.Fence
 }
 
-// operationTable indexes operations by "app" (app, workspace, sequence),
+// historyTable indexes rows by "app" (app, workspace, sequence),
 // "created" and "fence" (the job's attempt that made it).
-func operationTable[M numbered](name string) *table[M] {
+func historyTable[M numbered](name string) *table[M] {
 	return &table[M]{
 		name: name,
 		id:   func(k key, m M) key { return k.str(m.GetId()) },
@@ -77,8 +77,8 @@ func whole(ref *apppb.Ref) bool {
 	return ref.GetProject() != "" && ref.GetApp() != "" && ref.GetWorkspace() != ""
 }
 
-// newest yields the operations that match ref, newest first.
-func newest[M operation](t *table[M], r *reader, ref *apppb.Ref) iter.Seq[M] {
+// newest yields the rows that match ref, newest first.
+func newest[M historyRow](t *table[M], r *reader, ref *apppb.Ref) iter.Seq[M] {
 	if whole(ref) {
 		return t.descend(r, "app", key{}.ref(ref))
 	}

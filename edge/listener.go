@@ -18,10 +18,10 @@ import (
 // handshakeRecord is the first byte that a TLS client sends. No HTTP request begins with it.
 const handshakeRecord = 0x16
 
-// port accepts the connections of clients for http.Server. That server must know at once
+// clientListener accepts the connections of clients for http.Server. That server must know at once
 // whether a client speaks TLS, so each connection first waits here for its first byte and,
 // from a trusted proxy, for what that says about the client.
-type port struct {
+type clientListener struct {
 	net.Listener
 	edge *Edge
 	tls  *tls.Config
@@ -31,44 +31,44 @@ type port struct {
 	close  sync.Once
 }
 
-func (e *Edge) newPort(l net.Listener) *port {
-	return &port{
-		Listener: l, edge: e, ready: make(chan net.Conn), closed: make(chan struct{}),
+func (e *Edge) newClientListener(raw net.Listener) *clientListener {
+	return &clientListener{
+		Listener: raw, edge: e, ready: make(chan net.Conn), closed: make(chan struct{}),
 		tls: &tls.Config{GetCertificate: e.certificateFor, NextProtos: []string{"h2", "http/1.1"}},
 	}
 }
 
 // Accept implements net.Listener. It returns a *tls.Conn for clients that speak TLS.
-func (p *port) Accept() (net.Conn, error) {
+func (l *clientListener) Accept() (net.Conn, error) {
 	select {
-	case conn := <-p.ready:
+	case conn := <-l.ready:
 		return conn, nil
-	case <-p.closed:
+	case <-l.closed:
 		return nil, net.ErrClosed
 	}
 }
 
 // Close implements net.Listener.
-func (p *port) Close() error {
-	p.close.Do(func() { close(p.closed) })
-	return p.Listener.Close()
+func (l *clientListener) Close() error {
+	l.close.Do(func() { close(l.closed) })
+	return l.Listener.Close()
 }
 
 // run accepts connections until Close.
-func (p *port) run(ctx context.Context) {
+func (l *clientListener) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	var waiting task.WaitGroup
 	defer waiting.Wait()
 	defer cancel()
 	pause := backoff.New(5*time.Millisecond, time.Second)
 	for {
-		conn, err := p.Listener.Accept()
+		conn, err := l.Listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
 		if err != nil {
 			// For example too many open files, which is temporary.
-			p.edge.cfg.Logger.Warn("cannot accept a connection", "error", err)
+			l.edge.cfg.Logger.Warn("cannot accept a connection", "error", err)
 			if pause.Wait(ctx) != nil {
 				return
 			}
@@ -76,13 +76,13 @@ func (p *port) run(ctx context.Context) {
 		}
 		pause.Reset()
 		tuneConn(conn)
-		client := &clientConn{Conn: conn, raw: conn, stall: p.edge.cfg.Stall, idle: p.edge.clients.Member(conn)}
+		client := &clientConn{Conn: conn, raw: conn, stall: l.edge.cfg.Stall, idle: l.edge.clients.Member(conn)}
 		client.idle.Join()
 		waiting.Go(func() {
 			defer context.AfterFunc(ctx, func() { conn.Close() })()
 			passed := false
-			if err := task.Protect(func() error { passed = p.prepare(client); return nil }); err != nil {
-				p.edge.cfg.Logger.Error("cannot prepare a connection", "client", conn.RemoteAddr(), "error", err)
+			if err := task.Protect(func() error { passed = l.prepare(client); return nil }); err != nil {
+				l.edge.cfg.Logger.Error("cannot prepare a connection", "client", conn.RemoteAddr(), "error", err)
 			}
 			if !passed {
 				client.idle.Leave()
@@ -93,8 +93,8 @@ func (p *port) run(ctx context.Context) {
 }
 
 // prepare passes a connection on to the server once the client has sent something.
-func (p *port) prepare(c *clientConn) bool {
-	if remote, ok := c.raw.RemoteAddr().(*net.TCPAddr); ok && p.edge.trusts(remote.AddrPort().Addr()) {
+func (l *clientListener) prepare(c *clientConn) bool {
+	if remote, ok := c.raw.RemoteAddr().(*net.TCPAddr); ok && l.edge.trusts(remote.AddrPort().Addr()) {
 		c.Conn = proxyproto.NewConn(c.raw, proxyproto.WithPolicy(proxyproto.USE), proxyproto.SetReadHeaderTimeout(headerTimeout))
 	}
 	if c.SetReadDeadline(time.Now().Add(headerTimeout)) != nil {
@@ -109,12 +109,12 @@ func (p *port) prepare(c *clientConn) bool {
 	}
 	var conn net.Conn = c
 	if c.first[0] == handshakeRecord {
-		conn = tls.Server(c, p.tls)
+		conn = tls.Server(c, l.tls)
 	}
 	select {
-	case p.ready <- conn:
+	case l.ready <- conn:
 		return true
-	case <-p.closed:
+	case <-l.closed:
 		return false
 	}
 }
