@@ -10,13 +10,14 @@ import (
 // declaration matches `folder.Name` and `folder.Type.Method` in a document.
 var declaration = regexp.MustCompile("`((?:[a-z]+/)*[a-z]+)\\.([A-Za-z]+(?:\\.[A-Za-z]+)?)`")
 
-func TestArchitectureNamesExistingDeclarations(t *testing.T) {
+func architectureNames(t *testing.T, all []source) {
+	t.Helper()
 	document, err := os.ReadFile("../../docs/architecture.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	declared := map[string]bool{}
-	for _, s := range sources(t) {
+	for _, s := range all {
 		if s.generated || s.test {
 			continue
 		}

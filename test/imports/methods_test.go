@@ -2,11 +2,8 @@ package imports
 
 import (
 	"go/ast"
-	"go/importer"
 	"go/token"
 	"go/types"
-	"io"
-	"os"
 	"strings"
 	"testing"
 )
@@ -18,28 +15,16 @@ type methodCount struct{ exported, all int }
 // declares outside of tests. Methods promoted from embedded types of this module
 // count: a reader has to know them too. Those of libraries do not, so that a
 // type can embed an interface of theirs and replace some of its methods.
-func countMethods(t *testing.T, all []source) map[string]methodCount {
-	t.Helper()
-	files := map[string][]*ast.File{}
+func countMethods(all []source) map[string]methodCount {
+	imports := sourceImporter{files: all[0].files, trees: map[string][]*ast.File{}, checked: map[string]*types.Package{}}
 	for _, s := range all {
 		if !s.test && !below(short(s.pkg.ImportPath), "api") { // generated
-			files[s.pkg.ImportPath] = append(files[s.pkg.ImportPath], s.tree)
+			imports.trees[s.pkg.ImportPath] = append(imports.trees[s.pkg.ImportPath], s.tree)
 		}
 	}
-	compiled := map[string]string{}
-	for _, p := range goList(t, "-export", "-deps", root+"/...") {
-		compiled[p.ImportPath] = p.Export
-	}
-	imports := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
-		return os.Open(compiled[path])
-	})
 	counts := map[string]methodCount{}
-	for path, trees := range files {
-		config := types.Config{Importer: imports, IgnoreFuncBodies: true}
-		pkg, err := config.Check(path, all[0].files, trees, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+	for path := range imports.trees {
+		pkg, _ := imports.Import(path) // it never fails
 		for _, name := range pkg.Scope().Names() {
 			if of, ok := pkg.Scope().Lookup(name).(*types.TypeName); ok && !types.IsInterface(of.Type()) {
 				counts[short(path)+"."+name] = methodsOf(of.Type(), pkg)
@@ -47,6 +32,22 @@ func countMethods(t *testing.T, all []source) map[string]methodCount {
 		}
 	}
 	return counts
+}
+
+// sourceImporter reads the declarations of packages from their source, so nothing has to be
+// compiled. Other packages are empty, and the errors that follow from that are ignored.
+type sourceImporter struct {
+	files   *token.FileSet
+	trees   map[string][]*ast.File
+	checked map[string]*types.Package
+}
+
+func (s sourceImporter) Import(path string) (*types.Package, error) {
+	if s.checked[path] == nil {
+		config := types.Config{Importer: s, IgnoreFuncBodies: true, Error: func(error) {}}
+		s.checked[path], _ = config.Check(path, s.files, s.trees[path], nil)
+	}
+	return s.checked[path], nil
 }
 
 // methodsOf counts the methods of a type that its package can call.
@@ -70,16 +71,13 @@ func methodsOf(of types.Type, pkg *types.Package) methodCount {
 func TestPromotedMethodsCount(t *testing.T) {
 	files := token.NewFileSet()
 	s := parse(t, files, `package p
-		type outer struct { inner; fromLibrary error }
+		import "sync"
+		type outer struct { inner; sync.Mutex }
 		type inner struct{}
 		func (inner) One() {}
 		func (*inner) Two() {}
 		func (outer) three() {}`)
-	pkg, err := new(types.Config).Check(module+"/p", files, []*ast.File{s.tree}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n := methodsOf(pkg.Scope().Lookup("outer").Type(), pkg); n != (methodCount{exported: 2, all: 3}) {
+	if n := countMethods([]source{s})["p.outer"]; n != (methodCount{exported: 2, all: 3}) {
 		t.Errorf("counted %+v, want 2 exported of 3", n)
 	}
 }

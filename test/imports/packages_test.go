@@ -24,7 +24,6 @@ type goPackage struct {
 	TestGoFiles  []string
 	XTestGoFiles []string
 	Imports      []string // of the package itself, not of its tests
-	Export       string   // the file with the compiled types, with -export
 	Standard     bool
 }
 
@@ -58,7 +57,7 @@ func watch(t *testing.T) {
 // compile are listed as far as they go: the compiler says what is wrong.
 func goList(t *testing.T, args ...string) []goPackage {
 	t.Helper()
-	fields := "-json=Dir,ImportPath,Name,GoFiles,TestGoFiles,XTestGoFiles,Imports,Export,Standard"
+	fields := "-json=Dir,ImportPath,Name,GoFiles,TestGoFiles,XTestGoFiles,Imports,Standard"
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list", "-e", fields}, args...)...)
 	var problems bytes.Buffer
 	cmd.Stderr = &problems

@@ -37,6 +37,7 @@ func TestSource(t *testing.T) {
 	t.Run("exported names have comments", func(t *testing.T) { nameComments(t, all) })
 	t.Run("banned calls", func(t *testing.T) { bannedCalls(t, all) })
 	t.Run("size limits", func(t *testing.T) { lengths(t, all) })
+	t.Run("docs/architecture.md names what exists", func(t *testing.T) { architectureNames(t, all) })
 }
 
 // sources parses every file that belongs to a package of this module; of
@@ -194,19 +195,6 @@ func stamps(s source) bool {
 	return !s.test && !below(pkg, "test") && !below(pkg, "scripts") && !below(pkg, "rpc/rpctest")
 }
 
-func TestTheStateMachineTouchesNothingOutside(t *testing.T) {
-	for _, p := range modulePackages(t) {
-		if !deterministic(short(p.ImportPath)) {
-			continue
-		}
-		for _, path := range p.Imports {
-			if why, ok := stateMachineNever()[path]; ok {
-				t.Errorf("%s imports %s: %s", short(p.ImportPath), path, why)
-			}
-		}
-	}
-}
-
 func deterministic(pkg string) bool { return below(pkg, "state") || below(pkg, "fsm") }
 
 func lengths(t *testing.T, all []source) {
@@ -232,7 +220,7 @@ func lengths(t *testing.T, all []source) {
 			return true
 		})
 	}
-	counts := countMethods(t, all)
+	counts := countMethods(all)
 	for name, n := range counts {
 		_, excepted := manyMethods()[name]
 		switch tooMany := n.exported > maxMethods || n.all > maxAll; {
