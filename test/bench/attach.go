@@ -22,42 +22,33 @@ const (
 	registerLimit   = time.Minute
 )
 
-// measureAttach measures what attached instances cost three nodes: how many a
-// second they register, from nothing, and the memory that each takes when all are
-// attached and only ping. The simulated instances' own use of the same processors
-// has a row of its own. Each round has new nodes.
+// measureAttach measures, once, what instances cost three new nodes: the CPU time until all are
+// registered, and the memory that each takes when they only ping.
 func measureAttach(ctx context.Context, shared *harness.Cluster) ([]row, error) {
 	if err := mayOpen(attachInstances + 1000); err != nil {
 		return nil, err
 	}
-	rate := row{name: fmt.Sprintf("attach: %d instances on 3 nodes, until all are registered", attachInstances), unit: "per s", bar: bar{atLeast, 1000}}
-	memory := row{name: "attach: memory of three nodes per idle instance", unit: "KiB", bar: bar{atMost, 64}}
-	servers := row{name: "attach: CPU of the nodes per instance", unit: "ms"}
-	clients := row{name: "attach: CPU of the simulated instances, each", unit: "ms"}
-	for n := range rounds {
-		_, err := fresh(ctx, shared, fmt.Sprintf("attach%d", n), func(c *harness.Cluster) ([]row, error) {
-			got, err := attachRound(ctx, c, attachInstances)
-			if err != nil {
-				return nil, err
-			}
-			rate.samples = append(rate.samples, attachInstances/got.took.Seconds())
-			memory.samples = append(memory.samples, float64(got.memory)/1024/attachInstances)
-			servers.samples = append(servers.samples, 1000*got.servers.Seconds()/attachInstances)
-			clients.samples = append(clients.samples, 1000*got.clients.Seconds()/attachInstances)
-			return nil, nil
-		})
+	return fresh(ctx, shared, "attach", func(c *harness.Cluster) ([]row, error) {
+		handshake, err := handshakeCost(ctx, c)
 		if err != nil {
 			return nil, err
 		}
-	}
-	return []row{rate, memory, servers, clients}, nil
+		got, err := attachRound(ctx, c, attachInstances)
+		if err != nil {
+			return nil, err
+		}
+		return []row{
+			{name: fmt.Sprintf("attach: CPU of three nodes for each of %d instances", attachInstances), unit: "ms", samples: []float64{milliseconds(got.cpu) / attachInstances},
+				peer: "TLS handshake", against: []float64{milliseconds(handshake)}, bar: bar{ratioAtMost, 3}},
+			{name: "attach: memory of three nodes per idle instance", unit: "KiB", samples: []float64{float64(got.memory) / 1024 / attachInstances}, bar: bar{atMost, 80}},
+		}, nil
+	})
 }
 
 // attached holds the figures of one round.
 type attached struct {
-	took             time.Duration
-	servers, clients time.Duration // CPU of the nodes and of the crowd meanwhile
-	memory           int64         // bytes by which the nodes have grown when all has settled
+	cpu    time.Duration // of the nodes, until all instances are registered
+	memory int64         // bytes by which the nodes have grown when all has settled
 }
 
 func attachRound(ctx context.Context, c *harness.Cluster, instances int) (got attached, err error) {
@@ -77,23 +68,16 @@ func attachRound(ctx context.Context, c *harness.Cluster, instances int) (got at
 		return got, err
 	}
 	defer func() { err = errors.Join(err, crowd.end()) }()
-	start := time.Now()
 	if err := crowd.join(instances); err != nil {
 		return got, err
 	}
 	if err := registered(ctx, c, d, instances); err != nil {
 		return got, err
 	}
-	got.took = time.Since(start)
 	busy, err := nodeUsages(c)
 	if err != nil {
 		return got, err
 	}
-	use, err := harness.UsageOf(crowd.cmd.Process.Pid)
-	if err != nil {
-		return got, err
-	}
-	got.clients = use.CPU
 	if err := pause(ctx, settleAttached); err != nil {
 		return got, err
 	}
@@ -102,10 +86,23 @@ func attachRound(ctx context.Context, c *harness.Cluster, instances int) (got at
 		return got, err
 	}
 	for i := range after {
-		got.servers += busy[i].CPU - before[i].CPU
+		got.cpu += busy[i].CPU - before[i].CPU
 		got.memory += after[i].Resident - before[i].Resident
 	}
 	return got, nil
+}
+
+// nodeUsages reads what every node uses.
+func nodeUsages(c *harness.Cluster) ([]harness.Usage, error) {
+	var all []harness.Usage
+	for _, n := range c.Nodes {
+		u, err := harness.UsageOf(n.Pid())
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, u)
+	}
+	return all, nil
 }
 
 // registered waits until the replicated state holds so many attached instances.

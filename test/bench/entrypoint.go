@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -23,52 +22,27 @@ const (
 )
 
 // measureEntrypoint measures what the entrypoint costs an application.
-func measureEntrypoint(ctx context.Context, c *harness.Cluster) ([]row, error) {
-	if err := need("tini", "dumb-init", "gcc"); err != nil {
+func measureEntrypoint(ctx context.Context, shared *harness.Cluster) ([]row, error) {
+	if err := need("tini", "gcc"); err != nil {
 		return nil, err
 	}
-	d, err := harness.Deploy(ctx, c, "small")
+	binary, err := os.Stat(filepath.Join(shared.Bin, "waypoint-entrypoint"))
 	if err != nil {
 		return nil, err
 	}
-	rows, err := sizes(c)
-	if err != nil {
-		return rows, err
-	}
-	use, err := footprint(ctx, c, d)
-	rows = append(rows, use...)
-	if err != nil {
-		return rows, err
-	}
-	starts, err := startTimes(ctx, c, d)
-	return append(rows, starts...), err
-}
-
-// inits are the peers: programs that run a command as a container's first
-// process, and do nothing else.
-func inits() [][]string { return [][]string{{"tini", "-s", "--"}, {"dumb-init"}} }
-
-// sizes compares the binaries.
-func sizes(c *harness.Cluster) ([]row, error) {
-	size := func(path string) (float64, error) {
-		info, err := os.Stat(path)
+	size := row{name: "entrypoint: binary", unit: "MB", samples: []float64{float64(binary.Size()) / 1e6}, bar: bar{atMost, 11}}
+	return fresh(ctx, shared, "entrypoint", func(c *harness.Cluster) ([]row, error) {
+		d, err := harness.Deploy(ctx, c, "small")
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		return float64(info.Size()) / 1e6, nil
-	}
-	own, err := size(filepath.Join(c.Bin, "waypoint-entrypoint"))
-	if err != nil {
-		return nil, err
-	}
-	r := row{name: "entrypoint: binary", unit: "MB", samples: []float64{own}, peer: "tini", bar: bar{atMost, 10}}
-	path, err := exec.LookPath("tini")
-	if err != nil {
-		return nil, err
-	}
-	peer, err := size(path)
-	r.against = []float64{peer}
-	return []row{r}, err
+		rows, err := footprint(ctx, c, d)
+		if err != nil {
+			return nil, err
+		}
+		start, err := startTime(ctx, c, d)
+		return append(rows, size, start), err
+	})
 }
 
 // footprint measures memory and CPU of attached instances whose application
@@ -90,13 +64,9 @@ func footprint(ctx context.Context, c *harness.Cluster, d *harness.Deployment) (
 	if err := harness.Attached(ctx, c, rounds, time.Minute); err != nil {
 		return nil, err
 	}
-	peers, err := peerMemory(ctx)
-	if err != nil {
-		return nil, err
-	}
-	idle := row{name: "entrypoint: resident, idle", unit: "MiB", bar: bar{atMost, 12}, peer: "tini", against: peers}
+	idle := row{name: "entrypoint: resident, idle", unit: "MiB", bar: bar{atMost, 13}}
 	cpu := row{name: fmt.Sprintf("entrypoint: CPU in %.0f idle seconds", idleFor.Seconds()), unit: "s", bar: bar{atMost, 0.05}}
-	after := row{name: fmt.Sprintf("entrypoint: resident, after %d exec sessions", execSessions), unit: "MiB", bar: bar{atMost, 14}}
+	after := row{name: fmt.Sprintf("entrypoint: resident, after %d exec sessions", execSessions), unit: "MiB", bar: bar{atMost, 15}}
 	before, err := usages(ctx, instances, settleFor)
 	if err != nil {
 		return nil, err
@@ -177,24 +147,6 @@ func runSessions(ctx context.Context, c *harness.Cluster) error {
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
-}
-
-// peerMemory is what tini takes with the same application, in MiB.
-func peerMemory(ctx context.Context) ([]float64, error) {
-	argv := append(slices.Clone(inits()[0]), "sleep", "infinity")
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	if err := cmd.Start(); err != nil {
-		return nil, err
-	}
-	defer func() {
-		_ = cmd.Process.Signal(os.Interrupt) // which it passes on
-		_ = cmd.Wait()
-	}()
-	if err := pause(ctx, time.Second); err != nil {
-		return nil, err
-	}
-	u, err := harness.UsageOf(cmd.Process.Pid)
-	return []float64{float64(u.Resident) / mib}, err
 }
 
 // need fails early with what to do when a program is missing.

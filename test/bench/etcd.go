@@ -23,11 +23,10 @@ import (
 // one that the lost leader had is answered only after 7 s.
 const patience = 250 * time.Millisecond
 
-// etcd is the peer: members on loopback with etcd's defaults.
+// etcd is the peer: members on loopback with etcd's defaults, and with TLS like ours.
 type etcd struct {
 	dir     string // everything is written below it
 	load    string // path of the generator of load
-	secure  bool   // it encrypts its connections, as ours always are
 	initial string // the members, as etcd's flag wants them
 	members []*etcdMember
 }
@@ -39,7 +38,7 @@ type etcdMember struct {
 }
 
 // startEtcd starts three members below dir and waits until all are healthy.
-func startEtcd(ctx context.Context, dir, load string, secure bool) (*etcd, error) {
+func startEtcd(ctx context.Context, dir, load string) (*etcd, error) {
 	load, err := filepath.Abs(load)
 	if err == nil {
 		err = need("etcd", load)
@@ -50,7 +49,7 @@ func startEtcd(ctx context.Context, dir, load string, secure bool) (*etcd, error
 	if err != nil {
 		return nil, err
 	}
-	e := &etcd{dir: dir, load: load, secure: secure}
+	e := &etcd{dir: dir, load: load}
 	var initial []string
 	for i := range 3 {
 		addrs, err := freeAddrs(2)
@@ -84,22 +83,14 @@ func (e *etcd) start(m *etcdMember) error {
 	m.cmd = exec.Command("etcd", "--name="+m.name, "--data-dir="+filepath.Join(e.dir, m.name),
 		"--listen-client-urls="+e.url(m.client), "--advertise-client-urls="+e.url(m.client),
 		"--listen-peer-urls="+e.url(m.peer), "--initial-advertise-peer-urls="+e.url(m.peer),
-		"--initial-cluster="+e.initial, "--initial-cluster-token=bench")
-	if e.secure {
-		m.cmd.Args = append(m.cmd.Args, "--auto-tls", "--peer-auto-tls")
-	}
+		"--initial-cluster="+e.initial, "--initial-cluster-token=bench", "--auto-tls", "--peer-auto-tls")
 	m.cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + e.dir}
 	m.cmd.Dir, m.cmd.Stdout, m.cmd.Stderr = e.dir, log, log
 	m.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	return m.cmd.Start()
 }
 
-func (e *etcd) url(addr string) string {
-	if e.secure {
-		return "https://" + addr
-	}
-	return "http://" + addr
-}
+func (e *etcd) url(addr string) string { return "https://" + addr }
 
 // stop ends every member.
 func (e *etcd) stop() {
@@ -146,12 +137,7 @@ func ask(ctx context.Context, method, url string, reply any) error {
 	return json.NewDecoder(res.Body).Decode(reply)
 }
 
-func (e *etcd) name() string {
-	if e.secure {
-		return "etcd, TLS"
-	}
-	return "etcd"
-}
+func (e *etcd) name() string { return "etcd" }
 
 func (e *etcd) generator(ctx context.Context, l load) (*exec.Cmd, error) {
 	leader, err := e.leader(ctx)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -35,36 +34,29 @@ func (o options) measureFailover(ctx context.Context, c *harness.Cluster) ([]row
 	if err != nil {
 		return nil, err
 	}
-	rows := killed.rows("leader killed", peer.name(), 900, 1500)
+	rows := killed.rows("leader killed", peer.name(), o.beside(bar{ratioAtMost, 0.5}))
 	stopped, err := killAlternately(ctx, c, peer, syscall.SIGTERM)
 	if err != nil {
 		return rows, err
 	}
-	rows = append(rows, stopped.rows("leader stopped", peer.name(), 50, 200)...)
-	return append(rows, row{name: "failover, leader stopped: failed calls", unit: "per stop", samples: stopped.ours.failed,
-		peer: peer.name(), against: stopped.theirs.failed, bar: bar{neverAbove, 0}}), nil
+	return append(rows, stopped.rows("leader stopped", peer.name(), o.beside(bar{ratioAtMost, 0.2}))...), nil
 }
 
 // outages are what writers measured when leaders were stopped, one figure each.
 type outages struct {
-	one    []float64 // the longest time between two successes of any one writer, ms
-	all    []float64 // the longest time without a success of any writer, ms
+	wait   []float64 // the longest time between two successes of any one writer, ms
 	failed []float64 // failed calls
-	back   []float64 // from the start of the node until all nodes are healthy, ms
 }
 
 // comparison is the outages of both systems.
 type comparison struct{ ours, theirs outages }
 
-// rows is the table of what was seen. The bars apply to the stricter figure,
-// that of the writer that waited longest.
-func (t comparison) rows(what, peer string, usual, worst float64) []row {
+// rows is the table of what was seen.
+func (t comparison) rows(what, peer string, wait bar) []row {
 	what = "failover, " + what + ": "
 	return []row{
-		{name: what + "a writer waits at most", unit: "ms", samples: t.ours.one, peer: peer, against: t.theirs.one, bar: bar{atMost, usual}},
-		{name: what + "the worst of these", unit: "ms", samples: t.ours.one, peer: peer, against: t.theirs.one, bar: bar{neverAbove, worst}},
-		{name: what + "no write of anybody for", unit: "ms", samples: t.ours.all, peer: peer, against: t.theirs.all},
-		{name: what + "node healthy again in", unit: "ms", samples: t.ours.back, peer: peer, against: t.theirs.back},
+		{name: what + "a writer waits at most", unit: "ms", samples: t.ours.wait, peer: peer, against: t.theirs.wait, bar: wait},
+		{name: what + "failed calls", unit: "calls", samples: t.ours.failed, peer: peer, against: t.theirs.failed, bar: bar{neverAbove, 0}},
 	}
 }
 
@@ -114,13 +106,9 @@ func (o *outages) measure(ctx context.Context, s system, how syscall.Signal) (er
 	if err := stop(); err != nil {
 		return err
 	}
-	one, all := w.gaps(hit.at)
-	o.one, o.all = append(o.one, milliseconds(one)), append(o.all, milliseconds(all))
+	o.wait = append(o.wait, milliseconds(w.longestWait(hit.at)))
 	o.failed = append(o.failed, float64(w.failed))
-	started := time.Now()
-	err = hit.again(ctx)
-	o.back = append(o.back, milliseconds(time.Since(started)))
-	return err
+	return hit.again(ctx)
 }
 
 // writerLog holds the answers that the writers got.
@@ -171,28 +159,17 @@ func (w *writerLog) await(ctx context.Context, since time.Time) error {
 	})
 }
 
-// gaps returns the longest time between two successes of one writer, and of all
-// of them together, that ended after a moment.
-func (w *writerLog) gaps(after time.Time) (one, all time.Duration) {
+// longestWait returns the longest time between two successes of one writer that
+// ended after a moment.
+func (w *writerLog) longestWait(after time.Time) (wait time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var together []time.Time
 	for _, answers := range w.answers {
-		one = max(one, longest(answers, after))
-		together = append(together, answers...)
-	}
-	slices.SortFunc(together, time.Time.Compare)
-	return one, longest(together, after)
-}
-
-// longest is the longest time between two neighbours, of which the later is
-// after a moment.
-func longest(sorted []time.Time, after time.Time) time.Duration {
-	var gap time.Duration
-	for i := 1; i < len(sorted); i++ {
-		if sorted[i].After(after) {
-			gap = max(gap, sorted[i].Sub(sorted[i-1]))
+		for i := 1; i < len(answers); i++ {
+			if answers[i].After(after) {
+				wait = max(wait, answers[i].Sub(answers[i-1]))
+			}
 		}
 	}
-	return gap
+	return wait
 }

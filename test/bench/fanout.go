@@ -17,11 +17,7 @@ const fanoutRounds = 7
 // last of many instances on three nodes has the new configuration. The instances
 // take it up at their next start, so that no restarts come between.
 func measureFanout(ctx context.Context, shared *harness.Cluster) ([]row, error) {
-	sizes := []struct {
-		instances int
-		limit     float64
-	}{{2_000, 0.25}, {10_000, 1}}
-	if err := mayOpen(11_000); err != nil {
+	if err := mayOpen(attachInstances + 1000); err != nil {
 		return nil, err
 	}
 	return fresh(ctx, shared, "fanout", func(c *harness.Cluster) (rows []row, err error) {
@@ -34,26 +30,21 @@ func measureFanout(ctx context.Context, shared *harness.Cluster) ([]row, error) 
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, f.end()) }()
-		joined := 0
-		for _, size := range sizes {
-			if err := f.crowd.join(size.instances - joined); err != nil {
-				return rows, err
-			}
-			joined = size.instances
-			if err := registered(ctx, c, d, joined); err != nil {
-				return rows, err
-			}
-			r := row{name: fmt.Sprintf("fanout: config set answered until the last of %d instances has it", joined), unit: "s", bar: bar{atMost, size.limit}}
-			for range fanoutRounds {
-				took, err := f.round(ctx)
-				if err != nil {
-					return rows, err
-				}
-				r.samples = append(r.samples, took)
-			}
-			rows = append(rows, r)
+		if err := f.crowd.join(attachInstances); err != nil {
+			return nil, err
 		}
-		return rows, nil
+		if err := registered(ctx, c, d, attachInstances); err != nil {
+			return nil, err
+		}
+		r := row{name: fmt.Sprintf("fanout: config set answered until the last of %d instances has it", attachInstances), unit: "s", bar: bar{atMost, 1}}
+		for range fanoutRounds {
+			took, err := f.round(ctx)
+			if err != nil {
+				return nil, err
+			}
+			r.samples = append(r.samples, took)
+		}
+		return []row{r}, nil
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"time"
 
 	"waypoint/test/harness"
@@ -13,11 +12,12 @@ import (
 // fresh measures on three new nodes, started with further flags, and stops them.
 // The shared ones are idle meanwhile.
 func fresh(ctx context.Context, shared *harness.Cluster, name string, measure func(*harness.Cluster) ([]row, error), flags ...string) (rows []row, err error) {
-	c := harness.New(shared.Bin, filepath.Join(shared.Dir, name))
-	c.AnyPort, c.NodeArgs = true, func(int) []string { return flags }
-	if err := os.Mkdir(c.Dir, 0o700); err != nil {
+	dir, err := os.MkdirTemp(shared.Dir, name)
+	if err != nil {
 		return nil, err
 	}
+	c := harness.New(shared.Bin, dir)
+	c.AnyPort, c.NodeArgs = true, func(int) []string { return flags }
 	defer func() {
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 		defer cancel()

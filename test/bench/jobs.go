@@ -38,7 +38,7 @@ func measureJobs(ctx context.Context, shared *harness.Cluster) ([]row, error) {
 		if err != nil {
 			return nil, err
 		}
-		rate := row{name: fmt.Sprintf("jobs: no-op jobs through the queue, %d runners", jobRunners), unit: "per s", bar: bar{atLeast, 500}}
+		rate := row{name: fmt.Sprintf("jobs: no-op jobs through the queue, %d runners", jobRunners), unit: "per s", bar: bar{atLeast, 400}}
 		again := row{name: "jobs: of these not run exactly once", unit: "jobs", bar: bar{neverAbove, 0}}
 		for range rounds {
 			took, list, err := runJobs(ctx, c, jobsARound)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"runtime/pprof"
 	"slices"
 	"strings"
 	"sync"
@@ -41,7 +40,6 @@ func generate(args []string) int {
 	flags := flag.NewFlagSet(loadCommand, flag.ExitOnError)
 	addrs := flags.String("addrs", "", "comma-separated `addresses` of all nodes")
 	ca := flags.String("ca", "", "the authority's fingerprint")
-	profile := flags.String("profile", "", "`file` for a profile of the CPU")
 	var l load
 	flags.IntVar(&l.clients, "clients", 1, "`number` of clients")
 	flags.StringVar(&l.op, "op", "put", "put, get or probe")
@@ -52,7 +50,6 @@ func generate(args []string) int {
 	for addr := range strings.SplitSeq(*addrs, ",") {
 		c.Nodes = append(c.Nodes, &harness.Node{Addr: addr})
 	}
-	l.profile = *profile
 	if err := l.run(ctx, c); err != nil {
 		fmt.Fprintln(os.Stderr, "load:", err)
 		return 1
@@ -72,17 +69,6 @@ func (l load) run(ctx context.Context, c *harness.Cluster) error {
 	}
 	if err := json.NewEncoder(os.Stdout).Encode(map[string]bool{"begin": true}); err != nil {
 		return err
-	}
-	if l.profile != "" {
-		f, err := os.Create(l.profile)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		if err := pprof.StartCPUProfile(f); err != nil {
-			return err
-		}
-		defer pprof.StopCPUProfile()
 	}
 	switch l.op {
 	case "put":

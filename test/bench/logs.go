@@ -14,7 +14,6 @@ import (
 
 const (
 	writers    = 6
-	totalLines = 100_000 // of each of them
 	burstLines = 100_000
 	paceFor    = 2 * time.Second // that a pace is held
 )
@@ -22,28 +21,11 @@ const (
 // measureLogs measures lines from applications through their entrypoints, three
 // nodes and one following command.
 func measureLogs(ctx context.Context, c *harness.Cluster) ([]row, error) {
-	many, err := withWriters(ctx, c, "many", writers, func(s *logWriters) ([]row, error) {
-		steady, err := lossFreePace(ctx, s, 90_000, 30_000, 6, rounds)
-		if err != nil {
-			return nil, err
-		}
-		steady.name = fmt.Sprintf("logs: %d instances, highest pace tried without loss", writers)
-		steady.bar = bar{atLeast, 100_000}
-		flat, err := flatOut(ctx, s)
-		return append([]row{steady}, flat...), err
-	})
+	many, err := withWriters(ctx, c, "many", writers, lossFreePace)
 	if err != nil {
 		return many, err
 	}
-	one, err := withWriters(ctx, c, "one", 1, func(s *logWriters) ([]row, error) {
-		burst, err := bursts(ctx, s)
-		if err != nil {
-			return nil, err
-		}
-		steady, err := lossFreePace(ctx, s, 100_000, 50_000, 7, rounds)
-		steady.name = "logs: 1 instance, highest pace tried without loss"
-		return append(burst, steady), err
-	})
+	one, err := withWriters(ctx, c, "one", 1, bursts)
 	return append(many, one...), err
 }
 
@@ -58,13 +40,13 @@ type logWriters struct {
 
 // withWriters measures with n instances and a reader that follows all of them,
 // and stops them.
-func withWriters(ctx context.Context, c *harness.Cluster, project string, n int, measure func(*logWriters) ([]row, error)) ([]row, error) {
+func withWriters(ctx context.Context, c *harness.Cluster, project string, n int, measure func(context.Context, *logWriters) ([]row, error)) ([]row, error) {
 	s := &logWriters{cluster: c, order: filepath.Join(c.Dir, project+".order")}
 	defer s.close()
 	if err := s.set(ctx, project, n); err != nil {
 		return nil, err
 	}
-	return measure(s)
+	return measure(ctx, s)
 }
 
 func (s *logWriters) set(ctx context.Context, project string, n int) error {
@@ -125,49 +107,32 @@ func (s *logWriters) close() {
 	}
 }
 
-// flatOut lets the instances write as fast as they can, which is faster than
-// lines can be sent: the rest must be reported lost.
-func flatOut(ctx context.Context, s *logWriters) ([]row, error) {
-	rate := row{name: fmt.Sprintf("logs: %d instances as fast as they can, lines that arrive", writers), unit: "lines/s"}
-	lost := row{name: "logs: of these reported lost", unit: "%"}
-	for range rounds {
-		got, took, err := s.write(ctx, totalLines, 0)
-		if err != nil {
-			return nil, err
-		}
-		rate.samples = append(rate.samples, float64(got.lines)/took.Seconds())
-		lost.samples = append(lost.samples, 100*float64(got.lost)/(writers*totalLines))
-	}
-	return []row{rate, lost}, nil
-}
-
 // bursts lets one instance write many lines at once.
 func bursts(ctx context.Context, s *logWriters) ([]row, error) {
 	lost := row{name: fmt.Sprintf("logs: burst of %d lines of one instance, lost", burstLines), unit: "lines", bar: bar{neverAbove, 0}}
-	rate := row{name: "logs: that burst, from its start to the reader's last line", unit: "lines/s"}
 	for range rounds {
-		got, took, err := s.write(ctx, burstLines, 0)
+		got, _, err := s.write(ctx, burstLines, 0)
 		if err != nil {
 			return nil, err
 		}
 		lost.samples = append(lost.samples, float64(got.lost))
-		rate.samples = append(rate.samples, burstLines/took.Seconds())
 	}
-	return []row{lost, rate}, nil
+	return []row{lost}, nil
 }
 
 // lossFreePace raises the pace of all instances together, step by step, until
 // lines are lost. Each round's figure is the rate that
 // arrived in the last step before; 0 if there was none.
-func lossFreePace(ctx context.Context, s *logWriters, from, step, steps, rounds int) (row, error) {
-	r := row{unit: "lines/s"}
+func lossFreePace(ctx context.Context, s *logWriters) ([]row, error) {
+	const from, step, steps = 90_000, 30_000, 6
+	r := row{name: fmt.Sprintf("logs: %d instances, highest pace tried without loss", writers), unit: "lines/s", bar: bar{atLeast, 100_000}}
 	for range rounds {
 		best := 0.0
 		for pace := from; pace < from+steps*step; pace += step {
 			each := pace / len(s.instances)
 			got, took, err := s.write(ctx, int(float64(each)*paceFor.Seconds()), each)
 			if err != nil {
-				return r, err
+				return nil, err
 			}
 			rate := float64(got.lines) / took.Seconds()
 			if got.lost > 0 {
@@ -177,5 +142,5 @@ func lossFreePace(ctx context.Context, s *logWriters, from, step, steps, rounds 
 		}
 		r.samples = append(r.samples, best)
 	}
-	return r, nil
+	return []row{r}, nil
 }

@@ -4,13 +4,13 @@
 //
 // Usage, from the repository's root, after "make build":
 //
-//	go run ./test/bench [-v] [-peertls | -against=FOLDER] [-profile=FOLDER] [NAME...]
+//	go run ./test/bench [-v] [-against=FOLDER] [NAME...]
 //
 // Without names it runs every benchmark but "release", which takes long, and "docker", which needs an engine. It exits with 1 when a bar was missed.
 // With -v it also prints rows that explain others: where the CPU went, and how
 // long calls took.
-// With -against, "write", "read" and "failover" compare with another build of the
-// product instead of etcd.
+// With -against, "write", "read", "failover", "idle", "attach", "url" and "entrypoint"
+// compare with another build of the product instead of their peers.
 //
 // Figures of a shared machine drift: each is the median of its rounds, with the
 // lowest and the highest beside it.
@@ -32,10 +32,16 @@ import (
 	"waypoint/test/harness"
 )
 
-// benchmark measures something on a running cluster of three nodes.
+// rounds is the number of samples of most rows.
+const rounds = 3
+
+// measurement measures something on a running cluster of three nodes, or beside it.
+type measurement func(context.Context, *harness.Cluster) ([]row, error)
+
+// benchmark is a measurement that can be chosen.
 type benchmark struct {
 	name string
-	run  func(context.Context, *harness.Cluster) ([]row, error)
+	run  measurement
 	long bool // runs only by its name
 }
 
@@ -43,28 +49,24 @@ type benchmark struct {
 type options struct {
 	verbose bool
 	bin     string // folder of the binaries
-	profile string // folder for profiles of the CPU; none if empty
-	secure  bool   // the peer encrypts too
-	against string // folder of another build's binaries, the peer instead of etcd
+	against string // folder of another build's binaries, the peer instead of the usual one
 }
 
 func (o options) benchmarks() []benchmark {
 	return []benchmark{
-		{name: "fsync", run: measureFsync},
-		{name: "server", run: measureServer},
+		{name: "idle", run: o.measureIdle},
 		{name: "up", run: measureUp},
-		{name: "attach", run: measureAttach},
+		{name: "attach", run: o.inTurns(rounds, measureAttach)},
 		{name: "fanout", run: measureFanout},
 		{name: "jobs", run: measureJobs},
 		{name: "recover", run: measureRecover},
 		{name: "write", run: o.measureWrites},
 		{name: "read", run: o.measureReads},
 		{name: "failover", run: o.measureFailover},
-		{name: "entrypoint", run: measureEntrypoint},
+		{name: "entrypoint", run: o.inTurns(1, measureEntrypoint)},
 		{name: "logs", run: measureLogs},
-		{name: "url", run: measureURL},
+		{name: "url", run: o.inTurns(rounds, measureURL)},
 		{name: "burst", run: measureBurst},
-		{name: "ui", run: measureUI},
 		{name: "release", run: measureRelease, long: true},
 		{name: dockerName, run: measureDocker, long: true},
 	}
@@ -86,9 +88,7 @@ func main() {
 	var o options
 	flag.BoolVar(&o.verbose, "v", false, "print also the rows that explain others")
 	flag.StringVar(&o.bin, "bin", "bin", "the `folder` of the binaries")
-	flag.StringVar(&o.profile, "profile", "", "a `folder` for CPU profiles of the nodes, which must be built with the tag pprof")
-	flag.BoolVar(&o.secure, "peertls", false, "let etcd encrypt its connections too, which it does not by default")
-	flag.StringVar(&o.against, "against", "", "a `folder` with the binaries of another build, to compare with instead of etcd")
+	flag.StringVar(&o.against, "against", "", "a `folder` with the binaries of another build, to compare with instead of the peers")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -98,6 +98,9 @@ func main() {
 	}
 	if len(os.Args) > 1 && os.Args[1] == fillCommand {
 		work = func() error { return fill(os.Args[2:]) }
+	}
+	if len(os.Args) > 3 && os.Args[1] == tlsCommand {
+		work = func() error { return serveTLS(os.Args[2], os.Args[3]) }
 	}
 	run := func() int {
 		if err := work(); err != nil {
@@ -118,11 +121,6 @@ func (o options) run(ctx context.Context, names []string) (err error) {
 	chosen, err := o.choose(names)
 	if err != nil {
 		return err
-	}
-	if o.profile != "" {
-		if err := os.MkdirAll(o.profile, 0o755); err != nil {
-			return err
-		}
 	}
 	dir, err := os.MkdirTemp("", "waypoint-bench-")
 	if err != nil {

@@ -34,9 +34,6 @@ func (s own) generator(ctx context.Context, l load) (*exec.Cmd, error) {
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", loadCommand, "-addrs="+strings.Join(addrs, ","), "-ca="+s.CA,
 		fmt.Sprintf("-clients=%d", l.clients), "-op="+l.op, fmt.Sprintf("-for=%s", l.last))
-	if l.profile != "" {
-		cmd.Args = append(cmd.Args, "-profile="+l.profile+"-clients.pprof")
-	}
 	cmd.Env = append(os.Environ(), tokenVariable+"="+s.Token)
 	return cmd, nil
 }

@@ -50,17 +50,15 @@ func measureRelease(ctx context.Context, shared *harness.Cluster) ([]row, error)
 			}
 			failed := row{name: fmt.Sprintf("release: failed requests during %d %s", disturbances, kind.name), unit: "requests", bar: bar{neverAbove, 0}}
 			done := row{name: "release: requests meanwhile", unit: "requests"}
-			pause := row{name: "release: longest pause between two responses", unit: "ms"}
 			var last error
 			for _, l := range load {
 				l.Stop()
-				gap, lost, err := l.Result()
+				_, lost, err := l.Result()
 				last = errors.Join(last, err)
 				failed.samples = append(failed.samples, float64(lost))
 				done.samples = append(done.samples, float64(l.Count()))
-				pause.samples = append(pause.samples, milliseconds(gap))
 			}
-			rows = append(rows, failed, done, pause)
+			rows = append(rows, failed, done)
 			if disturbed != nil {
 				return rows, disturbed
 			}

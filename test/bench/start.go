@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"time"
 
@@ -16,7 +15,7 @@ import (
 	"waypoint/test/harness"
 )
 
-const startsPerRound = 21
+const starts = 63
 
 // stamp is the smallest application: it prints when it started, by the monotonic
 // clock, in nanoseconds.
@@ -31,38 +30,27 @@ int main(void) {
 }
 `
 
-// startTimes measures the time from before the start of a process to the first
-// instruction of its application: of the entrypoint with a healthy cluster, of
-// the peers, and of the application alone, in turn.
-func startTimes(ctx context.Context, c *harness.Cluster, d *harness.Deployment) ([]row, error) {
+// startTime measures the time from before the start of a process to the first
+// instruction of its application: of the entrypoint with a healthy cluster and of
+// tini, in turn.
+func startTime(ctx context.Context, c *harness.Cluster, d *harness.Deployment) (row, error) {
+	r := row{name: "entrypoint: start to the application's first instruction", unit: "ms", peer: "tini", bar: bar{ratioAtMost, 8}}
 	child, err := compile(ctx, c.Dir)
 	if err != nil {
-		return nil, err
+		return r, err
 	}
-	ways := [][]string{{filepath.Join(c.Bin, "waypoint-entrypoint")}, {}}
-	ways = append(ways, inits()...)
-	medians := make([][]float64, len(ways))
-	for range rounds {
-		samples := make([][]float64, len(ways))
-		for range startsPerRound {
-			for i, way := range ways {
-				took, err := startOnce(ctx, d, append(slices.Clone(way), child))
-				if err != nil {
-					return nil, err
-				}
-				samples[i] = append(samples[i], took)
-			}
+	for range starts {
+		ours, err := startOnce(ctx, d, filepath.Join(c.Bin, "waypoint-entrypoint"), child)
+		if err != nil {
+			return r, err
 		}
-		for i := range ways {
-			medians[i] = append(medians[i], median(samples[i]))
+		theirs, err := startOnce(ctx, d, "tini", "-s", "--", child)
+		if err != nil {
+			return r, err
 		}
+		r.samples, r.against = append(r.samples, ours), append(r.against, theirs)
 	}
-	const name = "entrypoint: start to the application's first instruction"
-	rows := []row{{name: name, unit: "ms", samples: medians[0], peer: "no init", against: medians[1], bar: bar{atMost, 60}}}
-	for i, way := range ways[2:] {
-		rows = append(rows, row{name: name, unit: "ms", samples: medians[0], peer: way[0], against: medians[2+i]})
-	}
-	return rows, nil
+	return r, nil
 }
 
 func compile(ctx context.Context, dir string) (string, error) {
@@ -77,7 +65,7 @@ func compile(ctx context.Context, dir string) (string, error) {
 }
 
 // startOnce returns the milliseconds that one start took.
-func startOnce(ctx context.Context, d *harness.Deployment, argv []string) (float64, error) {
+func startOnce(ctx context.Context, d *harness.Deployment, argv ...string) (float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)

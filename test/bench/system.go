@@ -7,10 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
-	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -42,7 +39,6 @@ type load struct {
 	clients int
 	op      string // "put", "get" or "probe": see load.go
 	last    time.Duration
-	profile string // path prefix of the CPU profiles; none if empty
 }
 
 // figures are what a round of load gives.
@@ -54,7 +50,6 @@ type figures struct {
 	P99     float64 `json:"p99"`
 
 	nodes []time.Duration // CPU of each node meanwhile, the leader's first
-	rest  time.Duration   // CPU of the nodes of the other system, which have nothing to do
 }
 
 // generator is a running process that puts load on a cluster.
@@ -103,14 +98,10 @@ func (g *generator) end() error {
 	return nil
 }
 
-// round puts load on a cluster once, while another has nothing to do.
-func round(ctx context.Context, s, other system, l load) (figures, error) {
+// round puts load on a cluster once.
+func round(ctx context.Context, s system, l load) (figures, error) {
 	var f figures
 	pids, err := processes(ctx, s)
-	if err != nil {
-		return f, err
-	}
-	idle, err := processes(ctx, other)
 	if err != nil {
 		return f, err
 	}
@@ -118,29 +109,16 @@ func round(ctx context.Context, s, other system, l load) (figures, error) {
 	if err != nil {
 		return f, err
 	}
-	_, profiled := s.(own)
-	if profiled = profiled && l.profile != ""; profiled {
-		signalAll(pids, syscall.SIGUSR1)
-	}
-	all := slices.Concat(pids, idle)
-	before, err := cpuOf(all)
+	before, err := cpuOf(pids)
 	if err != nil {
 		return f, errors.Join(err, g.end())
 	}
 	if err := g.out.Decode(&f); err != nil && !errors.Is(err, io.EOF) {
 		return f, errors.Join(err, g.end())
 	}
-	after, err := cpuOf(all)
-	if profiled {
-		signalAll(pids, syscall.SIGUSR2)
-		err = errors.Join(err, keepProfiles(ctx, s.(own).Dir, pids, l.profile))
-	}
+	after, err := cpuOf(pids)
 	for i := range after {
-		if used := after[i] - before[i]; i < len(pids) {
-			f.nodes = append(f.nodes, used)
-		} else {
-			f.rest += used
-		}
+		f.nodes = append(f.nodes, after[i]-before[i])
 	}
 	if err := errors.Join(err, g.end()); err != nil {
 		return f, fmt.Errorf("load on %s: %w", s.name(), err)
@@ -155,27 +133,6 @@ func processes(ctx context.Context, s system) (pids []int, err error) {
 		return err
 	})
 	return pids, err
-}
-
-// signalAll signals processes that are ours and have not been waited for.
-func signalAll(pids []int, which syscall.Signal) {
-	for _, pid := range pids {
-		_ = syscall.Kill(pid, which) // the figures fail if it is gone
-	}
-}
-
-// keepProfiles moves the profiles that the nodes wrote to their working directory.
-func keepProfiles(ctx context.Context, dir string, pids []int, prefix string) error {
-	roles := []string{"leader", "follower1", "follower2"}
-	for i, pid := range pids {
-		err := harness.Until(ctx, 10*time.Second, func() error {
-			return os.Rename(filepath.Join(dir, fmt.Sprintf("cpu-%d.pprof", pid)), prefix+"-"+roles[i]+".pprof")
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // cpuOf reads what processes have used so far, user and system.

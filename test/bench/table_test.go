@@ -56,8 +56,7 @@ func TestWaitsOfWriters(t *testing.T) {
 	}
 	// The long wait of the second writer was over before the strike.
 	w := &writerLog{answers: [][]time.Time{at(0, 80, 130, 150), at(0, 95, 180, 190)}}
-	one, all := w.gaps(time.UnixMilli(100))
-	if one != 85*time.Millisecond || all != 35*time.Millisecond {
-		t.Errorf("one writer waited %s, all of them %s", one, all)
+	if wait := w.longestWait(time.UnixMilli(100)); wait != 85*time.Millisecond {
+		t.Errorf("a writer waited %s", wait)
 	}
 }

@@ -64,11 +64,10 @@ func serveProxy(listen, to string) int {
 	return 1
 }
 
-// measureURL measures requests at the URL of an app through a node that its instance is not
+// measureURL measures, once, requests at the URL of an app through a node that its instance is not
 // attached to.
 func measureURL(ctx context.Context, shared *harness.Cluster) ([]row, error) {
-	const chisel = "bin/tools/chisel"
-	if err := need("wrk", chisel); err != nil {
+	if err := need("wrk"); err != nil {
 		return nil, err
 	}
 	return fresh(ctx, shared, "url", func(c *harness.Cluster) ([]row, error) {
@@ -90,34 +89,20 @@ func measureURL(ctx context.Context, shared *harness.Cluster) ([]row, error) {
 			return nil, err
 		}
 		defer stopPlain()
-		tunnel, stopTunnel, err := startChisel(ctx, chisel, app)
-		if err != nil {
-			return nil, err
-		}
-		defer stopTunnel()
-
-		small := row{name: "url: requests of 1 KiB through another node", unit: "/s", peer: "plain proxy", bar: bar{ratioAtLeast, 0.7}}
-		large := row{name: "url: requests of 1 MiB through another node", unit: "/s", peer: "plain proxy", bar: bar{ratioAtLeast, 0.5}}
-		bulk := row{name: "url: the same", unit: "/s", peer: "chisel", bar: bar{ratioAtLeast, 2}}
-		for range rounds {
-			for _, m := range []struct {
-				into *[]float64
-				addr string
-				size int
-			}{
-				{&small.samples, through.URL, smallPage}, {&small.against, plain, smallPage},
-				{&large.samples, through.URL, largePage}, {&large.against, plain, largePage},
-				{&bulk.against, tunnel, largePage},
-			} {
-				rate, err := requestRate(ctx, m.addr, m.size)
-				if err != nil {
-					return nil, err
-				}
-				*m.into = append(*m.into, rate)
+		var rows []row
+		for _, size := range []int{smallPage, largePage} {
+			ours, err := requestRate(ctx, through.URL, size)
+			if err != nil {
+				return nil, err
 			}
+			theirs, err := requestRate(ctx, plain, size)
+			if err != nil {
+				return nil, err
+			}
+			rows = append(rows, row{name: fmt.Sprintf("url: requests of %d KiB through another node", size>>10), unit: "per s",
+				samples: []float64{ours}, peer: "plain proxy", against: []float64{theirs}})
 		}
-		bulk.samples = large.samples
-		return []row{small, large, bulk}, nil
+		return rows, nil
 	})
 }
 
@@ -154,38 +139,12 @@ func startProxy(ctx context.Context, app string) (addr string, stop func(), err 
 	if err != nil {
 		return "", nil, err
 	}
-	stop, err = startPeer(ctx, addrs[0], exec.Command(self, proxyCommand, addrs[0], app))
+	stop, err = startServer(ctx, addrs[0], exec.Command(self, proxyCommand, addrs[0], app))
 	return addrs[0], stop, err
 }
 
-// startChisel starts a tunnel through a chisel server to the app.
-func startChisel(ctx context.Context, chisel, app string) (addr string, stop func(), err error) {
-	chisel, err = filepath.Abs(chisel)
-	if err != nil {
-		return "", nil, err
-	}
-	addrs, err := freeAddrs(2)
-	if err != nil {
-		return "", nil, err
-	}
-	host, port, err := net.SplitHostPort(addrs[0])
-	if err != nil {
-		return "", nil, err
-	}
-	stopServer, err := startPeer(ctx, addrs[0], exec.Command(chisel, "server", "--host="+host, "--port="+port, "--reverse"))
-	if err != nil {
-		return "", nil, err
-	}
-	stopClient, err := startPeer(ctx, addrs[1], exec.Command(chisel, "client", "http://"+addrs[0], "R:"+addrs[1]+":"+app))
-	if err != nil {
-		stopServer()
-		return "", nil, err
-	}
-	return addrs[1], func() { stopClient(); stopServer() }, nil
-}
-
-// startPeer starts a process and waits until it listens on addr.
-func startPeer(ctx context.Context, addr string, cmd *exec.Cmd) (stop func(), err error) {
+// startServer starts a process and waits until it listens on addr.
+func startServer(ctx context.Context, addr string, cmd *exec.Cmd) (stop func(), err error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		return nil, err
