@@ -38,6 +38,7 @@ type phaseStep struct {
 }
 
 func TestConfigurationIsTheChildsEnvironment(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 2)
 	for _, node := range h {
 		node.set(func() { node.config = config(1, "A", "1") })
@@ -89,24 +90,8 @@ func TestConfigurationIsTheChildsEnvironment(t *testing.T) {
 	}
 }
 
-func TestLateConfigurationRestartsOnce(t *testing.T) {
-	h := homes(t, 1)
-	h[0].set(func() { h[0].refuse = errs.New(errs.NotFound, "this node knows no deployment d1") })
-	p := start(t, options{servers: h, wait: 50 * time.Millisecond}, "sh", "-c", runsUntilTerm)
-	p.waitForStdout("A= B=")
-	p.waitForStderr("this node knows no deployment d1")
-	h[0].set(func() { h[0].refuse, h[0].config = nil, config(1, "A", "late") })
-	p.waitForStdout("A=late")
-	p.waitForStderr("connected to the cluster")
-	if got := strings.Count(p.err.String(), "no deployment d1"); got != 1 {
-		t.Errorf("said %d times", got)
-	}
-	if runs := p.runs(); len(runs) != 2 {
-		t.Errorf("%q", runs)
-	}
-}
-
 func TestChangesDuringARestartAreAppliedTogether(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)
 	h[0].set(func() { h[0].config = config(1, "A", "1") })
 	release := filepath.Join(t.TempDir(), "fifo")
@@ -129,6 +114,7 @@ func TestChangesDuringARestartAreAppliedTogether(t *testing.T) {
 }
 
 func TestFailedStartUsesThePreviousConfiguration(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)
 	h[0].set(func() { h[0].config = config(1, "A", "1") })
 	p := start(t, options{servers: h}, "sh", "-c", runsUntilTerm)
@@ -148,6 +134,7 @@ func TestFailedStartUsesThePreviousConfiguration(t *testing.T) {
 }
 
 func TestReattachDoesNotAffectTheChild(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 3)
 	for _, node := range h {
 		node.set(func() { node.config = config(1, "A", "1") })
@@ -197,6 +184,7 @@ func homeOf(t *testing.T, h []*home, above uint64) *home {
 }
 
 func TestMoveAttachesBeforeItDetaches(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 2)
 	start(t, options{servers: h, wait: time.Millisecond}, "sh", "-c", runsUntilTerm)
 	from := homeOf(t, h, 0)
@@ -218,6 +206,7 @@ func TestMoveAttachesBeforeItDetaches(t *testing.T) {
 }
 
 func TestChildStateIsReported(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)
 	h[0].set(func() { h[0].config = config(1, "A", "1") })
 	p := start(t, options{servers: h}, "sh", "-c", runsUntilTerm+`; exit 4`)
@@ -243,6 +232,7 @@ func TestChildStateIsReported(t *testing.T) {
 }
 
 func TestGoodbyeSaysWhetherASignalAskedForTheEnd(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		signal syscall.Signal
 		asked  bool

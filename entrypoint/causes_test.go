@@ -12,6 +12,7 @@ import (
 
 // Another node may accept what one refuses.
 func TestRefusalsOfEveryKindAreRetried(t *testing.T) {
+	t.Parallel()
 	for name, refusal := range map[string]error{
 		"revoked":    errs.New(errs.Unauthenticated, "the token was revoked"),
 		"not yours":  errs.New(errs.PermissionDenied, "this token is not for that"),

@@ -12,6 +12,7 @@ import (
 
 // TestCommandGetsItsSignalAfterItsRequests stops entrypoints whose commands have requests.
 func TestCommandGetsItsSignalAfterItsRequests(t *testing.T) {
+	t.Parallel()
 	const killed = 128 + int(syscall.SIGKILL)
 	for name, tt := range map[string]struct {
 		next  func(*home, *program)
@@ -28,6 +29,7 @@ func TestCommandGetsItsSignalAfterItsRequests(t *testing.T) {
 		}, time.Minute, killed},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			h := homes(t, 1)[0]
 			h.set(func() { h.config, h.drains = config(1), true })
 			p := start(t, options{servers: []*home{h}, grace: tt.grace}, os.Args[0], asEcho)

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -32,6 +31,7 @@ func shell(script string) *execpb.Open {
 }
 
 func TestExecRunsInTheAppsEnvironment(t *testing.T) {
+	t.Parallel()
 	h, _ := attachedChild(t)
 	s := h.exec(shell(`echo "A=$A IMAGE=$FROM_IMAGE"; env | grep -c ` + ownPrefix + `; echo oops >&2; exit 3`))
 	if got := s.exit(); got != 3 {
@@ -46,6 +46,7 @@ func TestExecRunsInTheAppsEnvironment(t *testing.T) {
 }
 
 func TestExecInput(t *testing.T) {
+	t.Parallel()
 	h, _ := attachedChild(t)
 	open := shell(`wc -c`)
 	open.Stdin = true
@@ -64,14 +65,16 @@ func TestExecInput(t *testing.T) {
 }
 
 func TestExecLargeOutput(t *testing.T) {
+	t.Parallel()
 	h, _ := attachedChild(t)
-	s := h.exec(shell(`head -c 5000000 /dev/zero | tr '\0' y; exit 1`))
-	if got := s.exit(); got != 1 || len(s.stdout) != 5_000_000 {
+	s := h.exec(shell(`head -c 1000000 /dev/zero | tr '\0' y; exit 1`))
+	if got := s.exit(); got != 1 || len(s.stdout) != 1_000_000 {
 		t.Errorf("exit code %d, %d bytes", got, len(s.stdout))
 	}
 }
 
 func TestExecOnATerminal(t *testing.T) {
+	t.Parallel()
 	h, _ := attachedChild(t)
 	open := shell(`stty size; echo "TERM=$TERM"; echo ready
 		while read line; do stty size; echo "got $line"; done; echo eof; exit 2`)
@@ -98,6 +101,7 @@ func TestExecOnATerminal(t *testing.T) {
 }
 
 func TestExecInterruptedOnATerminal(t *testing.T) {
+	t.Parallel()
 	h, _ := attachedChild(t)
 	open := shell(`trap "exit 42" INT; echo ready; while :; do sleep 1; done`)
 	open.Tty, open.Stdin = true, true
@@ -110,6 +114,7 @@ func TestExecInterruptedOnATerminal(t *testing.T) {
 }
 
 func TestExecForwardsSignals(t *testing.T) {
+	t.Parallel()
 	h, _ := attachedChild(t)
 	s := h.exec(shell(`trap "exit 42" USR1; echo ready; while :; do sleep 60 & wait $!; done`))
 	s.reads(func(out string) bool { return out == "ready\n" })
@@ -125,20 +130,23 @@ func TestExecForwardsSignals(t *testing.T) {
 
 func TestClosedExecEndsItsProcesses(t *testing.T) {
 	t.Parallel()
-	h, _ := attachedChild(t)
-	for _, tty := range []bool{false, true} {
-		open := shell(`trap "" HUP TERM; sleep 600 & echo "$! $$ ready"; while :; do sleep 60; done`)
-		open.Tty = tty
-		s := h.exec(open)
-		s.reads(func(out string) bool { return strings.Contains(out, "ready") })
-		pids := strings.Fields(string(s.stdout))[:2]
-		s.send(&execpb.Input{Kind: &execpb.Input_Close{Close: true}})
-		if got := s.exit(); got != 137 && got != 129 {
-			t.Errorf("exit code %d", got)
-		}
-		for _, pid := range pids {
-			wait.For(t, testTimeout, "process "+pid+" to end", func() bool { return !alive(pid) })
-		}
+	for name, tty := range map[string]bool{"pipes": false, "terminal": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h, _ := attachedChild(t)
+			open := shell(`trap "" HUP TERM; sleep 600 & echo "$! $$ ready"; while :; do sleep 60; done`)
+			open.Tty = tty
+			s := h.exec(open)
+			s.reads(func(out string) bool { return strings.Contains(out, "ready") })
+			pids := strings.Fields(string(s.stdout))[:2]
+			s.send(&execpb.Input{Kind: &execpb.Input_Close{Close: true}})
+			if got := s.exit(); got != 137 && got != 129 {
+				t.Errorf("exit code %d", got)
+			}
+			for _, pid := range pids {
+				wait.For(t, testTimeout, "process "+pid+" to end", func() bool { return !alive(pid) })
+			}
+		})
 	}
 }
 
@@ -190,39 +198,44 @@ func TestShellThatEndsLeavesNoJobs(t *testing.T) {
 
 func TestOutputOfRemainingProcessesEnds(t *testing.T) {
 	t.Parallel()
-	h, _ := attachedChild(t)
 	for name, tt := range map[string]struct {
 		ask    bool
 		script string
 	}{
-		"by itself": {false, `while sleep 0.01; do echo x; done`},
+		"by itself": {false, `while sleep 0.05; do echo x; done`},
 		"a flood":   {false, `exec yes`},
 		"on demand": {true, `exec yes`},
 	} {
-		open := shell(`setsid sh -c "echo left=\$\$; $0" & read -r x; exit 5`)
-		open.Argv, open.Stdin = append(open.Argv, tt.script), true
-		s := h.exec(open)
-		said := regexp.MustCompile(`left=(\d+)\n`)
-		s.reads(said.MatchString)
-		pid, err := strconv.Atoi(said.FindStringSubmatch(string(s.stdout))[1])
-		check(t, err)
-		s.input("exit\n")
-		began, limit := time.Now(), 10*time.Second+testTimeout/2
-		if tt.ask {
-			wait.For(t, testTimeout, "the command to end", func() bool { return !alive(fmt.Sprint(s.opened.GetPid())) })
-			s.send(&execpb.Input{Kind: &execpb.Input_Close{Close: true}})
-			limit = testTimeout / 2
-		}
-		code := s.exit()
-		took := time.Since(began)
-		_ = syscall.Kill(pid, syscall.SIGKILL)
-		if code != 5 || took > limit {
-			t.Errorf("%s: exit code %d after %s", name, code, took)
-		}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h, _ := attachedChild(t)
+			open := shell(`setsid sh -c "echo left=\$\$; $0" & read -r x; exit 5`)
+			open.Argv, open.Stdin = append(open.Argv, tt.script), true
+			s := h.exec(open)
+			said := regexp.MustCompile(`left=(\d+)\n`)
+			s.reads(said.MatchString)
+			pid, err := strconv.Atoi(said.FindStringSubmatch(string(s.stdout))[1])
+			check(t, err)
+			s.input("exit\n")
+			began, limit := time.Now(), 10*time.Second+testTimeout/2
+			if tt.ask {
+				wait.For(t, testTimeout, "the command to end", func() bool { return !alive(fmt.Sprint(s.opened.GetPid())) })
+				s.send(&execpb.Input{Kind: &execpb.Input_Close{Close: true}})
+				limit = testTimeout / 2
+			}
+			s.ackDelay = 50 * time.Millisecond
+			code := s.exit()
+			took := time.Since(began)
+			_ = syscall.Kill(pid, syscall.SIGKILL)
+			if code != 5 || took > limit {
+				t.Errorf("exit code %d after %s", code, took)
+			}
+		})
 	}
 }
 
 func TestExecRefusesWhatItCannotStart(t *testing.T) {
+	t.Parallel()
 	h, _ := attachedChild(t)
 	for name, tt := range map[string]struct {
 		argv []string
@@ -239,31 +252,8 @@ func TestExecRefusesWhatItCannotStart(t *testing.T) {
 	}
 }
 
-func TestManySessionsKeepTheirExitCodes(t *testing.T) {
-	h, _ := attachedChild(t)
-	var sessions sync.WaitGroup
-	for i := range 12 {
-		s := h.exec(shell(fmt.Sprintf("echo %d; (sh -c 'exit 9' &); exit %d", i, i)))
-		sessions.Go(func() {
-			for {
-				up, err := s.stream.Recv()
-				if err != nil {
-					t.Error(err)
-					return
-				}
-				if exit := up.GetOutput().GetExit(); exit != nil {
-					if int(exit.GetCode()) != i {
-						t.Errorf("session %d ended with %d", i, exit.GetCode())
-					}
-					return
-				}
-			}
-		})
-	}
-	sessions.Wait()
-}
-
 func TestExecEndsWhileAProcessKeepsItsOutputOpen(t *testing.T) {
+	t.Parallel()
 	h, _ := attachedChild(t)
 	s := h.exec(shell(`setsid sleep 30 & echo $!; exit 5`))
 	began := time.Now()

@@ -260,7 +260,7 @@ func (h *home) until(what string, done func() bool) {
 }
 
 // exec asks the attached entrypoint for a session and opens it.
-func (h *home) exec(open *execpb.Open) *session {
+func (h *home) exec(open *execpb.Open) *execStream {
 	h.t.Helper()
 	open.SessionId = ids.New()
 	taken := make(chan entrypointpb.Entrypoint_ExecServer, 1)
@@ -269,30 +269,31 @@ func (h *home) exec(open *execpb.Open) *session {
 	select {
 	case s := <-taken:
 		check(h.t, s.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: open}}))
-		return &session{t: h.t, stream: s}
+		return &execStream{t: h.t, stream: s}
 	case <-time.After(testTimeout):
 		h.t.Fatal("nobody takes up the exec session")
 		return nil
 	}
 }
 
-// session is the home node's side of an exec session.
-type session struct {
+// execStream is the home node's side of an exec session.
+type execStream struct {
 	t              *testing.T
 	stream         entrypointpb.Entrypoint_ExecServer
 	stdout, stderr []byte
 	opened         *execpb.Opened
-	sent, taken    int // bytes of input
-	acked          int // bytes of standard output
+	sent, taken    int           // bytes of input
+	acked          int           // bytes of standard output
+	ackDelay       time.Duration // before each acknowledgement of exit, to slow a flood down
 }
 
-func (s *session) send(in *execpb.Input) {
+func (s *execStream) send(in *execpb.Input) {
 	s.t.Helper()
 	check(s.t, s.stream.Send(in))
 }
 
 // input sends input as soon as the window has room for it.
-func (s *session) input(text string) {
+func (s *execStream) input(text string) {
 	s.t.Helper()
 	for s.sent+len(text)-s.taken > window.Size {
 		s.next()
@@ -302,7 +303,7 @@ func (s *session) input(text string) {
 }
 
 // next receives one output and keeps what it carries.
-func (s *session) next() *execpb.Output {
+func (s *execStream) next() *execpb.Output {
 	s.t.Helper()
 	up, err := s.stream.Recv()
 	check(s.t, err)
@@ -324,7 +325,7 @@ func (s *session) next() *execpb.Output {
 }
 
 // reads receives until standard output satisfies done.
-func (s *session) reads(done func(string) bool) {
+func (s *execStream) reads(done func(string) bool) {
 	s.t.Helper()
 	for !done(string(s.stdout)) {
 		if out := s.next(); out.GetExit() != nil || out.GetRefused() != nil {
@@ -335,12 +336,13 @@ func (s *session) reads(done func(string) bool) {
 
 // exit receives to the end, acknowledges all output but not the exit, and returns
 // the exit code.
-func (s *session) exit() int {
+func (s *execStream) exit() int {
 	s.t.Helper()
 	for {
 		out := s.next()
 		if len(s.stdout)-s.acked >= window.AckInterval {
 			s.acked = len(s.stdout)
+			<-time.After(s.ackDelay)
 			s.ack(false)
 		}
 		if out.GetRefused() != nil {

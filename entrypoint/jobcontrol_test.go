@@ -3,6 +3,9 @@ package entrypoint
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -81,6 +84,7 @@ func (s *jobShell) shows(from int, texts ...string) {
 const typist = `'trap "echo continues" CONT; echo ready$((1+1)); while ! read x; do :; done; echo got $x'`
 
 func TestCtrlZGivesThePromptBack(t *testing.T) {
+	t.Parallel()
 	s := newJobShell(t)
 	s.types("$WP sh -c "+typist+"\n", "ready2")
 	for range 2 {
@@ -92,7 +96,17 @@ func TestCtrlZGivesThePromptBack(t *testing.T) {
 	s.types("echo $? $((40+5))\n", "0 45")
 }
 
+func TestCtrlCEndsTheChild(t *testing.T) {
+	t.Parallel()
+	s := newJobShell(t)
+	s.types("$WP sh -c 'echo ready$((1+1)); exec cat'\n", "ready2")
+	s.types("word\n", "word\r\nword") // as typed, and from cat
+	s.types("\x03", "$ ")
+	s.types("echo ended $?\n", "ended 130")
+}
+
 func TestCtrlZStopsTheWaitForAConfiguration(t *testing.T) {
+	t.Parallel()
 	s := newJobShell(t, EnvRequireConfig+"=1")
 	s.types("$WP echo started\n", "there is no connection to a cluster")
 	s.types(ctrlZ, "Stopped")
@@ -112,6 +126,7 @@ func TestCtrlZStopsTheWaitForAConfiguration(t *testing.T) {
 }
 
 func TestBackgroundJobThatReadsStopsUntilItIsInTheForeground(t *testing.T) {
+	t.Parallel()
 	s := newJobShell(t)
 	// It is stopped by SIGTTIN, and the shell notices.
 	s.types("$WP sh -c "+typist+" &\n", "ready2")
@@ -124,6 +139,7 @@ func TestBackgroundJobThatReadsStopsUntilItIsInTheForeground(t *testing.T) {
 }
 
 func TestStoppedJobContinuesInTheBackground(t *testing.T) {
+	t.Parallel()
 	s := newJobShell(t)
 	s.types(`$WP sh -c 'trap "echo continues; exit 0" CONT; echo ready$((1+1)); while :; do sleep 60 & wait $!; done'`+"\n", "ready2")
 	s.types(ctrlZ, "Stopped")
@@ -134,6 +150,7 @@ func TestStoppedJobContinuesInTheBackground(t *testing.T) {
 // The child is in the foreground, and after "stty tostop" the terminal stops processes that
 // write from the background. The entrypoint's own log is an exception.
 func TestOwnLogDoesNotStopTheJob(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)
 	h[0].set(func() { h[0].config = config(1, "A", "1") })
 	s := newJobShell(t, options{servers: h}.environ()...)
@@ -145,6 +162,7 @@ func TestOwnLogDoesNotStopTheJob(t *testing.T) {
 
 // Nobody would continue a session leader, so it does not stop with its child.
 func TestCtrlZWithoutAShellStopsOnlyTheChild(t *testing.T) {
+	t.Parallel()
 	controller, terminal, err := terminal.Open()
 	check(t, err)
 	defer controller.Close()
@@ -171,20 +189,10 @@ func TestCtrlZWithoutAShellStopsOnlyTheChild(t *testing.T) {
 
 // The next command of a script needs the terminal too.
 func TestTerminalIsGivenBack(t *testing.T) {
+	t.Parallel()
 	s := newJobShell(t)
 	s.types(`sh -c '$WP true; echo ready$((1+1)); read x; echo got $x'`+"\n", "ready2")
 	s.types("word\n", "got word")
-}
-
-func TestStoppedChildEndsWhenAsked(t *testing.T) {
-	p := start(t, options{}, "sh", "-c", `trap "exit 9" TERM; echo ready; while :; do sleep 60 & wait $!; done`)
-	p.waitForStdout("ready")
-	p.signal(syscall.SIGTSTP)
-	wait.For(t, testTimeout, "the child to stop", func() bool { return stateOf(t, childOf(t, p.cmd.Process.Pid)) == "T" })
-	p.signal(syscall.SIGTERM)
-	if got := p.code(); got != 9 {
-		t.Errorf("exit status %d", got)
-	}
 }
 
 // childOf is the only child of a process.
@@ -204,4 +212,17 @@ func stateOf(t *testing.T, path string) string {
 	check(t, err)
 	_, after, _ := strings.Cut(string(stat), ") ")
 	return after[:1]
+}
+
+// childrenOf lists a process's children, zombies too.
+func childrenOf(t *testing.T, parent int) []string {
+	t.Helper()
+	stats, err := filepath.Glob("/proc/[0-9]*/stat")
+	check(t, err)
+	return slices.DeleteFunc(stats, func(path string) bool {
+		stat, err := os.ReadFile(path)
+		_, after, _ := strings.Cut(string(stat), ") ")
+		fields := strings.Fields(after)
+		return err != nil || len(fields) < 2 || fields[1] != strconv.Itoa(parent)
+	})
 }

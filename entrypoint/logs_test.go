@@ -36,6 +36,7 @@ func (h *home) text(source logspb.Source) string {
 }
 
 func TestOutputIsLoggedAndPassedOnUnchanged(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)
 	long := filepath.Join(t.TempDir(), "long")
 	check(t, os.WriteFile(long, bytes.Repeat([]byte("x"), 3*maxLine+10), 0o600))
@@ -63,6 +64,7 @@ func TestOutputIsLoggedAndPassedOnUnchanged(t *testing.T) {
 }
 
 func TestUnfinishedLineIsLoggedWhileItWaits(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)
 	start(t, options{servers: h, wait: time.Millisecond}, "sh", "-c", `printf 'name: '; sleep 60`)
 	h[0].until("the prompt", func() bool {
@@ -76,6 +78,7 @@ func TestUnfinishedLineIsLoggedWhileItWaits(t *testing.T) {
 }
 
 func TestLogsContinueOnAnotherNode(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 2)
 	go2 := filepath.Join(t.TempDir(), "fifo")
 	check(t, syscall.Mkfifo(go2, 0o600))
@@ -106,6 +109,7 @@ func TestLogsContinueOnAnotherNode(t *testing.T) {
 }
 
 func TestDroppedLinesAreCounted(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)
 	h[0].set(func() { h[0].refuse = fmt.Errorf("later") })
 	p := start(t, options{servers: h, wait: time.Millisecond, env: []string{EnvLogBytes + "=4096"}}, "sh", "-c", `
@@ -152,6 +156,7 @@ func TestSlowlyReadOutputIsNotLost(t *testing.T) {
 }
 
 func TestOutputContinuesWithANewReader(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)
 	h[0].set(func() { h[0].config = config(1) })
 	path := filepath.Join(t.TempDir(), "fifo")
@@ -194,6 +199,7 @@ func TestOutputContinuesWithANewReader(t *testing.T) {
 }
 
 func TestTerminalStaysATerminal(t *testing.T) {
+	t.Parallel()
 	controller, terminal, err := terminal.Open()
 	check(t, err)
 	defer controller.Close()

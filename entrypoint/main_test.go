@@ -81,7 +81,6 @@ type options struct {
 	wait    time.Duration // for the first configuration; 0: testTimeout
 	grace   time.Duration // 0: 3 s
 	env     []string
-	stdin   *os.File
 	stdout  *os.File // instead of the buffer
 }
 
@@ -103,9 +102,6 @@ func start(t *testing.T, o options, argv ...string) *program {
 	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.err
 	if o.stdout != nil {
 		p.cmd.Stdout = o.stdout
-	}
-	if o.stdin != nil {
-		p.cmd.Stdin = o.stdin
 	}
 	p.cmd.WaitDelay = time.Second
 	check(t, p.cmd.Start())

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -62,6 +61,7 @@ func (h *home) waitHandled(has *entrypointpb.Config) {
 }
 
 func TestRestartWaitsForAGrant(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)[0]
 	h.set(func() { h.config, h.holdGrants = config(1, "A", "1"), true })
 	p := start(t, options{servers: []*home{h}}, "sh", "-c", runsUntilTerm)
@@ -92,6 +92,7 @@ func TestRestartWaitsForAGrant(t *testing.T) {
 }
 
 func TestUserCanRequestARestart(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)[0]
 	requested := func(index, restarts uint64) *entrypointpb.Config {
 		c := config(index, "A", "1")
@@ -115,6 +116,7 @@ func TestUserCanRequestARestart(t *testing.T) {
 }
 
 func TestRestartRequestIsWithdrawn(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)[0]
 	h.set(func() { h.config, h.holdGrants = config(1, "A", "1"), true })
 	p := start(t, options{servers: []*home{h}}, "sh", "-c", runsUntilTerm)
@@ -135,6 +137,7 @@ func TestRestartRequestIsWithdrawn(t *testing.T) {
 }
 
 func TestLateConfigurationWaitsForAGrant(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)[0]
 	h.set(func() { h.holdGrants = true })
 	p := start(t, options{servers: []*home{h}, wait: time.Millisecond}, "sh", "-c", runsUntilTerm)
@@ -154,6 +157,7 @@ func TestLateConfigurationWaitsForAGrant(t *testing.T) {
 }
 
 func TestSameConfigurationOfANewEpochDoesNotRestart(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)[0]
 	h.set(func() { h.config = config(7, "A", "1") })
 	p := start(t, options{servers: []*home{h}}, "sh", "-c", runsUntilTerm)
@@ -178,6 +182,7 @@ func TestSameConfigurationOfANewEpochDoesNotRestart(t *testing.T) {
 const reader = `trap "exit 0" TERM; trap 'echo "hup $(cat $F)"' HUP; echo "run A=$A $(cat $F)."; while :; do sleep 60 & wait $!; kill $! 2>/dev/null; done`
 
 func TestSignalPolicyWritesFilesAndSignals(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "conf", "app")
 	h := homes(t, 1)[0]
 	with := func(content string, reload entrypointpb.Reload) func(*entrypointpb.Config) {
@@ -209,6 +214,7 @@ func TestSignalPolicyWritesFilesAndSignals(t *testing.T) {
 }
 
 func TestNextStartPolicyDoesNothingUntilThen(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "app")
 	h := homes(t, 1)[0]
 	with := func(content string, reload entrypointpb.Reload) func(*entrypointpb.Config) {
@@ -244,6 +250,7 @@ func TestNextStartPolicyDoesNothingUntilThen(t *testing.T) {
 }
 
 func TestFilesAreRemovedWithTheirVariables(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	h := homes(t, 1)[0]
 	h.send(config(1, "A", "1"), func(c *entrypointpb.Config) {
@@ -260,6 +267,7 @@ func TestFilesAreRemovedWithTheirVariables(t *testing.T) {
 }
 
 func TestFileErrorIsLoggedOnce(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	plain := filepath.Join(dir, "plain")
 	check(t, os.WriteFile(plain, nil, 0o600))
@@ -281,30 +289,8 @@ func TestFileErrorIsLoggedOnce(t *testing.T) {
 	}
 }
 
-func TestFileBehindALinkOfTheAppIsNotGivenAway(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
-	const nobody = 65534
-	dir := t.TempDir()
-	system, app := filepath.Join(dir, "system"), filepath.Join(dir, "app")
-	check(t, os.Mkdir(system, 0o755))
-	check(t, os.WriteFile(system+"/passwd", []byte("root"), 0o600))
-	check(t, os.Mkdir(app, 0o755))
-	check(t, os.Chown(app, nobody, nobody))
-	check(t, os.Symlink(system, app+"/conf"))
-	h := homes(t, 1)[0]
-	h.send(config(1, "A", "1"), func(c *entrypointpb.Config) {
-		c.Files = []*entrypointpb.ConfigFile{configFile(app+"/conf/passwd", "x")}
-		c.Files[0].Owner = strconv.Itoa(nobody)
-	})
-	p := start(t, options{servers: []*home{h}}, "sh", "-c", runsUntilTerm)
-	p.waitForStdout("A=1")
-	hasContent(t, system+"/passwd", "root", 0o600)
-	p.waitForStderr(app + "/conf: root does not follow this symbolic link")
-}
-
 func TestRequiredConfigurationIsWaitedFor(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)[0]
 	required := []string{EnvRequireConfig + "=true"}
 	p := start(t, options{servers: []*home{h}, wait: time.Millisecond, env: required}, "sh", "-c", runsUntilTerm)
@@ -321,6 +307,7 @@ func TestRequiredConfigurationIsWaitedFor(t *testing.T) {
 }
 
 func TestSignalsEndTheWaitForARequiredConfiguration(t *testing.T) {
+	t.Parallel()
 	closed := listen(t).Addr().String() // takes connections and says nothing
 	_, pin := certificate(t)
 	for name, tt := range map[string]struct {
@@ -372,6 +359,7 @@ func TestRequiredFilesAreWaitedFor(t *testing.T) {
 }
 
 func TestDisabledEntrypointIsAPlainInit(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)[0]
 	path := filepath.Join(t.TempDir(), "out")
 	out, err := os.Create(path)

@@ -13,6 +13,7 @@ import (
 )
 
 func TestExitedCommandIsStartedAgain(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)[0]
 	h.set(func() { h.config = config(1) })
 	dir := t.TempDir()
@@ -35,6 +36,7 @@ func TestExitedCommandIsStartedAgain(t *testing.T) {
 }
 
 func TestSignalEndsTheWaitForARestart(t *testing.T) {
+	t.Parallel()
 	p := start(t, options{env: []string{EnvRestart + "=always"}}, "sh", "-c", "echo run; exit 3")
 	p.waitForStderr("exited with code 3")
 	p.signal(syscall.SIGTERM)
@@ -44,6 +46,7 @@ func TestSignalEndsTheWaitForARestart(t *testing.T) {
 }
 
 func TestCommandGetsAFreePort(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)[0]
 	h.set(func() { h.config = config(1) })
 	p := start(t, options{servers: []*home{h}}, "sh", "-c", `echo "run $PORT"; sleep 60`)
@@ -67,6 +70,7 @@ func TestCommandGetsAFreePort(t *testing.T) {
 }
 
 func TestOutputFileIsRotated(t *testing.T) {
+	t.Parallel()
 	h := homes(t, 1)[0]
 	h.set(func() { h.config = config(1) })
 	path := filepath.Join(t.TempDir(), "log")

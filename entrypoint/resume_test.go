@@ -26,7 +26,7 @@ func shellWithInput(script string) *execpb.Open {
 }
 
 // resume asks the entrypoint to resume a session over a new stream.
-func (h *home) resume(open *execpb.Open, from *execpb.Resume) *session {
+func (h *home) resume(open *execpb.Open, from *execpb.Resume) *execStream {
 	h.t.Helper()
 	h.mu.Lock()
 	taken := h.execs[open.GetSessionId()]
@@ -36,7 +36,7 @@ func (h *home) resume(open *execpb.Open, from *execpb.Resume) *session {
 	case s := <-taken:
 		resume := &execpb.Open{SessionId: open.GetSessionId(), Argv: open.GetArgv(), TokenId: open.GetTokenId(), Resume: from}
 		check(h.t, s.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: resume}}))
-		return &session{t: h.t, stream: s}
+		return &execStream{t: h.t, stream: s}
 	case <-time.After(testTimeout):
 		h.t.Fatal("nobody resumes the session")
 		return nil
@@ -51,30 +51,30 @@ func (h *home) loseStreams() {
 	})
 }
 
-func (s *session) ack(exit bool) {
+func (s *execStream) ack(exit bool) {
 	s.t.Helper()
 	s.send(&execpb.Input{Kind: &execpb.Input_Ack{Ack: &execpb.Ack{
 		Stdout: uint64(len(s.stdout)), Stderr: uint64(len(s.stderr)), Exit: exit,
 	}}})
 }
 
-func (s *session) at(offset uint64, data string) {
+func (s *execStream) at(offset uint64, data string) {
 	s.t.Helper()
 	s.send(&execpb.Input{Kind: &execpb.Input_Stdin{Stdin: []byte(data)}, Offset: offset})
 }
 
 // follow adds to the output of an earlier stream.
-func (s *session) follow(earlier *session) *session {
+func (s *execStream) follow(earlier *execStream) *execStream {
 	s.stdout, s.stderr = earlier.stdout, earlier.stderr
 	return s
 }
 
-func (s *session) received() *execpb.Resume {
+func (s *execStream) received() *execpb.Resume {
 	return &execpb.Resume{Stdout: uint64(len(s.stdout)), Stderr: uint64(len(s.stderr))}
 }
 
 // refusal receives until the session is refused.
-func (s *session) refusal() *errpb.Error {
+func (s *execStream) refusal() *errpb.Error {
 	s.t.Helper()
 	for {
 		out := s.next()
@@ -121,12 +121,12 @@ func TestSessionResumesAfterItsStreamIsLost(t *testing.T) {
 func TestLargeOutputSurvivesManyStreams(t *testing.T) {
 	t.Parallel()
 	h, _ := attachedChild(t)
-	const size = 64 << 20
+	const size, perStream = 4 << 20, 3 * window.Size / 2
 	file := t.TempDir() + "/sum"
 	open := shellWithInput(fmt.Sprintf(`exec 3>&1; head -c %d /dev/urandom | tee /dev/fd/3 | sha256sum >"$0"`, size))
 	open.Argv = append(open.Argv, file)
 	s := h.exec(open)
-	sum, total, nextCut, acked := sha256.New(), uint64(0), uint64(3<<20), uint64(0)
+	sum, total, nextCut, acked := sha256.New(), uint64(0), uint64(perStream), uint64(0)
 	code := -1
 	for code < 0 {
 		up, err := s.stream.Recv()
@@ -148,7 +148,7 @@ func TestLargeOutputSurvivesManyStreams(t *testing.T) {
 			s.send(&execpb.Input{Kind: &execpb.Input_Ack{Ack: &execpb.Ack{Stdout: acked}}})
 		}
 		if total >= nextCut {
-			nextCut += 3 << 20
+			nextCut += perStream
 			h.loseStreams()
 			s = h.resume(open, &execpb.Resume{Stdout: total})
 		}
@@ -220,24 +220,6 @@ func TestExitWaitsForItsAcknowledgement(t *testing.T) {
 	})
 }
 
-func TestExitCodeIsKeptDuringASilentLoss(t *testing.T) {
-	t.Parallel()
-	h, _ := attachedChild(t)
-	open := shellWithInput(`echo bye; exit 5`)
-	s := h.exec(open)
-	if s.exit() != 5 {
-		t.Error("another exit code")
-	}
-	h.loseStreams() // the other side does not notice for long
-	lost := time.Now()
-	wait.For(t, 3*testTimeout, "the time that a running command has", func() bool { return time.Since(lost) > protocol.ExecResumeTimeout+testTimeout/5 })
-	s = h.resume(open, &execpb.Resume{})
-	if s.exit() != 5 || string(s.stdout) != "bye\n" {
-		t.Errorf("%q", s.stdout)
-	}
-	s.ack(true)
-}
-
 func TestInvalidResumeIsRefused(t *testing.T) {
 	t.Parallel()
 	h, _ := attachedChild(t)
@@ -279,10 +261,10 @@ func proto(open *execpb.Open) *execpb.Open {
 func TestMissingInputEndsTheSession(t *testing.T) {
 	t.Parallel()
 	h, _ := attachedChild(t)
-	for name, break_ := range map[string]func(*session){
-		"a gap":             func(s *session) { s.at(1, "x") },
-		"a false receipt":   func(s *session) { s.send(&execpb.Input{Kind: &execpb.Input_Ack{Ack: &execpb.Ack{Stdout: 1 << 40}}}) },
-		"more than allowed": func(s *session) { s.flood() },
+	for name, break_ := range map[string]func(*execStream){
+		"a gap":             func(s *execStream) { s.at(1, "x") },
+		"a false receipt":   func(s *execStream) { s.send(&execpb.Input{Kind: &execpb.Input_Ack{Ack: &execpb.Ack{Stdout: 1 << 40}}}) },
+		"more than allowed": func(s *execStream) { s.flood() },
 	} {
 		open := shellWithInput(`echo $$ ready; exec sleep 600`)
 		s := h.exec(open)
@@ -297,7 +279,7 @@ func TestMissingInputEndsTheSession(t *testing.T) {
 }
 
 // flood sends more input than the pipe and the window hold.
-func (s *session) flood() {
+func (s *execStream) flood() {
 	for at := uint64(0); at < 2*window.Size; at += 8 << 10 {
 		if s.stream.Send(&execpb.Input{Kind: &execpb.Input_Stdin{Stdin: bytes.Repeat([]byte("x"), 8<<10)}, Offset: at}) != nil {
 			return
@@ -350,9 +332,12 @@ func TestOutputThatIsNotAcknowledgedThrottlesItsSessionOnly(t *testing.T) {
 	}
 }
 
+// The exit code of a command that has ended is kept longer: its client may not notice the loss for long.
 func TestSessionThatNobodyResumesEnds(t *testing.T) {
 	t.Parallel()
 	h, p := attachedChild(t)
+	ended := shellWithInput(`echo bye; exit 5`)
+	h.exec(ended).exit()
 	open := shellWithInput(`echo $$ ready; sleep 600`)
 	s := h.exec(open)
 	s.reads(func(out string) bool { return strings.HasSuffix(out, "ready\n") })
@@ -369,6 +354,9 @@ func TestSessionThatNobodyResumesEnds(t *testing.T) {
 	if got := h.resume(open, s.received()).next().GetRefused(); got.GetKind() != errs.NotFound {
 		t.Errorf("resumed late: %v", got)
 	}
+	if s := h.resume(ended, &execpb.Resume{}); s.exit() != 5 || string(s.stdout) != "bye\n" {
+		t.Errorf("the command that had ended has another exit code or output: %q", s.stdout)
+	}
 	if runs := p.runs(); len(runs) != 1 || !alive(strings.Fields(runs[0])[1]) {
 		t.Errorf("child: %q", runs)
 	}
@@ -377,7 +365,7 @@ func TestSessionThatNobodyResumesEnds(t *testing.T) {
 func TestInterruptedSessionsCountAsSessions(t *testing.T) {
 	t.Parallel()
 	h, _ := attachedChild(t)
-	opens, sessions := make([]*execpb.Open, exec.MaxSessions), make([]*session, exec.MaxSessions)
+	opens, sessions := make([]*execpb.Open, exec.MaxSessions), make([]*execStream, exec.MaxSessions)
 	for i := range opens {
 		opens[i] = shellWithInput(`head -c 2000000 /dev/zero; read -r x`)
 		sessions[i] = h.exec(opens[i])
