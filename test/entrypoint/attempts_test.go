@@ -9,15 +9,12 @@ import (
 
 // attempts records when connections are opened in a network.
 type attempts struct {
-	mu  sync.Mutex
-	at  []time.Time
-	per int // connections of one attempt
+	mu sync.Mutex
+	at []time.Time
 }
 
-const (
-	pollInterval   = 10 * time.Millisecond // of the counter
-	enoughAttempts = 4                     // to check their causes and gaps
-)
+// enoughAttempts is how many gaps between attempts are looked at.
+const enoughAttempts = 4
 
 // counter names a counter of the kernel, see network.counter.
 type counter struct{ protocol, name string }
@@ -28,12 +25,13 @@ var (
 )
 
 // watch records attempts until the test ends. Each attempt increases the counter by per.
-func watch(t *testing.T, n *network, of counter, per int) *attempts {
-	w := &attempts{per: per}
+// Their times are as exact as the interval at which the counter is read.
+func watch(t *testing.T, n *network, of counter, per int, interval time.Duration) *attempts {
+	w := &attempts{}
 	stop := make(chan struct{})
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		tick := time.NewTicker(pollInterval)
+		tick := time.NewTicker(interval)
 		defer tick.Stop()
 		for seen := 0; ; {
 			select {
@@ -58,10 +56,10 @@ func watch(t *testing.T, n *network, of counter, per int) *attempts {
 	return w
 }
 
-// await waits until there were enough attempts.
-func (w *attempts) await(p *program) {
+// await waits until there were n attempts.
+func (w *attempts) await(p *program, n int) {
 	p.t.Helper()
-	p.until(fmt.Sprintf("%d attempts", enoughAttempts+1), func() bool { return len(w.times()) > enoughAttempts })
+	p.until(fmt.Sprintf("%d attempts", n), func() bool { return len(w.times()) >= n })
 }
 
 // times returns when each attempt began.

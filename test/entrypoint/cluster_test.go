@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -23,7 +24,6 @@ import (
 	clientexec "waypoint/client/exec"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
-	"waypoint/internal/wait"
 	"waypoint/test/harness"
 	"waypoint/test/testcluster"
 )
@@ -170,7 +170,7 @@ func (s *server) expired(t *testing.T) string {
 func (d *deployment) instance() *deploymentpb.Instance {
 	d.t.Helper()
 	var found *deploymentpb.Instance
-	wait.For(d.t, testTimeout, "an attached instance", func() bool {
+	eventually(d.t, "an attached instance", func() bool {
 		reply, err := deploymentpb.NewDeploymentServiceClient(d.s.Conn()).ListInstances(within(d.t, testTimeout),
 			&deploymentpb.ListInstancesRequest{DeploymentId: d.id})
 		check(d.t, err)
@@ -206,6 +206,12 @@ func (d *deployment) logs() string {
 			}
 		}
 	}
+}
+
+// awaitLog waits until the deployment's log holds a text.
+func (d *deployment) awaitLog(text string) {
+	d.t.Helper()
+	eventually(d.t, fmt.Sprintf("%q in the log", text), func() bool { return strings.Contains(d.logs(), text) })
 }
 
 // exec runs a command in an instance and returns its output and exit code.

@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	idleFor = 30 * time.Second
+	idleFor = 20 * time.Second
 	settled = 3 * time.Second        // after which an attached entrypoint is idle
 	burst   = 300 * time.Millisecond // calls with shorter pauses belong to one wakeup
 	// In that time: a ping each 10 s, a keepalive check each 10 s, a call of Version.Get
-	// each minute or so, and the runtime's own timer each 2 minutes: 3 + 3 + 1 + 1.
-	maxWakeups = 8
+	// each minute or so, and the runtime's own timer each 2 minutes: 2 + 2 + 1 + 1.
+	maxWakeups = 6
 )
 
 // tracedCall is a line of strace: time, what was called, and how it ended.

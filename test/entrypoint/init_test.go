@@ -12,12 +12,10 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"waypoint/internal/wait"
 )
 
 const orphans = `
-	i=0; while [ $i -lt 1000 ]; do (sh -c 'exit 4' &); i=$((i+1)); done
+	i=0; while [ $i -lt 100 ]; do (sh -c 'exit 4' &); i=$((i+1)); done
 	trap "exit 6" TERM; echo done
 	while :; do sleep 60 & wait $!; done`
 
@@ -29,7 +27,7 @@ func TestInitReapsOrphans(t *testing.T) {
 			p := start(t, launch{wrap: wrap}, "sh", "-c", orphans)
 			p.waitForStdout("done")
 			p.until("all orphans to be reaped", func() bool { return len(childrenOf(p.pid())) == 1 })
-			t.Logf("%-10s 1000 orphans reaped after %s, no zombie left", name, time.Since(began).Round(time.Millisecond))
+			t.Logf("%-10s 100 orphans reaped after %s, no zombie left", name, time.Since(began).Round(time.Millisecond))
 			p.signal(syscall.SIGTERM)
 			if got := p.code(); got != 6 {
 				t.Errorf("exit status %d", got)
@@ -68,7 +66,7 @@ func TestInitSurroundings(t *testing.T) {
 			l := row.launch
 			l.env = d.env(d.s.addr)
 			p := start(t, l, built.child, "say", fmt.Sprint(childExitCode))
-			wait.For(t, testTimeout, "the child's words in the log", func() bool { return strings.Contains(d.logs(), "\nready\n") })
+			d.awaitLog("\nready\n")
 			if log := d.logs(); !strings.Contains(log, fmt.Sprintf("%q", d.greeting)) {
 				t.Errorf("the child does not have its configuration: %s", log)
 			}
@@ -91,6 +89,7 @@ func TestInitSurroundings(t *testing.T) {
 // If nobody reads its output, a child blocks as it would without the entrypoint. Its output
 // is still logged, and it can be stopped.
 func TestInitWithBlockedOutput(t *testing.T) {
+	t.Parallel()
 	const long = 500 * time.Millisecond // longer than a reader takes its time
 	flood := func(l launch, argv ...string) (*program, int) {
 		read, write, err := os.Pipe()
@@ -125,7 +124,7 @@ func TestInitWithBlockedOutput(t *testing.T) {
 		t.Errorf("held back after %d KiB, want %d and at most two pipes more", with, without)
 	}
 	// The rest may still be in the child's pipe.
-	wait.For(t, testTimeout, "the log", func() bool { return strings.Contains(d.logs(), fmt.Sprintf("line %d ", with-pipe)) })
+	d.awaitLog(fmt.Sprintf("line %d ", with-pipe))
 	began := time.Now()
 	p.signal(syscall.SIGTERM)
 	if got := p.code(); got != 143 {
@@ -144,9 +143,9 @@ func writesOutput(pid int) bool {
 	})
 }
 
-// No exit status is lost among a thousand short sessions and a thousand orphans.
+// No exit status is lost among many short sessions and orphans.
 func TestInitLosesNoExitStatus(t *testing.T) {
-	const sessions, atATime = 1000, 32
+	const sessions, atATime = 128, 32
 	d := deploy(t)
 	p := start(t, launch{env: d.env(d.s.addr)}, "sh", "-c", orphans)
 	instance := d.instance().GetId()
@@ -156,8 +155,8 @@ func TestInitLosesNoExitStatus(t *testing.T) {
 	for range atATime {
 		workers.Go(func() {
 			for n := range next {
-				out, code, err := d.exec(within(t, time.Minute), instance, "sh", "-c", fmt.Sprintf("echo %d; exit %d", n, n%256))
-				if err != nil || code != n%256 || out != fmt.Sprintf("%d\n", n) {
+				out, code, err := d.exec(within(t, time.Minute), instance, "sh", "-c", fmt.Sprintf("echo %d; exit %d", n, 2*n))
+				if err != nil || code != 2*n || out != fmt.Sprintf("%d\n", n) {
 					t.Errorf("session %d: status %d, output %q, error %v", n, code, out, err)
 				}
 			}

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"waypoint/test/harness"
 )
 
 // built is where the binaries of this run are. It is set once, before any test.
@@ -22,9 +24,10 @@ var built struct {
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
 func run(m *testing.M) int {
-	// Parallel tests here mostly wait, so that they need no processor each.
+	// Parallel tests here mostly wait, so that they need no processor each. Those that start many
+	// processes are not parallel: they are over before TestFailOpen and TestIdle measure times.
 	flag.Parse()
-	if err := flag.Set("test.parallel", "32"); err != nil {
+	if err := flag.Set("test.parallel", "40"); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
@@ -63,22 +66,13 @@ func build() error {
 	if err := os.Chmod(dir, 0o755); err != nil {
 		return err
 	}
-	if err := buildEntrypoint(dir, os.Environ()); err != nil {
+	if err := harness.BuildEntrypoint(dir); err != nil {
 		return err
 	}
-	cmd := exec.Command("go", "build", "-o", built.child, "./testdata/child")
+	cmd := exec.Command("go", "build", "-trimpath", "-o", built.child, "./testdata/child")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the child: %w\n%s", err, out)
-	}
-	return nil
-}
-
-func buildEntrypoint(dir string, env []string) error {
-	cmd := exec.Command("../../scripts/build", dir, "waypoint-entrypoint")
-	cmd.Env = env
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build the entrypoint: %w\n%s", err, out)
 	}
 	return nil
 }

@@ -9,7 +9,6 @@ import (
 
 // With a healthy server the child starts soon, and with its configuration.
 func TestFailOpenHealthy(t *testing.T) {
-	t.Parallel()
 	d := deploy(t)
 	p := start(t, launch{env: d.env(d.s.addr)}, built.child, "say", fmt.Sprint(childExitCode))
 	first := p.waitForStart(1)
@@ -29,10 +28,10 @@ func TestFailOpenWithRequiredConfiguration(t *testing.T) {
 	t.Parallel()
 	d := deploy(t)
 	n := newNetwork(t, "")
-	attempts := watch(t, n, connections, 1)
+	attempts := watch(t, n, connections, 1, 200*time.Millisecond)
 	p := start(t, launch{network: n, env: d.env("127.0.0.1"+port, "WAYPOINT_ENTRYPOINT_REQUIRE_CONFIG=1")},
 		built.child, "say", fmt.Sprint(childExitCode))
-	attempts.await(p)
+	attempts.await(p, 1)
 	p.until("an attempt after the time limit of others", func() bool {
 		at := attempts.times()
 		return at[len(at)-1].Sub(p.began) > startLimit
@@ -56,7 +55,6 @@ func TestFailOpenWithRequiredConfiguration(t *testing.T) {
 }
 
 func TestFailOpenDisabledNeverConnects(t *testing.T) {
-	t.Parallel()
 	d := deploy(t)
 	n := newNetwork(t, "")
 	open(t, n.listen("127.0.0.1"+port), forward(d.s.addr, 0))
@@ -88,12 +86,12 @@ func TestFailOpenAttemptsHaveJitter(t *testing.T) {
 	var watched []*attempts
 	for range programs {
 		n := newNetwork(t, "")
-		watched = append(watched, watch(t, n, connections, 1))
+		watched = append(watched, watch(t, n, connections, 1, 10*time.Millisecond))
 		started = append(started, start(t, launch{network: n, env: d.env("127.0.0.1" + port)}, "sleep", "60"))
 	}
 	gaps := make([][]time.Duration, programs)
 	for i, attempts := range watched {
-		attempts.await(started[i])
+		attempts.await(started[i], enoughAttempts+1)
 		gaps[i] = attempts.gaps()
 	}
 	var total time.Duration

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/backoff"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 )
@@ -27,10 +28,8 @@ type launch struct {
 	env     []string
 	wrap    []string // a command that starts the entrypoint
 	attr    *syscall.SysProcAttr
-	stdin   *os.File
 	stdout  *os.File // instead of the buffer
-	stderr  *os.File
-	bare    bool // start the command itself, without an entrypoint
+	bare    bool     // start the command itself, without an entrypoint
 }
 
 // program is a running entrypoint.
@@ -58,12 +57,6 @@ func start(t *testing.T, l launch, argv ...string) *program {
 	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.err
 	if l.stdout != nil {
 		p.cmd.Stdout = l.stdout
-	}
-	if l.stderr != nil {
-		p.cmd.Stderr = l.stderr
-	}
-	if l.stdin != nil {
-		p.cmd.Stdin = l.stdin
 	}
 	p.cmd.WaitDelay = time.Second
 	p.began = time.Now()
@@ -167,7 +160,19 @@ func (p *program) waitForStderr(text string) {
 
 func (p *program) until(what string, done func() bool) {
 	p.t.Helper()
-	wait.For(p.t, testTimeout, what, done)
+	eventually(p.t, what, done)
+}
+
+// eventually is wait.For with growing pauses: dozens of tests wait for seconds at the same time, and their
+// conditions call the node or read all of /proc.
+func eventually(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	ctx := within(t, testTimeout)
+	for pause := backoff.New(2*time.Millisecond, 250*time.Millisecond); !done(); {
+		if pause.Wait(ctx) != nil {
+			t.Fatalf("timed out after %s waiting for %s", testTimeout, what)
+		}
+	}
 }
 
 // greeting is what a child of the mode "say" prints first.

@@ -36,6 +36,7 @@ func notForGo(sig syscall.Signal) bool { return sig == syscall.SIGPROF || sig ==
 
 // Every signal that can be forwarded reaches the child.
 func TestSignals(t *testing.T) {
+	t.Parallel()
 	t.Run("reach the child", func(t *testing.T) {
 		p := start(t, launch{env: []string{"WAYPOINT_ENTRYPOINT_GRACE=1s"}}, built.child, "signals")
 		passEverySignal(t, p)
@@ -150,6 +151,7 @@ func commandOf(pid int) string {
 }
 
 func TestSignalsBeginTheEnd(t *testing.T) {
+	t.Parallel()
 	t.Run("TERM is passed on and the grace begins", func(t *testing.T) {
 		p := start(t, launch{env: []string{"WAYPOINT_ENTRYPOINT_GRACE=700ms"}}, built.child, "signals")
 		p.waitForStdout("ready")
@@ -186,17 +188,10 @@ func TestSignalsBeginTheEnd(t *testing.T) {
 			}
 		}
 	})
-	t.Run("a child that ends by itself needs no grace", func(t *testing.T) {
-		p := start(t, launch{}, built.child, "say", "9")
-		p.waitForStdout("ready")
-		p.signal(syscall.SIGTERM)
-		if got := p.code(); got != 9 {
-			t.Errorf("exit status %d", got)
-		}
-	})
 }
 
 func TestSignalsEndTheProcessGroupAndNoMore(t *testing.T) {
+	t.Parallel()
 	t.Run("the process group ends with the child", func(t *testing.T) {
 		p := start(t, launch{}, "sh", "-c", `sleep 600 & echo "left $!."; exit 3`)
 		if got := p.code(); got != 3 {

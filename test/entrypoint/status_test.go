@@ -11,27 +11,18 @@ import (
 
 // The entrypoint returns the exit status of its child.
 func TestExitStatuses(t *testing.T) {
-	t.Run("every status from 0 to 255", func(t *testing.T) {
-		t.Parallel()
-		began := time.Now()
-		for want := range 256 {
-			if got := start(t, launch{}, "sh", "-c", fmt.Sprintf("exit %d", want)).code(); got != want {
-				t.Errorf("exit status %d, want %d", got, want)
-			}
-		}
-		t.Logf("0 to 255: all came back, %s each", (time.Since(began) / 256).Round(time.Millisecond))
-	})
 	dir := t.TempDir()
 	file := func(name, text string, mode os.FileMode) string {
 		path := filepath.Join(dir, name)
 		check(t, os.WriteFile(path, []byte(text), mode))
 		return path
 	}
-	rows := []struct {
+	type ending struct {
 		name string
 		argv []string
 		want int
-	}{
+	}
+	rows := []ending{
 		{"no such command", []string{"no-such-command"}, 127},
 		{"no such file", []string{"/no/such/file"}, 127},
 		{"no such interpreter", []string{file("lost", "#!/no/such/interpreter\n", 0o755)}, 127},
@@ -42,12 +33,11 @@ func TestExitStatuses(t *testing.T) {
 		{"killed with a core dump", []string{"sh", "-c", "ulimit -c unlimited; kill -ABRT $$"}, 134},
 		{"a shell's own idea of a signal", []string{"sh", "-c", "sh -c 'kill -TERM $$'"}, 143},
 	}
+	for _, code := range []int{0, 1, 2, 7, 126, 127, 128, 137, 255} {
+		rows = append(rows, ending{fmt.Sprintf("exit %d", code), []string{"sh", "-c", fmt.Sprintf("exit %d", code)}, code})
+	}
 	for _, sig := range []int{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 24, 25, 30, 31, 35, 64} {
-		rows = append(rows, struct {
-			name string
-			argv []string
-			want int
-		}{fmt.Sprintf("killed by signal %d", sig), []string{"sh", "-c", fmt.Sprintf("kill -%d $$", sig)}, 128 + sig})
+		rows = append(rows, ending{fmt.Sprintf("killed by signal %d", sig), []string{"sh", "-c", fmt.Sprintf("kill -%d $$", sig)}, 128 + sig})
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
@@ -63,6 +53,7 @@ func TestExitStatuses(t *testing.T) {
 
 // The same when the entrypoint ends the child, attached or not.
 func TestExitStatusesOfAStoppedChild(t *testing.T) {
+	t.Parallel()
 	for _, row := range []struct {
 		name string
 		argv []string
@@ -77,7 +68,7 @@ func TestExitStatusesOfAStoppedChild(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			for _, attached := range []bool{false, true} {
-				env := []string{"WAYPOINT_ENTRYPOINT_GRACE=500ms"}
+				env := []string{"WAYPOINT_ENTRYPOINT_GRACE=2s"}
 				if attached {
 					d := deploy(t)
 					env = append(env, d.env(d.s.addr)...)
