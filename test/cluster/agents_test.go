@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"testing"
 	"time"
@@ -10,8 +11,10 @@ import (
 
 	"waypoint/agent"
 	"waypoint/api/authpb"
+	"waypoint/api/clusterpb"
 	"waypoint/client"
 	"waypoint/internal/token"
+	"waypoint/test/harness"
 	"waypoint/test/testcluster"
 )
 
@@ -107,4 +110,44 @@ func (g *group) restart(i int) {
 	g.t.Helper()
 	g.check(g.Restart(g.t.Context(), i, "", ""))
 	g.check(g.Nodes[i].AwaitReady(g.t.Context()))
+}
+
+func (g *group) api(i int) clusterpb.ClusterClient {
+	return clusterpb.NewClusterClient(g.dial(i, g.Token).Conn())
+}
+
+// leader returns the position of the member that leads.
+func (g *group) leader() int {
+	g.t.Helper()
+	members := clusterpb.NewClusterClient(g.dial(0, g.Token).Conn())
+	at := -1
+	eventually(g.t, "a leader", func() bool {
+		reply, err := members.Members(g.context(10*time.Second), &clusterpb.MembersRequest{})
+		if err != nil {
+			return false
+		}
+		for _, listed := range reply.GetMembers() {
+			for i, m := range g.Nodes {
+				if listed.GetLeader() && m.Info().NodeID == listed.GetNode().GetId() {
+					at = i
+				}
+			}
+		}
+		return at >= 0
+	})
+	return at
+}
+
+// eventually is wait.For for conditions that call the cluster: it asks less often.
+func eventually(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	err := harness.Until(t.Context(), 2*time.Minute, func() error {
+		if !done() {
+			return errors.New("timed out waiting for " + what)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 }

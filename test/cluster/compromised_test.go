@@ -7,14 +7,13 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/projectpb"
-	"waypoint/internal/wait"
 )
 
 // replaced waits until the leader has replaced the certificate authority.
 func (g *group) replaced(api clusterpb.ClusterClient) *clusterpb.ListAuthoritiesResponse {
 	g.t.Helper()
 	var last *clusterpb.ListAuthoritiesResponse
-	wait.For(g.t, 2*time.Minute, "the certificate authority to be replaced", func() bool {
+	eventually(g.t, "the certificate authority to be replaced", func() bool {
 		reply, err := api.ListAuthorities(g.context(time.Minute), &clusterpb.ListAuthoritiesRequest{})
 		last = reply
 		return err == nil && !reply.GetReplacing() && len(reply.GetAuthorities()) > 1
@@ -25,7 +24,7 @@ func (g *group) replaced(api clusterpb.ClusterClient) *clusterpb.ListAuthorities
 // An instance that pins the old authority, a session in it and changes continue while a node is shut out.
 func TestACompromisedNodeIsShutOutWhileEverythingRuns(t *testing.T) {
 	t.Parallel()
-	g := startInstanceGroup(t)
+	g := startInstanceGroup(t, 3)
 	instance, home := g.home()
 	other, removed := (home+1)%3, g.Nodes[(home+2)%3].Name
 	c := g.dial(other, g.Token)
@@ -68,7 +67,7 @@ func (g *group) change(node int, done <-chan struct{}) error {
 		select {
 		case <-done:
 			return nil
-		default:
+		case <-time.After(50 * time.Millisecond):
 		}
 		name := fmt.Sprintf("p%d", i%20)
 		if _, err := api.ApplyProject(g.context(time.Minute), &projectpb.ApplyProjectRequest{Name: name, Apps: []string{"web"}}); err != nil {

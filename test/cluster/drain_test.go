@@ -13,13 +13,8 @@ import (
 	"waypoint/api/entrypointpb"
 	"waypoint/client"
 	"waypoint/errs"
-	"waypoint/internal/wait"
 	"waypoint/test/sessiontest"
 )
-
-func (g *group) api(i int) clusterpb.ClusterClient {
-	return clusterpb.NewClusterClient(g.dial(i, g.Token).Conn())
-}
 
 // awaitSafe waits until a drained node can be stopped.
 func (g *group) awaitSafe(api clusterpb.ClusterClient, node string) *clusterpb.DrainStatusResponse {
@@ -30,7 +25,7 @@ func (g *group) awaitSafe(api clusterpb.ClusterClient, node string) *clusterpb.D
 			g.t.Logf("the last status: %v", last)
 		}
 	}()
-	wait.For(g.t, time.Minute, "the node to be safe to stop", func() bool {
+	eventually(g.t, "the node to be safe to stop", func() bool {
 		ctx, cancel := context.WithTimeout(g.t.Context(), 10*time.Second)
 		defer cancel()
 		reply, err := api.DrainStatus(ctx, &clusterpb.DrainStatusRequest{Node: node})
@@ -46,14 +41,14 @@ func (g *group) awaitSafe(api clusterpb.ClusterClient, node string) *clusterpb.D
 // is used again after its restart.
 func TestDrainMovesEverythingAndLosesNothing(t *testing.T) {
 	t.Parallel()
-	g := startInstanceGroup(t)
+	g := startInstanceGroup(t, 3)
 	instance, home := g.home()
 	other := (home + 1) % 3
 	api, name := g.api(other), g.Nodes[home].Name
 	if _, err := api.TransferLeader(g.context(time.Minute), &clusterpb.TransferLeaderRequest{Node: name}); err != nil {
 		t.Fatal(err)
 	}
-	v := converse(t, g.dialAddrs(g.addrs(home), g.Token), instance) // through the node that is drained
+	v := converse(t, g.dialAddrs(g.addrsFrom(home), g.Token), instance) // through the node that is drained
 	v.during(func() {
 		if _, err := api.Drain(g.context(time.Minute), &clusterpb.DrainRequest{Node: name}); err != nil {
 			t.Error(err)
@@ -67,7 +62,7 @@ func TestDrainMovesEverythingAndLosesNothing(t *testing.T) {
 	if _, now := g.home(); now == home {
 		t.Error("the instance is still at the drained node")
 	}
-	c := g.dialAddrs(g.addrs(home), g.Token)
+	c := g.dialAddrs(g.addrsFrom(home), g.Token)
 	_, err := clusterpb.NewClusterClient(c.Conn()).Members(g.context(time.Minute), &clusterpb.MembersRequest{})
 	if err != nil || c.Current() == g.Nodes[home].Info().Addr {
 		t.Errorf("a new client uses %s, %v", c.Current(), err)

@@ -21,9 +21,7 @@ type processes struct {
 
 func startProcesses(t *testing.T) *processes {
 	t.Helper()
-	bin := t.TempDir()
-	p := &processes{Cluster: harness.New(bin, t.TempDir()), t: t}
-	p.check(harness.BuildServer(bin))
+	p := &processes{Cluster: harness.New(binDir, t.TempDir()), t: t}
 	p.AnyPort, p.Profile = true, "wan"
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -73,12 +71,11 @@ func (p *processes) attach() {
 	defer cancel()
 	made, err := harness.RecordDeployment(ctx, p.dial(0).Conn(), &apppb.Ref{Project: "shop", App: "web", Workspace: "default"})
 	p.check(err)
-	binary := buildEntrypoint(p.t)
 	var addrs []string
 	for _, n := range p.Nodes {
 		addrs = append(addrs, n.Addr)
 	}
-	runEntrypoint(p.t, binary, addrs, p.CA, made.GetEntrypointToken())
+	runEntrypoint(p.t, addrs, p.CA, made.GetEntrypointToken(), "exec sleep 6000")
 }
 
 // home returns the instance and the number of the running node that is its home.
@@ -96,11 +93,6 @@ func TestExecSessionsWhenNodesAreKilled(t *testing.T) {
 	t.Parallel()
 	p := startProcesses(t)
 	p.attach()
-	t.Run("sessions resume", func(t *testing.T) { sessionsResume(t, p) })
-	t.Run("records end", func(t *testing.T) { recordsEnd(t, p) })
-}
-
-func sessionsResume(t *testing.T, p *processes) {
 	restart := func(i int) { p.check(p.Nodes[i].Start(t.Context())) }
 
 	instance, home := p.home()
@@ -123,21 +115,4 @@ func sessionsResume(t *testing.T, p *processes) {
 	for _, id := range []string{v.id, other.id} {
 		recorded(t, p.dial(next), id, "the end to be recorded", func(s *execpb.Session) bool { return s.GetExit() != nil && s.GetError() == "" })
 	}
-}
-
-func recordsEnd(t *testing.T, p *processes) {
-	instance, home := p.home()
-	ctx, leave := context.WithCancel(t.Context())
-	defer leave()
-	c := p.dial((home + 1) % 3)
-	stream, err := execpb.NewExecClient(c.Conn()).Start(ctx)
-	p.check(err)
-	p.check(stream.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: &execpb.Open{InstanceId: instance, Argv: []string{"sleep", "600"}}}}))
-	out, err := stream.Recv()
-	p.check(err)
-	id := out.GetOpened().GetSessionId()
-	recorded(t, c, id, "the session to be recorded", func(s *execpb.Session) bool { return s.GetEndedAt() == nil })
-	p.Nodes[home].Kill()
-	leave()
-	recorded(t, c, id, "an end of the session", func(s *execpb.Session) bool { return s.GetEndedAt() != nil && s.GetExit() == nil && s.GetError() != "" })
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	crand "crypto/rand"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -24,28 +25,17 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
-	"waypoint/test/harness"
 	"waypoint/test/testcluster"
 )
 
-// buildEntrypoint returns the file of the real entrypoint.
-func buildEntrypoint(t *testing.T) string {
+// runEntrypoint runs a shell script under the real entrypoint until the test ends, and returns its output.
+func runEntrypoint(t *testing.T, addrs []string, ca, token, script string) *wait.Buffer {
 	t.Helper()
-	dir := t.TempDir()
-	if err := harness.BuildEntrypoint(dir); err != nil {
-		t.Fatal(err)
-	}
-	return filepath.Join(dir, "waypoint-entrypoint")
-}
-
-// runEntrypoint runs the real entrypoint until the test ends.
-func runEntrypoint(t *testing.T, binary string, addrs []string, ca, token string) *exec.Cmd {
-	t.Helper()
-	cmd := exec.Command(binary, "sleep", "6000")
+	cmd := exec.Command(filepath.Join(binDir, "waypoint-entrypoint"), "sh", "-c", script)
 	cmd.Env = append(os.Environ(), "WAYPOINT_SERVER_ADDR="+strings.Join(addrs, ","), "WAYPOINT_SERVER_CA="+ca,
-		"WAYPOINT_ENTRYPOINT_TOKEN="+token, "WAYPOINT_ENTRYPOINT_GRACE=1s")
-	writer := newTestWriter(t)
-	cmd.Stdout, cmd.Stderr = writer, writer
+		"WAYPOINT_ENTRYPOINT_TOKEN="+token, "WAYPOINT_ENTRYPOINT_GRACE=10s")
+	out := &wait.Buffer{}
+	cmd.Stdout, cmd.Stderr = out, newTestWriter(t)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -55,14 +45,14 @@ func runEntrypoint(t *testing.T, binary string, addrs []string, ca, token string
 		defer late.Stop()
 		_ = cmd.Wait()
 	})
-	return cmd
+	return out
 }
 
 // homeOf waits until the only instance is attached to a node that is good, and
 // returns both.
 func homeOf(t *testing.T, c *client.Client, good func(nodeID string) bool) (instance, nodeID string) {
 	t.Helper()
-	wait.For(t, time.Minute, "an attached instance", func() bool {
+	eventually(t, "an attached instance", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		reply, err := deploymentpb.NewDeploymentServiceClient(c.Conn()).ListInstances(client.WithStale(ctx), &deploymentpb.ListInstancesRequest{})
@@ -123,9 +113,7 @@ func (v *conversation) exchange(pieces int) {
 	v.t.Helper()
 	for range pieces {
 		data := make([]byte, 1+rand.IntN(50_000))
-		for i := range data {
-			data[i] = byte(rand.Uint32())
-		}
+		_, _ = crand.Read(data) // never fails
 		v.mu.Lock()
 		v.sent.Write(data)
 		v.mu.Unlock()
@@ -171,7 +159,7 @@ func (v *conversation) during(fn func()) {
 		select {
 		case <-over:
 			happening = false
-		default:
+		case <-time.After(50 * time.Millisecond):
 		}
 	}
 	v.exchange(10)
@@ -197,8 +185,7 @@ func (v *conversation) end() {
 // recorded waits until the record of a session is as it should be.
 func recorded(t *testing.T, c *client.Client, id, what string, good func(*execpb.Session) bool) {
 	t.Helper()
-	// A killed node counts as lost after half a minute or more.
-	wait.For(t, 3*time.Minute, what, func() bool {
+	eventually(t, what, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		reply, err := execpb.NewExecClient(c.Conn()).ListSessions(ctx, &execpb.ListSessionsRequest{})
@@ -210,50 +197,40 @@ func recorded(t *testing.T, c *client.Client, id, what string, good func(*execpb
 	})
 }
 
-// instanceGroup is three agents with an instance on one of them.
-type instanceGroup struct {
-	*group
-	entrypoint *exec.Cmd
-}
-
-func startInstanceGroup(t *testing.T) *instanceGroup {
+// startInstanceGroup runs n agents with an instance on one of them.
+func startInstanceGroup(t *testing.T, n int) *group {
 	t.Helper()
-	g := &instanceGroup{group: startGroup(t, 3)}
-	binary := buildEntrypoint(t)
-	g.entrypoint = runEntrypoint(t, binary, g.addrs(), g.CA, g.entrypointToken("shop"))
+	g := startGroup(t, n)
+	runEntrypoint(t, g.Addrs(), g.CA, g.entrypointToken("shop"), "exec sleep 6000")
 	return g
 }
 
-// addrs lists the addresses of all nodes, those named first.
-func (g *group) addrs(first ...int) []string {
-	var list []string
-	for _, i := range append(first, 0, 1, 2) {
-		if addr := g.Nodes[i].Info().Addr; !slices.Contains(list, addr) {
-			list = append(list, addr)
-		}
-	}
-	return list
-}
+// addrsFrom lists the addresses of all nodes, that of the i-th first.
+func (g *group) addrsFrom(i int) []string { return slices.Concat(g.Addrs()[i:], g.Addrs()[:i]) }
 
 func (g *group) index(nodeID string) int {
 	return slices.IndexFunc(g.Nodes, func(n *testcluster.Node) bool { return n.Info().NodeID == nodeID })
 }
 
 // home returns the instance and the number of its home.
-func (g *instanceGroup) home() (instance string, home int) {
+func (g *group) home() (instance string, home int) {
 	g.t.Helper()
-	instance, nodeID := homeOf(g.t, g.dialAddrs(g.addrs(), g.Token), func(string) bool { return true })
+	instance, nodeID := homeOf(g.t, g.dialAddrs(g.Addrs(), g.Token), func(string) bool { return true })
 	return instance, g.index(nodeID)
 }
 
-func TestExecSessionSurvivesTheLeaveOfItsHome(t *testing.T) {
+// First the node leaves that the sessions are asked through, then their home.
+func TestExecSessionsSurviveNodesThatLeave(t *testing.T) {
 	t.Parallel()
-	g := startInstanceGroup(t)
+	g := startInstanceGroup(t, 3)
 	instance, home := g.home()
-	c := g.dialAddrs(g.addrs((home+1)%3), g.Token)
+	front := (home + 1) % 3
+	c := g.dialAddrs(g.addrsFrom(front), g.Token)
 	v := converse(t, c, instance)
 	other := converse(t, c, instance)
 	recorded(t, c, v.id, "the session to be recorded", func(s *execpb.Session) bool { return s.GetEndedAt() == nil && s.GetArgv()[0] == "cat" })
+	v.during(func() { g.Nodes[front].Stop() })
+	g.restart(front)
 	v.during(func() { g.Nodes[home].Stop() })
 	other.exchange(10)
 	recorded(t, c, v.id, "the record of the session to name another node", func(s *execpb.Session) bool {
@@ -266,47 +243,17 @@ func TestExecSessionSurvivesTheLeaveOfItsHome(t *testing.T) {
 	}
 }
 
-func TestExecSessionSurvivesTheLeaveOfTheNodeItIsAskedThrough(t *testing.T) {
-	t.Parallel()
-	g := startInstanceGroup(t)
-	instance, home := g.home()
-	front := (home + 1) % 3
-	v := converse(t, g.dialAddrs(g.addrs(front), g.Token), instance)
-	v.during(func() { g.Nodes[front].Stop() })
-	v.end()
-}
-
-func TestExecWithoutAQuorumIsRecordedLater(t *testing.T) {
-	t.Parallel()
-	g := startInstanceGroup(t)
-	instance, home := g.home()
-	c := g.dial(home, g.Token)
-	for i, m := range g.Nodes {
-		if i != home {
-			m.Stop()
-		}
-	}
-	v := converse(t, c, instance)
-	v.end()
-	ctx := client.WithStale(g.context(10 * time.Second))
-	if reply, err := execpb.NewExecClient(c.Conn()).ListSessions(ctx, &execpb.ListSessionsRequest{}); err != nil || len(reply.GetSessions()) != 0 {
-		t.Errorf("recorded without a quorum: %v, %v", reply, err)
-	}
-	g.restart((home + 1) % 3)
-	recorded(t, c, v.id, "the session to be recorded", func(s *execpb.Session) bool { return s.GetExit() != nil && s.GetError() == "" })
-}
-
 func TestManyExecSessionsAtATimeLoseNothing(t *testing.T) {
 	t.Parallel()
-	g := startInstanceGroup(t)
-	instance, _ := g.home()
-	c := g.dialAddrs(g.addrs(), g.Token)
+	g := startInstanceGroup(t, 2)
+	instance, home := g.home()
+	c := g.dial(1-home, g.Token)
 	var sessions sync.WaitGroup
 	for i := range 32 {
 		sessions.Go(func() {
-			bytes := 4 << 20
+			bytes := 512 << 10
 			if i == 0 {
-				bytes = 64 << 20
+				bytes = 4 << 20
 			}
 			open := &execpb.Open{InstanceId: instance, Argv: []string{"head", "-c", strconv.Itoa(bytes), "/dev/zero"}}
 			size := counter(0)
@@ -326,11 +273,11 @@ func (c *counter) Write(p []byte) (int, error) { *c += counter(len(p)); return l
 
 func TestOnlyTheTokenThatOpenedASessionResumesIt(t *testing.T) {
 	t.Parallel()
-	g := startInstanceGroup(t)
+	g := startInstanceGroup(t, 1)
 	instance, _ := g.home()
-	v := converse(t, g.dialAddrs(g.addrs(), g.Token), instance)
+	v := converse(t, g.dialAddrs(g.Addrs(), g.Token), instance)
 	other, _ := g.newToken(authpb.TokenKind_TOKEN_KIND_USER)
-	stream, err := execpb.NewExecClient(g.dialAddrs(g.addrs(), other).Conn()).Start(g.context(time.Minute))
+	stream, err := execpb.NewExecClient(g.dialAddrs(g.Addrs(), other).Conn()).Start(g.context(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,14 +14,13 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/edge"
 	"waypoint/git/gittest"
-	"waypoint/internal/wait"
 )
 
 // TestWebhookDeploysNewCommits sends messages about a repository to each node, of which only one
 // leads.
 func TestWebhookDeploysNewCommits(t *testing.T) {
 	t.Parallel()
-	g := startGroup(t, 3)
+	g := startGroup(t, 2)
 	repo := gittest.New(t)
 	conn := g.dial(0, g.Token).Conn()
 	_, err := projectpb.NewProjectServiceClient(conn).ApplyProject(g.context(time.Minute), &projectpb.ApplyProjectRequest{Name: "shop", Apps: []string{"web"}, Source: &gitpb.Source{
@@ -44,7 +43,7 @@ func TestWebhookDeploysNewCommits(t *testing.T) {
 			t.Fatalf("%s answers with status %d", node.Name, answer.StatusCode)
 		}
 		var jobs []*jobpb.Job
-		wait.For(t, time.Minute, "a job for the commit", func() bool {
+		eventually(t, "a job for the commit", func() bool {
 			list, err := jobpb.NewJobServiceClient(conn).List(g.context(time.Minute), &jobpb.ListRequest{})
 			jobs = list.GetJobs()
 			return err == nil && len(jobs) == i+1

@@ -60,6 +60,7 @@ func (g *group) awaitAnswer(i int, path string, status int, text string) {
 }
 
 func TestReadinessFollowsTheNode(t *testing.T) {
+	t.Parallel()
 	g := startGroup(t, 3)
 	for i := range g.Nodes {
 		g.awaitAnswer(i, "/readyz?verbose", http.StatusOK, "[+]caught-up ok")
@@ -100,6 +101,7 @@ func TestReadinessFollowsTheNode(t *testing.T) {
 }
 
 func TestMetricsAreForUsers(t *testing.T) {
+	t.Parallel()
 	g := startGroup(t, 1)
 	runner, _ := g.newToken(authpb.TokenKind_TOKEN_KIND_RUNNER)
 	revoked, id := g.newToken(authpb.TokenKind_TOKEN_KIND_USER)
@@ -123,6 +125,7 @@ func TestMetricsAreForUsers(t *testing.T) {
 }
 
 func TestMetricsAreDocumented(t *testing.T) {
+	t.Parallel()
 	g := startConfigured(t, 3, agent.Config{StateConfig: agent.StateConfig{SnapshotAfter: 1, SnapshotEvery: time.Second}, HTTP: agent.HTTPConfig{OpenMetrics: true},
 		Archives: archiver.Settings{Dir: t.TempDir(), Every: time.Hour, Keep: 1}})
 	g.request(0)

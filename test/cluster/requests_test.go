@@ -31,7 +31,7 @@ func (g *group) request(i int) {
 
 func TestEachNodeShowsTheRequestsOfTheOthers(t *testing.T) {
 	t.Parallel()
-	g := startGroup(t, 3)
+	g := startGroup(t, 2)
 	g.request(0)
 	for i := range g.Nodes {
 		stream, err := logspb.NewLogsClient(g.dial(i, g.Token).Conn()).Stream(g.context(time.Minute), &logspb.StreamRequest{

@@ -12,7 +12,6 @@ import (
 	"waypoint/api/configpb"
 	"waypoint/api/entrypointpb"
 	"waypoint/errs"
-	"waypoint/internal/wait"
 	"waypoint/test/sessiontest"
 	"waypoint/version"
 )
@@ -51,7 +50,7 @@ func (g *group) restoreFrom(i int, data []byte) error {
 func TestRunningClusterIsSetBackToAnArchive(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t, 3)
-	wait.For(t, time.Minute, "the newest node protocol", func() bool {
+	eventually(t, "the newest node protocol", func() bool {
 		reply, err := g.api(0).Members(g.context(time.Minute), &clusterpb.MembersRequest{})
 		return err == nil && reply.GetActiveNodeVersion() == version.Ranges().GetNode().GetCurrent()
 	})

@@ -12,7 +12,6 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/archiver"
 	"waypoint/errs"
-	"waypoint/internal/wait"
 )
 
 // save writes a snapshot archive from the i-th node.
@@ -73,7 +72,7 @@ func TestEachNodeSavesArchives(t *testing.T) {
 	dir := t.TempDir()
 	g := startConfigured(t, 2, agent.Config{Archives: archiver.Settings{Dir: dir, Every: time.Hour, Keep: 1, Command: "test -s $WAYPOINT_ARCHIVE"}})
 	client := clusterpb.NewClusterClient(g.dial(0, g.Token).Conn())
-	wait.For(t, time.Minute, "the archives of both nodes", func() bool {
+	eventually(t, "the archives of both nodes", func() bool {
 		reply, err := client.Members(g.context(time.Minute), &clusterpb.MembersRequest{Status: true})
 		g.check(err)
 		for _, m := range reply.GetMembers() {

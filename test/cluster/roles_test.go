@@ -258,6 +258,9 @@ func (c caller) answer(g *group, m protoreflect.MethodDescriptor, request proto.
 			return errText(err)
 		}
 		text += " " + prototext.Format(reply)
+		if m.Parent().Name() == "WatchService" {
+			return text // it never ends, and says no more until something changes
+		}
 	}
 }
 

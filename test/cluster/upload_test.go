@@ -6,15 +6,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"waypoint/api/jobpb"
-	"waypoint/internal/wait"
 )
 
 // TestSentFolderSurvivesItsNode sends a project's directory to one node and kills that node. Then a runner
 // starts, which builds the project.
 func TestSentFolderSurvivesItsNode(t *testing.T) {
+	t.Parallel()
 	p := startProcesses(t)
 	p.WorkDir = t.TempDir()
 	text := "project = \"sent\"\napp \"web\" {\n  build {\n    use \"exec\" {\n      command = [\"cat\", \"waypoint.hcl\"]\n    }\n  }\n}\n"
@@ -34,7 +33,7 @@ func TestSentFolderSurvivesItsNode(t *testing.T) {
 		_ = agent.Wait() // its exit code is not what is tested
 	})
 	var reply jobpb.GetResponse
-	wait.For(t, time.Minute, "the job to end", func() bool {
+	eventually(t, "the job to end", func() bool {
 		return p.Query(t.Context(), &reply, "job", "inspect", strings.TrimSpace(id)) == nil && reply.GetJob().GetEndedAt() != nil
 	})
 	if job := reply.GetJob(); job.GetState() != jobpb.State_STATE_SUCCEEDED {
