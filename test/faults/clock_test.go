@@ -18,11 +18,11 @@ import (
 
 // clockFaults are what happens to nodes' clocks.
 func clockFaults() []fault {
-	return []fault{{name: "clock jumps", begin: jumpClocks}}
+	return []fault{{name: "clock jumps", begin: jumpClocks, slow: true}}
 }
 
 // clockFile says by how much the clock of the n-th node is off: the binaries of
-// this suite look there (internal/clock).
+// long runs look there (internal/clock).
 func (w *testbed) clockFile(n int) string { return filepath.Join(w.dir, fmt.Sprintf("clock%d", n+1)) }
 
 // setClock makes the clock of the n-th node wrong by so much. The file stays the

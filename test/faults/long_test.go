@@ -77,3 +77,13 @@ func namedFaults(list string) ([]fault, error) {
 	}
 	return chosen, nil
 }
+
+// buildTags returns the build tags of the nodes. FAULTS_TAGS builds a product that is
+// broken on purpose: the suite must find out.
+func buildTags() []string {
+	tags := []string{"clockjump"}
+	if more := os.Getenv("FAULTS_TAGS"); more != "" {
+		tags = append(tags, more)
+	}
+	return tags
+}

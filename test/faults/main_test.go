@@ -34,13 +34,3 @@ func run(m *testing.M) int {
 	}
 	return m.Run()
 }
-
-// buildTags returns the build tags of the nodes. FAULTS_TAGS builds a product that is
-// broken on purpose: the suite must find out.
-func buildTags() []string {
-	tags := []string{"clockjump"}
-	if more := os.Getenv("FAULTS_TAGS"); more != "" {
-		tags = append(tags, more)
-	}
-	return tags
-}

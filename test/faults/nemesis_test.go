@@ -21,7 +21,7 @@ type fault struct {
 	// begin injects the fault. It returns the function that ends it; nil if it has
 	// ended already.
 	begin func(ctx context.Context, s *injection) (healFunc, error)
-	slow  bool // takes longer than a short run may
+	slow  bool // takes longer than a short run may, or needs binaries of its own
 	alone bool // never injected together with another fault
 }
 

@@ -31,6 +31,7 @@ func serveApp() int {
 // TestURLsWorkThroughNodesThatAppsCannotReach lets no packet pass between the app's host and
 // one node, through which clients use the app. The instance's home node relays.
 func TestURLsWorkThroughNodesThatAppsCannotReach(t *testing.T) {
+	t.Parallel()
 	w, err := newTestbed(1, 3, t.Logf)
 	if err != nil {
 		t.Fatal(err)

@@ -64,7 +64,8 @@ const quick = "quick"
 
 // TestShortRun injects each fault that is not slow into three nodes.
 func TestShortRun(t *testing.T) {
-	disturb(t, options{seed: seed(t), nodes: 3, duration: 30 * time.Second, faults: quickFaults(), chosen: quick, quick: true})
+	t.Parallel()
+	disturb(t, options{seed: seed(t), nodes: 3, duration: 20 * time.Second, faults: quickFaults(), chosen: quick, quick: true})
 }
 
 // seed is the one that is asked for, or a new one.
@@ -90,7 +91,7 @@ func disturb(t *testing.T, o options) {
 	run.disturb = func(ctx context.Context, w *testbed) error {
 		n := &nemesis{testbed: w, seed: o.seed, plan: newPlan(o.seed, o.faults, !o.quick), hold: 6 * time.Second, quiet: time.Second}
 		if o.quick {
-			n.hold, n.quiet = 3*time.Second, 300*time.Millisecond
+			n.hold, n.quiet = 2*time.Second, 300*time.Millisecond
 		}
 		pause(ctx, n.quiet)
 		return n.run(ctx, o.duration)

@@ -145,6 +145,9 @@ func (w *testbed) start(ctx context.Context) error {
 		return err
 	}
 	w.timeline.note("%d nodes run", w.size)
+	if len(buildTags()) == 0 {
+		return nil // no fault of a short run is about clocks
+	}
 	return w.clocksCanJump()
 }
 

@@ -202,3 +202,23 @@ func (j *lateWork) finishWork() {
 		must(j.t, os.WriteFile(filepath.Join(record.folder, "go"), nil, 0o600))
 	}
 }
+
+// awaitLeader returns the node that leads: on a busy machine there may be none
+// for a moment.
+func awaitLeader(ctx context.Context, c *harness.Cluster) (leader *harness.Node, err error) {
+	err = harness.Until(ctx, 30*time.Second, func() error {
+		leader, err = c.Leader(ctx)
+		return err
+	})
+	return leader, err
+}
+
+// pause lets the workloads work.
+func pause(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+}
