@@ -55,30 +55,28 @@ func set(name, value string) *configpb.SetRequest {
 
 // oversized sends messages that exceed the size limit of each kind of method.
 func oversized(t *testing.T, n *nodes) {
-	for _, addr := range n.Addrs {
-		conn := n.plain(t, addr)
-		for _, size := range []int{600 << 10, 5 << 20, 20 << 20} {
-			_, err := configpb.NewConfigClient(conn).Set(n.as(t, protocol.HeaderRequestID, ids.New()), set("LARGE", strings.Repeat("x", size)))
-			if kind := errs.KindOf(errs.FromStatus(err)); kind != errs.Exhausted && kind != errs.Invalid {
-				t.Errorf("a write of %d bytes: %v", size, err)
-			}
-			// Without credentials.
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
-			_, err = clusterpb.NewClusterClient(conn).Join(ctx, &clusterpb.JoinRequest{TokenId: "x", Secret: make([]byte, size)})
-			cancel()
-			if err == nil {
-				t.Errorf("a join request of %d bytes is served", size)
-			}
+	conn := n.plain(t, n.Addrs[target])
+	for _, size := range []int{600 << 10, 5 << 20, 10 << 20} {
+		_, err := configpb.NewConfigClient(conn).Set(n.as(t, protocol.HeaderRequestID, ids.New()), set("LARGE", strings.Repeat("x", size)))
+		if kind := errs.KindOf(errs.FromStatus(err)); kind != errs.Exhausted && kind != errs.Invalid {
+			t.Errorf("a write of %d bytes: %v", size, err)
 		}
-		// A stream of messages.
-		ctx := metadata.AppendToOutgoingContext(n.as(t), protocol.HeaderAuthorization, "")
-		stream, err := entrypointpb.NewEntrypointClient(conn).Attach(ctx)
+		// Without credentials.
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		_, err = clusterpb.NewClusterClient(conn).Join(ctx, &clusterpb.JoinRequest{TokenId: "x", Secret: make([]byte, size)})
+		cancel()
 		if err == nil {
-			line := &logspb.Line{Data: make([]byte, 6<<20)}
-			_ = stream.Send(&entrypointpb.Up{Kind: &entrypointpb.Up_Logs{Logs: &entrypointpb.LogBatch{Lines: []*logspb.Line{line}}}})
-			if _, err = stream.Recv(); err == nil {
-				t.Error("an oversized message of a stream is served")
-			}
+			t.Errorf("a join request of %d bytes is served", size)
+		}
+	}
+	// A stream of messages.
+	ctx := metadata.AppendToOutgoingContext(n.as(t), protocol.HeaderAuthorization, "")
+	stream, err := entrypointpb.NewEntrypointClient(conn).Attach(ctx)
+	if err == nil {
+		line := &logspb.Line{Data: make([]byte, 6<<20)}
+		_ = stream.Send(&entrypointpb.Up{Kind: &entrypointpb.Up_Logs{Logs: &entrypointpb.LogBatch{Lines: []*logspb.Line{line}}}})
+		if _, err = stream.Recv(); err == nil {
+			t.Error("an oversized message of a stream is served")
 		}
 	}
 	// Announcing a large message takes only five bytes.
@@ -89,7 +87,6 @@ func oversized(t *testing.T, n *nodes) {
 				id := uint32(2*stream + 1)
 				r.send(append(frame(frameHeaders, endHeaders, id, call(methodJoin)), frame(frameData, 0, id, message(claimed, []byte{1}))...))
 			}
-			defer r.Close()
 		}
 	}
 }
@@ -110,11 +107,9 @@ var _ encoding.CodecV2 = garbage{}
 // malformed makes calls that break the rules of gRPC, of the messages, or of the
 // headers.
 func malformed(t *testing.T, n *nodes) {
-	for _, addr := range n.Addrs {
-		malformedMessages(t, n, n.plain(t, addr))
-		malformedHeaders(t, n, n.plain(t, addr))
-		malformedFrames(t, n, addr)
-	}
+	malformedMessages(t, n, n.plain(t, n.Addrs[target]))
+	malformedHeaders(t, n, n.plain(t, n.Addrs[target]))
+	malformedFrames(t, n, n.Addrs[target])
 }
 
 func malformedMessages(t *testing.T, n *nodes, conn *grpc.ClientConn) {

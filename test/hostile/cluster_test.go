@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"waypoint/api/clusterpb"
 	"waypoint/client"
 )
 
@@ -84,20 +83,6 @@ func (n *nodes) dial(addrs ...string) *client.Client {
 	}
 	n.t.Cleanup(func() { _ = c.Close() })
 	return c
-}
-
-// gossipAddrs are where the nodes listen for gossip.
-func (n *nodes) gossipAddrs() []string {
-	n.t.Helper()
-	reply, err := clusterpb.NewClusterClient(n.api.Conn()).Members(n.t.Context(), &clusterpb.MembersRequest{})
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	var addrs []string
-	for _, m := range reply.GetMembers() {
-		addrs = append(addrs, m.GetNode().GetGossipAddr())
-	}
-	return addrs
 }
 
 // usage asks the nodes for their resources.

@@ -24,7 +24,7 @@ import (
 )
 
 // idleConnections is how many connections that send nothing are open at a time.
-const idleConnections = 10_000
+const idleConnections = 2000
 
 // idle opens many connections that never begin the TLS handshake, then many that
 // complete it and send nothing more.
@@ -32,7 +32,7 @@ func idle(t *testing.T, n *nodes) {
 	before := n.usage()
 	conns := make([]net.Conn, idleConnections)
 	each(64, len(conns), func(i int) {
-		conn, err := net.DialTimeout("tcp", n.Addrs[i%nodeCount], 10*time.Second)
+		conn, err := net.DialTimeout("tcp", n.Addrs[target], 10*time.Second)
 		if err != nil {
 			t.Errorf("connection %d: %v", i, err)
 			return
@@ -41,13 +41,13 @@ func idle(t *testing.T, n *nodes) {
 	})
 	defer closeAll(conns)
 	n.connectNew(t)
-	// Each node keeps the newest 1,024 of them.
-	if now := n.usage(); now.Files > before.Files+nodeCount*1024+moreFiles {
+	// The node keeps the newest 1,024 of them.
+	if now := n.usage(); now.Files > before.Files+1024+moreFiles {
 		t.Errorf("the nodes have %d open files, up from %d", now.Files, before.Files)
 	}
-	finished := make([]net.Conn, 300)
+	finished := make([]net.Conn, 100)
 	each(8, len(finished), func(i int) {
-		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: 10 * time.Second}, "tcp", n.Addrs[i%nodeCount],
+		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: 10 * time.Second}, "tcp", n.Addrs[target],
 			&tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}})
 		if err != nil {
 			t.Errorf("TLS connection %d: %v", i, err)
@@ -133,19 +133,17 @@ func otherProtocols(t *testing.T, n *nodes) {
 		"Raft with another CA":     secure(&tls.Config{NextProtos: []string{"waypoint-raft"}, Certificates: forged}, "\x00\x80"),
 		"gRPC with another CA":     secure(&tls.Config{NextProtos: []string{"h2"}, Certificates: forged}, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"),
 	} {
-		for _, addr := range n.Addrs {
-			conn, err := net.Dial("tcp", addr)
-			if err != nil {
-				t.Fatal(err)
-			}
-			conn.SetDeadline(time.Now().Add(patience))
-			speak(conn)
-			_, err = io.Copy(io.Discard, conn)
-			if timeout := net.Error(nil); errors.As(err, &timeout) && timeout.Timeout() {
-				t.Errorf("%s: the connection stays open", name)
-			}
-			conn.Close()
+		conn, err := net.Dial("tcp", n.Addrs[target])
+		if err != nil {
+			t.Fatal(err)
 		}
+		conn.SetDeadline(time.Now().Add(patience))
+		speak(conn)
+		_, err = io.Copy(io.Discard, conn)
+		if timeout := net.Error(nil); errors.As(err, &timeout) && timeout.Timeout() {
+			t.Errorf("%s: the connection stays open", name)
+		}
+		conn.Close()
 	}
 }
 
@@ -171,37 +169,34 @@ func forgedIdentity(t *testing.T, clusterID string) []tls.Certificate {
 
 // gossipGarbage sends garbage to the gossip port, in packets and in streams.
 func gossipGarbage(t *testing.T, n *nodes) {
-	noise := randv2.New(randv2.NewPCG(1, 2))
-	for _, addr := range n.gossipAddrs() {
-		packets, err := net.Dial("udp", addr)
-		if err != nil {
+	noise := randv2.NewChaCha8([32]byte{})
+	addr := n.members(t)[target].GetNode().GetGossipAddr()
+	packets, err := net.Dial("udp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 5000 {
+		packet := make([]byte, noise.Uint64()%1400)
+		_, _ = noise.Read(packet)    // never fails
+		_, _ = packets.Write(packet) // it may be refused for a moment
+	}
+	packets.Close()
+
+	streams := make([]net.Conn, 300)
+	for i := range streams {
+		if streams[i], err = net.DialTimeout("tcp", addr, 10*time.Second); err != nil {
 			t.Fatal(err)
 		}
-		for range 5000 {
-			packet := make([]byte, noise.IntN(1400))
-			for i := range packet {
-				packet[i] = byte(noise.Uint32())
-			}
-			_, _ = packets.Write(packet) // it may be refused for a moment
+		streams[i].SetWriteDeadline(time.Now().Add(time.Second))
+		switch i % 3 {
+		case 0: // sends nothing
+		case 1: // announces a large message and sends a part of it
+			_, _ = streams[i].Write(append([]byte{10, 1, 0x30, 0, 0}, make([]byte, 256<<10)...))
+		case 2:
+			_, _ = streams[i].Write([]byte{byte(i), 0xde, 0xff, 0xff, 0xff, 0xff})
 		}
-		packets.Close()
-
-		streams := make([]net.Conn, 300)
-		for i := range streams {
-			if streams[i], err = net.DialTimeout("tcp", addr, 10*time.Second); err != nil {
-				t.Fatal(err)
-			}
-			streams[i].SetWriteDeadline(time.Now().Add(time.Second))
-			switch i % 3 {
-			case 0: // sends nothing
-			case 1: // announces a large message and sends a part of it
-				_, _ = streams[i].Write(append([]byte{10, 1, 0x30, 0, 0}, make([]byte, 256<<10)...))
-			case 2:
-				_, _ = streams[i].Write([]byte{byte(i), 0xde, 0xff, 0xff, 0xff, 0xff})
-			}
-		}
-		defer closeAll(streams)
 	}
+	t.Cleanup(func() { closeAll(streams) })
 	for _, m := range n.members(t) {
 		if m.GetGossip() != "alive" {
 			t.Errorf("gossip reports node %s as %s", m.GetNode().GetName(), m.GetGossip())

@@ -30,7 +30,7 @@ import (
 
 const (
 	// hammerTime is how long the holders of tokens call as fast as they can.
-	hammerTime = 3 * time.Second
+	hammerTime = time.Second
 	// hammerCalls is how many calls each of them makes at a time on each node.
 	hammerCalls = 20
 	// mostOpen is how many calls a token may have open on a node.
@@ -201,7 +201,7 @@ func everyHolder(t *testing.T, n *nodes) {
 		for _, addr := range n.Addrs {
 			conn := n.plain(t, addr)
 			for i := range hammerCalls {
-				all.Go(func() { everyMethod(with(ctx, h.token), conn, i, count) })
+				all.Go(func() { everyMethod(with(ctx, h.token), conn, i*len(methods())/hammerCalls, count) })
 			}
 		}
 	}

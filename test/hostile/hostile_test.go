@@ -17,42 +17,43 @@ const (
 // use all the time.
 func TestHostileClients(t *testing.T) {
 	n := startNodes(t)
-	app := n.deploy()
+	app := n.deployIn("shop")
 	regular := n.watch()
 	defer func() {
 		regular.stop()
 		regular.all.Wait()
 	}()
+	// These take longest: they are looked at when all others are over.
+	endless := n.beginEndless()
 	before := n.settled()
 	t.Logf("the nodes hold %d goroutines, %d files, %d MiB", before.Goroutines, before.Files, before.Memory>>20)
 
-	// These take longest: they are looked at when all others are over.
-	endless := n.beginEndless()
-	for _, a := range []struct {
-		name string
-		run  func(*testing.T, *nodes)
-	}{
-		{"connections that send nothing", idle},
-		{"other protocols", otherProtocols},
-		{"garbage on the gossip port", gossipGarbage},
-		{"oversized messages", oversized},
-		{"malformed calls", malformed},
-		{"replayed requests", replayed},
-		{"streams that are opened and reset", rapidReset},
-		{"calls that are opened and never sent", openedOnly},
-		{"floods of control frames", controlFloods},
-		{"endless headers", endlessHeaders},
-		{"readers that do not read", app.slowReaders},
-		{"clients of the HTTPS port", healthClients},
-	} {
-		t.Run(a.name, func(t *testing.T) {
-			a.run(t, n)
+	run := func(name string, misbehave func(*testing.T, *nodes)) {
+		t.Run(name, func(t *testing.T) {
+			misbehave(t, n)
 			regular.check(t)
 		})
 	}
-	t.Run("connections that never finish", func(t *testing.T) {
-		endless.check(t)
-		regular.check(t)
-	})
+	run("connections that send nothing", idle)
+	run("other protocols", otherProtocols)
+	run("garbage on the gossip port", gossipGarbage)
+	run("oversized messages", oversized)
+	run("malformed calls", malformed)
+	run("replayed requests", replayed)
+	run("streams that are opened and reset", rapidReset)
+	run("calls that are opened and never sent", openedOnly)
+	run("floods of control frames", controlFloods)
+	run("endless headers", endlessHeaders)
+	run("readers that do not read", app.slowReaders)
+	run("clients of the HTTPS port", healthClients)
 	n.calm(t, before)
+
+	// Clients with a valid token take as much as they can. What they store stays.
+	run("false instances that write", falseLogs)
+	run("instances that do not read", unreadConfig)
+	run("every kind of token", everyHolder)
+	run("many open calls", openCalls)
+	run("large variables", fillState)
+
+	run("connections that never finish", func(t *testing.T, _ *nodes) { endless.check(t) })
 }

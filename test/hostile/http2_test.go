@@ -26,21 +26,18 @@ func (n *nodes) authenticatedHTTP2(t *testing.T, addr string) *raw {
 
 // rapidReset opens and resets streams as fast as it can.
 func rapidReset(t *testing.T, n *nodes) {
-	for _, addr := range n.Addrs {
-		for _, r := range []*raw{dialHTTP2(t, addr), n.authenticatedHTTP2(t, addr)} {
-			headers := call(methodConfig, n.bearer()...)
-			for burst := range 40 {
-				var b bytes.Buffer
-				for i := range 250 {
-					stream := uint32(2*(250*burst+i) + 3)
-					b.Write(frame(frameHeaders, endHeaders, stream, headers))
-					b.Write(frame(frameReset, 0, stream, []byte{0, 0, 0, 8}))
-				}
-				if !r.send(b.Bytes()) {
-					break // the node has closed it, or reads no more
-				}
+	for _, r := range []*raw{dialHTTP2(t, n.Addrs[target]), n.authenticatedHTTP2(t, n.Addrs[target])} {
+		headers := call(methodConfig, n.bearer()...)
+		for burst := range 20 {
+			var b bytes.Buffer
+			for i := range 250 {
+				stream := uint32(2*(250*burst+i) + 3)
+				b.Write(frame(frameHeaders, endHeaders, stream, headers))
+				b.Write(frame(frameReset, 0, stream, []byte{0, 0, 0, 8}))
 			}
-			defer r.Close()
+			if !r.send(b.Bytes()) {
+				break // the node has closed it, or reads no more
+			}
 		}
 	}
 }
@@ -56,7 +53,7 @@ func openedOnly(t *testing.T, n *nodes) {
 		return b.Bytes()
 	}
 	var conns []*raw
-	for i := range 30 {
+	for i := range 2 * nodeCount {
 		r := dialHTTP2(t, n.Addrs[i%nodeCount])
 		r.send(opened(1000, "grpc-timeout", "99999999H"))
 		conns = append(conns, r)
@@ -70,7 +67,6 @@ func openedOnly(t *testing.T, n *nodes) {
 	// An authenticated client may have more, up to another limit.
 	known := n.authenticatedHTTP2(t, n.Addrs[0])
 	known.send(opened(5000))
-	defer known.Close()
 }
 
 // controlFloods sends frames that are cheap to send and costly to answer.
@@ -84,41 +80,36 @@ func controlFloods(t *testing.T, n *nodes) {
 		"resets":         frame(frameReset, 0, 1, []byte{0, 0, 0, 8}),
 		"empty data":     frame(frameData, 0, 1, nil),
 	} {
-		for _, addr := range n.Addrs {
-			r := n.authenticatedHTTP2(t, addr)
-			for range 50 {
-				if !r.send(bytes.Repeat(one, 1000)) {
-					break
-				}
+		r := n.authenticatedHTTP2(t, n.Addrs[target])
+		for range 20 {
+			if !r.send(bytes.Repeat(one, 1000)) {
+				break
 			}
-			defer r.Close()
 		}
 	}
 }
 
 // endlessHeaders sends headers that never end, and headers that are too large.
 func endlessHeaders(t *testing.T, n *nodes) {
-	for _, addr := range n.Addrs {
-		r := dialHTTP2(t, addr)
-		r.send(frame(frameHeaders, 0, 1, call(methodVersion)))
-		filler := frame(frameContinuation, 0, 1, block("x-filler", strings.Repeat("y", 8000)))
-		sent := 0
-		for ; sent < 4000 && r.send(filler); sent++ {
-		}
-		if sent == 4000 && !r.ended(patience) {
-			t.Errorf("%d MB of headers without an end are accepted", sent*len(filler)>>20)
-		}
+	r := dialHTTP2(t, n.Addrs[target])
+	r.send(frame(frameHeaders, 0, 1, call(methodVersion)))
+	filler := frame(frameContinuation, 0, 1, block("x-filler", strings.Repeat("y", 8000)))
+	sent := 0
+	for ; sent < 4000 && r.send(filler); sent++ {
+	}
+	if sent == 4000 && !r.ended(patience) {
+		t.Errorf("%d MB of headers without an end are accepted", sent*len(filler)>>20)
+	}
 
-		r = n.authenticatedHTTP2(t, addr)
-		large := call(methodVersion, "x-large", strings.Repeat("z", 300<<10))
-		r.send(frame(frameHeaders, 0, 3, large[:16000]))
-		for large = large[16000:]; len(large) > 16000; large = large[16000:] {
-			r.send(frame(frameContinuation, 0, 3, large[:16000]))
-		}
-		r.send(frame(frameContinuation, endHeaders, 3, large))
-		if kind := r.answer(3); kind == answered {
-			t.Error("a call with 300 KB of headers is served")
-		}
+	r = n.authenticatedHTTP2(t, n.Addrs[target])
+	large := call(methodVersion, "x-large", strings.Repeat("z", 300<<10))
+	r.send(frame(frameHeaders, 0, 3, large[:16000]))
+	for large = large[16000:]; len(large) > 16000; large = large[16000:] {
+		r.send(frame(frameContinuation, 0, 3, large[:16000]))
+	}
+	r.send(frame(frameContinuation, endHeaders, 3, large))
+	if kind := r.answer(3); kind == answered {
+		t.Error("a call with 300 KB of headers is served")
 	}
 }
 

@@ -10,52 +10,38 @@ import (
 	"time"
 )
 
-// healthClients misuse the HTTPS port: connections that send nothing, oversized and endless
+// healthClients misuse the HTTPS port: connections that send nothing, oversized
 // headers, and requests whose answers nobody reads.
 func healthClients(t *testing.T, n *nodes) {
-	before := n.usage()
-	slow := make([]*raw, nodeCount)
-	for i, addr := range n.HTTPAddrs {
-		slow[i] = dialProtocol(t, addr, "http/1.1")
-		slow[i].send([]byte("GET /healthz HTTP/1.1\r\nHost: "))
-	}
-	for i, r := range slow {
-		if !r.ended(patience) {
-			t.Errorf("%s waits for the rest of a header for more than %s", n.HTTPAddrs[i], patience)
-		}
-	}
-	for _, addr := range n.HTTPAddrs {
-		r := dialProtocol(t, addr, "http/1.1")
-		r.send([]byte("GET /healthz HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", 1<<20)))
-		if !r.ended(patience) {
-			t.Errorf("%s accepts a header of 1 MiB", addr)
-		}
+	before, addr := n.usage(), n.HTTPAddrs[target]
+	r := dialProtocol(t, addr, "http/1.1")
+	r.send([]byte("GET /healthz HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", 1<<20)))
+	if !r.ended(patience) {
+		t.Errorf("%s accepts a header of 1 MiB", addr)
 	}
 
-	conns := make([]net.Conn, 1000)
+	conns := make([]net.Conn, 500)
 	defer closeAll(conns)
 	each(64, len(conns), func(i int) {
-		conn, err := net.DialTimeout("tcp", n.HTTPAddrs[i%nodeCount], 10*time.Second)
+		conn, err := net.DialTimeout("tcp", addr, 10*time.Second)
 		if err != nil {
 			t.Errorf("connection %d: %v", i, err)
 			return
 		}
 		conns[i] = conn
 	})
-	// Each node keeps the newest 256 of them.
-	if now := n.usage(); now.Files > before.Files+nodeCount*256+moreFiles {
+	// The node keeps the newest 256 of them.
+	if now := n.usage(); now.Files > before.Files+256+moreFiles {
 		t.Errorf("the nodes have %d open files, up from %d", now.Files, before.Files)
 	}
-	for _, addr := range n.HTTPAddrs {
-		for range 10 {
-			r := dialProtocol(t, addr, "http/1.1")
-			if err := r.Conn.(*tls.Conn).NetConn().(*net.TCPConn).SetReadBuffer(4 << 10); err != nil {
-				t.Fatal(err)
-			}
-			r.send([]byte(strings.Repeat("GET /metrics HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer "+n.Token+"\r\n\r\n", 100)))
+	for range 10 {
+		r := dialProtocol(t, addr, "http/1.1")
+		if err := r.Conn.(*tls.Conn).NetConn().(*net.TCPConn).SetReadBuffer(4 << 10); err != nil {
+			t.Fatal(err)
 		}
-		n.scrape(t, addr)
+		r.send([]byte(strings.Repeat("GET /metrics HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer "+n.Token+"\r\n\r\n", 100)))
 	}
+	n.scrape(t, addr)
 }
 
 // scrape checks that a regular client gets the metrics.

@@ -143,28 +143,3 @@ func unreadConfig(t *testing.T, n *nodes) {
 	change("b")
 	t.Logf("the nodes hold %d MiB", n.usage().Memory>>20)
 }
-
-// Clients with a valid token, which take as much as they can, while others call and deploy.
-func TestHostileHoldersOfTokens(t *testing.T) {
-	n := startNodes(t)
-	regular := n.watch()
-	defer func() {
-		regular.stop()
-		regular.all.Wait()
-	}()
-	for _, a := range []struct {
-		name string
-		run  func(*testing.T, *nodes)
-	}{
-		{"false instances that write", falseLogs},
-		{"instances that do not read", unreadConfig},
-		{"every kind of token", everyHolder},
-		{"many open calls", openCalls},
-		{"large variables", fillState},
-	} {
-		t.Run(a.name, func(t *testing.T) {
-			a.run(t, n)
-			regular.check(t)
-		})
-	}
-}

@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"runtime"
-	"runtime/debug"
 	"runtime/pprof"
 	"syscall"
 	"testing"
@@ -26,6 +25,8 @@ const nodesDir = "WAYPOINT_HOSTILE_NODES"
 const (
 	// nodeCount is the number of nodes.
 	nodeCount = 3
+	// target is the node that hostile clients use where one is enough. It leads, so all regular clients depend on it.
+	target = 0
 	// stateLimit is the limit of the state in MiB, and tokenCalls that of calls per second for each token. They are
 	// so small that they are soon reached.
 	stateLimit = 16
@@ -109,7 +110,7 @@ func serveUsage(hello greeting) error {
 		if line == "goroutines\n" {
 			_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 1)
 		}
-		debug.FreeOSMemory()
+		runtime.GC()
 		var stats runtime.MemStats
 		runtime.ReadMemStats(&stats)
 		files, err := os.ReadDir("/proc/self/fd")

@@ -51,14 +51,18 @@ func (n *nodes) watch() *regularClients {
 	h.all.Go(func() { h.deploy(ctx) })
 	h.all.Go(func() {
 		for ctx.Err() == nil {
-			held := n.usage().Memory
-			h.mu.Lock()
-			h.memory = max(h.memory, held)
-			h.mu.Unlock()
-			pause(ctx, 500*time.Millisecond)
+			h.noteMemory()
+			pause(ctx, time.Second)
 		}
 	})
 	return h
+}
+
+func (h *regularClients) noteMemory() {
+	held := h.n.usage().Memory
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.memory = max(h.memory, held)
 }
 
 func pause(ctx context.Context, d time.Duration) {
@@ -80,7 +84,7 @@ func (h *regularClients) work(ctx context.Context, api configpb.ConfigClient, na
 			_, err := api.Get(ctx, &configpb.GetRequest{Scope: scope})
 			return err
 		})
-		pause(ctx, 20*time.Millisecond)
+		pause(ctx, 200*time.Millisecond)
 	}
 }
 
@@ -92,7 +96,7 @@ func (h *regularClients) deploy(ctx context.Context) {
 			_, err := harness.RecordDeployment(ctx, h.n.api.Conn(), ref)
 			return err
 		})
-		pause(ctx, 500*time.Millisecond)
+		pause(ctx, time.Second)
 	}
 }
 
@@ -130,6 +134,7 @@ func (h *regularClients) check(t *testing.T) {
 		defer h.mu.Unlock()
 		return h.calls >= enough
 	})
+	h.noteMemory() // while the hostile connections are open
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := h.n.machine()

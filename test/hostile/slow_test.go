@@ -13,7 +13,6 @@ import (
 	"waypoint/api/entrypointpb"
 	"waypoint/api/logspb"
 	"waypoint/client"
-	"waypoint/test/harness"
 	"waypoint/test/sessiontest"
 )
 
@@ -21,16 +20,6 @@ import (
 type app struct {
 	ref   *apppb.Ref
 	token string // of its deployment's entrypoints
-}
-
-func (n *nodes) deploy() *app {
-	n.t.Helper()
-	ref := &apppb.Ref{Project: "shop", App: "web", Workspace: "default"}
-	made, err := harness.RecordDeployment(n.t.Context(), n.api.Conn(), ref)
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	return &app{ref: ref, token: made.GetEntrypointToken()}
 }
 
 // writeLogs makes the instance write lines of that many bytes in total.
@@ -74,7 +63,6 @@ func (a *app) slowReaders(t *testing.T, n *nodes) {
 		r.send(frame(8, 0, 0, []byte{0x7f, 0, 0, 0}))
 		r.send(append(frame(frameHeaders, endHeaders, 3, call(methodLogs, n.bearer()...)),
 			frame(frameData, endStream, 3, message(uint32(len(request)), request))...))
-		defer r.Close()
 	}
 	writeLogs(instance, 12<<20)
 }
@@ -120,6 +108,11 @@ func (n *nodes) beginEndless() *endless {
 		}
 		e.conns["a body a byte a second, "+addr] = body
 		e.trickle(body, bodies.Bytes())
+	}
+	for _, addr := range n.HTTPAddrs {
+		header := dialProtocol(n.t, addr, "http/1.1")
+		header.send([]byte("GET /healthz HTTP/1.1\r\nHost: "))
+		e.conns["half of an HTTP header, "+addr] = header
 	}
 	return e
 }
