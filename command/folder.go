@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"time"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
@@ -14,7 +13,7 @@ import (
 	"waypoint/errs"
 	"waypoint/git/remote"
 	"waypoint/internal/amount"
-	"waypoint/internal/backoff"
+	"waypoint/internal/resume"
 	"waypoint/runner"
 	"waypoint/upload"
 	"waypoint/upload/folder"
@@ -68,16 +67,19 @@ func (o *operation) sendFolder(ctx context.Context, env *Env, cc Conn, sel *sele
 			fmt.Fprintf(env.Stderr, "Sending %s (%s) to the cluster.\n", amount.Count(files, "file"), amount.Bytes(uint64(bytes)))
 		}
 	}
-	pause := backoff.New(100*time.Millisecond, 2*time.Second)
-	for try := 1; ; try++ {
+	tries := 0
+	policy := resume.Policy{MinPause: minStreamPause, MaxPause: maxStreamPause, Retry: func(err error) bool {
+		return errs.Is(err, errs.Unavailable) && tries < sendTries
+	}}
+	err = policy.Run(ctx, func(ctx context.Context, _ func()) (err error) {
+		tries++
 		spec.UploadId, err = upload.Put(ctx, uploadpb.NewUploadServiceClient(cc), send)
-		if err == nil {
-			return nil
-		}
-		if !errs.Is(err, errs.Unavailable) || try == sendTries || pause.Wait(ctx) != nil {
-			return fmt.Errorf("send the project's folder: %w", err)
-		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("send the project's folder: %w", err)
 	}
+	return nil
 }
 
 // checkSendable refuses apps whose directories are not in the folder that is sent.

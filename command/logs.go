@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -16,7 +15,7 @@ import (
 	"waypoint/api/logspb"
 	"waypoint/command/output"
 	"waypoint/errs"
-	"waypoint/internal/backoff"
+	"waypoint/internal/resume"
 )
 
 func logsCommand() *Command {
@@ -83,7 +82,7 @@ With -json it prints one object for each line, with its "text". Objects with "ga
 					return err
 				}
 				options.JSON = conn.json
-				r := &logReader{env: env, cc: cc, request: request, filter: filter,
+				r := &logReader{cc: cc, request: request, filter: filter,
 					screen: output.NewLogs(env.Stdout, env.Stderr, env.style(env.Stdout), env.style(env.Stderr), options)}
 				return r.run(ctx)
 			})
@@ -122,80 +121,64 @@ func instanceID(ctx context.Context, api deploymentpb.DeploymentServiceClient, r
 
 // logReader reads log lines and reconnects when the stream breaks.
 type logReader struct {
-	env     *Env
 	cc      Conn
 	request *logspb.StreamRequest
 	filter  *logFilter
 	screen  *output.Logs
 
-	node         string    // the server of the current stream
-	lastReceived time.Time // when the last message arrived; zero before the first
+	node     string // the server of the current stream
+	received bool   // a message, on any stream
+	broken   bool   // the user knows of a lost connection, and nothing was received since
 }
 
 func (r *logReader) run(ctx context.Context) error {
 	defer r.screen.Close()
-	pause := backoff.New(50*time.Millisecond, 2*time.Second)
-	broken := false
-	for {
-		err := r.readStream(ctx, func() {
-			pause.Reset()
-			broken = false
-		})
-		switch {
-		case err == nil:
-			return nil
-		case errors.Is(context.Cause(ctx), errInterrupted) && r.request.GetFollow():
-			return nil // -follow has no other end
-		case ctx.Err() != nil:
-			return err
-		case !streamBroken(err) || r.lastReceived.IsZero() || !r.keepTrying():
-			return fmt.Errorf("read logs: %w", err)
-		}
-		r.cc.Avoid(r.node)
-		if !broken {
-			broken = true
-			if err := r.screen.Notice(fmt.Sprintf("lost the connection to %s; continuing with another server", orUnknown(r.node))); err != nil {
-				return err
-			}
-		}
-		r.request.After = r.screen.After()
-		if err := pause.Wait(ctx); err != nil && !r.request.GetFollow() {
-			return err
-		}
+	policy := resume.Policy{MinPause: minStreamPause, MaxPause: maxStreamPause, Retry: r.retry}
+	if !r.request.GetFollow() {
+		policy.Limit = streamRetryLimit
+	}
+	switch err := policy.Run(ctx, r.readStream); {
+	case errors.Is(context.Cause(ctx), errInterrupted) && r.request.GetFollow():
+		return nil // -follow has no other end
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return ctx.Err()
+	default:
+		return fmt.Errorf("read logs: %w", err)
 	}
 }
 
-// keepTrying reports whether to reconnect. With -follow there is no time limit.
-func (r *logReader) keepTrying() bool {
-	return r.request.GetFollow() || r.env.Now().Sub(r.lastReceived) < streamRetryLimit
+// retry reports whether to continue with another server, and tells the user once.
+func (r *logReader) retry(err error) bool {
+	if !streamBroken(err) || !r.received {
+		return false
+	}
+	r.cc.Avoid(r.node)
+	r.request.After = r.screen.After()
+	if r.broken {
+		return true
+	}
+	r.broken = true
+	return r.screen.Notice(fmt.Sprintf("lost the connection to %s; continuing with another server", orUnknown(r.node))) == nil
 }
 
 // readStream reads one stream to its end.
-func (r *logReader) readStream(ctx context.Context, received func()) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+func (r *logReader) readStream(ctx context.Context, progress func()) error {
 	stream, err := logspb.NewLogsClient(r.cc).Stream(ctx, r.request)
 	if err != nil {
 		return err
 	}
 	r.node = r.cc.Current()
-	for {
-		resp, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			if r.request.GetFollow() {
-				return errs.New(errs.Unavailable, "the server ended the stream")
-			}
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		r.lastReceived = r.env.Now()
-		received()
-		if err := r.show(resp); err != nil {
-			return err
-		}
+	err = resume.Each(stream.Recv, func(resp *logspb.StreamResponse) error {
+		progress()
+		r.received, r.broken = true, false
+		return r.show(resp)
+	})
+	if err == nil && r.request.GetFollow() {
+		return errs.New(errs.Unavailable, "the server ended the stream")
 	}
+	return err
 }
 
 func (r *logReader) show(resp *logspb.StreamResponse) error {

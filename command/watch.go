@@ -3,9 +3,7 @@ package command
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"syscall"
@@ -14,12 +12,16 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/command/output"
 	"waypoint/errs"
-	"waypoint/internal/backoff"
+	"waypoint/internal/resume"
 )
 
-// streamRetryLimit is how long after the last message a command tries to resume a
-// broken stream on any node. Electing a new leader takes a fraction of it.
-const streamRetryLimit = 2 * time.Minute
+const (
+	minStreamPause = 50 * time.Millisecond // until a broken stream is opened again
+	maxStreamPause = 2 * time.Second
+	// streamRetryLimit is how long after the last message a command tries to resume a
+	// broken stream on any node. Electing a new leader takes a fraction of it.
+	streamRetryLimit = 2 * time.Minute
+)
 
 // streamBroken reports whether the stream has failed, not the request, so that the
 // stream can be resumed.
@@ -31,7 +33,7 @@ func streamBroken(err error) bool {
 type jobWatcher struct {
 	api     jobpb.JobServiceClient
 	cc      Conn
-	now     func() time.Time
+	updates chan<- *jobpb.WatchResponse
 	id      string
 	attempt uint32
 	offset  uint64
@@ -39,59 +41,43 @@ type jobWatcher struct {
 }
 
 // run sends to updates until the job has ended and all of its output is sent.
-func (f *jobWatcher) run(ctx context.Context, updates chan<- *jobpb.WatchResponse) error {
-	pause := backoff.New(100*time.Millisecond, 2*time.Second)
-	lastReceived := f.now()
-	for {
-		err := f.readStream(ctx, func(u *jobpb.WatchResponse) error {
-			pause.Reset()
-			lastReceived = f.now()
-			select {
-			case updates <- u:
-				return nil
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		})
-		switch {
-		case err == nil:
-			return nil
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case !streamBroken(err) || f.now().Sub(lastReceived) > streamRetryLimit:
-			return fmt.Errorf("watch job %s: %w", f.id, err)
-		}
-		f.cc.Avoid(f.cc.Current())
-		if err := pause.Wait(ctx); err != nil {
-			return err
-		}
+func (f *jobWatcher) run(ctx context.Context) error {
+	policy := resume.Policy{MinPause: minStreamPause, MaxPause: maxStreamPause, Limit: streamRetryLimit, Retry: f.retry}
+	if err := policy.Run(ctx, f.readStream); err != nil {
+		return cmp.Or(context.Cause(ctx), fmt.Errorf("watch job %s: %w", f.id, err))
 	}
+	return nil
+}
+
+// retry reports whether to continue with another server.
+func (f *jobWatcher) retry(err error) bool {
+	if !streamBroken(err) {
+		return false
+	}
+	f.cc.Avoid(f.cc.Current())
+	return true
 }
 
 // readStream reads one stream to its end.
-func (f *jobWatcher) readStream(ctx context.Context, emit func(*jobpb.WatchResponse) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+func (f *jobWatcher) readStream(ctx context.Context, progress func()) error {
 	stream, err := f.api.Watch(ctx, &jobpb.WatchRequest{Id: f.id, Attempt: f.attempt, OutputOffset: f.offset})
 	if err != nil {
 		return err
 	}
-	for {
-		u, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			if f.ended {
-				return nil
-			}
-			return errs.New(errs.Unavailable, "the stream ended before the job did")
-		}
-		if err != nil {
-			return err
-		}
+	err = resume.Each(stream.Recv, func(u *jobpb.WatchResponse) error {
+		progress()
 		f.dropSeen(u)
-		if err := emit(u); err != nil {
-			return err
+		select {
+		case f.updates <- u:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
 		}
+	})
+	if err == nil && !f.ended {
+		return errs.New(errs.Unavailable, "the stream ended before the job did")
 	}
+	return err
 }
 
 // dropSeen removes output from an update that was already received, and advances
@@ -144,8 +130,8 @@ func (w *jobView) run(ctx context.Context) (*jobpb.Job, error) {
 	updates := make(chan *jobpb.WatchResponse)
 	result := make(chan error, 1)
 	go func() {
-		f := &jobWatcher{api: jobpb.NewJobServiceClient(w.cc), cc: w.cc, now: w.env.Now, id: w.id}
-		result <- f.run(ctx, updates)
+		f := &jobWatcher{api: jobpb.NewJobServiceClient(w.cc), cc: w.cc, updates: updates, id: w.id}
+		result <- f.run(ctx)
 	}()
 	err, received := w.loop(updates, result, signals, live)
 	cancel()

@@ -15,7 +15,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
-	"waypoint/internal/backoff"
+	"waypoint/internal/resume"
 	"waypoint/internal/task"
 )
 
@@ -158,24 +158,24 @@ func (s *Server) live(v *view, conn *socket, p page) error {
 
 // watch reports changes of the state that the page is about.
 func (s *Server) watch(ctx context.Context, v *view, changes chan<- struct{}) error {
-	pause := backoff.New(beat, 5*time.Second)
-	for ctx.Err() == nil {
+	policy := resume.Policy{MinPause: beat, MaxPause: 5 * time.Second, Retry: func(err error) bool { return !errs.Is(err, errs.Unauthenticated) }}
+	err := policy.Run(ctx, func(ctx context.Context, progress func()) error {
 		watch, err := deploymentpb.NewWatchServiceClient(s.cfg.Conn).Watch(ctx, &deploymentpb.WatchRequest{App: v.app()})
 		for err == nil {
 			if _, err = watch.Recv(); err == nil {
-				pause.Reset()
+				progress()
 				select {
 				case changes <- struct{}{}:
 				case <-ctx.Done():
 				}
 			}
 		}
-		if errs.Is(err, errs.Unauthenticated) {
-			return err
-		}
-		_ = pause.Wait(ctx)
+		return err
+	})
+	if ctx.Err() != nil {
+		return nil
 	}
-	return nil
+	return err
 }
 
 // refresh renders the live region, sends it if it is not the last one, and returns it.

@@ -7,7 +7,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/nodepb"
 	"waypoint/errs"
-	"waypoint/internal/backoff"
+	"waypoint/internal/resume"
 )
 
 const (
@@ -27,21 +27,17 @@ type reader struct {
 
 // run reads until the attempt is over or ctx ends.
 func (r *reader) run(ctx context.Context) {
-	pause := backoff.New(readRetryMin, readRetryMax)
-	for ctx.Err() == nil {
+	_ = resume.Policy{MinPause: readRetryMin, MaxPause: readRetryMax}.Run(ctx, func(ctx context.Context, progress func()) error {
 		before := r.offset
 		err := r.once(ctx)
-		if err == nil {
-			return
-		}
-		if !errs.Is(err, errs.NotFound) && ctx.Err() == nil {
+		if err != nil && !errs.Is(err, errs.NotFound) && ctx.Err() == nil {
 			r.s.cfg.Logger.Debug("cannot read a job's output", "job", r.fence.GetJobId(), "node", r.node, "error", err)
 		}
 		if r.offset > before {
-			pause.Reset()
+			progress()
 		}
-		_ = pause.Wait(ctx)
-	}
+		return err
+	})
 }
 
 // once reads until the attempt is over (nil) or reading fails.
@@ -55,8 +51,6 @@ func (r *reader) once(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	stream, err := nodepb.NewNodeServiceClient(conn).JobOutput(ctx, &nodepb.JobOutputRequest{Fence: r.fence, Offset: r.offset})
 	if err != nil {
 		return errs.FromStatus(err)

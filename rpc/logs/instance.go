@@ -1,6 +1,7 @@
 package logs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -14,7 +15,7 @@ import (
 	"waypoint/api/logspb"
 	"waypoint/api/nodepb"
 	"waypoint/errs"
-	"waypoint/internal/backoff"
+	"waypoint/internal/resume"
 	"waypoint/internal/task"
 )
 
@@ -30,6 +31,9 @@ const (
 
 // errMoved ends the reading at a home that is no longer the instance's.
 var errMoved = errors.New("instance has another home")
+
+// errInterrupted says that a stream from a node has ended while there may be more to read.
+var errInterrupted = errors.New("the stream from the node has ended")
 
 // instanceReader reads the lines of one instance, wherever its home is.
 type instanceReader struct {
@@ -92,10 +96,15 @@ func (s *instanceReader) current() (*deploymentpb.Instance, <-chan struct{}) {
 // run reads until the instance has ended, or without follow until it has read
 // all existing lines.
 func (s *instanceReader) run(ctx context.Context) error {
-	pause := backoff.New(retryMin, retryMax)
-	for {
-		row, changed := s.current()
-		if row == nil {
+	var row *deploymentpb.Instance
+	var changed <-chan struct{}
+	policy := resume.Policy{
+		MinPause: retryMin, MaxPause: retryMax,
+		Retry: func(err error) bool { return errors.Is(err, errInterrupted) },
+		Wake:  func() <-chan struct{} { return changed },
+	}
+	err := policy.Run(ctx, func(ctx context.Context, progress func()) error {
+		if row, changed = s.current(); row == nil {
 			return s.emit(ctx, s.endBatch(s.lost, true))
 		}
 		ended, err := s.readWhile(ctx, row)
@@ -106,8 +115,7 @@ func (s *instanceReader) run(ctx context.Context) error {
 			return nil
 		case errors.Is(err, errMoved):
 			s.drain(ctx, row)
-			pause.Reset()
-			continue
+			progress()
 		case !s.follow:
 			return s.emit(ctx, s.endBatch(err != nil && !forgotten(row, err, s.hasAfter), false))
 		case row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED:
@@ -116,23 +124,9 @@ func (s *instanceReader) run(ctx context.Context) error {
 			s.cfg.Logger.Debug("logs: home node does not answer", "instance", s.id, "node", row.GetNodeId(), "error", err)
 			s.lost = true
 		}
-		if err := waitChange(ctx, changed, pause.Next()); err != nil {
-			return err
-		}
-	}
-}
-
-// waitChange waits for the row to change, or for the pause to be over.
-func waitChange(ctx context.Context, changed <-chan struct{}, pause time.Duration) error {
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-changed:
-	case <-timer.C:
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	return nil
+		return errInterrupted
+	})
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 // forgotten reports whether the lines of an instance that is not attached are

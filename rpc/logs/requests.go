@@ -11,7 +11,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/logspb"
 	"waypoint/api/nodepb"
-	"waypoint/internal/backoff"
+	"waypoint/internal/resume"
 	"waypoint/state"
 )
 
@@ -110,8 +110,9 @@ func (f *follower) readRequests(ctx, reading context.Context, s *requestReader) 
 
 // run reads until ctx ends, or without follow until it has read all existing requests.
 func (s *requestReader) run(ctx context.Context) {
-	pause := backoff.New(retryMin, retryMax)
-	for told := false; ; {
+	told := false
+	policy := resume.Policy{MinPause: retryMin, MaxPause: retryMax, Retry: func(error) bool { return s.req.GetFollow() }}
+	_ = policy.Run(ctx, func(ctx context.Context, _ func()) error {
 		err := s.read(ctx)
 		if err != nil && ctx.Err() == nil && !told {
 			told = true
@@ -119,10 +120,8 @@ func (s *requestReader) run(ctx context.Context) {
 			notice := fmt.Sprintf("node %s does not answer: the requests that it has served are missing", s.node.GetName())
 			_ = emit(ctx, s.events, event{notice: notice}) // it fails only with ctx
 		}
-		if !s.req.GetFollow() || pause.Wait(ctx) != nil {
-			return
-		}
-	}
+		return errInterrupted
+	})
 }
 
 // read reads at the node until that ends the stream.

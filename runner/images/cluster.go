@@ -2,7 +2,6 @@ package images
 
 import (
 	"context"
-	"errors"
 	"io"
 	"os"
 	"sync"
@@ -13,7 +12,7 @@ import (
 
 	"waypoint/api/imagepb"
 	"waypoint/errs"
-	"waypoint/internal/backoff"
+	"waypoint/internal/resume"
 )
 
 const (
@@ -82,19 +81,14 @@ func (c *cluster) complete(ctx context.Context, manifest []byte) error {
 // copy makes another registry fetch an image, which gets the name there too unless it is "". It
 // fails with errs.NotFound if there is no other registry.
 func (c *cluster) copy(ctx context.Context, digest v1.Hash, name string) error {
-	pause := backoff.New(retryMin, retryMax)
-	for begun := time.Now(); ; {
+	policy := resume.Policy{MinPause: retryMin, MaxPause: retryMax, Limit: giveUp, Retry: interruption}
+	return policy.Run(ctx, func(ctx context.Context, _ func()) error {
 		stream, err := c.api.Copy(ctx, &imagepb.Request{Digest: digest.String(), Registry: c.registry, Name: name})
-		for err == nil {
-			_, err = stream.Recv()
-		}
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if !interruption(err) || time.Since(begun) > giveUp || pause.Wait(ctx) != nil {
+		if err != nil {
 			return err
 		}
-	}
+		return resume.Each(stream.Recv, func(*imagepb.Part) error { return nil })
+	})
 }
 
 // interruption reports whether another try may succeed.
@@ -133,41 +127,34 @@ func (c *cluster) run(d *download) error {
 	}
 	defer os.Remove(file.Name()) // fails if it was kept
 	defer file.Close()
-	to, pause := c.store.writer(file), backoff.New(retryMin, retryMax)
-	for progress := time.Now(); ; {
+	to := c.store.writer(file)
+	policy := resume.Policy{MinPause: retryMin, MaxPause: retryMax, Limit: giveUp, Retry: func(err error) bool {
+		c.logger.Debug("a download was interrupted", "digest", d.digest, "bytes", d.written, "error", err)
+		return interruption(err) || errs.Is(err, errs.NotFound) && d.written > 0
+	}}
+	err = policy.Run(c.ctx, func(ctx context.Context, progress func()) error {
 		before := d.written
-		err := c.receive(d, file, to)
-		if err == nil {
-			return c.store.keep(file.Name(), d.digest)
-		}
+		err := c.receive(ctx, d, file, to)
 		if d.written > before {
-			progress = time.Now()
-			pause.Reset()
+			progress()
 		}
-		again := interruption(err) || errs.Is(err, errs.NotFound) && d.written > 0
-		if !again || time.Since(progress) > giveUp || pause.Wait(c.ctx) != nil {
-			return err
-		}
-		c.logger.Debug("a download goes on after an interruption", "digest", d.digest, "bytes", d.written, "error", err)
+		return err
+	})
+	if err != nil {
+		return err
 	}
+	return c.store.keep(file.Name(), d.digest)
 }
 
 // receive receives what is missing of a blob.
-func (c *cluster) receive(d *download, file *os.File, to io.Writer) error {
-	ctx, cancel := context.WithCancel(c.ctx)
-	defer cancel()
+func (c *cluster) receive(ctx context.Context, d *download, file *os.File, to io.Writer) error {
 	stream, err := c.api.Get(ctx, &imagepb.Request{Digest: d.digest.String(), Offset: uint64(d.written), Registry: c.registry})
-	for err == nil {
-		var part *imagepb.Part
-		if part, err = stream.Recv(); err == nil {
-			err = d.add(part, file.Name(), to)
-		}
-	}
-	switch {
-	case !errors.Is(err, io.EOF):
+	if err != nil {
 		return err
-	case d.written != d.size:
+	}
+	err = resume.Each(stream.Recv, func(part *imagepb.Part) error { return d.add(part, file.Name(), to) })
+	if err == nil && d.written != d.size {
 		return errs.New(errs.Conflict, "%s ended after %d of %d bytes", d.digest, d.written, d.size)
 	}
-	return nil
+	return err
 }

@@ -11,7 +11,7 @@ import (
 
 	"waypoint/api/imagepb"
 	"waypoint/errs"
-	"waypoint/internal/backoff"
+	"waypoint/internal/resume"
 )
 
 const (
@@ -23,35 +23,28 @@ const (
 // provide answers requests of other registries, one at a time, until ctx ends. Copies are whole
 // images that this registry is to fetch.
 func (c *cluster) provide(ctx context.Context, copies bool) error {
-	pause := backoff.New(retryMin, retryMax)
-	for {
-		answered, err := c.answerAll(ctx, copies)
-		if answered {
-			pause.Reset()
-		}
-		if pause.Wait(ctx) != nil {
-			return nil
-		}
+	policy := resume.Policy{MinPause: retryMin, MaxPause: retryMax, Retry: func(err error) bool {
 		c.logger.Debug("offering images again after an interruption", "error", err)
-	}
+		return true
+	}}
+	_ = policy.Run(ctx, func(ctx context.Context, progress func()) error { return c.answerAll(ctx, copies, progress) })
+	return nil
 }
 
 // answerAll answers the requests of one stream. It returns why that has ended.
-func (c *cluster) answerAll(ctx context.Context, copies bool) (answered bool, err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+func (c *cluster) answerAll(ctx context.Context, copies bool, progress func()) error {
 	stream, err := c.api.Provide(ctx)
 	if err != nil {
-		return false, err
+		return err
 	}
 	// If Send fails, Recv returns the reason.
 	_ = stream.Send(&imagepb.Offer{Registry: c.registry, Copies: copies})
 	for {
 		req, err := stream.Recv()
 		if err != nil {
-			return answered, err
+			return err
 		}
-		answered = true
+		progress()
 		send := func(part *imagepb.Part) error { return stream.Send(&imagepb.Offer{Part: part}) }
 		answer := c.sendBlob
 		if copies {
