@@ -50,8 +50,8 @@ const (
 	// StreamIdleTimeout is how long a server keeps the stream of an entrypoint or
 	// runner that sends nothing.
 	StreamIdleTimeout = 45 * time.Second
-	// NodeIdleTimeout is how long an entrypoint stays with a node that sends
-	// nothing. It is shorter than StreamIdleTimeout, so that the entrypoint has
+	// NodeIdleTimeout is how long an entrypoint or runner stays with a node that
+	// sends nothing. It is shorter than StreamIdleTimeout, so that an entrypoint has
 	// moved before its row is marked lost.
 	NodeIdleTimeout = 40 * time.Second
 )

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 	"waypoint/config"
 	"waypoint/errs"
 	"waypoint/git/checkout"
-	"waypoint/internal/backoff"
+	"waypoint/internal/resume"
 	"waypoint/upload"
 	"waypoint/upload/folder"
 )
@@ -87,24 +88,24 @@ func download(ctx context.Context, o *operation, to *tempDir) error {
 	ctx, cancel := context.WithTimeout(ctx, downloadTimeout)
 	defer cancel()
 	client := uploadpb.NewUploadServiceClient(o.attempt.runner.config.Client.Conn())
-	for pause := backoff.New(retryMin, retryMax); ; {
-		files, err := get(ctx, client, o.spec.GetUploadId(), to.path)
-		if err == nil {
-			o.printf("the project's folder has %d files\n", files)
-			return nil
-		}
-		if !errs.Is(err, errs.Unavailable) || pause.Wait(ctx) != nil {
-			return errs.New(errs.KindOf(err), "get the project's folder: %w", err)
-		}
+	policy := resume.Policy{MinPause: retryMin, MaxPause: retryMax, Retry: func(err error) bool { return errs.Is(err, errs.Unavailable) }}
+	err := policy.Run(ctx, func(ctx context.Context, _ func()) error {
 		if err := to.clear(); err != nil {
 			return err
 		}
+		files, err := get(ctx, client, o.spec.GetUploadId(), to.path)
+		if err == nil {
+			o.printf("the project's folder has %d files\n", files)
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("get the project's folder: %w", err)
 	}
+	return nil
 }
 
 func get(ctx context.Context, client uploadpb.UploadServiceClient, id, dir string) (files int, err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	stream, err := client.Get(ctx, &uploadpb.GetRequest{Id: id})
 	if err != nil {
 		return 0, errs.FromStatus(err)

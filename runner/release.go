@@ -77,7 +77,7 @@ func (o *operation) releaseDeployment(ctx context.Context, d *deploymentpb.Deplo
 	if err != nil {
 		return err
 	}
-	if err := resume(ctx, o, h, d); err != nil {
+	if err := prepare(ctx, o, h, d); err != nil {
 		return err
 	}
 	created, err := o.deployments.CreateRelease(ctx, &deploymentpb.CreateReleaseRequest{

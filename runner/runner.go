@@ -1,7 +1,7 @@
-// Package runner executes jobs: it keeps a session with the cluster, receives jobs and
+// Package runner executes jobs: it stays attached to a node, receives jobs and
 // runs the stages of the project file through plugins.
 //
-// An attempt continues if the session breaks and resumes on another node. It stops, by
+// An attempt continues if the stream breaks and resumes on another node. It stops, by
 // the clock of this machine, if its lease could not be renewed in time. The runner knows
 // plugins only by their interfaces.
 package runner
@@ -9,6 +9,7 @@ package runner
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	"waypoint/api/runnerpb"
+	"waypoint/client/attach"
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/plugin"
@@ -26,12 +28,9 @@ import (
 
 // Cluster is the connection to the cluster. *client.Client is one.
 type Cluster interface {
+	attach.Cluster
 	Conn() grpc.ClientConnInterface
-	LearnServers(addrs []string)
 	Current() string
-	Avoid(addr string)
-	Prefer(addrs []string)
-	Rebalance() <-chan struct{}
 }
 
 // Config is the configuration of a runner.
@@ -60,8 +59,11 @@ var (
 )
 
 const (
-	stopTimeout = 5 * time.Second // for the cluster to record ended attempts when the runner stops
-	maxSeen     = 4096            // number of attempts that are remembered to ignore repeated assignments
+	stopTimeout    = 5 * time.Second        // for the cluster to record ended attempts when the runner stops
+	goodbyeTimeout = time.Second            // for the node to receive the goodbye
+	retryMin       = 100 * time.Millisecond // until a broken stream is opened again
+	retryMax       = 5 * time.Second
+	maxSeen        = 4096 // number of attempts that are remembered to ignore repeated assignments
 )
 
 // Runner is one runner.
@@ -69,10 +71,11 @@ type Runner struct {
 	config   Config
 	id       string
 	attached chan struct{}
-	wake     chan struct{} // has a value while the session may have something to send
+	leaving  chan struct{} // closed when it is time for the goodbye
+	wake     chan struct{} // has a value while the stream may have something to send
 	once     sync.Once     // closes attached
 	tasks    sync.WaitGroup
-	servers  atomic.Pointer[[]string] // addresses that entrypoints may use; nil before the first session
+	servers  atomic.Pointer[[]string] // addresses that entrypoints may use; nil before the first welcome
 	swarm    *swarmMember             // nil if this runner leaves its engine alone
 
 	mu       sync.Mutex
@@ -105,6 +108,7 @@ func New(config Config) *Runner {
 		config:   config,
 		id:       ids.New(),
 		attached: make(chan struct{}),
+		leaving:  make(chan struct{}),
 		wake:     make(chan struct{}, 1),
 		attempts: map[attemptKey]*attempt{},
 		seen:     map[attemptKey]bool{},
@@ -136,21 +140,27 @@ func (r *Runner) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	sessionCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer cancel(nil)
+	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
 	failed := make(chan error, 2)
-	var sessions sync.WaitGroup
-	sessions.Go(func() { failed <- r.sessions(sessionCtx) })
-	sessions.Go(func() {
-		if err := serveImages(sessionCtx); err != nil {
+	var background sync.WaitGroup
+	home, detached := r.newAttachClient(running), make(chan struct{})
+	background.Go(func() {
+		defer close(detached)
+		if err := home.Run(running); err != nil {
+			failed <- fmt.Errorf("runner session: %w", err)
+		}
+	})
+	background.Go(func() {
+		if err := serveImages(running); err != nil {
 			failed <- err
 		}
 	})
 	if !r.config.Local {
 		r.removeLeftDirs()
-		sessions.Go(func() { r.restoreLost(sessionCtx) })
+		background.Go(func() { r.restoreLost(running) })
 		if r.swarm != nil {
-			sessions.Go(func() { r.swarm.run(sessionCtx) })
+			background.Go(func() { r.swarm.run(running) })
 		}
 	}
 	select {
@@ -158,9 +168,16 @@ func (r *Runner) Run(ctx context.Context) error {
 		err = ctx.Err()
 	case err = <-failed:
 	}
-	r.stop(sessionCtx)
-	cancel(errGoodbye)
-	sessions.Wait()
+	r.stop(running)
+	close(r.leaving)
+	if home.Attached() {
+		select {
+		case <-detached:
+		case <-time.After(goodbyeTimeout):
+		}
+	}
+	cancel()
+	background.Wait()
 	return err
 }
 
@@ -243,7 +260,7 @@ func (r *Runner) current() []*attempt {
 	return list
 }
 
-// signal wakes the session because there may be something to send.
+// signal wakes the stream because there may be something to send.
 func (r *Runner) signal() { notify(r.wake) }
 
 // notify puts a value into a channel of capacity 1.
@@ -254,7 +271,7 @@ func notify(ch chan<- struct{}) {
 	}
 }
 
-// permanent reports whether retrying cannot fix an error of a session.
+// permanent reports whether retrying cannot fix an error.
 func permanent(err error) bool {
 	switch errs.KindOf(err) {
 	case errs.Unauthenticated, errs.PermissionDenied, errs.Protocol, errs.Invalid, errs.Unimplemented:

@@ -41,10 +41,10 @@ func suspend(ctx context.Context, o *operation, h history, d *deploymentpb.Deplo
 	}
 }
 
-// resume waits until a deployment can be released. If it has served before, its instances may
+// prepare waits until a deployment can be released. If it has served before, its instances may
 // have to be started. If they do not become ready, the serving deployment gets back what they
 // have taken from it, such as a volume.
-func resume(ctx context.Context, o *operation, h history, d *deploymentpb.Deployment) error {
+func prepare(ctx context.Context, o *operation, h history, d *deploymentpb.Deployment) error {
 	if h.of(d.GetId()) == nil || h.serving().GetDeploymentId() == d.GetId() || suspender(o, d) == nil {
 		return checkServing(ctx, o, d)
 	}

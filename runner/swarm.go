@@ -17,12 +17,12 @@ const maxSwarmPause = time.Hour
 
 // swarmMember keeps the Docker engine of this machine in the cluster's swarm. It does nothing by itself:
 // it queues jobs for its own runner, which exclude each other in the whole cluster. Its methods for
-// sessions work without one.
+// the attach stream work without one.
 type swarmMember struct {
 	*swarm.Member
 	runner  *Runner
 	role    atomic.Int32  // a runnerpb.SwarmRole
-	changed chan struct{} // has a value when sessions have to send another role
+	changed chan struct{} // has a value when the stream has to send another role
 	worked  chan struct{} // has a value when a job has ended
 }
 

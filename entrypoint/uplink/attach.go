@@ -4,226 +4,119 @@ import (
 	"context"
 	"errors"
 	"io"
-	"sync"
-	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"waypoint/api/entrypointpb"
 	"waypoint/api/logspb"
-	"waypoint/client"
-	"waypoint/errs"
-	"waypoint/internal/backoff"
+	"waypoint/client/attach"
 	"waypoint/internal/task"
 	"waypoint/protocol"
 )
 
 const (
+	welcomeTimeout = 5 * time.Second
+
 	batchLines = 256
 	batchBytes = 20 << 10 // of data; with what else the lines carry it stays below window.MaxBlock
 	batchDelay = 50 * time.Millisecond
 )
 
-// attachment is one attach stream. Its goroutines end together.
-type attachment struct {
-	uplink     *Uplink
-	stream     entrypointpb.Entrypoint_AttachClient
-	node       string          // address
-	sticky     context.Context // streams with it go to the same node
-	cancel     context.CancelCauseFunc
-	opened     time.Time
-	attachedAt time.Time
-	lastSeen   atomic.Int64  // when the node sent the last message, in nanoseconds since opened
-	move       chan struct{} // one slot: the node asks to move
+type (
+	attachClient = attach.Client[entrypointpb.Up, entrypointpb.Down]
+	attachStream = attach.Stream[entrypointpb.Up, entrypointpb.Down]
+)
 
-	generation uint64
-	reported   *entrypointpb.ChildState // with the hello
-
-	sending     sync.Mutex
-	sendClosed  bool // after the goodbye
-	goodbyeSent atomic.Bool
-
-	ended chan struct{} // closed when all goroutines have ended
-	err   error         // set before that
-}
-
-// attach opens a stream, waits for the welcome and starts the stream's goroutines.
-func (u *Uplink) attach(ctx context.Context) (*attachment, error) {
-	sticky := client.Sticky(ctx)
-	ctx, cancel := context.WithCancelCause(sticky)
-	a := &attachment{
-		uplink: u, sticky: sticky, cancel: cancel, opened: time.Now(),
-		move: make(chan struct{}, 1), ended: make(chan struct{}),
-	}
-	timer := time.AfterFunc(welcomeTimeout, func() {
-		cancel(errs.New(errs.Unavailable, "no answer from %s within %s", client.NodeOf(sticky), welcomeTimeout))
-	})
-	welcome, err := a.open(ctx)
-	if !timer.Stop() && err == nil {
-		err = context.Cause(ctx)
-	}
-	if err != nil {
-		if cause := context.Cause(ctx); cause != nil {
-			err = cause
-		}
-		cancel(err)
-		if node := client.NodeOf(sticky); node != "" {
-			u.client.Avoid(node)
-		}
-		return nil, wrap("attach", err)
-	}
-	u.client.LearnServers(welcome.GetServerAddrs())
-	u.mu.Lock()
-	u.state.attached, u.state.drains = true, welcome.GetDrains()
-	u.mu.Unlock()
-	a.attachedAt = time.Now()
-	group := task.NewGroup(ctx)
-	group.Go("", a.receive)
-	group.Go("", a.keepAlive)
-	group.Go("", func(ctx context.Context) error { return a.sendLogs(ctx, welcome.GetSendLogsAfter()) })
-	go func() {
-		defer close(a.ended)
-		a.err = group.Wait()
-		if cause := context.Cause(ctx); cause != nil {
-			a.err = cause
-		}
-		cancel(a.err)
-	}()
-	return a, nil
-}
-
-func (a *attachment) open(ctx context.Context) (*entrypointpb.Welcome, error) {
-	stream, err := a.uplink.api.Attach(ctx)
-	if err != nil {
-		return nil, err
-	}
-	a.stream = stream
-	a.node = client.NodeOf(a.sticky)
-	a.markSeen()
-	hello := a.uplink.hello()
-	a.reported, a.generation = hello.GetChild(), hello.GetGeneration()
-	if err := a.send(&entrypointpb.Up{Kind: &entrypointpb.Up_Hello{Hello: hello}}); err != nil {
-		return nil, err
-	}
-	first, err := stream.Recv()
-	if err != nil {
-		return nil, err
-	}
-	if first.GetWelcome() == nil {
-		return nil, errs.New(errs.Protocol, "the first message from %s is not a welcome", a.node)
-	}
-	return first.GetWelcome(), nil
-}
-
-// close ends the stream and waits for its goroutines.
-func (a *attachment) close() {
-	a.cancel(errs.New(errs.Canceled, "the stream was closed"))
-	<-a.ended
-}
-
-// retryMove requests a move that has failed once more, after a pause.
-func (a *attachment) retryMove(ctx context.Context, pause *backoff.Backoff) {
-	select {
-	case <-a.ended:
-		return
-	case <-time.After(pause.Next()):
-	case <-ctx.Done():
-	}
-	a.requestMove()
-}
-
-func (a *attachment) requestMove() {
-	select {
-	case a.move <- struct{}{}:
-	default:
-	}
-}
-
-// send sends one message, unless the goodbye has been sent. If the stream has ended
-// it returns nil: receive finds out why.
-func (a *attachment) send(up *entrypointpb.Up) error {
-	a.sending.Lock()
-	defer a.sending.Unlock()
-	if a.sendClosed {
-		return nil
-	}
-	if err := a.stream.Send(up); err != nil && !errors.Is(err, io.EOF) {
-		return err
-	}
-	return nil
-}
-
-// markSeen records that the node has sent something. Time is measured from the
-// opening, so that a change of the system's clock does not matter.
-func (a *attachment) markSeen() { a.lastSeen.Store(int64(time.Since(a.opened))) }
-
-// receive handles the node's messages until the stream ends.
-func (a *attachment) receive(ctx context.Context) error {
-	for {
-		down, err := a.stream.Recv()
-		if errors.Is(err, io.EOF) {
-			if a.goodbyeSent.Load() {
-				a.uplink.takenOnce.Do(func() { close(a.uplink.goodbyeTaken) })
+func (u *Uplink) newAttachClient(logger hclog.Logger) *attachClient {
+	return &attachClient{
+		Cluster: u.client, Open: u.api.Attach, WelcomeTimeout: welcomeTimeout, Overlap: true,
+		Ping: &entrypointpb.Up{Kind: &entrypointpb.Up_Ping{Ping: true}}, PingInterval: protocol.EntrypointPing,
+		NewHandler: func(s *attachStream) attach.Handler[entrypointpb.Up, entrypointpb.Down] {
+			return &attachment{uplink: u, stream: s}
+		},
+		OnError: func(err error) { logger.Warn("not connected to the cluster, retrying", "cause", err.Error()) },
+		OnAttach: func(s *attachStream, recovered bool) {
+			if recovered {
+				logger.Info("connected to the cluster", "server", s.Node)
 			}
-			return errs.New(errs.Unavailable, "%s closed the stream", a.node)
-		}
-		if err != nil {
-			return wrap("attached to "+a.node, err)
-		}
-		a.markSeen()
-		switch kind := down.GetKind().(type) {
-		case *entrypointpb.Down_Config:
-			a.uplink.handleConfig(kind.Config, a.generation)
-		case *entrypointpb.Down_Restart:
-			a.uplink.handleRestartGrant(kind.Restart.GetStarts())
-		case *entrypointpb.Down_Exec:
-			a.uplink.sessions.Open(a.sticky, kind.Exec.GetSessionId())
-		case *entrypointpb.Down_Drained:
-			replace(a.uplink.Drained, struct{}{})
-		case *entrypointpb.Down_Connect:
-			a.uplink.tunnels.Open(a.uplink.running, kind.Connect, a.node)
-		case *entrypointpb.Down_Move:
-			a.uplink.client.LearnServers(kind.Move.GetServerAddrs())
-			a.uplink.client.Prefer(kind.Move.GetServerAddrs())
-			a.requestMove()
-		}
+		},
 	}
 }
 
-// keepAlive sends pings and the state of the child, and gives up a node that sends
-// nothing.
-func (a *attachment) keepAlive(ctx context.Context) error {
-	ticker := time.NewTicker(protocol.EntrypointPing)
-	defer ticker.Stop()
-	reported := a.reported
+// attachment is the attach.Handler of one stream.
+type attachment struct {
+	uplink    *Uplink
+	stream    *attachStream
+	reported  *entrypointpb.ChildState // the last one that was sent
+	logsAfter uint64                   // the node has the lines up to this sequence number
+}
+
+// Hello describes the instance.
+func (a *attachment) Hello() *entrypointpb.Up {
+	hello := a.uplink.hello(a.stream.Generation)
+	a.reported = hello.GetChild()
+	return &entrypointpb.Up{Kind: &entrypointpb.Up_Hello{Hello: hello}}
+}
+
+// Welcome notes what the node has and does.
+func (a *attachment) Welcome(down *entrypointpb.Down) (servers []string, ok bool) {
+	welcome := down.GetWelcome()
+	if welcome == nil {
+		return nil, false
+	}
+	a.logsAfter = welcome.GetSendLogsAfter()
+	a.uplink.mu.Lock()
+	defer a.uplink.mu.Unlock()
+	a.uplink.state.attached, a.uplink.state.drains = true, welcome.GetDrains()
+	return welcome.GetServerAddrs(), true
+}
+
+// Receive handles a message of the node.
+func (a *attachment) Receive(down *entrypointpb.Down) {
+	switch kind := down.GetKind().(type) {
+	case *entrypointpb.Down_Config:
+		a.uplink.handleConfig(kind.Config, a.stream.Generation)
+	case *entrypointpb.Down_Restart:
+		a.uplink.handleRestartGrant(kind.Restart.GetStarts())
+	case *entrypointpb.Down_Exec:
+		a.uplink.sessions.Open(a.stream.Sticky, kind.Exec.GetSessionId())
+	case *entrypointpb.Down_Drained:
+		replace(a.uplink.Drained, struct{}{})
+	case *entrypointpb.Down_Connect:
+		a.uplink.tunnels.Open(a.uplink.running, kind.Connect, a.stream.Node)
+	case *entrypointpb.Down_Move:
+		a.stream.Move(kind.Move.GetServerAddrs())
+	}
+}
+
+// Send sends the state of the child and the log.
+func (a *attachment) Send(ctx context.Context) error { return task.Run(ctx, a.sendChild, a.sendLogs) }
+
+// sendChild sends the state of the child whenever it changes.
+func (a *attachment) sendChild(ctx context.Context) error {
 	for {
 		child, changed := a.uplink.childState()
-		if child != reported {
-			if err := a.send(&entrypointpb.Up{Kind: &entrypointpb.Up_Child{Child: child}}); err != nil {
+		if child != a.reported {
+			if err := a.stream.Send(&entrypointpb.Up{Kind: &entrypointpb.Up_Child{Child: child}}); err != nil {
 				return err
 			}
-			reported = child
+			a.reported = child
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
-		case <-ticker.C:
-			if idle := time.Since(a.opened) - time.Duration(a.lastSeen.Load()); idle > protocol.NodeIdleTimeout {
-				return errs.New(errs.Unavailable, "no message from %s for %s", a.node, idle.Round(time.Second))
-			}
-			if err := a.send(&entrypointpb.Up{Kind: &entrypointpb.Up_Ping{Ping: true}}); err != nil {
-				return err
-			}
 		}
 	}
 }
 
-// sendLogs sends the log lines after a sequence number: the first at once, others
+// sendLogs sends the log lines that the node lacks: the first at once, others
 // in batches. It waits a moment for a batch to fill, but not while the application
 // writes faster than that, because the ring would overflow. At the end of the log
 // it sends the goodbye.
-func (a *attachment) sendLogs(ctx context.Context, after uint64) error {
-	lines := a.uplink.Log.ring.Reader(after)
+func (a *attachment) sendLogs(ctx context.Context) error {
+	lines := a.uplink.Log.ring.Reader(a.logsAfter)
 	delay := time.NewTimer(0)
 	defer delay.Stop()
 	for {
@@ -235,7 +128,7 @@ func (a *attachment) sendLogs(ctx context.Context, after uint64) error {
 			return nil // ctx has ended
 		}
 		up := &entrypointpb.LogBatch{Lines: batch, DroppedLines: gap.GetLines(), DroppedBytes: gap.GetBytes()}
-		if err := a.send(&entrypointpb.Up{Kind: &entrypointpb.Up_Logs{Logs: up}}); err != nil {
+		if err := a.stream.Send(&entrypointpb.Up{Kind: &entrypointpb.Up_Logs{Logs: up}}); err != nil {
 			return err
 		}
 		if full(batch) {
@@ -255,8 +148,7 @@ func full(batch []*logspb.Line) bool {
 	return len(batch) == batchLines || bytes >= batchBytes/2
 }
 
-// sendGoodbye says how the process ends. The node then closes the stream, which
-// says that it has received everything.
+// sendGoodbye says how the process ends.
 func (a *attachment) sendGoodbye(ctx context.Context) error {
 	var bye *entrypointpb.Goodbye
 	select {
@@ -265,17 +157,10 @@ func (a *attachment) sendGoodbye(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
-	// keepAlive may not have sent the last state of the child yet.
+	// sendChild may not have sent the last state of the child yet.
 	child, _ := a.uplink.childState()
-	if err := a.send(&entrypointpb.Up{Kind: &entrypointpb.Up_Child{Child: child}}); err != nil {
+	if err := a.stream.Send(&entrypointpb.Up{Kind: &entrypointpb.Up_Child{Child: child}}); err != nil {
 		return err
 	}
-	a.goodbyeSent.Store(true)
-	if err := a.send(&entrypointpb.Up{Kind: &entrypointpb.Up_Goodbye{Goodbye: bye}}); err != nil {
-		return err
-	}
-	a.sending.Lock()
-	defer a.sending.Unlock()
-	a.sendClosed = true
-	return a.stream.CloseSend()
+	return a.stream.Goodbye(&entrypointpb.Up{Kind: &entrypointpb.Up_Goodbye{Goodbye: bye}})
 }

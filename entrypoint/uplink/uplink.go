@@ -9,7 +9,6 @@ package uplink
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"sync"
 	"time"
@@ -18,19 +17,9 @@ import (
 
 	"waypoint/api/entrypointpb"
 	"waypoint/client"
-	"waypoint/errs"
-	"waypoint/internal/backoff"
 	"waypoint/internal/ids"
-	"waypoint/internal/logonce"
 	"waypoint/internal/splice"
-	"waypoint/internal/task"
 	"waypoint/version"
-)
-
-const (
-	minPause       = 100 * time.Millisecond // between two attempts to attach
-	maxPause       = 5 * time.Second
-	welcomeTimeout = 5 * time.Second
 )
 
 // Config says which cluster to attach to.
@@ -68,27 +57,24 @@ type Uplink struct {
 
 	client     *client.Client
 	api        entrypointpb.EntrypointClient
-	logger     hclog.Logger
+	home       *attachClient
 	instanceID string
 	hostname   string
 	sessions   ExecSessions
 	tunnels    Tunnels
 	running    context.Context // of Run: tunnels outlive the stream on which they are asked for
 
-	mu     sync.Mutex
-	state  state
-	errors logonce.Filter // since the last attach
+	mu    sync.Mutex
+	state state
 
 	goodbye      chan *entrypointpb.Goodbye // one slot
 	goodbyeTaken chan struct{}              // closed when a node has received everything
-	takenOnce    sync.Once
 }
 
 // state is what the hello of the next attach says.
 type state struct {
-	generation     uint64 // of the newest attach
-	attached       bool   // at least once
-	drains         bool   // there is a home node, which answers on Uplink.Drained
+	attached       bool // at least once
+	drains         bool // the last home node answers on Uplink.Drained
 	have           *entrypointpb.HaveConfig
 	haveGeneration uint64 // of the attach that brought it
 	child          *entrypointpb.ChildState
@@ -105,20 +91,21 @@ func New(cfg Config) (*Uplink, error) {
 	if err != nil {
 		hostname = "unknown"
 	}
-	return &Uplink{
+	u := &Uplink{
 		Log:           NewLogBuffer(cfg.LogBytes),
 		Configs:       make(chan *entrypointpb.Config, 1),
 		RestartGrants: make(chan uint32, 1),
 		Drained:       make(chan struct{}, 1),
 		client:        c,
 		api:           entrypointpb.NewEntrypointClient(c.Conn()),
-		logger:        cfg.Logger,
 		instanceID:    ids.New(),
 		hostname:      hostname,
 		state:         state{child: &entrypointpb.ChildState{}, childChanged: make(chan struct{})},
 		goodbye:       make(chan *entrypointpb.Goodbye, 1),
 		goodbyeTaken:  make(chan struct{}),
-	}, nil
+	}
+	u.home = u.newAttachClient(cfg.Logger)
+	return u, nil
 }
 
 // API returns the service that the instance is attached to.
@@ -136,78 +123,8 @@ func (u *Uplink) InstanceID() string { return u.instanceID }
 // costs the connection, not the application.
 func (u *Uplink) Run(ctx context.Context, sessions ExecSessions, tunnels Tunnels) {
 	u.sessions, u.tunnels, u.running = sessions, tunnels, ctx
-	pause := backoff.New(minPause, maxPause)
-	for ctx.Err() == nil {
-		err := task.Protect(func() error { return u.stayAttached(ctx, pause) })
-		if err == nil {
-			return
-		}
-		if ctx.Err() == nil {
-			u.logError(err)
-		}
-		if pause.Wait(ctx) != nil {
-			return
-		}
-	}
-}
-
-// stayAttached attaches, and attaches to another node when the home node asks for
-// it. The old stream ends only when the new one works. It returns nil after the
-// goodbye, and an error when there is no home node.
-func (u *Uplink) stayAttached(ctx context.Context, pause *backoff.Backoff) error {
-	home, err := u.attach(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		u.setDrains(false)
-		home.close()
-	}()
-	u.logAttached()
-	for {
-		select {
-		case <-u.goodbyeTaken:
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-home.ended:
-			if time.Since(home.attachedAt) > maxPause {
-				pause.Reset()
-			}
-			return home.err
-		case <-home.move:
-			u.client.Avoid(home.node)
-		case <-u.client.Rebalance():
-		}
-		next, err := u.attach(ctx)
-		if err != nil {
-			u.logError(err)
-			home.retryMove(ctx, pause)
-			continue
-		}
-		home.close()
-		home = next
-		u.logAttached()
-	}
-}
-
-// logError logs once per cause why there is no home node.
-func (u *Uplink) logError(err error) {
-	text := err.Error()
-	u.mu.Lock()
-	first := u.errors.First(text)
-	u.mu.Unlock()
-	if first {
-		u.logger.Warn("not connected to the cluster, retrying", "cause", text)
-	}
-}
-
-// logAttached logs that there is a home node again if errors were logged before.
-func (u *Uplink) logAttached() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.errors.Reset() {
-		u.logger.Info("connected to the cluster", "server", u.client.Current())
+	if u.home.Run(ctx) == nil {
+		close(u.goodbyeTaken)
 	}
 }
 
@@ -226,13 +143,7 @@ func (u *Uplink) Report(child *entrypointpb.ChildState) {
 func (u *Uplink) Drains() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.state.drains
-}
-
-func (u *Uplink) setDrains(drains bool) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.state.drains = drains
+	return u.state.drains && u.home.Attached()
 }
 
 // childState returns the newest state and a channel that is closed when there is a
@@ -244,14 +155,13 @@ func (u *Uplink) childState() (*entrypointpb.ChildState, <-chan struct{}) {
 }
 
 // hello returns the first message of an attach.
-func (u *Uplink) hello() *entrypointpb.Hello {
+func (u *Uplink) hello(generation uint64) *entrypointpb.Hello {
 	first, last := u.Log.ring.Bounds()
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.state.generation++
 	return &entrypointpb.Hello{
 		InstanceId: u.instanceID,
-		Generation: u.state.generation,
+		Generation: generation,
 		Build:      version.Build(),
 		Host:       u.hostname,
 		Child:      u.state.child,
@@ -323,11 +233,3 @@ func (u *Uplink) Finish(bye *entrypointpb.Goodbye, limit time.Duration) {
 
 // Close closes the connection.
 func (u *Uplink) Close() { _ = u.client.Close() }
-
-// wrap adds the operation to the error of an attach.
-func wrap(operation string, err error) error {
-	if errs.Is(err, errs.Canceled) {
-		return err
-	}
-	return fmt.Errorf("%s: %w", operation, err)
-}
