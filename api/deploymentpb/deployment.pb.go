@@ -3431,6 +3431,7 @@ func (x *StatusResponse) GetNextPageToken() string {
 type WatchRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	DeploymentId  string                 `protobuf:"bytes,2,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"` // only changes of its instances, and up to 20 responses in a second
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3470,6 +3471,13 @@ func (x *WatchRequest) GetApp() *apppb.Ref {
 		return x.App
 	}
 	return nil
+}
+
+func (x *WatchRequest) GetDeploymentId() string {
+	if x != nil {
+		return x.DeploymentId
+	}
+	return ""
 }
 
 // WatchResponse says that something about the selected apps may have changed: their records,
@@ -4031,9 +4039,10 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x10connected_others\x18\v \x01(\rR\x0fconnectedOthersJ\x04\b\x06\x10\a\"l\n" +
 	"\x0eStatusResponse\x122\n" +
 	"\x04apps\x18\x01 \x03(\v2\x1e.waypoint.deployment.AppStatusR\x04apps\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"3\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"X\n" +
 	"\fWatchRequest\x12#\n" +
-	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\"Y\n" +
+	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12#\n" +
+	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\"Y\n" +
 	"\rWatchResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x1c\n" +
@@ -4111,10 +4120,11 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x05Scale\x12!.waypoint.deployment.ScaleRequest\x1a\".waypoint.deployment.ScaleResponse\"\f\xea\xe0\x18\b\n" +
 	"\x02\x02\x06\x10\x02(\x04\x12a\n" +
 	"\aRestart\x12#.waypoint.deployment.RestartRequest\x1a$.waypoint.deployment.RestartResponse\"\v\xea\xe0\x18\a\n" +
-	"\x01\x02\x10\x02(\x042o\n" +
-	"\fWatchService\x12_\n" +
-	"\x05Watch\x12!.waypoint.deployment.WatchRequest\x1a\".waypoint.deployment.WatchResponse\"\r\xea\xe0\x18\t\n" +
-	"\x01\x02\x10\x02\x18\x01(\x010\x01B \xf0\xe0\x18\x80\x02Z\x19waypoint/api/deploymentpbb\x06proto3"
+	"\x01\x02\x10\x02(\x042p\n" +
+	"\fWatchService\x12`\n" +
+	"\x05Watch\x12!.waypoint.deployment.WatchRequest\x1a\".waypoint.deployment.WatchResponse\"\x0e\xea\xe0\x18\n" +
+	"\n" +
+	"\x02\x02\x06\x10\x02\x18\x01(\x010\x01B \xf0\xe0\x18\x80\x02Z\x19waypoint/api/deploymentpbb\x06proto3"
 
 var (
 	file_api_deploymentpb_deployment_proto_rawDescOnce sync.Once

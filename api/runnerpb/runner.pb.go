@@ -1513,6 +1513,7 @@ type Assign struct {
 	ProjectVariables map[string]string      `protobuf:"bytes,3,rep,name=project_variables,json=projectVariables,proto3" json:"project_variables,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // values that the project has for the variables of its file
 	Git              *gitpb.Source          `protobuf:"bytes,4,opt,name=git,proto3" json:"git,omitempty"`                                                                                                                             // the project's repository with its credentials, if the job is built from it
 	Token            string                 `protobuf:"bytes,5,opt,name=token,proto3" json:"token,omitempty"`                                                                                                                         // for the calls that the job needs; ends with the attempt
+	Registration     *Registration          `protobuf:"bytes,6,opt,name=registration,proto3" json:"registration,omitempty"`                                                                                                           // nodes of release 0.1 send none
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1582,6 +1583,74 @@ func (x *Assign) GetToken() string {
 	return ""
 }
 
+func (x *Assign) GetRegistration() *Registration {
+	if x != nil {
+		return x.Registration
+	}
+	return nil
+}
+
+// Registration is what the cluster knows of a job's project when it assigns the job.
+type Registration struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Apps           []string               `protobuf:"bytes,1,rep,name=apps,proto3" json:"apps,omitempty"`
+	Volumes        []*deploymentpb.Volume `protobuf:"bytes,2,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	RecordsVolumes bool                   `protobuf:"varint,3,opt,name=records_volumes,json=recordsVolumes,proto3" json:"records_volumes,omitempty"` // false: some server has release 0.1, which would forget them
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *Registration) Reset() {
+	*x = Registration{}
+	mi := &file_api_runnerpb_runner_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Registration) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Registration) ProtoMessage() {}
+
+func (x *Registration) ProtoReflect() protoreflect.Message {
+	mi := &file_api_runnerpb_runner_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Registration.ProtoReflect.Descriptor instead.
+func (*Registration) Descriptor() ([]byte, []int) {
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Registration) GetApps() []string {
+	if x != nil {
+		return x.Apps
+	}
+	return nil
+}
+
+func (x *Registration) GetVolumes() []*deploymentpb.Volume {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *Registration) GetRecordsVolumes() bool {
+	if x != nil {
+		return x.RecordsVolumes
+	}
+	return false
+}
+
 type Cancel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Fence         *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
@@ -1592,7 +1661,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[20]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1673,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[20]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1686,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{20}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Cancel) GetFence() *deploymentpb.Fence {
@@ -1645,7 +1714,7 @@ type Renewed struct {
 
 func (x *Renewed) Reset() {
 	*x = Renewed{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[21]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1657,7 +1726,7 @@ func (x *Renewed) String() string {
 func (*Renewed) ProtoMessage() {}
 
 func (x *Renewed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[21]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1670,7 +1739,7 @@ func (x *Renewed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Renewed.ProtoReflect.Descriptor instead.
 func (*Renewed) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{21}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Renewed) GetId() uint64 {
@@ -1704,7 +1773,7 @@ type Finished struct {
 
 func (x *Finished) Reset() {
 	*x = Finished{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[22]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1716,7 +1785,7 @@ func (x *Finished) String() string {
 func (*Finished) ProtoMessage() {}
 
 func (x *Finished) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[22]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1729,7 +1798,7 @@ func (x *Finished) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finished.ProtoReflect.Descriptor instead.
 func (*Finished) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{22}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Finished) GetFence() *deploymentpb.Fence {
@@ -1756,7 +1825,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[23]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1768,7 +1837,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[23]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1781,7 +1850,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{23}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Move) GetReason() string {
@@ -1902,16 +1971,21 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\x06resume\x18\x03 \x03(\v2\x17.waypoint.runner.ResumeR\x06resume\"_\n" +
 	"\x06Resume\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12#\n" +
-	"\routput_offset\x18\x02 \x01(\x04R\foutputOffset\"\xbd\x02\n" +
+	"\routput_offset\x18\x02 \x01(\x04R\foutputOffset\"\x80\x03\n" +
 	"\x06Assign\x12#\n" +
 	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job\x12/\n" +
 	"\x05lease\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05lease\x12Z\n" +
 	"\x11project_variables\x18\x03 \x03(\v2-.waypoint.runner.Assign.ProjectVariablesEntryR\x10projectVariables\x12&\n" +
 	"\x03git\x18\x04 \x01(\v2\x14.waypoint.git.SourceR\x03git\x12\x14\n" +
-	"\x05token\x18\x05 \x01(\tR\x05token\x1aC\n" +
+	"\x05token\x18\x05 \x01(\tR\x05token\x12A\n" +
+	"\fregistration\x18\x06 \x01(\v2\x1d.waypoint.runner.RegistrationR\fregistration\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"R\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x82\x01\n" +
+	"\fRegistration\x12\x12\n" +
+	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
+	"\avolumes\x18\x02 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12'\n" +
+	"\x0frecords_volumes\x18\x03 \x01(\bR\x0erecordsVolumes\"R\n" +
 	"\x06Cancel\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x83\x01\n" +
@@ -1960,7 +2034,7 @@ func file_api_runnerpb_runner_proto_rawDescGZIP() []byte {
 }
 
 var file_api_runnerpb_runner_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_api_runnerpb_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_api_runnerpb_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_api_runnerpb_runner_proto_goTypes = []any{
 	(State)(0),                    // 0: waypoint.runner.State
 	(SwarmRole)(0),                // 1: waypoint.runner.SwarmRole
@@ -1984,31 +2058,33 @@ var file_api_runnerpb_runner_proto_goTypes = []any{
 	(*Welcome)(nil),               // 19: waypoint.runner.Welcome
 	(*Resume)(nil),                // 20: waypoint.runner.Resume
 	(*Assign)(nil),                // 21: waypoint.runner.Assign
-	(*Cancel)(nil),                // 22: waypoint.runner.Cancel
-	(*Renewed)(nil),               // 23: waypoint.runner.Renewed
-	(*Finished)(nil),              // 24: waypoint.runner.Finished
-	(*Move)(nil),                  // 25: waypoint.runner.Move
-	nil,                           // 26: waypoint.runner.Runner.LabelsEntry
-	nil,                           // 27: waypoint.runner.Assign.ProjectVariablesEntry
-	(*versionpb.Build)(nil),       // 28: waypoint.version.Build
-	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),    // 30: waypoint.deployment.Fence
-	(*jobpb.Stage)(nil),           // 31: waypoint.job.Stage
-	(jobpb.State)(0),              // 32: waypoint.job.State
-	(*jobpb.Job)(nil),             // 33: waypoint.job.Job
-	(*durationpb.Duration)(nil),   // 34: google.protobuf.Duration
-	(*gitpb.Source)(nil),          // 35: waypoint.git.Source
+	(*Registration)(nil),          // 22: waypoint.runner.Registration
+	(*Cancel)(nil),                // 23: waypoint.runner.Cancel
+	(*Renewed)(nil),               // 24: waypoint.runner.Renewed
+	(*Finished)(nil),              // 25: waypoint.runner.Finished
+	(*Move)(nil),                  // 26: waypoint.runner.Move
+	nil,                           // 27: waypoint.runner.Runner.LabelsEntry
+	nil,                           // 28: waypoint.runner.Assign.ProjectVariablesEntry
+	(*versionpb.Build)(nil),       // 29: waypoint.version.Build
+	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),    // 31: waypoint.deployment.Fence
+	(*jobpb.Stage)(nil),           // 32: waypoint.job.Stage
+	(jobpb.State)(0),              // 33: waypoint.job.State
+	(*jobpb.Job)(nil),             // 34: waypoint.job.Job
+	(*durationpb.Duration)(nil),   // 35: google.protobuf.Duration
+	(*gitpb.Source)(nil),          // 36: waypoint.git.Source
+	(*deploymentpb.Volume)(nil),   // 37: waypoint.deployment.Volume
 }
 var file_api_runnerpb_runner_proto_depIdxs = []int32{
-	26, // 0: waypoint.runner.Runner.labels:type_name -> waypoint.runner.Runner.LabelsEntry
+	27, // 0: waypoint.runner.Runner.labels:type_name -> waypoint.runner.Runner.LabelsEntry
 	0,  // 1: waypoint.runner.Runner.state:type_name -> waypoint.runner.State
-	28, // 2: waypoint.runner.Runner.build:type_name -> waypoint.version.Build
-	29, // 3: waypoint.runner.Runner.attached_at:type_name -> google.protobuf.Timestamp
-	29, // 4: waypoint.runner.Runner.changed_at:type_name -> google.protobuf.Timestamp
+	29, // 2: waypoint.runner.Runner.build:type_name -> waypoint.version.Build
+	30, // 3: waypoint.runner.Runner.attached_at:type_name -> google.protobuf.Timestamp
+	30, // 4: waypoint.runner.Runner.changed_at:type_name -> google.protobuf.Timestamp
 	1,  // 5: waypoint.runner.Runner.swarm_role:type_name -> waypoint.runner.SwarmRole
-	30, // 6: waypoint.runner.GetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
+	31, // 6: waypoint.runner.GetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
 	3,  // 7: waypoint.runner.GetSwarmResponse.swarm:type_name -> waypoint.runner.Swarm
-	30, // 8: waypoint.runner.SetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
+	31, // 8: waypoint.runner.SetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
 	3,  // 9: waypoint.runner.SetSwarmRequest.swarm:type_name -> waypoint.runner.Swarm
 	2,  // 10: waypoint.runner.ListResponse.runners:type_name -> waypoint.runner.Runner
 	11, // 11: waypoint.runner.Up.hello:type_name -> waypoint.runner.Hello
@@ -2019,42 +2095,44 @@ var file_api_runnerpb_runner_proto_depIdxs = []int32{
 	17, // 16: waypoint.runner.Up.goodbye:type_name -> waypoint.runner.Goodbye
 	2,  // 17: waypoint.runner.Hello.runner:type_name -> waypoint.runner.Runner
 	12, // 18: waypoint.runner.Hello.work:type_name -> waypoint.runner.Work
-	30, // 19: waypoint.runner.Work.fence:type_name -> waypoint.deployment.Fence
-	30, // 20: waypoint.runner.Output.fence:type_name -> waypoint.deployment.Fence
-	30, // 21: waypoint.runner.Renew.fences:type_name -> waypoint.deployment.Fence
-	30, // 22: waypoint.runner.Stage.fence:type_name -> waypoint.deployment.Fence
-	31, // 23: waypoint.runner.Stage.stage:type_name -> waypoint.job.Stage
-	30, // 24: waypoint.runner.Finish.fence:type_name -> waypoint.deployment.Fence
-	32, // 25: waypoint.runner.Finish.state:type_name -> waypoint.job.State
+	31, // 19: waypoint.runner.Work.fence:type_name -> waypoint.deployment.Fence
+	31, // 20: waypoint.runner.Output.fence:type_name -> waypoint.deployment.Fence
+	31, // 21: waypoint.runner.Renew.fences:type_name -> waypoint.deployment.Fence
+	31, // 22: waypoint.runner.Stage.fence:type_name -> waypoint.deployment.Fence
+	32, // 23: waypoint.runner.Stage.stage:type_name -> waypoint.job.Stage
+	31, // 24: waypoint.runner.Finish.fence:type_name -> waypoint.deployment.Fence
+	33, // 25: waypoint.runner.Finish.state:type_name -> waypoint.job.State
 	19, // 26: waypoint.runner.Down.welcome:type_name -> waypoint.runner.Welcome
 	21, // 27: waypoint.runner.Down.assign:type_name -> waypoint.runner.Assign
-	22, // 28: waypoint.runner.Down.cancel:type_name -> waypoint.runner.Cancel
-	23, // 29: waypoint.runner.Down.renewed:type_name -> waypoint.runner.Renewed
-	24, // 30: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
-	25, // 31: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
+	23, // 28: waypoint.runner.Down.cancel:type_name -> waypoint.runner.Cancel
+	24, // 29: waypoint.runner.Down.renewed:type_name -> waypoint.runner.Renewed
+	25, // 30: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
+	26, // 31: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
 	20, // 32: waypoint.runner.Welcome.resume:type_name -> waypoint.runner.Resume
-	30, // 33: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
-	33, // 34: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
-	34, // 35: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
-	27, // 36: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
-	35, // 37: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
-	30, // 38: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
-	30, // 39: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
-	30, // 40: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
-	30, // 41: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
-	8,  // 42: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
-	4,  // 43: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
-	6,  // 44: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
-	10, // 45: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
-	9,  // 46: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
-	5,  // 47: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
-	7,  // 48: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
-	18, // 49: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
-	46, // [46:50] is the sub-list for method output_type
-	42, // [42:46] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	31, // 33: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
+	34, // 34: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
+	35, // 35: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
+	28, // 36: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
+	36, // 37: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
+	22, // 38: waypoint.runner.Assign.registration:type_name -> waypoint.runner.Registration
+	37, // 39: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
+	31, // 40: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
+	31, // 41: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
+	31, // 42: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
+	31, // 43: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
+	8,  // 44: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
+	4,  // 45: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
+	6,  // 46: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
+	10, // 47: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
+	9,  // 48: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
+	5,  // 49: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
+	7,  // 50: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
+	18, // 51: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
+	48, // [48:52] is the sub-list for method output_type
+	44, // [44:48] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_api_runnerpb_runner_proto_init() }
@@ -2086,7 +2164,7 @@ func file_api_runnerpb_runner_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_runnerpb_runner_proto_rawDesc), len(file_api_runnerpb_runner_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -12,15 +12,18 @@ import (
 	"waypoint/state"
 )
 
-// watchPause is the shortest time between two responses of Watch.
-const watchPause = 500 * time.Millisecond
+// The shortest times between two responses of Watch.
+const (
+	appsPause      = 500 * time.Millisecond
+	instancesPause = 50 * time.Millisecond // a release waits for them
+)
 
 type watches struct {
 	deploymentpb.UnimplementedWatchServiceServer
 	cfg Config
 }
 
-// Watch says when something about the selected apps may have changed.
+// Watch says when something about the selected apps or instances may have changed.
 func (s *watches) Watch(req *deploymentpb.WatchRequest, stream grpc.ServerStreamingServer[deploymentpb.WatchResponse]) error {
 	filter, err := names.Filter(req.GetApp())
 	if err != nil {
@@ -29,12 +32,21 @@ func (s *watches) Watch(req *deploymentpb.WatchRequest, stream grpc.ServerStream
 	ctx, idle := stream.Context(), false
 	for {
 		changes, tx := state.NewWatchSet(), s.cfg.State.ReadLocal(ctx)
-		tx.Watch(changes).ObserveApps(filter)
+		pause := appsPause
+		if id := req.GetDeploymentId(); id != "" {
+			if tx.Deployment(id) == nil { // or the caller may not know of it
+				return noDeployment(id)
+			}
+			tx.Watch(changes).InstancesOfDeployment(id)
+			pause = instancesPause
+		} else {
+			tx.Watch(changes).ObserveApps(filter)
+		}
 		at := tx.Meta()
 		if err := stream.Send(&deploymentpb.WatchResponse{Epoch: at.Epoch, Index: at.Index, Heartbeat: idle}); err != nil {
 			return err
 		}
-		if err := sleep(ctx, watchPause); err != nil {
+		if err := sleep(ctx, pause); err != nil {
 			return err
 		}
 		bounded, cancel := context.WithTimeout(ctx, protocol.Heartbeat)

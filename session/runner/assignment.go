@@ -19,6 +19,7 @@ import (
 func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, error) {
 	assign := &runnerpb.Assign{Job: proto.CloneOf(job), Lease: durationpb.New(r.cfg.Lease), ProjectVariables: map[string]string{}}
 	assign.Job.Credential = nil
+	assign.Registration = registration(tx, job.GetSpec().GetProject())
 	if sealed := job.GetCredential().GetSealedSecret(); sealed != nil {
 		plain, err := r.cfg.Open(sealed, state.JobCredentialAAD(job.GetId()))
 		if err != nil {
@@ -50,6 +51,16 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 	}
 	spec.SealedVariables = nil
 	return assign, nil
+}
+
+// registration saves the runner from applying a project whose apps are known.
+func registration(tx *state.Tx, name string) *runnerpb.Registration {
+	project := tx.Project(name)
+	known := &runnerpb.Registration{Volumes: project.GetVolumes(), RecordsVolumes: tx.Meta().NodeVersion >= 3}
+	for _, app := range project.GetApps() {
+		known.Apps = append(known.Apps, app.GetName())
+	}
+	return known
 }
 
 // addRepository adds the project's repository with its credentials if the job is built from that one.

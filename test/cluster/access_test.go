@@ -48,7 +48,7 @@ var admitted = map[string]string{
 	"waypoint.config.Config/SetPolicy": "user job",
 	"waypoint.config.Config/GetPolicy": "user job",
 
-	"waypoint.deployment.WatchService/Watch": "user",
+	"waypoint.deployment.WatchService/Watch": "user job",
 
 	"waypoint.deployment.DeploymentService/CreateBuild":       "user job",
 	"waypoint.deployment.DeploymentService/FinishBuild":       "user job",
