@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/posener/complete"
 
 	"waypoint/api/deploymentpb"
@@ -33,7 +32,8 @@ type operation struct {
 	folder     string
 	ref        string
 	entrypoint string
-	sends      bool // the project's directory, for the job
+	sends      bool            // the project's directory, for the job
+	project    *runner.Project // for the local runner; nil: the job evaluates the file
 }
 
 const operationHelp = `By default the job runs on this machine, in the project's directory, on a runner inside this command. Ctrl-C cancels the job; a second Ctrl-C exits immediately. The end of the terminal or SSH connection cancels it too, unless the command was started with nohup. While another job works on the same app in the same workspace, it waits.
@@ -103,10 +103,10 @@ func (o *operation) check() error {
 	return nil
 }
 
-// checkFile evaluates the project file as the job will, to report a mistake before
-// submitting. It cannot check a file on another host. It returns the variables for which only the cluster may have a
-// value.
-func (o *operation) checkFile(env *Env, sel *selection, spec *jobpb.Spec) (missing []string, err error) {
+// checkFile evaluates the project file to report a mistake before submitting, and keeps the
+// result for a local runner. It cannot check a file on another host. It returns the variables for
+// which only the cluster may have a value.
+func (o *operation) checkFile(ctx context.Context, env *Env, sel *selection, spec *jobpb.Spec) (missing []string, err error) {
 	if o.folder != "" || spec.GetSource() != nil {
 		return nil, nil
 	}
@@ -117,6 +117,12 @@ func (o *operation) checkFile(env *Env, sel *selection, spec *jobpb.Spec) (missi
 	if missing, err = config.MissingVariables(sel.file.Path, options); err != nil {
 		return nil, err
 	}
+	if !o.remote {
+		if len(missing) == 0 {
+			o.project, err = runner.LoadProject(ctx, spec)
+		}
+		return missing, err
+	}
 	options.Placeholders = len(missing) > 0
 	project, err := config.LoadProject(sel.file.Path, options)
 	if err != nil && len(missing) > 0 {
@@ -126,10 +132,7 @@ func (o *operation) checkFile(env *Env, sel *selection, spec *jobpb.Spec) (missi
 		return nil, err
 	}
 	defer project.Close()
-	if o.sends {
-		err = checkSendable(project)
-	}
-	return missing, err
+	return missing, checkSendable(project)
 }
 
 // submit registers the project, starts a local runner unless the job is remote,
@@ -248,7 +251,10 @@ func (o *operation) startRunner(startCtx, ctx context.Context, env *Env) (*local
 	if err != nil {
 		return nil, err
 	}
-	r, err := env.NewRunner(t, localRunnerConfig(env, o.entrypoint, logger))
+	r, err := env.NewRunner(t, runner.Config{
+		Name: "cli@" + env.Host, Host: env.Host, Local: true, Slots: 1,
+		EntrypointBinary: env.entrypointBinary(o.entrypoint), Project: o.project, Logger: logger,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -272,10 +278,6 @@ func (o *operation) startRunner(startCtx, ctx context.Context, env *Env) (*local
 	}
 	stop()
 	return nil, err
-}
-
-func localRunnerConfig(env *Env, entrypoint string, logger hclog.Logger) runner.Config {
-	return runner.Config{Name: "cli@" + env.Host, Host: env.Host, Local: true, Slots: 1, EntrypointBinary: env.entrypointBinary(entrypoint), Logger: logger}
 }
 
 // interruptedOr returns errInterrupted if that is why ctx has ended, otherwise err.

@@ -46,8 +46,11 @@ func (o *operation) projectJob(op jobpb.Operation, complete func(ctx context.Con
 			if err := o.chooseSource(ctx, cc, sel, spec); err != nil {
 				return err
 			}
-			if sel.missing, err = o.checkFile(env, sel, spec); err != nil {
+			if sel.missing, err = o.checkFile(ctx, env, sel, spec); err != nil {
 				return err
+			}
+			if o.project != nil {
+				defer o.project.Close()
 			}
 			if err := complete(ctx, cc, sel, spec); err != nil {
 				return err

@@ -51,16 +51,18 @@ type attempt struct {
 	git    *gitpb.Source     // the project's repository, if the job is built from it
 	cancel context.CancelCauseFunc
 
+	registration *runnerpb.Registration // nil from a node of release 0.1
+
 	mu          sync.Mutex
 	confirmed   chan struct{} // closed by the first renewal
 	isConfirmed bool          // confirmed is closed
 	expires     time.Time     // end of the lease minus margin, by this machine's clock
-	stages      []stage
+	stages      []stageState
 	finish      *runnerpb.Finish // set when the attempt has ended
 }
 
-// stage is the latest state of a stage.
-type stage struct {
+// stageState is the latest state of a stage.
+type stageState struct {
 	*jobpb.Stage
 	version int
 }
@@ -74,11 +76,12 @@ func newAttempt(r *Runner, assign *runnerpb.Assign) *attempt {
 	a := &attempt{
 		runner: r, job: job, key: attemptKey{job.GetId(), job.GetAttempt()},
 		lease: lease, margin: lease / (protocol.JobLease / time.Second) * (protocol.JobLeaseMargin / time.Second),
-		buf:       headtail.New(maxOutput),
-		stored:    assign.GetProjectVariables(),
-		token:     assign.GetToken(),
-		git:       assign.GetGit(),
-		confirmed: make(chan struct{}),
+		buf:          headtail.New(maxOutput),
+		stored:       assign.GetProjectVariables(),
+		token:        assign.GetToken(),
+		git:          assign.GetGit(),
+		registration: assign.GetRegistration(),
+		confirmed:    make(chan struct{}),
 	}
 	a.output = redact.New(a.buf)
 	a.expires = time.Now().Add(a.lease - a.margin)
@@ -214,16 +217,16 @@ func (a *attempt) update(s *jobpb.Stage) {
 	defer a.mu.Unlock()
 	for i := range a.stages {
 		if old := &a.stages[i]; old.GetName() == s.GetName() && old.GetApp() == s.GetApp() {
-			*old = stage{s, old.version + 1}
+			*old = stageState{s, old.version + 1}
 			return
 		}
 	}
-	a.stages = append(a.stages, stage{s, 1})
+	a.stages = append(a.stages, stageState{s, 1})
 }
 
 // progress returns the stages, and the result if the attempt has ended.
-func (a *attempt) progress() ([]stage, *runnerpb.Finish) {
+func (a *attempt) progress() ([]stageState, *runnerpb.Finish) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return append([]stage(nil), a.stages...), a.finish
+	return append([]stageState(nil), a.stages...), a.finish
 }

@@ -16,28 +16,28 @@ import (
 )
 
 // openCheckout checks the commit out that the job is to be built from.
-func openCheckout(ctx context.Context, o *operation) (*projectFolder, error) {
+func (s fetchStage) openCheckout(ctx context.Context) (*projectFolder, error) {
 	temp, err := newTempDir()
 	if err != nil {
 		return nil, err
 	}
-	from := o.spec.GetSource()
+	from := s.spec.GetSource()
 	f := &projectFolder{temp: temp, source: &deploymentpb.Source{Url: from.GetUrl(), Ref: from.GetRef(), Commit: from.GetCommit(), Path: from.GetPath()}}
-	err = o.stage("fetch", "", func() (string, error) { return f.fetch(ctx, o) })
+	err = s.stage("fetch", "", func() (string, error) { return s.fetch(ctx, f) })
 	if err != nil {
-		f.remove(o)
+		s.remove(f)
 		return nil, err
 	}
 	return f, nil
 }
 
 // fetch fills the folder, unless nothing has changed since the version that serves.
-func (f *projectFolder) fetch(ctx context.Context, o *operation) (string, error) {
+func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error) {
 	url, err := remote.ParseURL(f.source.GetUrl())
 	if err != nil {
 		return "", err
 	}
-	credentials := credentialsOf(o.attempt.git)
+	credentials := credentialsOf(s.attempt.git)
 	if f.source.GetCommit() == "" {
 		if f.source.Commit, err = newestCommit(ctx, url, credentials, f.source.GetRef()); err != nil {
 			return "", err
@@ -45,17 +45,17 @@ func (f *projectFolder) fetch(ctx context.Context, o *operation) (string, error)
 	}
 	request := checkout.Request{
 		URL: url, Credentials: credentials, Commit: f.source.GetCommit(), Path: f.source.GetPath(),
-		Submodules: o.attempt.git.GetSubmodules(), Output: o.attempt,
+		Submodules: s.attempt.git.GetSubmodules(), Output: s.attempt,
 	}
-	if o.attempt.job.GetCreatedBy() == "" { // by polling
-		serving, err := servingCommit(ctx, o, f.source.GetUrl())
+	if s.attempt.job.GetCreatedBy() == "" { // by polling
+		serving, err := s.servingCommit(ctx, f.source.GetUrl())
 		if err != nil {
 			return "", err
 		}
 		if f.unchanged = serving == request.Commit; f.unchanged {
 			return short(serving) + " serves already", nil
 		}
-		if o.attempt.git.GetOnlyPath() {
+		if s.attempt.git.GetOnlyPath() {
 			request.Previous = serving
 		}
 	}
@@ -91,8 +91,8 @@ func newestCommit(ctx context.Context, url *remote.URL, credentials remote.Crede
 
 // servingCommit returns the commit of a repository from which all apps of the project serve in the
 // job's workspace, "" if there is no such commit.
-func servingCommit(ctx context.Context, o *operation, url string) (string, error) {
-	status, err := o.deployments.Status(ctx, &deploymentpb.StatusRequest{App: &apppb.Ref{Project: o.spec.GetProject(), Workspace: o.spec.GetWorkspace()}})
+func (s fetchStage) servingCommit(ctx context.Context, url string) (string, error) {
+	status, err := s.deployments.Status(ctx, &deploymentpb.StatusRequest{App: &apppb.Ref{Project: s.spec.GetProject(), Workspace: s.spec.GetWorkspace()}})
 	if err != nil {
 		return "", fmt.Errorf("find the commit that serves: %w", err)
 	}
@@ -101,7 +101,7 @@ func servingCommit(ctx context.Context, o *operation, url string) (string, error
 		if app.GetReleased() == nil {
 			return "", nil
 		}
-		answer, err := o.deployments.GetDeployment(ctx, &deploymentpb.GetDeploymentRequest{Id: app.GetReleased().GetId()})
+		answer, err := s.deployments.GetDeployment(ctx, &deploymentpb.GetDeploymentRequest{Id: app.GetReleased().GetId()})
 		if err != nil {
 			return "", fmt.Errorf("find the commit that serves: %w", err)
 		}

@@ -2,35 +2,43 @@ package runner
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/config"
+	"waypoint/errs"
 	"waypoint/internal/token"
 	"waypoint/plugin"
 )
 
-// deploy deploys record. If it is nil, it deploys the artifact that the job selects, by
+// deployStage starts the instances of a new deployment and waits until they are ready.
+type deployStage struct {
+	appPipeline
+	replaced bool // the platform has stopped the instances of other deployments for it
+}
+
+// run deploys record. If it is nil, it deploys the artifact that the job selects, by
 // default the latest. It returns nil if the app has not changed and would be interrupted.
-func (o *operation) deploy(ctx context.Context, app *config.App, record *deploymentpb.Artifact) (deployment *deploymentpb.Deployment, err error) {
-	if same := unchanged(ctx, o, app, record); same != nil {
-		return nil, o.skip("deploy", app, fmt.Sprintf("v%d has not changed, and would have to stop for a new version; deploy it anyway with -force", same.GetSequence()))
+func (s *deployStage) run(ctx context.Context, record *deploymentpb.Artifact) (d *deploymentpb.Deployment, err error) {
+	if same := s.unchanged(ctx, record); same != nil {
+		return nil, s.skip("deploy", fmt.Sprintf("v%d has not changed, and would have to stop for a new version; deploy it anyway with -force", same.GetSequence()))
 	}
-	err = o.stage("deploy", app.Name, func() (string, error) {
+	err = s.stage("deploy", s.app.Name, func() (string, error) {
 		if record == nil {
-			if record, err = o.findArtifact(ctx, app); err != nil {
+			if record, err = s.findArtifact(ctx); err != nil {
 				return "", err
 			}
 		}
-		if err := o.hooks(ctx, app, app.Deploy, config.Before); err != nil {
+		if err := s.hooks(ctx, s.app.Deploy, config.Before); err != nil {
 			return "", err
 		}
-		if deployment, err = o.deployArtifact(ctx, app, record); err != nil {
+		if d, err = s.deployArtifact(ctx, record); err != nil {
 			return "", err
 		}
-		return deployed(deployment), o.hooks(ctx, app, app.Deploy, config.After)
+		return deployed(d), s.hooks(ctx, s.app.Deploy, config.After)
 	})
-	return deployment, err
+	return d, err
 }
 
 func deployed(d *deploymentpb.Deployment) string {
@@ -47,67 +55,67 @@ func deployed(d *deploymentpb.Deployment) string {
 	return fmt.Sprintf("%s: %d instances", text, d.GetInstances())
 }
 
-func (o *operation) findArtifact(ctx context.Context, app *config.App) (*deploymentpb.Artifact, error) {
-	request := &deploymentpb.GetArtifactRequest{Id: o.spec.GetArtifactId()}
+func (s *deployStage) findArtifact(ctx context.Context) (*deploymentpb.Artifact, error) {
+	request := &deploymentpb.GetArtifactRequest{Id: s.spec.GetArtifactId()}
 	if request.Id == "" {
-		request.App = o.ref(app)
+		request.App = s.ref()
 	}
-	answer, err := o.deployments.GetArtifact(ctx, request)
+	answer, err := s.deployments.GetArtifact(ctx, request)
 	return answer.GetArtifact(), err
 }
 
 // plan returns what the app's platform will do to deploy an artifact.
-func (o *operation) plan(ctx context.Context, app *config.App, record *deploymentpb.Artifact) (plugin.Platform, *plugin.DeployRequest, *plugin.Plan, error) {
-	platform, body, err := findPlugin(app.Deploy, o.config.Plugins.Platform)
+func (s *deployStage) plan(ctx context.Context, record *deploymentpb.Artifact) (plugin.Platform, *plugin.DeployRequest, *plugin.Plan, error) {
+	platform, body, err := findPlugin(s.app.Deploy, s.config.Plugins.Platform)
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	artifact, err := o.fromRecord(record)
+	artifact, err := s.fromRecord(record)
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	setLogin(o, app, artifact)
+	s.setLogin(artifact)
 	req := &plugin.DeployRequest{
-		App: o.app(app), Body: body, Artifact: artifact, Port: int(app.Service.GetPort()), Settings: settingsOf(app), Output: o.attempt,
-		Known: o.known, Entrypoint: plugin.Entrypoint{Binary: o.config.entrypoint(app)},
+		App: s.pluginApp(), Body: body, Artifact: artifact, Port: int(s.app.Service.GetPort()), Settings: settingsOf(s.app), Output: s.attempt,
+		Known: s.known, Entrypoint: plugin.Entrypoint{Binary: s.config.entrypoint(s.app)},
 	}
 	plan, err := platform.Plan(ctx, req)
 	return platform, req, plan, err
 }
 
-func (o *operation) deployArtifact(ctx context.Context, app *config.App, record *deploymentpb.Artifact) (*deploymentpb.Deployment, error) {
-	platform, req, plan, err := o.plan(ctx, app, record)
+func (s *deployStage) deployArtifact(ctx context.Context, record *deploymentpb.Artifact) (*deploymentpb.Deployment, error) {
+	platform, req, plan, err := s.plan(ctx, record)
 	if err != nil {
 		return nil, err
 	}
 	create := &deploymentpb.CreateDeploymentRequest{
-		App: o.ref(app), Fence: o.fence, ArtifactId: record.GetId(), Plugin: pluginName(app.Deploy),
-		Instances: uint32(plan.Instances), Entrypoint: plan.Entrypoint, Data: plan.Data, Service: app.Service,
+		App: s.ref(), Fence: s.fence, ArtifactId: record.GetId(), Plugin: pluginName(s.app.Deploy),
+		Instances: uint32(plan.Instances), Entrypoint: plan.Entrypoint, Data: plan.Data, Service: s.app.Service,
 		Storage: storage(plan),
 	}
 	if plan.HostBound {
-		create.Host = o.config.Host
+		create.Host = s.config.Host
 	}
-	created, err := token.CreateDeployment(ctx, o.deployments, create)
+	created, err := token.CreateDeployment(ctx, s.deployments, create)
 	if err != nil {
 		return nil, fmt.Errorf("record the deployment: %w", err)
 	}
 	req.ID, req.Sequence, req.Data = created.GetDeployment().GetId(), created.GetDeployment().GetSequence(), plan.Data
 	req.Entrypoint.ServerAddrs, req.Entrypoint.ServerCA = created.GetServerAddrs(), created.GetServerCa()
 	req.Entrypoint.Token = created.GetEntrypointToken()
-	return o.runDeploy(ctx, app, platform, req, created.GetDeployment())
+	return s.runDeploy(ctx, platform, req, created.GetDeployment())
 }
 
 // runDeploy makes a deployment and records the result. If that fails, it destroys the
 // deployment.
-func (o *operation) runDeploy(ctx context.Context, app *config.App, platform plugin.Platform, req *plugin.DeployRequest, d *deploymentpb.Deployment) (*deploymentpb.Deployment, error) {
-	url, err := o.startInstances(ctx, app, platform, req, d)
-	finish := &deploymentpb.FinishDeploymentRequest{Id: d.GetId(), Fence: o.fence, Url: url, Error: o.failure(err)}
+func (s *deployStage) runDeploy(ctx context.Context, platform plugin.Platform, req *plugin.DeployRequest, d *deploymentpb.Deployment) (*deploymentpb.Deployment, error) {
+	url, err := s.startInstances(ctx, platform, req, d)
+	finish := &deploymentpb.FinishDeploymentRequest{Id: d.GetId(), Fence: s.fence, Url: url, Error: s.failure(err)}
 	recorded, cancel := recording(ctx)
 	defer cancel()
-	finished, ferr := o.deployments.FinishDeployment(recorded, finish)
+	finished, ferr := s.deployments.FinishDeployment(recorded, finish)
 	if err != nil {
-		failedDeployment{o, d}.discard(ctx)
+		s.discard(ctx, d)
 		return nil, fmt.Errorf("v%d: %w", d.GetSequence(), err)
 	}
 	if ferr != nil {
@@ -118,20 +126,47 @@ func (o *operation) runDeploy(ctx context.Context, app *config.App, platform plu
 
 // startInstances configures and starts the instances and waits until they are ready. It
 // returns the URL that the platform has given the deployment, if any.
-func (o *operation) startInstances(ctx context.Context, app *config.App, platform plugin.Platform, req *plugin.DeployRequest, d *deploymentpb.Deployment) (url string, err error) {
-	if err := o.configure(ctx, app, d.GetId()); err != nil {
+func (s *deployStage) startInstances(ctx context.Context, platform plugin.Platform, req *plugin.DeployRequest, d *deploymentpb.Deployment) (url string, err error) {
+	if err := s.configure(ctx, d.GetId()); err != nil {
 		return "", err
 	}
 	made, err := platform.Deploy(ctx, req)
 	if err != nil {
 		return "", err
 	}
-	if made.Replaced {
-		o.replacing = d.GetId()
-	}
-	failed, err := newReadiness(o, platform, d).await(ctx)
+	s.replaced = made.Replaced
+	failed, err := s.deployment(d).readiness(platform).await(ctx)
 	if err != nil {
-		failedDeployment{o, d}.show(ctx, failed)
+		s.showLastLines(ctx, failed)
 	}
 	return made.URL, err
+}
+
+// fromRecord is the inverse of buildStage.toRecord. It returns an error if the artifact exists only
+// on another machine.
+func (s *deployStage) fromRecord(record *deploymentpb.Artifact) (*plugin.Artifact, error) {
+	if host := record.GetHost(); host != "" && host != s.config.Host {
+		return nil, errs.New(errs.Invalid, "artifact %s exists only on host %s, not on %s: build it again, or use a runner on that host",
+			record.GetDescription(), host, s.config.Host)
+	}
+	artifact := &plugin.Artifact{Description: record.GetDescription(), HostBound: record.GetHost() != ""}
+	if i := record.GetImage(); i != nil {
+		artifact.Image = &plugin.Image{Name: i.GetName(), Digest: i.GetDigest(), Pushed: i.GetPushed(), Entrypoint: i.GetEntrypoint(), Built: i.GetBuilt()}
+	}
+	if len(record.GetData()) == 0 {
+		return artifact, nil
+	}
+	if err := json.Unmarshal(record.GetData(), &artifact.Values); err != nil {
+		return nil, errs.New(errs.Internal, "decode the artifact: %w", err)
+	}
+	return artifact, nil
+}
+
+// storage returns what the cluster records of a plan's volumes.
+func storage(plan *plugin.Plan) *deploymentpb.Storage {
+	s := &deploymentpb.Storage{Shared: plan.Shared, Writers: uint32(plan.Instances)}
+	for _, v := range plan.Volumes {
+		s.Volumes = append(s.Volumes, &deploymentpb.Volume{Name: v.Name, Source: v.Source, Host: v.Host, Machine: v.Machine})
+	}
+	return s
 }

@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/errs"
+	"waypoint/internal/wait"
 	"waypoint/plugin"
+	"waypoint/protocol"
 	"waypoint/runner"
 )
 
@@ -140,5 +144,38 @@ func TestMistakesInPluginBodiesAreFoundBeforeTheBuild(t *testing.T) {
 		if !strings.Contains(job.GetError(), want) {
 			t.Errorf("error is %q, want %q", job.GetError(), want)
 		}
+	}
+}
+
+func TestDeploymentNoticesInstancesThatBecomeReady(t *testing.T) {
+	for name, refusal := range map[string]error{"by a watch": nil, "on a node of release 0.1": errs.New(errs.PermissionDenied, "only for users")} {
+		t.Run(name, func(t *testing.T) {
+			b := newFixture(t, 15*time.Second, 1)
+			b.project(deployApp)
+			c := newCloud(b)
+			c.late = true
+			var looks atomic.Int32
+			b.start(func(config *runner.Config) {
+				c.on(config)
+				config.Plugins.Platforms["test"] = struct{ plugin.Platform }{c} // without a status to poll
+				config.Client.(*cluster).before = func(method string) error {
+					switch method {
+					case deploymentpb.DeploymentService_ListInstances_FullMethodName:
+						looks.Add(1)
+					case deploymentpb.WatchService_Watch_FullMethodName:
+						return refusal
+					}
+					return nil
+				}
+			})
+			id := b.submit(b.spec(jobpb.Operation_OPERATION_UP))
+			wait.For(t, timeout, "a second look", func() bool { return looks.Load() >= 2 })
+			<-time.After(500 * time.Millisecond) // in which nothing changes
+			if n := looks.Load(); refusal == nil && n != 2 {
+				t.Errorf("the runner has looked %d times", n)
+			}
+			_ = c.Scale(t.Context(), &plugin.ScaleRequest{Deployment: plugin.Deployment{ID: b.deployments()[0].GetId()}, Instances: 1})
+			wait.For(t, protocol.Heartbeat/2, "the job to succeed", func() bool { return b.job(id).GetState() == jobpb.State_STATE_SUCCEEDED })
+		})
 	}
 }

@@ -12,21 +12,21 @@ import (
 
 // destroyReleases removes what the releases of an app have made before its last
 // deployments are destroyed.
-func destroyReleases(ctx context.Context, o *operation, list []*deploymentpb.Deployment) error {
+func (s destroyStage) destroyReleases(ctx context.Context, list []*deploymentpb.Deployment) error {
 	apps := map[[2]string]*apppb.Ref{}
 	for _, d := range list {
 		apps[[2]string{d.GetApp().GetApp(), d.GetApp().GetWorkspace()}] = d.GetApp()
 	}
 	for _, ref := range apps {
-		if err := destroyReleasesOf(ctx, o, ref, list); err != nil {
+		if err := s.destroyReleasesOf(ctx, ref, list); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func destroyReleasesOf(ctx context.Context, o *operation, ref *apppb.Ref, list []*deploymentpb.Deployment) error {
-	existing, err := o.list(ctx, ref)
+func (s destroyStage) destroyReleasesOf(ctx context.Context, ref *apppb.Ref, list []*deploymentpb.Deployment) error {
+	existing, err := s.list(ctx, ref)
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func destroyReleasesOf(ctx context.Context, o *operation, ref *apppb.Ref, list [
 			return nil
 		}
 	}
-	answer, err := o.deployments.ListReleases(ctx, &deploymentpb.ListReleasesRequest{App: ref})
+	answer, err := s.deployments.ListReleases(ctx, &deploymentpb.ListReleasesRequest{App: ref})
 	if err != nil {
 		return fmt.Errorf("list releases: %w", err)
 	}
@@ -46,7 +46,7 @@ func destroyReleasesOf(ctx context.Context, o *operation, ref *apppb.Ref, list [
 		}
 	}
 	for name, data := range newest {
-		releaser, err := o.config.Plugins.Releaser(name)
+		releaser, err := s.config.Plugins.Releaser(name)
 		if err != nil {
 			return err
 		}
@@ -54,8 +54,8 @@ func destroyReleasesOf(ctx context.Context, o *operation, ref *apppb.Ref, list [
 		if !ok {
 			continue
 		}
-		o.printf("destroy the release of %s\n", ref.GetApp())
-		if err := destroyer.DestroyRelease(ctx, &plugin.DestroyReleaseRequest{App: o.appOf(ref), Data: data, Output: o.attempt}); err != nil {
+		s.printf("destroy the release of %s\n", ref.GetApp())
+		if err := destroyer.DestroyRelease(ctx, &plugin.DestroyReleaseRequest{App: s.appOf(ref), Data: data, Output: s.attempt}); err != nil {
 			return fmt.Errorf("destroy the release: %w", err)
 		}
 	}

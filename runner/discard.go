@@ -19,31 +19,24 @@ const (
 	discardTimeout = 2 * time.Minute // to destroy a deployment that has failed
 )
 
-// failedDeployment is a deployment whose instances have not become ready, or that could not be
-// released.
-type failedDeployment struct {
-	op         *operation
-	deployment *deploymentpb.Deployment
-}
-
-// show prints the last lines of the instances because of which it has failed.
-func (f failedDeployment) show(ctx context.Context, instances []instance) {
+// showLastLines prints the last lines of the instances because of which a deployment has failed.
+func (s *deployStage) showLastLines(ctx context.Context, instances []instance) {
 	for _, i := range instances[:min(len(instances), failedShown)] {
 		text := i.output
 		if i.id != "" {
-			text = f.lastOutput(ctx, i.id)
+			text = s.lastOutput(ctx, i.id)
 		}
 		if text = strings.TrimRight(text, "\n"); text != "" {
-			f.op.printf("last lines of %s:\n  | %s\n", i.name, strings.ReplaceAll(text, "\n", "\n  | "))
+			s.printf("last lines of %s:\n  | %s\n", i.name, strings.ReplaceAll(text, "\n", "\n  | "))
 		}
 	}
 }
 
 // lastOutput returns the last lines of an instance, as far as the cluster still has them.
-func (f failedDeployment) lastOutput(ctx context.Context, id string) string {
+func (s *deployStage) lastOutput(ctx context.Context, id string) string {
 	ctx, cancel := context.WithTimeout(ctx, logsTimeout)
 	defer cancel()
-	stream, err := f.op.logs.Stream(ctx, &logspb.StreamRequest{InstanceId: id, Tail: lastLines})
+	stream, err := s.logs.Stream(ctx, &logspb.StreamRequest{InstanceId: id, Tail: lastLines})
 	if err != nil {
 		return ""
 	}
@@ -52,7 +45,7 @@ func (f failedDeployment) lastOutput(ctx context.Context, id string) string {
 		answer, err := stream.Recv()
 		if err != nil {
 			if !errors.Is(err, io.EOF) {
-				f.op.printf("read the output of instance %s: %v\n", shortID(id), err)
+				s.printf("read the output of instance %s: %v\n", shortID(id), err)
 			}
 			return text.String()
 		}
@@ -67,46 +60,45 @@ func (f failedDeployment) lastOutput(ctx context.Context, id string) string {
 	}
 }
 
-// discard destroys the deployment, even if the job was canceled, unless the user wants to
+// discard destroys a failed deployment, even if the job was canceled, unless the user wants to
 // keep it. The serving one gets its instances back.
-func (f failedDeployment) discard(ctx context.Context) {
-	d := f.deployment
+func (s *deployStage) discard(ctx context.Context, d *deploymentpb.Deployment) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
 	defer cancel()
-	if f.op.spec.GetKeepFailed() {
-		f.op.printf("v%d is kept; remove it with: waypoint destroy -app=%s -deployment=v%d\n",
+	if s.spec.GetKeepFailed() {
+		s.printf("v%d is kept; remove it with: waypoint destroy -app=%s -deployment=v%d\n",
 			d.GetSequence(), d.GetApp().GetApp(), d.GetSequence())
-	} else if err := f.op.destroyOne(ctx, d); err != nil {
-		f.op.printf("destroy v%d: %v; try again with: waypoint destroy -app=%s -deployment=v%d\n",
+	} else if err := s.deployment(d).destroy(ctx); err != nil {
+		s.printf("destroy v%d: %v; try again with: waypoint destroy -app=%s -deployment=v%d\n",
 			d.GetSequence(), err, d.GetApp().GetApp(), d.GetSequence())
 	}
-	serving := f.serving(ctx)
+	serving := s.serving(ctx)
 	switch {
 	case serving == nil:
-	case f.op.replacing == d.GetId():
-		startAgain(ctx, f.op, serving)
+	case s.replaced:
+		s.deployment(serving).startAgain(ctx)
 	default:
-		f.op.printf("v%d still serves\n", serving.GetSequence())
+		s.printf("v%d still serves\n", serving.GetSequence())
 	}
 }
 
 // discardUnreleased discards the deployment unless a release of it has begun: that may have
 // directed traffic to it.
-func (f failedDeployment) discardUnreleased(ctx context.Context) {
+func (s *deployStage) discardUnreleased(ctx context.Context, d *deploymentpb.Deployment) {
 	listing, cancel := recording(ctx)
 	defer cancel()
-	answer, err := f.op.deployments.ListReleases(listing, &deploymentpb.ListReleasesRequest{App: f.deployment.GetApp()})
+	answer, err := s.deployments.ListReleases(listing, &deploymentpb.ListReleasesRequest{App: s.ref()})
 	begun := slices.ContainsFunc(answer.GetReleases(), func(r *deploymentpb.Release) bool {
-		return r.GetDeploymentId() == f.deployment.GetId()
+		return r.GetDeploymentId() == d.GetId()
 	})
 	if err == nil && !begun {
-		f.discard(ctx)
+		s.discard(ctx, d)
 	}
 }
 
 // serving returns the deployment that gets the app's traffic, or nil.
-func (f failedDeployment) serving(ctx context.Context) *deploymentpb.Deployment {
-	answer, err := f.op.deployments.Status(ctx, &deploymentpb.StatusRequest{App: f.deployment.GetApp()})
+func (s *deployStage) serving(ctx context.Context) *deploymentpb.Deployment {
+	answer, err := s.deployments.Status(ctx, &deploymentpb.StatusRequest{App: s.ref()})
 	if err != nil || len(answer.GetApps()) == 0 {
 		return nil
 	}

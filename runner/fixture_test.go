@@ -151,11 +151,11 @@ func (b *fixture) peer(id string) (grpc.ClientConnInterface, error) {
 
 // cluster is a runner's connection to one node at a time.
 type cluster struct {
-	mu      sync.Mutex
-	dead    atomic.Bool // makes calls fail
-	conns   []grpc.ClientConnInterface
-	at      int
-	avoided int
+	mu     sync.Mutex
+	dead   atomic.Bool // makes calls fail
+	conns  []grpc.ClientConnInterface
+	at     int
+	before func(method string) error // is called before each call and stream, which its error fails
 }
 
 func (c *cluster) now() grpc.ClientConnInterface {
@@ -167,6 +167,9 @@ func (c *cluster) now() grpc.ClientConnInterface {
 func (c *cluster) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	if c.dead.Load() {
 		return errs.New(errs.Unavailable, "no network")
+	}
+	if err := c.before(method); err != nil {
+		return err
 	}
 	return errs.FromStatus(c.now().Invoke(authorized(ctx), method, args, reply, opts...))
 }
@@ -180,6 +183,9 @@ func authorized(ctx context.Context) context.Context {
 }
 
 func (c *cluster) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	if err := c.before(method); err != nil {
+		return nil, err
+	}
 	return c.now().NewStream(authorized(ctx), desc, method, opts...)
 }
 
@@ -193,12 +199,11 @@ func (c *cluster) Rebalance() <-chan struct{}     { return nil }
 func (c *cluster) Avoid(string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.avoided++
 	c.at = (c.at + 1) % len(c.conns)
 }
 
 func (b *fixture) connect(token string) *cluster {
-	c := &cluster{}
+	c := &cluster{before: func(string) error { return nil }}
 	for _, n := range b.nodes {
 		c.conns = append(c.conns, n.server.Dial(token))
 	}
@@ -210,6 +215,7 @@ func (b *fixture) start(change func(*runner.Config)) (r *runner.Runner, stop fun
 	b.Helper()
 	clients := b.connect("")
 	config := runner.Config{Client: clients, Name: "r", Host: "here", Slots: 1, Plugins: noopTable(), Logger: b.Logger}
+	config.SetReleaseWait(50 * time.Millisecond)
 	if change != nil {
 		change(&config)
 	}

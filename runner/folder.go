@@ -13,6 +13,7 @@ import (
 	"waypoint/errs"
 	"waypoint/git/checkout"
 	"waypoint/internal/resume"
+	"waypoint/plugin/child"
 	"waypoint/upload"
 	"waypoint/upload/folder"
 )
@@ -29,54 +30,63 @@ type projectFolder struct {
 	unchanged bool                 // the commit that polling has found need not be deployed
 }
 
-// openFolder returns the folder that the job names, or a copy that the caller removes.
-func openFolder(ctx context.Context, o *operation) (*projectFolder, error) {
-	switch {
-	case o.spec.GetUploadId() != "":
-		return openUpload(ctx, o)
-	case o.spec.GetSource().GetUrl() != "":
-		return openCheckout(ctx, o)
-	}
-	path, err := config.FindProject(o.spec.GetFolder())
+// localFolder returns the folder on this machine that a job names.
+func localFolder(ctx context.Context, spec *jobpb.Spec) (*projectFolder, error) {
+	path, err := config.FindProject(spec.GetFolder())
 	if err != nil {
 		return nil, err
 	}
 	f := &projectFolder{path: filepath.Dir(path)}
-	if op := o.spec.GetOperation(); op == jobpb.Operation_OPERATION_BUILD || op == jobpb.Operation_OPERATION_UP {
+	if op := spec.GetOperation(); op == jobpb.Operation_OPERATION_BUILD || op == jobpb.Operation_OPERATION_UP {
 		f.source = FindSource(ctx, f.path)
 	}
 	return f, nil
 }
 
+// load evaluates the project file for a job, with the cluster's values for variables.
+func (f *projectFolder) load(spec *jobpb.Spec, stored map[string]string) (*config.Project, error) {
+	options := config.Options{Workspace: spec.GetWorkspace(), Stored: stored, Given: spec.GetVariables(), Environ: child.Environ(nil)}
+	if s := f.source; s != nil {
+		options.Commit = &config.Commit{Hash: s.GetCommit(), Ref: s.GetRef(), URL: s.GetUrl(), Modified: s.GetModified()}
+	}
+	return config.LoadProject(filepath.Join(f.path, config.FileName), options)
+}
+
+// fetchStage gets the folder of a job.
+type fetchStage struct{ *operation }
+
+// run returns the folder that the job names, or a copy that the caller removes.
+func (s fetchStage) run(ctx context.Context) (*projectFolder, error) {
+	switch {
+	case s.spec.GetUploadId() != "":
+		return s.openUpload(ctx)
+	case s.spec.GetSource().GetUrl() != "":
+		return s.openCheckout(ctx)
+	}
+	return localFolder(ctx, s.spec)
+}
+
 // openUpload gets the folder that a user has sent for the job.
-func openUpload(ctx context.Context, o *operation) (*projectFolder, error) {
+func (s fetchStage) openUpload(ctx context.Context) (*projectFolder, error) {
 	temp, err := newTempDir()
 	if err != nil {
 		return nil, err
 	}
-	f := &projectFolder{path: temp.path, source: o.spec.GetSource(), temp: temp}
-	if err := download(ctx, o, temp); err != nil {
-		f.remove(o)
+	f := &projectFolder{path: temp.path, source: s.spec.GetSource(), temp: temp}
+	if err := s.download(ctx, temp); err != nil {
+		s.remove(f)
 		return nil, err
 	}
 	return f, nil
 }
 
-// commit describes the source to expressions of the project file.
-func (f *projectFolder) commit() *config.Commit {
-	if f.source == nil {
-		return nil
-	}
-	return &config.Commit{Hash: f.source.GetCommit(), Ref: f.source.GetRef(), URL: f.source.GetUrl(), Modified: f.source.GetModified()}
-}
-
 // remove removes the folder if it is a copy.
-func (f *projectFolder) remove(o *operation) {
+func (s fetchStage) remove(f *projectFolder) {
 	if f.temp == nil {
 		return
 	}
 	if err := f.temp.remove(); err != nil {
-		o.config.Logger.Warn("cannot remove the folder of a job", "job", o.attempt.key.job, "error", err)
+		s.config.Logger.Warn("cannot remove the folder of a job", "job", s.attempt.key.job, "error", err)
 	}
 	if f.checkout != nil {
 		f.checkout.Close()
@@ -84,18 +94,18 @@ func (f *projectFolder) remove(o *operation) {
 }
 
 // download gets the folder that was sent for the job. It tries again if a node is lost.
-func download(ctx context.Context, o *operation, to *tempDir) error {
+func (s fetchStage) download(ctx context.Context, to *tempDir) error {
 	ctx, cancel := context.WithTimeout(ctx, downloadTimeout)
 	defer cancel()
-	client := uploadpb.NewUploadServiceClient(o.attempt.runner.config.Client.Conn())
+	client := uploadpb.NewUploadServiceClient(s.config.Client.Conn())
 	policy := resume.Policy{MinPause: retryMin, MaxPause: retryMax, Retry: func(err error) bool { return errs.Is(err, errs.Unavailable) }}
 	err := policy.Run(ctx, func(ctx context.Context, _ func()) error {
 		if err := to.clear(); err != nil {
 			return err
 		}
-		files, err := get(ctx, client, o.spec.GetUploadId(), to.path)
+		files, err := get(ctx, client, s.spec.GetUploadId(), to.path)
 		if err == nil {
-			o.printf("the project's folder has %d files\n", files)
+			s.printf("the project's folder has %d files\n", files)
 		}
 		return err
 	})

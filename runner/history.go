@@ -17,8 +17,8 @@ const minRetain = 2
 // one serves.
 type history []*deploymentpb.Release
 
-func listHistory(ctx context.Context, api deploymentpb.DeploymentServiceClient, ref *apppb.Ref) (history, error) {
-	answer, err := api.ListReleases(ctx, &deploymentpb.ListReleasesRequest{App: ref})
+func (o *operation) history(ctx context.Context, ref *apppb.Ref) (history, error) {
+	answer, err := o.deployments.ListReleases(ctx, &deploymentpb.ListReleasesRequest{App: ref})
 	if err != nil {
 		return nil, fmt.Errorf("list releases: %w", err)
 	}

@@ -7,16 +7,16 @@ import (
 
 // setLogin gives an artifact the login to the registry of its image that the project file has. Records
 // have no secrets, so that each deployment reads it again.
-func setLogin(o *operation, app *config.App, artifact *plugin.Artifact) {
+func (s *deployStage) setLogin(artifact *plugin.Artifact) {
 	if artifact.Image == nil || !artifact.Image.Pushed {
 		return
 	}
-	login, err := findLogin(app.Registry, o.config.Plugins.Registry, artifact)
+	login, err := findLogin(s.app.Registry, s.config.Plugins.Registry, artifact)
 	if login == "" && err == nil {
-		login, err = findLogin(app.Build, o.config.Plugins.Builder, artifact)
+		login, err = findLogin(s.app.Build, s.config.Plugins.Builder, artifact)
 	}
 	if err != nil { // an expression needs what only the build knows
-		o.printf("pull %s with the Docker CLI's login, because that of the project file is not known here: %v\n", artifact.Description, err)
+		s.printf("pull %s with the Docker CLI's login, because that of the project file is not known here: %v\n", artifact.Description, err)
 		return
 	}
 	artifact.Image.Login = login

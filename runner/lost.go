@@ -17,29 +17,28 @@ const platformTimeout = 2 * time.Minute
 
 // undoLost undoes what a job has left half done whose runner was lost: the deployment that it has begun is destroyed,
 // and the serving one started again.
-func undoLost(ctx context.Context, o *operation) error {
-	return o.stage("restore", o.spec.GetApp(), func() (string, error) {
-		lost := o.spec.GetLost()
-		o.printf("the runner of job %s on host %s was lost\n", lost.GetJobId(), lost.GetHost())
+func (s restoreStage) undoLost(ctx context.Context) error {
+	return s.stage("restore", s.spec.GetApp(), func() (string, error) {
+		lost := s.spec.GetLost()
+		s.printf("the runner of job %s on host %s was lost\n", lost.GetJobId(), lost.GetHost())
 		pause := backoff.New(time.Second, 10*time.Second)
 		for begun := time.Now(); ; {
-			message, err := undoOnce(ctx, o)
+			message, err := s.undoOnce(ctx)
 			if !errs.Is(err, errs.Unavailable) || time.Since(begun) > platformTimeout || pause.Wait(ctx) != nil {
 				return message, err
 			}
-			o.printf("%v; trying again\n", err)
+			s.printf("%v; trying again\n", err)
 		}
 	})
 }
 
 // undoOnce starts the serving deployment even if the other one cannot be destroyed.
-func undoOnce(ctx context.Context, o *operation) (string, error) {
+func (s restoreStage) undoOnce(ctx context.Context) (string, error) {
 	var done []string
 	var failed error
 	each := func(ids []string, fn func(*deploymentpb.Deployment) (string, error)) {
 		for _, id := range ids {
-			answer, err := o.deployments.GetDeployment(ctx, &deploymentpb.GetDeploymentRequest{Id: id})
-			d := answer.GetDeployment()
+			d, err := s.get(ctx, id)
 			if err == nil && d.GetStatus() != deploymentpb.Status_STATUS_DESTROYED {
 				var text string
 				if text, err = fn(d); err == nil && text != "" {
@@ -49,23 +48,23 @@ func undoOnce(ctx context.Context, o *operation) (string, error) {
 			failed = errors.Join(failed, err)
 		}
 	}
-	each(o.spec.GetLost().GetDeploymentIds(), func(d *deploymentpb.Deployment) (string, error) { return "destroyed", o.destroyOne(ctx, d) })
-	each(o.spec.GetDeploymentIds(), func(d *deploymentpb.Deployment) (string, error) { return runServing(ctx, o, d) })
+	each(s.spec.GetLost().GetDeploymentIds(), func(d *deploymentpb.Deployment) (string, error) { return "destroyed", s.deployment(d).destroy(ctx) })
+	each(s.spec.GetDeploymentIds(), func(d *deploymentpb.Deployment) (string, error) { return s.runServing(ctx, d) })
 	return strings.Join(done, ", "), failed
 }
 
 // runServing starts the instances of a deployment that do not run, if it serves. If the lost job has released it, that may
 // not have come to stop the one before.
-func runServing(ctx context.Context, o *operation, d *deploymentpb.Deployment) (string, error) {
-	h, err := listHistory(ctx, o.deployments, d.GetApp())
-	if err != nil || h.serving().GetDeploymentId() != d.GetId() || suspender(o, d) == nil {
+func (s restoreStage) runServing(ctx context.Context, d *deploymentpb.Deployment) (string, error) {
+	h, err := s.history(ctx, d.GetApp())
+	if err != nil || h.serving().GetDeploymentId() != d.GetId() || s.deployment(d).suspender() == nil {
 		return "", err
 	}
-	if err := restoreOne(ctx, o, d); err != nil {
+	if err := s.deployment(d).start(ctx); err != nil {
 		return "", err
 	}
-	if h.serving().GetFence().GetJobId() == o.spec.GetLost().GetJobId() {
-		suspend(ctx, o, h[1:], d)
+	if h.serving().GetFence().GetJobId() == s.spec.GetLost().GetJobId() {
+		s.deployment(d).suspendPrevious(ctx, h[1:])
 	}
 	return "runs", nil
 }

@@ -1,8 +1,10 @@
 package runner
 
 import (
+	"fmt"
 	"path/filepath"
 
+	"waypoint/config"
 	"waypoint/plugin"
 	"waypoint/plugin/docker"
 	"waypoint/plugin/execbuild"
@@ -32,4 +34,24 @@ func BuiltIn() (*plugin.Table, error) {
 		},
 		Releasers: map[string]plugin.Releaser{"kubernetes": kubernetes.Releaser{}, noopPlugin: noop.Noop{}},
 	}, nil
+}
+
+// pluginName returns the name of a stage's plugin. The default is noop.
+func pluginName(stage *config.Stage) string {
+	if stage == nil || stage.Use == nil {
+		return noopPlugin
+	}
+	return stage.Use.Plugin
+}
+
+// findPlugin returns a stage's plugin, using find, and the body for it.
+func findPlugin[P any](stage *config.Stage, find func(name string) (P, error)) (P, plugin.Body, error) {
+	p, err := find(pluginName(stage))
+	if stage == nil || stage.Use == nil {
+		return p, nil, err
+	}
+	if err != nil {
+		err = fmt.Errorf("%s: %w", stage.Use.Position(), err)
+	}
+	return p, stage.Use, err
 }

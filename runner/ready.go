@@ -13,7 +13,10 @@ import (
 )
 
 const (
-	readyPoll = 200 * time.Millisecond
+	// Platforms have no watches. They are asked often if only they know whether instances are ready,
+	// and otherwise now and then for those that fail before they reach the cluster.
+	readyPoll   = 200 * time.Millisecond
+	failurePoll = time.Second
 	// connectLimit is how long the instances may take to connect to the cluster. Then each
 	// has its own time to start.
 	connectLimit = 30 * time.Second
@@ -24,6 +27,7 @@ type readiness struct {
 	deployment *deploymentpb.Deployment
 	rows       func(context.Context) ([]*deploymentpb.Instance, error)
 	status     func(context.Context) ([]plugin.InstanceStatus, error) // nil: the platform does not report it
+	watchers   []watcher
 	printf     func(format string, args ...any)
 	limit      time.Duration
 
@@ -31,19 +35,19 @@ type readiness struct {
 	ready map[string]bool   // instances that have been ready
 }
 
-func newReadiness(o *operation, platform plugin.Platform, d *deploymentpb.Deployment) *readiness {
+func (d deployment) readiness(platform plugin.Platform) *readiness {
 	r := &readiness{
-		deployment: d, printf: o.printf, limit: connectLimit + d.GetService().StartLimit(),
+		deployment: d.row, printf: d.printf, limit: connectLimit + d.row.GetService().StartLimit(),
 		shown: map[string]string{}, ready: map[string]bool{},
-		rows: func(ctx context.Context) ([]*deploymentpb.Instance, error) {
-			answer, err := o.deployments.ListInstances(ctx, &deploymentpb.ListInstancesRequest{DeploymentId: d.GetId(), Ended: true})
-			return answer.GetInstances(), err
-		},
+		rows: func(ctx context.Context) ([]*deploymentpb.Instance, error) { return d.instances(ctx, true) },
+	}
+	interval := readyPoll
+	if d.row.GetEntrypoint() {
+		r.watchers, interval = []watcher{d.watch}, failurePoll
 	}
 	if reporter, ok := platform.(plugin.StatusReporter); ok {
-		r.status = func(ctx context.Context) ([]plugin.InstanceStatus, error) {
-			return reporter.Status(ctx, deploymentOf(o, d))
-		}
+		r.status = func(ctx context.Context) ([]plugin.InstanceStatus, error) { return reporter.Status(ctx, d.describe()) }
+		r.watchers = append(r.watchers, func(ctx context.Context, changed chan<- struct{}) { poll(ctx, interval, changed) })
 	}
 	return r
 }
@@ -57,29 +61,24 @@ func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 		}
 		return nil, nil
 	}
-	timeout := time.NewTimer(r.limit)
-	defer timeout.Stop()
-	ticker := time.NewTicker(readyPoll)
-	defer ticker.Stop()
-	for {
-		instances, err := r.look(ctx)
+	var instances []instance
+	decided := waitUntil(ctx, r.limit, r.watchers, func() bool {
+		if instances, err = r.look(ctx); err != nil {
+			return false // the next look may succeed, at the latest after a heartbeat of the watch
+		}
 		r.show(instances)
 		failed = slices.DeleteFunc(slices.Clone(instances), func(i instance) bool { return i.failure == "" })
-		switch {
-		case err != nil: // the next look may succeed
-		case len(failed) > 0:
-			return failed, errs.New(errs.Conflict, "%s", failureText(failed))
-		case countReady(instances) >= int(r.deployment.GetInstances()):
-			return nil, nil
-		}
-		select {
-		case <-ctx.Done():
-			return nil, errs.New(errs.Canceled, "wait for the instances: %w", context.Cause(ctx))
-		case <-timeout.C:
-			return r.late(ctx, instances, err)
-		case <-ticker.C:
-		}
+		return len(failed) > 0 || countReady(instances) >= int(r.deployment.GetInstances())
+	})
+	switch {
+	case len(failed) > 0:
+		return failed, errs.New(errs.Conflict, "%s", failureText(failed))
+	case decided:
+		return nil, nil
+	case ctx.Err() != nil:
+		return nil, errs.New(errs.Canceled, "wait for the instances: %w", context.Cause(ctx))
 	}
+	return r.late(ctx, instances, err)
 }
 
 // look returns the instances as the cluster knows them, and those that have failed before

@@ -70,47 +70,28 @@ func (r *Runner) submitRestore(ctx context.Context, platform, deployment string)
 	return err
 }
 
-// restore starts the missing instances of the job's deployments on this host.
-func restore(ctx context.Context, o *operation) error {
-	if o.spec.GetLost() != nil {
-		return undoLost(ctx, o)
+// restoreStage starts the missing instances of the job's deployments on this host.
+type restoreStage struct{ *operation }
+
+func (s restoreStage) run(ctx context.Context) error {
+	if s.spec.GetLost() != nil {
+		return s.undoLost(ctx)
 	}
-	return o.stage("restore", o.spec.GetApp(), func() (string, error) {
+	return s.stage("restore", s.spec.GetApp(), func() (string, error) {
 		restored := 0
-		for _, id := range o.spec.GetDeploymentIds() {
-			answer, err := o.deployments.GetDeployment(ctx, &deploymentpb.GetDeploymentRequest{Id: id})
+		for _, id := range s.spec.GetDeploymentIds() {
+			d, err := s.get(ctx, id)
 			if err != nil {
 				return "", err
 			}
-			d := answer.GetDeployment()
 			if d.GetStatus() != deploymentpb.Status_STATUS_SUCCEEDED {
 				continue // it was destroyed in the meantime
 			}
-			if err := restoreOne(ctx, o, d); err != nil {
+			if err := s.deployment(d).start(ctx); err != nil {
 				return "", err
 			}
 			restored++
 		}
 		return fmt.Sprintf("%d deployments restored", restored), nil
 	})
-}
-
-// restoreOne starts the missing instances of a deployment on this host.
-func restoreOne(ctx context.Context, o *operation, d *deploymentpb.Deployment) error {
-	platform, err := o.config.Plugins.Platform(d.GetPlugin())
-	if err != nil {
-		return err
-	}
-	restorer, ok := platform.(plugin.Restorer)
-	if !ok || !o.here(d) {
-		return errs.New(errs.Invalid, "the instances of v%d cannot be started on this host: use a runner on host %s", d.GetSequence(), d.GetHost())
-	}
-	req := &plugin.RestoreRequest{Deployment: *deploymentOf(o, d), Output: o.attempt}
-	if addrs := o.attempt.runner.servers.Load(); addrs != nil {
-		req.ServerAddrs = *addrs
-	}
-	if err := restorer.Restore(ctx, req); err != nil {
-		return fmt.Errorf("start the instances of v%d: %w", d.GetSequence(), err)
-	}
-	return nil
 }

@@ -14,30 +14,30 @@ import (
 	"waypoint/plugin"
 )
 
-// rollback releases the deployment that the job names or, for each app of the job, the newest one
+// rollbackStage releases the deployment that the job names or, for each app of the job, the newest one
 // that was released before and is older than the serving one. It needs no project file.
-type rollback struct{ op *operation }
+type rollbackStage struct{ *operation }
 
 // run skips apps that have no such deployment, unless there is no other.
-func (r rollback) run(ctx context.Context) error {
-	apps, err := r.apps(ctx)
+func (s rollbackStage) run(ctx context.Context) error {
+	apps, err := s.apps(ctx)
 	if err != nil {
 		return err
 	}
 	var none error
 	done := 0
 	for _, app := range apps {
-		ref := &apppb.Ref{Project: r.op.spec.GetProject(), App: app, Workspace: r.op.spec.GetWorkspace()}
-		target, last, err := r.find(ctx, ref)
+		ref := &apppb.Ref{Project: s.spec.GetProject(), App: app, Workspace: s.spec.GetWorkspace()}
+		target, last, err := s.find(ctx, ref)
 		switch {
 		case errs.Is(err, errs.NotFound):
 			none = err
-			r.op.update("rollback", app, jobpb.StageState_STAGE_STATE_SKIPPED, err.Error())
+			s.update("rollback", app, jobpb.StageState_STAGE_STATE_SKIPPED, err.Error())
 			continue
 		case err != nil:
 			return err
 		}
-		if err := r.release(ctx, target, last); err != nil {
+		if err := s.release(ctx, target, last); err != nil {
 			return err
 		}
 		done++
@@ -49,11 +49,11 @@ func (r rollback) run(ctx context.Context) error {
 }
 
 // apps returns the app of the job, or all of the project.
-func (r rollback) apps(ctx context.Context) ([]string, error) {
-	if app := r.op.spec.GetApp(); app != "" {
+func (s rollbackStage) apps(ctx context.Context) ([]string, error) {
+	if app := s.spec.GetApp(); app != "" {
 		return []string{app}, nil
 	}
-	answer, err := r.op.projects.GetProject(ctx, &projectpb.GetProjectRequest{Name: r.op.spec.GetProject()})
+	answer, err := s.projects.GetProject(ctx, &projectpb.GetProjectRequest{Name: s.spec.GetProject()})
 	if err != nil {
 		return nil, err
 	}
@@ -65,16 +65,16 @@ func (r rollback) apps(ctx context.Context) ([]string, error) {
 }
 
 // find returns the deployment to go back to, and its newest release.
-func (r rollback) find(ctx context.Context, ref *apppb.Ref) (*deploymentpb.Deployment, *deploymentpb.Release, error) {
-	h, err := listHistory(ctx, r.op.deployments, ref)
+func (s rollbackStage) find(ctx context.Context, ref *apppb.Ref) (*deploymentpb.Deployment, *deploymentpb.Release, error) {
+	h, err := s.history(ctx, ref)
 	if err != nil {
 		return nil, nil, err
 	}
-	list, err := r.op.list(ctx, ref)
+	list, err := s.list(ctx, ref)
 	if err != nil {
 		return nil, nil, err
 	}
-	if ids := r.op.spec.GetDeploymentIds(); len(ids) > 0 {
+	if ids := s.spec.GetDeploymentIds(); len(ids) > 0 {
 		return named(list, h, ids[0])
 	}
 	for _, d := range list { // newest first
@@ -100,13 +100,13 @@ func named(list []*deploymentpb.Deployment, h history, id string) (*deploymentpb
 	return list[i], last, nil
 }
 
-func (r rollback) release(ctx context.Context, d *deploymentpb.Deployment, last *deploymentpb.Release) error {
-	return r.op.stage(r.op.spec.Verb(), d.GetApp().GetApp(), func() (string, error) {
-		releaser, err := r.op.config.Plugins.Releaser(last.GetPlugin())
+func (s rollbackStage) release(ctx context.Context, d *deploymentpb.Deployment, last *deploymentpb.Release) error {
+	return s.stage(s.spec.Verb(), d.GetApp().GetApp(), func() (string, error) {
+		releaser, err := s.config.Plugins.Releaser(last.GetPlugin())
 		if err != nil {
 			return "", err
 		}
-		req := &plugin.ReleaseRequest{Deployment: *deploymentOf(r.op, d), Repeat: last.GetData()}
-		return fmt.Sprintf("v%d", d.GetSequence()), r.op.releaseDeployment(ctx, d, last.GetPlugin(), releaser, req)
+		req := &plugin.ReleaseRequest{Deployment: *s.deployment(d).describe(), Repeat: last.GetData()}
+		return fmt.Sprintf("v%d", d.GetSequence()), s.deployment(d).release(ctx, last.GetPlugin(), releaser, req)
 	})
 }

@@ -47,7 +47,10 @@ type Config struct {
 	Plugins          *plugin.Table // default: BuiltIn
 	Swarm            *swarm.Config // puts the Docker engine of this machine into the cluster's swarm; nil: leaves it alone
 	ServeImages      bool          // to the Docker engine of this machine, at registry.LoopbackAddr; see package runner/images
+	Project          *Project      // of the one job of a local runner; nil: the job evaluates the file
 	Logger           hclog.Logger
+
+	releaseWait time.Duration // tests shorten it
 }
 
 // The causes for which an attempt is stopped.

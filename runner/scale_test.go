@@ -25,6 +25,7 @@ type cloud struct {
 	b         *fixture
 	instances map[string][]string // by deployment
 	drained   []string            // deployments that had no more requests
+	late      bool                // Deploy leaves it to the test to start the instances
 }
 
 func newCloud(b *fixture) *cloud {
@@ -43,6 +44,9 @@ func (c *cloud) Plan(context.Context, *plugin.DeployRequest) (*plugin.Plan, erro
 }
 
 func (c *cloud) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plugin.Deployed, error) {
+	if c.late {
+		return &plugin.Deployed{}, nil
+	}
 	return &plugin.Deployed{}, c.Scale(ctx, &plugin.ScaleRequest{Deployment: plugin.Deployment{ID: req.ID}, Instances: 1})
 }
 

@@ -122,16 +122,19 @@ func (m *swarmMember) submit(ctx context.Context, last string) (string, error) {
 	return answer.GetJob().GetId(), nil
 }
 
-// work is the operation of such a job.
-func (m *swarmMember) work(ctx context.Context, o *operation) error {
+// swarmStage does the work of such a job.
+type swarmStage struct{ *operation }
+
+func (s swarmStage) run(ctx context.Context) error {
+	m := s.attempt.runner.swarm
 	if m == nil {
 		return errs.New(errs.Invalid, "this runner leaves its Docker engine alone: start it with -swarm")
 	}
 	defer notify(m.worked)
-	return o.stage("swarm", "", func() (string, error) {
-		if lost := o.spec.GetLostMachine(); lost != "" {
-			return m.Remove(ctx, o.fence, lost, o.attempt)
+	return s.stage("swarm", "", func() (string, error) {
+		if lost := s.spec.GetLostMachine(); lost != "" {
+			return m.Remove(ctx, s.fence, lost, s.attempt)
 		}
-		return m.Run(ctx, o.fence, o.attempt)
+		return m.Run(ctx, s.fence, s.attempt)
 	})
 }

@@ -15,33 +15,33 @@ import (
 
 // unchanged returns the serving deployment if it is healthy and the same as a new one of the artifact, for which its
 // platform would have to stop it. Otherwise it returns nil, also after an error: the deployment meets it again.
-func unchanged(ctx context.Context, o *operation, app *config.App, record *deploymentpb.Artifact) *deploymentpb.Deployment {
-	if o.spec.GetForce() {
+func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifact) *deploymentpb.Deployment {
+	if s.spec.GetForce() {
 		return nil
 	}
-	answer, err := o.deployments.Status(ctx, &deploymentpb.StatusRequest{App: o.ref(app)})
+	answer, err := s.deployments.Status(ctx, &deploymentpb.StatusRequest{App: s.ref()})
 	if err != nil || len(answer.GetApps()) == 0 {
 		return nil
 	}
 	status := answer.GetApps()[0]
 	d := status.GetReleased()
-	if d.GetId() == "" || d.GetId() != status.GetDeployment().GetId() || !status.GetHealthy() || d.GetPlugin() != pluginName(app.Deploy) || !o.here(d) {
+	if d.GetId() == "" || d.GetId() != status.GetDeployment().GetId() || !status.GetHealthy() || d.GetPlugin() != pluginName(s.app.Deploy) || !s.deployment(d).here() {
 		return nil
 	}
 	if record == nil {
-		if record, err = o.findArtifact(ctx, app); err != nil {
+		if record, err = s.findArtifact(ctx); err != nil {
 			return nil
 		}
 	}
-	platform, req, plan, err := o.plan(ctx, app, record)
+	platform, req, plan, err := s.plan(ctx, record)
 	if err != nil || plan.Instances != int(d.GetInstances()) || !bytes.Equal(plan.Data, d.GetData()) {
 		return nil
 	}
 	comparer, ok := platform.(plugin.Comparer)
-	if !ok || !d.GetEntrypoint() && !runs(ctx, platform, deploymentOf(o, d)) {
+	if !ok || !d.GetEntrypoint() && !runs(ctx, platform, s.deployment(d).describe()) {
 		return nil
 	}
-	if same, err := comparer.Unchanged(ctx, deploymentOf(o, d), req); err != nil || !same {
+	if same, err := comparer.Unchanged(ctx, s.deployment(d).describe(), req); err != nil || !same {
 		return nil
 	}
 	return d

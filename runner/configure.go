@@ -1,0 +1,55 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+
+	"waypoint/api/apppb"
+	"waypoint/api/configpb"
+	"waypoint/config"
+)
+
+// configure gives a deployment whose instances have not started the configuration of the
+// project file. Instances of other deployments keep theirs.
+func (s *deployStage) configure(ctx context.Context, deployment string) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if s.app.Policy != nil {
+		set := &configpb.SetPolicyRequest{Project: s.project.Name, App: s.app.Name, Policy: policyOf(s.app.Policy)}
+		if _, err := s.configs.SetPolicy(ctx, set); err != nil {
+			return fmt.Errorf("set the configuration policy of app %s: %w", s.app.Name, err)
+		}
+	}
+	changes := variables(s.app, s.ref(), deployment)
+	if len(changes) == 0 {
+		return nil
+	}
+	if _, err := s.configs.Set(ctx, &configpb.SetRequest{Changes: changes}); err != nil {
+		return fmt.Errorf("set the configuration of app %s: %w", s.app.Name, err)
+	}
+	return nil
+}
+
+// variables returns the app's variables for one deployment.
+func variables(app *config.App, ref *apppb.Ref, deployment string) []*configpb.Change {
+	scope := &configpb.Scope{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace(), Deployment: deployment}
+	var changes []*configpb.Change
+	for name, value := range app.Env {
+		changes = append(changes, &configpb.Change{Scope: scope, Name: name, Value: value})
+	}
+	for _, file := range app.Files {
+		changes = append(changes, &configpb.Change{
+			Scope: scope, Name: file.Name, Value: file.Content, File: &configpb.File{Path: file.Path, Mode: file.Mode, Owner: file.Owner},
+		})
+	}
+	return changes
+}
+
+// policyOf converts a policy for the cluster.
+func policyOf(p *config.Policy) *configpb.Policy {
+	return &configpb.Policy{
+		Reload:         config.ParseReload(p.Reload),
+		Signal:         p.Signal,
+		MaxUnavailable: p.MaxUnavailable,
+	}
+}

@@ -1,0 +1,107 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/api/hostnamepb"
+	"waypoint/errs"
+	"waypoint/plugin"
+	"waypoint/protocol"
+)
+
+// deployment acts on the instances of a recorded deployment, for any stage.
+type deployment struct {
+	*operation
+	row *deploymentpb.Deployment
+}
+
+func (o *operation) deployment(row *deploymentpb.Deployment) deployment { return deployment{o, row} }
+
+// describe identifies the deployment to its platform.
+func (d deployment) describe() *plugin.Deployment {
+	return &plugin.Deployment{App: d.appOf(d.row.GetApp()), ID: d.row.GetId(), Sequence: d.row.GetSequence(), Data: d.row.GetData()}
+}
+
+// here reports whether this machine can act on the deployment.
+func (d deployment) here() bool {
+	return d.row.GetHost() == "" || d.row.GetHost() == d.config.Host
+}
+
+// suspender returns the platform of the deployment if that stops instances which do not serve,
+// otherwise nil.
+func (d deployment) suspender() plugin.Suspender {
+	platform, err := d.config.Plugins.Platform(d.row.GetPlugin())
+	if err != nil {
+		return nil // this runner is older than the one that has deployed it
+	}
+	found, _ := platform.(plugin.Suspender)
+	return found
+}
+
+// start starts the missing instances of the deployment on this host.
+func (d deployment) start(ctx context.Context) error {
+	platform, err := d.config.Plugins.Platform(d.row.GetPlugin())
+	if err != nil {
+		return err
+	}
+	restorer, ok := platform.(plugin.Restorer)
+	if !ok || !d.here() {
+		return errs.New(errs.Invalid, "the instances of v%d cannot be started on this host: use a runner on host %s", d.row.GetSequence(), d.row.GetHost())
+	}
+	req := &plugin.RestoreRequest{Deployment: *d.describe(), Output: d.attempt}
+	if addrs := d.attempt.runner.servers.Load(); addrs != nil {
+		req.ServerAddrs = *addrs
+	}
+	if err := restorer.Restore(ctx, req); err != nil {
+		return fmt.Errorf("start the instances of v%d: %w", d.row.GetSequence(), err)
+	}
+	return nil
+}
+
+// startAgain starts the instances of the serving deployment that were stopped for another one.
+func (d deployment) startAgain(ctx context.Context) {
+	if err := d.start(ctx); err != nil {
+		d.printf("v%d does not run: %v\n", d.row.GetSequence(), err)
+		return
+	}
+	d.printf("v%d runs again\n", d.row.GetSequence())
+}
+
+// drain waits until the URL service has no more requests at the instances of the deployment
+// that is to be destroyed. It does not wait for the one that serves, because that gets new
+// ones all the time.
+func (d deployment) drain(ctx context.Context) {
+	if !d.row.GetEntrypoint() || d.row.GetService().GetWorker() {
+		return
+	}
+	answer, err := hostnamepb.NewHostnameServiceClient(d.config.Client.Conn()).Drain(ctx, &hostnamepb.DrainRequest{DeploymentId: d.row.GetId()})
+	switch {
+	case errs.Is(err, errs.Conflict): // it serves
+	case err != nil:
+		d.printf("v%d: cannot wait for its requests to end: %v\n", d.row.GetSequence(), err)
+	case answer.GetRequests() > 0:
+		d.printf("v%d: %d requests have not ended within %s\n", d.row.GetSequence(), answer.GetRequests(), protocol.DrainTimeout)
+	}
+}
+
+// destroy removes the instances and records that.
+func (d deployment) destroy(ctx context.Context) error {
+	platform, err := d.config.Plugins.Platform(d.row.GetPlugin())
+	if err != nil {
+		return err
+	}
+	d.drain(ctx)
+	if err := platform.Destroy(ctx, &plugin.DestroyRequest{Deployment: *d.describe(), Output: d.attempt}); err != nil {
+		return err
+	}
+	recorded, cancel := recording(ctx)
+	defer cancel()
+	_, err = d.deployments.DestroyDeployment(recorded, &deploymentpb.DestroyDeploymentRequest{Id: d.row.GetId(), Fence: d.fence})
+	if err != nil {
+		return fmt.Errorf("record that it is destroyed: %w", err)
+	}
+	d.printf("destroyed v%d of %s\n", d.row.GetSequence(), d.row.GetApp().GetApp())
+	return nil
+}

@@ -1,0 +1,9 @@
+package runner
+
+import "time"
+
+// SetReleaseWait changes how long a release waits for instances that are not ready.
+func (c *Config) SetReleaseWait(d time.Duration) { c.releaseWait = d }
+
+// SetAge changes how long ago the file was evaluated.
+func (p *Project) SetAge(age time.Duration) { p.loaded = time.Now().Add(-age) }

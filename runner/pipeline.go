@@ -1,0 +1,183 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"waypoint/api/apppb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/config"
+	"waypoint/errs"
+	"waypoint/plugin"
+	"waypoint/plugin/child"
+)
+
+// pipeline runs the operations that need the project file: build, deploy, release and up.
+type pipeline struct {
+	*operation
+	folder  *projectFolder
+	project *config.Project
+	known   plugin.KnownVolumes
+}
+
+func (p *pipeline) run(ctx context.Context) (err error) {
+	if file := p.config.Project; file.validFor(p.attempt) {
+		p.folder, p.project = file.folder, file.project
+	} else {
+		if p.folder, err = (fetchStage{p.operation}).run(ctx); err != nil {
+			return err
+		}
+		defer fetchStage{p.operation}.remove(p.folder)
+		if p.folder.unchanged {
+			return nil
+		}
+		if p.project, err = p.folder.load(p.spec, p.attempt.stored); err != nil {
+			return err
+		}
+		defer p.project.Close()
+	}
+	p.setSecrets(p.project.Secrets)
+	apps, err := p.apps()
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(Check(apps, p.config.Plugins)...); err != nil {
+		return err
+	}
+	if err := p.register(ctx); err != nil {
+		return err
+	}
+	for _, app := range apps {
+		if err := (appPipeline{p, app}).run(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// apps returns the apps of the job from the project file.
+func (p *pipeline) apps() ([]*config.App, error) {
+	if p.project.Name != p.spec.GetProject() {
+		return nil, errs.New(errs.Invalid, "%s belongs to project %q, but the job is for %q", p.project.Path, p.project.Name, p.spec.GetProject())
+	}
+	name := p.spec.GetApp()
+	if name == "" {
+		return p.project.Apps, nil
+	}
+	app := p.project.App(name)
+	if app == nil {
+		return nil, errs.New(errs.Invalid, "%s has no app %q; its apps: %v", p.project.Path, name, p.project.Names())
+	}
+	return []*config.App{app}, nil
+}
+
+// register applies the project if its file has apps that the cluster does not know, as after a
+// new commit, and notes the volumes of the workspace.
+func (p *pipeline) register(ctx context.Context) error {
+	known := p.attempt.registration
+	volumes, recorded := known.GetVolumes(), known.GetRecordsVolumes()
+	if slices.ContainsFunc(p.project.Names(), func(app string) bool { return !slices.Contains(known.GetApps(), app) }) {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		answer, err := p.projects.ApplyProject(ctx, &projectpb.ApplyProjectRequest{Name: p.project.Name, Apps: p.project.Names()})
+		if err != nil {
+			return fmt.Errorf("register the project: %w", err)
+		}
+		volumes, recorded = answer.GetProject().GetVolumes(), answer.GetRecordsVolumes()
+	}
+	p.known = plugin.KnownVolumes{Recorded: recorded, Here: p.spec.GetVolumesHere()}
+	for _, v := range volumes {
+		if v.GetWorkspace() == p.project.Workspace {
+			p.known.Volumes = append(p.known.Volumes, plugin.Volume{Name: v.GetName(), Source: v.GetSource(), Host: v.GetHost(), Machine: v.GetMachine()})
+		}
+	}
+	return nil
+}
+
+// appPipeline runs the stages of one app.
+type appPipeline struct {
+	*pipeline
+	app *config.App
+}
+
+func (p appPipeline) run(ctx context.Context) error {
+	switch p.spec.GetOperation() {
+	case jobpb.Operation_OPERATION_BUILD:
+		if p.app.Build == nil {
+			return p.skip("build", "not in the project file")
+		}
+		_, err := buildStage{p}.run(ctx)
+		return err
+	case jobpb.Operation_OPERATION_DEPLOY:
+		if p.app.Deploy == nil {
+			return p.skip("deploy", "not in the project file")
+		}
+		_, err := (&deployStage{appPipeline: p}).run(ctx, nil)
+		return err
+	case jobpb.Operation_OPERATION_RELEASE:
+		return releaseStage{p}.run(ctx, nil)
+	case jobpb.Operation_OPERATION_UP:
+		return p.up(ctx)
+	}
+	return errs.New(errs.Unimplemented, "this runner does not support the operation %s; upgrade it", p.spec.GetOperation())
+}
+
+// up builds, deploys and releases the app.
+func (p appPipeline) up(ctx context.Context) error {
+	if p.app.Build == nil && p.app.Deploy == nil {
+		return p.skip("build", "not in the project file")
+	}
+	artifact, err := buildStage{p}.run(ctx)
+	if err != nil || p.app.Deploy == nil {
+		return err
+	}
+	deploy := &deployStage{appPipeline: p}
+	d, err := deploy.run(ctx, artifact)
+	if err != nil || d == nil {
+		return err
+	}
+	if err = (releaseStage{p}).run(ctx, d); err != nil {
+		deploy.discardUnreleased(ctx, d)
+	}
+	return err
+}
+
+// skip reports a skipped stage.
+func (p appPipeline) skip(name, why string) error {
+	p.update(name, p.app.Name, jobpb.StageState_STAGE_STATE_SKIPPED, why)
+	p.printf("==> %s %s: skipped, %s\n", name, p.app.Name, why)
+	return nil
+}
+
+// hooks runs the hooks before or after a stage.
+func (p appPipeline) hooks(ctx context.Context, stage *config.Stage, when config.When) error {
+	for _, hook := range stage.HooksAt(when) {
+		p.printf("hook %s: %q\n", when, hook.Command)
+		err := child.Run(ctx, child.Command{Args: hook.Command, Dir: p.app.Dir, Output: p.attempt})
+		switch {
+		case err == nil:
+		case hook.Continue && ctx.Err() == nil:
+			p.printf("hook failed, continuing: %v\n", err)
+		default:
+			return fmt.Errorf("hook %s: %w", when, err)
+		}
+	}
+	return nil
+}
+
+func (p appPipeline) ref() *apppb.Ref {
+	return &apppb.Ref{Project: p.project.Name, App: p.app.Name, Workspace: p.project.Workspace}
+}
+
+// pluginApp describes the app to plugins.
+func (p appPipeline) pluginApp() plugin.App {
+	a := p.appOf(p.ref())
+	a.Dir, a.Temporary = p.app.Dir, p.folder.temp != nil
+	if s := p.folder.source; s != nil {
+		a.Source = &plugin.Source{URL: s.GetUrl(), Ref: s.GetRef(), Commit: s.GetCommit(), Path: s.GetPath(), Modified: s.GetModified()}
+	}
+	return a
+}

@@ -1,0 +1,44 @@
+package runner
+
+import (
+	"context"
+	"time"
+
+	"waypoint/api/jobpb"
+	"waypoint/config"
+)
+
+// maxProjectAge is how long a Project stays valid. While a job waits for another one, its folder
+// may change, and the file and the commit must be those of what is built.
+const maxProjectAge = 2 * time.Second
+
+// Project is a project file that is evaluated before its job is submitted, so that mistakes
+// need no job. See Config.Project.
+type Project struct {
+	folder  *projectFolder
+	project *config.Project
+	loaded  time.Time
+}
+
+// LoadProject evaluates the project file in the folder of a job on this machine. Its errors are
+// those of config.LoadProject. Call Close when the runner has stopped.
+func LoadProject(ctx context.Context, spec *jobpb.Spec) (*Project, error) {
+	folder, err := localFolder(ctx, spec)
+	if err != nil {
+		return nil, err
+	}
+	project, err := folder.load(spec, nil)
+	if err != nil {
+		return nil, err
+	}
+	return &Project{folder: folder, project: project, loaded: time.Now()}, nil
+}
+
+// Close deletes the results of the file's templates.
+func (p *Project) Close() error { return p.project.Close() }
+
+// validFor reports whether an attempt would get the same from the file. Only attempts get the
+// values that the cluster has for variables.
+func (p *Project) validFor(a *attempt) bool {
+	return p != nil && len(a.stored) == 0 && time.Since(p.loaded) < maxProjectAge
+}
