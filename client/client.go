@@ -58,7 +58,7 @@ type Client struct {
 	tls           *tls.Config
 	creds         credentials.TransportCredentials
 	endpoints     *endpoints
-	session       session
+	observed      observed
 	tuning        tuning
 	rebalanced    chan struct{}
 	dialing       chan struct{}      // holds a token while somebody connects
@@ -78,7 +78,7 @@ type Client struct {
 type tuning struct {
 	connect time.Duration // to one address, including the first call
 	stagger time.Duration // until the next address is dialed beside a slow one
-	attempt time.Duration // for the first attempt of a unary call; doubles with each
+	try     time.Duration // for the first try of a unary call; doubles with each
 	unary   time.Duration // for a unary call whose context has no deadline
 	longest time.Duration // for any unary call, half of dedupeWindow
 	refresh time.Duration // between two looks at the servers of the cluster
@@ -88,7 +88,7 @@ func defaultTuning() tuning {
 	return tuning{
 		connect: 2 * time.Second,
 		stagger: 250 * time.Millisecond,
-		attempt: 4 * time.Second,
+		try:     4 * time.Second,
 		unary:   15 * time.Second,
 		longest: 5 * time.Minute,
 		refresh: time.Minute,

@@ -105,7 +105,7 @@ func TestClientLeavesAKilledNode(t *testing.T) {
 	cert := ca.certificate(t, "server.c1")
 	a, b := startNode(t, cert), startNode(t, cert)
 	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.pin()})
-	c.tuning.attempt, c.tuning.unary = time.Hour, 30*time.Second // it does not wait for them
+	c.tuning.try, c.tuning.unary = time.Hour, 30*time.Second // it does not wait for them
 	entered := make(chan struct{}, 1)
 	a.set(func() {
 		a.answer = func(ctx context.Context, _ string) error {
@@ -170,7 +170,7 @@ func TestOutcomeIsUnknownWhenTheCallWasLost(t *testing.T) {
 	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.pin()})
 	_, err := call(t.Context(), c)
 	check(t, err)
-	c.tuning.attempt, c.tuning.unary = 50*time.Millisecond, 2*time.Second
+	c.tuning.try, c.tuning.unary = 50*time.Millisecond, 2*time.Second
 	n.set(func() {
 		n.answer = func(ctx context.Context, _ string) error { <-ctx.Done(); return ctx.Err() }
 	})
@@ -305,7 +305,7 @@ func TestCallRefusedForOurClockIsRepeated(t *testing.T) {
 	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.pin()})
 	_, err := call(t.Context(), c)
 	check(t, err)
-	c.session.time = time.Now() // the servers' time jumps
+	c.observed.time = time.Now() // the servers' time jumps
 	_, err = call(t.Context(), c)
 	check(t, err)
 }
@@ -336,7 +336,7 @@ func TestBrokenStreamIsUnavailableAndReopensElsewhere(t *testing.T) {
 	if at != a.addr {
 		t.Fatalf("opened on %s", at)
 	}
-	if got := c.session.header(); got != "01A/4" {
+	if got := c.observed.header(); got != "01A/4" {
 		t.Fatalf("index %q", got)
 	}
 	a.kill()

@@ -160,7 +160,7 @@ func (c *Client) firstCall(ctx context.Context, cc *grpc.ClientConn, transport *
 	sent := time.Now()
 	got, err := versionpb.NewVersionClient(cc).Get(c.outgoing(ctx, ""), &versionpb.GetRequest{},
 		grpc.Header(&header), grpc.Trailer(&trailer))
-	c.session.learn(header, sent, time.Now())
+	c.observed.learn(header, sent, time.Now())
 	switch {
 	case err == nil, status.Code(err) == codes.Unimplemented:
 		return got, nil // a server without that service has answered too

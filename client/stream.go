@@ -22,7 +22,7 @@ func (n conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method strin
 	if node := affinity.get(); node != nil {
 		return n.c.openBeside(ctx, node, desc, method, id, opts)
 	}
-	for attempts := n.c.endpoints.count(); ; attempts-- {
+	for tries := n.c.endpoints.count(); ; tries-- {
 		node, err := n.c.acquire(ctx)
 		if err != nil {
 			return nil, toErrs(err)
@@ -38,7 +38,7 @@ func (n conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method strin
 			return nil, err
 		}
 		n.c.fail(node, err.Error())
-		if attempts <= 1 || ctx.Err() != nil {
+		if tries <= 1 || ctx.Err() != nil {
 			return nil, errs.New(errs.Unavailable, "open a stream: %s", n.c.endpoints.summary())
 		}
 	}
@@ -92,7 +92,7 @@ func (s *stream) RecvMsg(m any) error {
 	s.readHeader.Do(func() {
 		if md, headerErr := s.Header(); headerErr == nil {
 			// The server may have sent it long ago, so its time is useless.
-			s.c.session.learn(withoutTime(md), s.opened, s.opened)
+			s.c.observed.learn(withoutTime(md), s.opened, s.opened)
 		}
 	})
 	switch {
@@ -128,7 +128,7 @@ func (s *stream) CloseSend() error {
 }
 
 func (s *stream) end() {
-	s.c.session.learn(withoutTime(s.Trailer()), s.opened, s.opened)
+	s.c.observed.learn(withoutTime(s.Trailer()), s.opened, s.opened)
 	s.release()
 }
 

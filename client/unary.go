@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	minPause = 50 * time.Millisecond // between two attempts of a unary call
+	minPause = 50 * time.Millisecond // between two tries of a unary call
 	maxPause = time.Second
 
 	// dedupeWindow is how long servers remember a request id. They refuse a request
@@ -43,7 +43,7 @@ func (n conn) invoke(ctx context.Context, method string, args, reply any, opts .
 	u.id, u.callersID = n.c.requestID(ctx)
 	pause := backoff.New(minPause, maxPause)
 	for {
-		err, retry := u.attempt(limit)
+		err, retry := u.try(limit)
 		if !retry {
 			return err
 		}
@@ -61,7 +61,7 @@ func (c *Client) limit(ctx context.Context) (context.Context, context.CancelFunc
 	return context.WithTimeout(ctx, c.tuning.longest)
 }
 
-// unary is a unary call with all its attempts.
+// unary is a unary call with all its tries.
 type unary struct {
 	c           *Client
 	method      string
@@ -71,30 +71,30 @@ type unary struct {
 	id         string
 	callersID  bool   // the caller chose the id
 	idReplaced bool   // because our clock was wrong
-	attempts   uint   // that reached a node
+	tries      uint   // that reached a node
 	unanswered string // a node that received the call and did not answer
 	refusal    error  // last answer of a node that could not carry out the call
 }
 
-// attempt makes one attempt. It returns retry if the error is no definite answer.
-func (u *unary) attempt(ctx context.Context) (err error, retry bool) {
+// try makes one try. It returns retry if the error is no definite answer.
+func (u *unary) try(ctx context.Context) (err error, retry bool) {
 	node, err := u.c.acquire(ctx)
 	if err != nil {
 		err = toErrs(err)
 		return err, ctx.Err() != nil || errs.Is(err, errs.Unavailable)
 	}
 	defer node.release()
-	attempt, cancel := context.WithTimeout(ctx, u.c.tuning.attempt<<min(u.attempts, 6))
+	try, cancel := context.WithTimeout(ctx, u.c.tuning.try<<min(u.tries, 6))
 	defer cancel()
-	u.attempts++
+	u.tries++
 
 	var header, trailer metadata.MD
 	opts := append([]grpc.CallOption{grpc.Header(&header), grpc.Trailer(&trailer)}, u.opts...)
 	sent := time.Now()
-	err = node.cc.Invoke(u.c.outgoing(attempt, u.id), u.method, u.args, u.reply, opts...)
+	err = node.cc.Invoke(u.c.outgoing(try, u.id), u.method, u.args, u.reply, opts...)
 	received := time.Now()
-	u.c.session.learn(header, sent, received)
-	u.c.session.learn(trailer, sent, received)
+	u.c.observed.learn(header, sent, received)
+	u.c.observed.learn(trailer, sent, received)
 	if err == nil {
 		return nil, false
 	}
@@ -102,11 +102,11 @@ func (u *unary) attempt(ctx context.Context) (err error, retry bool) {
 		u.refusal = errs.FromStatus(err)
 		return u.refusal, true
 	}
-	return u.classify(ctx, attempt, node, err)
+	return u.classify(ctx, try, node, err)
 }
 
-// classify decides what the error of an attempt means.
-func (u *unary) classify(ctx, attempt context.Context, node *nodeConn, err error) (result error, retry bool) {
+// classify decides what the error of a try means.
+func (u *unary) classify(ctx, try context.Context, node *nodeConn, err error) (result error, retry bool) {
 	answered, kind := errs.Answered(err), errs.KindOf(err)
 	err = errs.FromStatus(err)
 	// A node whose work was cut off by our deadline or by its own shutdown may say so
@@ -116,7 +116,7 @@ func (u *unary) classify(ctx, attempt context.Context, node *nodeConn, err error
 	case indefinite && ctx.Err() != nil:
 		u.unanswered = node.addr
 		return err, true
-	case indefinite && (attempt.Err() != nil || kind == errs.Deadline):
+	case indefinite && (try.Err() != nil || kind == errs.Deadline):
 		u.unanswered = node.addr
 		u.c.fail(node, "no answer in time")
 		return err, true
@@ -135,7 +135,7 @@ func (u *unary) classify(ctx, attempt context.Context, node *nodeConn, err error
 		return err, true
 	case u.refusedForClock(kind):
 		u.idReplaced = true
-		u.id = ids.At(u.c.session.now())
+		u.id = ids.At(u.c.observed.now())
 		return err, true
 	default:
 		return err, false
@@ -145,7 +145,7 @@ func (u *unary) classify(ctx, attempt context.Context, node *nodeConn, err error
 // expired reports whether the servers have forgotten the request id.
 func (u *unary) expired() bool {
 	created, err := ids.Time(u.id)
-	return err != nil || u.c.session.now().Sub(created) > dedupeWindow
+	return err != nil || u.c.observed.now().Sub(created) > dedupeWindow
 }
 
 // refusedForClock reports whether the servers refused the request id only because our
@@ -158,13 +158,13 @@ func (u *unary) refusedForClock(kind errs.Kind) bool {
 	if err != nil {
 		return false
 	}
-	age := u.c.session.now().Sub(created)
+	age := u.c.observed.now().Sub(created)
 	return kind == errs.OutcomeUnknown && age > dedupeWindow ||
 		kind == errs.Invalid && age < -dedupeWindow/2
 }
 
 // timeoutError returns the error of a call that ran out of time; err is that of the
-// last attempt.
+// last try.
 func (u *unary) timeoutError(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled):

@@ -18,7 +18,7 @@ func destroyCommand() *Command {
 	var chosen []string
 	f.List(&chosen, "deployment", f.known(deploymentVersions), "only this `deployment`: a version like v3, or an ID; may be repeated")
 	approve := f.autoApprove()
-	o := f.operation()
+	o := f.job()
 	return &Command{
 		Synopsis: "Destroy deployments and their instances",
 		Help: `Without -deployment it destroys all deployments of the project (or -app) in the workspace. It keeps records, artifacts and configuration.
@@ -102,7 +102,7 @@ type destroyGroup struct{ host, plugin string }
 
 // destroy submits one job for each host and platform. The project file, which names
 // the platform, may no longer exist.
-func (o *operation) destroy(ctx context.Context, env *Env, cc Conn, sel *selection, targets []*deploymentpb.Deployment) error {
+func (o *jobFlags) destroy(ctx context.Context, env *Env, cc Conn, sel *selection, targets []*deploymentpb.Deployment) error {
 	var order []destroyGroup
 	parts := map[destroyGroup][]string{}
 	for _, d := range targets {

@@ -24,7 +24,7 @@ const sendTries = 5
 
 // chooseSource decides where a remote job gets the project from. The repository is used if the user
 // asks for it or selects the project by name, and the directory otherwise.
-func (o *operation) chooseSource(ctx context.Context, cc Conn, sel *selection, spec *jobpb.Spec) error {
+func (o *jobFlags) chooseSource(ctx context.Context, cc Conn, sel *selection, spec *jobpb.Spec) error {
 	o.sends = o.remote && o.folder == ""
 	if !o.sends || o.ref == "" && sel.file != nil && !o.scope.byName() {
 		return nil
@@ -54,7 +54,7 @@ func (o *operation) chooseSource(ctx context.Context, cc Conn, sel *selection, s
 }
 
 // sendFolder sends the project's folder to the cluster, for a job on another machine.
-func (o *operation) sendFolder(ctx context.Context, env *Env, cc Conn, sel *selection, spec *jobpb.Spec) error {
+func (o *jobFlags) sendFolder(ctx context.Context, env *Env, cc Conn, sel *selection, spec *jobpb.Spec) error {
 	from, err := folder.Read(ctx, sel.file.Dir)
 	if err != nil {
 		return err

@@ -19,8 +19,8 @@ import (
 	"waypoint/runner"
 )
 
-// operation holds the flags of a command that submits a job and waits for it.
-type operation struct {
+// jobFlags holds the flags of a command that submits a job and waits for it.
+type jobFlags struct {
 	scope      *scope
 	conn       *connection
 	log        *logging
@@ -40,17 +40,17 @@ const operationHelp = `By default the job runs on this machine, in the project's
 
 With -remote the job runs on one of the cluster's runners ("waypoint runner agent"). The project's directory is sent to it, without .git and what .dockerignore and Git leave out; files that have not changed are not sent again. With -project=NAME or -ref, the runner takes the project from its Git repository instead (see "waypoint project apply"), and with -folder from a directory on its host. Ctrl-C leaves the job running.`
 
-// projectOperation is operation for a command that newer runs can replace.
-func (f *flags) projectOperation() *operation {
-	o := f.operation()
+// projectJob is job for a command that newer runs can replace.
+func (f *flags) projectJob() *jobFlags {
+	o := f.job()
 	f.group = commandFlags
 	f.Bool(&o.supersede, "supersede", "cancel queued jobs whose work this one includes")
 	f.String(&o.ref, "ref", "", complete.PredictAnything, "with -remote: use this `branch`, tag or commit of the project's Git repository; default: the branch that the workspace follows")
 	return o
 }
 
-func (f *flags) operation() *operation {
-	o := &operation{}
+func (f *flags) job() *jobFlags {
+	o := &jobFlags{}
 	o.scope = f.scope("only this `app`; default: all apps of the project", "the `workspace`; default: \"default\"")
 	f.List(&o.scope.vars, "var", complete.PredictAnything, "`name=value` for a variable of the project file; may be repeated")
 	f.List(&o.scope.varFiles, "var-file", complete.PredictFiles("*"), "`file` with name = value lines; may be repeated")
@@ -66,7 +66,7 @@ func (f *flags) operation() *operation {
 }
 
 // spec returns the job without the fields that only some operations have.
-func (o *operation) spec(env *Env, op jobpb.Operation, sel *selection) (*jobpb.Spec, error) {
+func (o *jobFlags) spec(env *Env, op jobpb.Operation, sel *selection) (*jobpb.Spec, error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (o *operation) spec(env *Env, op jobpb.Operation, sel *selection) (*jobpb.S
 	return spec, err
 }
 
-func (o *operation) check() error {
+func (o *jobFlags) check() error {
 	if o.remote {
 		return nil
 	}
@@ -106,7 +106,7 @@ func (o *operation) check() error {
 // checkFile evaluates the project file to report a mistake before submitting, and keeps the
 // result for a local runner. It cannot check a file on another host. It returns the variables for
 // which only the cluster may have a value.
-func (o *operation) checkFile(ctx context.Context, env *Env, sel *selection, spec *jobpb.Spec) (missing []string, err error) {
+func (o *jobFlags) checkFile(ctx context.Context, env *Env, sel *selection, spec *jobpb.Spec) (missing []string, err error) {
 	if o.folder != "" || spec.GetSource() != nil {
 		return nil, nil
 	}
@@ -137,7 +137,7 @@ func (o *operation) checkFile(ctx context.Context, env *Env, sel *selection, spe
 
 // submit registers the project, starts a local runner unless the job is remote,
 // submits the job and waits until it has ended.
-func (o *operation) submit(ctx context.Context, env *Env, cc Conn, sel *selection, spec *jobpb.Spec) error {
+func (o *jobFlags) submit(ctx context.Context, env *Env, cc Conn, sel *selection, spec *jobpb.Spec) error {
 	submitCtx, stop := env.interruptible(ctx, jobSignals()...)
 	stopOnce := sync.OnceFunc(stop)
 	defer stopOnce()
@@ -191,7 +191,7 @@ func (o *operation) submit(ctx context.Context, env *Env, cc Conn, sel *selectio
 	return showURLs(env.Stdout, status.GetApps())
 }
 
-func (o *operation) follow(ctx context.Context, env *Env, w *jobView) error {
+func (o *jobFlags) follow(ctx context.Context, env *Env, w *jobView) error {
 	began := env.Now()
 	job, err := w.run(ctx)
 	if err != nil {
@@ -208,7 +208,7 @@ func (o *operation) follow(ctx context.Context, env *Env, w *jobView) error {
 	return err
 }
 
-func (o *operation) detached(env *Env, reply *jobpb.SubmitResponse) error {
+func (o *jobFlags) detached(env *Env, reply *jobpb.SubmitResponse) error {
 	if o.conn.json {
 		return output.Message(env.Stdout, reply)
 	}
@@ -242,7 +242,7 @@ type localRunner struct {
 
 // startRunner starts a runner that runs until stop is called or ctx ends, and waits
 // until it is connected or startCtx ends.
-func (o *operation) startRunner(startCtx, ctx context.Context, env *Env) (*localRunner, error) {
+func (o *jobFlags) startRunner(startCtx, ctx context.Context, env *Env) (*localRunner, error) {
 	logger, err := o.log.logger(env, "runner")
 	if err != nil {
 		return nil, err
@@ -293,8 +293,8 @@ func unknownDeployment(text string) error {
 	return errs.New(errs.NotFound, "no deployment %s; list deployments with \"waypoint deployment list\"", text)
 }
 
-// on returns the operation for something that exists only on one host; "": on any.
-func (o *operation) on(env *Env, host string) *operation {
+// on returns the flags for something that exists only on one host; "": on any.
+func (o *jobFlags) on(env *Env, host string) *jobFlags {
 	here := *o
 	if host != "" && (o.remote || host != env.Host) {
 		here.remote, here.host = true, host

@@ -8,7 +8,7 @@ import (
 
 func rollbackCommand() *Command {
 	f := newFlags()
-	o := f.operation()
+	o := f.job()
 	return &Command{
 		Synopsis: "Go back to the deployment released before",
 		Help: `It releases, for each app of the project (or -app), the newest deployment that was released before and is older than the serving one. That deployment still runs, or its containers are started again, with the configuration from its own project file, so this takes seconds.

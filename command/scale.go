@@ -15,7 +15,7 @@ import (
 func scaleCommand() *Command {
 	f := newFlags()
 	approve := f.autoApprove()
-	o := f.operation()
+	o := f.job()
 	return &Command{
 		Synopsis: "Change the number of instances of apps",
 		Args:     "APP=NUMBER...",
@@ -77,7 +77,7 @@ func parseScale(args []string) ([]scaleTarget, error) {
 }
 
 // scale submits a job for the app's deployment, on the host on which its instances run.
-func (o *operation) scale(ctx context.Context, env *Env, cc Conn, sel selection, target scaleTarget, approve *approveFlag) error {
+func (o *jobFlags) scale(ctx context.Context, env *Env, cc Conn, sel selection, target scaleTarget, approve *approveFlag) error {
 	sel.app, sel.file = target.app, nil // the job needs no project file
 	reply, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: sel.ref()})
 	if err != nil {

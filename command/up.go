@@ -24,9 +24,9 @@ func volumesHereFlag(f *flags, p *bool) {
 	f.Bool(p, "volumes-here", "use the volumes of the machine that deploys, and new, empty ones, although another machine has those of the project")
 }
 
-// projectJob returns the Run function of an operation on a project; complete sets
+// run returns the Run function of an operation on a project; complete sets
 // the fields that only this operation has.
-func (o *operation) projectJob(op jobpb.Operation, complete func(ctx context.Context, cc Conn, sel *selection, spec *jobpb.Spec) error) func(context.Context, *Env, []string) error {
+func (o *jobFlags) run(op jobpb.Operation, complete func(ctx context.Context, cc Conn, sel *selection, spec *jobpb.Spec) error) func(context.Context, *Env, []string) error {
 	return func(ctx context.Context, env *Env, args []string) error {
 		if err := noArgs(args); err != nil {
 			return err
@@ -72,7 +72,7 @@ func upCommand() *Command {
 	keepFailedFlag(f, &keep)
 	volumesHereFlag(f, &here)
 	forceFlag(f, &force)
-	o := f.projectOperation()
+	o := f.projectJob()
 	return &Command{
 		Synopsis: "Build, deploy and release the project's apps",
 		Help:     readyHelp + "\n\n" + operationHelp,
@@ -82,7 +82,7 @@ func upCommand() *Command {
 			waypoint up -remote -project=shop -ref=v1.2`,
 		Flags:   f,
 		Signals: true,
-		Run: o.projectJob(jobpb.Operation_OPERATION_UP, func(_ context.Context, _ Conn, _ *selection, spec *jobpb.Spec) error {
+		Run: o.run(jobpb.Operation_OPERATION_UP, func(_ context.Context, _ Conn, _ *selection, spec *jobpb.Spec) error {
 			spec.PruneRetain, spec.KeepFailed, spec.VolumesHere, spec.Force = uint32(retain), keep, here, force
 			return nil
 		}),
@@ -96,14 +96,14 @@ An app that must stop before its new version can start, because both use a volum
 
 func buildCommand() *Command {
 	f := newFlags()
-	o := f.projectOperation()
+	o := f.projectJob()
 	return &Command{
 		Synopsis: "Build the project's apps",
 		Help:     "It builds and pushes artifacts, which \"waypoint deploy\" can deploy.\n\n" + operationHelp,
 		Examples: `waypoint build -app=web`,
 		Flags:    f,
 		Signals:  true,
-		Run:      o.projectJob(jobpb.Operation_OPERATION_BUILD, func(context.Context, Conn, *selection, *jobpb.Spec) error { return nil }),
+		Run:      o.run(jobpb.Operation_OPERATION_BUILD, func(context.Context, Conn, *selection, *jobpb.Spec) error { return nil }),
 	}
 }
 
@@ -115,14 +115,14 @@ func deployCommand() *Command {
 	volumesHereFlag(f, &here)
 	forceFlag(f, &force)
 	f.String(&artifact, "artifact", "", complete.PredictAnything, "the artifact with this `ID` from \"waypoint build list\"; default: the latest")
-	o := f.projectOperation()
+	o := f.projectJob()
 	return &Command{
 		Synopsis: "Deploy the latest build",
 		Help:     "The new deployment runs next to existing ones. It gets traffic after \"waypoint release\". The command fails if the instances do not become ready, and destroys them.\n\n" + operationHelp,
 		Examples: `waypoint deploy -app=web`,
 		Flags:    f,
 		Signals:  true,
-		Run: o.projectJob(jobpb.Operation_OPERATION_DEPLOY, func(_ context.Context, _ Conn, sel *selection, spec *jobpb.Spec) error {
+		Run: o.run(jobpb.Operation_OPERATION_DEPLOY, func(_ context.Context, _ Conn, sel *selection, spec *jobpb.Spec) error {
 			spec.KeepFailed, spec.VolumesHere, spec.Force = keep, here, force
 			if artifact == "" {
 				return nil
@@ -147,7 +147,7 @@ func releaseCommand() *Command {
 	var retain uint
 	deploymentFlag(f, &deployment)
 	f.retain(&retain)
-	o := f.projectOperation()
+	o := f.projectJob()
 	return &Command{
 		Synopsis: "Release the latest deployment",
 		Help:     "A release directs the app's traffic to a deployment. To roll back, release an older one.\n\n" + operationHelp,
@@ -155,7 +155,7 @@ func releaseCommand() *Command {
 			waypoint release -app=web -deployment=v3`,
 		Flags:   f,
 		Signals: true,
-		Run: o.projectJob(jobpb.Operation_OPERATION_RELEASE, func(ctx context.Context, cc Conn, sel *selection, spec *jobpb.Spec) error {
+		Run: o.run(jobpb.Operation_OPERATION_RELEASE, func(ctx context.Context, cc Conn, sel *selection, spec *jobpb.Spec) error {
 			spec.PruneRetain = uint32(retain)
 			if deployment == "" {
 				return nil

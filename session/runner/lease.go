@@ -17,7 +17,7 @@ const (
 
 // queueRenewal queues a runner's renewal for the next message to the leader, in
 // place of an older one.
-func (r *Registry) queueRenewal(s *session, renew *runnerpb.Renew) {
+func (r *Registry) queueRenewal(s *attachment, renew *runnerpb.Renew) {
 	if len(renew.GetFences()) > maxSlots {
 		renew.Fences = renew.GetFences()[:maxSlots]
 	}
@@ -39,7 +39,7 @@ func (r *Registry) renew(ctx context.Context) error {
 		}
 		r.mu.Lock()
 		batch := r.renewals
-		r.renewals = map[*session]*runnerpb.Renew{}
+		r.renewals = map[*attachment]*runnerpb.Renew{}
 		r.mu.Unlock()
 		if r.renewBatch(ctx, batch) {
 			continue
@@ -57,7 +57,7 @@ func (r *Registry) renew(ctx context.Context) error {
 // requeueRenewals queues renewals again that were not answered, unless the runner
 // has sent a newer one. A lease counts from when the runner sent its renewal, so
 // a late answer is correct.
-func (r *Registry) requeueRenewals(batch map[*session]*runnerpb.Renew) {
+func (r *Registry) requeueRenewals(batch map[*attachment]*runnerpb.Renew) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for s, renew := range batch {
@@ -79,10 +79,10 @@ func (r *Registry) known(fences []*deploymentpb.Fence) []*deploymentpb.Fence {
 }
 
 // renewBatch sends one message and returns false if it was not answered.
-func (r *Registry) renewBatch(ctx context.Context, batch map[*session]*runnerpb.Renew) bool {
+func (r *Registry) renewBatch(ctx context.Context, batch map[*attachment]*runnerpb.Renew) bool {
 	var (
-		renewals []*nodepb.Renewal
-		sessions []*session
+		renewals    []*nodepb.Renewal
+		attachments []*attachment
 	)
 	for s, renew := range batch {
 		renew.Fences = r.known(renew.GetFences())
@@ -90,7 +90,7 @@ func (r *Registry) renewBatch(ctx context.Context, batch map[*session]*runnerpb.
 			renewals = append(renewals, &nodepb.Renewal{Fence: fence, RunnerId: s.row.GetId()})
 		}
 		if len(renew.GetFences()) > 0 {
-			sessions = append(sessions, s)
+			attachments = append(attachments, s)
 		}
 	}
 	if len(renewals) == 0 {
@@ -103,7 +103,7 @@ func (r *Registry) renewBatch(ctx context.Context, batch map[*session]*runnerpb.
 		r.cfg.Node.Logger.Debug("cannot renew leases", "count", len(renewals), "error", err)
 		return false
 	}
-	for _, s := range sessions {
+	for _, s := range attachments {
 		answer := &runnerpb.Renewed{Id: batch[s].GetId()}
 		for _, fence := range batch[s].GetFences() {
 			if granted[0] {

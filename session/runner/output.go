@@ -21,7 +21,7 @@ func (r *Registry) JobOutput(ctx context.Context, fence *deploymentpb.Fence, off
 	ctx, cancel := r.life.Bind(ctx)
 	defer cancel()
 	r.mu.Lock()
-	buf := r.outputs[attemptOf(fence)]
+	buf := r.outputs[keyOf(fence)]
 	r.mu.Unlock()
 	if buf == nil {
 		return errs.New(errs.NotFound, "attempt %d of job %s has no output on this node", fence.GetAttempt(), fence.GetJobId())
@@ -53,7 +53,7 @@ func (r *Registry) JobOutput(ctx context.Context, fence *deploymentpb.Fence, off
 }
 
 // output returns the buffer for the output of an attempt.
-func (r *Registry) output(a attempt) *headtail.Buffer {
+func (r *Registry) output(a workKey) *headtail.Buffer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	buf := r.outputs[a]

@@ -14,7 +14,7 @@ import (
 const reconcilePause = 100 * time.Millisecond
 
 // recordAttach records a runner that is attached.
-func (r *Registry) recordAttach(s *session) {
+func (r *Registry) recordAttach(s *attachment) {
 	r.recorder.Remove(s.row.GetId(), func(*commandpb.Command) bool { return true })
 	r.recorder.Add(s.row.GetId(), &commandpb.Command{Kind: &commandpb.Command_RunnerAttach{
 		RunnerAttach: &commandpb.RunnerAttach{Runner: s.row},

@@ -53,25 +53,25 @@ const maxSlots = 256
 type Registry struct {
 	cfg      Config
 	life     *attach.Lifetime
-	streams  *attach.Streams[*session]
+	streams  *attach.Streams[*attachment]
 	recorder *attach.Recorder
 	attached chan struct{} // holds a token when a runner has attached
 	renewing chan struct{} // holds a token while renewals wait
 
 	mu       sync.Mutex
-	outputs  map[attempt]*headtail.Buffer // of attempts that run on a runner here
-	renewals map[*session]*runnerpb.Renew
+	outputs  map[workKey]*headtail.Buffer // of attempts that run on a runner here
+	renewals map[*attachment]*runnerpb.Renew
 }
 
-// attempt names an attempt of a job.
-type attempt struct {
+// workKey identifies an attempt of a job.
+type workKey struct {
 	job    string
 	number uint32
 }
 
-func attemptOf(f *deploymentpb.Fence) attempt { return attempt{f.GetJobId(), f.GetAttempt()} }
+func keyOf(f *deploymentpb.Fence) workKey { return workKey{f.GetJobId(), f.GetAttempt()} }
 
-func (a attempt) fence() *deploymentpb.Fence {
+func (a workKey) fence() *deploymentpb.Fence {
 	return &deploymentpb.Fence{JobId: a.job, Attempt: a.number}
 }
 
@@ -83,12 +83,12 @@ func New(cfg Config) *Registry {
 	return &Registry{
 		cfg:      cfg,
 		life:     life,
-		streams:  attach.NewStreams[*session](),
+		streams:  attach.NewStreams[*attachment](),
 		recorder: attach.NewRecorder(cfg.Node, life),
 		attached: make(chan struct{}, 1),
 		renewing: make(chan struct{}, 1),
-		outputs:  map[attempt]*headtail.Buffer{},
-		renewals: map[*session]*runnerpb.Renew{},
+		outputs:  map[workKey]*headtail.Buffer{},
+		renewals: map[*attachment]*runnerpb.Renew{},
 	}
 }
 
@@ -110,8 +110,8 @@ func (r *Registry) moveWhileDrained(ctx context.Context) error {
 }
 
 // move returns a function that asks a runner to move to one of the servers.
-func move(reason string) func(s *session, servers []string) {
-	return func(s *session, servers []string) {
+func move(reason string) func(s *attachment, servers []string) {
+	return func(s *attachment, servers []string) {
 		s.push(&runnerpb.Down{Kind: &runnerpb.Down_Move{Move: &runnerpb.Move{Reason: reason, ServerAddrs: servers}}})
 	}
 }

@@ -23,9 +23,9 @@ const (
 )
 
 // work is an attempt that a runner works on, as far as its stream knows. Fields
-// are guarded by the session's mu.
+// are guarded by the attachment's mu.
 type work struct {
-	attempt
+	workKey
 	buf       *headtail.Buffer
 	verified  bool           // the state says that it is this runner's; until then reports wait
 	reports   []*runnerpb.Up // that wait for that
@@ -36,7 +36,7 @@ type work struct {
 // isOver reports whether an attempt has ended or was replaced by a newer one. It is
 // not over if the state does not have it yet: this node may lag behind the one
 // that handed it out.
-func isOver(job *jobpb.Job, a attempt) bool {
+func isOver(job *jobpb.Job, a workKey) bool {
 	return job.GetAttempt() > a.number ||
 		job.GetAttempt() == a.number && job.GetState() != jobpb.State_STATE_RUNNING
 }
@@ -66,7 +66,7 @@ func (r *Registry) handOut(ctx context.Context) error {
 
 // sync hands the runner the jobs that the state has assigned to it, and cancels
 // work that is not the runner's anymore.
-func (s *session) sync(tx *state.Tx, jobs []*jobpb.Job) {
+func (s *attachment) sync(tx *state.Tx, jobs []*jobpb.Job) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, job := range jobs {
@@ -84,11 +84,11 @@ func (s *session) sync(tx *state.Tx, jobs []*jobpb.Job) {
 
 // assign hands a running job to the runner, unless it works on that already. The
 // caller holds mu.
-func (s *session) assign(tx *state.Tx, job *jobpb.Job) {
-	a := attempt{job.GetId(), job.GetAttempt()}
+func (s *attachment) assign(tx *state.Tx, job *jobpb.Job) {
+	a := workKey{job.GetId(), job.GetAttempt()}
 	w := s.works[a]
 	if w == nil {
-		w = &work{attempt: a, buf: s.registry.output(a), verified: true}
+		w = &work{workKey: a, buf: s.registry.output(a), verified: true}
 		s.works[a] = w
 		assign, err := s.registry.assignment(tx, job)
 		if err != nil {
@@ -116,34 +116,34 @@ func (s *session) assign(tx *state.Tx, job *jobpb.Job) {
 
 // abandon forgets work that is not the runner's anymore, and cancels it. A runner
 // that has reported the end gets the answer to that instead. The caller holds mu.
-func (s *session) abandon(w *work) {
-	delete(s.works, w.attempt)
+func (s *attachment) abandon(w *work) {
+	delete(s.works, w.workKey)
 	switch {
 	case !w.finishing:
-		s.cancel(w.attempt, "stale attempt")
+		s.cancel(w.workKey, "stale attempt")
 	case !w.verified:
-		s.answerFinish(w.attempt, "the attempt is over")
+		s.answerFinish(w.workKey, "the attempt is over")
 	}
 }
 
-func (s *session) cancel(a attempt, reason string) {
+func (s *attachment) cancel(a workKey, reason string) {
 	s.push(&runnerpb.Down{Kind: &runnerpb.Down_Cancel{Cancel: &runnerpb.Cancel{Fence: a.fence(), Reason: reason}}})
 }
 
-func (s *session) answerFinish(a attempt, failure string) {
+func (s *attachment) answerFinish(a workKey, failure string) {
 	s.push(&runnerpb.Down{Kind: &runnerpb.Down_Finished{Finished: &runnerpb.Finished{Fence: a.fence(), Error: failure}}})
 }
 
-func (s *session) addOutput(out *runnerpb.Output) {
+func (s *attachment) addOutput(out *runnerpb.Output) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if w := s.works[attemptOf(out.GetFence())]; w != nil {
+	if w := s.works[keyOf(out.GetFence())]; w != nil {
 		w.buf.WriteAt(out.GetData(), out.GetOffset())
 	}
 }
 
 // report handles a stage or the end of an attempt.
-func (s *session) report(a attempt, up *runnerpb.Up) error {
+func (s *attachment) report(a workKey, up *runnerpb.Up) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := s.works[a]
@@ -166,12 +166,12 @@ func (s *session) report(a attempt, up *runnerpb.Up) error {
 }
 
 // recordKey is what the recorder orders the reports of an attempt by.
-func (s *session) recordKey(w *work) string {
+func (s *attachment) recordKey(w *work) string {
 	return fmt.Sprintf("%s/%d/%d", w.job, w.number, s.row.GetGeneration())
 }
 
 // record records a stage, or the end, which it then answers.
-func (s *session) record(w *work, up *runnerpb.Up) {
+func (s *attachment) record(w *work, up *runnerpb.Up) {
 	if stage := up.GetStage(); stage != nil {
 		if proto.Size(stage) > maxStage {
 			return
@@ -192,11 +192,11 @@ func (s *session) record(w *work, up *runnerpb.Up) {
 	s.registry.recorder.Add(s.recordKey(w), &commandpb.Command{Kind: &commandpb.Command_JobFinish{JobFinish: cmd}}, func(err error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		delete(s.works, w.attempt)
+		delete(s.works, w.workKey)
 		failure := ""
 		if err != nil {
 			failure = err.Error()
 		}
-		s.answerFinish(w.attempt, failure)
+		s.answerFinish(w.workKey, failure)
 	})
 }

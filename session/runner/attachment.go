@@ -35,8 +35,8 @@ type Caller struct {
 	CA      string // fingerprint of the certificate authority that it pins; empty: not known
 }
 
-// session is one stream of a runner.
-type session struct {
+// attachment is one stream of a runner.
+type attachment struct {
 	attach.Conn[runnerpb.Up]
 	registry *Registry
 	caller   Caller
@@ -44,7 +44,7 @@ type session struct {
 	row      *runnerpb.Runner // how it is to be recorded
 
 	mu    sync.Mutex // taken before Registry.mu where both are
-	works map[attempt]*work
+	works map[workKey]*work
 }
 
 // Attach serves one stream of a runner until it ends, is replaced by a newer one,
@@ -56,7 +56,7 @@ func (r *Registry) Attach(ctx context.Context, end context.CancelCauseFunc, stre
 		return err
 	}
 	defer leave()
-	s := &session{registry: r, Conn: attach.NewConn(stream, end), caller: caller, works: map[attempt]*work{}}
+	s := &attachment{registry: r, Conn: attach.NewConn(stream, end), caller: caller, works: map[workKey]*work{}}
 	s.out.Sender = attach.NewSender(r.life, stream.Send, end, s.out.next)
 	if err := s.serve(ctx); !errors.Is(err, attach.ErrGoodbye) && !errors.Is(err, io.EOF) {
 		return err
@@ -65,7 +65,7 @@ func (r *Registry) Attach(ctx context.Context, end context.CancelCauseFunc, stre
 }
 
 // serve admits the runner, handles what it sends, and returns why the stream ends.
-func (s *session) serve(ctx context.Context) error {
+func (s *attachment) serve(ctx context.Context) error {
 	first, err := s.RecvFirst(ctx)
 	if err != nil {
 		return err
@@ -114,20 +114,20 @@ func (r *Registry) awaitJobs(ctx context.Context, works []*runnerpb.Work) error 
 
 // admit makes s the runner's stream, in place of an older one, and welcomes the
 // runner.
-func (r *Registry) admit(s *session, hello *runnerpb.Hello) error {
+func (r *Registry) admit(s *attachment, hello *runnerpb.Hello) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	id, generation := s.row.GetId(), s.row.GetGeneration()
 	welcome := &runnerpb.Welcome{NodeId: r.cfg.Node.ID, ServerAddrs: r.cfg.Node.Servers()}
 	tx := r.cfg.Node.Store.Read()
 	for _, reported := range hello.GetWork() {
-		w := &work{attempt: attemptOf(reported.GetFence())}
+		w := &work{workKey: keyOf(reported.GetFence())}
 		if job := tx.Job(w.job); job.GetState() == jobpb.State_STATE_RUNNING && job.GetAttempt() == w.number && job.GetRunnerId() == id {
-			w.buf, w.verified = r.output(w.attempt), true
+			w.buf, w.verified = r.output(w.workKey), true
 		} else {
 			w.buf = headtail.New(r.cfg.OutputBytes)
 		}
-		s.works[w.attempt] = w
+		s.works[w.workKey] = w
 		welcome.Resume = append(welcome.Resume, &runnerpb.Resume{Fence: w.fence(), OutputOffset: w.buf.Total()})
 	}
 	if err := r.replace(s, id, generation); err != nil {
@@ -139,7 +139,7 @@ func (r *Registry) admit(s *session, hello *runnerpb.Hello) error {
 }
 
 // replace puts s in the place of an older stream of the runner.
-func (r *Registry) replace(s *session, id string, generation uint64) error {
+func (r *Registry) replace(s *attachment, id string, generation uint64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	older := r.streams.Get(id)
@@ -163,7 +163,7 @@ func (r *Registry) replace(s *session, id string, generation uint64) error {
 
 // leave removes s from the registry. Unless a newer stream has replaced it, it
 // records that the runner is detached, or gone for good.
-func (r *Registry) leave(s *session, gone bool) {
+func (r *Registry) leave(s *attachment, gone bool) {
 	s.mu.Lock()
 	for _, w := range s.works {
 		r.recorder.Drop(s.recordKey(w)) // the runner repeats it on its next stream
@@ -179,16 +179,16 @@ func (r *Registry) leave(s *session, gone bool) {
 }
 
 // handle returns an error if the stream is to end.
-func (s *session) handle(up *runnerpb.Up) error {
+func (s *attachment) handle(up *runnerpb.Up) error {
 	switch kind := up.GetKind().(type) {
 	case *runnerpb.Up_Output:
 		s.addOutput(kind.Output)
 	case *runnerpb.Up_Renew:
 		s.registry.queueRenewal(s, kind.Renew)
 	case *runnerpb.Up_Stage:
-		return s.report(attemptOf(kind.Stage.GetFence()), up)
+		return s.report(keyOf(kind.Stage.GetFence()), up)
 	case *runnerpb.Up_Finish:
-		return s.report(attemptOf(kind.Finish.GetFence()), up)
+		return s.report(keyOf(kind.Finish.GetFence()), up)
 	case *runnerpb.Up_Ping:
 		s.out.setPong()
 	case *runnerpb.Up_Goodbye:
@@ -200,7 +200,7 @@ func (s *session) handle(up *runnerpb.Up) error {
 }
 
 // push sends a message, and ends the stream if too many are waiting.
-func (s *session) push(message *runnerpb.Down) {
+func (s *attachment) push(message *runnerpb.Down) {
 	if err := s.out.push(message); err != nil {
 		s.End(err)
 	}

@@ -13,9 +13,9 @@ import (
 	"waypoint/protocol"
 )
 
-// session is what this client knows from replies: the newest state that it has seen, and
+// observed is what this client knows from replies: the newest state that it has seen, and
 // the servers' time.
-type session struct {
+type observed struct {
 	mu    sync.Mutex
 	epoch string
 	index uint64
@@ -24,53 +24,53 @@ type session struct {
 }
 
 // learn reads the header or trailer of a reply that was sent between two times.
-func (s *session) learn(md metadata.MD, sent, received time.Time) {
+func (o *observed) learn(md metadata.MD, sent, received time.Time) {
 	if v := md.Get(protocol.HeaderIndex); len(v) > 0 {
 		if epoch, index, err := protocol.DecodeIndex(v[0]); err == nil {
-			s.advance(epoch, index)
+			o.advance(epoch, index)
 		}
 	}
 	if v := md.Get(protocol.HeaderTime); len(v) > 0 {
 		if ms, err := strconv.ParseInt(v[0], 10, 64); err == nil {
 			between := sent.Add(received.Sub(sent) / 2)
-			s.mu.Lock()
-			s.time, s.at = time.UnixMilli(ms), between
-			s.mu.Unlock()
+			o.mu.Lock()
+			o.time, o.at = time.UnixMilli(ms), between
+			o.mu.Unlock()
 		}
 	}
 }
 
 // advance keeps the highest index of the newest epoch. Epochs are ULIDs, so the newer one
 // is the greater string.
-func (s *session) advance(epoch string, index uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (o *observed) advance(epoch string, index uint64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	switch {
-	case epoch > s.epoch:
-		s.epoch, s.index = epoch, index
-	case epoch == s.epoch && index > s.index:
-		s.index = index
+	case epoch > o.epoch:
+		o.epoch, o.index = epoch, index
+	case epoch == o.epoch && index > o.index:
+		o.index = index
 	}
 }
 
 // header returns the session index as a header; empty before the first reply.
-func (s *session) header() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.epoch == "" && s.index == 0 {
+func (o *observed) header() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.epoch == "" && o.index == 0 {
 		return ""
 	}
-	return protocol.EncodeIndex(s.epoch, s.index)
+	return protocol.EncodeIndex(o.epoch, o.index)
 }
 
 // now returns the servers' time, or ours if theirs is not known.
-func (s *session) now() time.Time {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.at.IsZero() {
+func (o *observed) now() time.Time {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.at.IsZero() {
 		return time.Now()
 	}
-	return s.time.Add(time.Since(s.at))
+	return o.time.Add(time.Since(o.at))
 }
 
 // outgoing adds the headers that every call has.
@@ -82,7 +82,7 @@ func (c *Client) outgoing(ctx context.Context, requestID string) context.Context
 	if requestID != "" {
 		kv = append(kv, protocol.HeaderRequestID, requestID)
 	}
-	if index := c.session.header(); index != "" {
+	if index := c.observed.header(); index != "" {
 		kv = append(kv, protocol.HeaderIndex, index)
 	}
 	if stale, _ := ctx.Value(staleKey{}).(bool); stale {
@@ -96,5 +96,5 @@ func (c *Client) requestID(ctx context.Context) (id string, callers bool) {
 	if id, ok := ctx.Value(requestIDKey{}).(string); ok && id != "" {
 		return id, true
 	}
-	return ids.At(c.session.now()), false
+	return ids.At(c.observed.now()), false
 }
