@@ -23,7 +23,7 @@ import (
 
 const serverRunHelp = `Start the first node of a cluster with -bootstrap. It writes the first user token to a file in its data directory, and prints the commands to log in and to add nodes. Start each further node with a token from "waypoint server join-token". To restart a node, -data-dir is enough.
 
-The node listens on -addr (TLS: API and Raft), -gossip-addr (encrypted), -http-addr (HTTPS: /healthz, /readyz and /metrics) and -url-addr (HTTP: the URLs of apps). If other machines reach it at different addresses, set -advertise and -gossip-advertise.
+The node listens on -addr (TLS: API and Raft), -gossip-addr (encrypted), -http-addr (HTTPS: the web UI, /healthz, /readyz and /metrics) and -url-addr (HTTP and HTTPS: the URLs of apps). If other machines reach it at different addresses, set -advertise and -gossip-advertise.
 
 ` + settingsHelp + ` There, bootstrap, join_token, restore and keyring only apply to the first start.
 
@@ -48,7 +48,7 @@ func newServerSettings() *serverSettings {
 	s.String(&cfg.GossipAddr, "gossip-addr", "", complete.PredictAnything, "`host:port` to listen on for gossip, TCP and UDP"+remembered+agent.DefaultGossipAddr)
 	s.String(&cfg.GossipAdvertise, "gossip-advertise", "", complete.PredictAnything, "`host:port` at which others reach -gossip-addr, if different")
 	s.String(&cfg.RetryJoin, "retry-join", "", complete.PredictAnything, "`addresses` of other servers, with commas between them, to find them again if all have new ones. Names are looked up each time; the default port is 9701"+remembered+"none")
-	s.String(&cfg.HTTP.Addr, "http-addr", "", complete.PredictSet(agent.PortOff), "`host:port` to listen on for health checks and metrics (HTTPS), or off"+remembered+"port "+agent.DefaultHTTPPort+" of the host in -addr, if it is free")
+	s.String(&cfg.HTTP.Addr, "http-addr", "", complete.PredictSet(agent.PortOff), "`host:port` to listen on for the web UI, health checks and metrics (HTTPS), or off"+remembered+"port "+agent.DefaultHTTPPort+" of the host in -addr, if it is free")
 	s.String(&cfg.HTTP.Cert, "http-cert", "", complete.PredictFiles("*"), "certificate for -http-addr (PEM `file`, with its chain); default: the node's own certificate")
 	s.String(&cfg.HTTP.Key, "http-key", "", complete.PredictFiles("*"), "private key of -http-cert (PEM `file`)")
 	s.Bool(&cfg.HTTP.OpenMetrics, "metrics-open", "serve metrics without a token")

@@ -34,7 +34,7 @@ data_dir = "/var/lib/waypoint"
 # time; one that leads to all servers is enough.
 # retry_join = "waypoint.example.com"
 
-# Where the node serves health checks and metrics by HTTPS, or "off".
+# Where the node serves the web UI, health checks and metrics by HTTPS, or "off".
 # http_addr = ":9702"
 
 # Where the node serves the URLs of apps by HTTP and HTTPS, or "off".
