@@ -238,7 +238,6 @@ func TestValidateConfig(t *testing.T) {
 	}
 }
 
-// The example files are the reference of all settings.
 func TestExampleFilesAreValidAndComplete(t *testing.T) {
 	commented := regexp.MustCompile(`(?m)^# ([a-z_]+ += )`)
 	for file, s := range map[string]*settings{"server.hcl": newServerSettings().settings, "runner.hcl": newRunnerSettings().settings} {

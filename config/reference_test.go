@@ -18,26 +18,28 @@ import (
 	"waypoint/runner"
 )
 
-const document = "../docs/project-file.md"
-
-var update = flag.Bool("update", false, "write the generated parts of "+document+" instead of checking them")
+var update = flag.Bool("update", false, "write the generated parts of the reference instead of checking them")
 
 // The reference has parts that are generated from the types and comments of the code.
 func TestReferenceDescribesTheCode(t *testing.T) {
+	checkPart(t, "../docs/project-file.md", "blocks", blocksText(t))
+	checkPart(t, "../docs/project-file.md", "functions", functionsText(t))
+	checkPart(t, "../docs/plugins.md", "plugins", pluginsText(t))
+}
+
+// checkPart compares a generated part of a document with text, or with -update replaces it.
+func checkPart(t *testing.T, document, name, text string) {
 	src, err := os.ReadFile(document)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := string(src)
-	for name, text := range map[string]string{"blocks": blocksText(t), "plugins": pluginsText(t), "functions": functionsText()} {
-		begin, end := "<!-- begin "+name+": make generate -->\n", "<!-- end "+name+" -->"
-		before, rest, found := strings.Cut(want, begin)
-		_, after, ended := strings.Cut(rest, end)
-		if !found || !ended {
-			t.Fatalf("%s has no part between %s and %s", document, begin, end)
-		}
-		want = before + begin + "\n" + text + "\n" + end + after
+	begin, end := "<!-- begin "+name+": make generate -->\n", "<!-- end "+name+" -->"
+	before, rest, found := strings.Cut(string(src), begin)
+	_, after, ended := strings.Cut(rest, end)
+	if !found || !ended {
+		t.Fatalf("%s has no part between %s and %s", document, begin, end)
 	}
+	want := before + begin + "\n" + text + "\n" + end + after
 	if want == string(src) {
 		return
 	}
@@ -49,8 +51,33 @@ func TestReferenceDescribesTheCode(t *testing.T) {
 	}
 }
 
-// blocksText documents the blocks of the file, from the top level down.
+// section is a block of the file or a plugin: types[body] has its attributes.
+type section struct {
+	title, about string
+	types        structs
+	body         string
+}
+
 func blocksText(t *testing.T) string {
+	var text strings.Builder
+	for _, s := range blockSections(t) {
+		fmt.Fprintf(&text, "### %s\n\n%s\n%s", s.title, s.about, s.types.table(s.body))
+	}
+	return strings.TrimSpace(text.String()) + "\n"
+}
+
+func pluginsText(t *testing.T) string {
+	var text strings.Builder
+	written := map[string]bool{}
+	for _, s := range pluginSections(t) {
+		fmt.Fprintf(&text, "## %s\n\n%s\n%s", s.title, s.about, s.types.table(s.body))
+		s.types.nested(&text, s.body, "", written)
+	}
+	return strings.TrimSpace(text.String()) + "\n"
+}
+
+// blockSections returns the blocks of the file, from the top level down.
+func blockSections(t *testing.T) []section {
 	types := structsIn(t, ".")
 	names := map[string][]string{"rootBlock": {""}, "appBlock": {"app"}, "runnerBlock": {"runner"}} // by type: the names of its blocks
 	order := []string{"rootBlock", "appBlock", "runnerBlock"}                                       // the file refers to apps and the runner by other types
@@ -67,25 +94,24 @@ func blocksText(t *testing.T) string {
 			}
 		}
 	}
-	var text strings.Builder
+	var sections []section
 	for _, typ := range order {
 		title := "Top level"
 		if names[typ][0] != "" {
-			title = "`" + strings.Join(names[typ], "`, `") + "`"
+			title = codeList(names[typ])
 		}
-		fmt.Fprintf(&text, "### %s\n\n%s\n", title, types[typ].text())
-		types.table(&text, typ)
+		sections = append(sections, section{title, types[typ].text(), types, typ})
 	}
-	return strings.TrimSpace(text.String()) + "\n"
+	return sections
 }
 
-// pluginsText documents the plugins of each stage and their bodies.
-func pluginsText(t *testing.T) string {
+// pluginSections returns the plugins of each stage.
+func pluginSections(t *testing.T) []section {
 	table, err := runner.BuiltIn()
 	if err != nil {
 		t.Fatal(err)
 	}
-	var text strings.Builder
+	var sections []section
 	for _, stage := range []struct {
 		name    string
 		plugins map[string]any
@@ -94,12 +120,11 @@ func pluginsText(t *testing.T) string {
 	} {
 		for _, name := range slices.Sorted(maps.Keys(stage.plugins)) {
 			if name != "noop" {
-				fmt.Fprintf(&text, "### %s: `%s`\n\n", stage.name, name)
-				pluginText(t, &text, stage.plugins[name])
+				sections = append(sections, pluginSection(t, stage.name+": `"+name+"`", stage.plugins[name]))
 			}
 		}
 	}
-	return strings.TrimSpace(text.String()) + "\n"
+	return sections
 }
 
 func anyOf[P any](plugins map[string]P) map[string]any {
@@ -110,9 +135,9 @@ func anyOf[P any](plugins map[string]P) map[string]any {
 	return all
 }
 
-// pluginText describes a plugin with the comment of its type, or if that says nothing, of its package,
+// pluginSection describes a plugin with the comment of its type, or if that says nothing, of its package,
 // and with that of its body.
-func pluginText(t *testing.T, text *strings.Builder, p any) {
+func pluginSection(t *testing.T, title string, p any) section {
 	typ := reflect.TypeOf(p)
 	if typ.Kind() == reflect.Pointer {
 		typ = typ.Elem()
@@ -131,9 +156,7 @@ func pluginText(t *testing.T, text *strings.Builder, p any) {
 		t.Errorf("the comment of %s must say what the plugin does after a colon", typ)
 	}
 	_, more, _ := strings.Cut(types[body].doc, ". ")
-	fmt.Fprintf(text, "%s\n", wrap(strings.TrimSpace(about+" "+more)))
-	types.table(text, body)
-	types.nested(text, body, "")
+	return section{title, wrap(about + " " + more), types, body}
 }
 
 // afterColon returns what the first paragraph of a comment says after its first colon.
@@ -143,11 +166,24 @@ func afterColon(doc string) string {
 	return sentence(strings.TrimSpace(text))
 }
 
-func functionsText() string {
+// functionsText describes our own functions, and only names those of HCL's standard library.
+func functionsText(t *testing.T) string {
+	src, err := os.ReadFile("functions.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var standard []string
 	var text strings.Builder
-	text.WriteString("| | |\n|---|---|\n")
+	text.WriteString("| function | meaning |\n|---|---|\n")
 	all := config.Functions()
 	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if strings.Contains(string(src), `"`+name+`": stdlib.`) {
+			standard = append(standard, name)
+			continue
+		}
+		if strings.HasSuffix(name, "dynamic") {
+			continue // not supported: see docs/from-waypoint.md
+		}
 		f := all[name]
 		var params []string
 		for _, p := range f.Params() {
@@ -158,16 +194,21 @@ func functionsText() string {
 		}
 		fmt.Fprintf(&text, "| `%s(%s)` | %s |\n", name, strings.Join(params, ", "), cell(f.Description()))
 	}
-	return text.String()
+	const library = "https://pkg.go.dev/github.com/zclconf/go-cty/cty/function/stdlib"
+	return text.String() + "\n" + wrap("HCL's [standard functions]("+library+") work too: "+codeList(standard)+".")
 }
 
 var example = regexp.MustCompile("(?s)```hcl\n(.*?)```")
 
 // Examples are whole files, or parts of the top level or of an app.
 func TestExamplesOfTheReferenceAreValid(t *testing.T) {
-	src, err := os.ReadFile(document)
-	if err != nil {
-		t.Fatal(err)
+	var src []byte
+	for _, name := range []string{"project-file", "deploying", "configuration", "images", "docker", "kubernetes"} {
+		page, err := os.ReadFile("../docs/" + name + ".md")
+		if err != nil {
+			t.Fatal(err)
+		}
+		src = append(src, page...)
 	}
 	table, err := runner.BuiltIn()
 	if err != nil {

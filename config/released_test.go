@@ -2,10 +2,11 @@ package config_test
 
 import (
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"waypoint/config"
 )
 
 // Project files that worked with a release work with every later one. A renamed attribute keeps its old
@@ -15,9 +16,9 @@ func TestReleasedAttributesAreKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	known := attributes(blocksText(t) + pluginsText(t) + functionsText())
+	known := attributes(t)
 	if len(known) < 100 {
-		t.Fatalf("found only %d attributes, blocks and functions in the reference", len(known))
+		t.Fatalf("found only %d attributes, blocks and functions", len(known))
 	}
 	for line := range strings.Lines(string(released)) {
 		if line = strings.TrimSpace(line); !slices.Contains(known, line) {
@@ -26,24 +27,30 @@ func TestReleasedAttributesAreKept(t *testing.T) {
 	}
 }
 
-var (
-	nestedBlock = regexp.MustCompile("^In `(.+)`:")
-	firstCell   = regexp.MustCompile("^\\| `([A-Za-z0-9_]+)")
-)
-
-// attributes lists what the tables of the reference describe, below the heading of each: "build: `docker-pull`: auth.username".
-func attributes(reference string) []string {
+// attributes lists what project files can use, by sections of the reference: "build: `docker-pull`: auth.username".
+func attributes(t *testing.T) []string {
 	var found []string
-	heading, path := "", ""
-	for line := range strings.Lines(reference) {
-		if title, ok := strings.CutPrefix(line, "### "); ok {
-			heading, path = strings.TrimSpace(title)+": ", ""
-		} else if strings.HasPrefix(line, "| | |\n") {
-			heading, path = "function ", ""
-		} else if block := nestedBlock.FindStringSubmatch(line); block != nil {
-			path = block[1] + "."
-		} else if name := firstCell.FindStringSubmatch(line); name != nil {
-			found = append(found, heading+path+name[1])
+	for _, s := range blockSections(t) {
+		for _, f := range s.types.fields(s.body) {
+			found = append(found, s.title+": "+f.name)
+		}
+	}
+	for _, s := range pluginSections(t) {
+		found = append(found, s.types.paths(s.body, s.title+": ")...)
+	}
+	for name := range config.Functions() {
+		found = append(found, "function "+name)
+	}
+	return found
+}
+
+// paths lists the attributes and blocks of a type and of the blocks in it, each after prefix.
+func (all structs) paths(name, prefix string) []string {
+	var found []string
+	for _, f := range all.fields(name) {
+		found = append(found, prefix+f.name)
+		if f.kind == "block" && all.documented(f.typ) {
+			found = append(found, all.paths(f.typ, prefix+f.name+".")...)
 		}
 	}
 	return found

@@ -146,14 +146,18 @@ func (all structs) documented(name string) bool {
 	return all[name] != nil && len(all.fields(name)) > 0
 }
 
-// table writes the attributes and blocks of a type.
-func (all structs) table(text *strings.Builder, name string) {
-	rows := all.fields(name)
-	if len(rows) == 0 {
-		return
+// table describes the attributes and blocks of a type. Neighbors with the same description share a
+// row. What is only accepted for files of HashiCorp Waypoint is left to docs/from-waypoint.md.
+func (all structs) table(name string) string {
+	type row struct {
+		names    []string
+		typ, doc string
 	}
-	text.WriteString("| | type | |\n|---|---|---|\n")
-	for _, f := range rows {
+	var rows []row
+	for _, f := range all.fields(name) {
+		if strings.HasPrefix(f.doc, "has no effect") || strings.HasPrefix(f.doc, "not supported") {
+			continue
+		}
 		typ, doc := f.typ, f.doc
 		if f.kind == "block" {
 			typ = "block"
@@ -164,21 +168,35 @@ func (all structs) table(text *strings.Builder, name string) {
 		if f.kind == "" {
 			doc = strings.TrimSuffix("required; "+doc, "; ")
 		}
-		fmt.Fprintf(text, "| `%s` | %s | %s |\n", f.name, typ, cell(doc))
+		if last := len(rows) - 1; last >= 0 && rows[last].typ == typ && rows[last].doc == doc {
+			rows[last].names = append(rows[last].names, f.name)
+		} else {
+			rows = append(rows, row{[]string{f.name}, typ, doc})
+		}
 	}
-	text.WriteString("\n")
+	text := "| name | type | meaning |\n|---|---|---|\n"
+	for _, r := range rows {
+		text += fmt.Sprintf("| %s | %s | %s |\n", codeList(r.names), r.typ, cell(r.doc))
+	}
+	return text + "\n"
 }
 
-// nested writes the tables of the blocks in a type. Path names the blocks around it.
-func (all structs) nested(text *strings.Builder, name, path string) {
+// nested writes the tables of the blocks in a type, unless a block with the same name and
+// attributes has been written. Path names the blocks around it.
+func (all structs) nested(text *strings.Builder, name, path string, written map[string]bool) {
 	for _, f := range all.fields(name) {
-		if f.kind == "block" && all.documented(f.typ) {
-			fmt.Fprintf(text, "In `%s%s`:\n\n", path, f.name)
-			all.table(text, f.typ)
-			all.nested(text, f.typ, path+f.name+".")
+		if f.kind != "block" || !all.documented(f.typ) {
+			continue
+		}
+		if table := all.table(f.typ); !written[f.name+table] {
+			written[f.name+table] = true
+			fmt.Fprintf(text, "In `%s%s`:\n\n%s", path, f.name, table)
+			all.nested(text, f.typ, path+f.name+".", written)
 		}
 	}
 }
+
+func codeList(names []string) string { return "`" + strings.Join(names, "`, `") + "`" }
 
 // text returns the comment of a type without the type's name.
 func (s *structType) text() string {

@@ -27,7 +27,7 @@ import (
 )
 
 // document is the page that shows people who may call what.
-const document = "../../docs/security.md"
+const document = "../../docs/access.md"
 
 var update = flag.Bool("update", false, "write the table in "+document+" instead of checking it")
 

@@ -34,10 +34,10 @@ import (
 	"waypoint/test/harness"
 )
 
-// documented returns who may call each method according to docs/security.md, by "Service/Method".
+// documented returns who may call each method according to docs/access.md, by "Service/Method".
 func documented(t *testing.T) map[string][]string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/security.md")
+	page, err := os.ReadFile("../../docs/access.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func TestRoles(t *testing.T) {
 		for _, m := range ownMethods(t, g) {
 			callers := table[string(m.Parent().Name())+"/"+string(m.Name())]
 			if callers == nil {
-				t.Errorf("docs/security.md does not mention %s", m.FullName())
+				t.Errorf("docs/access.md does not mention %s", m.FullName())
 			}
 			want := slices.Contains(callers, c.kind) || slices.Contains(callers, "everybody")
 			if got, err := c.getsIn(g, m); got != want {

@@ -35,16 +35,16 @@ func reconnects(t *testing.T, c *harness.Cluster, ctx context.Context) {
 	}
 }
 
-// guided runs commands as docs/operating.md says, and checks that it shows what they print.
+// guided runs commands as a page in docs says, and checks that it shows what they print.
 type guided struct {
 	*harness.Cluster
 	t     *testing.T
 	guide harness.Guide
 }
 
-func newGuided(t *testing.T, c *harness.Cluster) *guided {
+func newGuided(t *testing.T, page string, c *harness.Cluster) *guided {
 	t.Helper()
-	guide, err := harness.ReadGuide("operating.md")
+	guide, err := harness.ReadGuide(page)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func (g *guided) join(ctx context.Context, n *harness.Node) {
 // TestLostNodesAreReplaced loses one node of three, and then two.
 func TestLostNodesAreReplaced(t *testing.T) {
 	ctx := testContext(t)
-	g := newGuided(t, startCluster(t, 3))
+	g := newGuided(t, "recovery.md", startCluster(t, 3))
 	startSleeper(t, g.Cluster, ctx)
 	left, lost := g.Nodes[0], g.Nodes[1:]
 
@@ -160,7 +160,7 @@ func (g *guided) stillKnows(ctx context.Context, name string) {
 // TestClusterIsRestoredFromASnapshot deletes a project by mistake, and then loses all nodes.
 func TestClusterIsRestoredFromASnapshot(t *testing.T) {
 	ctx := testContext(t)
-	g := newGuided(t, startCluster(t, 1))
+	g := newGuided(t, "backups.md", startCluster(t, 1))
 	startSleeper(t, g.Cluster, ctx)
 	each := func(commands ...string) {
 		t.Helper()

@@ -36,10 +36,10 @@ func (w *testbed) jumpUntilHeld(ctx context.Context, off time.Duration) error {
 	})
 }
 
-// TestClocksAsDocumented runs what docs/operating.md says about clocks: a server that was off for
+// TestClocksAsDocumented runs what docs/clocks.md says about clocks: a server that was off for
 // months, clocks that jump ahead, and a clock in 1970.
 func TestClocksAsDocumented(t *testing.T) {
-	guide, err := harness.ReadGuide("operating.md")
+	guide, err := harness.ReadGuide("clocks.md")
 	if err != nil {
 		t.Fatal(err)
 	}

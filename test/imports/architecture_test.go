@@ -2,8 +2,8 @@ package imports
 
 import (
 	"go/ast"
-	"os"
 	"regexp"
+	"slices"
 	"testing"
 )
 
@@ -12,10 +12,6 @@ var declaration = regexp.MustCompile("`((?:[a-z]+/)*[a-z]+)\\.([A-Za-z]+(?:\\.[A
 
 func architectureNames(t *testing.T, all []source) {
 	t.Helper()
-	document, err := os.ReadFile("../../docs/architecture.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	declared := map[string]bool{}
 	for _, s := range all {
 		if s.generated || s.test {
@@ -27,13 +23,16 @@ func architectureNames(t *testing.T, all []source) {
 			}
 		}
 	}
-	found := declaration.FindAllStringSubmatch(string(document), -1)
-	if len(found) == 0 {
-		t.Fatal("found no names in docs/architecture.md")
-	}
-	for _, m := range found {
-		if name := m[1] + "." + m[2]; !declared[name] {
-			t.Errorf("docs/architecture.md names %s, which does not exist", name)
+	for _, page := range []string{"docs/architecture.md", "CONTRIBUTING.md"} {
+		found := declaration.FindAllStringSubmatch(readPage(t, "../../"+page), -1)
+		if len(found) == 0 {
+			t.Fatalf("found no names in %s", page)
+		}
+		for _, m := range found {
+			isFile := slices.Contains([]string{"go", "mod", "proto", "txt"}, m[2])
+			if name := m[1] + "." + m[2]; !declared[name] && !isFile {
+				t.Errorf("%s names %s, which does not exist", page, name)
+			}
 		}
 	}
 }

@@ -37,7 +37,7 @@ func TestSource(t *testing.T) {
 	t.Run("exported names have comments", func(t *testing.T) { nameComments(t, all) })
 	t.Run("banned calls", func(t *testing.T) { bannedCalls(t, all) })
 	t.Run("size limits", func(t *testing.T) { lengths(t, all) })
-	t.Run("docs/architecture.md names what exists", func(t *testing.T) { architectureNames(t, all) })
+	t.Run("documents name what exists", func(t *testing.T) { architectureNames(t, all) })
 }
 
 // sources parses every file that belongs to a package of this module; of

@@ -1,0 +1,46 @@
+package command
+
+import (
+	"flag"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestReferenceHasAllServerSettingsWithTheirDefaults(t *testing.T) {
+	const document = "../docs/server-config.md"
+	page, err := os.ReadFile(document)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defaults := map[string]string{}
+	for _, row := range regexp.MustCompile("(?m)^\\| `(.*?)` \\|(.*?)\\|").FindAllStringSubmatch(string(page), -1) {
+		for name := range strings.SplitSeq(row[1], "`, `") {
+			defaults[name] = strings.Trim(row[2], "` ")
+		}
+	}
+	newServerSettings().each(func(fl *flag.Flag) {
+		name := argumentName(fl.Name)
+		if value, ok := defaults[name]; !ok {
+			t.Errorf("%s does not describe %s", document, name)
+		} else if !isDefault(fl, value) {
+			t.Errorf("%s: %q is not the default of %s", document, value, name)
+		}
+		delete(defaults, name)
+	})
+	for name := range defaults {
+		t.Errorf("%s describes %s, which is not a setting", document, name)
+	}
+}
+
+// isDefault reports whether value is the default of a flag. Defaults that depend on the data
+// directory are only in the flag's help.
+func isDefault(fl *flag.Flag, value string) bool {
+	if d, err := time.ParseDuration(value); err == nil && d.String() == fl.DefValue {
+		return true
+	}
+	inHelp := regexp.MustCompile(`(default:|initially) ` + regexp.QuoteMeta(value) + `($|[ .])`)
+	return value == fl.DefValue || inHelp.MatchString(fl.Usage)
+}
