@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"waypoint/api/apppb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
 	"waypoint/errs"
 	"waypoint/internal/task"
@@ -100,9 +100,9 @@ func (c *callerStream) Send(out *execpb.Output) error {
 }
 
 // noteInstance adds the instance that was chosen to the audit record of the call.
-func noteInstance(ctx context.Context, app *apppb.Ref, id string) {
-	info := call.From(ctx)
-	info.Note("instance_id", id)
+func noteInstance(ctx context.Context, row *deploymentpb.Instance) {
+	info, app := call.From(ctx), row.GetApp()
+	info.Note("instance_id", row.GetId())
 	info.Note("project", app.GetProject())
 	info.Note("app", app.GetApp())
 	info.Note("workspace", app.GetWorkspace())

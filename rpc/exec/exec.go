@@ -6,7 +6,6 @@ package exec
 import (
 	"context"
 	"errors"
-	"io"
 	"net"
 	"time"
 
@@ -15,11 +14,9 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
-	"waypoint/api/nodepb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
 	"waypoint/internal/ids"
-	"waypoint/internal/task"
 	"waypoint/protocol"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
@@ -167,7 +164,7 @@ func (s *Service) resume(ctx context.Context, open *execpb.Open, side *callerStr
 		}
 		failed := errs.New(errs.Unavailable, "exec: this node does not know instance %s", open.GetInstanceId())
 		if row != nil {
-			err := s.runAtHome(ctx, s.home(row), named(open, row), side, resumeAnswer)
+			err := s.runAtHome(ctx, row, open, side, resumeAnswer)
 			if err == nil || ctx.Err() != nil || side.begun() || !errs.Is(err, errs.Unavailable) {
 				return ended(ctx, err)
 			}
@@ -191,13 +188,6 @@ func ended(ctx context.Context, err error) error {
 	return err
 }
 
-// named is the order for a session in the instance of row.
-func named(open *execpb.Open, row *deploymentpb.Instance) *execpb.Open {
-	order := proto.CloneOf(open)
-	order.App, order.InstanceId = row.GetApp(), row.GetId()
-	return order
-}
-
 // start finds the instance and forwards the session to its home. As long as the
 // session has certainly not reached the instance, start can wait briefly for
 // the instance to attach elsewhere, or choose another one.
@@ -217,7 +207,7 @@ func (s *Service) start(ctx context.Context, open *execpb.Open, side *callerStre
 		return err
 	}
 	for {
-		failed := s.runAtHome(ctx, s.home(row), named(open, row), side, answerWait)
+		failed := s.runAtHome(ctx, row, open, side, answerWait)
 		if failed == nil || ctx.Err() != nil || side.begun() || !errs.Is(failed, errs.Unavailable) {
 			return ended(ctx, failed)
 		}
@@ -295,98 +285,4 @@ func choose(tx *state.Tx, open *execpb.Open, tried map[*deploymentpb.Instance]bo
 		return nil, errs.New(errs.Unavailable, "exec: no instance of %s v%d is attached now", app.GetApp(), deployment.GetSequence())
 	}
 	return chosen, nil
-}
-
-// home returns the node that the instance is attached to: this one if the
-// instance is attached here, even if that could not be recorded yet, otherwise
-// the one in its row.
-func (s *Service) home(row *deploymentpb.Instance) string {
-	if here := s.cfg.Row(row.GetId()); here.GetGeneration() > row.GetGeneration() {
-		return s.cfg.NodeID
-	}
-	return row.GetNodeId()
-}
-
-// runAtHome runs the session at the instance's home, which must answer within
-// the given time.
-func (s *Service) runAtHome(ctx context.Context, nodeID string, open *execpb.Open, side *callerStream, within time.Duration) error {
-	noteInstance(ctx, open.GetApp(), open.GetInstanceId())
-	if nodeID == s.cfg.NodeID {
-		return s.cfg.Local.Exec(ctx, open, side)
-	}
-	conn, err := s.cfg.Peer(nodeID)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	silent := time.AfterFunc(within, func() {
-		cancel(errs.New(errs.Unavailable, "exec: the instance's home node has not answered within %s", within))
-	})
-	defer silent.Stop()
-	stream, err := nodepb.NewNodeServiceClient(conn).Exec(ctx)
-	if err != nil {
-		return errs.FromStatus(err)
-	}
-	if err := stream.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: open}}); err != nil && !errors.Is(err, io.EOF) {
-		return errs.FromStatus(err)
-	}
-	// Input waits until the instance has answered, so that another home can be
-	// tried if the session has not reached the instance.
-	out, err := stream.Recv()
-	if err != nil {
-		return unanswered(open, err, lost(ctx, err))
-	}
-	silent.Stop()
-	side.begin()
-	var inputs task.WaitGroup
-	defer inputs.Wait()
-	defer cancel(nil)
-	inputs.Go(func() { sendInputs(ctx, stream, side) })
-	for {
-		if err := side.Send(out); err != nil {
-			return err
-		}
-		if out, err = stream.Recv(); errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return lost(ctx, err)
-		}
-	}
-}
-
-// unanswered is the error of a session that was sent to another node without an
-// answer. Only an answer from that node is certain.
-func unanswered(open *execpb.Open, err, cause error) error {
-	if open.GetResume() != nil || errs.Answered(err) {
-		return cause
-	}
-	return errs.New(errs.OutcomeUnknown, "exec: the command may have been started, check before you run it again: %w", cause)
-}
-
-func lost(ctx context.Context, err error) error {
-	if errs.Is(context.Cause(ctx), errs.Unavailable) {
-		return context.Cause(ctx)
-	}
-	if errors.Is(err, io.EOF) {
-		return errs.New(errs.Unavailable, "exec: the instance's home node closed the session without an exit code")
-	}
-	return errs.FromStatus(err)
-}
-
-// sendInputs forwards input until the session has ended. If the caller
-// disconnects, the end of the stream notifies the home node.
-func sendInputs(ctx context.Context, stream nodepb.NodeService_ExecClient, side *callerStream) {
-	for {
-		in, err := side.recv(ctx)
-		if errors.Is(err, io.EOF) {
-			_ = stream.CloseSend()
-		}
-		if err != nil {
-			return
-		}
-		if stream.Send(in) != nil {
-			return
-		}
-	}
 }

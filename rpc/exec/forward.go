@@ -68,7 +68,7 @@ func (s *Service) connect(stream execpb.Exec_ForwardServer, open *execpb.Forward
 	if err != nil {
 		return nil, "", err
 	}
-	noteInstance(ctx, row.GetApp(), row.GetId())
+	noteInstance(ctx, row)
 	if home := s.home(row); home != row.GetNodeId() {
 		row = proto.CloneOf(row)
 		row.NodeId = home

@@ -2,7 +2,14 @@
 // instances that are attached to this node, and records them in the replicated
 // state.
 //
-// It must not know gRPC servers, Raft or other nodes, nor how instances are
+// A session passes through the instance's home node, although package tunnel could
+// connect the instance with the node that the client has called. That would save a
+// hop, but cost a TLS handshake for each session and each health check that runs a
+// command. It would also be a second way beside this one, which is all that
+// entrypoints and nodes of release 0.1 know, and would make resuming no simpler: the
+// node that the client has called can be lost as well.
+//
+// The package must not know gRPC servers, Raft or other nodes, nor how instances are
 // attached.
 package exec
 
@@ -162,7 +169,7 @@ func (s *Sessions) open(open *execpb.Open, end context.CancelCauseFunc) (*relay,
 	}
 	r := &relay{
 		id: id, token: open.GetTokenId(), row: row, end: end, moved: moved,
-		calls: make(chan *entrypointCall, 1), done: make(chan struct{}),
+		instance: make(chan Stream, 1), done: make(chan struct{}),
 	}
 	s.byID[id] = r
 	return r, nil
@@ -186,8 +193,8 @@ func (s *Sessions) serve(ctx context.Context, r *relay, open *execpb.Open, clien
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	select {
-	case call := <-r.calls:
-		return r.pump(ctx, s.life, open, client, call)
+	case stream := <-r.instance:
+		return r.pump(ctx, s.life, open, client, stream)
 	case <-timer.C:
 		return errs.New(errs.Unavailable, "exec: instance %s did not answer within %s: its entrypoint may be busy or gone", r.row.GetId(), limit)
 	case <-r.moved:
@@ -209,7 +216,7 @@ func (s *Sessions) ServeExec(ctx context.Context, stream Stream, deploymentID st
 	if err != nil {
 		return err
 	}
-	r.calls <- &entrypointCall{Stream: stream, first: first.GetOutput()}
+	r.instance <- stream
 	select {
 	case <-r.done:
 		return nil

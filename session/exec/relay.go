@@ -27,23 +27,17 @@ type relay struct {
 	row      *deploymentpb.Instance // of its instance
 	record   *record                // nil: it has none
 	end      context.CancelCauseFunc
-	moved    <-chan struct{}      // closed when it is to be resumed over another connection
-	started  atomic.Bool          // the command may have been started, but the instance has not confirmed it
-	accepted bool                 // the instance has answered; guarded by Sessions.mu
-	calls    chan *entrypointCall // of capacity 1
-	done     chan struct{}        // closed at the end
-}
-
-// entrypointCall is the Exec call of an entrypoint.
-type entrypointCall struct {
-	Stream
-	first *execpb.Output // that came with the first message, if any
+	moved    <-chan struct{} // closed when it is to be resumed over another connection
+	started  atomic.Bool     // the command may have been started, but the instance has not confirmed it
+	accepted bool            // the instance has answered; guarded by Sessions.mu
+	instance chan Stream     // gets the entrypoint's stream; of capacity 1
+	done     chan struct{}   // closed at the end
 }
 
 // pump carries both directions until one of them ends the session. Each holds one
 // message at a time; flow control of the streams does the rest.
-func (r *relay) pump(ctx context.Context, life *attach.Lifetime, open *execpb.Open, client Client, call *entrypointCall) error {
-	if err := call.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: open}}); err != nil {
+func (r *relay) pump(ctx context.Context, life *attach.Lifetime, open *execpb.Open, client Client, stream Stream) error {
+	if err := stream.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: open}}); err != nil {
 		return errLost(err)
 	}
 	if open.GetResume() == nil {
@@ -51,8 +45,8 @@ func (r *relay) pump(ctx context.Context, life *attach.Lifetime, open *execpb.Op
 		r.record.start() // whatever the instance answers
 	}
 	outputs, inputs, closed := make(chan error, 1), make(chan error, 1), make(chan struct{}, 1)
-	if !life.Go(func() { outputs <- task.Protect(func() error { return r.pumpOutput(client, call) }) }) ||
-		!life.Go(func() { inputs <- task.Protect(func() error { return pumpInput(ctx, client, call, closed) }) }) {
+	if !life.Go(func() { outputs <- task.Protect(func() error { return r.pumpOutput(client, stream) }) }) ||
+		!life.Go(func() { inputs <- task.Protect(func() error { return pumpInput(ctx, client, stream, closed) }) }) {
 		return attach.ErrShutdown()
 	}
 	var late <-chan time.Time
@@ -94,23 +88,23 @@ func await(ctx context.Context, direction <-chan error, limit time.Duration) {
 }
 
 // pumpOutput returns nil after the last message of the session.
-func (r *relay) pumpOutput(client Client, call *entrypointCall) error {
-	out := call.first
+func (r *relay) pumpOutput(client Client, stream Stream) error {
 	for {
-		if out != nil {
-			r.started.Store(false)
-			if err := client.Send(out); err != nil {
-				return err
-			}
-			if out.GetExit() != nil || out.GetRefused() != nil {
-				return nil
-			}
-		}
-		up, err := call.Recv()
+		up, err := stream.Recv()
 		if err != nil {
 			return errLost(err)
 		}
-		out = up.GetOutput()
+		out := up.GetOutput()
+		if out == nil {
+			continue
+		}
+		r.started.Store(false)
+		if err := client.Send(out); err != nil {
+			return err
+		}
+		if out.GetExit() != nil || out.GetRefused() != nil {
+			return nil
+		}
 	}
 }
 
