@@ -21,6 +21,8 @@ import (
 // moment fails, and may not be sent again unless it is idempotent (golang.org/issue/51202).
 // So the edge closes them first: after firstKeepAlive, which is less than the usual 5 s, or
 // after keepAliveShare percent of the time after which the app was seen to close one.
+// No fixed time does as well: a long one loses requests to apps that close sooner, and with
+// a short one most requests to a quiet app wait for a new connection.
 const (
 	firstKeepAlive = 4 * time.Second
 	minKeepAlive   = 500 * time.Millisecond // connections also end when an app stops

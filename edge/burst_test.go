@@ -10,6 +10,7 @@ import (
 // TestBurstsAreAnswered sends 1,000 requests at once. If each began to make a connection of its own, most would take
 // longer than an instance has until it seems to be gone. One of the instances is.
 func TestBurstsAreAnswered(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, nil)
 	c.slow = 10 * time.Millisecond
 	c.deploy("d1", nil)

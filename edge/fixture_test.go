@@ -31,6 +31,9 @@ var web = &apppb.Ref{Project: "shop", App: "web", Workspace: "default"}
 // lost is the address of instances on a machine that does not respond.
 const lost = "lost"
 
+// inMemory is the address of instances of cluster.simulatedApp.
+const inMemory = "memory"
+
 // cluster is one edge, the state, and apps whose instances are HTTP servers.
 type cluster struct {
 	*rpctest.Fixture
@@ -45,9 +48,13 @@ type cluster struct {
 	// slow is how much longer a connection takes for each other one that is being made, as on a busy machine.
 	slow    time.Duration
 	givenUp atomic.Int32 // connections that have taken too long
+
+	simulatedApp simulatedApp
+	simulated    atomic.Int32 // connections to it
 }
 
-func newCluster(t testing.TB, change func(*Config)) *cluster {
+// unstarted returns a cluster whose edge does not listen.
+func unstarted(t testing.TB, change func(*Config)) *cluster {
 	t.Helper()
 	c := &cluster{Fixture: rpctest.New(t), t: t, instances: map[string]string{}, tries: make(chan struct{}, 100)}
 	cfg := Config{Store: c.Store, Logger: c.Logger, Connect: c.connect, Wait: limit, Port: "9704", Now: time.Now,
@@ -58,6 +65,13 @@ func newCluster(t testing.TB, change func(*Config)) *cluster {
 		change(&cfg)
 	}
 	c.edge = New(cfg)
+	c.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop", Apps: []string{"web"}}})
+	return c
+}
+
+func newCluster(t testing.TB, change func(*Config)) *cluster {
+	t.Helper()
+	c := unstarted(t, change)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -72,7 +86,6 @@ func newCluster(t testing.TB, change func(*Config)) *cluster {
 			t.Error(err)
 		}
 	})
-	c.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop", Apps: []string{"web"}}})
 	return c
 }
 
@@ -96,6 +109,11 @@ func (c *cluster) connect(ctx context.Context, instance *deploymentpb.Instance) 
 	switch addr {
 	case "":
 		return nil, errors.New("connection refused")
+	case inMemory:
+		c.simulated.Add(1)
+		conn, app := net.Pipe()
+		go c.simulatedApp.serve(app)
+		return conn, nil
 	case lost:
 		c.tries <- struct{}{}
 		<-ctx.Done()

@@ -3,43 +3,33 @@ package edge
 import (
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"waypoint/api/deploymentpb"
 )
 
 // TestRequestsDoNotWaitForLostMachines has an instance on a machine that has lost its power. Only the
 // request that finds that waits; later tries to reach it delay nobody.
 func TestRequestsDoNotWaitForLostMachines(t *testing.T) {
-	c := newCluster(t, nil)
-	c.deploy("d1", nil)
-	answer := func(http.ResponseWriter, *http.Request) {}
-	c.start("i1", "d1", answer)
-	c.start("i2", "d1", answer)
-	c.reachable("i2", lost)
-	c.release("d1")
-	client := c.client()
-	get := func() time.Duration {
-		t.Helper()
-		begin := time.Now()
-		response, err := client.Get("http://web.localhost/")
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		c := simulate(t, simulatedApp{idle: time.Hour})
+		c.reachable("i2", lost)
+		c.attach(&deploymentpb.Instance{Id: "i2", DeploymentId: "d1", ChildPid: 1})
+		delayed := 0
+		for range 200 {
+			begin := time.Now()
+			if code := c.post(); code != http.StatusOK {
+				t.Fatalf("status %d", code)
+			}
+			if time.Since(begin) > 0 {
+				delayed++
+			}
+			<-time.After(100 * time.Millisecond)
 		}
-		response.Body.Close()
-		if response.StatusCode != http.StatusOK {
-			t.Fatal(response.Status)
+		if delayed != 1 || len(c.tries) < 3 {
+			t.Errorf("%d requests have waited for %d tries", delayed, len(c.tries))
 		}
-		return time.Since(begin)
-	}
-	for len(c.tries) == 0 {
-		get()
-	}
-	// A try that has begun must end while requests are answered.
-	for end := time.Now().Add(limit); len(c.tries) < 3 && time.Now().Before(end); {
-		if took := get(); took >= firstPatience {
-			t.Fatalf("a request took %s", took)
-		}
-	}
-	if len(c.tries) < 3 {
-		t.Error("the instance is not tried again")
-	}
+		<-time.After(time.Minute) // for the last try to end
+	})
 }

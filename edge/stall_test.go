@@ -49,6 +49,7 @@ func stalling(t *testing.T, stall time.Duration) (c *cluster, ended chan error) 
 // TestStalledClientsAreDisconnected stops clients in the middle of a transfer. For the app it
 // must end with an error.
 func TestStalledClientsAreDisconnected(t *testing.T) {
+	t.Parallel()
 	c, ended := stalling(t, 300*time.Millisecond)
 	trusted := c.certificate(1, time.Hour, "*.localhost")
 	for _, tt := range []struct{ protocol, path string }{
@@ -93,6 +94,7 @@ func TestStalledClientsAreDisconnected(t *testing.T) {
 }
 
 func TestAppsThatReadNothingAreGivenUp(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, func(cfg *Config) { cfg.Stall = 300 * time.Millisecond })
 	c.deploy("d1", nil)
 	finish := make(chan struct{})
@@ -117,6 +119,7 @@ func TestAppsThatReadNothingAreGivenUp(t *testing.T) {
 
 // TestQuietTransfersGoOn waits for longer than a transfer may stall, with nothing to transfer.
 func TestQuietTransfersGoOn(t *testing.T) {
+	t.Parallel()
 	const stall = 400 * time.Millisecond // a busy machine can take long for what is not quiet
 	c := newCluster(t, func(cfg *Config) { cfg.Stall = stall })
 	c.deploy("d1", nil)
@@ -148,6 +151,7 @@ func TestQuietTransfersGoOn(t *testing.T) {
 // TestSlowReadersAreNotStalled reads steadily, but slower than the kernel's buffers empty by
 // a third within the time that a transfer may stall.
 func TestSlowReadersAreNotStalled(t *testing.T) {
+	t.Parallel()
 	const stall = time.Second
 	c, ended := stalling(t, stall)
 	trusted := c.certificate(1, time.Hour, "*.localhost")

@@ -134,35 +134,3 @@ func TestAppsThatNeedHTTP2GetIt(t *testing.T) {
 		}
 	}
 }
-
-func TestIdleConnectionsAreClosedBeforeTheAppDoes(t *testing.T) {
-	a := &backend{}
-	a.keepAlive.Store(int64(firstKeepAlive))
-	a.closedAfter(10 * time.Second)
-	if got := time.Duration(a.keepAlive.Load()); got != firstKeepAlive {
-		t.Errorf("after an end at 10 s it is %s", got)
-	}
-	a.closedAfter(2 * time.Second)
-	if got := time.Duration(a.keepAlive.Load()); got != 1600*time.Millisecond {
-		t.Errorf("after an end at 2 s it is %s", got)
-	}
-	a.closedAfter(0)
-	if got := time.Duration(a.keepAlive.Load()); got != minKeepAlive {
-		t.Errorf("after an end at once it is %s", got)
-	}
-}
-
-func TestRequestsAreNotLostWhenIdleConnectionsEnd(t *testing.T) {
-	c := serving(t, says("here"))
-	c.get("http://web.localhost/") // so that the edge knows the instance
-	c.edge.mu.Lock()
-	for _, b := range c.edge.backends {
-		b.keepAlive.Store(int64(time.Microsecond))
-	}
-	c.edge.mu.Unlock()
-	for range 200 {
-		if code, body := c.do(http.MethodPost, "http://web.localhost/", "x"); body != "here" {
-			t.Fatalf("%d %q", code, body)
-		}
-	}
-}
