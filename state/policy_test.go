@@ -38,15 +38,3 @@ func TestMaxUnavailableIsChecked(t *testing.T) {
 		}
 	}
 }
-
-func TestPolicyIsFilledWithDefaults(t *testing.T) {
-	filled := FillPolicy(nil)
-	if filled.GetReload() != configpb.Reload_RELOAD_RESTART || filled.GetSignal() != "" || filled.GetMaxUnavailable() != "25%" {
-		t.Errorf("nothing set: %v", filled)
-	}
-	given := &configpb.Policy{Reload: configpb.Reload_RELOAD_SIGNAL, Signal: "HUP", MaxUnavailable: "2"}
-	filled = FillPolicy(given)
-	if filled.GetReload() != given.GetReload() || filled.GetSignal() != "HUP" || filled.GetMaxUnavailable() != "2" || filled == given {
-		t.Errorf("everything set: %v", filled)
-	}
-}

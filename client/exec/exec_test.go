@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -294,24 +295,25 @@ func TestSessionThatCannotBeResumed(t *testing.T) {
 }
 
 func TestSessionIsLostAfterTheResumeTimeout(t *testing.T) {
-	t.Parallel()
-	_, api := dial(t,
-		func(talk *talk) error { return errors.Join(talk.opened(0), errLost) },
-		func(*talk) error { return errLost })
-	told := make(chan string, 1)
-	began := time.Now()
-	_, err := Run(t.Context(), api, Config{Open: &execpb.Open{Argv: []string{"x"}}, Stdout: io.Discard, Notice: func(text string) { told <- text }})
-	if err == nil || !strings.Contains(err.Error(), "could not be resumed within 10s") {
-		t.Errorf("ended with %v", err)
-	}
-	if took := time.Since(began); took < protocol.ExecResumeTimeout || took > protocol.ExecResumeTimeout+2*resumeTolerance {
-		t.Errorf("it took %s", took)
-	}
-	select {
-	case <-told:
-	default:
-		t.Error("the user was not told")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		_, api := dial(t,
+			func(talk *talk) error { return errors.Join(talk.opened(0), errLost) },
+			func(*talk) error { return errLost })
+		told := make(chan string, 1)
+		began := time.Now()
+		_, err := Run(t.Context(), api, Config{Open: &execpb.Open{Argv: []string{"x"}}, Stdout: io.Discard, Notice: func(text string) { told <- text }})
+		if err == nil || !strings.Contains(err.Error(), "could not be resumed within 10s") {
+			t.Errorf("ended with %v", err)
+		}
+		if took := time.Since(began); took < protocol.ExecResumeTimeout || took > protocol.ExecResumeTimeout+2*resumeTolerance {
+			t.Errorf("it took %s", took)
+		}
+		select {
+		case <-told:
+		default:
+			t.Error("the user was not told")
+		}
+	})
 }
 
 func TestAbortClosesTheSession(t *testing.T) {
@@ -354,43 +356,45 @@ func TestAbortClosesTheSession(t *testing.T) {
 func TestStuckOutputDoesNotBlockAnAbort(t *testing.T) {
 	for name, exits := range map[string]bool{"while the command runs": false, "after its end": true} {
 		t.Run(name, func(t *testing.T) {
-			stuck, release, signals := make(chan struct{}), make(chan struct{}), make(chan os.Signal)
-			_, api := dial(t, func(talk *talk) error {
-				err := errors.Join(talk.opened(0), talk.stdout(0, "x"), talk.stdout(1, "never"))
-				if exits {
-					return errors.Join(err, talk.exit(0), talk.until(exitAck))
-				}
-				return errors.Join(err, talk.until(func(in *execpb.Input) bool { return in.GetClose() }))
-			})
-			ended := make(chan error, 1)
-			var out bytes.Buffer
-			go func() {
-				_, err := Run(t.Context(), api, Config{
-					Open: &execpb.Open{Argv: []string{"x"}}, Signals: signals,
-					Stdout: writer(func(p []byte) error {
-						if out.Len() == 0 {
-							close(stuck)
-						}
-						out.Write(p)
-						<-release
-						return nil
-					}),
+			synctest.Test(t, func(t *testing.T) {
+				stuck, release, signals := make(chan struct{}), make(chan struct{}), make(chan os.Signal)
+				_, api := dial(t, func(talk *talk) error {
+					err := errors.Join(talk.opened(0), talk.stdout(0, "x"), talk.stdout(1, "never"))
+					if exits {
+						return errors.Join(err, talk.exit(0), talk.until(exitAck))
+					}
+					return errors.Join(err, talk.until(func(in *execpb.Input) bool { return in.GetClose() }))
 				})
-				ended <- err
-			}()
-			<-stuck
-			for range maxInterrupts {
-				signals <- os.Interrupt
-			}
-			select {
-			case err := <-ended:
-				if !errs.Is(err, errs.Canceled) {
-					t.Errorf("ended with %v", err)
+				ended := make(chan error, 1)
+				var out bytes.Buffer
+				go func() {
+					_, err := Run(t.Context(), api, Config{
+						Open: &execpb.Open{Argv: []string{"x"}}, Signals: signals,
+						Stdout: writer(func(p []byte) error {
+							if out.Len() == 0 {
+								close(stuck)
+							}
+							out.Write(p)
+							<-release
+							return nil
+						}),
+					})
+					ended <- err
+				}()
+				<-stuck
+				for range maxInterrupts {
+					signals <- os.Interrupt
 				}
-			case <-time.After(20 * closeWait):
-				t.Error("it does not end")
-			}
-			close(release)
+				select {
+				case err := <-ended:
+					if !errs.Is(err, errs.Canceled) {
+						t.Errorf("ended with %v", err)
+					}
+				case <-time.After(20 * closeWait):
+					t.Error("it does not end")
+				}
+				close(release)
+			})
 		})
 	}
 }
@@ -400,17 +404,18 @@ type writer func([]byte) error
 func (w writer) Write(p []byte) (int, error) { return len(p), w(p) }
 
 func TestStreamsThatBreakAtOnceAreNotResumedForever(t *testing.T) {
-	t.Parallel()
-	server, api := dial(t, func(talk *talk) error { return errors.Join(talk.opened(0), errLost) })
-	ctx, cancel := context.WithTimeout(t.Context(), 3*protocol.ExecResumeTimeout)
-	defer cancel()
-	_, err := Run(ctx, api, Config{Open: &execpb.Open{Argv: []string{"x"}}, Stdout: io.Discard})
-	if err == nil || !strings.Contains(err.Error(), "could not be resumed within 10s") {
-		t.Errorf("ended with %v", err)
-	}
-	server.mu.Lock()
-	defer server.mu.Unlock()
-	if n := len(server.opens); n > 40 { // about 20 with growing pauses
-		t.Errorf("%d streams were opened", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		server, api := dial(t, func(talk *talk) error { return errors.Join(talk.opened(0), errLost) })
+		ctx, cancel := context.WithTimeout(t.Context(), 3*protocol.ExecResumeTimeout)
+		defer cancel()
+		_, err := Run(ctx, api, Config{Open: &execpb.Open{Argv: []string{"x"}}, Stdout: io.Discard})
+		if err == nil || !strings.Contains(err.Error(), "could not be resumed within 10s") {
+			t.Errorf("ended with %v", err)
+		}
+		server.mu.Lock()
+		defer server.mu.Unlock()
+		if n := len(server.opens); n > 40 { // about 20 with growing pauses
+			t.Errorf("%d streams were opened", n)
+		}
+	})
 }

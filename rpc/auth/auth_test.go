@@ -2,7 +2,6 @@ package auth_test
 
 import (
 	"context"
-	"strings"
 	"testing"
 	"time"
 
@@ -22,13 +21,6 @@ func start(t *testing.T) (*rpctest.Fixture, *rpctest.Server, authpb.AuthClient) 
 	f := rpctest.New(t)
 	server := f.Serve(auth.New(auth.Config{State: f.State()}))
 	return f, server, authpb.NewAuthClient(server.Dial(f.User))
-}
-
-func mustBe(t *testing.T, err error, kind errs.Kind, word string) {
-	t.Helper()
-	if !errs.Is(err, kind) || !strings.Contains(err.Error(), word) {
-		t.Errorf("error %v, want kind %v and the word %q", err, kind, word)
-	}
 }
 
 func TestMadeTokenWorksUntilItIsRevoked(t *testing.T) {
@@ -51,7 +43,7 @@ func TestMadeTokenWorksUntilItIsRevoked(t *testing.T) {
 		t.Fatalf("revoke: %v %v", revoked, err)
 	}
 	_, err = runner.WhoAmI(t.Context(), &authpb.WhoAmIRequest{})
-	mustBe(t, err, errs.Unauthenticated, "revoked")
+	rpctest.WantError(t, err, errs.Unauthenticated, "revoked")
 	if f.Store.Read().Token(row.GetId()).GetRevokedAt() == nil {
 		t.Error("the record is not revoked")
 	}
@@ -78,7 +70,7 @@ func TestRetryReturnsTheSameToken(t *testing.T) {
 		t.Errorf("%d tokens, want the bootstrap one and ours", n)
 	}
 	_, err = token.Create(ctx, client, &authpb.CreateTokenRequest{Kind: authpb.TokenKind_TOKEN_KIND_USER, Subject: "bob"})
-	mustBe(t, err, errs.Conflict, "request")
+	rpctest.WantError(t, err, errs.Conflict, "request")
 }
 
 func TestBadTokenRequestsAreRefused(t *testing.T) {
@@ -99,7 +91,7 @@ func TestBadTokenRequestsAreRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := token.Create(t.Context(), client, c.req)
-			mustBe(t, err, errs.Invalid, c.word)
+			rpctest.WantError(t, err, errs.Invalid, c.word)
 		})
 	}
 }
@@ -142,16 +134,16 @@ func TestListShowsLiveTokensAndNoSecrets(t *testing.T) {
 func TestRevokingAnUnknownTokenFails(t *testing.T) {
 	_, _, client := start(t)
 	_, err := client.RevokeToken(t.Context(), &authpb.RevokeTokenRequest{})
-	mustBe(t, err, errs.Invalid, "token list")
+	rpctest.WantError(t, err, errs.Invalid, "token list")
 	_, err = client.RevokeToken(t.Context(), &authpb.RevokeTokenRequest{Id: ids.New()})
-	mustBe(t, err, errs.NotFound, "token")
+	rpctest.WantError(t, err, errs.NotFound, "token")
 }
 
 func TestWithoutQuorumOnlyStaleListsAreAnswered(t *testing.T) {
 	f, _, client := start(t)
 	f.OnReadBarrier(func(context.Context) error { return errs.New(errs.Unavailable, "no quorum") })
 	_, err := client.ListTokens(t.Context(), &authpb.ListTokensRequest{})
-	mustBe(t, err, errs.Unavailable, "quorum")
+	rpctest.WantError(t, err, errs.Unavailable, "quorum")
 	if _, err := client.ListTokens(rpctest.WithStale(t.Context()), &authpb.ListTokensRequest{}); err != nil {
 		t.Error(err)
 	}

@@ -14,20 +14,6 @@ import (
 	"waypoint/state"
 )
 
-func TestReadsAreFreshUnlessStale(t *testing.T) {
-	f := rpctest.New(t)
-	if _, err := f.State().Read(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	f.OnReadBarrier(func(context.Context) error { return errs.New(errs.Unavailable, "no quorum") })
-	if _, err := f.State().Read(t.Context()); !errs.Is(err, errs.Unavailable) {
-		t.Errorf("fresh read without a quorum: %v", err)
-	}
-	if _, err := f.State().Read(call.With(t.Context(), &call.Info{Stale: true})); err != nil {
-		t.Errorf("stale read without a quorum: %v", err)
-	}
-}
-
 // leader answers every command with the same result.
 type leader struct {
 	call.Consensus

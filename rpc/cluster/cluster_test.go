@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"math"
-	"strings"
 	"testing"
 	"time"
 
@@ -84,13 +83,6 @@ func start(t *testing.T) (*fake, *rpctest.Fixture, *rpctest.Server) {
 	}))
 }
 
-func mustBe(t *testing.T, err error, kind errs.Kind, word string) {
-	t.Helper()
-	if !errs.Is(err, kind) || !strings.Contains(err.Error(), word) {
-		t.Errorf("error %v, want kind %v and the word %q", err, kind, word)
-	}
-}
-
 func TestMembersAreShownWithoutAQuorum(t *testing.T) {
 	_, f, server := start(t)
 	f.OnReadBarrier(func(context.Context) error { return errs.New(errs.Unavailable, "no quorum") })
@@ -124,7 +116,7 @@ func TestJoinTokenIsMadeForTheCaller(t *testing.T) {
 	}
 	for _, lifetime := range []*durationpb.Duration{{}, durationpb.New(-time.Hour), durationpb.New(31 * 24 * time.Hour), {Seconds: 1 << 62}} {
 		_, err := client.CreateJoinToken(t.Context(), &clusterpb.CreateJoinTokenRequest{Lifetime: lifetime})
-		mustBe(t, err, errs.Invalid, "lifetime")
+		rpctest.WantError(t, err, errs.Invalid, "lifetime")
 	}
 }
 
@@ -147,9 +139,9 @@ func TestANodeIsRemovedByNameOrID(t *testing.T) {
 		t.Errorf("an id that is not a member's: %v, %v", reply, err)
 	}
 	_, err := client.RemoveNode(t.Context(), &clusterpb.RemoveNodeRequest{Node: "nobody"})
-	mustBe(t, err, errs.NotFound, "nobody")
+	rpctest.WantError(t, err, errs.NotFound, "nobody")
 	_, err = client.RemoveNode(t.Context(), &clusterpb.RemoveNodeRequest{Node: lastVoter})
-	mustBe(t, err, errs.Conflict, "only voter")
+	rpctest.WantError(t, err, errs.Conflict, "only voter")
 }
 
 // known is a member of the fixture's state.
@@ -181,6 +173,6 @@ func TestJoinNeedsNoTokenOfItsOwn(t *testing.T) {
 		req := good()
 		spoil(req)
 		_, err := client.Join(t.Context(), req)
-		mustBe(t, err, errs.Invalid, word)
+		rpctest.WantError(t, err, errs.Invalid, word)
 	}
 }

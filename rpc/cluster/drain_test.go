@@ -135,20 +135,20 @@ func TestDrainChecksTheNode(t *testing.T) {
 		return client.Drain(t.Context(), &clusterpb.DrainRequest{Node: name, Cancel: cancel})
 	}
 	_, err := drain("nobody", false)
-	mustBe(t, err, errs.NotFound, `no node "nobody"`)
+	rpctest.WantError(t, err, errs.NotFound, `no node "nobody"`)
 	_, err = drain("", false)
-	mustBe(t, err, errs.NotFound, "no node")
+	rpctest.WantError(t, err, errs.NotFound, "no node")
 	c.members[1].Gossip = "dead"
 	_, err = drain(node.GetName(), false)
-	mustBe(t, err, errs.Conflict, "is down")
+	rpctest.WantError(t, err, errs.Conflict, "is down")
 	c.members[1].Gossip = "alive"
 	if reply, err := drain(node.GetName(), false); err != nil || reply.GetNode().GetDrainedAt() == nil {
 		t.Errorf("drain: %v, %v", reply, err)
 	}
 	_, err = drain(f.NodeID, false)
-	mustBe(t, err, errs.Conflict, "only one node")
+	rpctest.WantError(t, err, errs.Conflict, "only one node")
 	_, err = client.TransferLeader(t.Context(), &clusterpb.TransferLeaderRequest{Node: node.GetId()})
-	mustBe(t, err, errs.Conflict, "is drained")
+	rpctest.WantError(t, err, errs.Conflict, "is drained")
 	c.members[1].Gossip = "dead" // it may have been stopped for good
 	if reply, err := drain(node.GetId(), true); err != nil || reply.GetNode().GetDrainedAt() != nil {
 		t.Errorf("cancel: %v, %v", reply, err)

@@ -103,7 +103,7 @@ func TestUnusableSnapshotsChangeNothing(t *testing.T) {
 		"this is cluster " + f.ClusterID: archived(t, rpctest.New(t)),
 	} {
 		_, err := restore(t.Context(), client, data, false)
-		mustBe(t, err, errs.Invalid, word)
+		rpctest.WantError(t, err, errs.Invalid, word)
 	}
 	if _, after := f.Store.Index(); after != before {
 		t.Error("the state has changed")

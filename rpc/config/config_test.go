@@ -26,13 +26,6 @@ func start(t *testing.T) (*rpctest.Fixture, *rpctest.Server, configpb.ConfigClie
 	return f, server, configpb.NewConfigClient(server.Dial(f.User))
 }
 
-func mustBe(t *testing.T, err error, kind errs.Kind, word string) {
-	t.Helper()
-	if !errs.Is(err, kind) || !strings.Contains(err.Error(), word) {
-		t.Errorf("error %v, want kind %v and the word %q", err, kind, word)
-	}
-}
-
 func set(scope *configpb.Scope, name, value string) *configpb.Change {
 	return &configpb.Change{Scope: scope, Name: name, Value: value}
 }
@@ -80,7 +73,21 @@ func TestRetrySealsToTheSameCommand(t *testing.T) {
 	}
 	req.Changes[0].Value = "2"
 	_, err := client.Set(ctx, req)
-	mustBe(t, err, errs.Conflict, "request")
+	rpctest.WantError(t, err, errs.Conflict, "request")
+}
+
+// values returns the variables that a request gets, as NAME=value.
+func values(t *testing.T, client configpb.ConfigClient, req *configpb.GetRequest) string {
+	t.Helper()
+	answer, err := client.Get(t.Context(), req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var list []string
+	for _, v := range answer.GetVariables() {
+		list = append(list, v.GetName()+"="+v.GetValue())
+	}
+	return strings.Join(list, " ")
 }
 
 func TestNarrowerScopesWin(t *testing.T) {
@@ -93,18 +100,6 @@ func TestNarrowerScopesWin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	values := func(req *configpb.GetRequest) string {
-		t.Helper()
-		answer, err := client.Get(ctx, req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var list []string
-		for _, v := range answer.GetVariables() {
-			list = append(list, v.GetName()+"="+v.GetValue())
-		}
-		return strings.Join(list, " ")
-	}
 	for want, req := range map[string]*configpb.GetRequest{
 		"ONLY=all WHO=web":          {Scope: web, Effective: true},
 		"ONLY=all WHO=shop":         {Scope: &configpb.Scope{Project: "shop", App: "web", Workspace: "beta"}, Effective: true},
@@ -115,7 +110,7 @@ func TestNarrowerScopesWin(t *testing.T) {
 
 		"ONLY=all WHO=all WHO=shop WHO=web": {Scope: &configpb.Scope{Project: "shop"}, IncludeNarrower: true},
 	} {
-		if got := values(req); got != want {
+		if got := values(t, client, req); got != want {
 			t.Errorf("%v: got %q, want %q", req, got, want)
 		}
 	}
@@ -130,7 +125,7 @@ func TestCompareAndSetByVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := client.Set(ctx, &configpb.SetRequest{Changes: []*configpb.Change{set(web, "B", "1"), absent}})
-	mustBe(t, err, errs.Conflict, "A")
+	rpctest.WantError(t, err, errs.Conflict, "A")
 	got, err := client.Get(ctx, &configpb.GetRequest{Scope: web})
 	if err != nil || len(got.GetVariables()) != 1 {
 		t.Errorf("a refused request left %v %v", got, err)
@@ -158,18 +153,6 @@ func TestEffectiveConfigurationIsThatOfADeployment(t *testing.T) {
 		f.Do(&commandpb.Command_DeploymentFinish{DeploymentFinish: &commandpb.DeploymentFinish{Id: scope.GetDeployment()}})
 		return scope
 	}
-	get := func(scope *configpb.Scope, effective bool) string {
-		t.Helper()
-		answer, err := client.Get(t.Context(), &configpb.GetRequest{Scope: scope, Effective: effective})
-		if err != nil {
-			t.Fatal(err)
-		}
-		var list []string
-		for _, v := range answer.GetVariables() {
-			list = append(list, v.GetName()+"="+v.GetValue())
-		}
-		return strings.Join(list, " ")
-	}
 	first, second := deploy("one"), deploy("two")
 	release := ids.New()
 	f.Do(&commandpb.Command_ReleaseCreate{ReleaseCreate: &commandpb.ReleaseCreate{
@@ -190,7 +173,7 @@ func TestEffectiveConfigurationIsThatOfADeployment(t *testing.T) {
 		{serving, false, "BOTH=one BOTH=set FILE=one"},
 		{web, false, "BOTH=set"},
 	} {
-		if got := get(c.scope, c.effective); got != c.want {
+		if got := values(t, client, &configpb.GetRequest{Scope: c.scope, Effective: c.effective}); got != c.want {
 			t.Errorf("%v, effective %v: got %q, want %q", c.scope, c.effective, got, c.want)
 		}
 	}
@@ -221,7 +204,7 @@ func TestBadChangesAreRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := client.Set(t.Context(), c.req)
-			mustBe(t, err, c.kind, c.word)
+			rpctest.WantError(t, err, c.kind, c.word)
 		})
 	}
 	if _, err := client.Set(t.Context(), one(set(web, "A", large))); err != nil {
@@ -242,7 +225,7 @@ func TestBadQuestionsAreRefused(t *testing.T) {
 		"app name":      {Scope: &configpb.Scope{Project: "shop", App: "a b"}},
 	} {
 		_, err := client.Get(t.Context(), req)
-		mustBe(t, err, errs.Invalid, word)
+		rpctest.WantError(t, err, errs.Invalid, word)
 	}
 }
 
@@ -252,5 +235,5 @@ func TestValueThatCannotBeOpenedIsAnInternalError(t *testing.T) {
 		{Scope: web, Name: "A", Sealed: []byte("damaged")},
 	}}})
 	_, err := client.Get(t.Context(), &configpb.GetRequest{Scope: web})
-	mustBe(t, err, errs.Internal, "log of node")
+	rpctest.WantError(t, err, errs.Internal, "log of node")
 }

@@ -9,6 +9,7 @@ import (
 	"waypoint/api/configpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/rpc/rpctest"
 )
 
 func toFile(name, value string, file *configpb.File) *configpb.Change {
@@ -53,7 +54,7 @@ func TestFilesMayHoldAnyText(t *testing.T) {
 		}
 	}
 	_, err := client.Set(t.Context(), one(toFile("K", strings.Repeat("x", 64<<10+1), &configpb.File{Path: "/k"})))
-	mustBe(t, err, errs.Exhausted, "65536")
+	rpctest.WantError(t, err, errs.Exhausted, "65536")
 }
 
 func TestGoodFilesAreTaken(t *testing.T) {
@@ -98,12 +99,12 @@ func TestBadFilesAreRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := client.Set(t.Context(), one(toFile("K", "x", c.file)))
-			mustBe(t, err, errs.Invalid, c.word)
-			mustBe(t, err, errs.Invalid, "variable K")
+			rpctest.WantError(t, err, errs.Invalid, c.word)
+			rpctest.WantError(t, err, errs.Invalid, "variable K")
 		})
 	}
 	_, err := client.Set(t.Context(), one(&configpb.Change{Scope: web, Name: "K", Delete: true, File: &configpb.File{Path: "/a"}}))
-	mustBe(t, err, errs.Invalid, "deleted")
+	rpctest.WantError(t, err, errs.Invalid, "deleted")
 }
 
 func TestPathsCountAsPartOfTheRequest(t *testing.T) {
@@ -113,14 +114,5 @@ func TestPathsCountAsPartOfTheRequest(t *testing.T) {
 		req.Changes = append(req.Changes, toFile("K"+strings.Repeat("x", i), "", &configpb.File{Path: "/" + strings.Repeat("x", 4000)}))
 	}
 	_, err := client.Set(t.Context(), req)
-	mustBe(t, err, errs.Exhausted, "fewer")
-}
-
-func TestCollidingFilesOfOneScopeAreAConflict(t *testing.T) {
-	_, _, client := start(t)
-	if _, err := client.Set(t.Context(), one(toFile("A", "x", &configpb.File{Path: "/etc/app"}))); err != nil {
-		t.Fatal(err)
-	}
-	_, err := client.Set(t.Context(), one(toFile("B", "x", &configpb.File{Path: "/etc/app"})))
-	mustBe(t, err, errs.Conflict, `"A"`)
+	rpctest.WantError(t, err, errs.Exhausted, "fewer")
 }

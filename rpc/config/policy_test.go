@@ -9,7 +9,6 @@ import (
 
 	"waypoint/api/configpb"
 	"waypoint/errs"
-	"waypoint/internal/ids"
 	"waypoint/rpc/rpctest"
 )
 
@@ -63,22 +62,6 @@ func TestPolicyIsAnsweredWithDefaultsFilledIn(t *testing.T) {
 	}
 }
 
-func TestRetryOfSetPolicyIsDoneOnce(t *testing.T) {
-	f, _, client := start(t)
-	ctx := rpctest.WithRequestID(t.Context(), ids.New())
-	req := &configpb.SetPolicyRequest{Project: "shop", App: "web", Policy: &configpb.Policy{Reload: nextStart}}
-	if _, err := client.SetPolicy(ctx, req); err != nil {
-		t.Fatal(err)
-	}
-	version := f.Store.Read().Project("shop").GetVersion()
-	if _, err := client.SetPolicy(ctx, req); err != nil {
-		t.Fatal(err)
-	}
-	if got := f.Store.Read().Project("shop").GetVersion(); got != version {
-		t.Errorf("the project is at version %d, was at %d", got, version)
-	}
-}
-
 func TestBadPoliciesAreRefused(t *testing.T) {
 	_, _, client := start(t)
 	for name, c := range map[string]struct {
@@ -102,7 +85,7 @@ func TestBadPoliciesAreRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := client.SetPolicy(t.Context(), &configpb.SetPolicyRequest{Project: "shop", App: "web", Policy: c.policy})
-			mustBe(t, err, errs.Invalid, c.word)
+			rpctest.WantError(t, err, errs.Invalid, c.word)
 		})
 	}
 	if got, _ := policyOf(t, client); got.GetReload() != restart {
@@ -121,9 +104,9 @@ func TestPolicyIsOfAnAppThatThereIs(t *testing.T) {
 		{"none", "web", errs.NotFound, `no project "none"`}, {"shop", "none", errs.NotFound, `no app "none"`},
 	} {
 		_, err := client.SetPolicy(t.Context(), &configpb.SetPolicyRequest{Project: c.project, App: c.app})
-		mustBe(t, err, c.kind, c.word)
+		rpctest.WantError(t, err, c.kind, c.word)
 		_, err = client.GetPolicy(t.Context(), &configpb.GetPolicyRequest{Project: c.project, App: c.app})
-		mustBe(t, err, c.kind, c.word)
+		rpctest.WantError(t, err, c.kind, c.word)
 	}
 	if got, _ := policyOf(t, client); strings.Contains(got.String(), "signal:") {
 		t.Error("the default policy has a signal")

@@ -145,7 +145,7 @@ func TestRestartIsRecordedInTheDeployment(t *testing.T) {
 		t.Errorf("restart: %v %v", answer, err)
 	}
 	_, err = client.Restart(t.Context(), &deploymentpb.RestartRequest{DeploymentId: "none"})
-	mustBe(t, err, errs.NotFound, "none")
+	rpctest.WantError(t, err, errs.NotFound, "none")
 }
 
 func TestJobsMakeRecordsOfTheirOwnAttemptOnly(t *testing.T) {
@@ -154,11 +154,11 @@ func TestJobsMakeRecordsOfTheirOwnAttemptOnly(t *testing.T) {
 	other, _ := n.Job(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: web.GetProject(), Workspace: "staging"})
 	client := deploymentpb.NewDeploymentServiceClient(n.server.Dial(text))
 	_, err := client.CreateBuild(t.Context(), &deploymentpb.CreateBuildRequest{App: web, Plugin: "exec"})
-	mustBe(t, err, errs.Invalid, "no job")
+	rpctest.WantError(t, err, errs.Invalid, "no job")
 	_, err = client.CreateBuild(t.Context(), &deploymentpb.CreateBuildRequest{App: web, Plugin: "exec", Fence: &deploymentpb.Fence{JobId: ids.New()}})
-	mustBe(t, err, errs.Invalid, "attempt")
+	rpctest.WantError(t, err, errs.Invalid, "attempt")
 	_, err = client.CreateBuild(t.Context(), &deploymentpb.CreateBuildRequest{App: web, Plugin: "exec", Fence: other})
-	mustBe(t, err, errs.PermissionDenied, "others")
+	rpctest.WantError(t, err, errs.PermissionDenied, "others")
 	_, err = client.CreateBuild(t.Context(), &deploymentpb.CreateBuildRequest{App: web, Plugin: "exec", Fence: own})
 	if err != nil {
 		t.Error(err)
@@ -194,7 +194,7 @@ func TestBadRecordsAreRefused(t *testing.T) {
 		"instances of the unknown": {errorOf(n.client.ListInstances(ctx, &deploymentpb.ListInstancesRequest{DeploymentId: "x"})), errs.NotFound, "deployment list"},
 		"bad filter":               {errorOf(n.client.ListReleases(ctx, &deploymentpb.ListReleasesRequest{App: &apppb.Ref{Workspace: "a b"}})), errs.Invalid, "workspace name"},
 	} {
-		t.Run(name, func(t *testing.T) { mustBe(t, c.err, c.kind, c.word) })
+		t.Run(name, func(t *testing.T) { rpctest.WantError(t, c.err, c.kind, c.word) })
 	}
 }
 

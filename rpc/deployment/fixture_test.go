@@ -1,13 +1,11 @@
 package deployment_test
 
 import (
-	"strings"
 	"testing"
 
 	"waypoint/api/apppb"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
-	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/rpc/deployment"
@@ -31,13 +29,6 @@ func start(t *testing.T) *node {
 }
 
 var web = &apppb.Ref{Project: "shop", App: "web"}
-
-func mustBe(t *testing.T, err error, kind errs.Kind, word string) {
-	t.Helper()
-	if !errs.Is(err, kind) || !strings.Contains(err.Error(), word) {
-		t.Errorf("error %v, want kind %v and the word %q", err, kind, word)
-	}
-}
 
 func artifact() *deploymentpb.Artifact {
 	return &deploymentpb.Artifact{Plugin: "exec", Host: "a", Description: "/tmp/web", Data: []byte("data")}

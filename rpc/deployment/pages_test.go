@@ -10,6 +10,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/rpc/rpctest"
 )
 
 // Clients take answers of at most 4 MiB by default.
@@ -52,5 +53,5 @@ func TestLongListsComeInPages(t *testing.T) {
 		t.Errorf("the status is %v", apps)
 	}
 	_, err := n.client.ListInstances(t.Context(), &deploymentpb.ListInstancesRequest{PageToken: "?"})
-	mustBe(t, err, errs.Invalid, "page token")
+	rpctest.WantError(t, err, errs.Invalid, "page token")
 }

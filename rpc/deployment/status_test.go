@@ -7,6 +7,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/rpc/rpctest"
 )
 
 // check asserts the words and verdict about the app web.
@@ -120,6 +121,6 @@ func TestStatusShowsEachAppAndWorkspace(t *testing.T) {
 	}
 	for _, ref := range []*apppb.Ref{{Project: "none"}, {App: "none"}} {
 		_, err := n.client.Status(t.Context(), &deploymentpb.StatusRequest{App: ref})
-		mustBe(t, err, errs.NotFound, "none")
+		rpctest.WantError(t, err, errs.NotFound, "none")
 	}
 }

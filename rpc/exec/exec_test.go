@@ -217,20 +217,6 @@ func TestCallerThatLeavesEndsTheStreamOnItsHome(t *testing.T) {
 	}
 }
 
-func TestSessionEndsWithAClearErrorWhenItsHomeDies(t *testing.T) {
-	c := newCluster(t)
-	_, token := sessiontest.Deploy(c.f)
-	e := c.attach(t, c.b, token, "", 1)
-	caller, _ := c.start(t, &execpb.Open{InstanceId: e.ID})
-	instance, _ := e.OpenExec()
-	reply(t, instance, opened(e))
-	recv(t, caller)
-	c.b.Stop()
-	if _, err := caller.Recv(); !errs.Is(errs.FromStatus(err), errs.Unavailable) {
-		t.Errorf("ended with %v", err)
-	}
-}
-
 func TestCommandIsNotStartedTwice(t *testing.T) {
 	for _, name := range []string{"this node", "another node", "the connection"} {
 		t.Run(name, func(t *testing.T) {

@@ -2,6 +2,7 @@ package exec_test
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"waypoint/api/entrypointpb"
 	"waypoint/api/execpb"
@@ -54,38 +55,29 @@ func TestSessionFollowsItsInstanceToAnotherHome(t *testing.T) {
 	if again.GetResume().GetStdout() != 7 || again.GetResume().GetStderr() != 8 || again.GetTokenId() != open.GetTokenId() || again.GetSessionId() != open.GetSessionId() {
 		t.Errorf("open %v", again)
 	}
-	reply(t, instance, opened(e))
-	if out := recv(t, caller); out.GetOpened() == nil {
-		t.Errorf("got %v", out)
-	}
-	reply(t, instance, &execpb.Output{Kind: &execpb.Output_Exit{Exit: &execpb.Exit{Code: 6}}})
-	if out := recv(t, caller); out.GetExit().GetCode() != 6 {
-		t.Errorf("got %v", out)
-	}
-	send(t, caller, &execpb.Input{Kind: &execpb.Input_Ack{Ack: &execpb.Ack{Exit: true}}})
-	if in, err := instance.Recv(); err != nil || !in.GetAck().GetExit() {
-		t.Errorf("instance got %v, %v", in, err)
-	}
+	converse(t, caller, instance, e)
 }
 
 func TestSessionThatCannotBeResumedIsRefused(t *testing.T) {
-	c := newCluster(t)
-	_, token := sessiontest.Deploy(c.f)
-	e := c.attach(t, c.a, token, "", 1)
-	e.Goodbye(3)
-	wait.For(t, patience, "the end to be recorded", func() bool { return c.f.Store.Read().Instance(e.ID).GetExitCode() == 3 })
-	gone := &execpb.Open{SessionId: ids.New(), InstanceId: e.ID, Resume: &execpb.Resume{}}
-	unnamed := &execpb.Open{InstanceId: e.ID, Resume: &execpb.Resume{}}
-	unknown := &execpb.Open{SessionId: ids.New(), InstanceId: ids.New(), Resume: &execpb.Resume{}}
-	for _, tt := range []struct {
-		open *execpb.Open
-		want errs.Kind
-	}{{gone, errs.Conflict}, {unnamed, errs.Invalid}, {unknown, errs.Unavailable}} {
-		caller, _ := c.start(t, tt.open)
-		if _, err := caller.Recv(); !errs.Is(errs.FromStatus(err), tt.want) {
-			t.Errorf("%v: %v", tt.open, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		_, token := sessiontest.Deploy(c.f)
+		e := c.attach(t, c.a, token, "", 1)
+		e.Goodbye(3)
+		wait.For(t, patience, "the end to be recorded", func() bool { return c.f.Store.Read().Instance(e.ID).GetExitCode() == 3 })
+		gone := &execpb.Open{SessionId: ids.New(), InstanceId: e.ID, Resume: &execpb.Resume{}}
+		unnamed := &execpb.Open{InstanceId: e.ID, Resume: &execpb.Resume{}}
+		unknown := &execpb.Open{SessionId: ids.New(), InstanceId: ids.New(), Resume: &execpb.Resume{}}
+		for _, tt := range []struct {
+			open *execpb.Open
+			want errs.Kind
+		}{{gone, errs.Conflict}, {unnamed, errs.Invalid}, {unknown, errs.Unavailable}} {
+			caller, _ := c.start(t, tt.open)
+			if _, err := caller.Recv(); !errs.Is(errs.FromStatus(err), tt.want) {
+				t.Errorf("%v: %v", tt.open, err)
+			}
 		}
-	}
+	})
 }
 
 func TestSessionsAreListed(t *testing.T) {

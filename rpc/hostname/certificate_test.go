@@ -12,6 +12,7 @@ import (
 
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
+	"waypoint/rpc/rpctest"
 	"waypoint/state"
 )
 
@@ -67,6 +68,6 @@ func TestUselessCertificatesAreRefused(t *testing.T) {
 		"no domain":      newCertificate(t, time.Hour),
 	} {
 		_, err := f.AddCertificate(t.Context(), req)
-		mustBe(t, err, errs.Invalid, word)
+		rpctest.WantError(t, err, errs.Invalid, word)
 	}
 }

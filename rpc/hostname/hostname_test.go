@@ -66,13 +66,6 @@ func start(t *testing.T) *fixture {
 	return f
 }
 
-func mustBe(t *testing.T, err error, kind errs.Kind, word string) {
-	t.Helper()
-	if !errs.Is(err, kind) || !strings.Contains(err.Error(), word) {
-		t.Errorf("error %v, want kind %v and the word %q", err, kind, word)
-	}
-}
-
 func TestDomainsAreStoredAsBrowsersSendThem(t *testing.T) {
 	f := start(t)
 	for text, want := range map[string]string{
@@ -88,7 +81,7 @@ func TestDomainsAreStoredAsBrowsersSendThem(t *testing.T) {
 	for _, text := range []string{"", ".", "shop", "a..b", "http://a.example.com", "a.example.com:80", "*.example.com", "10.0.0.1", "::1",
 		"a b.example.com", "-a.example.com", "a_b.example.com", strings.Repeat("a.", 120) + "example.com", strings.Repeat("a", 64) + ".com"} {
 		_, err := f.AddHostname(t.Context(), &hostnamepb.AddHostnameRequest{Name: text, App: web})
-		mustBe(t, err, errs.Invalid, "domain")
+		rpctest.WantError(t, err, errs.Invalid, "domain")
 	}
 	if _, err := f.DeleteHostname(t.Context(), &hostnamepb.DeleteHostnameRequest{Name: "Bücher.example"}); err != nil {
 		t.Error(err)
@@ -123,9 +116,9 @@ func TestURLsOfAppsAndDeployments(t *testing.T) {
 		t.Error(got)
 	}
 	_, err := f.GetURL(t.Context(), &hostnamepb.GetURLRequest{App: &apppb.Ref{Project: "shop", App: "idle"}})
-	mustBe(t, err, errs.NotFound, "idle has no URL")
+	rpctest.WantError(t, err, errs.NotFound, "idle has no URL")
 	_, err = f.GetURL(t.Context(), &hostnamepb.GetURLRequest{DeploymentId: "none"})
-	mustBe(t, err, errs.NotFound, "none has no URL")
+	rpctest.WantError(t, err, errs.NotFound, "none has no URL")
 }
 
 func TestSettingsOfURLs(t *testing.T) {
@@ -139,7 +132,7 @@ func TestSettingsOfURLs(t *testing.T) {
 		t.Errorf("the settings are %v %v", set, err)
 	}
 	_, err = f.SetSettings(t.Context(), &hostnamepb.SetSettingsRequest{Settings: &hostnamepb.Settings{Domain: new("a b")}})
-	mustBe(t, err, errs.Invalid, "domain")
+	rpctest.WantError(t, err, errs.Invalid, "domain")
 }
 
 func TestDrainAsksEveryNode(t *testing.T) {
@@ -156,7 +149,7 @@ func TestDrainAsksEveryNode(t *testing.T) {
 		t.Errorf("%v requests are left: %v", left, err)
 	}
 	_, err = f.Drain(t.Context(), &hostnamepb.DrainRequest{DeploymentId: "d1"})
-	mustBe(t, err, errs.Conflict, "v1 serves")
+	rpctest.WantError(t, err, errs.Conflict, "v1 serves")
 	_, err = f.Drain(t.Context(), &hostnamepb.DrainRequest{DeploymentId: "none"})
-	mustBe(t, err, errs.NotFound, "none")
+	rpctest.WantError(t, err, errs.NotFound, "none")
 }

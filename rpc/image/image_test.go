@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -132,18 +133,20 @@ func TestBlobsComeFromAnyRegistry(t *testing.T) {
 }
 
 func TestSilentRegistryDelaysNobody(t *testing.T) {
-	nodes := start(t, 1)
-	asked := make(chan struct{}, 100)
-	silent := func(*imagepb.Request, func(*imagepb.Offer)) bool { asked <- struct{}{}; return true }
-	offer(t, nodes[0], &imagepb.Offer{Registry: "silent"}, silent)
-	if _, err := get(t, nodes[0], &imagepb.Request{Digest: digest}); !errs.Is(err, errs.Conflict) && !errs.Is(err, errs.NotFound) {
-		t.Errorf("only a silent registry: %v", err)
-	}
-	for range 4 {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := start(t, 1)
+		asked := make(chan struct{}, 100)
+		silent := func(*imagepb.Request, func(*imagepb.Offer)) bool { asked <- struct{}{}; return true }
 		offer(t, nodes[0], &imagepb.Offer{Registry: "silent"}, silent)
-	}
-	offer(t, nodes[0], &imagepb.Offer{Registry: "full"}, sends("content"))
-	found(t, nodes[0], "content")
+		if _, err := get(t, nodes[0], &imagepb.Request{Digest: digest}); !errs.Is(err, errs.Conflict) && !errs.Is(err, errs.NotFound) {
+			t.Errorf("only a silent registry: %v", err)
+		}
+		for range 4 {
+			offer(t, nodes[0], &imagepb.Offer{Registry: "silent"}, silent)
+		}
+		offer(t, nodes[0], &imagepb.Offer{Registry: "full"}, sends("content"))
+		found(t, nodes[0], "content")
+	})
 }
 
 func TestStreamsOfRegistriesAreBounded(t *testing.T) {

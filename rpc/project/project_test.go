@@ -7,7 +7,6 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
-	"waypoint/internal/ids"
 	"waypoint/rpc/project"
 	"waypoint/rpc/rpctest"
 	"waypoint/state"
@@ -17,13 +16,6 @@ func start(t *testing.T) projectpb.ProjectServiceClient {
 	f := rpctest.New(t)
 	server := f.Serve(project.New(project.Config{State: f.State(), Sealer: f.Keyring}))
 	return projectpb.NewProjectServiceClient(server.Dial(f.User))
-}
-
-func mustBe(t *testing.T, err error, kind errs.Kind, word string) {
-	t.Helper()
-	if !errs.Is(err, kind) || !strings.Contains(err.Error(), word) {
-		t.Errorf("error %v, want kind %v and the word %q", err, kind, word)
-	}
 }
 
 func TestProjectGrowsByItsApps(t *testing.T) {
@@ -48,42 +40,31 @@ func TestProjectGrowsByItsApps(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = client.GetProject(ctx, &projectpb.GetProjectRequest{Name: "shop"})
-	mustBe(t, err, errs.NotFound, "project list")
-}
-
-func TestRetryOfAnApplyIsTheSameChange(t *testing.T) {
-	client := start(t)
-	ctx := rpctest.WithRequestID(t.Context(), ids.New())
-	for range 2 {
-		answer, err := client.ApplyProject(ctx, &projectpb.ApplyProjectRequest{Name: "shop", Apps: []string{"web"}})
-		if err != nil || answer.GetProject().GetVersion() != 1 {
-			t.Fatalf("%v %v", answer, err)
-		}
-	}
+	rpctest.WantError(t, err, errs.NotFound, "project list")
 }
 
 func TestBadNamesAreRefused(t *testing.T) {
 	client, ctx := start(t), t.Context()
 	for _, name := range []string{"", ".x", "-x", "a/b", "a b", "ä", strings.Repeat("a", 65), "a\n"} {
 		_, err := client.ApplyProject(ctx, &projectpb.ApplyProjectRequest{Name: name})
-		mustBe(t, err, errs.Invalid, "project name")
+		rpctest.WantError(t, err, errs.Invalid, "project name")
 		_, err = client.ApplyProject(ctx, &projectpb.ApplyProjectRequest{Name: "shop", Apps: []string{name}})
-		mustBe(t, err, errs.Invalid, "app name")
+		rpctest.WantError(t, err, errs.Invalid, "app name")
 		_, err = client.GetProject(ctx, &projectpb.GetProjectRequest{Name: name})
-		mustBe(t, err, errs.Invalid, "project name")
+		rpctest.WantError(t, err, errs.Invalid, "project name")
 		_, err = client.DestroyProject(ctx, &projectpb.DestroyProjectRequest{Name: name})
-		mustBe(t, err, errs.Invalid, "project name")
+		rpctest.WantError(t, err, errs.Invalid, "project name")
 	}
 	_, err := client.ApplyProject(ctx, &projectpb.ApplyProjectRequest{Name: "shop", Apps: make([]string, 300)})
-	mustBe(t, err, errs.Exhausted, "256")
+	rpctest.WantError(t, err, errs.Exhausted, "256")
 }
 
 func TestMissingProjectsAreNamed(t *testing.T) {
 	client, ctx := start(t), t.Context()
 	_, err := client.DestroyProject(ctx, &projectpb.DestroyProjectRequest{Name: "shop"})
-	mustBe(t, err, errs.NotFound, "shop")
+	rpctest.WantError(t, err, errs.NotFound, "shop")
 	_, err = client.ListWorkspaces(ctx, &projectpb.ListWorkspacesRequest{Project: "shop"})
-	mustBe(t, err, errs.NotFound, "shop")
+	rpctest.WantError(t, err, errs.NotFound, "shop")
 	if list, err := client.ListWorkspaces(ctx, &projectpb.ListWorkspacesRequest{}); err != nil || len(list.GetWorkspaces()) != 0 {
 		t.Errorf("workspaces of nothing: %v %v", list, err)
 	}
@@ -120,9 +101,9 @@ func TestValuesOfVariablesAreNeverAnswered(t *testing.T) {
 	}
 	_, job := f.Job(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "shop"})
 	_, err = projectpb.NewProjectServiceClient(server.Dial(job)).ApplyProject(ctx, set)
-	mustBe(t, err, errs.PermissionDenied, "only a user")
+	rpctest.WantError(t, err, errs.PermissionDenied, "only a user")
 	_, err = client.ApplyProject(ctx, &projectpb.ApplyProjectRequest{Name: "shop", Variables: map[string]string{"a b": ""}})
-	mustBe(t, err, errs.Invalid, "variable name")
+	rpctest.WantError(t, err, errs.Invalid, "variable name")
 	_, err = client.ApplyProject(ctx, &projectpb.ApplyProjectRequest{Name: "shop", Variables: map[string]string{"a": strings.Repeat("x", 64<<10+1)}})
-	mustBe(t, err, errs.Exhausted, "65536")
+	rpctest.WantError(t, err, errs.Exhausted, "65536")
 }

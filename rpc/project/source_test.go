@@ -48,7 +48,7 @@ func TestCredentialsOfRepositoriesAreSealed(t *testing.T) {
 	_, job := f.Job(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "shop"})
 	for _, request := range []*projectpb.ApplyProjectRequest{request, {Name: "shop", DeleteSource: true}} {
 		_, err = projectpb.NewProjectServiceClient(server.Dial(job)).ApplyProject(t.Context(), request)
-		mustBe(t, err, errs.PermissionDenied, "only a user")
+		rpctest.WantError(t, err, errs.PermissionDenied, "only a user")
 	}
 }
 

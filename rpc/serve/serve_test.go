@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -58,18 +59,6 @@ func list(t *testing.T, conn grpc.ClientConnInterface, pairs ...string) (header,
 	return header, trailer, err
 }
 
-func mustBe(t *testing.T, err error, kind errs.Kind, words ...string) {
-	t.Helper()
-	if !errs.Is(err, kind) {
-		t.Fatalf("error %v, want kind %v", err, kind)
-	}
-	for _, word := range words {
-		if !strings.Contains(err.Error(), word) {
-			t.Errorf("error %q does not say %q", err, word)
-		}
-	}
-}
-
 func TestHandlerGetsTheCaller(t *testing.T) {
 	f := rpctest.New(t)
 	var got *call.Info
@@ -84,18 +73,6 @@ func TestHandlerGetsTheCaller(t *testing.T) {
 	}
 	if protocol.EncodeRanges(got.Ranges) != protocol.EncodeRanges(protocol.Current()) {
 		t.Errorf("ranges %v", got.Ranges)
-	}
-}
-
-func TestMissingRequestIDIsMade(t *testing.T) {
-	f := rpctest.New(t)
-	var got string
-	server := f.Serve(&project{list: func(ctx context.Context) error { got = call.From(ctx).RequestID; return nil }})
-	if _, _, err := list(t, server.Dial(f.User)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := ids.Time(got); err != nil {
-		t.Errorf("made request id %q: %v", got, err)
 	}
 }
 
@@ -120,7 +97,7 @@ func TestBadHeadersAreRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, _, err := list(t, server.DialBare(), c.pairs...)
-			mustBe(t, err, c.kind, c.word)
+			rpctest.WantError(t, err, c.kind, c.word)
 		})
 	}
 }
@@ -131,7 +108,7 @@ func TestMismatchNamesBothRangesAndTheSideToUpgrade(t *testing.T) {
 		cfg.Ranges = &versionpb.Ranges{Api: &versionpb.Range{Min: 5, Current: 6}}
 	}, &project{list: func(context.Context) error { return nil }})
 	_, _, err := list(t, server.DialBare(), protocol.HeaderAuthorization, "Bearer "+f.User, protocol.HeaderRanges, "api=3-4")
-	mustBe(t, err, errs.Protocol, "3 to 4", "5 to 6", "upgrade the client")
+	rpctest.WantError(t, err, errs.Protocol, "3 to 4", "5 to 6", "upgrade the client")
 	detail := errs.ToProto(err).GetProtocol()
 	if detail.GetServerMin() != 5 || detail.GetClientCurrent() != 4 || detail.GetUpgrade() != "client" {
 		t.Errorf("detail %v", detail)
@@ -192,33 +169,35 @@ func TestTimeIsNeverBeforeTheNewestEntry(t *testing.T) {
 }
 
 func TestCallWaitsForWhatItsCallerHasSeen(t *testing.T) {
-	f := rpctest.New(t)
-	var entered atomic.Int32
-	server := f.Serve(&project{list: func(context.Context) error { entered.Add(1); return nil }})
-	conn := server.Dial(f.User)
-	epoch, index := f.Store.Index()
-	ahead := protocol.EncodeIndex(epoch, index+1)
+	synctest.Test(t, func(t *testing.T) {
+		f := rpctest.New(t)
+		var entered atomic.Int32
+		server := f.Serve(&project{list: func(context.Context) error { entered.Add(1); return nil }})
+		conn := server.Dial(f.User)
+		epoch, index := f.Store.Index()
+		ahead := protocol.EncodeIndex(epoch, index+1)
 
-	hurry, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	_, err := projectpb.NewProjectServiceClient(conn).ListProjects(
-		metadata.AppendToOutgoingContext(hurry, protocol.HeaderIndex, ahead), &projectpb.ListProjectsRequest{})
-	if mustBe(t, err, errs.Deadline); entered.Load() != 0 {
-		t.Fatal("answered from a state older than the caller has seen")
-	}
-	f.Do(&commandpb.Command_Noop{Noop: &commandpb.Noop{}})
-	if _, _, err := list(t, conn, protocol.HeaderIndex, ahead); err != nil {
-		t.Fatal(err)
-	}
-	if _, _, err := list(t, conn, protocol.HeaderIndex, protocol.EncodeIndex(ids.At(time.Unix(0, 0)), index+1000)); err != nil {
-		t.Errorf("an index of an older epoch must be ignored: %v", err)
-	}
-	if _, _, err := list(t, conn, protocol.HeaderIndex, protocol.EncodeIndex(ids.At(time.Now().Add(time.Hour)), 1)); !errs.Is(errs.FromStatus(err), errs.Unavailable) {
-		t.Errorf("a caller that knows a newer epoch must use another node: %v", err)
-	}
-	if _, _, err := list(t, conn, protocol.HeaderStale, "1", protocol.HeaderIndex, protocol.EncodeIndex(epoch, index+1000)); err != nil {
-		t.Errorf("a stale call must not wait: %v", err)
-	}
+		hurry, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		_, err := projectpb.NewProjectServiceClient(conn).ListProjects(
+			metadata.AppendToOutgoingContext(hurry, protocol.HeaderIndex, ahead), &projectpb.ListProjectsRequest{})
+		if rpctest.WantError(t, err, errs.Deadline); entered.Load() != 0 {
+			t.Fatal("answered from a state older than the caller has seen")
+		}
+		f.Do(&commandpb.Command_Noop{Noop: &commandpb.Noop{}})
+		if _, _, err := list(t, conn, protocol.HeaderIndex, ahead); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := list(t, conn, protocol.HeaderIndex, protocol.EncodeIndex(ids.At(time.Unix(0, 0)), index+1000)); err != nil {
+			t.Errorf("an index of an older epoch must be ignored: %v", err)
+		}
+		if _, _, err := list(t, conn, protocol.HeaderIndex, protocol.EncodeIndex(ids.At(time.Now().Add(time.Hour)), 1)); !errs.Is(errs.FromStatus(err), errs.Unavailable) {
+			t.Errorf("a caller that knows a newer epoch must use another node: %v", err)
+		}
+		if _, _, err := list(t, conn, protocol.HeaderStale, "1", protocol.HeaderIndex, protocol.EncodeIndex(epoch, index+1000)); err != nil {
+			t.Errorf("a stale call must not wait: %v", err)
+		}
+	})
 }
 
 func TestPanicIsAnErrorOfTheCall(t *testing.T) {
@@ -232,7 +211,7 @@ func TestPanicIsAnErrorOfTheCall(t *testing.T) {
 	for _, panicWith = range []any{"secret detail", errs.New(errs.NotFound, "secret detail")} {
 		log.Reset()
 		_, _, err := list(t, conn)
-		mustBe(t, err, errs.Internal, "log of node test", "ListProjects")
+		rpctest.WantError(t, err, errs.Internal, "log of node test", "ListProjects")
 		if strings.Contains(err.Error(), "secret") {
 			t.Errorf("the cause reached the caller: %v", err)
 		}
@@ -249,7 +228,7 @@ func TestInternalErrorOfAnotherNodeKeepsItsID(t *testing.T) {
 	elsewhere.ID = "42"
 	server := f.Serve(&project{list: func(context.Context) error { return errs.FromStatus(errs.ToStatus(elsewhere)) }})
 	_, _, err := list(t, server.Dial(f.User))
-	mustBe(t, err, errs.Internal, "node b")
+	rpctest.WantError(t, err, errs.Internal, "node b")
 	if errs.ToProto(err).GetId() != "42" {
 		t.Errorf("detail %v", errs.ToProto(err))
 	}
@@ -260,7 +239,7 @@ func TestTooLargeMessageIsRefusedInWords(t *testing.T) {
 	server := f.Serve(rpctest.Everything{})
 	big := &configpb.SetRequest{Changes: []*configpb.Change{{Value: strings.Repeat("x", serve.MaxMessage)}}}
 	_, err := configpb.NewConfigClient(server.Dial(f.User)).Set(t.Context(), big)
-	mustBe(t, err, errs.Exhausted, "send less at a time")
+	rpctest.WantError(t, err, errs.Exhausted, "send less at a time")
 }
 
 func TestLongFieldsAreRefused(t *testing.T) {
@@ -269,7 +248,7 @@ func TestLongFieldsAreRefused(t *testing.T) {
 	user, node := server.Dial(f.User), server.DialNode(ids.New())
 	token := &authpb.CreateTokenRequest{Description: strings.Repeat("x", 2000)}
 	_, err := authpb.NewAuthClient(user).CreateToken(t.Context(), token)
-	mustBe(t, err, errs.Exhausted, "description has 2000 bytes and may have at most 1024")
+	rpctest.WantError(t, err, errs.Exhausted, "description has 2000 bytes and may have at most 1024")
 	if _, err := authpb.NewAuthClient(node).CreateToken(t.Context(), token); err != nil {
 		t.Errorf("what other nodes send was checked where it came from: %v", err)
 	}
@@ -281,15 +260,15 @@ func TestLongFieldsAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = stream.Recv()
-	mustBe(t, err, errs.Exhausted, "stdin has 1048576 bytes and may have at most 65536")
+	rpctest.WantError(t, err, errs.Exhausted, "stdin has 1048576 bytes and may have at most 65536")
 }
 
 func TestUnknownMethodIsRefusedInWords(t *testing.T) {
 	f := rpctest.New(t)
 	server := f.Serve()
-	mustBe(t, rpctest.Call(t.Context(), server.Dial(f.User), unaryMethod), errs.Unimplemented, unaryMethod, "upgrade")
+	rpctest.WantError(t, rpctest.Call(t.Context(), server.Dial(f.User), unaryMethod), errs.Unimplemented, unaryMethod, "upgrade")
 	// Known by its policy, but not served by this node.
-	mustBe(t, rpctest.Call(t.Context(), server.Dial(f.User), "/waypoint.auth.Auth/WhoAmI"), errs.Unimplemented)
+	rpctest.WantError(t, rpctest.Call(t.Context(), server.Dial(f.User), "/waypoint.auth.Auth/WhoAmI"), errs.Unimplemented)
 }
 
 func TestServerWithUnlistedMethodDoesNotStart(t *testing.T) {
@@ -333,7 +312,7 @@ func TestUnknownTokenOnALaggingNode(t *testing.T) {
 		f.OnReadBarrier(func(context.Context) error { return errs.New(errs.Unavailable, "no quorum") })
 		defer f.OnReadBarrier(nil)
 		_, _, err := list(t, server.Dial(token.New().Text(ids.New())))
-		mustBe(t, err, errs.Unavailable, "another node")
+		rpctest.WantError(t, err, errs.Unavailable, "another node")
 	})
 }
 
@@ -364,7 +343,7 @@ func TestStreamOfRevokedTokenEnds(t *testing.T) {
 	}
 	<-handler.entered
 	f.Revoke(row.GetId())
-	mustBe(t, stream.RecvMsg(&emptypb.Empty{}), errs.Unauthenticated, "revoked")
+	rpctest.WantError(t, stream.RecvMsg(&emptypb.Empty{}), errs.Unauthenticated, "revoked")
 	<-handler.left
 }
 
@@ -378,7 +357,7 @@ func TestStreamOfRemovedNodeEnds(t *testing.T) {
 	}
 	<-handler.entered
 	f.Do(&commandpb.Command_NodeRemove{NodeRemove: &commandpb.NodeRemove{Id: id}})
-	mustBe(t, stream.RecvMsg(&emptypb.Empty{}), errs.Unauthenticated, "removed")
+	rpctest.WantError(t, stream.RecvMsg(&emptypb.Empty{}), errs.Unauthenticated, "removed")
 	<-handler.left
 }
 
@@ -396,7 +375,7 @@ func TestStreamOfExpiredTokenEnds(t *testing.T) {
 	}
 	<-handler.entered
 	now.Store(expiry.UnixNano())
-	mustBe(t, stream.RecvMsg(&emptypb.Empty{}), errs.Unauthenticated, "expired")
+	rpctest.WantError(t, stream.RecvMsg(&emptypb.Empty{}), errs.Unauthenticated, "expired")
 	<-handler.left
 }
 

@@ -34,7 +34,7 @@ func TestCallsOfATokenAreLimited(t *testing.T) {
 	for calls := 0; err == nil && calls < 1000; calls++ {
 		_, trailer, err = list(t, thief)
 	}
-	mustBe(t, err, errs.Exhausted, "1 per second", "token_calls")
+	rpctest.WantError(t, err, errs.Exhausted, "1 per second", "token_calls")
 	if len(trailer.Get(protocol.HeaderPushback)) != 1 {
 		t.Errorf("the trailer %v does not say that the call can be repeated", trailer)
 	}
@@ -65,7 +65,7 @@ func TestOpenCallsOfATokenAreLimited(t *testing.T) {
 		<-entered
 	}
 	_, _, err := list(t, conn)
-	mustBe(t, err, errs.Exhausted, "4 calls open", "token_calls (20)")
+	rpctest.WantError(t, err, errs.Exhausted, "4 calls open", "token_calls (20)")
 	close(release)
 	open.Wait()
 	open.Go(func() { <-entered })

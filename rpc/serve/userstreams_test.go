@@ -2,6 +2,7 @@ package serve_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -36,27 +37,29 @@ func (endless) Session(s runnerpb.RunnerService_SessionServer) error {
 }
 
 func TestStreamsOfUsersAreListedAndMoved(t *testing.T) {
-	f := rpctest.New(t)
-	server := f.Serve(endless{})
-	_, ann := f.Token(authpb.TokenKind_TOKEN_KIND_USER, "ann")
-	conn := server.Dial(ann)
-	logs, err := logspb.NewLogsClient(conn).Stream(t.Context(), &logspb.StreamRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := runnerpb.NewRunnerServiceClient(conn).Session(t.Context()); err != nil { // it is moved in its own protocol
-		t.Fatal(err)
-	}
-	wait.For(t, 10*time.Second, "the stream", func() bool { return len(server.UserStreams()) == 1 })
-	if s := server.UserStreams()[0]; s.User != "ann" || s.Method != "/waypoint.logs.Logs/Stream" || time.Since(s.Opened) > time.Minute {
-		t.Errorf("the stream is %+v", s)
-	}
-	server.MoveUsers(time.Now().Add(-time.Hour)) // it was opened later
-	wait.For(t, 20*time.Second, "the stream to end", func() bool {
-		server.MoveUsers(time.Now())
-		return len(server.UserStreams()) == 0
+	synctest.Test(t, func(t *testing.T) {
+		f := rpctest.New(t)
+		server := f.Serve(endless{})
+		_, ann := f.Token(authpb.TokenKind_TOKEN_KIND_USER, "ann")
+		conn := server.Dial(ann)
+		logs, err := logspb.NewLogsClient(conn).Stream(t.Context(), &logspb.StreamRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := runnerpb.NewRunnerServiceClient(conn).Session(t.Context()); err != nil { // it is moved in its own protocol
+			t.Fatal(err)
+		}
+		wait.For(t, 10*time.Second, "the stream", func() bool { return len(server.UserStreams()) == 1 })
+		if s := server.UserStreams()[0]; s.User != "ann" || s.Method != "/waypoint.logs.Logs/Stream" || time.Since(s.Opened) > time.Minute {
+			t.Errorf("the stream is %+v", s)
+		}
+		server.MoveUsers(time.Now().Add(-time.Hour)) // it was opened later
+		wait.For(t, 20*time.Second, "the stream to end", func() bool {
+			server.MoveUsers(time.Now())
+			return len(server.UserStreams()) == 0
+		})
+		if err := logs.RecvMsg(&logspb.StreamResponse{}); !errs.Is(err, errs.Unavailable) {
+			t.Errorf("it ended with %v", err)
+		}
 	})
-	if err := logs.RecvMsg(&logspb.StreamResponse{}); !errs.Is(err, errs.Unavailable) {
-		t.Errorf("it ended with %v", err)
-	}
 }

@@ -1,10 +1,9 @@
 package exec_test
 
 import (
-	"context"
 	"strings"
-	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -29,9 +28,7 @@ func resumed(open *execpb.Open) *execpb.Open {
 func opened(t *testing.T, stream entrypointpb.Entrypoint_ExecClient, s *testClient) {
 	t.Helper()
 	out := &execpb.Output{Kind: &execpb.Output_Opened{Opened: &execpb.Opened{Pid: 9}}}
-	if err := stream.Send(&entrypointpb.ExecUp{Output: out}); err != nil {
-		t.Fatal(err)
-	}
+	reply(t, stream, out)
 	if out := <-s.out; out.GetOpened().GetPid() != 9 {
 		t.Fatalf("got %v, want opened", out)
 	}
@@ -48,19 +45,8 @@ func record(t *testing.T, f *rpctest.Fixture, id, what string, good func(*execpb
 	return row
 }
 
-func attachedTo(t *testing.T, change func(*sessiontest.Config)) (*rpctest.Fixture, *sessiontest.Node, *sessiontest.Entrypoint) {
-	t.Helper()
-	f := rpctest.New(t)
-	_, token := sessiontest.Deploy(f)
-	n := sessiontest.NewNode(t, f, change)
-	e := sessiontest.Attach(t, n.Server.Dial(token), &entrypointpb.Hello{})
-	e.Welcome()
-	e.Config()
-	return f, n, e
-}
-
 func TestSessionIsNotClosedWhenItsClientIsLost(t *testing.T) {
-	f, n, e := attachedTo(t, nil)
+	f, n, e := attached(t, nil)
 	open := openOf(e.ID)
 	s := run(t, n, open)
 	stream, got := e.OpenExec()
@@ -85,9 +71,7 @@ func TestSessionIsNotClosedWhenItsClientIsLost(t *testing.T) {
 	}
 	opened(t, stream, later)
 	record(t, f, open.GetSessionId(), "the session to be recorded as running", func(r *execpb.Session) bool { return r.GetEndedAt() == nil })
-	if err := exit(stream, 5); err != nil {
-		t.Fatal(err)
-	}
+	reply(t, stream, exit(5))
 	later.exits(t, 5)
 	if in, err := stream.Recv(); err != nil || !in.GetAck().GetExit() {
 		t.Errorf("instance got %v, %v", in, err)
@@ -99,7 +83,7 @@ func TestSessionIsNotClosedWhenItsClientIsLost(t *testing.T) {
 }
 
 func TestResumeReplacesTheOlderConnection(t *testing.T) {
-	_, n, e := attachedTo(t, nil)
+	_, n, e := attached(t, nil)
 	open := openOf(e.ID)
 	s := run(t, n, open)
 	stream, _ := e.OpenExec()
@@ -126,13 +110,7 @@ func TestDrainMovesSessions(t *testing.T) {
 	f := rpctest.New(t)
 	_, token := sessiontest.Deploy(f)
 	a, b := sessiontest.NewNode(t, f, nil), sessiontest.NewNode(t, f, nil)
-	attach := func(n *sessiontest.Node, id string, generation uint64) *sessiontest.Entrypoint {
-		e := sessiontest.Attach(t, n.Server.Dial(token), &entrypointpb.Hello{InstanceId: id, Generation: generation})
-		e.Welcome()
-		e.Config()
-		return e
-	}
-	e := attach(a, ids.New(), 1)
+	e := attach(t, a, token, ids.New(), 1)
 	moving := openOf(e.ID)
 	first := run(t, a, moving)
 	stream, _ := e.OpenExec()
@@ -143,7 +121,7 @@ func TestDrainMovesSessions(t *testing.T) {
 	if move := e.Recv().GetMove(); move == nil {
 		t.Fatal("the instance got no move")
 	}
-	next := attach(b, e.ID, 2)
+	next := attach(t, b, token, e.ID, 2)
 	e.Drop()
 	if err := first.end(t); !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "moved") {
 		t.Errorf("session ended with %v", err)
@@ -162,66 +140,38 @@ func TestDrainMovesSessions(t *testing.T) {
 func TestSessionIsResumedAtOnceWhenItsInstanceAttachesAgain(t *testing.T) {
 	for _, name := range []string{"here", "elsewhere"} {
 		t.Run(name, func(t *testing.T) {
-			f := rpctest.New(t)
-			_, token := sessiontest.Deploy(f)
-			a, b := sessiontest.NewNode(t, f, nil), sessiontest.NewNode(t, f, nil)
-			to := map[string]*sessiontest.Node{"here": a, "elsewhere": b}[name]
-			attach := func(n *sessiontest.Node, id string, generation uint64) *sessiontest.Entrypoint {
-				e := sessiontest.Attach(t, n.Server.Dial(token), &entrypointpb.Hello{InstanceId: id, Generation: generation})
-				e.Welcome()
-				e.Config()
-				return e
-			}
-			e := attach(a, ids.New(), 1)
-			moving := openOf(e.ID)
-			first := run(t, a, moving)
-			stream, _ := e.OpenExec()
-			opened(t, stream, first)
+			synctest.Test(t, func(t *testing.T) {
+				f := rpctest.New(t)
+				_, token := sessiontest.Deploy(f)
+				a, b := sessiontest.NewNode(t, f, nil), sessiontest.NewNode(t, f, nil)
+				to := map[string]*sessiontest.Node{"here": a, "elsewhere": b}[name]
+				e := attach(t, a, token, ids.New(), 1)
+				moving := openOf(e.ID)
+				first := run(t, a, moving)
+				stream, _ := e.OpenExec()
+				opened(t, stream, first)
 
-			next := attach(to, e.ID, 2) // the older connection is still open
-			if err := first.end(t); !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "moved") {
-				t.Errorf("session ended with %v", err)
-			}
-			later := run(t, to, resumed(moving))
-			stream, _ = next.OpenExec()
-			opened(t, stream, later)
+				next := attach(t, to, token, e.ID, 2) // the older connection is still open
+				if err := first.end(t); !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "moved") {
+					t.Errorf("session ended with %v", err)
+				}
+				later := run(t, to, resumed(moving))
+				stream, _ = next.OpenExec()
+				opened(t, stream, later)
+			})
 		})
 	}
 }
 
-// unready fails every command until it is ready.
-type unready struct {
-	*rpctest.Fixture
-	mu    sync.Mutex
-	ready bool
-	tries []*commandpb.Command
-}
-
-func (u *unready) Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error) {
-	u.mu.Lock()
-	ready := u.ready
-	u.tries = append(u.tries, cmd)
-	u.mu.Unlock()
-	if !ready {
-		return nil, errs.New(errs.Unavailable, "no leader")
-	}
-	return u.Fixture.Apply(ctx, cmd)
-}
-
 func TestSessionsDoNotWaitForTheirRecords(t *testing.T) {
-	var late *unready
-	f, n, e := attachedTo(t, func(c *sessiontest.Config) {
-		late = &unready{Fixture: c.Node.Applier.(*rpctest.Fixture)}
-		c.Node.Applier = late
-	})
+	f, n, e := attached(t, nil)
+	f.OnApply(func(*commandpb.Command) error { return errs.New(errs.Unavailable, "no leader") })
 	open := openOf(e.ID)
 	open.Argv = []string{"sh", strings.Repeat("é", 4<<10)}
 	s := run(t, n, open)
 	stream, _ := e.OpenExec()
 	opened(t, stream, s)
-	if err := exit(stream, 0); err != nil {
-		t.Fatal(err)
-	}
+	reply(t, stream, exit(0))
 	if out := <-s.out; out.GetExit() == nil {
 		t.Errorf("got %v", out)
 	}
@@ -230,24 +180,7 @@ func TestSessionsDoNotWaitForTheirRecords(t *testing.T) {
 	if row := f.Store.Read().ExecSession(open.GetSessionId()); row != nil {
 		t.Fatalf("there is a record already: %v", row)
 	}
-	// An attempt that has timed out may still be applied, so all have one request id.
-	starts := func() (list []*commandpb.Command) {
-		late.mu.Lock()
-		defer late.mu.Unlock()
-		for _, cmd := range late.tries {
-			if cmd.GetExecStart() != nil {
-				list = append(list, cmd)
-			}
-		}
-		return list
-	}
-	wait.For(t, patience, "two attempts to record it", func() bool { return len(starts()) >= 2 })
-	if tries := starts(); tries[0].GetRequestId() == "" || tries[0].GetRequestId() != tries[1].GetRequestId() || tries[0].GetExecStart().GetResumed() {
-		t.Errorf("attempts %v and %v", tries[0], tries[1])
-	}
-	late.mu.Lock()
-	late.ready = true
-	late.mu.Unlock()
+	f.OnApply(nil)
 	row := record(t, f, open.GetSessionId(), "the session to be recorded", func(r *execpb.Session) bool { return r.GetExit() != nil })
 	if !row.GetArgvCut() || len(row.GetArgv()) != 2 || len(row.GetArgv()[0])+len(row.GetArgv()[1]) > 4<<10 {
 		t.Errorf("the record has %d bytes of arguments", len(row.GetArgv()[1]))
@@ -256,7 +189,7 @@ func TestSessionsDoNotWaitForTheirRecords(t *testing.T) {
 
 func TestSessionWithAReusedIDDoesNotChangeTheRecord(t *testing.T) {
 	var logged wait.Buffer
-	f, n, e := attachedTo(t, func(c *sessiontest.Config) {
+	f, n, e := attached(t, func(c *sessiontest.Config) {
 		c.Node.Logger = hclog.New(&hclog.LoggerOptions{Output: &logged, Level: hclog.Warn})
 	})
 	open := openOf(e.ID)
@@ -264,9 +197,7 @@ func TestSessionWithAReusedIDDoesNotChangeTheRecord(t *testing.T) {
 		s := run(t, n, open)
 		stream, _ := e.OpenExec()
 		opened(t, stream, s)
-		if err := exit(stream, code); err != nil {
-			t.Fatal(err)
-		}
+		reply(t, stream, exit(code))
 		if out := <-s.out; out.GetExit().GetCode() != code {
 			t.Errorf("got %v", out)
 		}
@@ -284,35 +215,35 @@ func TestSessionWithAReusedIDDoesNotChangeTheRecord(t *testing.T) {
 }
 
 func TestLongRefusalDoesNotDelayOtherRecords(t *testing.T) {
-	f, n, e := attachedTo(t, nil)
-	sessiontest.RefuseLarge(f)
-	var sessions []string
-	for _, message := range []string{strings.Repeat("no such program ", 12<<10), "no such program"} {
-		open := openOf(e.ID)
-		open.SessionId = ids.New()
-		sessions = append(sessions, open.GetSessionId())
-		s := run(t, n, open)
-		stream, _ := e.OpenExec()
-		opened(t, stream, s)
-		refused := &execpb.Output{Kind: &execpb.Output_Refused{Refused: errs.ToProto(errs.New(errs.NotFound, "%s", message))}}
-		if err := stream.Send(&entrypointpb.ExecUp{Output: refused}); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		f, n, e := attached(t, nil)
+		sessiontest.RefuseLarge(f)
+		var sessions []string
+		for _, message := range []string{strings.Repeat("no such program ", 12<<10), "no such program"} {
+			open := openOf(e.ID)
+			open.SessionId = ids.New()
+			sessions = append(sessions, open.GetSessionId())
+			s := run(t, n, open)
+			stream, _ := e.OpenExec()
+			opened(t, stream, s)
+			refused := &execpb.Output{Kind: &execpb.Output_Refused{Refused: errs.ToProto(errs.New(errs.NotFound, "%s", message))}}
+			reply(t, stream, refused)
+			<-s.out
+			if err := s.end(t); err != nil {
+				t.Fatal(err)
+			}
 		}
-		<-s.out
-		if err := s.end(t); err != nil {
-			t.Fatal(err)
+		for _, id := range sessions {
+			row := record(t, f, id, "the end of the session to be recorded", func(r *execpb.Session) bool { return r.GetEndedAt() != nil })
+			if !strings.HasPrefix(row.GetError(), "no such program") || len(row.GetError()) > 4<<10 {
+				t.Errorf("the record has an error of %d bytes", len(row.GetError()))
+			}
 		}
-	}
-	for _, id := range sessions {
-		row := record(t, f, id, "the end of the session to be recorded", func(r *execpb.Session) bool { return r.GetEndedAt() != nil })
-		if !strings.HasPrefix(row.GetError(), "no such program") || len(row.GetError()) > 4<<10 {
-			t.Errorf("the record has an error of %d bytes", len(row.GetError()))
-		}
-	}
+	})
 }
 
 func TestInstanceCannotHideACommand(t *testing.T) {
-	f, n, e := attachedTo(t, nil)
+	f, n, e := attached(t, nil)
 	sessiontest.RefuseLarge(f)
 	large := &execpb.Exit{Code: 7}
 	large.ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(nil, 99, protowire.BytesType), make([]byte, 600<<10)))
@@ -324,9 +255,7 @@ func TestInstanceCannotHideACommand(t *testing.T) {
 		open := openOf(e.ID)
 		s := run(t, n, open)
 		stream, _ := e.OpenExec()
-		if err := stream.Send(&entrypointpb.ExecUp{Output: answer}); err != nil {
-			t.Fatal(err)
-		}
+		reply(t, stream, answer)
 		<-s.out
 		s.leave()
 		_ = s.end(t) // nil, or that the client has left

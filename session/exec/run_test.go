@@ -9,7 +9,7 @@ import (
 )
 
 func TestCommandsReturnTheirResult(t *testing.T) {
-	f, n, e := attachedTo(t, nil)
+	f, n, e := attached(t, nil)
 	commands := exec.Commands{Sessions: n.Sessions}
 	type outcome struct {
 		*exec.Result
@@ -28,9 +28,7 @@ func TestCommandsReturnTheirResult(t *testing.T) {
 	if open.GetArgv()[0] != "check" {
 		t.Errorf("open %v", open)
 	}
-	if err := exit(stream, 4); err != nil {
-		t.Fatal(err)
-	}
+	reply(t, stream, exit(4))
 	if o := <-ended; o.err != nil || *o.Result != (exec.Result{ExitCode: 4}) {
 		t.Errorf("result %+v, %v", o.Result, o.err)
 	}
@@ -40,9 +38,7 @@ func TestCommandsReturnTheirResult(t *testing.T) {
 	if in, err := stream.Recv(); err != nil || !in.GetClose() {
 		t.Fatalf("instance got %v, %v", in, err)
 	}
-	if err := exit(stream, 137); err != nil {
-		t.Fatal(err)
-	}
+	reply(t, stream, exit(137))
 	if o := <-ended; o.err != nil || !o.Late {
 		t.Errorf("late result %+v, %v", o.Result, o.err)
 	}
