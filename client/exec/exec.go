@@ -7,6 +7,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,8 +18,8 @@ import (
 
 	"waypoint/api/execpb"
 	"waypoint/errs"
-	"waypoint/internal/backoff"
 	"waypoint/internal/ids"
+	"waypoint/internal/resume"
 	"waypoint/internal/window"
 	"waypoint/protocol"
 )
@@ -122,30 +123,32 @@ func newRemoteCommand(api execpb.ExecClient, cfg Config) *remoteCommand {
 // carry opens one stream after another until the session has ended or cannot be
 // resumed.
 func (c *remoteCommand) carry(ctx context.Context) error {
-	pause := backoff.New(minPause, maxPause)
 	var lost time.Time // when the last working stream was lost; zero: there was none
-	for {
+	notice := time.AfterFunc(noticeDelay, c.notifyInterruption)
+	notice.Stop() // until a stream is lost
+	defer notice.Stop()
+	policy := resume.Policy{
+		MinPause: minPause, MaxPause: maxPause, Limit: protocol.ExecResumeTimeout,
+		Retry: func(err error) bool { return c.permanent(err) == nil },
+		Wake:  ctx.Done, // Run then aborts the session, which ends this loop
+	}
+	err := policy.Run(context.WithoutCancel(ctx), func(ctx context.Context, progress func()) error {
 		worked, err := c.useStream(ctx, lost)
 		if c.ended() {
 			return nil
 		}
-		if err := c.permanent(err); err != nil {
-			return err
-		}
 		if worked || lost.IsZero() {
 			lost = time.Now()
-			pause.Reset()
-			notice := time.AfterFunc(noticeDelay, c.notifyInterruption)
-			defer notice.Stop()
+			progress()
+			notice.Reset(noticeDelay)
 		}
-		left := time.Until(lost.Add(protocol.ExecResumeTimeout))
-		if left <= 0 {
-			return fmt.Errorf("exec: session lost: %w; it could not be resumed within %s, so its command was killed; run it again", err, protocol.ExecResumeTimeout)
-		}
-		waiting, cancel := context.WithTimeout(ctx, left)
-		_ = pause.Wait(waiting)
-		cancel()
+		return err
+	})
+	if err == nil {
+		return nil
 	}
+	return cmp.Or(c.permanent(err),
+		fmt.Errorf("exec: session lost: %w; it could not be resumed within %s, so its command was killed; run it again", err, protocol.ExecResumeTimeout))
 }
 
 // refusedError is an error that the other side has sent as a refusal.
