@@ -165,6 +165,7 @@ func TestUnknownOutcomeIsRetriedOnAnotherNode(t *testing.T) {
 }
 
 func TestOutcomeIsUnknownWhenTheCallWasLost(t *testing.T) {
+	t.Parallel()
 	ca := newAuthority(t)
 	n := startNode(t, ca.certificate(t, "server.c1"))
 	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.pin()})
@@ -184,6 +185,7 @@ func TestOutcomeIsUnknownWhenTheCallWasLost(t *testing.T) {
 }
 
 func TestErrorListsEveryAddress(t *testing.T) {
+	t.Parallel()
 	ca, other := newAuthority(t), newAuthority(t)
 	foreign := startNode(t, other.certificate(t, "server.c2"))
 	refused := unusedAddr(t)

@@ -19,6 +19,7 @@ func tooMany(ctx context.Context, _ string) error {
 }
 
 func TestCallsBeyondALimitAreRepeatedOnTheSameNode(t *testing.T) {
+	t.Parallel()
 	ca := newAuthority(t)
 	cert := ca.certificate(t, "server.c1")
 	a, b := startNode(t, cert), startNode(t, cert)

@@ -92,6 +92,7 @@ func away(w *testEnv, hosts ...string) {
 }
 
 func TestRestartDoesNotWaitForLostInstances(t *testing.T) {
+	t.Parallel()
 	w := newTestEnv(t)
 	w.project("shop", "web")
 	now := testTime

@@ -194,6 +194,7 @@ func (w *testEnv) drains(answers ...*clusterpb.DrainStatusResponse) {
 }
 
 func TestDrainWaitsUntilTheNodeCanBeStopped(t *testing.T) {
+	t.Parallel()
 	w := newTestEnv(t)
 	w.drains(
 		&clusterpb.DrainStatusResponse{Leader: true, Instances: 2, Runners: 1, Voters: 3, Ready: 1, Needed: 2,

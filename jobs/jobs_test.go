@@ -153,6 +153,7 @@ func TestJobsGoOnlyToTheirTargets(t *testing.T) {
 }
 
 func TestAttemptEndsUnlessItsLeaseIsRenewed(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, jobs.Config{Lease: 2 * time.Second, Margin: 50 * time.Millisecond})
 	b.attach("r", func(r *runnerpb.Runner) { r.Slots = 2 })
 	b.lead(new(atomic.Int64))
@@ -196,6 +197,7 @@ func TestOnlyTheLeaderRenewsLeases(t *testing.T) {
 }
 
 func TestFailedCommandsAreRetried(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, jobs.Config{})
 	var failures atomic.Int64
 	failures.Store(1)

@@ -125,6 +125,7 @@ func (b *fixture) tried() (grants, largest int) {
 }
 
 func TestShareOfInstancesRestartsAtATime(t *testing.T) {
+	t.Parallel()
 	b := newFixture(t)
 	b.lead()
 	for range 8 {
@@ -192,6 +193,7 @@ func TestNextLeaderContinues(t *testing.T) {
 }
 
 func TestRolloutStopsWhenInstancesDoNotComeBack(t *testing.T) {
+	t.Parallel()
 	b := newFixture(t)
 	b.lead()
 	for range 8 {
@@ -219,6 +221,7 @@ func TestRolloutStopsWhenInstancesDoNotComeBack(t *testing.T) {
 }
 
 func TestFailedGrantIsRetried(t *testing.T) {
+	t.Parallel()
 	b := newFixture(t)
 	b.refuse = 1
 	b.lead()

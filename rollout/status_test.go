@@ -341,6 +341,7 @@ func (w *simulation) run(limit func(int) int) {
 // soon, or all of them within Canary, ends no more than that. The next one reaches
 // all instances.
 func TestNeverTooManyRestartAtATime(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(r *rapid.T) {
 		w := newSimulation(r)
 		limit := limitOf(rapid.SampledFrom([]string{"25%", "1", "3", "50%"}).Draw(r, "limit"))

@@ -148,6 +148,7 @@ func TestMistakesInPluginBodiesAreFoundBeforeTheBuild(t *testing.T) {
 }
 
 func TestDeploymentNoticesInstancesThatBecomeReady(t *testing.T) {
+	t.Parallel()
 	for name, refusal := range map[string]error{"by a watch": nil, "on a node of release 0.1": errs.New(errs.PermissionDenied, "only for users")} {
 		t.Run(name, func(t *testing.T) {
 			b := newFixture(t, 15*time.Second, 1)

@@ -12,6 +12,7 @@ import (
 )
 
 func TestWhatALostJobHasStoppedRunsAgain(t *testing.T) {
+	t.Parallel()
 	b := newFixture(t, 1500*time.Millisecond, 1)
 	b.project(deployApp)
 	p := &single{platform: newPlatform()}

@@ -1,6 +1,7 @@
 package runner_test
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -8,6 +9,8 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
+	"waypoint/plugin"
+	"waypoint/plugin/noop"
 	"waypoint/runner"
 )
 
@@ -54,4 +57,27 @@ func TestJobUsesTheFileThatItsCommandHasEvaluated(t *testing.T) {
 		t.Fatal(err)
 	}
 	run(-timeout, jobpb.State_STATE_FAILED)
+}
+
+// volumePlatform plans a volume and notes which ones the cluster knows.
+type volumePlatform struct {
+	noop.Noop
+	known *atomic.Pointer[plugin.KnownVolumes]
+}
+
+func (p volumePlatform) Plan(_ context.Context, req *plugin.DeployRequest) (*plugin.Plan, error) {
+	p.known.Store(&req.Known)
+	return &plugin.Plan{Volumes: []plugin.Volume{{Name: "data", Source: "shop_data", Host: "here"}}}, nil
+}
+
+func TestPlatformGetsTheRecordedVolumes(t *testing.T) {
+	b := newFixture(t, 15*time.Second, 1)
+	b.project(deployApp)
+	var known atomic.Pointer[plugin.KnownVolumes]
+	b.start(func(c *runner.Config) { c.Plugins.Platforms["test"] = volumePlatform{known: &known} })
+	b.up(0)
+	b.up(0)
+	if got := known.Load(); !got.Recorded || len(got.Volumes) != 1 || got.Volumes[0].Source != "shop_data" {
+		t.Errorf("the platform got %+v", got)
+	}
 }

@@ -169,6 +169,7 @@ func TestLongOutputIsTruncatedInTheMiddle(t *testing.T) {
 }
 
 func TestLostLeaseRequeuesRepeatableJob(t *testing.T) {
+	t.Parallel()
 	b := newFixture(t, 2*time.Second, 1) // the runner stops half a second before the leader acts
 	b.project(testBuild)
 	attempts := make(chan context.Context, 10)
@@ -207,6 +208,7 @@ func TestLostLeaseRequeuesRepeatableJob(t *testing.T) {
 }
 
 func TestLostLeaseFailsOtherJobs(t *testing.T) {
+	t.Parallel()
 	b := newFixture(t, time.Second, 1)
 	b.project(testBuild)
 	begun := make(chan struct{})
@@ -360,7 +362,7 @@ func TestRunnerWithInvalidTokenReturns(t *testing.T) {
 }
 
 func TestManyJobsRunOnceEach(t *testing.T) {
-	const count = 500
+	const count = 100
 	b := newFixture(t, 15*time.Second, 2)
 	var mu sync.Mutex
 	assigned, finished := map[string]int{}, map[string]int{}

@@ -75,6 +75,7 @@ func TestPhaseFollowsTheChild(t *testing.T) {
 }
 
 func TestFailedHealthChecksMakeAnInstanceUnready(t *testing.T) {
+	t.Parallel()
 	f := rpctest.New(t)
 	_, token := sessiontest.DeployService(f, &deploymentpb.Service{
 		Health: &deploymentpb.HealthCheck{Http: "/healthz", Interval: durationpb.New(time.Millisecond)},
@@ -100,6 +101,7 @@ func TestFailedHealthChecksMakeAnInstanceUnready(t *testing.T) {
 }
 
 func TestAppThatStopsListeningIsUnready(t *testing.T) {
+	t.Parallel()
 	f := rpctest.New(t)
 	_, token := sessiontest.Deploy(f)
 	var c checker
