@@ -1,37 +1,31 @@
 package command
 
 import (
-	"os"
-	"strings"
+	"flag"
+	"fmt"
 	"testing"
+
+	releases "waypoint/test/released"
 )
 
 // Command lines that worked with a release work with every later one. A renamed command or flag keeps its old name,
 // which the help need not show.
 func TestReleasedCommandsAndFlagsAreKept(t *testing.T) {
-	released, err := os.ReadFile("testdata/released.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	known := map[string]*flags{"": newFlags()}
+	today := []string{"waypoint"}
 	for _, e := range commands() {
-		known[e.name] = e.build().Flags
+		today = append(today, "waypoint "+e.name)
+		e.build().Flags.set.VisitAll(func(fl *flag.Flag) { today = append(today, "waypoint "+e.name+" -"+fl.Name) })
 	}
-	checked := 0
-	for line := range strings.Lines(string(released)) {
-		line = strings.TrimSpace(strings.TrimPrefix(line, "waypoint"))
-		name, usage, isFlag := strings.Cut(line, " -")
-		flags := known[name]
-		switch flag, _, _ := strings.Cut(usage, "="); {
-		case flags == nil:
-			t.Errorf("waypoint %s: a release had it", name)
-		case isFlag && flags.set.Lookup(flag) == nil:
-			t.Errorf("waypoint %s -%s: a release had it", name, flag)
-		default:
-			checked++
-		}
+	releases.Hold(t, "..", "commands.txt", today)
+}
+
+// So do the configuration files and the environment variables of servers and runners.
+func TestReleasedSettingsAreKept(t *testing.T) {
+	var today []string
+	for agent, s := range map[string]*settings{"server": newServerSettings().settings, "runner": newRunnerSettings().settings} {
+		s.each(func(fl *flag.Flag) {
+			today = append(today, fmt.Sprintf("%s: %s %s %T", agent, argumentName(fl.Name), s.variableName(fl.Name), fl.Value.(flag.Getter).Get()))
+		})
 	}
-	if checked < 800 {
-		t.Errorf("found only %d commands and flags", checked)
-	}
+	releases.Hold(t, "..", "settings.txt", today)
 }

@@ -1,30 +1,16 @@
 package config_test
 
 import (
-	"os"
-	"slices"
-	"strings"
 	"testing"
 
 	"waypoint/config"
+	"waypoint/test/released"
 )
 
 // Project files that worked with a release work with every later one. A renamed attribute keeps its old
 // name, and this test says where else to look for it.
 func TestReleasedAttributesAreKept(t *testing.T) {
-	released, err := os.ReadFile("testdata/released.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	known := attributes(t)
-	if len(known) < 100 {
-		t.Fatalf("found only %d attributes, blocks and functions", len(known))
-	}
-	for line := range strings.Lines(string(released)) {
-		if line = strings.TrimSpace(line); !slices.Contains(known, line) {
-			t.Errorf("%s: a release had it", line)
-		}
-	}
+	released.Hold(t, "..", "attributes.txt", attributes(t))
 }
 
 // attributes lists what project files can use, by sections of the reference: "build: `docker-pull`: auth.username".

@@ -1,148 +1,69 @@
 package released
 
 import (
-	"bytes"
-	"compress/gzip"
-	"io"
-	"os"
-	"path/filepath"
+	"fmt"
+	"strings"
 	"testing"
 
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
-	"google.golang.org/protobuf/types/descriptorpb"
 
 	_ "waypoint/agent" // uses all messages and services
 )
 
-// TestMessagesAndServicesAreKept compares the API with that of the release: clients, nodes, logs and snapshots of the
-// release have its messages, and JSON output has their fields.
-func TestMessagesAndServicesAreKept(t *testing.T) {
-	files := releasedFiles(t)
-	checked := 0
-	files.RangeFiles(func(file protoreflect.FileDescriptor) bool {
-		for i := range file.Messages().Len() {
-			checked += messageIsKept(t, file.Messages().Get(i))
+// Clients, nodes, logs and snapshots of a release have its messages, and JSON output has their fields.
+func TestReleasedMessagesAndServicesAreKept(t *testing.T) {
+	var today []string
+	for file := range protoregistry.GlobalFiles.RangeFiles {
+		if !strings.HasPrefix(file.Path(), "api/") {
+			continue
 		}
-		for i := range file.Enums().Len() {
-			enumIsKept(t, file.Enums().Get(i))
-		}
-		for i := range file.Services().Len() {
-			serviceIsKept(t, file.Services().Get(i))
-		}
-		return true
-	})
-	if checked < 1000 {
-		t.Errorf("found only %d fields", checked)
-	}
-}
-
-func releasedFiles(t *testing.T) *protoregistry.Files {
-	t.Helper()
-	packed, err := os.ReadFile(filepath.Join("testdata", "api.binpb.gz"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	unpacked, err := gzip.NewReader(bytes.NewReader(packed))
-	if err != nil {
-		t.Fatal(err)
-	}
-	content, err := io.ReadAll(unpacked)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var set descriptorpb.FileDescriptorSet
-	if err := proto.Unmarshal(content, &set); err != nil {
-		t.Fatal(err)
-	}
-	files, err := protodesc.NewFiles(&set)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return files
-}
-
-// today returns the present descriptor of a released one, or nil after it has failed the test.
-func today[D protoreflect.Descriptor](t *testing.T, released D) D {
-	t.Helper()
-	found, err := protoregistry.GlobalFiles.FindDescriptorByName(released.FullName())
-	if err != nil {
-		t.Errorf("%s: the release had it", released.FullName())
-	}
-	d, _ := found.(D)
-	return d
-}
-
-// messageIsKept returns the number of fields that it has compared.
-func messageIsKept(t *testing.T, released protoreflect.MessageDescriptor) int {
-	t.Helper()
-	message := today(t, released)
-	if message == nil {
-		return 0
-	}
-	for i := range released.Fields().Len() {
-		was := released.Fields().Get(i)
-		if is := message.Fields().ByNumber(was.Number()); is == nil || form(is) != form(was) {
-			t.Errorf("%s: the release had %+v as field %d", was.FullName(), form(was), was.Number())
+		today = append(today, describeTypes(file.Messages(), file.Enums())...)
+		for _, service := range all(file.Services()) {
+			for _, m := range all(service.Methods()) {
+				stream := map[bool]string{true: "stream "}
+				today = append(today, fmt.Sprintf("%s(%s%s) %s%s",
+					m.FullName(), stream[m.IsStreamingClient()], m.Input().FullName(), stream[m.IsStreamingServer()], m.Output().FullName()))
+			}
 		}
 	}
-	checked := released.Fields().Len()
-	for i := range released.Messages().Len() {
-		checked += messageIsKept(t, released.Messages().Get(i))
-	}
-	for i := range released.Enums().Len() {
-		enumIsKept(t, released.Enums().Get(i))
-	}
-	return checked
+	Hold(t, root, "api.txt", today)
 }
 
-// fieldForm is what both sides of a connection, and readers of JSON, must agree on.
-type fieldForm struct {
-	name, json  string
-	kind        protoreflect.Kind
-	cardinality protoreflect.Cardinality
-	presence    bool
-	typ         protoreflect.FullName // of a message or enum
-}
-
-func form(f protoreflect.FieldDescriptor) fieldForm {
-	typ := protoreflect.FullName("")
-	if f.Message() != nil {
-		typ = f.Message().FullName()
-	} else if f.Enum() != nil {
-		typ = f.Enum().FullName()
+// describeTypes returns a line for each field and each value of an enum, with what both sides of
+// a connection, and readers of JSON, must agree on.
+func describeTypes(messages protoreflect.MessageDescriptors, enums protoreflect.EnumDescriptors) (lines []string) {
+	for _, message := range all(messages) {
+		for _, f := range all(message.Fields()) {
+			typ := f.Kind().String()
+			if f.Message() != nil {
+				typ = string(f.Message().FullName())
+			} else if f.Enum() != nil {
+				typ = string(f.Enum().FullName())
+			}
+			if f.HasPresence() || f.Cardinality() == protoreflect.Repeated {
+				typ = f.Cardinality().String() + " " + typ
+			}
+			lines = append(lines, fmt.Sprintf("%s = %d %s %q", f.FullName(), f.Number(), typ, f.JSONName()))
+		}
+		lines = append(lines, describeTypes(message.Messages(), message.Enums())...)
 	}
-	return fieldForm{f.TextName(), f.JSONName(), f.Kind(), f.Cardinality(), f.HasPresence(), typ}
-}
-
-func enumIsKept(t *testing.T, released protoreflect.EnumDescriptor) {
-	t.Helper()
-	enum := today(t, released)
-	if enum == nil {
-		return
-	}
-	for i := range released.Values().Len() {
-		was := released.Values().Get(i)
-		if is := enum.Values().ByName(was.Name()); is == nil || is.Number() != was.Number() {
-			t.Errorf("%s: the release had it as %d", was.FullName(), was.Number())
+	for _, enum := range all(enums) {
+		for _, value := range all(enum.Values()) {
+			lines = append(lines, fmt.Sprintf("%s.%s = %d", enum.FullName(), value.Name(), value.Number()))
 		}
 	}
+	return lines
 }
 
-func serviceIsKept(t *testing.T, released protoreflect.ServiceDescriptor) {
-	t.Helper()
-	service := today(t, released)
-	if service == nil {
-		return
+// all returns the descriptors of a list.
+func all[D any](list interface {
+	Len() int
+	Get(int) D
+}) []D {
+	descriptors := make([]D, list.Len())
+	for i := range descriptors {
+		descriptors[i] = list.Get(i)
 	}
-	for i := range released.Methods().Len() {
-		was := released.Methods().Get(i)
-		is := service.Methods().ByName(was.Name())
-		if is == nil || is.Input().FullName() != was.Input().FullName() || is.Output().FullName() != was.Output().FullName() ||
-			is.IsStreamingClient() != was.IsStreamingClient() || is.IsStreamingServer() != was.IsStreamingServer() {
-			t.Errorf("%s: the release had it with %s and %s", was.FullName(), was.Input().FullName(), was.Output().FullName())
-		}
-	}
+	return descriptors
 }
