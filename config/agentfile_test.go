@@ -146,7 +146,7 @@ func TestAllAgentFileMistakesAreReported(t *testing.T) {
 
 func TestDeeplyNestedAgentFileIsRejected(t *testing.T) {
 	for _, part := range []string{"(", "[", "{a=", "!", "-", "a?b:", "1+", "\"${", "a{", "%{", "a.", "a[", "f("} {
-		text := "name = " + strings.Repeat(part, (maxAgentFile-10)/len(part)) + "1"
+		text := "name = " + strings.Repeat(part, maxAgentTokens+1) + "1"
 		if _, _, err := readAgent(write(t, text)); !errs.Is(err, errs.Invalid) {
 			t.Errorf("%s: %v", part, err)
 		}

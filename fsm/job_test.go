@@ -290,15 +290,20 @@ func TestRowsAreBounded(t *testing.T) {
 		return m.do(&commandpb.JobStage{Fence: fenceOf("j", 1), Stage: &jobpb.Stage{Name: name, Message: message}})
 	}
 	long := strings.Repeat("ä", 10<<10)
-	refused := 0
-	for n := range 1100 {
-		if stage(fmt.Sprint("stage", n), long).GetError().GetKind() == errs.Exhausted {
-			refused++
-		}
+	m.ok(stage("stage0", long))
+	job := proto.CloneOf(m.store.Read().Job("j"))
+	if size := proto.Size(job); size > 5<<10 {
+		t.Errorf("with one stage, the job has %d bytes", size)
 	}
-	if size := proto.Size(m.store.Read().Job("j")); refused != 100 || size > 5<<20 {
-		t.Errorf("%d stages of 1100 were refused, and the job has %d bytes", refused, size)
+	// Not by commands, each of which would copy the job.
+	for n := 1; n < 999; n++ {
+		job.Stages = append(job.Stages, &jobpb.Stage{Name: fmt.Sprint("stage", n)})
 	}
+	entry := m.store.Begin()
+	state.Put(entry.Command(), job)
+	entry.Commit(m.index, m.now)
+	m.ok(stage("stage999", ""))
+	m.refused(errs.Exhausted, stage("stage1000", ""))
 	m.ok(stage("stage7", "done"))
 	m.refused(errs.Invalid, stage(long, ""))
 	m.ok(m.do(&commandpb.JobFinish{Fence: fenceOf("j", 1), State: jobpb.State_STATE_SUCCEEDED}))

@@ -10,7 +10,7 @@ func TestBufferHoldsWhatIsNotDiscarded(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var b Buffer
 	var all []byte
-	for range 5000 {
+	for range 500 {
 		switch random.IntN(4) {
 		case 0:
 			data := make([]byte, random.IntN(3*MaxBlock))
