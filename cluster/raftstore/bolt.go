@@ -117,3 +117,12 @@ func walk(tx *bbolt.Tx) error {
 		})
 	})
 }
+
+// value returns nil for a missing key.
+func value(bolt *raftboltdb.BoltStore, key string) ([]byte, error) {
+	v, err := bolt.Get([]byte(key))
+	if err != nil && !errors.Is(err, errNotFound) {
+		return nil, fmt.Errorf("read %s: %w", key, err)
+	}
+	return v, nil
+}

@@ -7,6 +7,11 @@
 // of segments is in raft.db. The kind is chosen when the stores are made; only
 // Migrate changes it.
 //
+// Both libraries repair damage by dropping data, without an error: bolt goes back by a
+// transaction, and raft-wal ends the newest segment at the first frame that it cannot
+// read. So bolt's meta pages and the frames of that segment are read here, before the
+// libraries open them.
+//
 // # What is detected
 //
 // Every entry is stored with a CRC-32C of its index, term, type, data and

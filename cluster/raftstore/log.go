@@ -3,52 +3,109 @@ package raftstore
 import (
 	"errors"
 	"fmt"
-	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+	wal "github.com/hashicorp/raft-wal"
+	bolterrors "go.etcd.io/bbolt/errors"
 )
 
-// Log is a log store whose writes are guarded and where damage is fatal.
-type Log struct {
-	inner raft.LogStore
-	guard *Guard
-}
+const (
+	// cached entries answer most reads of replication without the disk.
+	cached = 1024
+	// maxCached is the size in bytes of the largest entry that is cached. Otherwise
+	// restoring a large snapshot would fill the memory.
+	maxCached = 64 << 10
+)
 
-// NewLog wraps inner.
-func NewLog(inner raft.LogStore, guard *Guard) *Log {
-	return &Log{inner: inner, guard: guard}
+// Log is Raft's log. An entry gets a checksum, is written under the guard, and is cached
+// once it is on disk. A read asks the cache, then the disk, and verifies the checksum.
+type Log struct {
+	disk  raft.LogStore             // bolt or segments; they verify nothing
+	file  func(index uint64) string // the file that holds an entry, for errors
+	guard *Guard
+	cache [cached]atomic.Pointer[raft.Log] // a ring, by index
 }
 
 // StoreLog implements raft.LogStore.
-func (l *Log) StoreLog(entry *raft.Log) error {
-	return l.StoreLogs([]*raft.Log{entry})
-}
+func (l *Log) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements raft.LogStore.
+// StoreLogs implements raft.LogStore. It does not change the entries.
 func (l *Log) StoreLogs(entries []*raft.Log) error {
-	return l.guard.Do("append to the Raft log", func() error { return l.inner.StoreLogs(entries) })
+	if err := l.guard.Do("append to the Raft log", func() error { return l.write(entries) }); err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		// Raft deletes entries before it replaces them, so no older one of this index is cached.
+		if len(entry.Data) <= maxCached {
+			l.cache[entry.Index%cached].Store(entry)
+		}
+	}
+	return nil
 }
 
-// DeleteRange implements raft.LogStore.
-func (l *Log) DeleteRange(from, to uint64) error {
-	return l.guard.Do("truncate the Raft log", func() error { return l.inner.DeleteRange(from, to) })
+// write puts entries on disk, as one batch and with their checksums.
+func (l *Log) write(entries []*raft.Log) error {
+	copies := make([]raft.Log, len(entries))
+	stored := make([]*raft.Log, len(entries))
+	for i, entry := range entries {
+		copies[i] = *entry
+		copies[i].Extensions = withTrailer(entry, uint32(i))
+		stored[i] = &copies[i]
+	}
+	return l.disk.StoreLogs(stored)
 }
-
-// FirstIndex implements raft.LogStore.
-func (l *Log) FirstIndex() (uint64, error) { return l.inner.FirstIndex() }
-
-// LastIndex implements raft.LogStore.
-func (l *Log) LastIndex() (uint64, error) { return l.inner.LastIndex() }
 
 // GetLog implements raft.LogStore. A damaged entry ends the process: if it were
 // applied, this node's state would diverge from the others'.
 func (l *Log) GetLog(index uint64, entry *raft.Log) error {
-	err := l.inner.GetLog(index, entry)
+	if hit := l.cache[index%cached].Load(); hit != nil && hit.Index == index {
+		*entry = *hit
+		return nil
+	}
+	err := l.read(index, entry)
 	if errors.Is(err, errDamaged) {
 		l.guard.fail(err)
 	}
 	return err
 }
+
+// read gets an entry from disk. An error about damage names the file.
+func (l *Log) read(index uint64, entry *raft.Log) error {
+	err := l.readVerified(index, entry)
+	if err == nil || errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, wal.ErrClosed) || errors.Is(err, bolterrors.ErrDatabaseNotOpen) {
+		return err
+	}
+	return fmt.Errorf("the file %s is %w: entry %d: %w", l.file(index), errDamaged, index, err)
+}
+
+func (l *Log) readVerified(index uint64, entry *raft.Log) (err error) {
+	defer recoverDecoder(&err)
+	if err := l.disk.GetLog(index, entry); err != nil {
+		return err
+	}
+	if _, err := removeTrailer(entry); err != nil {
+		return err
+	}
+	if entry.Index != index {
+		return fmt.Errorf("it has the index of entry %d", entry.Index)
+	}
+	return nil
+}
+
+// DeleteRange implements raft.LogStore.
+func (l *Log) DeleteRange(from, to uint64) error {
+	for i := range l.cache {
+		l.cache[i].Store(nil)
+	}
+	return l.guard.Do("truncate the Raft log", func() error { return l.disk.DeleteRange(from, to) })
+}
+
+// FirstIndex implements raft.LogStore.
+func (l *Log) FirstIndex() (uint64, error) { return l.disk.FirstIndex() }
+
+// LastIndex implements raft.LogStore.
+func (l *Log) LastIndex() (uint64, error) { return l.disk.LastIndex() }
 
 // IsMonotonic implements raft.MonotonicLogStore: Raft then empties the log when it
 // installs a snapshot of later entries. Bolt could keep the old entries, but there
@@ -59,44 +116,3 @@ var (
 	_ raft.LogStore          = (*Log)(nil)
 	_ raft.MonotonicLogStore = (*Log)(nil)
 )
-
-// Commands finds the commands among Raft's own entries in a log.
-type Commands struct {
-	logs raft.LogStore
-
-	mu    sync.Mutex
-	upTo  uint64 // the argument of the last search
-	found uint64 // its result
-}
-
-// NewCommands reads logs.
-func NewCommands(logs raft.LogStore) *Commands { return &Commands{logs: logs} }
-
-// Newest returns the index of the newest command at or below upTo, which must
-// be committed. Raft's own entries (no-op, barrier, configuration) never reach
-// the state machine, so a reader that waited for one would wait for ever. It is
-// 0 if the log holds no such command any more; the newest is then in the
-// snapshot that replaced it.
-func (c *Commands) Newest(upTo uint64) (uint64, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for i := upTo; i > 0; i-- {
-		if i == c.upTo {
-			c.upTo = upTo
-			return c.found, nil
-		}
-		var entry raft.Log
-		err := c.logs.GetLog(i, &entry)
-		if errors.Is(err, raft.ErrLogNotFound) {
-			return 0, nil
-		}
-		if err != nil {
-			return 0, fmt.Errorf("read log entry %d: %w", i, err)
-		}
-		if entry.Type == raft.LogCommand {
-			c.upTo, c.found = upTo, i
-			return i, nil
-		}
-	}
-	return 0, nil
-}

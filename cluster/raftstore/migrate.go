@@ -60,7 +60,7 @@ func Migrate(ctx context.Context, dir, to string, opts MigrateOptions) (Migratio
 		return Migration{}, err
 	}
 	m := Migration{From: old.Kind, To: to}
-	m.First, m.Last, err = ends(old.raw)
+	m.First, m.Last, err = ends(old.Log)
 	if err == nil {
 		err = removeLeftovers(dir, old.Kind)
 	}
@@ -105,7 +105,7 @@ func copyStores(ctx context.Context, dir string, old *Stores, to string, opts Mi
 	err = copyState(made, old)
 	opts.step()
 	if err == nil {
-		err = copyLog(ctx, made.raw, old.raw, opts)
+		err = copyLog(ctx, made.Log, old.Log, opts)
 	}
 	if err = errors.Join(err, made.Close()); err != nil {
 		return err
@@ -134,7 +134,7 @@ func copyState(to, from *Stores) error {
 	return nil
 }
 
-func copyLog(ctx context.Context, to, from *checksumLog, opts MigrateOptions) error {
+func copyLog(ctx context.Context, to, from *Log, opts MigrateOptions) error {
 	first, last, err := ends(from)
 	if err != nil {
 		return err
@@ -143,7 +143,7 @@ func copyLog(ctx context.Context, to, from *checksumLog, opts MigrateOptions) er
 	size := 0
 	for i := first; i <= last && i > 0; i++ {
 		entry := &raft.Log{}
-		if err := from.GetLog(i, entry); err != nil {
+		if err := from.read(i, entry); err != nil {
 			return err
 		}
 		batch = append(batch, entry)
@@ -154,7 +154,7 @@ func copyLog(ctx context.Context, to, from *checksumLog, opts MigrateOptions) er
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := to.StoreLogs(batch); err != nil {
+		if err := to.write(batch); err != nil {
 			return fmt.Errorf("copy entries up to %d: %w", i, err)
 		}
 		opts.step()
@@ -173,8 +173,8 @@ func compare(ctx context.Context, made, old *Stores) error {
 			return fmt.Errorf("the copy of %s differs: %w", key, errors.Join(err, errDamaged))
 		}
 	}
-	first, last, err1 := ends(old.raw)
-	madeFirst, madeLast, err2 := ends(made.raw)
+	first, last, err1 := ends(old.Log)
+	madeFirst, madeLast, err2 := ends(made.Log)
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func compare(ctx context.Context, made, old *Stores) error {
 	}
 	for i := first; i <= last && i > 0; i++ {
 		var want, got raft.Log
-		if err := errors.Join(ctx.Err(), old.raw.GetLog(i, &want), made.raw.GetLog(i, &got)); err != nil {
+		if err := errors.Join(ctx.Err(), old.Log.read(i, &want), made.Log.read(i, &got)); err != nil {
 			return err
 		}
 		if got.Term != want.Term || got.Type != want.Type || !bytes.Equal(got.Data, want.Data) ||

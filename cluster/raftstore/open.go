@@ -31,16 +31,12 @@ const (
 	// keyKind names in fileBolt the kind of store that holds the log.
 	keyKind = "LogStore"
 
-	// cached entries answer most reads of replication without the disk.
-	cached = 1024
 	// retained snapshots: the newest and one to fall back on.
 	retained = 2
 )
 
 // errNotFound is what Raft expects of a stable store for a key that is not there.
 var errNotFound = raftboltdb.ErrKeyNotFound
-
-func isNotFound(err error) bool { return errors.Is(err, errNotFound) }
 
 // OtherKindError reports that the log is in a store of another kind than
 // requested.
@@ -68,15 +64,14 @@ type Options struct {
 
 // Stores are the open stores of one node.
 type Stores struct {
-	Kind      string        // of the log
-	Log       raft.LogStore // with a cache
+	Kind      string // of the log
+	Log       *Log
 	Stable    *Stable
 	Snapshots raft.SnapshotStore
 	Commands  *Commands
 
 	bolt *raftboltdb.BoltStore
-	wal  *segmentLog  // nil if the log is in bolt
-	raw  *checksumLog // the log without guard and cache
+	wal  *segmentLog // nil if the log is in bolt
 }
 
 // Open opens the stores in dir. It changes nothing but the end of a log that was being
@@ -99,13 +94,13 @@ func Open(dir string, opts Options) (*Stores, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.wrap(dir, opts); err != nil {
+	if err := s.load(dir, opts); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
 
-// openStores opens the log and what belongs to it, unguarded.
+// openStores opens the log without reading its entries.
 func openStores(path, segments string, opts Options) (*Stores, error) {
 	bolt, err := openBolt(path)
 	if err != nil {
@@ -128,13 +123,13 @@ func (s *Stores) openLog(path, segments string, opts Options) (err error) {
 		return err
 	}
 	if s.Kind == Bolt {
-		s.raw = &checksumLog{inner: s.bolt, file: func(uint64) string { return path }}
+		s.Log = &Log{disk: s.bolt, guard: opts.Guard, file: func(uint64) string { return path }}
 		return nil
 	}
 	if s.wal, err = openSegmentLog(segments, s.bolt, opts); err != nil {
 		return fmt.Errorf("open Raft log: %w", err)
 	}
-	s.raw = &checksumLog{inner: s.wal, file: s.wal.file}
+	s.Log = &Log{disk: s.wal, guard: opts.Guard, file: s.wal.file}
 	return nil
 }
 
@@ -170,22 +165,17 @@ func (s *Stores) identify(path, asked string) error {
 	return nil
 }
 
-func (s *Stores) wrap(dir string, opts Options) (err error) {
-	if s.Stable, err = NewStable(checksumStable{s.bolt}, opts.Guard); err != nil {
+// load reads term, vote, snapshots and entries, and verifies them.
+func (s *Stores) load(dir string, opts Options) (err error) {
+	if s.Stable, err = newStable(s.bolt, opts.Guard); err != nil {
 		return fmt.Errorf("open Raft log %s: %w", filepath.Join(dir, fileBolt), err)
 	}
 	if s.Snapshots, err = openSnapshots(dir, opts.Verify, opts.Logger); err != nil {
 		return fmt.Errorf("open Raft snapshots: %w", err)
 	}
-	if err := recoverLog(s.raw, s.Snapshots); err != nil {
+	if err := recoverLog(s.Log, s.Snapshots); err != nil {
 		return fmt.Errorf("open Raft log in %s: %w", dir, err)
 	}
-	log := NewLog(s.raw, opts.Guard)
-	cache, err := raft.NewLogCache(cached, log)
-	if err != nil {
-		return fmt.Errorf("open Raft log: %w", err)
-	}
-	s.Log = &logCache{LogCache: cache, log: log}
 	s.Commands = NewCommands(s.Log)
 	return nil
 }

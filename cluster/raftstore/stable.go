@@ -2,7 +2,9 @@ package raftstore
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"hash/crc32"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -14,17 +16,25 @@ const (
 	keyTerm     = "CurrentTerm"
 	keyVoteTerm = "LastVoteTerm"
 	keyVoteCand = "LastVoteCand"
-	keyVote     = "Vote" // 8 bytes of term, big endian, then the candidate
+	keyVote     = "Vote"
 )
 
-// Stable is a stable store that writes a vote as one value. Raft writes the
-// vote's term and its candidate one after the other; a crash between the two
-// would leave a vote that was never given.
+// keyValues is raft.db without the log.
+type keyValues interface {
+	Get(key []byte) ([]byte, error)
+	Set(key, val []byte) error
+}
+
+// Stable is Raft's stable store. It has the term and the vote, and refuses other keys.
+// Both have checksums: with a wrong one this node could vote twice.
+//
+// It writes a vote as one value. Raft writes the vote's term and its candidate one
+// after the other; a crash between the two would leave a vote that was never given.
 //
 // HoldTerm can keep Raft in its term, because Raft writes each new term here before
 // it acts on it.
 type Stable struct {
-	inner raft.StableStore
+	disk  keyValues
 	guard *Guard
 
 	// termWrite is locked while a new term is written, and by HoldTerm.
@@ -38,46 +48,47 @@ type Stable struct {
 	pending     bool
 }
 
-// NewStable reads what inner holds.
-func NewStable(inner raft.StableStore, guard *Guard) (*Stable, error) {
-	s := &Stable{inner: inner, guard: guard}
-	var err error
-	if s.term, err = number(inner, keyTerm); err != nil {
+// newStable reads term and vote.
+func newStable(disk keyValues, guard *Guard) (s *Stable, err error) {
+	s = &Stable{disk: disk, guard: guard}
+	if s.term, _, err = s.read(keyTerm); err != nil {
 		return nil, err
 	}
-	vote, err := value(inner, keyVote)
-	if err != nil || vote == nil {
-		return s, err
+	if s.voteTerm, s.candidate, err = s.read(keyVote); err != nil {
+		return nil, err
 	}
-	if len(vote) < 8 {
-		return nil, fmt.Errorf("read vote: %d bytes are too few", len(vote))
-	}
-	s.voteTerm, s.candidate = binary.BigEndian.Uint64(vote), vote[8:]
 	return s, nil
 }
 
-// number and value return nothing for a missing key. Raft recognizes one by the
-// error's text; a failed read must not pass for a missing key.
-func number(inner raft.StableStore, key string) (uint64, error) {
-	n, err := inner.GetUint64([]byte(key))
-	if err != nil && !isNotFound(err) {
-		return 0, fmt.Errorf("read %s: %w", key, err)
-	}
-	return n, nil
+// write stores a term (8 bytes), the candidate if there is one, and the checksum of the key
+// and both. Numbers are big endian.
+func (s *Stable) write(what, key string, term uint64, candidate []byte) error {
+	val := append(binary.BigEndian.AppendUint64(nil, term), candidate...)
+	val = binary.BigEndian.AppendUint32(val, checksum([]byte(key), val))
+	return s.guard.Do(what, func() error { return s.disk.Set([]byte(key), val) })
 }
 
-func value(inner raft.StableStore, key string) ([]byte, error) {
-	v, err := inner.Get([]byte(key))
-	if err != nil && !isNotFound(err) {
-		return nil, fmt.Errorf("read %s: %w", key, err)
+// read returns what write has stored; nothing for a missing key.
+func (s *Stable) read(key string) (term uint64, candidate []byte, err error) {
+	val, err := s.disk.Get([]byte(key))
+	switch at := len(val) - crc32.Size; {
+	case errors.Is(err, errNotFound):
+		return 0, nil, nil
+	case err != nil:
+		return 0, nil, fmt.Errorf("read %s: %w", key, err)
+	case at < 8 || binary.BigEndian.Uint32(val[at:]) != checksum([]byte(key), val[:at]):
+		return 0, nil, fmt.Errorf("read %s: the file is %w: the checksum of %s is wrong", key, errDamaged, key)
+	default:
+		return binary.BigEndian.Uint64(val), val[8:at], nil
 	}
-	return v, nil
 }
+
+func unknownKey(key []byte) error { return fmt.Errorf("the stable store has no place for %q", key) }
 
 // Set implements raft.StableStore. The candidate of a vote completes the vote.
 func (s *Stable) Set(key, val []byte) error {
 	if string(key) != keyVoteCand {
-		return s.guard.Do("store "+string(key), func() error { return s.inner.Set(key, val) })
+		return unknownKey(key)
 	}
 	s.mu.Lock()
 	term := s.voteTerm
@@ -85,13 +96,12 @@ func (s *Stable) Set(key, val []byte) error {
 		term = s.pendingTerm
 	}
 	s.mu.Unlock()
-	vote := append(binary.BigEndian.AppendUint64(nil, term), val...)
-	if err := s.guard.Do("store vote", func() error { return s.inner.Set([]byte(keyVote), vote) }); err != nil {
+	if err := s.write("store vote", keyVote, term, val); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.voteTerm, s.candidate, s.pending = term, vote[8:], false
+	s.voteTerm, s.candidate, s.pending = term, append([]byte{}, val...), false
 	return nil
 }
 
@@ -106,7 +116,7 @@ func (s *Stable) SetUint64(key []byte, n uint64) error {
 	case keyTerm:
 		return s.setTerm(n)
 	}
-	return s.guard.Do("store "+string(key), func() error { return s.inner.SetUint64(key, n) })
+	return unknownKey(key)
 }
 
 // setTerm writes a newer term. The same term needs no write and no lock: Raft may
@@ -120,8 +130,7 @@ func (s *Stable) setTerm(n uint64) error {
 	}
 	s.termWrite.Lock()
 	defer s.termWrite.Unlock()
-	err := s.guard.Do("store term", func() error { return s.inner.SetUint64([]byte(keyTerm), n) })
-	if err != nil {
+	if err := s.write("store term", keyTerm, n, nil); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -148,7 +157,7 @@ func (s *Stable) HoldTerm(term uint64, fn func() bool) bool {
 // Get implements raft.StableStore.
 func (s *Stable) Get(key []byte) ([]byte, error) {
 	if string(key) != keyVoteCand {
-		return s.inner.Get(key)
+		return nil, unknownKey(key)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,12 +169,14 @@ func (s *Stable) Get(key []byte) ([]byte, error) {
 
 // GetUint64 implements raft.StableStore.
 func (s *Stable) GetUint64(key []byte) (uint64, error) {
-	if string(key) != keyVoteTerm {
-		return s.inner.GetUint64(key)
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.candidate == nil {
+	switch {
+	case string(key) == keyTerm:
+		return s.term, nil
+	case string(key) != keyVoteTerm:
+		return 0, unknownKey(key)
+	case s.candidate == nil:
 		return 0, errNotFound
 	}
 	return s.voteTerm, nil

@@ -2,34 +2,26 @@ package raftstore
 
 import (
 	"errors"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // disk is a stable store in memory that counts its writes.
 type disk struct {
-	values  map[string][]byte
-	numbers map[string]uint64
-	writes  []string
-	err     error
+	values map[string][]byte
+	writes []string
 }
 
 func newDisk() *disk {
-	return &disk{values: map[string][]byte{}, numbers: map[string]uint64{}}
+	return &disk{values: map[string][]byte{}}
 }
 
 func (d *disk) Set(key, val []byte) error {
 	d.writes = append(d.writes, string(key))
 	d.values[string(key)] = append([]byte(nil), val...)
-	return d.err
-}
-
-func (d *disk) SetUint64(key []byte, n uint64) error {
-	d.writes = append(d.writes, string(key))
-	d.numbers[string(key)] = n
-	return d.err
+	return nil
 }
 
 func (d *disk) Get(key []byte) ([]byte, error) {
@@ -39,22 +31,13 @@ func (d *disk) Get(key []byte) ([]byte, error) {
 	return nil, errNotFound
 }
 
-func (d *disk) GetUint64(key []byte) (uint64, error) {
-	if n, ok := d.numbers[string(key)]; ok {
-		return n, nil
-	}
-	return 0, errNotFound
-}
-
-var _ raft.StableStore = (*disk)(nil)
-
 func guard(t *testing.T) *Guard {
 	return NewGuard(time.Minute, func(err error) { t.Errorf("fatal: %v", err) })
 }
 
 func stable(t *testing.T, d *disk) *Stable {
 	t.Helper()
-	s, err := NewStable(d, guard(t))
+	s, err := newStable(d, guard(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,11 +137,55 @@ func TestHeldTermDoesNotChange(t *testing.T) {
 }
 
 func TestFailedReadIsNotAMissingVote(t *testing.T) {
-	if _, err := NewStable(broken{newDisk()}, guard(t)); err == nil {
+	if _, err := newStable(broken{newDisk()}, guard(t)); err == nil {
 		t.Error("a store that cannot be read was taken for an empty one")
 	}
 }
 
 type broken struct{ *disk }
 
-func (broken) GetUint64([]byte) (uint64, error) { return 0, errors.New("input/output error") }
+func (broken) Get([]byte) ([]byte, error) { return nil, errors.New("input/output error") }
+
+func TestChangedTermOrVoteIsDetected(t *testing.T) {
+	d := newDisk()
+	s := stable(t, d)
+	vote(t, s, 7, "candidate")
+	if err := s.SetUint64([]byte(keyTerm), 8); err != nil {
+		t.Fatal(err)
+	}
+	again := stable(t, d)
+	checkVote(t, again, 7, "candidate")
+	if term, err := again.GetUint64([]byte(keyTerm)); term != 8 || err != nil {
+		t.Errorf("the term is %d, %v", term, err)
+	}
+	for key, val := range d.values {
+		for i := range val {
+			val[i] ^= 1
+			if _, err := newStable(d, guard(t)); !errors.Is(err, errDamaged) {
+				t.Errorf("%s with another byte %d: %v", key, i, err)
+			}
+			val[i] ^= 1
+		}
+	}
+	d.values[keyVote], d.values[keyTerm] = d.values[keyTerm], d.values[keyVote]
+	if _, err := newStable(d, guard(t)); !errors.Is(err, errDamaged) {
+		t.Errorf("swapped: %v", err)
+	}
+}
+
+func TestDamagedVoteIsDetectedAtStart(t *testing.T) {
+	each(t, func(t *testing.T, kind string) {
+		dir := t.TempDir()
+		s := created(t, dir, kind)
+		vote(t, s.Stable, 3, "the-candidate")
+		closed(t, s)
+		file := filepath.Join(dir, fileBolt)
+		flip(t, file, "the-candidate")
+		if s, err := open(t, dir); err == nil {
+			s.Close()
+			t.Fatal("a damaged vote was taken")
+		} else if !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), keyVote) {
+			t.Error(err)
+		}
+	})
+}

@@ -16,12 +16,8 @@ import (
 // A node that was killed right after it took the leader's snapshot still has its old
 // log. If that ends before the snapshot, recoverLog empties it, as Raft would have done:
 // the next entry does not follow its last one.
-func recoverLog(logs raft.LogStore, snapshots raft.SnapshotStore) error {
-	first, err := logs.FirstIndex()
-	if err != nil {
-		return err
-	}
-	last, err := logs.LastIndex()
+func recoverLog(log *Log, snapshots raft.SnapshotStore) error {
+	first, last, err := ends(log)
 	if err != nil {
 		return err
 	}
@@ -35,11 +31,11 @@ func recoverLog(logs raft.LogStore, snapshots raft.SnapshotStore) error {
 		return fmt.Errorf("a file is damaged or a snapshot is missing: the log begins at %d, the newest usable snapshot is of %d", first, base)
 	}
 	if first > 0 && last < base {
-		return logs.DeleteRange(first, last)
+		return log.disk.DeleteRange(first, last)
 	}
 	for i := first; i <= last && i > 0; i++ {
 		var entry raft.Log
-		err := logs.GetLog(i, &entry)
+		err := log.read(i, &entry)
 		switch {
 		case errors.Is(err, raft.ErrLogNotFound) && i <= base:
 			i = base // nothing between here and there is needed

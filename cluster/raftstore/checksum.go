@@ -7,8 +7,6 @@ import (
 	"hash/crc32"
 
 	"github.com/hashicorp/raft"
-	wal "github.com/hashicorp/raft-wal"
-	bolterrors "go.etcd.io/bbolt/errors"
 )
 
 // The trailer that every entry is stored with, behind its own extensions: its
@@ -23,70 +21,12 @@ const (
 // written.
 var errDamaged = errors.New("damaged")
 
-// checksumLog is a log store that stores a checksum with each entry and verifies
-// it on each read. The stores below verify nothing.
-type checksumLog struct {
-	inner raft.LogStore
-	file  func(index uint64) string // the file that holds an entry, for errors
-}
-
-// StoreLog implements raft.LogStore.
-func (l *checksumLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
-
-// StoreLogs implements raft.LogStore. It does not change the entries.
-func (l *checksumLog) StoreLogs(entries []*raft.Log) error {
-	copies := make([]raft.Log, len(entries))
-	stored := make([]*raft.Log, len(entries))
-	for i, entry := range entries {
-		copies[i] = *entry
-		copies[i].Extensions = withTrailer(entry, uint32(i))
-		stored[i] = &copies[i]
-	}
-	return l.inner.StoreLogs(stored)
-}
-
-// GetLog implements raft.LogStore.
-func (l *checksumLog) GetLog(index uint64, entry *raft.Log) error {
-	_, err := l.get(index, entry)
-	return err
-}
-
-// get is GetLog and returns the entry's position in its batch.
-func (l *checksumLog) get(index uint64, entry *raft.Log) (position uint32, err error) {
-	if err = read(l.inner, index, entry); err == nil {
-		if position, err = removeTrailer(entry); err == nil && entry.Index != index {
-			err = fmt.Errorf("it has the index of entry %d", entry.Index)
-		}
-	}
-	switch {
-	case err == nil:
-		return position, nil
-	case errors.Is(err, raft.ErrLogNotFound), errors.Is(err, wal.ErrClosed), errors.Is(err, bolterrors.ErrDatabaseNotOpen):
-		return 0, err
-	}
-	return 0, fmt.Errorf("the file %s is %w: entry %d: %w", l.file(index), errDamaged, index, err)
-}
-
-func read(logs raft.LogStore, index uint64, entry *raft.Log) (err error) {
-	defer recoverDecoder(&err)
-	return logs.GetLog(index, entry)
-}
-
 // recoverDecoder turns a decoder's panic on damaged bytes into an error.
 func recoverDecoder(err *error) {
 	if r := recover(); r != nil {
 		*err = fmt.Errorf("decode: %v", r)
 	}
 }
-
-// DeleteRange implements raft.LogStore.
-func (l *checksumLog) DeleteRange(from, to uint64) error { return l.inner.DeleteRange(from, to) }
-
-// FirstIndex implements raft.LogStore.
-func (l *checksumLog) FirstIndex() (uint64, error) { return l.inner.FirstIndex() }
-
-// LastIndex implements raft.LogStore.
-func (l *checksumLog) LastIndex() (uint64, error) { return l.inner.LastIndex() }
 
 // withTrailer returns the extensions that an entry is stored with.
 func withTrailer(entry *raft.Log, position uint32) []byte {
@@ -134,5 +74,3 @@ func checksum(parts ...[]byte) (crc uint32) {
 	}
 	return crc
 }
-
-var _ raft.LogStore = (*checksumLog)(nil)
