@@ -14,32 +14,8 @@ const maxPause = 5 * time.Millisecond
 // errStopping ends work on a snapshot when the node stops.
 var errStopping = errors.New("this node is stopping")
 
-// pacedFSM is a state machine that pauses while it writes snapshots, so that they
-// use at most half of a processor: no client waits for a snapshot, but clients
-// wait for the rest of the node. When the node stops, it gives up the snapshot that it
-// writes or restores: the next start does without.
-type pacedFSM struct {
-	raft.FSM
-	stopping <-chan struct{}
-}
-
-// Snapshot implements raft.FSM.
-func (f pacedFSM) Snapshot() (raft.FSMSnapshot, error) {
-	s, err := f.FSM.Snapshot()
-	if err != nil {
-		return nil, err
-	}
-	return pacedSnapshot{s, f.stopping}, nil
-}
-
-// Restore implements raft.FSM.
-func (f pacedFSM) Restore(r io.ReadCloser) error {
-	return f.FSM.Restore(struct {
-		io.Reader
-		io.Closer
-	}{&pacedReader{r, &pacer{pause: func(time.Duration) {}, stopping: f.stopping}}, r})
-}
-
+// pacedSnapshot pauses while it is written, so that it uses at most half of a processor:
+// no client waits for a snapshot, but clients wait for the rest of the node.
 type pacedSnapshot struct {
 	raft.FSMSnapshot
 	stopping <-chan struct{}

@@ -69,7 +69,7 @@ func TestSnapshotsAreGivenUpWhenTheNodeStops(t *testing.T) {
 	if err := (pacedSnapshot{twoWrites{}, stopping}).Persist(sink); !errors.Is(err, errStopping) || sink.written != "a" {
 		t.Errorf("%q was written, error %v", sink.written, err)
 	}
-	if err := (pacedFSM{restoring{}, stopping}).Restore(io.NopCloser(strings.NewReader("ab"))); !errors.Is(err, errStopping) {
+	if err := (replicaFSM{FSM: restoring{}, stopping: stopping}).Restore(io.NopCloser(strings.NewReader("ab"))); !errors.Is(err, errStopping) {
 		t.Errorf("restore: %v", err)
 	}
 }

@@ -73,19 +73,6 @@ func (s *Stats) NewestSnapshot() SnapshotStat {
 	return s.newest
 }
 
-// timedFSM measures how long the state machine takes.
-type timedFSM struct {
-	raft.FSM
-	stats *Stats
-}
-
-// Apply implements raft.FSM.
-func (f timedFSM) Apply(entry *raft.Log) any {
-	begun := time.Now()
-	defer func() { f.stats.Apply.Observe(time.Since(begun).Seconds()) }()
-	return f.FSM.Apply(entry)
-}
-
 // timedSnapshots records the snapshots that are written.
 type timedSnapshots struct {
 	raft.SnapshotStore
