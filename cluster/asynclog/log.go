@@ -11,6 +11,7 @@ import (
 // background. The package comment explains why that is safe.
 type asyncLog struct {
 	inner    raft.LogStore
+	onAppend func(lastIndex uint64)
 	isLeader atomic.Pointer[func() bool]
 
 	mu      sync.Mutex
@@ -22,8 +23,8 @@ type asyncLog struct {
 }
 
 // newAsyncLog wraps inner. It must be closed.
-func newAsyncLog(inner raft.LogStore) *asyncLog {
-	l := &asyncLog{inner: inner}
+func newAsyncLog(inner raft.LogStore, onAppend func(uint64)) *asyncLog {
+	l := &asyncLog{inner: inner, onAppend: onAppend}
 	l.changed = sync.NewCond(&l.mu)
 	l.writer.Go(l.write)
 	return l
@@ -97,6 +98,9 @@ func (l *asyncLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.
 
 // StoreLogs implements raft.LogStore.
 func (l *asyncLog) StoreLogs(entries []*raft.Log) error {
+	if n := len(entries); n > 0 {
+		l.onAppend(entries[n-1].Index)
+	}
 	if l.mayQueue(entries) && l.enqueue(entries) {
 		return nil
 	}

@@ -24,7 +24,7 @@ func (s slowLog) StoreLogs(entries []*raft.Log) error {
 // newTestLog returns the log of a node that leads while leads is true.
 func newTestLog(t *testing.T, leads *bool) (*asyncLog, slowLog) {
 	disk := slowLog{raft.NewInmemStore(), make(chan error, 10)}
-	l := newAsyncLog(disk)
+	l := newAsyncLog(disk, func(uint64) {})
 	l.leadBy(func() bool { return *leads })
 	t.Cleanup(func() {
 		close(disk.writes)

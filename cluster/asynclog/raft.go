@@ -13,7 +13,7 @@ type Transport interface {
 	raft.WithClose
 }
 
-// Config has the parameters of raft.NewRaft, and Fatal.
+// Config has the parameters of raft.NewRaft, and two callbacks.
 type Config struct {
 	Raft      *raft.Config
 	FSM       raft.FSM
@@ -21,6 +21,9 @@ type Config struct {
 	Stable    raft.StableStore
 	Snapshots raft.SnapshotStore
 	Transport Transport
+	// OnAppend is called before entries are stored, with the index of the last. It must
+	// not block.
+	OnAppend func(lastIndex uint64)
 	// Fatal is called with an error after which this process must end.
 	Fatal func(error)
 }
@@ -33,7 +36,7 @@ type Raft struct {
 
 // Start starts Raft.
 func Start(cfg Config) (*Raft, error) {
-	log := newAsyncLog(cfg.Log)
+	log := newAsyncLog(cfg.Log, cfg.OnAppend)
 	library, err := raft.NewRaft(cfg.Raft, waitingFSM{cfg.FSM, log}, log, termStore{cfg.Stable, cfg.Fatal}, cfg.Snapshots, transport{cfg.Transport, log})
 	if err != nil {
 		log.close()

@@ -10,7 +10,11 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"waypoint/internal/wait"
 )
+
+const patience = 30 * time.Second
 
 // disk is a log store whose writes can be made to hang.
 type disk struct {
@@ -69,7 +73,7 @@ func startCluster(t *testing.T) []*member {
 		var err error
 		n.Raft, err = Start(Config{
 			Raft: conf, FSM: n.fsm, Log: n.disk, Stable: stable, Snapshots: snapshots, Transport: n.trans,
-			Fatal: func(err error) { t.Errorf("fatal: %v", err) },
+			OnAppend: func(uint64) {}, Fatal: func(err error) { t.Errorf("fatal: %v", err) },
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -81,7 +85,7 @@ func startCluster(t *testing.T) []*member {
 		})
 	}
 	leader := 0
-	eventually(t, "a leader", func() bool {
+	wait.For(t, patience, "a leader", func() bool {
 		for i, n := range nodes {
 			if n.State() == raft.Leader {
 				leader = i
@@ -95,19 +99,6 @@ func startCluster(t *testing.T) []*member {
 		t.Fatal(err)
 	}
 	return nodes
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for limit := time.After(30 * time.Second); !ok(); {
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatalf("no %s", what)
-		}
-	}
 }
 
 // never checks for a while, in which the library sends several messages.
@@ -128,13 +119,14 @@ func never(t *testing.T, what string, happens func() bool) {
 }
 
 func TestNoEntryIsVisibleBeforeTheLeadersDiskHasIt(t *testing.T) {
+	t.Parallel()
 	nodes := startCluster(t)
 	leader := nodes[0]
 	index := leader.LastIndex() + 1
 	resume := leader.disk.hang()
 	defer resume()
 	applied := leader.Apply([]byte("x"), time.Minute)
-	eventually(t, "followers with the entry while the leader's disk hangs", func() bool {
+	wait.For(t, patience, "followers with the entry while the leader's disk hangs", func() bool {
 		one, _ := nodes[1].disk.LastIndex()
 		two, _ := nodes[2].disk.LastIndex()
 		return one == index && two == index && leader.Raft.Raft.CommitIndex() == index
@@ -151,12 +143,13 @@ func TestNoEntryIsVisibleBeforeTheLeadersDiskHasIt(t *testing.T) {
 	if err := applied.Error(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "entry applied everywhere", func() bool {
+	wait.For(t, patience, "entry applied everywhere", func() bool {
 		return nodes[0].fsm.applied.Load() == 1 && nodes[1].fsm.applied.Load() == 1 && nodes[2].fsm.applied.Load() == 1
 	})
 }
 
 func TestFormerLeaderDoesNotCountBeforeItsDiskHasTheEntries(t *testing.T) {
+	t.Parallel()
 	nodes := startCluster(t)
 	old, next, absent := nodes[0], nodes[1], nodes[2]
 	for _, n := range []*member{old, next} {
@@ -167,7 +160,7 @@ func TestFormerLeaderDoesNotCountBeforeItsDiskHasTheEntries(t *testing.T) {
 	resume := old.disk.hang()
 	defer resume()
 	old.Apply([]byte("x"), time.Minute)
-	eventually(t, "entry on the next leader", func() bool {
+	wait.For(t, patience, "entry on the next leader", func() bool {
 		last, _ := next.disk.LastIndex()
 		return last == index
 	})
@@ -175,10 +168,10 @@ func TestFormerLeaderDoesNotCountBeforeItsDiskHasTheEntries(t *testing.T) {
 	if err := old.LeadershipTransferToServer(raft.ServerID(addr), addr).Error(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "entry of the next leader", func() bool { return next.State() == raft.Leader && next.LastIndex() > index })
+	wait.For(t, patience, "entry of the next leader", func() bool { return next.State() == raft.Leader && next.LastIndex() > index })
 	never(t, "the next leader commits an entry that only its own disk has", func() bool {
 		return next.Raft.Raft.CommitIndex() >= index
 	})
 	resume()
-	eventually(t, "commit", func() bool { return next.CommitIndex() > index && next.fsm.applied.Load() == 1 })
+	wait.For(t, patience, "commit", func() bool { return next.CommitIndex() > index && next.fsm.applied.Load() == 1 })
 }

@@ -78,7 +78,8 @@ func openReplica(cfg *Config) (_ *Replica, err error) {
 	r.Transport = raftnet.NewTransport(network, raftnet.Node{Quiet: r.quiet, Leads: r.leads})
 	r.Raft, err = asynclog.Start(asynclog.Config{
 		Raft: raftConfig(logger("raft"), cfg.Tuning, cfg.NodeID, r.notifications), FSM: replicaFSM{cfg.FSM, r.Stats, r.stopping},
-		Log: r.Stores.Log, Stable: r.Stores.Stable, Snapshots: timedSnapshots{r.Stores.Snapshots, r.Stats}, Transport: r.Transport, Fatal: r.Fatal.Report,
+		Log: r.Stores.Log, Stable: r.Stores.Stable, Snapshots: timedSnapshots{r.Stores.Snapshots, r.Stats}, Transport: r.Transport,
+		OnAppend: r.Transport.Appending, Fatal: r.Fatal.Report,
 	})
 	if err != nil {
 		return nil, err

@@ -12,7 +12,7 @@ import (
 // errRefused is returned by a pipeline after the follower refused an entry.
 var errRefused = errors.New("the follower refused an entry: Raft must find out where its log ends")
 
-// pipeline sends log entries to one follower. It adds three things.
+// pipeline sends log entries to one follower. It adds four things.
 //
 // It can be muted: an idle leader sends its empty messages here too, and followers
 // treat them as heartbeats.
@@ -24,14 +24,17 @@ var errRefused = errors.New("the follower refused an entry: Raft must find out w
 // connection, and marks nothing after that entry as committed, because the follower
 // may have other entries there.
 //
+// It pauses while there is nothing new for the follower (idleGate).
+//
 // It fails after the follower refused an entry. Raft then reads no further answers,
 // and the library's pipeline, which allows few messages in flight, blocks the next
 // sender. If that is Raft itself, or if Raft waits for a push that is blocked,
 // nothing is replicated to that follower as long as this node leads.
 type pipeline struct {
 	raft.AppendPipeline
-	t  *Transport
-	id raft.ServerID
+	t    *Transport
+	id   raft.ServerID
+	idle *idleGate
 
 	answers chan raft.AppendFuture // to Raft
 	refused atomic.Bool
@@ -56,7 +59,7 @@ const debounce = 5 * time.Millisecond
 
 func newPipeline(inner raft.AppendPipeline, t *Transport, id raft.ServerID) *pipeline {
 	p := &pipeline{
-		AppendPipeline: inner, t: t, id: id,
+		AppendPipeline: inner, t: t, id: id, idle: newIdleGate(&t.lastIndex),
 		answers: make(chan raft.AppendFuture), wake: make(chan struct{}, 1), done: make(chan struct{}),
 	}
 	p.timer = time.AfterFunc(debounce, p.wakeUp)
@@ -80,6 +83,9 @@ func (p *pipeline) relay() {
 			p.refused.Store(!f.Response().Success || f.Response().Term > f.Request().Term)
 			select {
 			case p.answers <- f:
+				if !p.refused.Load() {
+					p.idle.accepted(f.Request())
+				}
 			case <-p.done:
 				return
 			}
@@ -93,6 +99,9 @@ func (p *pipeline) relay() {
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if p.t.muted.Load() {
 		return nil, ErrMuted
+	}
+	if p.idle.pause(req) {
+		return nil, nil // Raft only uses the futures from Consumer
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

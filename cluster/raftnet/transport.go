@@ -50,7 +50,8 @@ type Contact struct {
 //
 // Contact: it records when each peer last answered and how far its log was.
 //
-// Commits: it sends the commit index to followers early (PushCommit).
+// Commits: it sends the commit index to followers early (PushCommit), and seldom
+// repeats it while the log does not grow (Appending).
 //
 // Unreachable nodes: what a leader sends to one waits until a heartbeat is answered.
 // The library would retry with a growing backoff, and a node that comes back after
@@ -59,12 +60,13 @@ type Contact struct {
 // Mute: a node whose disk hangs stops sending, so that the others elect a leader.
 type Transport struct {
 	Network
-	node     Node
-	incoming chan raft.RPC
-	done     chan struct{}
-	stopped  sync.WaitGroup
-	once     sync.Once
-	muted    atomic.Bool
+	node      Node
+	incoming  chan raft.RPC
+	done      chan struct{}
+	stopped   sync.WaitGroup
+	once      sync.Once
+	muted     atomic.Bool
+	lastIndex atomic.Uint64 // from Appending
 
 	mu          sync.Mutex
 	contacts    map[raft.ServerID]Contact
@@ -161,6 +163,9 @@ func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req
 func (t *Transport) record(id raft.ServerID, term, lastLog uint64, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if p := t.pipelines[id]; p != nil {
+		p.idle.heartbeat(err)
+	}
 	o, unreachable := t.unreachable[id]
 	if unreachable && (err == nil || o.term != term) {
 		close(o.answered)
@@ -231,6 +236,17 @@ func (t *Transport) removePipeline(p *pipeline) {
 	defer t.mu.Unlock()
 	if t.pipelines[p.id] == p {
 		delete(t.pipelines, p.id)
+	}
+}
+
+// Appending must be called whenever entries are added to this node's log, with the
+// index of the last. It resumes idle pipelines and does not block.
+func (t *Transport) Appending(lastIndex uint64) {
+	t.lastIndex.Store(lastIndex)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range t.pipelines {
+		p.idle.resume()
 	}
 }
 

@@ -1,0 +1,81 @@
+package raftnet
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// heartbeatOverdue is a little more than the longest time between two heartbeats
+	// with the shortest timers, 60 ms.
+	heartbeatOverdue = 75 * time.Millisecond
+	// keepAlive is how often an idle pipeline is used, to notice that it is broken.
+	keepAlive = time.Second
+)
+
+// idleGate pauses replication to a follower that has the whole log and knows that it is
+// committed. Raft would repeat the commit index after every commit timeout, which is
+// much of the work of an idle cluster. A longer timeout would slow down followers that
+// catch up.
+//
+// A new entry ends the pause. So does a heartbeat that is overdue or fails: the pipeline
+// stands in for a connection that has stalled, and only by using it does Raft notice a
+// follower that has restarted and forgotten the commit index. Heartbeats end with
+// leadership, so a pause does not outlast that either.
+type idleGate struct {
+	lastIndex *atomic.Uint64 // of this node's log
+	confirmed atomic.Uint64  // the follower's last entry and commit index; 0: unknown
+	resumed   chan struct{}  // one slot
+	overdue   *time.Timer
+}
+
+func newIdleGate(lastIndex *atomic.Uint64) *idleGate {
+	return &idleGate{lastIndex: lastIndex, resumed: make(chan struct{}, 1), overdue: time.NewTimer(heartbeatOverdue)}
+}
+
+// pause returns false at once for a message that must be sent. Otherwise it blocks until
+// Raft should make a new one.
+func (g *idleGate) pause(req *raft.AppendEntriesRequest) bool {
+	index := g.confirmed.Load()
+	if len(req.Entries) > 0 || index == 0 || index != g.lastIndex.Load() {
+		return false
+	}
+	g.overdue.Reset(heartbeatOverdue)
+	select {
+	case <-g.resumed:
+	case <-g.overdue.C:
+		g.confirmed.Store(0)
+	case <-time.After(keepAlive):
+		g.confirmed.Store(0)
+	}
+	return true
+}
+
+// accepted is called when Raft has received the follower's consent to a message. Only
+// an empty one counts: Raft has then processed the answers to all entries before it, so a
+// leadership transfer does not wait for this pipeline.
+func (g *idleGate) accepted(req *raft.AppendEntriesRequest) {
+	if len(req.Entries) == 0 && req.LeaderCommitIndex == req.PrevLogEntry {
+		g.confirmed.Store(req.PrevLogEntry)
+	}
+}
+
+// heartbeat is called with the result of each heartbeat.
+func (g *idleGate) heartbeat(err error) {
+	if err == nil {
+		g.overdue.Reset(heartbeatOverdue)
+		return
+	}
+	g.confirmed.Store(0)
+	g.resume()
+}
+
+// resume ends the current pause, or the next one.
+func (g *idleGate) resume() {
+	select {
+	case g.resumed <- struct{}{}:
+	default:
+	}
+}
