@@ -267,9 +267,7 @@ func TestASingleNodeUsesItsClock(t *testing.T) {
 	c := &clocks{byName: map[string]*wrongClock{}}
 	cfg := config(t, "a")
 	c.attach(&cfg)
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	a := run(t, cfg).ready()
 	c.set(a, time.Hour)
 	c.awaitComparison(a)

@@ -108,6 +108,7 @@ func LAN() Tuning {
 			Reconcile: 500 * time.Millisecond,
 			Promote:   2 * time.Second,
 			LostGrace: 5 * time.Second,
+			NoLeader:  1500 * time.Millisecond,
 			DeadAfter: 72 * time.Hour,
 		},
 		Gossip:      "lan",
@@ -122,6 +123,7 @@ func WAN() Tuning {
 	c := &t.Consensus
 	c.Heartbeat, c.Election, c.Lease = time.Second, time.Second, 750*time.Millisecond
 	c.Commit, c.IO, c.Confirm = 50*time.Millisecond, 10*time.Second, 3*time.Second
+	t.Membership.NoLeader = 5 * time.Second
 	t.Leave = 15 * time.Second
 	t.Gossip = "wan"
 	return t

@@ -27,26 +27,25 @@ func TestWritesGoOnWhenTheLeaderDies(t *testing.T) {
 	all := three(t)
 	all[1].apply("before")
 	dead, rest := leader(t, all)
+	cmd := dead.project("once")
+	result, err := dead.Consensus.Apply(t.Context(), cmd)
+	if err != nil {
+		t.Fatal(err)
+	}
 	dead.crash()
+	again, err := rest[0].Consensus.Apply(t.Context(), cmd)
+	if err != nil || again.GetUnchanged() != result.GetUnchanged() || !slices.Equal(again.GetIds(), result.GetIds()) {
+		t.Errorf("a retry must not be applied again: first %v, then %v, %v", result, again, err)
+	}
 	for _, m := range rest {
 		m.apply("after-" + m.cfg.Name)
 	}
 	for _, m := range rest {
-		if err := m.Consensus.ReadBarrier(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if !m.sees("before") || !m.sees("after-"+rest[0].cfg.Name) || !m.sees("after-"+rest[1].cfg.Name) {
-			t.Errorf("%s lacks changes", m.cfg.Name)
-		}
+		m.reads("before", "after-"+rest[0].cfg.Name, "after-"+rest[1].cfg.Name)
 	}
 	// The dead node comes back with its directory alone and catches up.
 	back := dead.again().ready()
-	if err := back.Consensus.ReadBarrier(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if !back.sees("after-" + rest[0].cfg.Name) {
-		t.Error("the restarted node lacks changes")
-	}
+	back.reads("after-" + rest[0].cfg.Name)
 }
 
 func TestALeavingLeaderTransfersLeadershipFirst(t *testing.T) {
@@ -80,12 +79,7 @@ func TestAllNodesComeBackFromTheirDirectories(t *testing.T) {
 	}
 	for _, m := range back {
 		m.ready()
-		if err := m.Consensus.ReadBarrier(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if !m.sees("kept") {
-			t.Errorf("%s lost the change", m.cfg.Name)
-		}
+		m.reads("kept")
 	}
 }
 
@@ -117,9 +111,7 @@ func TestOldLeaderServesNoReads(t *testing.T) {
 	nw := newNetwork()
 	plug := func(cfg Config) Config { nw.attach(&cfg); return cfg }
 	b := plug(config(t, "b"))
-	if _, err := Bootstrap(t.Context(), b); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, b)
 	second := run(t, b).ready()
 	nw.name(second)
 	all := []*member{second}
@@ -172,31 +164,7 @@ func TestOldLeaderServesNoReads(t *testing.T) {
 		t.Error("the isolated node is not isolated")
 	}
 	nw.heal("a")
-	if err := a.Consensus.ReadBarrier(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if !a.sees("new") {
-		t.Error("the healed node reads the past")
-	}
-}
-
-func TestRetryAcrossALeaderChangeIsDoneOnce(t *testing.T) {
-	t.Parallel()
-	all := three(t)
-	old, rest := leader(t, all)
-	cmd := old.project("once")
-	firstly, err := old.Consensus.Apply(t.Context(), cmd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	old.crash()
-	again, err := rest[0].Consensus.Apply(t.Context(), cmd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if again.GetUnchanged() != firstly.GetUnchanged() || !slices.Equal(firstly.GetIds(), again.GetIds()) {
-		t.Errorf("first %v, then %v", firstly, again)
-	}
+	a.reads("new")
 }
 
 func TestManyWritersOnAllNodesLoseNothing(t *testing.T) {
@@ -263,9 +231,7 @@ func TestNewNodeStartsFromASnapshot(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "a")
 	cfg.Tuning.Consensus.TrailingLogs = 1
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	a := run(t, cfg).ready()
 	for i := range 20 {
 		a.apply(fmt.Sprint("p", i))
@@ -274,24 +240,15 @@ func TestNewNodeStartsFromASnapshot(t *testing.T) {
 	if err := errors.Join(a.Consensus.Replica.Raft.Barrier(time.Second).Error(), a.Consensus.Replica.Raft.Barrier(time.Second).Error(), a.Consensus.Replica.Raft.Snapshot().Error()); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.Consensus.ReadBarrier(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	a.reads("p19")
 	b := a.join("b")
-	if err := b.Consensus.ReadBarrier(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if !b.sees("p0") || !b.sees("p19") {
-		t.Error("the new node lacks what is in the snapshot")
-	}
+	b.reads("p0", "p19")
 }
 
 func TestDiskFailureEndsTheNode(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "a")
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	fatal := make(chan error, 1)
 	cfg.Fatal = func(err error) { fatal <- err }
 	a := run(t, cfg).ready()
@@ -361,9 +318,7 @@ func TestANodeWhoseStopHangsExitsAnyway(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "a")
 	cfg.Tuning.Leave = 200 * time.Millisecond
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	hung := make(chan struct{})
 	defer close(hung)
 	a := run(t, cfg, func(c *Cluster) {
@@ -403,12 +358,7 @@ func TestNodeThatTookASnapshotStartsAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := back.again().ready()
-	if err := again.Consensus.ReadBarrier(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if !again.sees("p0") || !again.sees("behind the snapshot") {
-		t.Error("the node that came back lacks changes")
-	}
+	again.reads("p0", "behind the snapshot")
 }
 
 func TestADiskThatHangsEndsALeavingNodeToo(t *testing.T) {

@@ -38,7 +38,7 @@ const patience = 30 * time.Second
 // elections.
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if err := flag.Set("test.parallel", "6"); err != nil {
+	if err := flag.Set("test.parallel", "12"); err != nil {
 		panic(err)
 	}
 	os.Exit(m.Run())
@@ -49,7 +49,7 @@ func calm() *Tuning {
 	t := WAN()
 	m := &t.Membership
 	m.Reconcile, m.Promote, m.LostGrace = 50*time.Millisecond, 100*time.Millisecond, 200*time.Millisecond
-	t.Consensus.Commit, t.Gossip = 10*time.Millisecond, "local"
+	m.NoLeader, t.Gossip = time.Second, "local"
 	return &t
 }
 
@@ -101,6 +101,7 @@ func run(t *testing.T, cfg Config, before ...func(*Cluster)) *member {
 	if err != nil {
 		t.Fatal(err)
 	}
+	electIfAlone(t, c.Consensus.Replica)
 	for _, fn := range before {
 		fn(c)
 	}
@@ -113,6 +114,20 @@ func run(t *testing.T, cfg Config, before ...func(*Cluster)) *member {
 	go func() { m.ended <- c.Run(ctx) }()
 	t.Cleanup(func() { m.stop() })
 	return m
+}
+
+// electIfAlone spares an only node the wait for a leader: Raft checks for one at once when
+// its heartbeat timeout is shortened.
+func electIfAlone(t *testing.T, r *consensus.Replica) {
+	t.Helper()
+	if len(r.Servers()) != 1 {
+		return
+	}
+	timers := r.Raft.ReloadableConfig()
+	timers.HeartbeatTimeout--
+	if err := r.Raft.ReloadConfig(timers); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // stop leaves in order.
@@ -166,13 +181,18 @@ func (m *member) at(addr, gossipAddr string) *member {
 	return back
 }
 
+func bootstrap(t *testing.T, cfg Config) {
+	t.Helper()
+	if _, err := Bootstrap(t.Context(), cfg); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // first bootstraps and runs a cluster's first node.
 func first(t *testing.T, name string) *member {
 	t.Helper()
 	cfg := config(t, name)
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	return run(t, cfg).ready()
 }
 
@@ -286,6 +306,19 @@ func (m *member) apply(name string) *commandpb.Result {
 }
 
 func (m *member) sees(name string) bool { return m.cfg.Store.Read().Project(name) != nil }
+
+// reads checks that a linearizable read finds these projects.
+func (m *member) reads(names ...string) {
+	m.t.Helper()
+	if err := m.Consensus.ReadBarrier(m.t.Context()); err != nil {
+		m.t.Fatalf("read on %s: %v", m.cfg.Name, err)
+	}
+	for _, name := range names {
+		if !m.sees(name) {
+			m.t.Errorf("%s lacks the change %q", m.cfg.Name, name)
+		}
+	}
+}
 
 // nodeService and clusterService take the place of rpc/node and rpc/cluster.
 type nodeService struct {

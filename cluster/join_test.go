@@ -39,9 +39,7 @@ func TestBootstrapCreatesAValidToken(t *testing.T) {
 func TestASecondBootstrapIsRefusedAndChangesNothing(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "a")
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	if _, err := Bootstrap(t.Context(), cfg); !errs.Is(err, errs.AlreadyExists) {
 		t.Errorf("second bootstrap: %v", err)
 	}
@@ -195,9 +193,7 @@ func withState(cfg Config) Config {
 func TestDamagedNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "a")
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	segment := "raft/wal/00000000000000000001-0000000000000000.wal"
 	for _, name := range []string{"node.crt", "ca.crt", "root.keyring", "raft/raft.db", segment, "addresses.json"} {
 		file := filepath.Join(cfg.DataDir, name)

@@ -39,9 +39,7 @@ func noop() *commandpb.Command {
 func TestLeaderTaskLivesAsLongAsLeadership(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "a")
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	runs, register := watchLeader()
 	a := run(t, cfg, register).ready()
 	b := a.join("b")
@@ -102,9 +100,7 @@ func TestCallersWaitUntilANewLeaderIsReady(t *testing.T) {
 func TestLeadershipIsTransferredWhenATaskFails(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "a")
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	fail := make(chan error)
 	a := run(t, cfg, func(c *Cluster) {
 		c.Consensus.WhileLeader("test", func(ctx context.Context, _ *consensus.LeaderTerm) error {
@@ -126,9 +122,7 @@ func TestLeadershipIsTransferredWhenATaskFails(t *testing.T) {
 func TestAnOnlyNodeRestartsAFailedLeaderTask(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "a")
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	started := make(chan struct{}, 8)
 	a := run(t, cfg, func(c *Cluster) {
 		c.Consensus.WhileLeader("test", func(ctx context.Context, _ *consensus.LeaderTerm) error {

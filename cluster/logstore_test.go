@@ -28,9 +28,7 @@ func TestANodeKeepsItsLogStore(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "a")
 	cfg.LogStore = "bolt"
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	cfg.LogStore = "wal"
 	_, err := Open(withState(cfg))
 	if !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "waypoint server migrate-log -data-dir="+cfg.DataDir+" -to=wal") {
@@ -52,9 +50,7 @@ func TestUnknownLogStoreIsRefused(t *testing.T) {
 func TestANodeWorksWithAMigratedLog(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "a")
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	for _, to := range []string{"bolt", "wal"} {
 		m := run(t, cfg).ready()
 		m.apply("with a log that is moved to " + to)

@@ -2,19 +2,14 @@ package cluster
 
 import (
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 	"time"
-
-	"github.com/hashicorp/go-hclog"
 
 	"waypoint/api/commandpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/versionpb"
-	"waypoint/cluster/membership"
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
@@ -73,9 +68,7 @@ func TestServerThatIsGoneForLongIsRemoved(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "a")
 	cfg.Tuning.Membership.DeadAfter = 5 * time.Second // more than a busy machine holds up a node that joins
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	a := run(t, cfg).ready()
 	b, c := a.join("b"), a.join("c")
 	voters(t, []*member{a, b, c}, 3)
@@ -92,20 +85,7 @@ func TestServerThatIsGoneForLongIsRemoved(t *testing.T) {
 		return len(a.Membership.Roster.Members()) == 2 && len(a.Consensus.Replica.Servers()) == 2
 	})
 	a.apply("after")
-
-	// It was removed while it was down, and reports that when it restarts.
-	back := c.again()
-	select {
-	case err := <-back.ended:
-		back.ended <- err
-		if !errors.Is(err, membership.ErrRemoved) {
-			t.Errorf("a removed node ended with %v", err)
-		}
-	case <-back.Membership.Ready():
-		t.Error("a removed node was taken back")
-	case <-time.After(patience):
-		t.Error("a removed node does not find out")
-	}
+	c.again().endsRemoved()
 }
 
 func TestMembersShowWhichNodesAreUp(t *testing.T) {
@@ -189,24 +169,6 @@ func TestOneConnectionToEachPeer(t *testing.T) {
 	}
 }
 
-// lockedBuffer is the log of several nodes.
-type lockedBuffer struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (b *lockedBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
-func (b *lockedBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.String()
-}
-
 // buildWith returns a build that supports that range of the node protocol.
 func buildWith(low, high uint32) *versionpb.Build {
 	b := version.Build()
@@ -216,12 +178,10 @@ func buildWith(low, high uint32) *versionpb.Build {
 
 func TestNodeVersionIsRaisedOnceEveryServerSupportsIt(t *testing.T) {
 	t.Parallel()
-	var log lockedBuffer
+	var log output
 	cfg := config(t, "a")
-	cfg.Build, cfg.Logger = buildWith(1, 1), hclog.New(&hclog.LoggerOptions{Output: &log})
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	cfg.Build, cfg.Logger = buildWith(1, 1), log.logger()
+	bootstrap(t, cfg)
 	a := run(t, cfg).ready()
 	b := a.join("b")
 	voters(t, []*member{a, b}, 2)

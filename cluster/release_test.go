@@ -41,9 +41,7 @@ func TestANodeIsUpgradedOneReleaseAtATime(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "a")
 	cfg.Build = release("5.1.2", "5.0")
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	a := run(t, cfg).ready()
 	a.stop()
 	refusesToOpen(t, a.cfg, release("5.0.4", "4.9"), "run 5.1 or the release after it")
@@ -61,9 +59,7 @@ func TestNoServerStaysTwoReleasesBehind(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "a")
 	cfg.Build = release("5.1.0", "5.0")
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	a := run(t, cfg).ready()
 	next := config(t, "b")
 	for build, want := range map[*versionpb.Build]string{

@@ -27,11 +27,15 @@ func (o *output) Write(p []byte) (int, error) {
 	return o.text.Write(p)
 }
 
-// errors returns the lines with errors.
-func (o *output) errors() (lines []string) {
+func (o *output) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for line := range strings.Lines(o.text.String()) {
+	return o.text.String()
+}
+
+// errors returns the lines with errors.
+func (o *output) errors() (lines []string) {
+	for line := range strings.Lines(o.String()) {
 		if strings.Contains(line, "[ERROR]") {
 			lines = append(lines, line)
 		}
@@ -66,9 +70,7 @@ func TestNodeStopsDuringASnapshot(t *testing.T) {
 	t.Parallel()
 	log := &output{}
 	cfg := config(t, "a")
-	if _, err := Bootstrap(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	bootstrap(t, cfg)
 	cfg.Logger, cfg.Store = log.logger(), state.New()
 	machine := endless{fsm.New(cfg.Store, cfg.Logger), make(chan struct{})}
 	cfg.FSM = machine

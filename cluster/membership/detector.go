@@ -10,11 +10,6 @@ import (
 	"waypoint/errs"
 )
 
-// noLeaderTicks is for how many heartbeats a node must know of no leader before it
-// asks the others whether it is still a member, and the pause between two such
-// questions.
-const noLeaderTicks = 5
-
 // ErrRemoved ends a node that is not a member any more.
 var ErrRemoved = errors.New("this node has been removed from the cluster; to use its host again, start a node with an empty " +
 	"data directory and a new join token (\"waypoint server join-token\")")
@@ -29,7 +24,7 @@ type removalDetector struct {
 // run returns ErrRemoved when a member reports that this node was removed, or
 // nil when ctx ends.
 func (d *removalDetector) run(ctx context.Context) error {
-	interval := noLeaderTicks * d.cfg.Consensus.Replica.Heartbeat
+	interval := d.cfg.Tuning.NoLeader
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for suspected := false; ; {

@@ -43,6 +43,7 @@ type Tuning struct {
 	Reconcile time.Duration // between two checks of the membership by the leader
 	Promote   time.Duration // a new node is healthy that long before it votes
 	LostGrace time.Duration // until instances and runners of a dead node are marked lost
+	NoLeader  time.Duration // a node without a leader for that long asks whether it was removed
 	DeadAfter time.Duration // a server that is gone that long is removed
 }
 

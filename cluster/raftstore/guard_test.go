@@ -32,6 +32,7 @@ func TestMain(m *testing.M) {
 
 // A machine that is moved or suspended stops its processes for a while.
 func TestTimeOfAStoppedProcessDoesNotCount(t *testing.T) {
+	t.Parallel()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), envStopped+"=1")
 	in, err := cmd.StdinPipe()

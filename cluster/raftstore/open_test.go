@@ -17,6 +17,7 @@ const segmentInTests = 32 << 10
 
 // each runs a test over both kinds of log store.
 func each(t *testing.T, test func(t *testing.T, kind string)) {
+	t.Parallel()
 	for _, kind := range Kinds() {
 		t.Run(kind, func(t *testing.T) { test(t, kind) })
 	}
