@@ -12,10 +12,10 @@ import (
 	"waypoint/web/metrics"
 )
 
-// DefaultHTTPPort is the port of health checks and metrics.
+// DefaultHTTPPort is the port of the web UI, health checks and metrics.
 const DefaultHTTPPort = "9702"
 
-// HTTPConfig configures the HTTPS port for health checks and metrics.
+// HTTPConfig configures the HTTPS port for the web UI, health checks and metrics.
 type HTTPConfig struct {
 	// Addr is host:port, or PortOff. If it is empty, now and at the last start, it is port
 	// 9702 of the host in Config.Addr, and a node that cannot use that port runs without.

@@ -1,6 +1,8 @@
 // Package archiver saves a snapshot archive of the cluster at each interval, keeps the
 // newest ones in a folder, and runs a command with each, such as one that sends it away.
 // It must not know how the other nodes do that, nor Raft.
+//
+// An archive gets its name, waypoint-CLUSTER-TIME-SERVER.snapshot, only after it was read back.
 package archiver
 
 import (

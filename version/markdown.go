@@ -7,14 +7,15 @@ import (
 
 const documentHead = `# Protocol versions
 
-This page is generated from version/releases.go by ` + "`make generate`" + `.
+<!-- Generated from version/releases.go by "make generate". -->
 
-Two components work together if the ranges of the protocol between them overlap; they then use the highest common
-version. A protocol version is an integer from 1 up. ` + "`api`" + ` is spoken by the CLI and runners to servers,
-` + "`entrypoint`" + ` by the entrypoint to servers, ` + "`node`" + ` between servers.
+Waypoint's programs talk through three protocols. Command lines and runners use **api** with servers, instances use
+**entrypoint**, and servers use **node** with each other.
 
-Consecutive releases always overlap in every protocol, so each component can be upgraded on its own. A server, which
-alone stores state, upgrades only from the release just before it.
+Each release speaks a range of versions of each protocol, and two programs use the highest version that they share.
+For example, servers of 0.1 and 0.2 use node version 2, so what version 3 adds is available once all run 0.2. If two
+programs share no version, the error says which one is too old. Consecutive releases always share one, so everything
+can be [upgraded](upgrade.md) step by step.
 
 | release | api | entrypoint | node | what is new |
 |---|---|---|---|---|

@@ -11,14 +11,14 @@ func Releases() []ReleaseRow {
 			API:        Span{1, 1},
 			Entrypoint: Span{1, 1},
 			Node:       Span{1, 2},
-			Changes:    "The first version of each protocol. Node 2: versions of variables never repeat; jobs and projects are bounded; old operations are pruned; snapshots can be restored into a running cluster.",
+			Changes:    "The first version of each protocol. With node version 2, a deleted variable's version numbers are not reused, jobs and projects have size limits, old builds, deployments and releases are forgotten, and snapshots can be restored into a running cluster.",
 		},
 		{
 			Name:       "0.2",
 			API:        Span{1, 1},
 			Entrypoint: Span{1, 1},
 			Node:       Span{1, 3},
-			Changes:    "Node 3: volumes belong to projects; what a lost runner has left half done is undone.",
+			Changes:    "With node version 3, Docker volumes belong to a project, and a deployment is undone if its runner is lost.",
 		},
 	}, linkedReleases()...)
 }

@@ -10,6 +10,10 @@
 // that pin an older one need no change.
 //
 // The package must not know who the clients are.
+//
+// A node renews its certificate without a leader: it keeps the CA's key, sealed with the root
+// keyring, in its data directory. That key alone makes nobody a member, because the state has
+// the hash of each node's key.
 package authority
 
 import (

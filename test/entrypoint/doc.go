@@ -5,4 +5,10 @@
 // It must not know how the entrypoint keeps its promises: what these tests see
 // is what a container would. They need Linux, root, and the commands that
 // scripts/setup installs.
+//
+// The promises are in docs/entrypoint.md; with -v a test prints a line for each case.
+// TestFailOpen covers the start, TestSignals and TestExitStatuses the end, the TestInit tests
+// orphans, surroundings and blocked output, and TestSecretsAreHidden the token. Configuration,
+// restarts, logs, terminals and exec are tested in waypoint/entrypoint, and workers behind
+// shells and the stop signals of images in test/e2e.
 package entrypoint

@@ -2,6 +2,11 @@
 // saw while nodes and networks failed, and reports whether the cluster kept its
 // guarantees. It must not know how a history was recorded. Its only side effect is
 // writing a history and its picture to a folder.
+//
+// A call has succeeded, was rejected by its condition, was definitely not applied, or is
+// unknown. The model of a register includes its version, so a lost or repeated write shows even
+// if nobody reads it. The workload replaces a register after 250 operations or an unknown
+// result, which keeps the search short. docs/reliability.md lists what each checker cannot see.
 package check
 
 import (
