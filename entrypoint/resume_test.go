@@ -330,6 +330,9 @@ func TestOutputThatIsNotAcknowledgedThrottlesItsSessionOnly(t *testing.T) {
 	for len(slow.stdout) < before+window.Size {
 		slow.next()
 	}
+	slow.send(&execpb.Input{Kind: &execpb.Input_Close{Close: true}}) // works with a full window too
+	slow.ack(false)
+	slow.exit()
 }
 
 // The exit code of a command that has ended is kept longer: its client may not notice the loss for long.
@@ -367,23 +370,19 @@ func TestInterruptedSessionsCountAsSessions(t *testing.T) {
 	h, _ := attachedChild(t)
 	opens, sessions := make([]*execpb.Open, exec.MaxSessions), make([]*execStream, exec.MaxSessions)
 	for i := range opens {
-		opens[i] = shellWithInput(`head -c 2000000 /dev/zero; read -r x`)
-		sessions[i] = h.exec(opens[i])
-		for len(sessions[i].stdout) < window.Size {
-			sessions[i].next()
-		}
+		opens[i] = shellWithInput(`exec cat`)
+		h.exec(opens[i]).next()
 	}
 	h.loseStreams()
 	if got := h.exec(shell(`true`)).next().GetRefused(); got.GetKind() != errs.Exhausted {
 		t.Errorf("one too many: %v", got)
 	}
-	for i, open := range opens {
-		s := h.resume(open, sessions[i].received()).follow(sessions[i])
+	for i, open := range opens { // all of them first: they wait only for some seconds
+		sessions[i] = h.resume(open, &execpb.Resume{})
+	}
+	for _, s := range sessions {
 		s.send(&execpb.Input{Kind: &execpb.Input_Close{Close: true}})
-		s.ack(false)
-		for s.next().GetExit() == nil {
-			s.ack(false)
-		}
+		s.exit()
 		s.ack(true)
 	}
 	wait.For(t, testTimeout, "room for another session", func() bool {
