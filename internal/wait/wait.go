@@ -6,8 +6,12 @@ import (
 	"time"
 )
 
-// interval is the polling interval.
-const interval = 2 * time.Millisecond
+// The pause between two checks grows with the time waited: a check may be a call to a browser or an
+// engine, and would keep a core busy.
+const (
+	minPause = 2 * time.Millisecond
+	maxPause = 100 * time.Millisecond
+)
 
 // For waits until done returns true, and fails the test after timeout. what completes the
 // message "timed out after 5s waiting for ...".
@@ -15,11 +19,9 @@ func For(t testing.TB, timeout time.Duration, what string, done func() bool) {
 	t.Helper()
 	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for !done() {
+	for start := time.Now(); !done(); {
 		select {
-		case <-tick.C:
+		case <-time.After(min(minPause+time.Since(start)/16, maxPause)):
 		case <-deadline.C:
 			if done() {
 				return

@@ -156,9 +156,9 @@ func (c *Cluster) env() []string {
 			env = append(env, name+"="+v)
 		}
 	}
-	// An example is built with Go, which takes minutes without its cache.
+	// An example is built with Go, which takes minutes without the packages that it compiled for the binaries.
 	if dir, err := os.UserCacheDir(); err == nil {
-		env = append(env, "GOCACHE="+cmp.Or(os.Getenv("GOCACHE"), filepath.Join(dir, "go-build")))
+		env = append(env, "CGO_ENABLED=0", "GOFLAGS=-trimpath", "GOCACHE="+cmp.Or(os.Getenv("GOCACHE"), filepath.Join(dir, "go-build")))
 	}
 	return env
 }
@@ -314,13 +314,12 @@ func (c *Cluster) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Until tries check each 100 ms, for at most limit, until it returns nil.
+// Until tries check, for at most limit, until it returns nil. Most checks start a process, so the
+// pauses grow from 100 to 500 ms.
 func Until(ctx context.Context, limit time.Duration, check func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for {
+	for start := time.Now(); ; {
 		err := check()
 		if err == nil {
 			return nil
@@ -328,7 +327,7 @@ func Until(ctx context.Context, limit time.Duration, check func() error) error {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%w (waited up to %s)", err, limit)
-		case <-tick.C:
+		case <-time.After(min(100*time.Millisecond+time.Since(start)/16, 500*time.Millisecond)):
 		}
 	}
 }

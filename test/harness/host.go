@@ -17,6 +17,20 @@ type Host interface {
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
+// Address is a Host that is only an IP address of this machine.
+type Address string
+
+// Addr implements Host.
+func (a Address) Addr() string { return string(a) }
+
+// Enter implements Host.
+func (Address) Enter(*exec.Cmd) {}
+
+// Dial implements Host.
+func (Address) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+}
+
 // Role is what runs in a host.
 type Role string
 

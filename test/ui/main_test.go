@@ -69,7 +69,7 @@ func start(ctx context.Context, dir string) (stop func(), err error) {
 		if role == harness.NodeRole {
 			return hostOf(i)
 		}
-		return host("127.0.0.1")
+		return harness.Address("127.0.0.1")
 	}
 	site.Cluster = c
 	if err := os.Mkdir(c.Dir, 0o700); err != nil {

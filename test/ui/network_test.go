@@ -1,7 +1,6 @@
 package ui
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"os"
@@ -55,18 +54,7 @@ func resolve(nodes int) error {
 	return nil
 }
 
-// host is an address on loopback.
-type host string
-
-func hostOf(node int) host { return host(fmt.Sprintf("127.0.0.%d", node+2)) }
-
-func (h host) Addr() string { return string(h) }
-
-func (host) Enter(*exec.Cmd) {}
-
-func (host) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
-}
+func hostOf(node int) harness.Address { return harness.Address(fmt.Sprintf("127.0.0.%d", node+2)) }
 
 // silence drops all packets from and to the HTTPS port of a server until the test ends. Nobody gets to know.
 func silence(t *testing.T, node *harness.Node) {
