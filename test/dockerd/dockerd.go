@@ -9,6 +9,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -33,12 +34,12 @@ var (
 // Main runs the tests of a package, with m.Run or a function that calls it, and returns the
 // exit code for the process. If they cannot have an engine, it runs them all the same.
 func Main(run func() int) int {
+	if canIsolate() {
+		return isolate(os.Args[1:], os.Stdout, os.Stderr)
+	}
 	dir := os.Getenv(envDir)
 	if dir == "" {
-		if os.Getenv(envHost) != "" || os.Geteuid() != 0 || runtime.GOOS != "linux" {
-			return run()
-		}
-		return isolate()
+		return run()
 	}
 	first := filepath.Join(dir, "bin") // another docker earlier in PATH may lack BuildKit
 	err := errors.Join(
@@ -59,38 +60,43 @@ func Main(run func() int) int {
 	return code
 }
 
-// isolate runs this process again in new namespaces, and returns its exit code. The kernel ends all
+// canIsolate reports whether this process needs namespaces for an engine, and can make them.
+func canIsolate() bool {
+	return os.Getenv(envDir) == "" && os.Getenv(envHost) == "" && os.Geteuid() == 0 && runtime.GOOS == "linux"
+}
+
+// isolate runs this program again in new namespaces, and returns its exit code. The kernel ends all
 // of their processes when this one ends, however that happens.
-func isolate() int {
+func isolate(args []string, stdout, stderr io.Writer) int {
 	dir, err := os.MkdirTemp("", "waypoint-dockerd-")
 	if err == nil {
 		defer os.Remove(dir) // what is in it exists only in the namespaces
-		err = errors.Join(runIsolated(dir), removeCgroups(filepath.Base(dir)))
+		err = errors.Join(runIsolated(dir, args, stdout, stderr), removeCgroups(filepath.Base(dir)))
 	}
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
 		return exit.ExitCode()
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "run the tests in new namespaces:", err)
+		fmt.Fprintln(stderr, "run the tests in new namespaces:", err)
 		return 1
 	}
 	return 0
 }
 
-func runIsolated(dir string) error {
+func runIsolated(dir string, args []string, stdout, stderr io.Writer) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
 	// The shell collects the processes whose parents have ended.
 	const script = `ip link set lo up && mount -t tmpfs tmpfs "$` + envDir + `" && "$@"; exit $?`
-	args := append([]string{
+	args = append([]string{
 		"--pdeathsig=KILL", "unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", script, "sh", self,
-	}, os.Args[1:]...)
+	}, args...)
 	cmd := exec.Command("setpriv", args...)
 	cmd.Env = append(os.Environ(), envDir+"="+dir)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, stdout, stderr
 	runtime.LockOSThread() // the signal comes when the thread ends that has started the process
 	defer runtime.UnlockOSThread()
 	return cmd.Run()
@@ -98,7 +104,7 @@ func runIsolated(dir string) error {
 
 // removeCgroups removes the control groups of containers, which outlive an engine that was killed.
 func removeCgroups(name string) error {
-	const script = `find /sys/fs/cgroup -maxdepth 2 -type d -name "$1" -prune -exec find {} -depth -type d -delete \;`
+	const script = `find /sys/fs/cgroup -ignore_readdir_race -maxdepth 2 -type d -name "$1" -prune -exec find {} -depth -type d -delete \;`
 	if out, err := exec.Command("sh", "-c", script, "sh", name).CombinedOutput(); err != nil {
 		return fmt.Errorf("remove control groups: %w: %s", err, out)
 	}

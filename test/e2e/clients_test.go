@@ -103,9 +103,7 @@ func addCertificate(t *testing.T, ctx context.Context, c *harness.Cluster) {
 		path  string
 		block pem.Block
 	}{{certFile, pem.Block{Type: "CERTIFICATE", Bytes: cert}}, {keyFile, pem.Block{Type: "PRIVATE KEY", Bytes: private}}} {
-		if err := os.WriteFile(file.path, pem.EncodeToMemory(&file.block), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(file.path, pem.EncodeToMemory(&file.block), 0o600))
 	}
 	mustRun(t, c, ctx, "operator", "certificate", "add", "-cert="+certFile, "-key="+keyFile)
 }

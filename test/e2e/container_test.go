@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -57,10 +55,7 @@ func TestContainers(t *testing.T) {
 func TestVolumeOfContainers(t *testing.T) {
 	dockerd.Need(t)
 	ctx := testContext(t)
-	c := startCluster(t, 1, func(c *harness.Cluster) {
-		c.Host = func(harness.Role, int) harness.Host { return address(dockerd.Addr(t)) }
-	})
-	checkNoContainers(t)
+	c := startForContainers(t)
 	t.Cleanup(func() { dockerd.Docker(t, "volume", "rm", "docker_e2e-data") }) // it outlives the deployments
 	copyExample(t, c, "docker")
 	path := filepath.Join(c.WorkDir, "waypoint.hcl")
@@ -102,14 +97,14 @@ func TestContainerHidesItsToken(t *testing.T) {
 	}
 }
 
-// address is an IP address of this machine, on which all processes listen.
-type address string
-
-func (a address) Addr() string  { return string(a) }
-func (address) Enter(*exec.Cmd) {}
-
-func (address) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+// startForContainers runs a node that containers reach from networks of their own. None may be left at the end.
+func startForContainers(t *testing.T) *harness.Cluster {
+	t.Helper()
+	c := startCluster(t, 1, func(c *harness.Cluster) {
+		c.Host = func(harness.Role, int) harness.Host { return harness.Address(dockerd.Addr(t)) }
+	})
+	checkNoContainers(t)
+	return c
 }
 
 func pageHas(ctx context.Context, node *harness.Node, want string) error {

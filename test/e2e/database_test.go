@@ -60,11 +60,10 @@ func (d *database) run(ctx context.Context, args ...string) (string, error) {
 	return d.cluster.Run(ctx, args...)
 }
 
-func (d *database) must(args ...string) {
+func (d *database) must(args ...string) string {
 	d.Helper()
-	if out, err := d.run(d.Context(), args...); err != nil {
-		d.Fatalf("%v\n%s", err, out)
-	}
+	d.cluster.WorkDir = d.folder
+	return mustRun(d.T, d.cluster, d.Context(), args...)
 }
 
 // query waits until the database answers, and returns what.
@@ -80,19 +79,17 @@ func (d *database) query(sql string) (answer string) {
 	return strings.TrimSpace(answer)
 }
 
-// TestDatabases does what used to destroy the data of databases, or to hide it.
+// TestDatabases does what could destroy the data of databases, or hide it.
 func TestDatabases(t *testing.T) {
 	dockerd.NeedPostgres(t)
-	c := startCluster(t, 1, func(c *harness.Cluster) {
-		c.Host = func(harness.Role, int) harness.Host { return address(dockerd.Addr(t)) }
-	})
-	checkNoContainers(t)
+	c := startForContainers(t)
 	t.Cleanup(func() { dockerd.Docker(t, "volume", "rm", "data", "shop_data") }) // they outlive the deployments
 	shop, blog := newDatabase(t, c, "shop"), newDatabase(t, c, "blog")
 
 	shop.must("up")
 	shop.query("CREATE TABLE t AS SELECT 'of the shop' AS name")
 	shop.refuses("-auto-approve", "scale", "db=2")
+	shop.restartsCleanly()
 
 	// Release 0.1 has made the volume of the blog: with its name in the project file, and no record.
 	id := dockerd.Docker(t, "run", "--detach", "--label=waypoint.project=blog", "--label=waypoint.workspace=default",
@@ -115,6 +112,27 @@ func TestDatabases(t *testing.T) {
 		if got := d.query("SELECT name FROM t"); got != "of the "+filepath.Base(d.folder) {
 			t.Errorf("the table of %s has %q", d.folder, got)
 		}
+	}
+}
+
+// restartsCleanly changes the configuration while a client is connected. SIGTERM would have PostgreSQL wait for
+// that client until it is killed.
+func (d *database) restartsCleanly() {
+	container := dockerd.Docker(d, "ps", "--quiet", "--filter=label=waypoint.app=db")
+	dockerd.Docker(d, "exec", "--detach", container, "psql", "--username=postgres", "--command=SELECT pg_sleep(600)")
+	await(d.T, d.Context(), "the client", func() bool {
+		return d.query("SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%pg_sleep(600)' AND pid <> pg_backend_pid()") == "1"
+	})
+	const ready = "ready to accept connections"
+	log := d.must("logs", "-app=db")
+	before := strings.Count(log, ready)
+	d.must("config", "set", "-app=db", "TZ=UTC")
+	await(d.T, d.Context(), "the restart", func() bool {
+		log = d.must("logs", "-app=db")
+		return strings.Count(log, ready) > before
+	})
+	if !strings.Contains(log, "received fast shutdown request") || strings.Contains(log, "automatic recovery") {
+		d.Errorf("it was not stopped cleanly:\n%s", log)
 	}
 }
 

@@ -1,3 +1,5 @@
+//go:build faults
+
 package e2e
 
 import (
@@ -85,14 +87,9 @@ func (i *interrupter) count(r *http.Response) error {
 func TestKilledRunnerLeavesNoContainers(t *testing.T) {
 	dockerd.Need(t)
 	ctx := testContext(t)
-	c := startCluster(t, 1, func(c *harness.Cluster) {
-		c.Host = func(harness.Role, int) harness.Host { return address(dockerd.Addr(t)) }
-	})
-	checkNoContainers(t)
+	c := startForContainers(t)
 	c.WorkDir = t.TempDir()
-	if err := os.WriteFile(filepath.Join(c.WorkDir, "waypoint.hcl"), []byte(interrupted), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(c.WorkDir, "waypoint.hcl"), []byte(interrupted), 0o600))
 	var i interrupter
 	i.start(t)
 	changes := 0

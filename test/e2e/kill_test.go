@@ -14,7 +14,7 @@ import (
 	"waypoint/test/harness"
 )
 
-// slowProject is a project whose build takes a few seconds and counts how
+// slowProject is a project whose build prints lines until there is a file "done", and counts how
 // often it was begun and ended.
 const slowProject = `
 project = "slow"
@@ -22,7 +22,7 @@ project = "slow"
 app "slow" {
   build {
     use "exec" {
-      command = ["sh", "-c", "echo begin >> ran; i=0; while [ $i -lt 40 ]; do echo line $i; i=$((i+1)); sleep 0.2; done; echo end >> ran"]
+      command = ["sh", "-c", "echo begin >> ran; i=0; while [ ! -e done ] && [ $i -lt 1000 ]; do echo line $i; i=$((i+1)); sleep 0.2; done; echo last line; echo end >> ran"]
       output  = "ran"
     }
   }
@@ -46,14 +46,11 @@ func TestKillAnyNode(t *testing.T) {
 	defer logs.Stop()
 	startRunner(t, ctx, c)
 
-	for round, node := range killOrder(t, ctx, c) {
-		t.Logf("round %d: kill %s", round, node.Name)
+	for _, node := range killOrder(t, ctx, c) {
 		job := startSlowJob(t, ctx, c)
-		killUnderLoad(t, ctx, c, node, logs)
+		underLoad(t, ctx, c, logs, "kill "+node.Name, node.Kill)
 		job.finishesOnce(t, ctx, c)
-		if err := node.Restart(ctx); err != nil {
-			t.Fatal(err)
-		}
+		must(t, node.Restart(ctx))
 	}
 	if err := harness.Until(ctx, 30*time.Second, func() error { return sameStarts(ctx, c, before) }); err != nil {
 		t.Error(err)
@@ -87,17 +84,11 @@ func TestWholeClusterRestarts(t *testing.T) {
 			go func() { started <- n.Start(ctx) }()
 		}
 		for range c.Nodes {
-			if err := <-started; err != nil {
-				t.Fatal(err)
-			}
+			must(t, <-started)
 		}
-		if err := harness.Until(ctx, time.Minute, func() error { return c.Voters(ctx, 3) }); err != nil {
-			t.Fatal(err)
-		}
+		must(t, harness.Until(ctx, time.Minute, func() error { return c.Voters(ctx, 3) }))
 		mustRun(t, c, ctx, "project", "inspect", name)
-		if err := harness.Until(ctx, time.Minute, func() error { return sameStarts(ctx, c, before) }); err != nil {
-			t.Fatal(err)
-		}
+		must(t, harness.Until(ctx, time.Minute, func() error { return sameStarts(ctx, c, before) }))
 	}
 	if _, err := logs.Next(ctx, 4, 30*time.Second, ""); err != nil {
 		t.Error(err)
@@ -134,9 +125,7 @@ func TestWithoutQuorumApplicationsAreReached(t *testing.T) {
 		t.Error(err)
 	}
 	for _, n := range c.Nodes[:2] {
-		if err := n.Start(ctx); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.Start(ctx))
 	}
 	if err := harness.Until(ctx, time.Minute, func() error { return sameStarts(ctx, c, before) }); err != nil {
 		t.Error(err)
@@ -183,29 +172,24 @@ func killOrder(t *testing.T, ctx context.Context, c *harness.Cluster) []*harness
 	return order
 }
 
-// killUnderLoad kills the node between the writes of a steady writer and
+// underLoad calls disturb between the writes of a steady writer and
 // checks that no write failed, none took 2 s and no log line is missing.
-func killUnderLoad(t *testing.T, ctx context.Context, c *harness.Cluster, node *harness.Node, logs *harness.Follower) {
+func underLoad(t *testing.T, ctx context.Context, c *harness.Cluster, logs *harness.Follower, what string, disturb func()) {
 	t.Helper()
 	writes := harness.StartWriter(ctx, func(ctx context.Context, n int) error {
 		_, err := c.Run(ctx, "project", "apply", fmt.Sprintf("tick-%d", n))
 		return err
 	})
 	defer writes.Stop()
-	if err := writes.Await(ctx, 10, time.Minute); err != nil {
-		t.Fatal(err)
-	}
+	must(t, writes.Await(ctx, 10, time.Minute))
 	if _, err := logs.Next(ctx, 2, 20*time.Second, ""); err != nil {
 		t.Fatal(err)
 	}
-	logs.Forget()
-	node.Kill()
-	if err := writes.Await(ctx, 30, time.Minute); err != nil {
-		t.Fatal(err)
-	}
+	disturb()
+	must(t, writes.Await(ctx, 30, time.Minute))
 	writes.Stop()
 	gap, failed, last := writes.Result()
-	t.Logf("longest time between two writes when %s was killed: %s", node.Name, gap)
+	t.Logf("%s: longest time between two writes: %s", what, gap)
 	if failed > 0 {
 		t.Errorf("%d writes failed: %v", failed, last)
 	}
@@ -251,9 +235,7 @@ func startRunner(t *testing.T, ctx context.Context, c *harness.Cluster) {
 		t.Fatal(err)
 	}
 	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, cmd.Start())
 	t.Cleanup(func() {
 		if err := cmd.Cancel(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 			t.Error(err)
@@ -275,9 +257,7 @@ func startSlowJob(t *testing.T, ctx context.Context, c *harness.Cluster) slowJob
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(folder, "waypoint.hcl"), []byte(slowProject), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(folder, "waypoint.hcl"), []byte(slowProject), 0o600))
 	out := mustRun(t, c, ctx, "build", "-p="+folder, "-remote", "-folder="+folder, "-detach")
 	fields := strings.Fields(out)
 	job := slowJob{folder: folder}
@@ -308,10 +288,11 @@ func (j slowJob) state(ctx context.Context, c *harness.Cluster) (*jobpb.Job, err
 	return reply.GetJob(), err
 }
 
-// finishesOnce waits for the job's success and checks that its work was begun
+// finishesOnce lets the job end, and checks that its work was begun
 // and ended exactly once and that its whole output is there.
 func (j slowJob) finishesOnce(t *testing.T, ctx context.Context, c *harness.Cluster) {
 	t.Helper()
+	must(t, os.WriteFile(filepath.Join(j.folder, "done"), nil, 0o600))
 	err := harness.Until(ctx, time.Minute, func() error {
 		state, err := j.state(ctx, c)
 		if err == nil && state.GetState() != jobpb.State_STATE_SUCCEEDED {
@@ -327,7 +308,7 @@ func (j slowJob) finishesOnce(t *testing.T, ctx context.Context, c *harness.Clus
 		t.Errorf("the job's work ran as %q (%v), want once", ran, err)
 	}
 	out := mustRun(t, c, ctx, "job", "watch", j.id)
-	for _, want := range []string{"line 0\n", "line 39\n"} {
+	for _, want := range []string{"line 0\n", "last line\n"} {
 		if strings.Count(out, want) != 1 {
 			t.Errorf("the job's output has %q %d times, want once:\n%s", want, strings.Count(out, want), out)
 		}

@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == appCommand {
 		os.Exit(serveApp())
 	}
-	os.Exit(dockerd.Main(func() int { return run(m) }))
+	os.Exit(dockerd.MainParallel(m, func() int { return run(m) }))
 }
 
 func run(m *testing.M) int {
@@ -72,9 +72,7 @@ func startCluster(t *testing.T, n int, set ...func(*harness.Cluster)) *harness.C
 			}
 		}
 	})
-	if err := c.Start(testContext(t), n); err != nil {
-		t.Fatal(err)
-	}
+	must(t, c.Start(testContext(t), n))
 	return c
 }
 
@@ -92,9 +90,7 @@ func deployApp(t *testing.T, c *harness.Cluster) {
 		t.Fatal(err)
 	}
 	destroyLater(t, c)
-	if err := harness.DeployWeb(testContext(t), c, 1, self, appCommand); err != nil {
-		t.Fatal(err)
-	}
+	must(t, harness.DeployWeb(testContext(t), c, 1, self, appCommand))
 }
 
 // deployExample copies an example into the cluster's folder and deploys it. It
@@ -110,9 +106,7 @@ func deployExample(t *testing.T, c *harness.Cluster, name string, flags ...strin
 func copyExample(t *testing.T, c *harness.Cluster, name string, flags ...string) {
 	t.Helper()
 	c.WorkDir = filepath.Join(c.Dir, name)
-	if err := os.CopyFS(c.WorkDir, os.DirFS("../../examples/"+name)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.CopyFS(c.WorkDir, os.DirFS("../../examples/"+name)))
 	destroyLater(t, c, flags...)
 }
 
@@ -126,6 +120,14 @@ func destroyLater(t *testing.T, c *harness.Cluster, flags ...string) {
 			t.Errorf("clean up: %v", err)
 		}
 	})
+}
+
+// must ends the test if a step has failed.
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // mustRun calls the CLI and returns its output; a failure ends the test.

@@ -30,9 +30,7 @@ func startSleeper(t *testing.T, c *harness.Cluster, ctx context.Context) {
 
 func reconnects(t *testing.T, c *harness.Cluster, ctx context.Context) {
 	t.Helper()
-	if err := harness.Attached(ctx, c, 1, time.Minute); err != nil {
-		t.Fatal(err)
-	}
+	must(t, harness.Attached(ctx, c, 1, time.Minute))
 }
 
 // guided runs commands as a page in docs says, and checks that it shows what they print.
@@ -92,23 +90,17 @@ func (g *guided) showsConfirmed(ctx context.Context, done string, args ...string
 func (g *guided) lose(n *harness.Node) {
 	g.t.Helper()
 	n.Kill()
-	if err := os.RemoveAll(n.Data); err != nil {
-		g.t.Fatal(err)
-	}
+	must(g.t, os.RemoveAll(n.Data))
 }
 
 func (g *guided) awaitVoters(ctx context.Context, n int) {
 	g.t.Helper()
-	if err := harness.Until(ctx, time.Minute, func() error { return g.Voters(ctx, n) }); err != nil {
-		g.t.Fatal(err)
-	}
+	must(g.t, harness.Until(ctx, time.Minute, func() error { return g.Voters(ctx, n) }))
 }
 
 func (g *guided) join(ctx context.Context, n *harness.Node) {
 	g.t.Helper()
-	if err := n.Join(ctx); err != nil {
-		g.t.Fatal(err)
-	}
+	must(g.t, n.Join(ctx))
 }
 
 // TestLostNodesAreReplaced loses one node of three, and then two.
@@ -127,9 +119,7 @@ func TestLostNodesAreReplaced(t *testing.T) {
 
 	mustRun(t, g.Cluster, ctx, "config", "set", "GREETING=hello")
 	for _, n := range lost { // in turn and in order, so that the last node has everything and notices at once
-		if err := n.Terminate(ctx); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.Terminate(ctx))
 		g.lose(n)
 	}
 	g.awaits(ctx, "project", "list")
@@ -138,9 +128,7 @@ func TestLostNodesAreReplaced(t *testing.T) {
 	}
 	left.Kill() // in order, it would wait for the application to find another node
 	g.showsConfirmed(ctx, "The cluster is recovered", "server", "recover", "-data-dir="+left.Data)
-	if err := left.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must(t, left.Start(ctx))
 	g.stillKnows(ctx, "GREETING")
 	mustRun(t, g.Cluster, ctx, "config", "set", "GREETING=recovered")
 	reconnects(t, g.Cluster, ctx)
@@ -170,9 +158,7 @@ func TestClusterIsRestoredFromASnapshot(t *testing.T) {
 	}
 	each("config set GREETING=hello LOG_LEVEL=info", "project apply shop", "config set -project=shop DATABASE_URL=x")
 	node, keyring := g.Nodes[0], filepath.Join(g.WorkDir, "root.keyring")
-	if err := os.Link(filepath.Join(node.Data, "root.keyring"), keyring); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Link(filepath.Join(node.Data, "root.keyring"), keyring))
 	g.shows(ctx, "operator", "snapshot", "save", "waypoint.snapshot")
 	g.shows(ctx, "operator", "snapshot", "inspect", "waypoint.snapshot")
 	g.shows(ctx, "operator", "snapshot", "verify", "-keyring=root.keyring", "waypoint.snapshot")
@@ -182,13 +168,9 @@ func TestClusterIsRestoredFromASnapshot(t *testing.T) {
 
 	g.lose(node)
 	g.shows(ctx, "project", "list")
-	if err := node.Restore(ctx, filepath.Join(g.WorkDir, "waypoint.snapshot"), keyring); err != nil {
-		t.Fatal(err)
-	}
+	must(t, node.Restore(ctx, filepath.Join(g.WorkDir, "waypoint.snapshot"), keyring))
 	g.stillKnows(ctx, "GREETING")
 	reconnects(t, g.Cluster, ctx)
-	if err := g.JoinNext(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must(t, g.JoinNext(ctx))
 	g.awaitVoters(ctx, 2)
 }

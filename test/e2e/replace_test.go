@@ -42,15 +42,10 @@ app "web" {
 func TestInterruptedDeploymentIsUndone(t *testing.T) {
 	dockerd.Need(t)
 	ctx := testContext(t)
-	c := startCluster(t, 1, func(c *harness.Cluster) {
-		c.Host = func(harness.Role, int) harness.Host { return address(dockerd.Addr(t)) }
-	})
-	checkNoContainers(t)
+	c := startForContainers(t)
 	t.Cleanup(func() { dockerd.Docker(t, "volume", "rm", "replaced-killed_data", "replaced-hungup_data") }) // they outlive the deployments
 	c.WorkDir = t.TempDir()
-	if err := os.WriteFile(filepath.Join(c.WorkDir, "waypoint.hcl"), []byte(replaced), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(c.WorkDir, "waypoint.hcl"), []byte(replaced), 0o600))
 	for workspace, signal := range map[string]syscall.Signal{"killed": syscall.SIGKILL, "hungup": syscall.SIGHUP} {
 		destroyLater(t, c, "-workspace="+workspace)
 		mustRun(t, c, ctx, "up", "-workspace="+workspace)
@@ -93,9 +88,7 @@ func interruptUp(t *testing.T, ctx context.Context, c *harness.Cluster, workspac
 	defer output.Close()
 	cmd := c.Command(ctx, "up", "-workspace="+workspace, "-var=seconds=100")
 	cmd.Stdout, cmd.Stderr = output, output
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, cmd.Start())
 	err = harness.Until(ctx, 30*time.Second, func() error {
 		text, err := os.ReadFile(output.Name())
 		if err == nil && !strings.Contains(string(text), "instance 1: container") {

@@ -24,9 +24,7 @@ func TestVariablesAreSealed(t *testing.T) {
 		t.Fatal(err)
 	}
 	text = bytes.Replace(text, []byte("GREETING = "), []byte("PASSWORD = var.password\n      GREETING = "), 1)
-	if err := os.WriteFile(file, append(text, "\nvariable \"password\" {}\n"...), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(file, append(text, "\nvariable \"password\" {}\n"...), 0o600))
 	stored, given, wrong := "stored-Xk29fQ", "given-Lw83nZ", "wrong-Pr47vB"
 	mustRun(t, c, ctx, "project", "apply", "-var=password="+stored, "hello")
 	mustRun(t, c, ctx, "up", "-var=greeting="+given)

@@ -68,9 +68,7 @@ func readUnit(t *testing.T, name string) map[string]string {
 
 func (s *service) configure(text string) {
 	s.t.Helper()
-	if err := os.WriteFile(s.config, []byte(text), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, os.WriteFile(s.config, []byte(text), 0o600))
 }
 
 func (s *service) start() {
@@ -96,9 +94,7 @@ func (s *service) launch() {
 	cmd.Dir, cmd.Stdout, cmd.Stderr = "/", log, log
 	cmd.Env = append(cmd.Env, "NOTIFY_SOCKET="+s.manager.LocalAddr().String(),
 		strings.ReplaceAll(s.unit["Environment"], "%S", filepath.Join(s.cluster.Dir, "lib")))
-	if err := cmd.Start(); err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, cmd.Start())
 	s.cmd = cmd
 }
 
@@ -114,9 +110,7 @@ func (s *service) isRestarted() bool {
 // await reads what the service reports until it has this state.
 func (s *service) await(state string) {
 	s.t.Helper()
-	if err := s.manager.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, s.manager.SetReadDeadline(time.Now().Add(time.Minute)))
 	message := make([]byte, 4096)
 	for {
 		n, err := s.manager.Read(message)
@@ -192,9 +186,7 @@ func TestServices(t *testing.T) {
 	mustRun(t, c, ctx, "login", "-addr="+addr, "-ca="+ca, "-token=@"+filepath.Join(data, "admin.token"))
 
 	token := filepath.Join(c.Dir, "runner-token")
-	if err := os.WriteFile(token, []byte(mustRun(t, c, ctx, "token", "create", "-kind=runner", "-subject=r1")), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(token, []byte(mustRun(t, c, ctx, "token", "create", "-kind=runner", "-subject=r1")), 0o600))
 	runner := startService(t, c, "waypoint-runner", fmt.Sprintf("addr = %q\nca = %q\ntoken = %q\n", addr, ca, "@"+token))
 	if runner.unit["KillMode"] != "process" {
 		t.Error("systemd would stop the applications with the runner")

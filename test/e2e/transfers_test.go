@@ -56,9 +56,7 @@ func startTransfers(t *testing.T, ctx context.Context, through *harness.Node) *t
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = x.socket.CloseNow() }) // it may be closed already
-	if err := x.talk(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must(t, x.talk(ctx))
 	return x
 }
 
@@ -136,9 +134,7 @@ func TestTransfers(t *testing.T) {
 		x := startTransfers(t, ctx, other)
 		home.Kill()
 		x.goOn(t, ctx)
-		if err := home.Restart(ctx); err != nil {
-			t.Fatal(err)
-		}
+		must(t, home.Restart(ctx))
 	})
 	t.Run("the clients' node is killed", func(t *testing.T) {
 		home, other := homeAndOther(t, ctx, c)
@@ -151,9 +147,7 @@ func TestTransfers(t *testing.T) {
 			t.Errorf("clients do not learn that their transfers have failed\ndownload: %v\nupload: %v\nWebSocket: %v", download, upload, socket)
 		}
 		startTransfers(t, ctx, home).goOn(t, ctx)
-		if err := other.Restart(ctx); err != nil {
-			t.Fatal(err)
-		}
+		must(t, other.Restart(ctx))
 	})
 	t.Run("the configuration changes", func(t *testing.T) {
 		before := instance(t, ctx, c)

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -39,9 +41,7 @@ func buildReleases(t *testing.T) releases {
 		{r.user, "waypoint-entrypoint", "4.1.0", []string{"4.1 2-4 1-3 1-1"}},
 		{r.old, "waypoint-entrypoint", "3.3.0", []string{"3.3 1-3 1-2 1-1"}},
 	} {
-		if err := harness.BuildRelease(b.dir, b.program, harness.Release{Number: b.number, Table: b.table}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, harness.BuildRelease(b.dir, b.program, harness.Release{Number: b.number, Table: b.table}))
 	}
 	return r
 }
@@ -67,16 +67,19 @@ func rollingUpgrade(t *testing.T, r releases) {
 	checksAsDocumented(t, ctx, c, r.newServer)
 	startRunner(t, ctx, c)
 
-	use := startUse(t, ctx, c, staying)
+	logs, err := c.Follow(ctx)
+	must(t, err)
+	defer logs.Stop()
+	shell, err := c.StartShell(ctx, "-instance="+slices.Sorted(maps.Keys(staying))[0])
+	must(t, err)
+	defer shell.Stop()
+	must(t, shell.Echo("before the upgrade"))
 	order := killOrder(t, ctx, c)
 	for _, node := range append(order[1:], order[0]) { // the leader last
 		job := startSlowJob(t, ctx, c)
-		use.during(t, ctx, node.Name, func() {
-			node.Bin = r.newServer
-			if err := node.Restart(ctx); err != nil {
-				t.Fatal(err)
-			}
-		})
+		node.Bin = r.newServer
+		underLoad(t, ctx, c, logs, "upgrade "+node.Name, func() { must(t, node.Restart(ctx)) })
+		must(t, shell.Echo("after "+node.Name))
 		job.finishesOnce(t, ctx, c)
 	}
 	if err := harness.Until(ctx, 30*time.Second, func() error { return newProtocolUsed(c) }); err != nil {
@@ -125,67 +128,6 @@ func newInstances(t *testing.T, ctx context.Context, c *harness.Cluster, old map
 		t.Fatalf("%d new instances are attached, want 2", len(all))
 	}
 	return all
-}
-
-// use is what users do during an upgrade: they read logs and have an exec session.
-type use struct {
-	cluster *harness.Cluster
-	logs    *harness.Follower
-	shell   *harness.Shell
-}
-
-func startUse(t *testing.T, ctx context.Context, c *harness.Cluster, instances map[string]uint32) *use {
-	t.Helper()
-	u := &use{cluster: c}
-	var err error
-	if u.logs, err = c.Follow(ctx); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(u.logs.Stop)
-	for id := range instances {
-		if u.shell, err = c.StartShell(ctx, "-instance="+id); err != nil {
-			t.Fatal(err)
-		}
-		break
-	}
-	t.Cleanup(u.shell.Stop)
-	if err := u.shell.Echo("before the upgrade"); err != nil {
-		t.Fatal(err)
-	}
-	return u
-}
-
-// during replaces a node while a writer writes, and checks that no write failed, no log
-// line is missing and the exec session goes on.
-func (u *use) during(t *testing.T, ctx context.Context, node string, replace func()) {
-	t.Helper()
-	writes := harness.StartWriter(ctx, func(ctx context.Context, n int) error {
-		_, err := u.cluster.Run(ctx, "project", "apply", fmt.Sprintf("tick-%d", n))
-		return err
-	})
-	defer writes.Stop()
-	if err := writes.Await(ctx, 3, time.Minute); err != nil {
-		t.Fatal(err)
-	}
-	replace()
-	if err := writes.Await(ctx, 3, time.Minute); err != nil {
-		t.Fatal(err)
-	}
-	writes.Stop()
-	gap, failed, last := writes.Result()
-	t.Logf("longest time between two writes when %s was upgraded: %s", node, gap)
-	if failed > 0 {
-		t.Errorf("upgrade of %s: %d writes failed: %v", node, failed, last)
-	}
-	if _, err := u.logs.Next(ctx, 4, 30*time.Second, ""); err != nil {
-		t.Errorf("upgrade of %s: %v", node, err)
-	}
-	if missing := u.logs.Missing(); missing != "" {
-		t.Errorf("upgrade of %s: log lines are missing: %s", node, missing)
-	}
-	if err := u.shell.Echo("after " + node); err != nil {
-		t.Fatalf("upgrade of %s: exec: %v", node, err)
-	}
 }
 
 // newProtocolUsed returns an error unless exactly one node has logged that all servers
@@ -238,9 +180,7 @@ func toldAndRunning(c *harness.Cluster, want int) error {
 func refusesToRun(t *testing.T, n *harness.Node, bin, want string) {
 	t.Helper()
 	ctx := testContext(t)
-	if err := n.Terminate(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.Terminate(ctx))
 	n.Bin = bin
 	if err := n.Start(ctx); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("%s: %v\nwant: %s", n.Name, err, want)

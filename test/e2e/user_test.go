@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -9,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/test/harness"
@@ -30,23 +28,10 @@ func TestUpThroughFollower(t *testing.T) {
 	deployHello(t, c, "-addr="+follower.Addr)
 
 	var status deploymentpb.StatusResponse
-	if err := c.Query(ctx, &status, "status", "-addr="+leader.Addr); err != nil {
-		t.Fatal(err)
-	}
+	must(t, c.Query(ctx, &status, "status", "-addr="+leader.Addr))
 	if len(status.GetApps()) != 1 || !status.GetApps()[0].GetHealthy() {
 		t.Errorf("status through the leader: %v", status.GetApps())
 	}
-	t.Run("reads its own writes through every other node", func(t *testing.T) {
-		for i := range 10 {
-			write, read := c.Nodes[i%3], c.Nodes[(i+1)%3]
-			value := fmt.Sprintf("value-%d", i)
-			mustRun(t, c, ctx, "config", "set", "-workspace=elsewhere", "-addr="+write.Addr, "ROUND="+value)
-			got := mustRun(t, c, ctx, "config", "get", "-workspace=elsewhere", "-show", "-addr="+read.Addr, "ROUND")
-			if !strings.Contains(got, value) {
-				t.Errorf("wrote %s through %s, read through %s:\n%s", value, write.Name, read.Name, got)
-			}
-		}
-	})
 	t.Run("exec returns the command's exit code", func(t *testing.T) {
 		_, err := c.Run(ctx, "exec", "--", "sh", "-c", "exit 7")
 		var failed *harness.CommandError
@@ -59,9 +44,7 @@ func TestUpThroughFollower(t *testing.T) {
 			mustRun(t, c, ctx, "up")
 		}
 		var list deploymentpb.ListDeploymentsResponse
-		if err := c.Query(ctx, &list, "deployment", "list"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.Query(ctx, &list, "deployment", "list"))
 		var kept []uint64
 		for _, d := range list.GetDeployments() {
 			if d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
@@ -72,35 +55,6 @@ func TestUpThroughFollower(t *testing.T) {
 			t.Errorf("deployments that are kept: %v, want the newest two", kept)
 		}
 	})
-}
-
-// TestLeaveAndReturn stops nodes with SIGTERM, one after the other, and starts
-// them again with nothing but their data directory.
-func TestLeaveAndReturn(t *testing.T) {
-	ctx := testContext(t)
-	c := startCluster(t, 3)
-	for _, node := range c.Nodes {
-		writes := harness.StartWriter(ctx, func(ctx context.Context, n int) error {
-			_, err := c.Run(ctx, "project", "apply", fmt.Sprintf("tick-%d", n))
-			return err
-		})
-		if err := writes.Await(ctx, 5, time.Minute); err != nil {
-			t.Fatal(err)
-		}
-		if err := node.Terminate(ctx); err != nil {
-			t.Fatal(err)
-		}
-		if err := writes.Await(ctx, 10, time.Minute); err != nil {
-			t.Fatal(err)
-		}
-		writes.Stop()
-		if gap, failed, last := writes.Result(); failed > 0 || gap >= 2*time.Second {
-			t.Errorf("%s left: %d writes failed (%v), longest pause %s", node.Name, failed, last, gap)
-		}
-		if err := node.Restart(ctx); err != nil {
-			t.Fatal(err)
-		}
-	}
 }
 
 // brokenProject deploys a command that does not exist.
@@ -129,12 +83,8 @@ func TestMistakesAreRefused(t *testing.T) {
 	token := strings.Fields(mustRun(t, c, ctx, "server", "join-token"))[0]
 	wrongCA := "sha256:" + strings.Repeat("0", 64)
 	broken := filepath.Join(c.Dir, "broken")
-	if err := os.Mkdir(broken, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(broken, "waypoint.hcl"), []byte(brokenProject), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Mkdir(broken, 0o700))
+	must(t, os.WriteFile(filepath.Join(broken, "waypoint.hcl"), []byte(brokenProject), 0o600))
 	cases := []struct {
 		name string
 		args []string
@@ -177,7 +127,9 @@ func TestDemo(t *testing.T) {
 		}
 	}
 	demo := filepath.Join(t.TempDir(), "demo")
-	if out, err := exec.Command("go", "build", "-o", demo, "../../scripts/demo").CombinedOutput(); err != nil {
+	build := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", demo, "../../scripts/demo")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as the binaries, whose packages are compiled
+	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	cmd := exec.CommandContext(testContext(t), demo)
