@@ -27,57 +27,66 @@ DURATION ?=
 NODES ?=
 FAULTS ?=
 
-# These tests take longest, but mostly wait: start them first, in parallel with the others.
-LONG := ./test/cluster ./entrypoint ./cluster
+# The suites run whole servers, engines or browsers, most of them as root; the longest comes first.
+# All other packages have unit tests.
+suites := test/e2e test/machines plugin/docker test/ui test/cluster test/faults/... test/entrypoint test/hostile test/released runner/images
+suite_packages = $(shell go list $(addprefix ./,$(suites)))
+unit_packages = $(filter-out $(suite_packages),$(shell go list ./...))
 
-# These tests check time limits of the product: run nothing else at the same time.
-ALONE := /test/(e2e|entrypoint|faults|hostile|machines|ui)$$
+# Tests mostly wait, so more of them run at a time than there are cores. "lint" has run go vet.
+go_test := go test -vet=off -timeout=15m
+
+# The race detector needs cgo; without it, programs are as in a release. By default, it sleeps for a second at each exit.
+export CGO_ENABLED := 0
+go_test_race := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(go_test) -race
 
 .PHONY: help
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' GNUmakefile
 
 .PHONY: demo
-demo: build ## build, start three nodes, deploy an application, kill the leader (DEMO=once: then exit)
+demo: setup-demo build ## build, start three nodes, deploy an application, kill the leader (DEMO=once: then exit)
 	@go build -o bin/tools/demo ./scripts/demo
 	@exec bin/tools/demo
 
 .PHONY: demo-upgrade
-demo-upgrade: build ## the same, but upgrade the servers one after the other instead of killing the leader
+demo-upgrade: setup-demo build ## the same, but upgrade the servers one after the other instead of killing the leader
 	@go build -o bin/tools/demo ./scripts/demo
 	@exec bin/tools/demo upgrade
 
 .PHONY: demo-machines
-demo-machines: setup build ## as root: three machines with Docker deploy containers, and one is switched off
+demo-machines: setup-machines build ## as root: three machines with Docker deploy containers, and one is switched off
 	@go build -o bin/tools/demo ./scripts/demo
 	@exec bin/tools/demo machines
 
 .PHONY: record
-record: setup build ## as root: record "make demo-machines" for the README
+record: setup-machines build ## as root: record "make demo-machines" for the README
 	go build -o bin/tools/demo ./scripts/demo
 	go run ./scripts/record bin/tools/demo machines >bin/demo.svg
 	mv bin/demo.svg docs/images/demo.svg
 
 .PHONY: picture
-picture: setup build ## take the picture of the web UI for the README
+picture: setup-test build ## take the picture of the web UI for the README
 	go build -o bin/tools/demo ./scripts/demo
 	scripts/picture
 
+.PHONY: check
+check: lint ## linters and unit tests: needs no root and installs nothing
+	@$(go_test) -p=4 -parallel=8 $(unit_packages)
+
 .PHONY: test
-test: export CGO_ENABLED := 1
 test: export WAYPOINT_TEST_BIN := $(CURDIR)/bin/test
-test: setup generated lint alerts ## all checks that a change must pass
-	rm -rf "$$WAYPOINT_TEST_BIN" # see test/harness/build.go
-	go test -race -vet=off -timeout=15m $(LONG) $$(go list ./... | grep -vE '$(ALONE)')
-	go test -race -vet=off -count=1 -p=1 -timeout=15m ./test/e2e/... ./test/entrypoint ./test/hostile ./test/machines ./test/faults ./test/ui
+test: setup-test generated lint alerts ## as root: all that a change must pass, with the race detector
+	@rm -rf "$$WAYPOINT_TEST_BIN" # see test/harness/build.go
+	@$(go_test_race) -count=1 -p=4 -parallel=8 $(unit_packages)
+	@$(go_test_race) -count=1 -p=3 -parallel=4 $(suite_packages)
 
 .PHONY: race
-race: export CGO_ENABLED := 1
-race: setup ## only tests, with the race detector: make race PKG=./state/...
-	go test -race -timeout=15m $(PKG)
+race: setup-test ## only tests, with the race detector: make race PKG=./state/...
+	$(go_test_race) $(PKG)
 
 .PHONY: e2e
-e2e: ## only the end-to-end tests, with the built binaries
+e2e: setup-test ## only the end-to-end tests, with the built binaries
 	go test -count=1 -v -timeout=15m ./test/e2e/...
 
 .PHONY: test-kubernetes
@@ -98,21 +107,20 @@ exit-statuses: ## show the entrypoint's exit status for each way in which its ch
 	go test -count=1 -v -timeout=5m -run='^TestExitStatuses' ./test/entrypoint
 
 .PHONY: lint
-lint: export CGO_ENABLED := 0
 lint: ## gofmt, go mod tidy, go vet, staticcheck
 	@unformatted=$$(gofmt -l .); [[ -z $$unformatted ]] || { echo "not formatted, run gofmt -w on:"; echo "$$unformatted"; exit 1; }
 	go mod tidy -diff
 	go vet ./...
-	go vet -tags=faults ./test/faults/...
+	go vet -tags=faults ./...
 	go vet -C scripts/tools ./...
 	go vet -C scripts/tools/etcdload ./...
 	go vet -tags=pprof ./cmd/waypoint
 	go build -C scripts/tools -o ../../bin/tools/ honnef.co/go/tools/cmd/staticcheck
 	bin/tools/staticcheck ./...
-	bin/tools/staticcheck -tags=faults ./test/faults/...
+	bin/tools/staticcheck -tags=faults ./...
 
 .PHONY: alerts
-alerts: setup-alerts ## check and test the alert rules in docs/alerts.yml
+alerts: setup-test ## check and test the alert rules in docs/alerts.yml
 	promtool check rules docs/alerts.yml
 	promtool test rules test/alerts/alerts_test.yml
 
@@ -125,7 +133,6 @@ generate: ## update generated code and documents
 
 # Fails if "make generate" would change the code in api.
 .PHONY: generated
-generated: export CGO_ENABLED := 0
 generated:
 	scripts/check-generated
 
@@ -146,7 +153,6 @@ bench-%: setup-bench build bench-tools
 
 # The load generator for etcd, chisel, and the binary with profiling.
 .PHONY: bench-tools
-bench-tools: export CGO_ENABLED := 0
 bench-tools:
 	go build -C scripts/tools/etcdload -o ../../../bin/tools/
 	go build -C scripts/tools -o ../../bin/tools/ github.com/jpillora/chisel
@@ -165,19 +171,12 @@ fuzz: ## run all fuzz targets for FUZZTIME=30s each (FUZZ=Restore: only some)
 faults: export FAULTS_SEED := $(SEED)
 faults: export FAULTS_DURATION := $(DURATION)
 faults: export FAULTS_NODES := $(NODES)
-faults: build ## inject faults for 20 minutes, as root: SEED=n repeats a run, DURATION=5m, NODES=5, FAULTS=kill,loss
+faults: setup-test build ## inject faults for 20 minutes, as root: SEED=n repeats a run, DURATION=5m, NODES=5, FAULTS=kill,loss
 	FAULTS="$(FAULTS)" go test -count=1 -p=1 -v -timeout=3h -tags=faults $(if $(SEED),-run='^TestLongRuns$$') ./test/faults$(if $(SEED),,/...)
 	$(if $(SEED)$(FAULTS),,@FUZZTIME=$(or $(FUZZTIME),10s) scripts/fuzz)
 
 .PHONY: setup
-setup: ## install the Debian packages that the other targets need
-	@scripts/setup
+setup: setup-test ## install the Debian packages that the tests need (SETUP=no: only list them)
 
-.PHONY: setup-alerts
-setup-alerts:
-	@scripts/setup alerts
-
-# The programs that the benchmarks compare with.
-.PHONY: setup-bench
-setup-bench:
-	@scripts/setup bench
+setup-%:
+	@scripts/setup $*
