@@ -100,7 +100,8 @@ func (s *Swarm) Boot(ctx context.Context, n *harness.Node) error {
 	if err := n.Restart(ctx); err != nil {
 		return err
 	}
-	return harness.Until(ctx, time.Minute, func() error { return s.Managers(ctx, len(s.Machines)) })
+	// A manager that returns can depose the leader of the swarm several times, and each election takes up to 20 s.
+	return harness.Until(ctx, 3*time.Minute, func() error { return s.Managers(ctx, len(s.Machines)) })
 }
 
 // BootEngine switches the machine of a node on again, with the runner, but without the server.

@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 // TestAnyMachineDies switches off the machine that has built the image, and later that of the leader, during
 // requests through the two others. Containers that are lost run elsewhere, and two machines can deploy.
 func TestAnyMachineDies(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
 	s := start(t, ctx)
 	s.Cluster.WorkDir = filepath.Join(s.Cluster.Dir, "docker")
