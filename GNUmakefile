@@ -12,10 +12,9 @@ export GOFLAGS := -buildvcs=false -trimpath $(GOFLAGS)
 PKG ?= ./...
 BENCH ?=
 
-# BENCHFLAGS=-v prints details; PROFILE=DIR writes CPU profiles of the nodes during "write" and "read".
+# BENCHFLAGS=-v prints details; BENCHFLAGS=-against=DIR compares with other binaries.
 BENCHFLAGS ?=
-PROFILE ?=
-bench := go run ./test/bench $(if $(PROFILE),-bin=bin/pprof -profile=$(PROFILE)) $(BENCHFLAGS)
+bench := go run ./test/bench $(BENCHFLAGS)
 
 # Duration of "soak".
 SOAK ?= 30m
@@ -111,10 +110,9 @@ lint: ## gofmt, go mod tidy, go vet, staticcheck
 	@unformatted=$$(gofmt -l .); [[ -z $$unformatted ]] || { echo "not formatted, run gofmt -w on:"; echo "$$unformatted"; exit 1; }
 	go mod tidy -diff
 	go vet ./...
-	go vet -tags=faults ./...
+	go vet -tags=faults,pprof ./...
 	go vet -C scripts/tools ./...
 	go vet -C scripts/tools/etcdload ./...
-	go vet -tags=pprof ./cmd/waypoint
 	go build -C scripts/tools -o ../../bin/tools/ honnef.co/go/tools/cmd/staticcheck
 	bin/tools/staticcheck ./...
 	bin/tools/staticcheck -tags=faults ./...
@@ -151,12 +149,10 @@ bench: setup-bench build bench-tools ## run benchmarks: make bench BENCH=write, 
 bench-%: setup-bench build bench-tools
 	$(bench) $*
 
-# The load generator for etcd, chisel, and the binary with profiling.
+# The load generator for etcd.
 .PHONY: bench-tools
 bench-tools:
 	go build -C scripts/tools/etcdload -o ../../../bin/tools/
-	go build -C scripts/tools -o ../../bin/tools/ github.com/jpillora/chisel
-	$(if $(PROFILE),go build -trimpath -tags=pprof -o bin/pprof/ ./cmd/waypoint)
 
 .PHONY: soak
 soak: build ## run a mixed load for 30 minutes (SOAK=2m: shorter)
@@ -167,12 +163,17 @@ fuzz: export FUZZTIME ?= 30s
 fuzz: ## run all fuzz targets for FUZZTIME=30s each (FUZZ=Restore: only some)
 	@scripts/fuzz
 
+# Long tests of other packages have the build tag "faults" too.
+long_files = $(shell grep -rlE '^//go:build (.* )?faults' --include='*_test.go' --exclude-dir=faults .)
+long_tests = $(shell grep -hoP '^func \KTest\w+' $(long_files) | paste -sd'|')
+
 .PHONY: faults
 faults: export FAULTS_SEED := $(SEED)
 faults: export FAULTS_DURATION := $(DURATION)
 faults: export FAULTS_NODES := $(NODES)
 faults: setup-test build ## inject faults for 20 minutes, as root: SEED=n repeats a run, DURATION=5m, NODES=5, FAULTS=kill,loss
 	FAULTS="$(FAULTS)" go test -count=1 -p=1 -v -timeout=3h -tags=faults $(if $(SEED),-run='^TestLongRuns$$') ./test/faults$(if $(SEED),,/...)
+	$(if $(SEED)$(FAULTS),,$(go_test) -count=1 -tags=faults -run='^($(long_tests))$$' $(sort $(dir $(long_files))))
 	$(if $(SEED)$(FAULTS),,@FUZZTIME=$(or $(FUZZTIME),10s) scripts/fuzz)
 
 .PHONY: setup
