@@ -257,7 +257,7 @@ func TestEvaluationIsBounded(t *testing.T) {
 		"replace":     `replace(` + strings.Repeat(`replace(`, 8) + `"aaaaaaaaaaaaaaaaaaaa"` + strings.Repeat(`, "a", "aaaaaaaaaaaaaaaaaaaa")`, 8) + `, "a", "b")`,
 		"join":        `join(join("0123456789", range(1000)), range(1000)) == join(join("0123456789", range(1000)), range(1000)) ? join(join(join("0123456789", range(1000)), range(1000)), range(1000)) : ""`,
 		"setproduct":  `length(setproduct(` + all(8, "range(100)") + `))`,
-		"distinct":    `length(distinct(flatten([for a in range(10) : range(a * 1000, a * 1000 + 1000)])))`,
+		"distinct":    `length(distinct(concat([for a in range(10) : range(a * 1000, a * 1000 + 1000)]...)))`,
 		"regex":       `length(regexall("(a?){1000}(a?){1000}b", join("", [for x in range(1000) : "aaaaaaaaaaaaaaaaaaaaaaaaaa"])))`,
 		"YAML":        indented(t),
 		"patterns":    `fileset(".", "` + strings.Repeat("{a,b}", 100) + `")`,
