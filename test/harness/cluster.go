@@ -34,7 +34,6 @@ type Cluster struct {
 	WorkDir string // where commands run: a project's folder; Dir if empty
 	Profile string // timing profile of the nodes; "lan" if empty
 	AnyPort bool   // nodes listen on any free ports, never on the well-known ones
-	NoHTTP  bool   // Bin is of an older release, which does not know -http-addr
 	// Host returns the host that runs the i-th process of a role, from 0. Nil:
 	// everything runs on loopback.
 	Host func(role Role, i int) Host

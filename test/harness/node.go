@@ -94,9 +94,7 @@ func (n *Node) start(ctx context.Context, args ...string) ([]string, error) {
 	}
 	args = append([]string{"server", "run", "-name=" + n.Name, "-data-dir=" + n.Data, "-addr=" + n.Addr,
 		"-gossip-addr=" + n.Gossip, "-profile=" + profile}, args...)
-	if !n.cluster.NoHTTP {
-		args = append(args, "-http-addr="+n.HTTP, "-url-addr="+n.URL)
-	}
+	args = append(args, "-http-addr="+n.HTTP, "-url-addr="+n.URL)
 	if n.cluster.NodeArgs != nil {
 		args = append(args, n.cluster.NodeArgs(n.number)...)
 	}

@@ -13,7 +13,6 @@ import (
 // Usage is what a process uses at a moment.
 type Usage struct {
 	Resident int64         // bytes
-	Peak     int64         // the most that was resident at a time
 	CPU      time.Duration // user and system, since its start
 	Threads  int
 	Files    int // open descriptors; -1 if they may not be counted
@@ -39,9 +38,6 @@ func UsageOf(pid int) (Usage, error) {
 		case "VmRSS:":
 			kib, _ := strconv.ParseInt(fields[1], 10, 64)
 			u.Resident = kib << 10
-		case "VmHWM:":
-			kib, _ := strconv.ParseInt(fields[1], 10, 64)
-			u.Peak = kib << 10
 		case "Threads:":
 			u.Threads, _ = strconv.Atoi(fields[1])
 		}
