@@ -13,13 +13,14 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/protocol"
+	"waypoint/test/testcert"
 )
 
 func TestRefusesUnusableConfiguration(t *testing.T) {
-	ca := newAuthority(t)
+	ca := testcert.NewCA(t)
 	for name, cfg := range map[string]Config{
-		"no address":   {CA: ca.pin()},
-		"no port":      {Addrs: []string{"localhost"}, CA: ca.pin()},
+		"no address":   {CA: ca.Pin()},
+		"no port":      {Addrs: []string{"localhost"}, CA: ca.Pin()},
 		"no CA":        {Addrs: []string{"localhost:1"}},
 		"short pin":    {Addrs: []string{"localhost:1"}, CA: "sha256:00"},
 		"neither form": {Addrs: []string{"localhost:1"}, CA: "hello"},
@@ -31,21 +32,21 @@ func TestRefusesUnusableConfiguration(t *testing.T) {
 }
 
 func TestServerIsWhoTheAuthoritySays(t *testing.T) {
-	ours, other := newAuthority(t), newAuthority(t)
+	ours, other := testcert.NewCA(t), testcert.NewCA(t)
 	tests := map[string]struct {
 		ca, name string
 		want     string // in the error; empty: the call succeeds
 	}{
-		"pin":                {ca: ours.pin(), name: "server.c1"},
-		"PEM":                {ca: ours.pem(), name: "server.c1"},
-		"two PEMs":           {ca: other.pem() + ours.pem(), name: "server.c1"},
-		"pin of another CA":  {ca: other.pin(), name: "server.c1", want: "fingerprint"},
-		"PEM of another CA":  {ca: other.pem(), name: "server.c1", want: "unknown authority"},
-		"not a server's own": {ca: ours.pin(), name: "node.c1", want: "not that of a server"},
+		"pin":                {ca: ours.Pin(), name: "server.c1"},
+		"PEM":                {ca: ours.PEM(), name: "server.c1"},
+		"two PEMs":           {ca: other.PEM() + ours.PEM(), name: "server.c1"},
+		"pin of another CA":  {ca: other.Pin(), name: "server.c1", want: "fingerprint"},
+		"PEM of another CA":  {ca: other.PEM(), name: "server.c1", want: "unknown authority"},
+		"not a server's own": {ca: ours.Pin(), name: "node.c1", want: "not that of a server"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			n := startNode(t, ours.certificate(t, tt.name))
+			n := startNode(t, ours.Issue(t, tt.name))
 			c := newClient(t, Config{Addrs: []string{n.addr}, CA: tt.ca})
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 			defer cancel()
@@ -61,9 +62,9 @@ func TestServerIsWhoTheAuthoritySays(t *testing.T) {
 }
 
 func TestConfigDialIsUsed(t *testing.T) {
-	ca := newAuthority(t)
-	n := startNode(t, ca.certificate(t, "server.c1"))
-	c := newClient(t, Config{Addrs: []string{"192.0.2.1:9701"}, CA: ca.pin(),
+	ca := testcert.NewCA(t)
+	n := startNode(t, ca.Issue(t, "server.c1"))
+	c := newClient(t, Config{Addrs: []string{"192.0.2.1:9701"}, CA: ca.Pin(),
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			if addr != "192.0.2.1:9701" {
 				return nil, fmt.Errorf("asked for %s", addr)
@@ -75,10 +76,10 @@ func TestConfigDialIsUsed(t *testing.T) {
 }
 
 func TestUnaryMovesToTheNextNodeUnderTheSameRequestID(t *testing.T) {
-	ca := newAuthority(t)
-	cert := ca.certificate(t, "server.c1")
+	ca := testcert.NewCA(t)
+	cert := ca.Issue(t, "server.c1")
 	a, b := startNode(t, cert), startNode(t, cert)
-	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.pin(), Token: "secret"})
+	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.Pin(), Token: "secret"})
 
 	a.set(func() {
 		a.answer = func(context.Context, string) error { return errs.New(errs.Unavailable, "no leader") }
@@ -101,10 +102,10 @@ func TestUnaryMovesToTheNextNodeUnderTheSameRequestID(t *testing.T) {
 }
 
 func TestClientLeavesAKilledNode(t *testing.T) {
-	ca := newAuthority(t)
-	cert := ca.certificate(t, "server.c1")
+	ca := testcert.NewCA(t)
+	cert := ca.Issue(t, "server.c1")
 	a, b := startNode(t, cert), startNode(t, cert)
-	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.pin()})
+	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.Pin()})
 	c.tuning.try, c.tuning.unary = time.Hour, 30*time.Second // it does not wait for them
 	entered := make(chan struct{}, 1)
 	a.set(func() {
@@ -128,9 +129,9 @@ func TestClientLeavesAKilledNode(t *testing.T) {
 }
 
 func TestDefiniteAnswersAreNotRepeated(t *testing.T) {
-	ca := newAuthority(t)
-	n := startNode(t, ca.certificate(t, "server.c1"))
-	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.pin()})
+	ca := testcert.NewCA(t)
+	n := startNode(t, ca.Issue(t, "server.c1"))
+	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.Pin()})
 	kinds := []errs.Kind{errs.NotFound, errs.Invalid, errs.Protocol, errs.Unauthenticated, errs.Internal}
 	for i, kind := range kinds {
 		n.set(func() { n.answer = func(context.Context, string) error { return errs.New(kind, "no") } })
@@ -144,9 +145,9 @@ func TestDefiniteAnswersAreNotRepeated(t *testing.T) {
 }
 
 func TestUnknownOutcomeIsRetriedOnAnotherNode(t *testing.T) {
-	ca := newAuthority(t)
-	a, b := startNode(t, ca.certificate(t, "server.c1")), startNode(t, ca.certificate(t, "server.c1"))
-	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.pin()})
+	ca := testcert.NewCA(t)
+	a, b := startNode(t, ca.Issue(t, "server.c1")), startNode(t, ca.Issue(t, "server.c1"))
+	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.Pin()})
 	a.set(func() {
 		a.answer = func(context.Context, string) error { return errs.New(errs.OutcomeUnknown, "no answer yet") }
 	})
@@ -166,9 +167,9 @@ func TestUnknownOutcomeIsRetriedOnAnotherNode(t *testing.T) {
 
 func TestOutcomeIsUnknownWhenTheCallWasLost(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t)
-	n := startNode(t, ca.certificate(t, "server.c1"))
-	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.pin()})
+	ca := testcert.NewCA(t)
+	n := startNode(t, ca.Issue(t, "server.c1"))
+	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.Pin()})
 	_, err := call(t.Context(), c)
 	check(t, err)
 	c.tuning.try, c.tuning.unary = 50*time.Millisecond, 2*time.Second
@@ -186,11 +187,11 @@ func TestOutcomeIsUnknownWhenTheCallWasLost(t *testing.T) {
 
 func TestErrorListsEveryAddress(t *testing.T) {
 	t.Parallel()
-	ca, other := newAuthority(t), newAuthority(t)
-	foreign := startNode(t, other.certificate(t, "server.c2"))
+	ca, other := testcert.NewCA(t), testcert.NewCA(t)
+	foreign := startNode(t, other.Issue(t, "server.c2"))
 	refused := unusedAddr(t)
 	silent := listen(t)
-	c := newClient(t, Config{Addrs: []string{refused, foreign.addr, silent.Addr().String()}, CA: ca.pin()})
+	c := newClient(t, Config{Addrs: []string{refused, foreign.addr, silent.Addr().String()}, CA: ca.Pin()})
 	c.tuning.connect, c.tuning.unary = time.Second, 3*time.Second
 	_, err := call(t.Context(), c)
 	if !errs.Is(err, errs.Unavailable) {
@@ -210,7 +211,7 @@ func TestErrorListsEveryAddress(t *testing.T) {
 // Callers log each cause once, so the text must not depend on how exactly the server closes
 // the connection, or on our port.
 func TestSameCauseHasTheSameText(t *testing.T) {
-	ca := newAuthority(t)
+	ca := testcert.NewCA(t)
 	lis := listen(t)
 	go func() {
 		for reset := false; ; reset = !reset {
@@ -224,7 +225,7 @@ func TestSameCauseHasTheSameText(t *testing.T) {
 			conn.Close()
 		}
 	}()
-	c := newClient(t, Config{Addrs: []string{lis.Addr().String()}, CA: ca.pin()})
+	c := newClient(t, Config{Addrs: []string{lis.Addr().String()}, CA: ca.Pin()})
 	for range 6 {
 		_, err := c.connect(t.Context(), lis.Addr().String(), false)
 		if err == nil || err.Error() != "it closed the connection" {
@@ -234,9 +235,9 @@ func TestSameCauseHasTheSameText(t *testing.T) {
 }
 
 func TestSilentAddressDelaysButDoesNotBlock(t *testing.T) {
-	ca := newAuthority(t)
-	n := startNode(t, ca.certificate(t, "server.c1"))
-	c := newClient(t, Config{Addrs: []string{listen(t).Addr().String(), n.addr}, CA: ca.pin()})
+	ca := testcert.NewCA(t)
+	n := startNode(t, ca.Issue(t, "server.c1"))
+	c := newClient(t, Config{Addrs: []string{listen(t).Addr().String(), n.addr}, CA: ca.Pin()})
 	c.tuning.stagger = 10 * time.Millisecond
 	c.tuning.connect, c.tuning.unary = time.Hour, 30*time.Second // it does not wait for them
 	got, err := call(t.Context(), c)
@@ -247,9 +248,9 @@ func TestSilentAddressDelaysButDoesNotBlock(t *testing.T) {
 }
 
 func TestCarriesTheHighestIndexOfTheNewestEpoch(t *testing.T) {
-	ca := newAuthority(t)
-	n := startNode(t, ca.certificate(t, "server.c1"))
-	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.pin()})
+	ca := testcert.NewCA(t)
+	n := startNode(t, ca.Issue(t, "server.c1"))
+	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.Pin()})
 	steps := []struct {
 		epoch string
 		index uint64
@@ -273,10 +274,10 @@ func TestCarriesTheHighestIndexOfTheNewestEpoch(t *testing.T) {
 }
 
 func TestRequestIDsUseTheServersClock(t *testing.T) {
-	ca := newAuthority(t)
-	n := startNode(t, ca.certificate(t, "server.c1"))
+	ca := testcert.NewCA(t)
+	n := startNode(t, ca.Issue(t, "server.c1"))
 	n.clock = func() time.Time { return time.Now().Add(48 * time.Hour) }
-	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.pin()})
+	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.Pin()})
 	_, err := call(t.Context(), c)
 	check(t, err)
 	// The first id may be of our own clock; the server accepts or refuses it.
@@ -295,8 +296,8 @@ func TestRequestIDsUseTheServersClock(t *testing.T) {
 }
 
 func TestCallRefusedForOurClockIsRepeated(t *testing.T) {
-	ca := newAuthority(t)
-	n := startNode(t, ca.certificate(t, "server.c1"))
+	ca := testcert.NewCA(t)
+	n := startNode(t, ca.Issue(t, "server.c1"))
 	n.clock = func() time.Time { return time.Now().Add(48 * time.Hour) }
 	n.answer = func(_ context.Context, id string) error {
 		if born, err := ids.Time(id); err != nil || n.clock().Sub(born) > dedupeWindow {
@@ -304,7 +305,7 @@ func TestCallRefusedForOurClockIsRepeated(t *testing.T) {
 		}
 		return nil
 	}
-	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.pin()})
+	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.Pin()})
 	_, err := call(t.Context(), c)
 	check(t, err)
 	c.observed.time = time.Now() // the servers' time jumps
@@ -313,8 +314,8 @@ func TestCallRefusedForOurClockIsRepeated(t *testing.T) {
 }
 
 func TestBrokenStreamIsUnavailableAndReopensElsewhere(t *testing.T) {
-	ca := newAuthority(t)
-	cert := ca.certificate(t, "server.c1")
+	ca := testcert.NewCA(t)
+	cert := ca.Issue(t, "server.c1")
 	a, b := startNode(t, cert), startNode(t, cert)
 	for _, n := range []*node{a, b} {
 		n.index = 4
@@ -326,7 +327,7 @@ func TestBrokenStreamIsUnavailableAndReopensElsewhere(t *testing.T) {
 			return s.Context().Err()
 		}
 	}
-	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.pin()})
+	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.Pin()})
 	open := func() (logspb.Logs_StreamClient, string) {
 		s, err := logspb.NewLogsClient(c.Conn()).Stream(t.Context(), &logspb.StreamRequest{})
 		check(t, err)
@@ -351,15 +352,15 @@ func TestBrokenStreamIsUnavailableAndReopensElsewhere(t *testing.T) {
 }
 
 func TestAvoidLeavesOpenStreamsAlone(t *testing.T) {
-	ca := newAuthority(t)
-	cert := ca.certificate(t, "server.c1")
+	ca := testcert.NewCA(t)
+	cert := ca.Issue(t, "server.c1")
 	a, b := startNode(t, cert), startNode(t, cert)
 	more := make(chan struct{})
 	a.stream = func(s logspb.Logs_StreamServer) error {
 		<-more
 		return s.Send(&logspb.StreamResponse{Notice: "still here"})
 	}
-	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.pin()})
+	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.Pin()})
 	sticky := Sticky(t.Context())
 	s, err := logspb.NewLogsClient(c.Conn()).Stream(sticky, &logspb.StreamRequest{})
 	check(t, err)
@@ -394,12 +395,12 @@ func TestAvoidLeavesOpenStreamsAlone(t *testing.T) {
 }
 
 func TestLearnsMembersAndReturnsWhenANodeComesBack(t *testing.T) {
-	ca := newAuthority(t)
-	cert := ca.certificate(t, "server.c1")
+	ca := testcert.NewCA(t)
+	cert := ca.Issue(t, "server.c1")
 	a, b := startNode(t, cert), startNode(t, cert)
 	a.set(func() { a.servers = []string{a.addr} })
 	b.set(func() { b.servers = []string{a.addr, b.addr} })
-	c := newClient(t, Config{Addrs: []string{a.addr}, CA: ca.pin(), Token: "t", Spread: true})
+	c := newClient(t, Config{Addrs: []string{a.addr}, CA: ca.Pin(), Token: "t", Spread: true})
 	c.tuning.refresh = time.Millisecond
 	_, err := call(t.Context(), c)
 	check(t, err)
@@ -415,11 +416,11 @@ func TestLearnsMembersAndReturnsWhenANodeComesBack(t *testing.T) {
 }
 
 func TestMembersComeWithTheFirstAnswer(t *testing.T) {
-	ca := newAuthority(t)
-	cert := ca.certificate(t, "server.c1")
+	ca := testcert.NewCA(t)
+	cert := ca.Issue(t, "server.c1")
 	a, b := startNode(t, cert), startNode(t, cert)
 	a.set(func() { a.servers = []string{a.addr, b.addr} })
-	c := newClient(t, Config{Addrs: []string{a.addr}, CA: ca.pin(), Token: "t"})
+	c := newClient(t, Config{Addrs: []string{a.addr}, CA: ca.Pin(), Token: "t"})
 	_, err := call(t.Context(), c)
 	check(t, err)
 	wait.For(t, 10*time.Second, "the members to be known", func() bool { return c.endpoints.count() == 2 })
@@ -435,14 +436,14 @@ func TestMembersComeWithTheFirstAnswer(t *testing.T) {
 }
 
 func TestCloseEndsCallsAndStreams(t *testing.T) {
-	ca := newAuthority(t)
-	n := startNode(t, ca.certificate(t, "server.c1"))
+	ca := testcert.NewCA(t)
+	n := startNode(t, ca.Issue(t, "server.c1"))
 	n.stream = func(s logspb.Logs_StreamServer) error {
 		_ = s.Send(&logspb.StreamResponse{})
 		<-s.Context().Done()
 		return nil
 	}
-	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.pin()})
+	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.Pin()})
 	s, err := logspb.NewLogsClient(c.Conn()).Stream(t.Context(), &logspb.StreamRequest{})
 	check(t, err)
 	_, err = s.Recv()
@@ -457,7 +458,7 @@ func TestCloseEndsCallsAndStreams(t *testing.T) {
 }
 
 func TestCanceledCallReturnsAtOnce(t *testing.T) {
-	c := newClient(t, Config{Addrs: []string{listen(t).Addr().String()}, CA: newAuthority(t).pin()})
+	c := newClient(t, Config{Addrs: []string{listen(t).Addr().String()}, CA: testcert.NewCA(t).Pin()})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := call(ctx, c); !errs.Is(err, errs.Canceled) {

@@ -6,20 +6,21 @@ import (
 
 	"waypoint/internal/wait"
 	"waypoint/protocol"
+	"waypoint/test/testcert"
 )
 
 func TestADrainedNodeIsUsedOnlyIfNoOtherAnswers(t *testing.T) {
-	ca := newAuthority(t)
-	cert := ca.certificate(t, "server.c1")
+	ca := testcert.NewCA(t)
+	cert := ca.Issue(t, "server.c1")
 	a, b := startNode(t, cert), startNode(t, cert)
 	a.set(func() { a.drained = true })
 
-	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.pin()})
+	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.Pin()})
 	if got, err := call(t.Context(), c); err != nil || got != b.addr {
 		t.Errorf("answered by %s, %v, want %s", got, err, b.addr)
 	}
 	b.kill()
-	c = newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.pin()})
+	c = newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.Pin()})
 	if got, err := call(t.Context(), c); err != nil || got != a.addr {
 		t.Errorf("answered by %s, %v, want the drained node", got, err)
 	}
@@ -27,23 +28,23 @@ func TestADrainedNodeIsUsedOnlyIfNoOtherAnswers(t *testing.T) {
 
 // A client that was given only one address learns the others before it needs them.
 func TestADrainedNodeNamesTheOthers(t *testing.T) {
-	ca := newAuthority(t)
-	cert := ca.certificate(t, "server.c1")
+	ca := testcert.NewCA(t)
+	cert := ca.Issue(t, "server.c1")
 	a, b := startNode(t, cert), startNode(t, cert)
 	a.set(func() { a.drained, a.servers = true, []string{a.addr, b.addr} })
-	c := newClient(t, Config{Addrs: []string{a.addr}, CA: ca.pin(), Token: "secret"})
+	c := newClient(t, Config{Addrs: []string{a.addr}, CA: ca.Pin(), Token: "secret"})
 	if got, err := call(t.Context(), c); err != nil || got != b.addr {
 		t.Errorf("answered by %s, %v, want %s", got, err, b.addr)
 	}
 }
 
 func TestAClientLeavesItsNodeWhenThatIsDrained(t *testing.T) {
-	ca := newAuthority(t)
-	cert := ca.certificate(t, "server.c1")
+	ca := testcert.NewCA(t)
+	cert := ca.Issue(t, "server.c1")
 	a, b := startNode(t, cert), startNode(t, cert)
 	a.set(func() { a.servers = []string{a.addr, b.addr} })
 	b.set(func() { b.servers = a.servers })
-	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.pin(), Token: "secret"})
+	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.Pin(), Token: "secret"})
 	c.tuning.refresh = 20 * time.Millisecond
 	if got, err := call(t.Context(), c); err != nil || got != a.addr {
 		t.Fatalf("answered by %s, %v, want %s", got, err, a.addr)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"waypoint/api/projectpb"
+	"waypoint/test/testcert"
 )
 
 // lister has projects, and answers with at most 3 at a time.
@@ -31,9 +32,9 @@ func (l lister) ListProjects(_ context.Context, req *projectpb.ListProjectsReque
 }
 
 func TestListsAreReadToTheirEnd(t *testing.T) {
-	ca := newAuthority(t)
-	n := startNode(t, ca.certificate(t, "server.c1"))
-	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.pin()})
+	ca := testcert.NewCA(t)
+	n := startNode(t, ca.Issue(t, "server.c1"))
+	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.Pin()})
 	api := projectpb.NewProjectServiceClient(c.Conn())
 	for _, tt := range []struct {
 		size uint32

@@ -10,6 +10,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/protocol"
+	"waypoint/test/testcert"
 )
 
 // tooMany refuses calls like a node whose caller makes too many.
@@ -20,10 +21,10 @@ func tooMany(ctx context.Context, _ string) error {
 
 func TestCallsBeyondALimitAreRepeatedOnTheSameNode(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t)
-	cert := ca.certificate(t, "server.c1")
+	ca := testcert.NewCA(t)
+	cert := ca.Issue(t, "server.c1")
 	a, b := startNode(t, cert), startNode(t, cert)
-	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.pin()})
+	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.Pin()})
 	a.set(func() {
 		a.answer = func(ctx context.Context, id string) error {
 			if a.calls() < 3 {

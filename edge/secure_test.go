@@ -3,15 +3,10 @@ package edge
 import (
 	"bufio"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"io"
-	"math/big"
 	"net"
 	"net/http"
 	"net/netip"
@@ -26,34 +21,18 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/internal/wait"
+	"waypoint/test/testcert"
 )
 
 // certificate adds a certificate for the names and returns it.
-func (c *cluster) certificate(serial int64, lifetime time.Duration, names ...string) *x509.Certificate {
+func (c *cluster) certificate(lifetime time.Duration, names ...string) *x509.Certificate {
 	c.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(serial), DNSNames: names, NotAfter: time.Now().Add(lifetime)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	pair := testcert.SelfSigned(c.t, lifetime, names...)
+	chain, key := testcert.PEM(c.t, pair)
 	c.Do(&commandpb.Command_CertificatePut{CertificatePut: &commandpb.CertificatePut{Certificate: &hostnamepb.Certificate{
-		Name: names[0], Names: names, NotAfter: timestamppb.New(template.NotAfter),
-		Chain:     pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
-		SealedKey: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}),
+		Name: names[0], Names: names, NotAfter: timestamppb.New(pair.Leaf.NotAfter), Chain: chain, SealedKey: key,
 	}}})
-	parsed, err := x509.ParseCertificate(der)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return parsed
+	return pair.Leaf
 }
 
 // secureClient returns a client that trusts the certificate.
@@ -71,7 +50,7 @@ func TestOnePortSpeaksHTTPAndTLS(t *testing.T) {
 	if got := c.edge.URL("web.localhost"); got != "http://web.localhost:9704/" {
 		t.Errorf("without a certificate the URL is %s", got)
 	}
-	first := c.certificate(1, time.Hour, "*.localhost")
+	first := c.certificate(time.Hour, "*.localhost")
 	fetch := func(client *http.Client, url string) (string, *tls.ConnectionState) {
 		t.Helper()
 		answer, err := client.Get(url)
@@ -97,7 +76,7 @@ func TestOnePortSpeaksHTTPAndTLS(t *testing.T) {
 	if got := c.edge.URL("web.localhost"); got != "https://web.localhost:9704/" {
 		t.Errorf("with a certificate the URL is %s", got)
 	}
-	second := c.certificate(2, 2*time.Hour, "*.localhost")
+	second := c.certificate(2*time.Hour, "*.localhost")
 	if _, state := fetch(c.secureClient(second), "https://web.localhost/"); state == nil || !state.PeerCertificates[0].Equal(second) {
 		t.Error("new connections do not get the new certificate")
 	}
@@ -121,7 +100,7 @@ func TestThePlainPortRedirectsToTLS(t *testing.T) {
 	if _, body := c.get("http://web.localhost/"); body != "here" {
 		t.Errorf("without a certificate it answers %q", body)
 	}
-	c.certificate(1, time.Hour, "*.localhost")
+	c.certificate(time.Hour, "*.localhost")
 	c.Do(&commandpb.Command_ChallengeSet{ChallengeSet: &commandpb.ChallengeSet{Challenge: &hostnamepb.Challenge{Token: "question", Answer: "42"}}})
 	if _, body := c.get("http://web.localhost" + challengePath + "question"); body != "42" {
 		t.Errorf("the challenge is answered with %q", body)

@@ -51,7 +51,7 @@ func stalling(t *testing.T, stall time.Duration) (c *cluster, ended chan error) 
 func TestStalledClientsAreDisconnected(t *testing.T) {
 	t.Parallel()
 	c, ended := stalling(t, 300*time.Millisecond)
-	trusted := c.certificate(1, time.Hour, "*.localhost")
+	trusted := c.certificate(time.Hour, "*.localhost")
 	for _, tt := range []struct{ protocol, path string }{
 		{"http", "/download"}, {"https", "/download"}, {"http", "/websocket"}, {"http", "/upload"}, {"https", "/upload"},
 	} {
@@ -101,7 +101,7 @@ func TestAppsThatReadNothingAreGivenUp(t *testing.T) {
 	c.start("i1", "d1", func(http.ResponseWriter, *http.Request) { <-finish })
 	defer close(finish)
 	c.release("d1")
-	trusted := c.certificate(1, time.Hour, "*.localhost")
+	trusted := c.certificate(time.Hour, "*.localhost")
 	for protocol, client := range map[string]*http.Client{"http": c.client(), "https": c.secureClient(trusted)} {
 		answer, err := client.Post(protocol+"://web.localhost/", "", io.LimitReader(endless{}, 1<<30))
 		if os.IsTimeout(err) {
@@ -135,7 +135,7 @@ func TestQuietTransfersGoOn(t *testing.T) {
 		}
 	})
 	c.release("d1")
-	trusted := c.certificate(1, time.Hour, "*.localhost")
+	trusted := c.certificate(time.Hour, "*.localhost")
 	for url, client := range map[string]*http.Client{"http://web.localhost/": c.client(), "https://web.localhost/": c.secureClient(trusted)} {
 		answer, err := client.Get(url)
 		if err != nil {
@@ -154,7 +154,7 @@ func TestSlowReadersAreNotStalled(t *testing.T) {
 	t.Parallel()
 	const stall = time.Second
 	c, ended := stalling(t, stall)
-	trusted := c.certificate(1, time.Hour, "*.localhost")
+	trusted := c.certificate(time.Hour, "*.localhost")
 	conn, err := tls.Dial("tcp", c.addr, &tls.Config{InsecureSkipVerify: true, ServerName: trusted.DNSNames[0]})
 	if err != nil {
 		t.Fatal(err)

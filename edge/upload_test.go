@@ -18,7 +18,7 @@ func TestAppsMayAnswerWithoutReadingUploads(t *testing.T) {
 	c := serving(t, func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "too large", http.StatusRequestEntityTooLarge)
 	})
-	c.certificate(1, time.Hour, "*.localhost")
+	c.certificate(time.Hour, "*.localhost")
 	file := filepath.Join(t.TempDir(), "upload")
 	if err := os.WriteFile(file, bytes.Repeat([]byte("x"), 6<<20), 0o600); err != nil {
 		t.Fatal(err)

@@ -2,15 +2,8 @@ package entrypoint
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/sha256"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"fmt"
-	"math/big"
 	"net"
 	"slices"
 	"sync"
@@ -28,6 +21,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/internal/window"
+	"waypoint/test/testcert"
 )
 
 // home is a home node: a real gRPC server over TLS with the Entrypoint service. It
@@ -63,7 +57,8 @@ type home struct {
 // homes makes n nodes of one cluster.
 func homes(t *testing.T, n int) []*home {
 	t.Helper()
-	cert, pin := certificate(t)
+	ca := testcert.NewCA(t)
+	cert, pin := ca.Issue(t, "server.c1"), ca.Pin()
 	all := make([]*home, n)
 	for i := range all {
 		lis, err := net.Listen("tcp", "127.0.0.1:0")
@@ -86,31 +81,6 @@ func homes(t *testing.T, n int) []*home {
 		all[i] = h
 	}
 	return all
-}
-
-// certificate is a server's with its authority in the chain, and the pin.
-func certificate(t *testing.T) (tls.Certificate, string) {
-	t.Helper()
-	caKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	check(t, err)
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	check(t, err)
-	ca := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test CA"},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-	}
-	leaf := &x509.Certificate{
-		SerialNumber: big.NewInt(2), DNSNames: []string{"server.c1"},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-	}
-	caDER, err := x509.CreateCertificate(rand.Reader, ca, ca, &caKey.PublicKey, caKey)
-	check(t, err)
-	leafDER, err := x509.CreateCertificate(rand.Reader, leaf, ca, &key.PublicKey, caKey)
-	check(t, err)
-	return tls.Certificate{Certificate: [][]byte{leafDER, caDER}, PrivateKey: key},
-		fmt.Sprintf("sha256:%x", sha256.Sum256(caDER))
 }
 
 func (h *home) Get(context.Context, *versionpb.GetRequest) (*versionpb.GetResponse, error) {

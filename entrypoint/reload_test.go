@@ -13,6 +13,7 @@ import (
 
 	"waypoint/api/entrypointpb"
 	"waypoint/internal/wait"
+	"waypoint/test/testcert"
 )
 
 func configFile(path, content string) *entrypointpb.ConfigFile {
@@ -309,7 +310,7 @@ func TestRequiredConfigurationIsWaitedFor(t *testing.T) {
 func TestSignalsEndTheWaitForARequiredConfiguration(t *testing.T) {
 	t.Parallel()
 	closed := listen(t).Addr().String() // takes connections and says nothing
-	_, pin := certificate(t)
+	pin := testcert.NewCA(t).Pin()
 	for name, tt := range map[string]struct {
 		o    options
 		says string

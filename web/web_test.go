@@ -1,15 +1,8 @@
 package web
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"io"
-	"math/big"
 	"net"
 	"net/http"
 	"os"
@@ -21,36 +14,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/errs"
+	"waypoint/test/testcert"
 )
-
-// newCertificate returns a certificate for that name, also as PEM.
-func newCertificate(t *testing.T, name string) (pair tls.Certificate, cert, key []byte) {
-	t.Helper()
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	keyDER, err := x509.MarshalPKCS8PrivateKey(private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-	key = pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})
-	if pair, err = tls.X509KeyPair(cert, key); err != nil {
-		t.Fatal(err)
-	}
-	return pair, cert, key
-}
 
 // write writes a new certificate for that name to the files.
 func (f Files) write(t *testing.T, name string) {
 	t.Helper()
-	_, cert, key := newCertificate(t, name)
+	cert, key := testcert.PEM(t, testcert.NewCA(t).Issue(t, name))
 	for path, data := range map[string][]byte{f.Cert: cert, f.Key: key} {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
@@ -80,7 +50,7 @@ func serve(t *testing.T, s *Server, handler http.HandlerFunc) string {
 
 func newServer(t *testing.T, files Files) *Server {
 	t.Helper()
-	own, _, _ := newCertificate(t, "own")
+	own := testcert.NewCA(t).Issue(t, "own")
 	s, err := New(Config{Certificate: func() *tls.Certificate { return &own }, Files: files, Logger: hclog.NewNullLogger()})
 	if err != nil {
 		t.Fatal(err)

@@ -1,12 +1,6 @@
 package hostname_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"encoding/pem"
-	"math/big"
 	"testing"
 	"time"
 
@@ -14,28 +8,14 @@ import (
 	"waypoint/errs"
 	"waypoint/rpc/rpctest"
 	"waypoint/state"
+	"waypoint/test/testcert"
 )
 
 // newCertificate returns a certificate for the names and its key.
 func newCertificate(t *testing.T, lifetime time.Duration, names ...string) *hostnamepb.AddCertificateRequest {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: names, NotAfter: time.Now().Add(lifetime)}
-	chain, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &hostnamepb.AddCertificateRequest{
-		Chain: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: chain}),
-		Key:   pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}),
-	}
+	chain, key := testcert.PEM(t, testcert.SelfSigned(t, lifetime, names...))
+	return &hostnamepb.AddCertificateRequest{Chain: chain, Key: key}
 }
 
 func TestCertificatesKeepTheirKeysSecret(t *testing.T) {

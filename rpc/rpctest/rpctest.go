@@ -30,6 +30,7 @@ import (
 	"waypoint/protocol"
 	"waypoint/rpc/call"
 	"waypoint/state"
+	"waypoint/test/testcert"
 	"waypoint/version"
 )
 
@@ -72,7 +73,7 @@ func New(t testing.TB) *Fixture {
 		Logger:    logger,
 		t:         t,
 	}
-	f.CA = newAuthority(t, f)
+	f.CA = &Authority{fixture: f, ca: testcert.NewCA(t)}
 	f.bootstrap()
 	return f
 }
@@ -89,7 +90,7 @@ func (f *Fixture) bootstrap() {
 			Epoch:       ids.New(),
 			Node:        f.node(f.NodeID, "test"),
 			Token:       first,
-			Authority:   &commandpb.CA{Certificate: f.CA.cert.Raw},
+			Authority:   &commandpb.CA{Certificate: f.CA.ca.Cert.Raw},
 			NodeVersion: version.Ranges().GetNode().GetCurrent(),
 		}},
 	})
@@ -127,7 +128,7 @@ func (f *Fixture) URL(host string) string { return "http://" + host + ":9704/" }
 
 // CAFingerprint returns the fingerprint of the cluster's CA.
 func (f *Fixture) CAFingerprint() string {
-	return protocol.Fingerprint(f.CA.cert.Raw)
+	return protocol.Fingerprint(f.CA.ca.Cert.Raw)
 }
 
 // State returns the state for services.

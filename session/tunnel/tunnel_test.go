@@ -2,14 +2,9 @@ package tunnel_test
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"io"
-	"math/big"
 	"net"
 	"strings"
 	"testing"
@@ -25,6 +20,7 @@ import (
 	"waypoint/internal/splice"
 	"waypoint/protocol"
 	"waypoint/session/tunnel"
+	"waypoint/test/testcert"
 )
 
 const patience = 10 * time.Second
@@ -69,7 +65,7 @@ func dial(ctx context.Context, addr, alpn string) (*tls.Conn, error) {
 func (f *fixture) newNode(id string) *node {
 	f.t.Helper()
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{
-		Certificates: []tls.Certificate{certificate(f.t)}, NextProtos: []string{protocol.DataALPN},
+		Certificates: []tls.Certificate{testcert.SelfSigned(f.t, time.Hour)}, NextProtos: []string{protocol.DataALPN},
 	})
 	if err != nil {
 		f.t.Fatal(err)
@@ -112,20 +108,6 @@ func (f *fixture) Connect(id string, order *entrypointpb.Connect) error {
 		f.instance.Open(f.t.Context(), order, f.home.addr)
 	}
 	return nil
-}
-
-func certificate(t *testing.T) tls.Certificate {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
 // app answers each connection with what it gets, in capitals, once its peer has ended.

@@ -71,7 +71,7 @@ func bans() []ban {
 
 		{"* -agent -cmd -command -runner -test -ui -web", "agent command runner ui web", "processes and their servers use the parts, not the other way around"},
 		{"* -cmd -entrypoint -test", "entrypoint", "the entrypoint is a program of its own"},
-		{"* -scripts -test", "git/gittest internal/protofuzz internal/wait rpc/rpctest test", "it is for tests"},
+		{"* -rpc/rpctest -scripts -test", "git/gittest internal/protofuzz internal/wait rpc/rpctest test", "it is for tests"},
 	}
 }
 
