@@ -132,13 +132,6 @@ func (r *Ring) Close() {
 	r.signal()
 }
 
-// Closed reports whether the source has ended.
-func (r *Ring) Closed() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.closed
-}
-
 func cost(l *logspb.Line) int {
 	if r := l.GetRequest(); r != nil {
 		return lineOverhead + requestOverhead + len(r.GetPath())

@@ -65,20 +65,6 @@ type Comparer interface {
 	Unchanged(ctx context.Context, current *Deployment, req *DeployRequest) (bool, error)
 }
 
-// TaskRunner is a Platform that can run a command once, in an instance of its own.
-type TaskRunner interface {
-	// Run returns when the command has ended and its instance is removed. A nonzero exit
-	// code is not an error.
-	Run(ctx context.Context, req *RunRequest) (exitCode int, err error)
-}
-
-// RunRequest is the input of TaskRunner.
-type RunRequest struct {
-	Deployment
-	Command []string
-	Output  io.Writer // stdout and stderr
-}
-
 // Restorer is a Platform whose instances do not come back by themselves when their
 // machine has rebooted.
 type Restorer interface {

@@ -11,6 +11,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/internal/amount"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 	"waypoint/state"
@@ -234,10 +235,10 @@ func instanceText(deployment *deploymentpb.Deployment, instances []*deploymentpb
 		if wanted != 1 {
 			verb = "runs them"
 		}
-		return fmt.Sprintf("%s, no entrypoint: the platform %s", plural(wanted), verb)
+		return fmt.Sprintf("%s, no entrypoint: the platform %s", amount.Count(wanted, "instance"), verb)
 	}
 	counts, phases := count(instances), countPhases(instances)
-	words := fmt.Sprintf("%d of %s ready", phases[deploymentpb.Phase_PHASE_READY], plural(wanted))
+	words := fmt.Sprintf("%d of %s ready", phases[deploymentpb.Phase_PHASE_READY], amount.Count(wanted, "instance"))
 	for _, phase := range []deploymentpb.Phase{deploymentpb.Phase_PHASE_STARTING, deploymentpb.Phase_PHASE_UNREADY, deploymentpb.Phase_PHASE_RESTARTING} {
 		if n := phases[phase]; n > 0 {
 			words += fmt.Sprintf(", %d %s", n, phase.Text())
@@ -289,13 +290,6 @@ func wantingRestart(instances []*deploymentpb.Instance) int {
 		}
 	}
 	return n
-}
-
-func plural(n uint32) string {
-	if n == 1 {
-		return "1 instance"
-	}
-	return fmt.Sprintf("%d instances", n)
 }
 
 func firstLine(text string) string {
