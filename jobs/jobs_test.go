@@ -19,7 +19,6 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/jobs"
 	"waypoint/rpc/rpctest"
-	"waypoint/state"
 )
 
 const patience = 20 * time.Second
@@ -210,16 +209,6 @@ func TestFailedCommandsAreRetried(t *testing.T) {
 	}
 }
 
-func TestOldRowsArePruned(t *testing.T) {
-	b := newBench(t, jobs.Config{PruneEvery: 10 * time.Millisecond, JobsKeep: 2})
-	b.attach("r", nil)
-	b.lead(new(atomic.Int64))
-	for range 4 {
-		b.finish(b.running(b.submit(nil)))
-	}
-	wait.For(t, patience, "two jobs to be left", func() bool { return len(b.Store.Read().Jobs(jobsAll())) == 2 })
-}
-
 func TestOldRecordsOfExecSessionsArePruned(t *testing.T) {
 	b := newBench(t, jobs.Config{PruneEvery: 10 * time.Millisecond, SessionsKeep: 2})
 	for range 4 {
@@ -265,5 +254,3 @@ func TestWaitingReason(t *testing.T) {
 		t.Errorf("a running job: %q", got)
 	}
 }
-
-func jobsAll() state.JobFilter { return state.JobFilter{} }

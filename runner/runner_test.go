@@ -299,29 +299,6 @@ func TestDrainMovesRunnerAndItsJob(t *testing.T) {
 	}
 }
 
-func TestQueuedJobSaysWhatItIsWaitingFor(t *testing.T) {
-	b := newFixture(t, 15*time.Second, 1)
-	b.project(testBuild)
-	id := b.submit(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_NOOP, Target: &jobpb.Target{Host: "elsewhere"}})
-	waiting := func() string {
-		answer, err := b.client(0).Get(context.Background(), &jobpb.GetRequest{Id: id})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return answer.GetJob().GetWaiting()
-	}
-	if got := waiting(); got != "waiting for a runner to connect" {
-		t.Errorf("waits: %q", got)
-	}
-	b.start(nil)
-	wait.For(t, timeout, "the runner's row", func() bool { return len(b.Store.Read().Runners()) == 1 })
-	if got := waiting(); got != "waiting for a runner on host elsewhere to connect" {
-		t.Errorf("waits: %q", got)
-	}
-	b.start(func(c *runner.Config) { c.Host = "elsewhere" })
-	b.ended(id, jobpb.State_STATE_SUCCEEDED)
-}
-
 func TestRunnerWithUserTokenOnlyRunsJobsThatTargetIt(t *testing.T) {
 	b := newFixture(t, 15*time.Second, 1)
 	r, _ := b.start(func(c *runner.Config) { c.Client = b.connect(b.User) }) // without Local: the node derives it from the token

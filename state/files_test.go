@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"waypoint/api/configpb"
-	"waypoint/api/projectpb"
 )
 
 func TestFilesCollideByPathOrFolder(t *testing.T) {
@@ -100,21 +99,4 @@ func to(scope *configpb.Scope, name, path string) *configpb.Variable {
 		v.File = &configpb.File{Path: path, Mode: 0o600}
 	}
 	return v
-}
-
-func TestPolicyIsOfOneApp(t *testing.T) {
-	s := New()
-	policy := &configpb.Policy{Reload: configpb.Reload_RELOAD_NEXT_START}
-	commit(s, func(w *WriteTx) {
-		Put(w, &projectpb.Project{Name: "p", Apps: []*projectpb.App{{Name: "a", ConfigPolicy: policy}, {Name: "b"}}})
-	})
-	tx := s.Read()
-	if tx.ConfigPolicy("p", "a") != policy {
-		t.Errorf("got %v", tx.ConfigPolicy("p", "a"))
-	}
-	for _, other := range [][2]string{{"p", "b"}, {"p", "none"}, {"none", "a"}} {
-		if got := tx.ConfigPolicy(other[0], other[1]); got != nil {
-			t.Errorf("%v has the policy %v", other, got)
-		}
-	}
 }

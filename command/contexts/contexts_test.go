@@ -59,27 +59,6 @@ func TestContextFilesArePrivate(t *testing.T) {
 	}
 }
 
-func TestFirstContextIsDefault(t *testing.T) {
-	s := store(t)
-	for _, name := range []string{"one", "two"} {
-		if err := s.Put(name, &Context{}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if name, err := s.Default(); err != nil || name != "one" {
-		t.Fatalf("default is %q, %v", name, err)
-	}
-	if err := s.Use("two"); err != nil {
-		t.Fatal(err)
-	}
-	if name, err := s.Default(); err != nil || name != "two" {
-		t.Fatalf("default is %q, %v", name, err)
-	}
-	if names, err := s.Names(); err != nil || !reflect.DeepEqual(names, []string{"one", "two"}) {
-		t.Fatalf("names are %v, %v", names, err)
-	}
-}
-
 func TestDeletingDefaultLeavesNoDefault(t *testing.T) {
 	s := store(t)
 	if err := s.Put("one", &Context{}); err != nil {

@@ -210,6 +210,10 @@ func TestNothingIsSentWhenNothingChangedForTheInstance(t *testing.T) {
 	})
 	again.Welcome()
 	again.Sync()
+	sessiontest.SetConfig(t, f, "COLOR", "green")
+	if vars, config := again.Config(); vars["COLOR"] != "green" || config.GetIndex() <= next.GetIndex() {
+		t.Errorf("after a later change: %v", config)
+	}
 }
 
 func TestOneBadValueKeepsTheWholeLastGoodConfig(t *testing.T) {

@@ -79,31 +79,6 @@ func TestLostStreamDetachesTheInstance(t *testing.T) {
 	wait.For(t, patience, "the stream to end", func() bool { return n.Attached() == 0 })
 }
 
-func TestConfigChangeArrivesAndNothingIsSentForTheSameConfig(t *testing.T) {
-	f := rpctest.New(t)
-	_, token := sessiontest.Deploy(f)
-	sessiontest.SetConfig(t, f, "COLOR", "blue")
-	n := sessiontest.NewNode(t, f, nil)
-	conn := n.Server.Dial(token)
-	first := sessiontest.Attach(t, conn, &entrypointpb.Hello{})
-	first.Welcome()
-	_, have := first.Config()
-
-	second := sessiontest.Attach(t, conn, &entrypointpb.Hello{
-		Have: &entrypointpb.HaveConfig{Epoch: have.GetEpoch(), Index: have.GetIndex(), Hash: have.GetHash()},
-	})
-	second.Welcome()
-	second.Sync() // no config came before the pong
-	sessiontest.SetConfig(t, f, "COLOR", "red")
-	for _, e := range []*sessiontest.Entrypoint{first, second} {
-		if vars, config := e.Config(); vars["COLOR"] != "red" || config.GetIndex() <= have.GetIndex() {
-			t.Errorf("config %v", config)
-		}
-	}
-	sessiontest.SetConfig(t, f, "COLOR", "red")
-	first.Sync()
-}
-
 func TestNodeThatIsBehindWaitsRatherThanSendOlderConfig(t *testing.T) {
 	f := rpctest.New(t)
 	_, token := sessiontest.Deploy(f)
