@@ -5,16 +5,13 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/api/entrypointpb"
-	"waypoint/rpc/rpctest"
 	"waypoint/test/sessiontest"
 )
 
 // A drained node asks its instances to move, and still accepts those that reach no other
 // node.
 func TestADrainedNodeRefusesNoInstance(t *testing.T) {
-	f := rpctest.New(t)
-	_, token := sessiontest.Deploy(f)
-	n := sessiontest.NewNode(t, f, nil)
+	f, n, token := deployed(t, nil)
 	conn := n.Server.Dial(token)
 	e := sessiontest.Attach(t, conn, &entrypointpb.Hello{})
 	e.Welcome()

@@ -22,6 +22,14 @@ import (
 
 const patience = 10 * time.Second
 
+// deployed starts a node with a deployment, and returns the token of its entrypoints.
+func deployed(t *testing.T, change func(*sessiontest.Config)) (*rpctest.Fixture, *sessiontest.Node, string) {
+	t.Helper()
+	f := rpctest.New(t)
+	_, token := sessiontest.Deploy(f)
+	return f, sessiontest.NewNode(t, f, change), token
+}
+
 func rowOf(f *rpctest.Fixture, id string) *deploymentpb.Instance {
 	return f.Store.Read().Instance(id)
 }
@@ -59,8 +67,7 @@ func TestAttachWelcomesSendsConfigAndRecordsTheInstance(t *testing.T) {
 		t.Errorf("row %v", row)
 	}
 
-	asked := sessiontest.Attach(t, n.Server.Dial(token), &entrypointpb.Hello{})
-	asked.Welcome()
+	asked := joined(t, n, token)
 	asked.Send(&entrypointpb.Up{Kind: &entrypointpb.Up_Goodbye{Goodbye: &entrypointpb.Goodbye{ExitCode: 143, Asked: true}}})
 	if row := waitState(t, f, asked.ID, deploymentpb.InstanceState_INSTANCE_STATE_EXITED); row.GetExitCode() != 143 || !row.GetAskedToEnd() {
 		t.Errorf("row of one that was asked to end: %v", row)
@@ -68,11 +75,8 @@ func TestAttachWelcomesSendsConfigAndRecordsTheInstance(t *testing.T) {
 }
 
 func TestLostStreamDetachesTheInstance(t *testing.T) {
-	f := rpctest.New(t)
-	_, token := sessiontest.Deploy(f)
-	n := sessiontest.NewNode(t, f, nil)
-	e := sessiontest.Attach(t, n.Server.Dial(token), &entrypointpb.Hello{})
-	e.Welcome()
+	f, n, token := deployed(t, nil)
+	e := joined(t, n, token)
 	waitState(t, f, e.ID, deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED)
 	e.Drop()
 	waitState(t, f, e.ID, deploymentpb.InstanceState_INSTANCE_STATE_DETACHED)
@@ -102,9 +106,7 @@ func TestNodeThatIsBehindWaitsRatherThanSendOlderConfig(t *testing.T) {
 }
 
 func TestNewerGenerationReplacesTheOlderStream(t *testing.T) {
-	f := rpctest.New(t)
-	_, token := sessiontest.Deploy(f)
-	n := sessiontest.NewNode(t, f, nil)
+	f, n, token := deployed(t, nil)
 	conn := n.Server.Dial(token)
 	older := sessiontest.Attach(t, conn, &entrypointpb.Hello{})
 	older.Welcome()
@@ -130,8 +132,7 @@ func TestAttachRefusesForeignAndMalformedInstances(t *testing.T) {
 	_, token := sessiontest.Deploy(f)
 	_, other := sessiontest.Deploy(f)
 	n := sessiontest.NewNode(t, f, nil)
-	mine := sessiontest.Attach(t, n.Server.Dial(token), &entrypointpb.Hello{})
-	mine.Welcome()
+	mine := joined(t, n, token)
 	foreign := sessiontest.Attach(t, n.Server.Dial(other), &entrypointpb.Hello{InstanceId: mine.ID, Generation: 2})
 	if err := foreign.StreamError(); !errs.Is(err, errs.PermissionDenied) {
 		t.Errorf("another deployment's instance: %v", err)
@@ -148,8 +149,7 @@ func TestStreamWorksWithoutAQuorum(t *testing.T) {
 	sessiontest.SetConfig(t, f, "COLOR", "blue")
 	n := sessiontest.NewNode(t, f, nil)
 	f.OnApply(func(*commandpb.Command) error { return errs.New(errs.Unavailable, "no leader") })
-	e := sessiontest.Attach(t, n.Server.Dial(token), &entrypointpb.Hello{})
-	e.Welcome()
+	e := joined(t, n, token)
 	if vars, _ := e.Config(); vars["COLOR"] != "blue" {
 		t.Errorf("config %v", vars)
 	}
@@ -163,11 +163,8 @@ func TestStreamWorksWithoutAQuorum(t *testing.T) {
 }
 
 func TestRowThatWasMarkedLostIsRecordedAgain(t *testing.T) {
-	f := rpctest.New(t)
-	_, token := sessiontest.Deploy(f)
-	n := sessiontest.NewNode(t, f, func(c *sessiontest.Config) { c.Reconcile = 10 * time.Millisecond })
-	e := sessiontest.Attach(t, n.Server.Dial(token), &entrypointpb.Hello{})
-	e.Welcome()
+	f, n, token := deployed(t, func(c *sessiontest.Config) { c.Reconcile = 10 * time.Millisecond })
+	e := joined(t, n, token)
 	row := waitState(t, f, e.ID, deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED)
 	lost := make(chan struct{})
 	var once sync.Once
@@ -191,9 +188,7 @@ func TestRowThatWasMarkedLostIsRecordedAgain(t *testing.T) {
 }
 
 func TestIdleStreamIsEnded(t *testing.T) {
-	f := rpctest.New(t)
-	_, token := sessiontest.Deploy(f)
-	n := sessiontest.NewNode(t, f, func(c *sessiontest.Config) { c.IdleTimeout = 50 * time.Millisecond })
+	_, n, token := deployed(t, func(c *sessiontest.Config) { c.IdleTimeout = 50 * time.Millisecond })
 	e := sessiontest.Attach(t, n.Server.Dial(token), &entrypointpb.Hello{})
 	if err := e.StreamError(); !errs.Is(err, errs.Unavailable) {
 		t.Errorf("ended with %v", err)
@@ -201,9 +196,7 @@ func TestIdleStreamIsEnded(t *testing.T) {
 }
 
 func TestDrainMovesInstancesToOtherNodes(t *testing.T) {
-	f := rpctest.New(t)
-	_, token := sessiontest.Deploy(f)
-	n := sessiontest.NewNode(t, f, nil)
+	_, n, token := deployed(t, nil)
 	conn := n.Server.Dial(token)
 	var list []*sessiontest.Entrypoint
 	for range 4 {
@@ -243,11 +236,8 @@ func TestDrainMovesInstancesToOtherNodes(t *testing.T) {
 }
 
 func TestDrainIsBounded(t *testing.T) {
-	f := rpctest.New(t)
-	_, token := sessiontest.Deploy(f)
-	n := sessiontest.NewNode(t, f, nil)
-	e := sessiontest.Attach(t, n.Server.Dial(token), &entrypointpb.Hello{})
-	e.Welcome()
+	_, n, token := deployed(t, nil)
+	joined(t, n, token)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	if left := n.Drain(ctx); left != 1 {
@@ -272,9 +262,7 @@ func readLogs(t *testing.T, n *sessiontest.Node, req *nodepb.LogsRequest) (seqs 
 }
 
 func TestRingResumesWithoutDuplicatesAndReportsGaps(t *testing.T) {
-	f := rpctest.New(t)
-	_, token := sessiontest.Deploy(f)
-	n := sessiontest.NewNode(t, f, nil)
+	_, n, token := deployed(t, nil)
 	conn := n.Server.Dial(token)
 	e := sessiontest.Attach(t, conn, &entrypointpb.Hello{})
 	e.Welcome()
@@ -311,9 +299,7 @@ func TestRingResumesWithoutDuplicatesAndReportsGaps(t *testing.T) {
 }
 
 func TestLogBudgetRemovesDetachedInstancesFirst(t *testing.T) {
-	f := rpctest.New(t)
-	_, token := sessiontest.Deploy(f)
-	n := sessiontest.NewNode(t, f, func(c *sessiontest.Config) { c.LogBudget, c.RingBytes = 100_000, 90_000 })
+	_, n, token := deployed(t, func(c *sessiontest.Config) { c.LogBudget, c.RingBytes = 100_000, 90_000 })
 	conn := n.Server.Dial(token)
 	var list []*sessiontest.Entrypoint
 	for range 3 {

@@ -42,9 +42,7 @@ func TestADeploymentHasALimitOfInstances(t *testing.T) {
 }
 
 func TestInstancesOfADeploymentCannotAttachTooOften(t *testing.T) {
-	f := rpctest.New(t)
-	_, token := sessiontest.Deploy(f)
-	n := sessiontest.NewNode(t, f, fewInstances)
+	_, n, token := deployed(t, fewInstances)
 	conn := n.Server.Dial(token)
 	for range 10 {
 		e := sessiontest.Attach(t, conn, &entrypointpb.Hello{})
@@ -62,8 +60,7 @@ func TestInstancesCannotDropTheLogsOfOtherDeployments(t *testing.T) {
 	n := sessiontest.NewNode(t, f, func(c *sessiontest.Config) { c.LogBudget = 100_000 })
 	var victims []*sessiontest.Entrypoint
 	for range 2 {
-		e := sessiontest.Attach(t, n.Server.Dial(other), &entrypointpb.Hello{})
-		e.Welcome()
+		e := joined(t, n, other)
 		e.Config()
 		e.Logs(1, 150)
 		e.Sync()
@@ -71,8 +68,7 @@ func TestInstancesCannotDropTheLogsOfOtherDeployments(t *testing.T) {
 	}
 	victims[0].Goodbye(1)
 	for range 10 {
-		e := sessiontest.Attach(t, n.Server.Dial(token), &entrypointpb.Hello{})
-		e.Welcome()
+		e := joined(t, n, token)
 		e.Config()
 		e.Logs(1, 500)
 		e.Sync()

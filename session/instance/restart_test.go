@@ -114,9 +114,7 @@ func TestUnusedRestartGrantIsSentAgain(t *testing.T) {
 
 // A restore may have removed the child from the row.
 func TestChildIsRecordedAgainAfterARestore(t *testing.T) {
-	f := rpctest.New(t)
-	_, token := sessiontest.Deploy(f)
-	n := sessiontest.NewNode(t, f, func(cfg *sessiontest.Config) { cfg.Reconcile = time.Millisecond })
+	f, n, token := deployed(t, func(cfg *sessiontest.Config) { cfg.Reconcile = time.Millisecond })
 	e := sessiontest.Attach(t, n.Server.Dial(token), &entrypointpb.Hello{Child: childOf(7, 1, "old", "new")})
 	e.Welcome()
 	e.Config()

@@ -123,6 +123,28 @@ func (b *fixture) connect(hello *runnerpb.Hello, token string) *testRunner {
 	return e
 }
 
+// welcomed connects a new runner and reads the node's welcome.
+func (b *fixture) welcomed() (id string, e *testRunner) {
+	b.Helper()
+	id = ids.New()
+	e = b.connect(helloOf(id, 1), b.token)
+	e.next()
+	return id, e
+}
+
+// output waits for the first output of an attempt.
+func (b *fixture) output(f *deploymentpb.Fence) (text string) {
+	b.Helper()
+	wait.For(b.T, patience, "the output", func() bool {
+		_ = b.runners.JobOutput(context.Background(), f, 0, func(out *nodepb.JobOutputResponse) error {
+			text = string(out.GetData())
+			return io.EOF
+		})
+		return text != ""
+	})
+	return text
+}
+
 func (e *testRunner) next() *runnerpb.Down {
 	e.Helper()
 	select {
@@ -217,9 +239,7 @@ func TestRunnerIsWelcomedWithoutAQuorumAndRecordedLater(t *testing.T) {
 
 func TestJobsAreAssignedOncePerStream(t *testing.T) {
 	b := newFixture(t)
-	id := ids.New()
-	e := b.connect(helloOf(id, 1), b.token)
-	e.next()
+	id, e := b.welcomed()
 	one := b.job(id)
 	if got := e.next().GetAssign().GetJob(); got.GetId() != one.GetJobId() || got.GetAttempt() != 1 {
 		t.Fatalf("assigned %v", got)
@@ -240,9 +260,7 @@ func TestJobsAreAssignedOncePerStream(t *testing.T) {
 
 func TestFinishIsRecordedAndAnswered(t *testing.T) {
 	b := newFixture(t)
-	id := ids.New()
-	e := b.connect(helloOf(id, 1), b.token)
-	e.next()
+	id, e := b.welcomed()
 	f := b.job(id)
 	e.next()
 	e.up <- finishOf(f)
@@ -266,9 +284,7 @@ func TestFinishIsRecordedAndAnswered(t *testing.T) {
 
 func TestStaleAttemptIsCanceled(t *testing.T) {
 	b := newFixture(t)
-	id := ids.New()
-	e := b.connect(helloOf(id, 1), b.token)
-	e.next()
+	id, e := b.welcomed()
 	f := b.job(id)
 	e.next()
 	b.expire(f)
@@ -287,9 +303,7 @@ func TestStaleAttemptIsCanceled(t *testing.T) {
 
 func TestNodeThatLagsDoesNotCancelNewAttempts(t *testing.T) {
 	b := newFixture(t)
-	id := ids.New()
-	e := b.connect(helloOf(id, 1), b.token)
-	e.next()
+	id, e := b.welcomed()
 	f := b.job(id)
 	e.disconnect()
 	// For a node that lags, the runner attaches with a later attempt.
@@ -307,15 +321,7 @@ func TestNodeThatLagsDoesNotCancelNewAttempts(t *testing.T) {
 		t.Errorf("attempt %d is canceled", got)
 	}
 	b.assign(f.GetJobId(), id)
-	var text string
-	wait.For(t, patience, "the output", func() bool {
-		_ = b.runners.JobOutput(context.Background(), ahead, 0, func(out *nodepb.JobOutputResponse) error {
-			text += string(out.GetData())
-			return io.EOF
-		})
-		return text != ""
-	})
-	if text != "early" {
+	if text := b.output(ahead); text != "early" {
 		t.Errorf("output is %q", text)
 	}
 }
@@ -338,15 +344,7 @@ func TestRunnersCannotChangeEachOthersJobs(t *testing.T) {
 	if got := b.Store.Read().Job(f.GetJobId()).GetState(); got != jobpb.State_STATE_RUNNING {
 		t.Errorf("job is %s", got)
 	}
-	var text string
-	wait.For(t, patience, "the output", func() bool {
-		_ = b.runners.JobOutput(context.Background(), f, 0, func(out *nodepb.JobOutputResponse) error {
-			text = string(out.GetData())
-			return io.EOF
-		})
-		return text != ""
-	})
-	if text != "true" {
+	if text := b.output(f); text != "true" {
 		t.Errorf("output is %q", text)
 	}
 	row, _ := b.Token(authpb.TokenKind_TOKEN_KIND_RUNNER, "thief")
@@ -357,10 +355,8 @@ func TestRunnersCannotChangeEachOthersJobs(t *testing.T) {
 
 func TestWrongRenewalDoesNotDelayOthers(t *testing.T) {
 	b := newFixture(t)
-	honest, dishonest := ids.New(), ids.New()
-	e, l := b.connect(helloOf(honest, 1), b.token), b.connect(helloOf(dishonest, 1), b.token)
-	e.next()
-	l.next()
+	honest, e := b.welcomed()
+	dishonest, l := b.welcomed()
 	f := b.job(honest)
 	e.next()
 	renewalOf := func(fences ...*deploymentpb.Fence) *runnerpb.Up {
@@ -380,9 +376,7 @@ func TestWrongRenewalDoesNotDelayOthers(t *testing.T) {
 
 func TestNewerStreamReplacesTheOlderOne(t *testing.T) {
 	b := newFixture(t)
-	id := ids.New()
-	first := b.connect(helloOf(id, 1), b.token)
-	first.next()
+	id, first := b.welcomed()
 	second := b.connect(helloOf(id, 2), b.token)
 	second.next()
 	if err := first.ended(); !errs.Is(err, errs.StaleAttempt) {
@@ -401,9 +395,7 @@ func TestNewerStreamReplacesTheOlderOne(t *testing.T) {
 
 func TestLostRunnerIsDetached(t *testing.T) {
 	b := newFixture(t)
-	id := ids.New()
-	e := b.connect(helloOf(id, 1), b.token)
-	e.next()
+	id, e := b.welcomed()
 	wait.For(t, patience, "the row", func() bool { return b.Store.Read().Runner(id) != nil })
 	e.disconnect()
 	wait.For(t, patience, "the row to be detached", func() bool {
