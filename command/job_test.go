@@ -38,12 +38,17 @@ const (
 	succeeded = jobpb.StageState_STAGE_STATE_SUCCEEDED
 )
 
-// watches sets the streams for successive calls of Watch: messages, and an error at
-// the end to break the stream.
+// watches sets the streams for successive calls of Watch.
 func (f *fakeCluster) watches(asked chan<- *jobpb.WatchRequest, streams ...[]any) {
+	f.streams[jobs+"Watch"] = scripted(asked, streams)
+}
+
+// scripted answers successive calls with the streams. A step is a message, an error that breaks the stream,
+// a channel to wait for, or open.
+func scripted[Request any](asked chan<- *Request, streams [][]any) func(grpc.ServerStream) error {
 	next := 0
-	f.streams[jobs+"Watch"] = func(stream grpc.ServerStream) error {
-		request := &jobpb.WatchRequest{}
+	return func(stream grpc.ServerStream) error {
+		request := new(Request)
 		if err := stream.RecvMsg(request); err != nil {
 			return err
 		}
@@ -54,6 +59,9 @@ func (f *fakeCluster) watches(asked chan<- *jobpb.WatchRequest, streams ...[]any
 			switch step := step.(type) {
 			case error:
 				return step
+			case open:
+				<-stream.Context().Done()
+				return stream.Context().Err()
 			case <-chan struct{}:
 				select {
 				case <-step:

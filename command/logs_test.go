@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/apppb"
@@ -22,30 +21,7 @@ type open struct{}
 
 // tells sets the streams for successive calls of Stream.
 func (f *fakeCluster) tells(asked chan<- *logspb.StreamRequest, streams ...[]any) {
-	next := 0
-	f.streams[logsStream] = func(stream grpc.ServerStream) error {
-		request := &logspb.StreamRequest{}
-		if err := stream.RecvMsg(request); err != nil {
-			return err
-		}
-		asked <- request
-		now := streams[min(next, len(streams)-1)]
-		next++
-		for _, step := range now {
-			switch step := step.(type) {
-			case error:
-				return step
-			case open:
-				<-stream.Context().Done()
-				return stream.Context().Err()
-			case proto.Message:
-				if err := stream.SendMsg(step); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
-	}
+	f.streams[logsStream] = scripted(asked, streams)
 }
 
 func line(seq uint64, text string) *logspb.Line {
