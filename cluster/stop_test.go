@@ -1,37 +1,21 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"waypoint/fsm"
+	"waypoint/internal/wait"
 	"waypoint/state"
 )
 
 // output is what a node logs.
-type output struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.Write(p)
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.String()
-}
+type output struct{ wait.Buffer }
 
 // errors returns the lines with errors.
 func (o *output) errors() (lines []string) {

@@ -2,12 +2,6 @@ package e2e
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"encoding/pem"
-	"math/big"
 	"net"
 	"os"
 	"os/exec"
@@ -17,6 +11,7 @@ import (
 	"time"
 
 	"waypoint/test/harness"
+	"waypoint/test/testcert"
 )
 
 // TestClients uses an app with real clients, through a node that its instance is not attached
@@ -85,25 +80,9 @@ func homeAndOther(t *testing.T, ctx context.Context, c *harness.Cluster) (home, 
 // addCertificate gives the cluster a wildcard certificate for its domain.
 func addCertificate(t *testing.T, ctx context.Context, c *harness.Cluster) {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"*.localhost"}, NotAfter: time.Now().Add(24 * time.Hour)}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cert, key := testcert.PEM(t, testcert.SelfSigned(t, 24*time.Hour, "*.localhost"))
 	certFile, keyFile := filepath.Join(c.Dir, "cert.pem"), filepath.Join(c.Dir, "key.pem")
-	for _, file := range []struct {
-		path  string
-		block pem.Block
-	}{{certFile, pem.Block{Type: "CERTIFICATE", Bytes: cert}}, {keyFile, pem.Block{Type: "PRIVATE KEY", Bytes: private}}} {
-		must(t, os.WriteFile(file.path, pem.EncodeToMemory(&file.block), 0o600))
-	}
+	must(t, os.WriteFile(certFile, cert, 0o600))
+	must(t, os.WriteFile(keyFile, key, 0o600))
 	mustRun(t, c, ctx, "operator", "certificate", "add", "-cert="+certFile, "-key="+keyFile)
 }

@@ -12,6 +12,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/logonce"
 	"waypoint/protocol"
+	"waypoint/test/testcert"
 )
 
 const (
@@ -43,7 +44,7 @@ type failure struct {
 
 // failures is the whole table.
 func failures(t *testing.T, s *server, cert tls.Certificate) []failure {
-	stranger, _ := authority(t)
+	stranger := testcert.NewCA(t).Issue(t, "server.another")
 	tooNew := &versionpb.Range{Min: 1000, Current: 1001}
 	_, outOfRange := protocol.Negotiate(protocol.Entrypoint, tooNew, protocol.Of(protocol.Current(), protocol.Entrypoint))
 	good := []behavior{forward(s.addr, 0)}
@@ -94,11 +95,11 @@ func failures(t *testing.T, s *server, cert tls.Certificate) []failure {
 func TestFailOpen(t *testing.T) {
 	t.Parallel()
 	s := node(t)
-	cert, ca := authority(t)
-	for _, f := range failures(t, s, cert) {
+	ca := testcert.NewCA(t)
+	for _, f := range failures(t, s, ca.Issue(t, "server.another")) {
 		t.Run(f.name, func(t *testing.T) {
 			t.Parallel()
-			f.run(t, s, ca+s.ca)
+			f.run(t, s, ca.PEM()+s.ca)
 		})
 	}
 }
