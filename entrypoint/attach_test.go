@@ -28,6 +28,14 @@ func (p *program) runs() []string {
 	return runs
 }
 
+// wantRuns checks how often the child was started.
+func (p *program) wantRuns(want int) {
+	p.t.Helper()
+	if runs := p.runs(); len(runs) != want {
+		p.t.Errorf("the runs are %q, want %d", runs, want)
+	}
+}
+
 // phaseStep is one step of a test of the supervisor: what happens, and how the child
 // was started after it.
 type phaseStep struct {
@@ -39,25 +47,8 @@ type phaseStep struct {
 
 func TestConfigurationIsTheChildsEnvironment(t *testing.T) {
 	t.Parallel()
-	h := homes(t, 2)
-	for _, node := range h {
-		node.set(func() { node.config = config(1, "A", "1") })
-	}
+	h := configuredHomes(t, 2, "A", "1")
 	p := start(t, options{servers: h}, "sh", "-c", runsUntilTerm)
-	attached := func() *home {
-		var found *home
-		wait.For(t, testTimeout, "an attach", func() bool {
-			for _, node := range h {
-				node.set(func() {
-					if len(node.attached) > 0 {
-						found = node
-					}
-				})
-			}
-			return found != nil
-		})
-		return found
-	}
 	send := func(index uint64, kv ...string) func() {
 		return func() {
 			for _, node := range h {
@@ -72,7 +63,7 @@ func TestConfigurationIsTheChildsEnvironment(t *testing.T) {
 		{"a variable goes, the image's is back", send(4, "B", "x y"), 4, "A= B=x y IMAGE=image."},
 		{"what did not change does nothing", send(5, "B", "x y"), 4, "A= B=x y IMAGE=image."},
 		{"what no environment can hold is left out", send(6, "B", "x y", "C=", "1", "D", "a\x00b"), 4, "A= B=x y IMAGE=image."},
-		{"a new home node does nothing", func() { attached().server.Stop(); attached() }, 4, "A= B=x y IMAGE=image."},
+		{"a new home node does nothing", func() { homeOf(t, h, 0).server.Stop(); homeOf(t, h, 0) }, 4, "A= B=x y IMAGE=image."},
 		{"its changes restart", send(7, "A", "9"), 5, "A=9 B= IMAGE=image."},
 	} {
 		step.do()
@@ -85,15 +76,12 @@ func TestConfigurationIsTheChildsEnvironment(t *testing.T) {
 		}
 	}
 	p.signal(syscall.SIGTERM)
-	if got := p.code(); got != 0 {
-		t.Errorf("exit status %d", got)
-	}
+	p.wantExit(0)
 }
 
 func TestChangesDuringARestartAreAppliedTogether(t *testing.T) {
 	t.Parallel()
-	h := homes(t, 1)
-	h[0].set(func() { h[0].config = config(1, "A", "1") })
+	h := configuredHomes(t, 1, "A", "1")
 	release := filepath.Join(t.TempDir(), "fifo")
 	check(t, syscall.Mkfifo(release, 0o600))
 	p := start(t, options{servers: h, grace: testTimeout}, "sh", "-c", `
@@ -115,30 +103,22 @@ func TestChangesDuringARestartAreAppliedTogether(t *testing.T) {
 
 func TestFailedStartUsesThePreviousConfiguration(t *testing.T) {
 	t.Parallel()
-	h := homes(t, 1)
-	h[0].set(func() { h[0].config = config(1, "A", "1") })
-	p := start(t, options{servers: h}, "sh", "-c", runsUntilTerm)
-	p.waitForStdout("A=1")
-	h[0].configure(2, "A", strings.Repeat("x", 1<<20)) // more than the kernel takes
+	h, p := attachedChild(t)
+	h.configure(2, "A", strings.Repeat("x", 1<<20)) // more than the kernel takes
 	p.waitForStderr("using the previous one")
 	wait.For(t, testTimeout, "the restart", func() bool { return len(p.runs()) == 2 })
 	if !strings.HasSuffix(p.runs()[1], "A=1 B= IMAGE=image.") {
 		t.Errorf("%q", p.runs())
 	}
-	h[0].configure(3, "A", "1") // which it has
-	h[0].configure(4, "B", "2")
+	h.configure(3, "A", "1") // which it has
+	h.configure(4, "B", "2")
 	p.waitForStdout("B=2")
-	if len(p.runs()) != 3 {
-		t.Errorf("%q", p.runs())
-	}
+	p.wantRuns(3)
 }
 
 func TestReattachDoesNotAffectTheChild(t *testing.T) {
 	t.Parallel()
-	h := homes(t, 3)
-	for _, node := range h {
-		node.set(func() { node.config = config(1, "A", "1") })
-	}
+	h := configuredHomes(t, 3, "A", "1")
 	p := start(t, options{servers: h}, "sh", "-c", runsUntilTerm)
 	p.waitForStdout("A=1")
 	last := uint64(0)
@@ -161,9 +141,7 @@ func TestReattachDoesNotAffectTheChild(t *testing.T) {
 		at.server.Stop()
 	}
 	homeOf(t, h, last)
-	if runs := p.runs(); len(runs) != 1 {
-		t.Errorf("%q", runs)
-	}
+	p.wantRuns(1)
 }
 
 // homeOf waits for a node with an attach of a higher generation.
@@ -207,8 +185,7 @@ func TestMoveAttachesBeforeItDetaches(t *testing.T) {
 
 func TestChildStateIsReported(t *testing.T) {
 	t.Parallel()
-	h := homes(t, 1)
-	h[0].set(func() { h[0].config = config(1, "A", "1") })
+	h := configuredHomes(t, 1, "A", "1")
 	p := start(t, options{servers: h}, "sh", "-c", runsUntilTerm+`; exit 4`)
 	h[0].until("the child's start", func() bool { return h[0].child.GetPid() != 0 && h[0].child.GetStarts() == 1 })
 	h[0].configure(2, "A", "2")
@@ -223,9 +200,7 @@ func TestChildStateIsReported(t *testing.T) {
 		}
 	})
 	check(t, syscall.Kill(pid, syscall.SIGKILL))
-	if got := p.code(); got != 137 {
-		t.Errorf("exit status %d", got)
-	}
+	p.wantExit(137)
 	h[0].until("the goodbye", func() bool {
 		return h[0].goodbye.GetExitCode() == 137 && !h[0].goodbye.GetAsked() && h[0].child.GetExited() && h[0].child.GetExitCode() == 137
 	})
@@ -243,15 +218,12 @@ func TestGoodbyeSaysWhetherASignalAskedForTheEnd(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := homes(t, 1)
-			h[0].set(func() { h[0].config = config(1, "A", "1") })
-			p := start(t, options{servers: h}, "sh", "-c", runsUntilTerm)
-			p.waitForStdout("run ")
-			h[0].until("the child's start", func() bool { return h[0].child.GetPid() != 0 })
+			h, p := attachedChild(t)
+			h.until("the child's start", func() bool { return h.child.GetPid() != 0 })
 			p.signal(c.signal)
 			p.code()
-			h[0].until("the goodbye", func() bool { return h[0].goodbye != nil })
-			if got := h[0].goodbye.GetAsked(); got != c.asked {
+			h.until("the goodbye", func() bool { return h.goodbye != nil })
+			if got := h.goodbye.GetAsked(); got != c.asked {
 				t.Errorf("asked is %v, want %v", got, c.asked)
 			}
 		})

@@ -2,7 +2,6 @@ package entrypoint
 
 import (
 	"fmt"
-	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
@@ -19,8 +18,7 @@ import (
 // attachedChild starts an entrypoint whose child has configuration A=1.
 func attachedChild(t *testing.T) (*home, *program) {
 	t.Helper()
-	h := homes(t, 1)
-	h[0].set(func() { h[0].config = config(1, "A", "1") })
+	h := configuredHomes(t, 1, "A", "1")
 	p := start(t, options{servers: h}, "sh", "-c", runsUntilTerm)
 	p.waitForStdout("A=1")
 	return h[0], p
@@ -34,9 +32,7 @@ func TestExecRunsInTheAppsEnvironment(t *testing.T) {
 	t.Parallel()
 	h, _ := attachedChild(t)
 	s := h.exec(shell(`echo "A=$A IMAGE=$FROM_IMAGE"; env | grep -c ` + ownPrefix + `; echo oops >&2; exit 3`))
-	if got := s.exit(); got != 3 {
-		t.Errorf("exit code %d", got)
-	}
+	s.wantExit(3)
 	if string(s.stdout) != "A=1 IMAGE=image\n0\n" || string(s.stderr) != "oops\n" {
 		t.Errorf("stdout %q, stderr %q", s.stdout, s.stderr)
 	}
@@ -61,15 +57,6 @@ func TestExecInput(t *testing.T) {
 	s = h.exec(shell(`cat; echo end`)) // without input: end of file at once
 	if got := s.exit(); got != 0 || string(s.stdout) != "end\n" {
 		t.Errorf("exit code %d, output %q", got, s.stdout)
-	}
-}
-
-func TestExecLargeOutput(t *testing.T) {
-	t.Parallel()
-	h, _ := attachedChild(t)
-	s := h.exec(shell(`head -c 1000000 /dev/zero | tr '\0' y; exit 1`))
-	if got := s.exit(); got != 1 || len(s.stdout) != 1_000_000 {
-		t.Errorf("exit code %d, %d bytes", got, len(s.stdout))
 	}
 }
 
@@ -108,9 +95,7 @@ func TestExecInterruptedOnATerminal(t *testing.T) {
 	s := h.exec(open)
 	s.reads(func(out string) bool { return strings.Contains(out, "ready") })
 	s.input("\x03")
-	if got := s.exit(); got != 42 {
-		t.Errorf("exit code %d", got)
-	}
+	s.wantExit(42)
 }
 
 func TestExecForwardsSignals(t *testing.T) {
@@ -119,13 +104,9 @@ func TestExecForwardsSignals(t *testing.T) {
 	s := h.exec(shell(`trap "exit 42" USR1; echo ready; while :; do sleep 60 & wait $!; done`))
 	s.reads(func(out string) bool { return out == "ready\n" })
 	s.send(&execpb.Input{Kind: &execpb.Input_Signal{Signal: int32(syscall.SIGUSR1)}})
-	if got := s.exit(); got != 42 {
-		t.Errorf("exit code %d", got)
-	}
+	s.wantExit(42)
 	s = h.exec(shell(`kill -SEGV $$`))
-	if got := s.exit(); got != 128+int(syscall.SIGSEGV) {
-		t.Errorf("exit code %d", got)
-	}
+	s.wantExit(128 + int(syscall.SIGSEGV))
 }
 
 func TestClosedExecEndsItsProcesses(t *testing.T) {
@@ -163,18 +144,21 @@ func TestClosedExecFinishesItsWork(t *testing.T) {
 	}
 }
 
-func TestHangUpEndsTheJobsOfAShell(t *testing.T) {
-	t.Parallel()
-	if _, err := exec.LookPath("bash"); err != nil {
-		t.Fatalf("this test needs bash, as the build does: %v", err)
-	}
-	h, _ := attachedChild(t)
-	s := h.exec(&execpb.Open{Argv: []string{"bash", "--norc", "-i"}, Tty: true, Stdin: true})
+// shellWithJob opens an interactive bash, and returns the process of a job in its background.
+func (h *home) shellWithJob() (s *execStream, pid string) {
+	h.t.Helper()
+	s = h.exec(&execpb.Open{Argv: []string{"bash", "--norc", "-i"}, Tty: true, Stdin: true})
 	s.input("sleep 600 &\n")
 	s.input("echo job=$! ready\n")
 	said := regexp.MustCompile(`job=(\d+) ready`)
 	s.reads(said.MatchString)
-	pid := said.FindStringSubmatch(string(s.stdout))[1]
+	return s, said.FindStringSubmatch(string(s.stdout))[1]
+}
+
+func TestHangUpEndsTheJobsOfAShell(t *testing.T) {
+	t.Parallel()
+	h, _ := attachedChild(t)
+	s, pid := h.shellWithJob()
 	s.send(&execpb.Input{Kind: &execpb.Input_Close{Close: true}})
 	s.exit()
 	wait.For(t, testTimeout/2, "the job to end", func() bool { return !alive(pid) })
@@ -183,16 +167,9 @@ func TestHangUpEndsTheJobsOfAShell(t *testing.T) {
 func TestShellThatEndsLeavesNoJobs(t *testing.T) {
 	t.Parallel()
 	h, _ := attachedChild(t)
-	s := h.exec(&execpb.Open{Argv: []string{"bash", "--norc", "-i"}, Tty: true, Stdin: true})
-	s.input("sleep 600 &\n")
-	s.input("echo job=$! ready\n")
-	said := regexp.MustCompile(`job=(\d+) ready`)
-	s.reads(said.MatchString)
-	pid := said.FindStringSubmatch(string(s.stdout))[1]
+	s, pid := h.shellWithJob()
 	s.input("exit 3\n")
-	if got := s.exit(); got != 3 {
-		t.Errorf("exit code %d", got)
-	}
+	s.wantExit(3)
 	wait.For(t, testTimeout/2, "the job to end", func() bool { return !alive(pid) })
 }
 

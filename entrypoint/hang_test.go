@@ -96,9 +96,7 @@ func TestFirstStartDoesNotWaitForAHangingDrive(t *testing.T) {
 	h.send(config(2, "A", "2"), withFile(path, stuck+"again", entrypointpb.Reload_RELOAD_RESTART))
 	p.waitForStdout("run A=2.")
 	p.signal(syscall.SIGTERM)
-	if got := p.code(); got != 9 {
-		t.Errorf("exit status %d", got)
-	}
+	p.wantExit(9)
 	hasContent(t, path, stuck, 0o600)
 }
 
@@ -121,9 +119,7 @@ func TestSignalIsSentWhenTheDriveAnswers(t *testing.T) {
 	h.until("the report", func() bool { return string(h.child.GetConfigHash()) == string(second.GetHash()) })
 	h.send(config(3), withFile(path, stuck+"three", entrypointpb.Reload_RELOAD_SIGNAL))
 	p.signal(syscall.SIGTERM)
-	if got := p.code(); got != 0 {
-		t.Errorf("exit status %d", got)
-	}
+	p.wantExit(0)
 }
 
 func TestRequiredFilesOnAHangingDrive(t *testing.T) {
@@ -145,18 +141,14 @@ func TestRequiredFilesOnAHangingDrive(t *testing.T) {
 			want = 9
 		}
 		p.signal(syscall.SIGTERM)
-		if got := p.code(); got != want {
-			t.Errorf("exit status %d, want %d", got, want)
-		}
+		p.wantExit(want)
 	}
 }
 
 func TestProcessThatExitsDuringItsStart(t *testing.T) {
 	t.Parallel()
 	p := start(t, options{env: []string{envForks + "=s"}}, "sh", "-c", "exit 7")
-	if got := p.code(); got != 7 {
-		t.Errorf("exit status %d", got)
-	}
+	p.wantExit(7)
 }
 
 func TestTemporaryStartFailureIsRetried(t *testing.T) {
@@ -174,29 +166,23 @@ func TestTemporaryStartFailureIsRetried(t *testing.T) {
 	t.Run("first, too often", func(t *testing.T) {
 		t.Parallel()
 		p := start(t, options{env: []string{envForks + "=bbbbb"}}, "true")
-		if got := p.code(); got != 126 {
-			t.Errorf("exit status %d", got)
-		}
+		p.wantExit(126)
 	})
 	t.Run("restart", func(t *testing.T) {
 		t.Parallel()
-		h := homes(t, 1)[0]
-		h.set(func() { h.config = config(1, "A", "1") })
+		h := configuredHomes(t, 1, "A", "1")[0]
 		p := start(t, options{servers: []*home{h}, env: []string{envForks + "=.bb"}}, "sh", "-c", exitsWith9)
 		p.waitForStdout("run A=1.")
 		h.send(config(2, "A", "2"), nil)
 		p.waitForStdout("run A=2.")
 		p.signal(syscall.SIGTERM)
-		if got := p.code(); got != 9 {
-			t.Errorf("exit status %d", got)
-		}
+		p.wantExit(9)
 	})
 }
 
 func TestPathThatHidesTheCommandIsIgnored(t *testing.T) {
 	t.Parallel()
-	h := homes(t, 1)[0]
-	h.set(func() { h.config = config(1, "PATH", "/no/such/folder", "A", "1") })
+	h := configuredHomes(t, 1, "PATH", "/no/such/folder", "A", "1")[0]
 	p := start(t, options{servers: []*home{h}}, "sh", "-c", "echo A=$A; exit 6")
 	if got := p.code(); got != 6 || p.out.String() != "A=\n" {
 		t.Errorf("exit status %d, %q", got, p.out.String())

@@ -83,6 +83,16 @@ func homes(t *testing.T, n int) []*home {
 	return all
 }
 
+// configuredHomes makes n nodes that have a first configuration with these names and values.
+func configuredHomes(t *testing.T, n int, kv ...string) []*home {
+	t.Helper()
+	all := homes(t, n)
+	for _, h := range all {
+		h.configure(1, kv...)
+	}
+	return all
+}
+
 func (h *home) Get(context.Context, *versionpb.GetRequest) (*versionpb.GetResponse, error) {
 	return &versionpb.GetResponse{}, nil
 }
@@ -207,8 +217,7 @@ func (h *home) broadcast(down *entrypointpb.Down) {
 
 // configure makes a configuration the current one and sends it.
 func (h *home) configure(index uint64, kv ...string) {
-	h.set(func() { h.config = config(index, kv...) })
-	h.broadcast(&entrypointpb.Down{Kind: &entrypointpb.Down_Config{Config: config(index, kv...)}})
+	h.send(config(index, kv...), nil)
 }
 
 func config(index uint64, kv ...string) *entrypointpb.Config {
@@ -233,6 +242,12 @@ func (h *home) until(what string, done func() bool) {
 func (h *home) exec(open *execpb.Open) *execStream {
 	h.t.Helper()
 	open.SessionId = ids.New()
+	return h.openStream(open)
+}
+
+// openStream asks the attached entrypoint for a stream of a session, and sends open on it.
+func (h *home) openStream(open *execpb.Open) *execStream {
+	h.t.Helper()
 	taken := make(chan entrypointpb.Entrypoint_ExecServer, 1)
 	h.set(func() { h.execs[open.GetSessionId()] = taken })
 	h.broadcast(&entrypointpb.Down{Kind: &entrypointpb.Down_Exec{Exec: &entrypointpb.ExecOpen{SessionId: open.GetSessionId()}}})
@@ -321,5 +336,13 @@ func (s *execStream) exit() int {
 		if out.GetExit() != nil {
 			return int(out.GetExit().GetCode())
 		}
+	}
+}
+
+// wantExit receives like exit, and checks the exit code.
+func (s *execStream) wantExit(want int) {
+	s.t.Helper()
+	if got := s.exit(); got != want {
+		s.t.Errorf("exit code %d, want %d", got, want)
 	}
 }

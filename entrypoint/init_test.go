@@ -45,9 +45,7 @@ func TestChildStartsWithoutAConfiguration(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := start(t, o, "sh", "-c", "echo started; exit 5")
-			if got := p.code(); got != 5 {
-				t.Errorf("exit status %d", got)
-			}
+			p.wantExit(5)
 			if p.out.String() != "started\n" {
 				t.Errorf("output %q", p.out.String())
 			}
@@ -117,9 +115,7 @@ func TestProgramThatMissedTermGetsIt(t *testing.T) {
 		sh -c 'trap "exec sleep 600" TERM; echo deaf $$.; while :; do sleep 60 & wait $!; done' &
 		while ! grep -q SigCgt:.*4... /proc/$!/status; do :; done
 		exit 3`)
-	if got := p.code(); got != 3 {
-		t.Errorf("exit status %d", got)
-	}
+	p.wantExit(3)
 }
 
 // A zombie stays in its process group until its parent waits for it. The parent may have
@@ -131,9 +127,7 @@ func TestUnkillableProcessesDoNotDelayTheExitStatus(t *testing.T) {
 		(sleep 600 & exec setsid sh -c 'echo $$ >`+path+`; exec sleep 600') &
 		while [ ! -s `+path+` ]; do sleep 0.01; done
 		exit 3`)
-	if got := p.code(); got != 3 {
-		t.Errorf("exit status %d", got)
-	}
+	p.wantExit(3)
 	pid, err := os.ReadFile(path)
 	check(t, err)
 	parent, err := strconv.Atoi(strings.TrimSpace(string(pid)))

@@ -1,6 +1,7 @@
 package entrypoint
 
 import (
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -40,14 +41,7 @@ func newJobShell(t *testing.T, env ...string) *jobShell {
 	copied := make(chan struct{})
 	go func() {
 		defer close(copied)
-		for {
-			b := make([]byte, 1024)
-			n, err := controller.Read(b)
-			_, _ = s.out.Write(b[:n])
-			if err != nil {
-				return
-			}
-		}
+		_, _ = io.Copy(&s.out, controller)
 	}()
 	t.Cleanup(func() {
 		// What is left of the session is ended whole.
@@ -151,8 +145,7 @@ func TestStoppedJobContinuesInTheBackground(t *testing.T) {
 // write from the background. The entrypoint's own log is an exception.
 func TestOwnLogDoesNotStopTheJob(t *testing.T) {
 	t.Parallel()
-	h := homes(t, 1)
-	h[0].set(func() { h[0].config = config(1, "A", "1") })
+	h := configuredHomes(t, 1, "A", "1")
 	s := newJobShell(t, options{servers: h}.environ()...)
 	s.types("stty tostop; $WP sh -c '"+strings.ReplaceAll(runsUntilTerm, "'", `"`)+"'\n", "A=1")
 	h[0].configure(2, "A", "2")

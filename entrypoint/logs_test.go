@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -43,9 +44,7 @@ func TestOutputIsLoggedAndPassedOnUnchanged(t *testing.T) {
 	h[0].set(func() { h[0].config = config(1) })
 	p := start(t, options{servers: h}, "sh", "-c", `
 		echo one; echo two >&2; echo; printf 'caf\351\n'; cat `+long+`; echo; printf 'no newline'`)
-	if got := p.code(); got != 0 {
-		t.Fatal(got)
-	}
+	p.wantExit(0)
 	want := "one\n\ncaf\xe9\n" + strings.Repeat("x", 3*maxLine+10) + "\nno newline"
 	if p.out.String() != want || !strings.Contains(p.err.String(), "two\n") {
 		t.Errorf("passed on %d bytes, want %d", len(p.out.String()), len(want))
@@ -68,12 +67,7 @@ func TestUnfinishedLineIsLoggedWhileItWaits(t *testing.T) {
 	h := homes(t, 1)
 	start(t, options{servers: h, wait: time.Millisecond}, "sh", "-c", `printf 'name: '; sleep 60`)
 	h[0].until("the prompt", func() bool {
-		for _, l := range h[0].lines {
-			if string(l.GetData()) == "name: " && l.GetPartial() {
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(h[0].lines, func(l *logspb.Line) bool { return string(l.GetData()) == "name: " && l.GetPartial() })
 	})
 }
 
@@ -131,8 +125,7 @@ func TestSlowlyReadOutputIsNotLost(t *testing.T) {
 	t.Parallel()
 	const size = 120_000 // more than the last pipe holds
 	for _, patient := range []bool{true, false} {
-		h := homes(t, 1)
-		h[0].set(func() { h[0].config = config(1) })
+		h := configuredHomes(t, 1)
 		from, to, err := os.Pipe()
 		check(t, err)
 		defer from.Close()
@@ -149,16 +142,13 @@ func TestSlowlyReadOutputIsNotLost(t *testing.T) {
 		} else if got, err := io.ReadAll(from); err != nil || len(got) != size {
 			t.Errorf("%d bytes, %v", len(got), err)
 		}
-		if got := p.code(); got != 3 {
-			t.Errorf("exit status %d", got)
-		}
+		p.wantExit(3)
 	}
 }
 
 func TestOutputContinuesWithANewReader(t *testing.T) {
 	t.Parallel()
-	h := homes(t, 1)
-	h[0].set(func() { h[0].config = config(1) })
+	h := configuredHomes(t, 1)
 	path := filepath.Join(t.TempDir(), "fifo")
 	check(t, syscall.Mkfifo(path, 0o600))
 	reader, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
@@ -217,14 +207,7 @@ func TestTerminalStaysATerminal(t *testing.T) {
 	copied := make(chan struct{})
 	go func() {
 		defer close(copied)
-		for {
-			b := make([]byte, 1024)
-			n, err := controller.Read(b)
-			_, _ = out.Write(b[:n])
-			if err != nil {
-				return
-			}
-		}
+		_, _ = io.Copy(&out, controller)
 	}()
 	wait.For(t, testTimeout, "the terminal", func() bool { return strings.Contains(out.String(), "terminal") })
 	_, err = controller.WriteString("typed\n")

@@ -1,6 +1,7 @@
 package entrypoint
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -127,18 +128,9 @@ func start(t *testing.T, o options, argv ...string) *program {
 func (o options) environ() []string {
 	// Without the setting a program under the race detector ends a second late.
 	env := []string{"PATH=" + os.Getenv("PATH"), "FROM_IMAGE=image", "GORACE=atexit_sleep_ms=0"}
-	addrs, ca, token, configWait := o.addrs, o.ca, o.token, o.wait
+	addrs, ca, token, configWait := o.addrs, o.ca, cmp.Or(o.token, "test-token"), cmp.Or(o.wait, testTimeout)
 	for _, h := range o.servers {
-		addrs, ca = append(addrs, h.addr), h.pin
-	}
-	if o.ca != "" {
-		ca = o.ca
-	}
-	if token == "" {
-		token = "test-token"
-	}
-	if configWait == 0 {
-		configWait = testTimeout
+		addrs, ca = append(addrs, h.addr), cmp.Or(o.ca, h.pin)
 	}
 	if len(addrs) > 0 {
 		env = append(env, EnvAddr+"="+strings.Join(addrs, ","), EnvCA+"="+ca)
@@ -146,12 +138,9 @@ func (o options) environ() []string {
 	if token != "-" {
 		env = append(env, EnvToken+"="+token)
 	}
-	grace := o.grace
-	if grace == 0 {
-		// A shell that forks loses a signal now and then, so that what it
-		// forked has to be killed.
-		grace = 3 * time.Second
-	}
+	// A shell that forks loses a signal now and then, so that what it
+	// forked has to be killed.
+	grace := cmp.Or(o.grace, 3*time.Second)
 	return append(env, EnvGrace+"="+grace.String(), envWait+"="+configWait.String())
 }
 
@@ -170,6 +159,14 @@ func (p *program) code() int {
 		p.t.Fatal("the entrypoint does not end")
 	}
 	return p.cmd.ProcessState.ExitCode()
+}
+
+// wantExit waits for the entrypoint's end and checks its exit status.
+func (p *program) wantExit(want int) {
+	p.t.Helper()
+	if got := p.code(); got != want {
+		p.t.Fatalf("exit status %d, want %d", got, want)
+	}
 }
 
 // waitForStdout waits until standard output holds a text.

@@ -111,9 +111,7 @@ func TestUserCanRequestARestart(t *testing.T) {
 		return h.child.GetStarts() == 2 && bytes.Equal(h.child.GetConfigHash(), next.Hash) && h.child.GetRestartWanted() == nil
 	})
 	h.waitHandled(next)
-	if runs := p.runs(); len(runs) != 2 {
-		t.Errorf("%q", runs)
-	}
+	p.wantRuns(2)
 }
 
 func TestRestartRequestIsWithdrawn(t *testing.T) {
@@ -132,9 +130,7 @@ func TestRestartRequestIsWithdrawn(t *testing.T) {
 	h.broadcast(restartGrant(1))
 	h.waitHandled(back)
 	h.waitRestartWanted(h.send(config(4, "A", "4"), nil))
-	if runs := p.runs(); len(runs) != 1 {
-		t.Errorf("%q", runs)
-	}
+	p.wantRuns(1)
 }
 
 func TestLateConfigurationWaitsForAGrant(t *testing.T) {
@@ -150,9 +146,7 @@ func TestLateConfigurationWaitsForAGrant(t *testing.T) {
 		}
 	})
 	h.waitRestartWanted(h.send(config(1, "A", "late"), nil))
-	if runs := p.runs(); len(runs) != 1 {
-		t.Errorf("%q", runs)
-	}
+	p.wantRuns(1)
 	h.broadcast(restartGrant(1))
 	p.waitForStdout("A=late")
 }
@@ -174,9 +168,7 @@ func TestSameConfigurationOfANewEpochDoesNotRestart(t *testing.T) {
 			}
 		}
 	})
-	if runs := p.runs(); len(runs) != 1 {
-		t.Errorf("%q", runs)
-	}
+	p.wantRuns(1)
 }
 
 // reader prints its file at the start and after each SIGHUP.
@@ -186,20 +178,15 @@ func TestSignalPolicyWritesFilesAndSignals(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "conf", "app")
 	h := homes(t, 1)[0]
-	with := func(content string, reload entrypointpb.Reload) func(*entrypointpb.Config) {
-		return func(c *entrypointpb.Config) {
-			c.Files, c.Reload, c.Signal = []*entrypointpb.ConfigFile{configFile(path, content)}, reload, int32(syscall.SIGHUP)
-		}
-	}
 	const bySignal = entrypointpb.Reload_RELOAD_SIGNAL
-	first := h.send(config(1, "A", "1"), with("one", bySignal))
+	first := h.send(config(1, "A", "1"), withFile(path, "one", bySignal))
 	p := start(t, options{servers: []*home{h}, env: []string{"F=" + path}}, "sh", "-c", reader)
 	p.waitForStdout("run A=1 one.")
-	second := h.send(config(2, "A", "1"), with("two", bySignal))
+	second := h.send(config(2, "A", "1"), withFile(path, "two", bySignal))
 	p.waitForStdout("hup two")
 	h.until("the hash", func() bool { return bytes.Equal(h.child.GetConfigHash(), second.Hash) })
-	h.send(config(3, "A", "1"), with("two", bySignal)) // nothing changes
-	h.send(config(4, "A", "4"), with("four", bySignal))
+	h.send(config(3, "A", "1"), withFile(path, "two", bySignal)) // nothing changes
+	h.send(config(4, "A", "4"), withFile(path, "four", bySignal))
 	p.waitForStdout("hup four")
 	h.set(func() {
 		if h.child.GetStarts() != 1 || h.child.GetRestartWanted() != nil || bytes.Equal(h.child.GetConfigHash(), first.Hash) {
@@ -207,7 +194,7 @@ func TestSignalPolicyWritesFilesAndSignals(t *testing.T) {
 		}
 	})
 	// Its environment is still the old one, so it restarts with the other policy.
-	h.send(config(5, "A", "4"), with("four", entrypointpb.Reload_RELOAD_RESTART))
+	h.send(config(5, "A", "4"), withFile(path, "four", entrypointpb.Reload_RELOAD_RESTART))
 	p.waitForStdout("run A=4 four.")
 	if got := strings.Count(p.out.String(), "hup two"); got != 1 {
 		t.Errorf("signalled %d times for one change", got)
@@ -218,18 +205,13 @@ func TestNextStartPolicyDoesNothingUntilThen(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "app")
 	h := homes(t, 1)[0]
-	with := func(content string, reload entrypointpb.Reload) func(*entrypointpb.Config) {
-		return func(c *entrypointpb.Config) {
-			c.Files, c.Reload = []*entrypointpb.ConfigFile{configFile(path, content)}, reload
-		}
-	}
 	h.set(func() { h.holdGrants = true })
-	first := h.send(config(1), with("one", entrypointpb.Reload_RELOAD_NEXT_START))
+	first := h.send(config(1), withFile(path, "one", entrypointpb.Reload_RELOAD_NEXT_START))
 	p := start(t, options{servers: []*home{h}, env: []string{"F=" + path}}, "sh", "-c", reader)
 	p.waitForStdout("one.")
 	h.until("the start", func() bool { return h.child.GetConfigHash() != nil })
-	h.send(config(2), with("two", entrypointpb.Reload_RELOAD_NEXT_START))
-	h.waitRestartWanted(h.send(config(3), with("three", entrypointpb.Reload_RELOAD_RESTART)))
+	h.send(config(2), withFile(path, "two", entrypointpb.Reload_RELOAD_NEXT_START))
+	h.waitRestartWanted(h.send(config(3), withFile(path, "three", entrypointpb.Reload_RELOAD_RESTART)))
 	hasContent(t, path, "one", 0o600) // not before the grant either
 	h.set(func() {
 		for _, state := range h.states[:len(h.states)-1] {
@@ -238,11 +220,11 @@ func TestNextStartPolicyDoesNothingUntilThen(t *testing.T) {
 			}
 		}
 	})
-	h.send(config(4), with("four", entrypointpb.Reload_RELOAD_NEXT_START))
+	h.send(config(4), withFile(path, "four", entrypointpb.Reload_RELOAD_NEXT_START))
 	h.until("the withdrawal of the request", func() bool { return h.child.GetRestartWanted() == nil })
 	h.broadcast(restartGrant(1))
 	h.waitHandled(first)
-	h.waitRestartWanted(h.send(config(5), with("five", entrypointpb.Reload_RELOAD_RESTART)))
+	h.waitRestartWanted(h.send(config(5), withFile(path, "five", entrypointpb.Reload_RELOAD_RESTART)))
 	h.broadcast(restartGrant(1))
 	p.waitForStdout("run A= five.")
 	if strings.Contains(p.out.String(), "four") {
@@ -368,9 +350,7 @@ func TestDisabledEntrypointIsAPlainInit(t *testing.T) {
 	defer out.Close()
 	env := []string{EnvDisable + "=1", EnvRequireConfig + "=1"}
 	p := start(t, options{servers: []*home{h}, env: env, stdout: out}, "sh", "-c", "readlink /proc/self/fd/1; env; exit 3")
-	if got := p.code(); got != 3 {
-		t.Errorf("exit status %d", got)
-	}
+	p.wantExit(3)
 	got, err := os.ReadFile(path)
 	check(t, err)
 	if !strings.HasPrefix(string(got), path+"\n") || strings.Contains(string(got), "WAYPOINT_") {
@@ -385,15 +365,12 @@ func TestDisabledEntrypointIsAPlainInit(t *testing.T) {
 
 func TestRestartUsesTheStopSignal(t *testing.T) {
 	t.Parallel()
-	h := homes(t, 1)
-	h[0].set(func() { h[0].config = config(1, "A", "1") })
+	h := configuredHomes(t, 1, "A", "1")
 	p := start(t, options{servers: h, env: []string{EnvStopSignal + "=SIGUSR1"}}, "sh", "-c",
 		`trap "echo stopped; exit 0" USR1; trap "" TERM INT; echo "A=$A."; while :; do sleep 60 & wait $!; done`)
 	p.waitForStdout("A=1.")
 	h[0].configure(2, "A", "2")
 	p.waitForStdout("stopped\nA=2.")
 	p.signal(syscall.SIGUSR1) // as the engine does
-	if got := p.code(); got != 0 {
-		t.Errorf("exit status %d", got)
-	}
+	p.wantExit(0)
 }

@@ -14,17 +14,12 @@ import (
 
 func TestExitedCommandIsStartedAgain(t *testing.T) {
 	t.Parallel()
-	h := homes(t, 1)[0]
-	h.set(func() { h.config = config(1) })
+	h := configuredHomes(t, 1)[0]
 	dir := t.TempDir()
 	p := start(t, options{servers: []*home{h}, env: []string{EnvRestart + "=on-failure"}}, "sh", "-c", `
 		echo "run $PORT"; [ -e `+dir+`/again ] && exit 0; touch `+dir+`/again; exit 3`)
-	if got := p.code(); got != 0 {
-		t.Errorf("exit status %d", got)
-	}
-	if runs := p.runs(); len(runs) != 2 {
-		t.Errorf("%q", runs)
-	}
+	p.wantExit(0)
+	p.wantRuns(2)
 	h.until("the goodbye", func() bool { return h.goodbye != nil })
 	restarting := false
 	for _, state := range h.states {
@@ -47,8 +42,7 @@ func TestSignalEndsTheWaitForARestart(t *testing.T) {
 
 func TestCommandGetsAFreePort(t *testing.T) {
 	t.Parallel()
-	h := homes(t, 1)[0]
-	h.set(func() { h.config = config(1) })
+	h := configuredHomes(t, 1)[0]
 	p := start(t, options{servers: []*home{h}}, "sh", "-c", `echo "run $PORT"; sleep 60`)
 	wait.For(t, testTimeout, "the start", func() bool { return len(p.runs()) == 1 })
 	port := strings.TrimPrefix(p.runs()[0], "run ")
@@ -71,17 +65,14 @@ func TestCommandGetsAFreePort(t *testing.T) {
 
 func TestOutputFileIsRotated(t *testing.T) {
 	t.Parallel()
-	h := homes(t, 1)[0]
-	h.set(func() { h.config = config(1) })
+	h := configuredHomes(t, 1)[0]
 	path := filepath.Join(t.TempDir(), "log")
 	out, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	check(t, err)
 	defer out.Close()
 	p := start(t, options{servers: []*home{h}, stdout: out, env: []string{EnvRotateBytes + "=1000"}}, "sh", "-c", `
 		i=0; while [ $i -lt 100 ]; do echo "line $i: 0123456789012345"; i=$((i+1)); done`)
-	if got := p.code(); got != 0 {
-		t.Fatal(got)
-	}
+	p.wantExit(0)
 	older, err := os.ReadFile(path + ".1")
 	check(t, err)
 	newer, err := os.ReadFile(path)

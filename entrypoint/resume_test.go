@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"waypoint/api/entrypointpb"
 	"waypoint/api/errpb"
 	"waypoint/api/execpb"
 	"waypoint/entrypoint/exec"
@@ -28,19 +27,9 @@ func shellWithInput(script string) *execpb.Open {
 // resume asks the entrypoint to resume a session over a new stream.
 func (h *home) resume(open *execpb.Open, from *execpb.Resume) *execStream {
 	h.t.Helper()
-	h.mu.Lock()
-	taken := h.execs[open.GetSessionId()]
-	h.mu.Unlock()
-	h.broadcast(&entrypointpb.Down{Kind: &entrypointpb.Down_Exec{Exec: &entrypointpb.ExecOpen{SessionId: open.GetSessionId()}}})
-	select {
-	case s := <-taken:
-		resume := &execpb.Open{SessionId: open.GetSessionId(), Argv: open.GetArgv(), TokenId: open.GetTokenId(), Resume: from}
-		check(h.t, s.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: resume}}))
-		return &execStream{t: h.t, stream: s}
-	case <-time.After(testTimeout):
-		h.t.Fatal("nobody resumes the session")
-		return nil
-	}
+	again := proto(open)
+	again.Resume = from
+	return h.openStream(again)
 }
 
 // loseStreams ends all exec streams of the home, as its end would.
@@ -109,9 +98,7 @@ func TestSessionResumesAfterItsStreamIsLost(t *testing.T) {
 	later.at(16, "ur\n")
 	later.send(&execpb.Input{Kind: &execpb.Input_StdinEof{StdinEof: true}})
 	later.send(&execpb.Input{Kind: &execpb.Input_StdinEof{StdinEof: true}})
-	if got := later.exit(); got != 7 {
-		t.Errorf("exit code %d", got)
-	}
+	later.wantExit(7)
 	want := pid + "\ngot one\ngot two\ngot three\ngot four\nend\n"
 	if string(later.stdout) != want {
 		t.Errorf("%q, want %q", later.stdout, want)
@@ -206,9 +193,7 @@ func TestExitWaitsForItsAcknowledgement(t *testing.T) {
 	h, _ := attachedChild(t)
 	open := shellWithInput(`echo bye; echo oops >&2; exit 5`)
 	s := h.exec(open)
-	if s.exit() != 5 {
-		t.Error("another exit code")
-	}
+	s.wantExit(5)
 	h.loseStreams() // before the exit was acknowledged
 	s = h.resume(open, &execpb.Resume{})
 	if s.exit() != 5 || string(s.stdout) != "bye\n" || string(s.stderr) != "oops\n" {
@@ -410,8 +395,7 @@ func TestResumeOnATerminal(t *testing.T) {
 
 func TestDisabledExecIsRefused(t *testing.T) {
 	t.Parallel()
-	h := homes(t, 1)
-	h[0].set(func() { h[0].config = config(1, "A", "1") })
+	h := configuredHomes(t, 1, "A", "1")
 	p := start(t, options{servers: h, env: []string{EnvDisableExec + "=true"}}, "sh", "-c", runsUntilTerm)
 	p.waitForStdout("A=1")
 	got := h[0].exec(shell(`true`)).next().GetRefused()
