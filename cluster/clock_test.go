@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,27 +12,16 @@ import (
 )
 
 // clocks are those of a cluster's nodes; each can be set wrong at any time.
-type clocks struct {
-	mu     sync.Mutex
-	byName map[string]*wrongClock
-}
+type clocks map[string]*wrongClock // by name
 
 type wrongClock struct{ offset, reads atomic.Int64 }
 
-func (c *clocks) of(name string) *wrongClock {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.byName[name] == nil {
-		c.byName[name] = new(wrongClock)
-	}
-	return c.byName[name]
-}
+func (c clocks) set(m *member, offset time.Duration) { c[m.cfg.Name].offset.Store(int64(offset)) }
 
-func (c *clocks) set(m *member, offset time.Duration) { c.of(m.cfg.Name).offset.Store(int64(offset)) }
-
-func (c *clocks) attach(cfg *Config) {
+func (c clocks) attach(cfg *Config) {
 	cfg.Tuning.Consensus.Clocks = 100 * time.Millisecond
-	clock := c.of(cfg.Name)
+	clock := new(wrongClock)
+	c[cfg.Name] = clock
 	cfg.clock = func() time.Time {
 		clock.reads.Add(1)
 		return time.Now().Round(0).Add(time.Duration(clock.offset.Load()))
@@ -42,9 +30,9 @@ func (c *clocks) attach(cfg *Config) {
 
 // awaitComparison waits until the leader has compared the clocks after they were set. It
 // reads its own clock at the start of each comparison, and once a second.
-func (c *clocks) awaitComparison(lead *member) {
+func (c clocks) awaitComparison(lead *member) {
 	lead.t.Helper()
-	clock := c.of(lead.cfg.Name)
+	clock := c[lead.cfg.Name]
 	before := clock.reads.Load()
 	wait.For(lead.t, patience, "the clocks to be compared", func() bool { return clock.reads.Load() >= before+5 })
 }
@@ -67,10 +55,16 @@ func (m *member) wantStamp(name string, want time.Duration) {
 	}
 }
 
+// threeWithClocks returns a cluster of three voters and their clocks.
+func threeWithClocks(t *testing.T) (clocks, []*member) {
+	t.Helper()
+	c := clocks{}
+	return c, threeWith(t, c.attach)
+}
+
 func TestTheTimeIgnoresALeadersWrongClock(t *testing.T) {
 	t.Parallel()
-	c := &clocks{byName: map[string]*wrongClock{}}
-	all := threeWith(t, c.attach)
+	c, all := threeWithClocks(t)
 	for i, off := range []time.Duration{2 * time.Hour, -2 * time.Hour, 400 * 24 * time.Hour} {
 		lead, rest := leader(t, all)
 		c.set(lead, off)
@@ -83,9 +77,7 @@ func TestTheTimeIgnoresALeadersWrongClock(t *testing.T) {
 		if err := lead.Consensus.TransferLeadership(); err != nil {
 			t.Fatal(err)
 		}
-		wait.For(t, patience, "another to lead", func() bool {
-			return rest[0].Consensus.Leading() != nil || rest[1].Consensus.Leading() != nil
-		})
+		leader(t, rest)
 		for j, m := range all {
 			m.wantStamp(string(rune('a'+i))+"2"+string(rune('a'+j)), 0)
 		}
@@ -116,8 +108,7 @@ func (m *member) withItsClock() *member {
 
 func TestANodeThatStartsWithAWrongClockMayLead(t *testing.T) {
 	t.Parallel()
-	c := &clocks{byName: map[string]*wrongClock{}}
-	all := threeWith(t, c.attach)
+	c, all := threeWithClocks(t)
 	all[0].wantStamp("before", 0)
 	c.set(all[1], 3*time.Hour)
 	restart(all, func(int) {})
@@ -138,8 +129,7 @@ func TestANodeThatStartsWithAWrongClockMayLead(t *testing.T) {
 // advancing until they have caught up: otherwise nothing would expire in the meantime.
 func TestTheTimeRunsOnAfterAllClocksWereAhead(t *testing.T) {
 	t.Parallel()
-	c := &clocks{byName: map[string]*wrongClock{}}
-	all := threeWith(t, c.attach)
+	c, all := threeWithClocks(t)
 	lead, rest := leader(t, all)
 	step := func(off time.Duration) {
 		for _, m := range all {
@@ -168,8 +158,7 @@ func TestTheTimeRunsOnAfterAllClocksWereAhead(t *testing.T) {
 
 func TestLargeStepOfMostClocksNeedsAnOperator(t *testing.T) {
 	t.Parallel()
-	c := &clocks{byName: map[string]*wrongClock{}}
-	all := threeWith(t, c.attach)
+	c, all := threeWithClocks(t)
 	settled(t, all)
 	for _, m := range all[:2] {
 		c.set(m, 365*day)
@@ -222,8 +211,7 @@ func settled(t *testing.T, all []*member) {
 // Otherwise a restart of all nodes in turn, as for an upgrade, would accept a wrong time.
 func TestLargeStepNeedsAnOperatorAfterEachNodeHasRestarted(t *testing.T) {
 	t.Parallel()
-	c := &clocks{byName: map[string]*wrongClock{}}
-	all := threeWith(t, c.attach)
+	c, all := threeWithClocks(t)
 	settled(t, all)
 	for _, m := range all {
 		c.set(m, 365*day)
@@ -242,8 +230,7 @@ func TestLargeStepNeedsAnOperatorAfterEachNodeHasRestarted(t *testing.T) {
 
 func TestLargeStepIsFollowedAfterAllNodesWereStopped(t *testing.T) {
 	t.Parallel()
-	c := &clocks{byName: map[string]*wrongClock{}}
-	all := threeWith(t, c.attach)
+	c, all := threeWithClocks(t)
 	settled(t, all)
 	for _, m := range all {
 		c.set(m, 20*day)
@@ -264,7 +251,7 @@ func TestLargeStepIsFollowedAfterAllNodesWereStopped(t *testing.T) {
 
 func TestASingleNodeUsesItsClock(t *testing.T) {
 	t.Parallel()
-	c := &clocks{byName: map[string]*wrongClock{}}
+	c := clocks{}
 	cfg := config(t, "a")
 	c.attach(&cfg)
 	bootstrap(t, cfg)
@@ -277,8 +264,7 @@ func TestASingleNodeUsesItsClock(t *testing.T) {
 // As after a power failure, one node is up long before there is a leader.
 func TestANodeThatStartsLongBeforeTheOthersUsesTheClustersTime(t *testing.T) {
 	t.Parallel()
-	c := &clocks{byName: map[string]*wrongClock{}}
-	all := threeWith(t, c.attach)
+	c, all := threeWithClocks(t)
 	restart(all, func(i int) {
 		begun := time.Now()
 		wait.For(t, patience, "the first to have asked without an answer", func() bool { return i > 0 || time.Since(begun) > 3100*time.Millisecond })

@@ -109,62 +109,52 @@ func TestErrorWithoutAQuorumNamesTheReason(t *testing.T) {
 func TestOldLeaderServesNoReads(t *testing.T) {
 	t.Parallel()
 	nw := newNetwork()
-	plug := func(cfg Config) Config { nw.attach(&cfg); return cfg }
-	b := plug(config(t, "b"))
-	bootstrap(t, b)
-	second := run(t, b).ready()
-	nw.name(second)
-	all := []*member{second}
-	for _, name := range []string{"a", "c"} {
-		cfg := plug(config(t, name))
-		if name == "a" {
+	all := threeWith(t, func(cfg *Config) {
+		nw.attach(cfg)
+		if cfg.Name == "b" {
 			// This one still considers itself the leader long after it was replaced.
 			cfg.Tuning.Consensus.Heartbeat, cfg.Tuning.Consensus.Election, cfg.Tuning.Consensus.Lease = time.Minute, time.Minute, time.Minute
 		}
-		if err := Join(t.Context(), cfg, second.joinToken(0)); err != nil {
-			t.Fatal(err)
-		}
-		m := run(t, cfg).ready()
+	})
+	for _, m := range all {
 		nw.name(m)
-		all = append(all, m)
 	}
-	voters(t, all, 3)
-	a, c := all[1], all[2]
-	id := raft.ServerID(a.Self.GetId())
-	// The others start elections soon, as a rarely sends heartbeats: a may learn of one
+	b, c := all[1], all[2]
+	id := raft.ServerID(b.Self.GetId())
+	// The others start elections soon, as b rarely sends heartbeats: b may learn of one
 	// before it is isolated.
-	wait.For(t, patience, "a to be replaced without knowing it", func() bool {
-		nw.heal("a")
+	wait.For(t, patience, "b to be replaced without knowing it", func() bool {
+		nw.heal("b")
 		lead, _ := leader(t, all)
-		if lead != a {
+		if lead != b {
 			_ = lead.Consensus.Replica.Raft.LeadershipTransferToServer(id, raft.ServerAddress(id)).Error()
 		}
-		if a.Consensus.Leading() == nil || a.Consensus.ReadBarrier(t.Context()) != nil {
+		if b.Consensus.Leading() == nil || b.Consensus.ReadBarrier(t.Context()) != nil {
 			return false
 		}
-		nw.isolate("a")
+		nw.isolate("b")
 		c.apply(ids.New())
-		return a.Consensus.Leading() != nil
+		return b.Consensus.Leading() != nil
 	})
 	c.apply("new")
 	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 	defer cancel()
-	if err := a.Consensus.ReadBarrier(ctx); err == nil {
+	if err := b.Consensus.ReadBarrier(ctx); err == nil {
 		t.Error("the old leader served a read")
 	}
-	for _, term := range []uint64{0, a.Consensus.Replica.Raft.CurrentTerm() - 1, c.Consensus.Replica.Raft.CurrentTerm()} {
-		if _, _, err := a.Consensus.ReadIndex(ctx, c.Self.GetId(), term); err == nil {
+	for _, term := range []uint64{0, b.Consensus.Replica.Raft.CurrentTerm() - 1, c.Consensus.Replica.Raft.CurrentTerm()} {
+		if _, _, err := b.Consensus.ReadIndex(ctx, c.Self.GetId(), term); err == nil {
 			t.Errorf("the old leader returned a read index to a node in term %d", term)
 		}
 	}
-	if _, _, err := a.Consensus.ReadIndex(ctx, ids.New(), a.Consensus.Replica.Raft.CurrentTerm()); err == nil {
+	if _, _, err := b.Consensus.ReadIndex(ctx, ids.New(), b.Consensus.Replica.Raft.CurrentTerm()); err == nil {
 		t.Error("the old leader believed one who has no vote")
 	}
-	if a.sees("new") {
+	if b.sees("new") {
 		t.Error("the isolated node is not isolated")
 	}
-	nw.heal("a")
-	a.reads("new")
+	nw.heal("b")
+	b.reads("new")
 }
 
 func TestManyWritersOnAllNodesLoseNothing(t *testing.T) {
@@ -183,9 +173,7 @@ func TestManyWritersOnAllNodesLoseNothing(t *testing.T) {
 	}
 	writers.Wait()
 	for _, m := range all {
-		if err := m.Consensus.ReadBarrier(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		m.reads()
 		if n := len(m.cfg.Store.Read().Projects()); n != len(all)*each {
 			t.Errorf("%s has %d projects, want %d", m.cfg.Name, n, len(all)*each)
 		}
@@ -290,9 +278,7 @@ func TestALeaderWhoseLoggingHangsIsReplaced(t *testing.T) {
 	lead, rest := leader(t, all)
 	logs[lead.cfg.Name].since.Store(true)
 	go lead.Consensus.Replica.Fatal.Report(errors.New("the disk did not answer"))
-	wait.For(t, patience, "another to lead", func() bool {
-		return rest[0].Consensus.Leading() != nil || rest[1].Consensus.Leading() != nil
-	})
+	leader(t, rest)
 }
 
 // The library panics where it cannot save a newer term.
@@ -351,9 +337,7 @@ func TestNodeThatTookASnapshotStartsAgain(t *testing.T) {
 		t.Fatalf("the node took no snapshot; the test shows nothing: %v", err)
 	}
 	lead.apply("behind the snapshot")
-	if err := back.Consensus.ReadBarrier(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	back.reads()
 	if err := back.stop(); err != nil {
 		t.Fatal(err)
 	}

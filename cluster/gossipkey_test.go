@@ -2,10 +2,8 @@ package cluster
 
 import (
 	"bytes"
-	"errors"
 	"os"
 	"testing"
-	"time"
 
 	"waypoint/cluster/datadir"
 	"waypoint/cluster/gossip"
@@ -46,9 +44,8 @@ func TestTheGossipKeyIsReplacedWhenANodeIsRemoved(t *testing.T) {
 	if !bytes.Equal(lead.gossipKey(), alive.gossipKey()) {
 		t.Error("they have different keys")
 	}
-	conn.SetReadDeadline(time.Now().Add(patience))
-	if _, err := conn.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("the Raft connection of the removed node is still open: %v", err)
+	if isOpen(conn, patience) {
+		t.Error("the Raft connection of the removed node is still open")
 	}
 	removed.endsRemoved()
 	if !bytes.Equal(removed.gossipKey(), old) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -189,11 +190,11 @@ func bootstrap(t *testing.T, cfg Config) {
 }
 
 // first bootstraps and runs a cluster's first node.
-func first(t *testing.T, name string) *member {
+func first(t *testing.T, name string, before ...func(*Cluster)) *member {
 	t.Helper()
 	cfg := config(t, name)
 	bootstrap(t, cfg)
-	return run(t, cfg).ready()
+	return run(t, cfg, before...).ready()
 }
 
 func (m *member) joinToken(lifetime time.Duration) string {
@@ -269,23 +270,12 @@ func voters(t *testing.T, all []*member, want int) {
 // leader returns the node that leads, and the others.
 func leader(t *testing.T, all []*member) (*member, []*member) {
 	t.Helper()
-	var lead *member
+	i := -1
 	wait.For(t, patience, "a leader", func() bool {
-		for _, m := range all {
-			if m.Consensus.Leading() != nil {
-				lead = m
-				return true
-			}
-		}
-		return false
+		i = slices.IndexFunc(all, func(m *member) bool { return m.Consensus.Leading() != nil })
+		return i >= 0
 	})
-	var others []*member
-	for _, m := range all {
-		if m != lead {
-			others = append(others, m)
-		}
-	}
-	return lead, others
+	return all[i], slices.Concat(all[:i], all[i+1:])
 }
 
 // project is a command that can be made in any number.

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -88,19 +89,22 @@ func TestJoinTokenIsTheSameWhenTheCallIsRetried(t *testing.T) {
 	}
 }
 
+// joinThrough joins a node with a token of m that names these addresses.
+func (m *member) joinThrough(addrs ...string) error {
+	m.t.Helper()
+	tok, _ := m.joining()
+	tok.Addrs = addrs
+	text, err := tok.Encode()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	return Join(m.t.Context(), config(m.t, "b"), text)
+}
+
 func TestSecretIsNotShownToAnotherCluster(t *testing.T) {
 	t.Parallel()
 	a, other := first(t, "a"), first(t, "other")
-	tok, err := membership.ParseJoinToken(a.joinToken(0))
-	if err != nil {
-		t.Fatal(err)
-	}
-	tok.Addrs = []string{other.Self.GetAddr()}
-	text, err := tok.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
-	err = Join(t.Context(), config(t, "b"), text)
+	err := a.joinThrough(other.Self.GetAddr())
 	if !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "fingerprint") || !strings.Contains(err.Error(), other.Self.GetAddr()) {
 		t.Errorf("got %v", err)
 	}
@@ -109,28 +113,15 @@ func TestSecretIsNotShownToAnotherCluster(t *testing.T) {
 func TestJoinNamesEveryAddressThatFailed(t *testing.T) {
 	t.Parallel()
 	a := first(t, "a")
-	tok, err := membership.ParseJoinToken(a.joinToken(0))
-	if err != nil {
-		t.Fatal(err)
-	}
-	dead := []string{"127.0.0.1:1", "127.0.0.1:2"}
-	tok.Addrs = dead
-	text, err := tok.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
-	err = Join(t.Context(), config(t, "b"), text)
+	dead := []string{fmt.Sprint("127.0.0.1:", freePort(t)), fmt.Sprint("127.0.0.1:", freePort(t))}
+	err := a.joinThrough(dead...)
 	for _, addr := range dead {
 		if err == nil || !strings.Contains(err.Error(), addr) {
 			t.Errorf("%s is not named: %v", addr, err)
 		}
 	}
 	// One that answers is enough.
-	tok.Addrs = append(dead, a.Self.GetAddr())
-	if text, err = tok.Encode(); err != nil {
-		t.Fatal(err)
-	}
-	if err := Join(t.Context(), config(t, "b"), text); err != nil {
+	if err := a.joinThrough(append(dead, a.Self.GetAddr())...); err != nil {
 		t.Fatal(err)
 	}
 }

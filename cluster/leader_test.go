@@ -38,10 +38,8 @@ func noop() *commandpb.Command {
 
 func TestLeaderTaskLivesAsLongAsLeadership(t *testing.T) {
 	t.Parallel()
-	cfg := config(t, "a")
-	bootstrap(t, cfg)
 	runs, register := watchLeader()
-	a := run(t, cfg, register).ready()
+	a := first(t, "a", register)
 	b := a.join("b")
 	voters(t, []*member{a, b}, 2)
 	lead := <-runs.began
@@ -99,10 +97,8 @@ func TestCallersWaitUntilANewLeaderIsReady(t *testing.T) {
 
 func TestLeadershipIsTransferredWhenATaskFails(t *testing.T) {
 	t.Parallel()
-	cfg := config(t, "a")
-	bootstrap(t, cfg)
 	fail := make(chan error)
-	a := run(t, cfg, func(c *Cluster) {
+	a := first(t, "a", func(c *Cluster) {
 		c.Consensus.WhileLeader("test", func(ctx context.Context, _ *consensus.LeaderTerm) error {
 			select {
 			case err := <-fail:
@@ -111,7 +107,7 @@ func TestLeadershipIsTransferredWhenATaskFails(t *testing.T) {
 				return nil
 			}
 		})
-	}).ready()
+	})
 	b := a.join("b")
 	voters(t, []*member{a, b}, 2)
 	fail <- errors.New("broken")

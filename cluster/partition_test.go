@@ -18,8 +18,9 @@ type network struct {
 
 type link struct {
 	net.Conn
-	from, to string
-	net      *network
+	from string // name
+	to   string // address
+	net  *network
 }
 
 func newNetwork() *network {
@@ -36,8 +37,8 @@ func (n *network) attach(cfg *Config) {
 		}
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		l := &link{Conn: conn, from: from, to: n.names[addr], net: n}
-		if n.cut[l.from] || n.cut[l.to] {
+		l := &link{Conn: conn, from: from, to: addr, net: n}
+		if n.cut[l.from] || n.cut[n.names[l.to]] {
 			return nil, errors.Join(errors.New("no route to host"), conn.Close())
 		}
 		n.conns[l] = true
@@ -56,7 +57,7 @@ func (n *network) isolate(name string) {
 	defer n.mu.Unlock()
 	n.cut[name] = true
 	for l := range n.conns {
-		if l.from == name || l.to == name {
+		if l.from == name || n.names[l.to] == name {
 			l.Conn.Close()
 		}
 	}

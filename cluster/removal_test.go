@@ -64,21 +64,6 @@ func TestADeadNodeIsReplacedByOneOfTheSameName(t *testing.T) {
 	lead.apply("after")
 }
 
-func TestRemovedNodeStopsAndReportsTheReason(t *testing.T) {
-	t.Parallel()
-	all := three(t)
-	lead, rest := leader(t, all)
-	runner := rest[0].attachRunner()
-	if err := lead.remove(rest[0].Self.GetId(), false); err != nil {
-		t.Fatal(err)
-	}
-	if lead.runnerState(runner).String() != "STATE_LOST" {
-		t.Errorf("its runner is %v", lead.runnerState(runner))
-	}
-	rest[0].endsRemoved()
-	lead.apply("after")
-}
-
 func TestALeaderTransfersLeadershipBeforeItIsRemoved(t *testing.T) {
 	t.Parallel()
 	all := three(t)

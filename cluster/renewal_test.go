@@ -9,9 +9,7 @@ import (
 	"time"
 
 	"waypoint/cluster/datadir"
-	"waypoint/fsm"
 	"waypoint/internal/wait"
-	"waypoint/state"
 )
 
 const day = 24 * time.Hour
@@ -33,9 +31,7 @@ func stopped(t *testing.T) Config {
 // withClock returns the configuration with a clock that is off.
 func (c Config) withClock(off time.Duration) Config {
 	c.clock = func() time.Time { return time.Now().Round(0).Add(off) }
-	c.Store = state.New()
-	c.FSM = fsm.New(c.Store, c.Logger)
-	return c
+	return withState(c)
 }
 
 // expires returns when the certificate in a data directory does, from now.

@@ -277,6 +277,9 @@ func TestNodeLostMarksTheRowsOfThatBoot(t *testing.T) {
 	if got := m.store.Read().Instance("i3").GetState(); got != deploymentpb.InstanceState_INSTANCE_STATE_LOST {
 		t.Errorf("i3 of a removed node is %v", got)
 	}
+	if got := m.store.Read().Runner("ri3").GetState(); got != runnerpb.State_STATE_LOST {
+		t.Errorf("ri3 of a removed node is %v", got)
+	}
 }
 
 func TestTokens(t *testing.T) {

@@ -42,12 +42,19 @@ func node(t *testing.T) string {
 	return path
 }
 
-func TestNodeIsLoadedFromItsDirectory(t *testing.T) {
-	d, err := Open(node(t))
+// opened opens a directory until the test ends.
+func opened(t *testing.T, path string) *Dir {
+	t.Helper()
+	d, err := Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer d.Close()
+	t.Cleanup(func() { d.Close() })
+	return d
+}
+
+func TestNodeIsLoadedFromItsDirectory(t *testing.T) {
+	d := opened(t, node(t))
 	got, err := d.Load()
 	if err != nil {
 		t.Fatal(err)
@@ -70,11 +77,7 @@ func TestFullDiskIsNotReportedAsDamage(t *testing.T) {
 	if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "nothing is lost") {
 		t.Fatalf("on a full disk: %v", err)
 	}
-	d, err := Open(path)
-	if err != nil {
-		t.Fatalf("with room again: %v", err)
-	}
-	defer d.Close()
+	opened(t, path) // with room again
 	if exists(filepath.Join(path, fileProbe)) {
 		t.Error("something is left behind")
 	}
@@ -103,34 +106,14 @@ func TestCreateRefusesAnExistingNode(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	// The failed call releases the lock.
-	d, err := Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d.Close()
-}
-
-func TestDirectoryIsLocked(t *testing.T) {
-	path := node(t)
-	d, err := Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.Close()
-	if _, err := Open(path); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "in use") {
-		t.Errorf("got %v", err)
-	}
+	opened(t, path)
 }
 
 func TestMissingNodeIsReported(t *testing.T) {
 	if _, err := Open(filepath.Join(t.TempDir(), "none")); !errs.Is(err, errs.NotFound) {
 		t.Errorf("got %v", err)
 	}
-	d, err := Open(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.Close()
+	d := opened(t, t.TempDir())
 	if _, err := d.Load(); !errs.Is(err, errs.NotFound) {
 		t.Errorf("got %v", err)
 	}
@@ -206,11 +189,7 @@ func TestLostNodeFileIsNotAnEmptyDirectory(t *testing.T) {
 	if _, err := Create(path); !errs.Is(err, errs.Conflict) {
 		t.Errorf("create: %v", err)
 	}
-	d, err := Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.Close()
+	d := opened(t, path)
 	if _, err := d.Load(); !errs.Is(err, errs.Conflict) {
 		t.Errorf("load: %v", err)
 	}
@@ -222,11 +201,7 @@ func TestLaterFormatIsRefused(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(path, fileNode), []byte(later), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	d, err := Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.Close()
+	d := opened(t, path)
 	if _, err := d.Load(); err == nil || !strings.Contains(err.Error(), "format 2") {
 		t.Errorf("got %v", err)
 	}
@@ -244,14 +219,11 @@ func TestCloseUnlocksForEverybody(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer syscall.Close(child)
-	if _, err := Open(d.Path()); !errs.Is(err, errs.Conflict) {
+	if _, err := Open(d.Path()); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("open it twice: %v", err)
 	}
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if d, err = Open(d.Path()); err != nil {
-		t.Fatal(err)
-	}
-	d.Close()
+	opened(t, d.Path())
 }

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -25,14 +26,7 @@ func TestNoServerIsRemovedThatTheQuorumNeeds(t *testing.T) {
 		{"ab", "e", false},
 		{"a", "n", true},
 	} {
-		got := quorumWithout(servers[tt.id], servers, func(id string) bool {
-			for _, c := range tt.up {
-				if string(c) == id {
-					return true
-				}
-			}
-			return false
-		})
+		got := quorumWithout(servers[tt.id], servers, func(id string) bool { return strings.Contains(tt.up, id) })
 		if got != tt.want {
 			t.Errorf("with %s up, there is a quorum without %s: %v", tt.up, tt.id, got)
 		}

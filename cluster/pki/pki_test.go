@@ -2,6 +2,7 @@ package pki
 
 import (
 	"context"
+	"crypto/ecdsa"
 	"crypto/tls"
 	"crypto/x509"
 	"net"
@@ -17,9 +18,10 @@ import (
 
 const clusterID = "01JZ0000000000000000000000"
 
+// authority returns a CA that was made a year ago.
 func authority(t *testing.T) *CA {
 	t.Helper()
-	ca, err := NewCA(clusterID, time.Now())
+	ca, err := NewCA(clusterID, time.Now().Add(-365*day))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,27 +81,40 @@ func dial(l *Listener, config *tls.Config) error {
 	return nil
 }
 
+// connect opens a connection until the test ends.
+func connect(t *testing.T, l *Listener, config *tls.Config) *tls.Conn {
+	t.Helper()
+	conn, err := tls.Dial("tcp", l.Addr().String(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
+// pinned returns the configuration of a client that trusts ca and has no certificate.
+func pinned(t *testing.T, ca *CA) *tls.Config {
+	t.Helper()
+	config, err := Pinned(clusterID, protocol.Fingerprint(ca.DER))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return config
+}
+
 func TestConnectionsAreSplitByProtocol(t *testing.T) {
 	ca := authority(t)
 	server, client := identity(t, ca, "a"), identity(t, ca, "b")
 	l := listen(t, server)
 
-	conn, err := tls.Dial("tcp", l.Addr().String(), client.Client("a", ALPNRaft))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
+	connect(t, l, client.Client("a", ALPNRaft))
 	raft := <-l.Raft()
 	defer raft.Close()
 	if id, ok := server.Peer(raft.(*tls.Conn).ConnectionState()); !ok || id != "b" {
 		t.Errorf("the Raft peer is %q, %v", id, ok)
 	}
 
-	conn, err = tls.Dial("tcp", l.Addr().String(), client.Client("a", ALPNGRPC))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
+	connect(t, l, client.Client("a", ALPNGRPC))
 	h2, err := l.GRPC().Accept()
 	if err != nil {
 		t.Fatal(err)
@@ -113,16 +128,9 @@ func TestConnectionsAreSplitByProtocol(t *testing.T) {
 func TestRaftNeedsACertificate(t *testing.T) {
 	ca := authority(t)
 	l := listen(t, identity(t, ca, "a"))
-	config, err := Pinned(clusterID, protocol.Fingerprint(ca.DER))
-	if err != nil {
-		t.Fatal(err)
-	}
+	config := pinned(t, ca)
 	config.NextProtos = []string{ALPNRaft}
-	conn, err := tls.Dial("tcp", l.Addr().String(), config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
+	conn := connect(t, l, config)
 	if _, err := conn.Read(make([]byte, 1)); err == nil {
 		t.Error("a stranger was let in as a Raft peer")
 	}
@@ -187,18 +195,9 @@ func TestIdleConnectionsDoNotBlockOthers(t *testing.T) {
 
 func TestMismatchedFilesAreRefused(t *testing.T) {
 	ca, other := authority(t), authority(t)
-	key, err := NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
-	wrong, err := NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
-	der, err := ca.Sign(&key.PublicKey, clusterID, "a", Serial([]byte("a")), time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
+	cert := identity(t, ca, "a").Certificate()
+	der, key := cert.Certificate, cert.PrivateKey.(*ecdsa.PrivateKey)
+	wrong := identity(t, ca, "a").Certificate().PrivateKey.(*ecdsa.PrivateKey)
 	if _, err := NewIdentity(clusterID, "a", der, [][]byte{ca.DER}, wrong); err == nil {
 		t.Error("another key was accepted")
 	}
@@ -254,7 +253,7 @@ func TestOnlyCertificatesOfTheClusterPassTheHandshake(t *testing.T) {
 	next.Chain = [][]byte{next.DER, next.Cross, old.DER}
 	server, removed, stranger := identity(t, next, "a"), identity(t, old, "b"), identity(t, other, "b")
 	l := listen(t, server)
-	connect := func(id *Identity) error {
+	handshake := func(id *Identity) error {
 		config := id.Client("a", ALPNGRPC)
 		config.VerifyConnection = nil // it may not know the server
 		conn, err := tls.Dial("tcp", l.Addr().String(), config)
@@ -277,10 +276,10 @@ func TestOnlyCertificatesOfTheClusterPassTheHandshake(t *testing.T) {
 			return c.Close()
 		}
 	}
-	if err := connect(removed); err != nil {
+	if err := handshake(removed); err != nil {
 		t.Errorf("with the old CA: %v", err)
 	}
-	if err := connect(stranger); err == nil {
+	if err := handshake(stranger); err == nil {
 		t.Error("a certificate of another cluster was accepted")
 	}
 	if id, ok := removed.ServerPeer(tls.ConnectionState{PeerCertificates: parsed(t, server.Certificate().Certificate)}); !ok || id != "a" {

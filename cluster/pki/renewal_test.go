@@ -1,37 +1,22 @@
 package pki
 
 import (
-	"crypto/tls"
 	"strings"
 	"testing"
 	"time"
-	"waypoint/protocol"
 )
 
 const day = 24 * time.Hour
 
-// oldAuthority returns a CA that was made a year ago.
-func oldAuthority(t *testing.T) *CA {
-	t.Helper()
-	ca, err := NewCA(clusterID, time.Now().Add(-365*day))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ca
-}
-
 func TestOnlyClientsRefuseAnExpiredCertificate(t *testing.T) {
-	ca := oldAuthority(t)
+	ca := authority(t)
 	expired := time.Now().Add(-nodeLifetime - day)
 	a, b := identityOf(t, ca, "a", expired), identityOf(t, ca, "b", expired)
 	l := listen(t, a)
 	if err := dial(l, b.Client("a", ALPNGRPC)); err != nil {
 		t.Errorf("a node refused another one: %v", err)
 	}
-	client, err := Pinned(clusterID, protocol.Fingerprint(ca.DER))
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := pinned(t, ca)
 	today := time.Now().UTC().Format(time.DateOnly)
 	if err := dial(l, client); err == nil || !strings.Contains(err.Error(), "clock says "+today) {
 		t.Errorf("a client: %v", err)
@@ -39,14 +24,10 @@ func TestOnlyClientsRefuseAnExpiredCertificate(t *testing.T) {
 }
 
 func TestRenewedCertificateIsUsedForNewConnections(t *testing.T) {
-	ca := oldAuthority(t)
+	ca := authority(t)
 	a, b := identityOf(t, ca, "a", time.Now().Add(-nodeLifetime)), identity(t, ca, "b")
 	l := listen(t, a)
-	open, err := tls.Dial("tcp", l.Addr().String(), b.Client("a", ALPNRaft))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer open.Close()
+	connect(t, l, b.Client("a", ALPNRaft))
 	served := <-l.Raft()
 	defer served.Close()
 
@@ -58,15 +39,7 @@ func TestRenewedCertificateIsUsedForNewConnections(t *testing.T) {
 	if err := a.SetCertificate(der); err != nil {
 		t.Fatal(err)
 	}
-	client, err := Pinned(clusterID, protocol.Fingerprint(ca.DER))
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn, err := tls.Dial("tcp", l.Addr().String(), client)
-	if err != nil {
-		t.Fatalf("a client refused the renewed certificate: %v", err)
-	}
-	defer conn.Close()
+	conn := connect(t, l, pinned(t, ca))
 	if got := conn.ConnectionState().PeerCertificates[0].SerialNumber; got.Cmp(before) == 0 {
 		t.Error("the renewed certificate has the serial number of the old one")
 	}
@@ -80,7 +53,7 @@ func TestRenewedCertificateIsUsedForNewConnections(t *testing.T) {
 
 func TestCertificateIsRenewedAfterTwoThirdsOfItsLife(t *testing.T) {
 	signed := time.Now().Truncate(time.Second)
-	id := identityOf(t, oldAuthority(t), "a", signed)
+	id := identityOf(t, authority(t), "a", signed)
 	for _, tt := range []struct {
 		now     time.Duration
 		certain bool

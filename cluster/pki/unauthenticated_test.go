@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"waypoint/internal/wait"
-	"waypoint/protocol"
 )
 
 // acceptor is a listener whose connections are all accepted, and the configuration of
@@ -24,10 +23,7 @@ func acceptAll(t *testing.T) *acceptor {
 	t.Helper()
 	ca := authority(t)
 	l := listen(t, identity(t, ca, "a"))
-	config, err := Pinned(clusterID, protocol.Fingerprint(ca.DER))
-	if err != nil {
-		t.Fatal(err)
-	}
+	config := pinned(t, ca)
 	a := &acceptor{Listener: l, config: config, accepted: make(chan AuthInfo, 2*maxPending)}
 	go func() {
 		for {
@@ -49,11 +45,7 @@ func acceptAll(t *testing.T) *acceptor {
 
 func (a *acceptor) connect(t *testing.T) (net.Conn, AuthInfo) {
 	t.Helper()
-	conn, err := tls.Dial("tcp", a.Addr().String(), a.config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
+	conn := connect(t, a.Listener, a.config)
 	return conn, <-a.accepted
 }
 

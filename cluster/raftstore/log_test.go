@@ -131,18 +131,11 @@ func TestFlippedBitIsDetectedAtStart(t *testing.T) {
 		dir := written(t, kind)
 		file := newest(t, dir, kind)
 		flip(t, file, strings.Repeat("33", 100))
-		s, err := open(t, dir)
-		if err == nil {
-			s.Close()
-			t.Fatal("the damaged log was opened")
-		}
 		want := file + " is damaged: entry 33:"
 		if kind == WAL {
 			want = file + " is damaged: entry 31 cannot be read" // the first of its batch
 		}
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("the error does not name file and entry: %v", err)
-		}
+		wantRefused(t, dir, want)
 	})
 }
 

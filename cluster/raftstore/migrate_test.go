@@ -57,9 +57,7 @@ func trimmed(t *testing.T, kind string) (dir string) {
 	dir = t.TempDir()
 	s := created(t, dir, kind)
 	for from := uint64(1); from <= 300; from += 100 {
-		if err := s.Log.StoreLogs(batch(from, from+99)); err != nil {
-			t.Fatal(err)
-		}
+		addBatch(t, s, from, from+99)
 	}
 	took(t, s, 20)
 	drop(t, s, 1, 10)

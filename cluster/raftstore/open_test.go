@@ -38,6 +38,21 @@ func opened(t *testing.T, dir string) *Stores {
 	return s
 }
 
+// wantRefused is open where that must fail, with an error that has all of these texts.
+func wantRefused(t *testing.T, dir string, texts ...string) {
+	t.Helper()
+	s, err := open(t, dir)
+	if err == nil {
+		s.Close()
+		t.Fatal("the damaged log was opened")
+	}
+	for _, text := range texts {
+		if !strings.Contains(err.Error(), text) {
+			t.Errorf("the error does not say %q: %v", text, err)
+		}
+	}
+}
+
 func created(t *testing.T, dir, kind string) *Stores {
 	t.Helper()
 	s, err := Open(dir, Options{Create: true, Kind: kind, Guard: guard(t), Logger: hclog.NewNullLogger(), segment: segmentInTests})
@@ -71,9 +86,7 @@ func written(t *testing.T, kind string) (dir string) {
 	dir = t.TempDir()
 	s := created(t, dir, kind)
 	for i := uint64(1); i <= 50; i += 10 {
-		if err := s.Log.StoreLogs(batch(i, i+9)); err != nil {
-			t.Fatal(err)
-		}
+		addBatch(t, s, i, i+9)
 	}
 	vote(t, s.Stable, 1, "a")
 	closed(t, s)
@@ -117,6 +130,14 @@ func checkLog(t *testing.T, s *Stores, from, to uint64) {
 	}
 }
 
+// checkReopened is checkLog for the stores in a directory.
+func checkReopened(t *testing.T, dir string, from, to uint64) {
+	t.Helper()
+	s := opened(t, dir)
+	defer closed(t, s)
+	checkLog(t, s, from, to)
+}
+
 func TestStoresAreReopened(t *testing.T) {
 	each(t, func(t *testing.T, kind string) {
 		dir := written(t, kind)
@@ -148,7 +169,7 @@ func TestLogOfAnotherKindIsRefused(t *testing.T) {
 		if !errors.As(err, &other) || other.Has != has || other.Asked != asked {
 			t.Errorf("opening a %s log as %s: %v", has, asked, err)
 		}
-		checkLog(t, opened(t, dir), 1, 50)
+		checkReopened(t, dir, 1, 50)
 	}
 }
 
@@ -158,7 +179,7 @@ func TestCreateRefusesAnExistingLog(t *testing.T) {
 		if _, err := Open(dir, Options{Create: true, Guard: guard(t), Logger: hclog.NewNullLogger(), segment: segmentInTests}); err == nil {
 			t.Fatal("a log was made over another")
 		}
-		checkLog(t, opened(t, dir), 1, 50)
+		checkReopened(t, dir, 1, 50)
 	})
 }
 
@@ -226,14 +247,7 @@ func refused(t *testing.T, dir, kind string, damage func([]byte) []byte) {
 		}
 	}
 	for range 2 {
-		s, err := open(t, dir)
-		if err == nil {
-			s.Close()
-			t.Fatal("the damaged log was opened")
-		}
-		if !strings.Contains(err.Error(), file) {
-			t.Errorf("the error does not name the file %s: %v", file, err)
-		}
+		wantRefused(t, dir, file)
 	}
 	if after, _ := os.ReadFile(file); string(after) != string(data) {
 		t.Error("the damaged file was changed")
@@ -245,12 +259,7 @@ func TestMissingSegmentsFolderIsRefused(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(dir, dirWAL)); err != nil {
 		t.Fatal(err)
 	}
-	if s, err := open(t, dir); err == nil {
-		s.Close()
-		t.Fatal("a log without its files was opened")
-	} else if !strings.Contains(err.Error(), filepath.Join(dir, dirWAL)) {
-		t.Error(err)
-	}
+	wantRefused(t, dir, filepath.Join(dir, dirWAL))
 	if _, err := os.Stat(filepath.Join(dir, dirWAL)); err == nil {
 		t.Error("an empty log was made")
 	}

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 )
 
 var errUnreadable = errors.New("unreadable")
@@ -41,14 +40,7 @@ func TestUnreadableSnapshotsReplaceNone(t *testing.T) {
 	took(t, s, 10)
 	took(t, s, 20)
 	for index := uint64(30); index < 35; index++ {
-		_, trans := raft.NewInmemTransport("a")
-		sink, err := s.Snapshots.Create(1, index, 1, raft.Configuration{}, 0, trans)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := sink.Write([]byte("a row that is too long")); err != nil {
-			t.Fatal(err)
-		}
+		sink := beginSnapshot(t, s, index, "a row that is too long")
 		for range 2 { // the writer, and Raft
 			if err := sink.Close(); !errors.Is(err, errUnreadable) {
 				t.Errorf("Close = %v", err)

@@ -3,7 +3,6 @@ package raftstore
 import (
 	"errors"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 )
@@ -181,11 +180,6 @@ func TestDamagedVoteIsDetectedAtStart(t *testing.T) {
 		closed(t, s)
 		file := filepath.Join(dir, fileBolt)
 		flip(t, file, "the-candidate")
-		if s, err := open(t, dir); err == nil {
-			s.Close()
-			t.Fatal("a damaged vote was taken")
-		} else if !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), keyVote) {
-			t.Error(err)
-		}
+		wantRefused(t, dir, file, keyVote)
 	})
 }

@@ -32,9 +32,7 @@ func stopped(t *testing.T) (dir, file string) {
 	running := t.TempDir()
 	s := created(t, running, WAL)
 	for _, from := range []uint64{1, 11, 21} {
-		if err := s.Log.StoreLogs(batch(from, from+9)); err != nil {
-			t.Fatal(err)
-		}
+		addBatch(t, s, from, from+9)
 	}
 	dir = copied(t, running)
 	closed(t, s)
@@ -81,13 +79,9 @@ func TestUnfinishedBatchIsRemoved(t *testing.T) {
 			s := opened(t, dir)
 			checkLog(t, s, 1, 20)
 			// The removed entries must not reappear with the next write.
-			if err := s.Log.StoreLogs(batch(21, 22)); err != nil {
-				t.Fatal(err)
-			}
+			addBatch(t, s, 21, 22)
 			closed(t, s)
-			s = opened(t, dir)
-			defer s.Close()
-			checkLog(t, s, 1, 22)
+			checkReopened(t, dir, 1, 22)
 		})
 	}
 }
@@ -108,14 +102,7 @@ func TestDamageBeforeLaterEntriesIsRefused(t *testing.T) {
 			dir, file := stopped(t)
 			edit(t, file, func(d []byte) { damage(t, d) })
 			before, _ := os.ReadFile(file)
-			s, err := open(t, dir)
-			if err == nil {
-				s.Close()
-				t.Fatal("the damaged log was opened")
-			}
-			if !strings.Contains(err.Error(), file) {
-				t.Errorf("the error does not name the file: %v", err)
-			}
+			wantRefused(t, dir, file)
 			if after, _ := os.ReadFile(file); string(after) != string(before) {
 				t.Error("the damaged file was changed")
 			}
@@ -126,12 +113,7 @@ func TestDamageBeforeLaterEntriesIsRefused(t *testing.T) {
 func TestLostEndOfAClosedLogIsRefused(t *testing.T) {
 	dir := written(t, WAL)
 	edit(t, newest(t, dir, WAL), func(d []byte) { clear(d[find(t, d, 50):]) })
-	if s, err := open(t, dir); err == nil {
-		s.Close()
-		t.Fatal("the loss of the last entry was not detected")
-	} else if !strings.Contains(err.Error(), "had reached 50") {
-		t.Error(err)
-	}
+	wantRefused(t, dir, "had reached 50")
 }
 
 func TestKnownIndexFollowsALongLog(t *testing.T) {
@@ -141,9 +123,7 @@ func TestKnownIndexFollowsALongLog(t *testing.T) {
 	}
 	defer s.Close()
 	for from := uint64(1); from < 3*noteEvery; from += 512 {
-		if err := s.Log.StoreLogs(batch(from, from+511)); err != nil {
-			t.Fatal(err)
-		}
+		addBatch(t, s, from, from+511)
 	}
 	last, err := s.Log.LastIndex()
 	if err != nil {
@@ -161,9 +141,7 @@ func full(t *testing.T) string {
 	running := t.TempDir()
 	s := created(t, running, WAL)
 	defer s.Close()
-	if err := s.Log.StoreLogs(batch(1, 3)); err != nil {
-		t.Fatal(err)
-	}
+	addBatch(t, s, 1, 3)
 	s.wal.meta.mu.Lock() // raft-wal cannot end the segment
 	if err := s.wal.WAL.StoreLogs(stored(&raft.Log{Index: 4, Term: 1, Data: bytes.Repeat([]byte("x"), segmentInTests)})); err != nil {
 		t.Fatal(err)
@@ -203,9 +181,7 @@ func TestTornFullSegmentIsRecovered(t *testing.T) {
 	checkLog(t, s, 1, 3)
 	add(t, s, 4, 6)
 	closed(t, s)
-	s = opened(t, dir)
-	defer s.Close()
-	checkLog(t, s, 1, 6)
+	checkReopened(t, dir, 1, 6)
 }
 
 func TestOldSegmentsAreVerifiedToo(t *testing.T) {
@@ -222,21 +198,11 @@ func TestOldSegmentsAreVerifiedToo(t *testing.T) {
 		t.Fatalf("%d segments, %v", len(files), err)
 	}
 	edit(t, files[0], func(d []byte) { d[find(t, d, 2)+20] ^= 1 })
-	if s, err := open(t, dir); err == nil {
-		s.Close()
-		t.Fatal("the damaged log was opened")
-	} else if !strings.Contains(err.Error(), files[0]+" is damaged: entry 2") {
-		t.Error(err)
-	}
+	wantRefused(t, dir, files[0]+" is damaged: entry 2")
 	if err := os.Remove(files[0]); err != nil {
 		t.Fatal(err)
 	}
-	if s, err := open(t, dir); err == nil {
-		s.Close()
-		t.Fatal("a log without its first segment was opened")
-	} else if !strings.Contains(err.Error(), files[0]) {
-		t.Error(err)
-	}
+	wantRefused(t, dir, files[0])
 }
 
 func TestLogIsTruncatedAtBothEnds(t *testing.T) {
@@ -252,9 +218,7 @@ func TestLogIsTruncatedAtBothEnds(t *testing.T) {
 		checkLog(t, s, 11, 45)
 		closed(t, s)
 		for dir, last := range map[string]uint64{dir: 45, killed: 40} {
-			s = opened(t, dir)
-			checkLog(t, s, 11, last)
-			closed(t, s)
+			checkReopened(t, dir, 11, last)
 		}
 	})
 }
@@ -270,9 +234,7 @@ func TestEmptyLogMayStartAtAnyIndex(t *testing.T) {
 		killed := copied(t, dir)
 		closed(t, s)
 		for _, dir := range []string{dir, killed} {
-			s = opened(t, dir)
-			checkLog(t, s, 101, 105)
-			closed(t, s)
+			checkReopened(t, dir, 101, 105)
 		}
 		s = opened(t, empty)
 		defer s.Close()
@@ -295,9 +257,7 @@ func TestUnusedSegmentIsCreatedAgain(t *testing.T) {
 			s = opened(t, killed)
 			add(t, s, 1, 5)
 			closed(t, s)
-			s = opened(t, killed)
-			defer s.Close()
-			checkLog(t, s, 1, 5)
+			checkReopened(t, killed, 1, 5)
 		})
 	}
 }

@@ -14,17 +14,21 @@ import (
 // the leader sent.
 func took(t *testing.T, s *Stores, index uint64) {
 	t.Helper()
-	_, trans := raft.NewInmemTransport("a")
-	sink, err := s.Snapshots.Create(1, index, 1, raft.Configuration{}, 0, trans)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := sink.Write([]byte("state")); err != nil {
-		t.Fatal(err)
-	}
+	sink := beginSnapshot(t, s, index, "state")
 	if err := sink.Close(); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// beginSnapshot writes a snapshot and leaves it open.
+func beginSnapshot(t *testing.T, s *Stores, index uint64, content string) raft.SnapshotSink {
+	t.Helper()
+	_, trans := raft.NewInmemTransport("a")
+	sink, err := s.Snapshots.Create(1, index, 1, raft.Configuration{}, 0, trans)
+	must(t, err)
+	_, err = sink.Write([]byte(content))
+	must(t, err)
+	return sink
 }
 
 func add(t *testing.T, s *Stores, from, to uint64) {
@@ -34,6 +38,12 @@ func add(t *testing.T, s *Stores, from, to uint64) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// addBatch is add with one write for all entries.
+func addBatch(t *testing.T, s *Stores, from, to uint64) {
+	t.Helper()
+	must(t, s.Log.StoreLogs(batch(from, to)))
 }
 
 func drop(t *testing.T, s *Stores, from, to uint64) {
@@ -140,13 +150,9 @@ func TestLogThatEndsBeforeTheSnapshotIsEmptied(t *testing.T) {
 		if first, last, err := ends(s.Log); first != 0 || last != 0 || err != nil {
 			t.Fatalf("the log has entries %d to %d (%v)", first, last, err)
 		}
-		if err := s.Log.StoreLogs(batch(101, 105)); err != nil {
-			t.Fatal(err)
-		}
+		addBatch(t, s, 101, 105)
 		closed(t, s)
-		s = opened(t, dir)
-		defer s.Close()
-		checkLog(t, s, 101, 105)
+		checkReopened(t, dir, 101, 105)
 	})
 }
 
