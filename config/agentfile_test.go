@@ -4,7 +4,6 @@ import (
 	"errors"
 	"flag"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -71,13 +70,9 @@ func TestAgentFileSetsValuesOfAllTypes(t *testing.T) {
 
 func TestLaterAgentFileOverridesEarlierOne(t *testing.T) {
 	dir := t.TempDir()
-	for name, text := range map[string]string{
+	put(t, dir, map[string]string{
 		"a.hcl": "name = \"a\"\ncount = 1\nlabel = { x = \"a\", y = \"a\" }", "b.hcl": "name = \"b\"\nlabel = { x = \"b\" }", "c.txt": "name = \"c\"",
-	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	})
 	v, from, err := readAgent(dir)
 	if err != nil || v.Name != "b" || v.Count != 1 || !maps.Equal(v.Labels, labels{"x": "b", "y": "a"}) {
 		t.Errorf("%+v, %v", v, err)

@@ -60,16 +60,20 @@ app "worker" {}
 
 func write(t *testing.T, text string) string {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), FileName)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
+	dir := t.TempDir()
+	put(t, dir, map[string]string{FileName: text})
+	return filepath.Join(dir, FileName)
 }
 
 func load(t *testing.T, text string, vars map[string]string, workspace string) *Project {
 	t.Helper()
-	p, err := LoadProject(write(t, text), Options{Given: vars, Workspace: workspace})
+	return loadFile(t, write(t, text), Options{Given: vars, Workspace: workspace})
+}
+
+// loadFile loads a project file that must be valid, until the test ends.
+func loadFile(t *testing.T, path string, options Options) *Project {
+	t.Helper()
+	p, err := LoadProject(path, options)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,15 +209,12 @@ func TestTemplateIsValid(t *testing.T) {
 }
 
 func TestExampleIsValid(t *testing.T) {
-	p, err := LoadProject(filepath.Join("..", "examples", "hello", FileName), Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := loadFile(t, filepath.Join("..", "examples", "hello", FileName), Options{})
 	var body struct {
 		Command   []string `hcl:"command"`
 		Instances int      `hcl:"instances"`
 	}
-	err = p.App("web").Deploy.Use.Decode(&body, map[string]map[string]string{"artifact": {"path": "/x"}})
+	err := p.App("web").Deploy.Use.Decode(&body, map[string]map[string]string{"artifact": {"path": "/x"}})
 	if err != nil || body.Instances != 2 {
 		t.Errorf("deploy is %+v, %v", body, err)
 	}

@@ -18,9 +18,7 @@ func evaluate(t *testing.T, dir, expr string) (string, error) {
 	t.Helper()
 	path := filepath.Join(dir, FileName)
 	text := "project = \"p\"\napp \"x\" {\n  path = \"sub\"\n  config {\n    env = { V = " + expr + " }\n  }\n}\n"
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	put(t, dir, map[string]string{FileName: text})
 	p, err := LoadProject(path, Options{})
 	if err != nil {
 		return "", err
@@ -212,11 +210,7 @@ func TestGitFunctions(t *testing.T) {
 
 func TestCommitOfTheOptionsNeedsNoRepository(t *testing.T) {
 	path := write(t, "project = \"p\"\napp \"x\" {\n  config {\n    env = { V = \"${gitrefhash()} ${gitrefpretty()}\" }\n  }\n}\n")
-	p, err := LoadProject(path, Options{Commit: &Commit{Hash: "0123456789abcdef"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.Close()
+	p := loadFile(t, path, Options{Commit: &Commit{Hash: "0123456789abcdef"}})
 	if got := p.App("x").Env["V"]; got != "0123456789abcdef 0123456789ab" {
 		t.Error(got)
 	}

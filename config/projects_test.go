@@ -33,11 +33,7 @@ func TestProjectFilesOfTheOriginalAreValid(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			p, err := LoadProject(path, Options{Placeholders: true})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer p.Close()
+			p := loadFile(t, path, Options{Placeholders: true})
 			if got := strings.Join(p.Names(), " "); got != expected("apps") || got != strings.Join(outline.Apps, " ") || p.Name != outline.Name {
 				t.Errorf("apps are %s, %s", got, outline.Apps)
 			}
@@ -130,14 +126,8 @@ func TestWorkspacesSelectPartsOfAnApp(t *testing.T) {
 	if _, err := LoadProject(path, Options{Workspace: "production"}); err == nil || !strings.Contains(err.Error(), "only-there") {
 		t.Errorf("the missing file of the selected workspace: %v", err)
 	}
-	if err := os.WriteFile(filepath.Join(filepath.Dir(path), "only-there"), []byte("check"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	p, err := LoadProject(path, Options{Workspace: "production"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.Close()
+	put(t, filepath.Dir(path), map[string]string{"only-there": "check"})
+	p = loadFile(t, path, Options{Workspace: "production"})
 	web = p.App("group-web")
 	if web.Env["THEME"] != "bright" || web.Env["WHO"] != "production" || web.Build.Use.Plugin != "pack" || len(web.Build.Hooks) != 1 ||
 		web.Deploy.Use.Plugin != "docker" || web.Deploy.Hooks[0].Command[0] != "check" {

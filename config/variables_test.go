@@ -79,11 +79,7 @@ func TestLaterSourcesOfVariablesWin(t *testing.T) {
 		Stored:  map[string]string{"b": "stored", "c": "stored", "d": "stored", "e": "stored", "plugin": "kept"},
 		Given:   map[string]string{"e": "given"},
 	}
-	p, err := LoadProject(path, options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.Close()
+	p := loadFile(t, path, options)
 	if got := p.App("x").Env; got["V"] != "env stored auto json given" || got["LIST"] != "7" {
 		t.Error(got)
 	}
@@ -104,11 +100,7 @@ variable "hidden" {
 variable "stored" {}
 variable "shown"  { sensitive = false }
 `)
-	p, err := LoadProject(path, Options{Stored: map[string]string{"stored": "s", "shown": "x", "plugin": "p"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.Close()
+	p := loadFile(t, path, Options{Stored: map[string]string{"stored": "s", "shown": "x", "plugin": "p"}})
 	want := map[string]string{
 		"hidden": `{"password":"pass","user":"u"}`, "hidden.user": "u", "hidden.password": "pass", "stored": "s", "plugin": "p",
 	}
@@ -132,11 +124,7 @@ app "x" {
 	if _, err := LoadProject(path, Options{}); err == nil || strings.Count(err.Error(), "Missing value") != 3 || !strings.Contains(err.Error(), "has a default in another system") {
 		t.Errorf("without values: %v", err)
 	}
-	p, err := LoadProject(path, Options{Placeholders: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.Close()
+	p := loadFile(t, path, Options{Placeholders: true})
 	if got := p.App("x").Env; got["V"] != "2" || got["C"] != "1" || strings.Join(p.Missing, " ") != "a b c" {
 		t.Errorf("env is %v, missing %v", got, p.Missing)
 	}

@@ -7,20 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestShortStreamIsComplete(t *testing.T) {
-	b := New(10)
-	for _, s := range []string{"012", "3456", "78"} {
-		if _, err := b.Write([]byte(s)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	data, truncated := b.Bytes(10)
-	if string(data) != "012345678" || truncated {
-		t.Errorf("kept %q, truncated %v", data, truncated)
-	}
-}
-
-func TestLongStreamKeepsBothEnds(t *testing.T) {
+func TestStreamIsKeptWholeOrByBothEnds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limit := 2 * rapid.IntRange(1, 20).Draw(t, "half")
 		b := New(limit)
@@ -40,7 +27,7 @@ func TestLongStreamKeepsBothEnds(t *testing.T) {
 				t.Fatalf("at %d: %v, want %v", part.Offset, part.Data, want)
 			}
 		}
-		if truncated && len(data) != limit {
+		if len(data) != min(len(all), limit) {
 			t.Fatalf("kept %d of %d", len(data), limit)
 		}
 		readAll(t, b, all)

@@ -2,6 +2,7 @@ package redact_test
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 
@@ -33,8 +34,7 @@ func TestSecretsAreHidden(t *testing.T) {
 		}
 		for _, size := range []int{1, 2, 5, 1000} { // of the parts
 			out.Reset()
-			for rest := text; rest != ""; rest = rest[min(size, len(rest)):] {
-				part := []byte(rest[:min(size, len(rest))])
+			for part := range slices.Chunk([]byte(text), size) {
 				if n, err := w.Write(part); n != len(part) || err != nil {
 					t.Fatal(n, err)
 				}
@@ -66,8 +66,8 @@ func FuzzWriter(f *testing.F) {
 	f.Fuzz(func(t *testing.T, secret, text string, size int) {
 		w, out := hidden(secret)
 		size = max(1, size&0xff)
-		for rest := text; rest != ""; rest = rest[min(size, len(rest)):] {
-			if _, err := w.Write([]byte(rest[:min(size, len(rest))])); err != nil {
+		for part := range slices.Chunk([]byte(text), size) {
+			if _, err := w.Write(part); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -12,10 +12,7 @@ import (
 func FuzzOpen(f *testing.F) {
 	keys := seal.New()
 	for _, plaintext := range []string{"", "secret", "a much longer secret that fills more than one block"} {
-		envelope, err := keys.Seal([]byte(plaintext), aad, "salt")
-		if err != nil {
-			f.Fatal(err)
-		}
+		envelope := sealed(f, keys, plaintext, "salt")
 		f.Add(envelope, aad)
 		f.Add(envelope, []byte("elsewhere"))
 		f.Add(envelope[:len(envelope)-1], aad)
@@ -72,10 +69,7 @@ func FuzzParse(f *testing.F) {
 		if twice, err := again.Marshal(); err != nil || !bytes.Equal(twice, written) {
 			t.Fatalf("%s became %s, %v", written, twice, err)
 		}
-		envelope, err := keys.Seal([]byte("x"), aad, "salt")
-		if err != nil {
-			t.Fatal(err)
-		}
+		envelope := sealed(t, keys, "x", "salt")
 		if _, err := again.Open(envelope, aad); err != nil {
 			t.Fatal(err)
 		}

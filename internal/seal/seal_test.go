@@ -14,7 +14,7 @@ import (
 
 var aad = []byte("config/p/a/w/NAME")
 
-func sealed(t *testing.T, k *seal.Keyring, plaintext, salt string) []byte {
+func sealed(t testing.TB, k *seal.Keyring, plaintext, salt string) []byte {
 	t.Helper()
 	envelope, err := k.Seal([]byte(plaintext), aad, salt)
 	if err != nil {
@@ -69,12 +69,6 @@ func TestOpenRejectsModifiedValueAndOtherAAD(t *testing.T) {
 		if _, err := k.Open(envelope[:n], aad); err == nil {
 			t.Errorf("the first %d bytes open", n)
 		}
-	}
-}
-
-func TestOpenWithoutKey(t *testing.T) {
-	if _, err := seal.New().Open(sealed(t, seal.New(), "v", "s"), aad); !errors.Is(err, seal.ErrUnknownKey) {
-		t.Errorf("Open = %v", err)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"io"
 	"net"
+	"os"
 	"testing"
 	"time"
 )
@@ -53,9 +54,7 @@ func await(t *testing.T, joined <-chan struct{}) {
 func TestOneDirectionGoesOnAfterTheOtherHasEnded(t *testing.T) {
 	client, server, joined := join(t)
 	request := make([]byte, 300<<10)
-	if _, err := rand.Read(request); err != nil {
-		t.Fatal(err)
-	}
+	_, _ = rand.Read(request) // never fails
 	go func() {
 		_, _ = client.Write(request) // checked by what the server gets
 		_ = client.CloseWrite()
@@ -83,13 +82,8 @@ func TestAFailureEndsBothDirections(t *testing.T) {
 	if err := client.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := io.ReadAll(client); err != nil && isTimeout(err) {
+	if _, err := io.ReadAll(client); os.IsTimeout(err) {
 		t.Fatal("the client's connection is still open")
 	}
 	await(t, joined)
-}
-
-func isTimeout(err error) bool {
-	e, ok := err.(net.Error)
-	return ok && e.Timeout()
 }
