@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/page"
@@ -112,7 +113,7 @@ func (b *browser) do(what string, actions ...chromedp.Action) {
 // login logs in with a token and shows the page at path.
 func (b *browser) login(token, path string) {
 	b.t.Helper()
-	b.do("log in", chromedp.Navigate(b.base+path), chromedp.WaitVisible("#token"), chromedp.SendKeys("#token", token),
+	b.do("log in", chromedp.Navigate(b.base+path), chromedp.WaitVisible("#token"), chromedp.Focus("#token"), input.InsertText(token),
 		chromedp.Click("button.primary"), chromedp.WaitVisible("header.bar"))
 	b.poll(`document.readyState === "complete"`)
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
@@ -22,14 +23,31 @@ type hand interface {
 
 type mouse struct{}
 
-func (mouse) press(b *browser, text string) {
+// click scrolls to the element of an XPath expression and clicks where it is. chromedp.Click would wait for ever for an
+// element that the page has replaced meanwhile.
+func (mouse) click(b *browser, path string) {
 	b.t.Helper()
-	b.do("click "+text, chromedp.Click(fmt.Sprintf(`//*[local-name()="a" or self::button][normalize-space()=%q or @aria-label=%q]`, text, text), chromedp.BySearch))
+	b.poll(fmt.Sprintf(`(() => {
+		const element = document.evaluate(%q, document).iterateNext();
+		element.scrollIntoView({ block: "center", behavior: "instant" });
+		const box = element.getClientRects()[0];
+		window.clickAt = [box.x + box.width / 2, box.y + box.height / 2];
+		return document.readyState === "complete" && element.contains(document.elementFromPoint(...clickAt));
+	})()`, path))
+	var at [2]float64
+	b.do("find "+path, chromedp.Evaluate("clickAt", &at))
+	b.do("click "+path, chromedp.MouseClickXY(at[0], at[1]))
 }
 
-func (mouse) fill(b *browser, label, text string) {
+func (m mouse) press(b *browser, text string) {
 	b.t.Helper()
-	b.do("click "+label, chromedp.Click(fmt.Sprintf(`//label[normalize-space()=%q]`, label), chromedp.BySearch), chromedp.KeyEvent(text))
+	m.click(b, fmt.Sprintf(`//*[local-name()="a" or self::button][normalize-space()=%q or @aria-label=%q]`, text, text))
+}
+
+func (m mouse) fill(b *browser, label, text string) {
+	b.t.Helper()
+	m.click(b, fmt.Sprintf(`//label[normalize-space()=%q]`, label))
+	b.do("paste", input.InsertText(text))
 }
 
 // focused is the name of what has the focus.
@@ -62,7 +80,7 @@ func (k keyboard) press(b *browser, text string) {
 func (k keyboard) fill(b *browser, label, text string) {
 	b.t.Helper()
 	k.focus(b, label)
-	b.do("type", chromedp.KeyEvent(text))
+	b.do("paste", input.InsertText(text))
 }
 
 // byHand runs a flow with the mouse, and then with the keyboard only.
