@@ -28,9 +28,11 @@ FAULTS ?=
 
 # The suites run whole servers, engines or browsers, most of them as root; the longest comes first.
 # All other packages have unit tests.
-suites := test/e2e test/machines plugin/docker test/ui test/cluster test/faults/... test/entrypoint test/hostile test/released runner/images
+suites := test/e2e test/machines plugin/docker test/ui test/cluster test/entrypoint test/hostile test/released runner/images
 suite_packages = $(shell go list $(addprefix ./,$(suites)))
-unit_packages = $(filter-out $(suite_packages),$(shell go list ./...))
+# These simulate network and disks in the process of the test, so a busy machine is one more fault.
+alone_packages := waypoint/test/faults waypoint/test/faults/network
+unit_packages = $(filter-out $(suite_packages) $(alone_packages),$(shell go list ./...))
 
 # Tests mostly wait, so more of them run at a time than there are cores. "lint" has run go vet.
 go_test := go test -vet=off -timeout=15m
@@ -79,6 +81,7 @@ test: setup-test generated lint alerts ## as root: all that a change must pass, 
 	@rm -rf "$$WAYPOINT_TEST_BIN" # see test/harness/build.go
 	@$(go_test_race) -count=1 -p=4 -parallel=8 $(unit_packages)
 	@$(go_test_race) -count=1 -p=3 -parallel=4 $(suite_packages)
+	@$(go_test_race) -count=1 -p=1 $(alone_packages)
 
 .PHONY: race
 race: setup-test ## only tests, with the race detector: make race PKG=./state/...
