@@ -161,9 +161,7 @@ func TestTheAuthorityIsReplacedWhileEverythingRuns(t *testing.T) {
 		wait.For(t, patience, m.cfg.Name+" to trust the next CA", func() bool { return len(m.Authority.Status().GetTrusted()) == 2 })
 	}
 	// The next leader continues.
-	if err := lead.Consensus.TransferLeadershipTo(other.Self.GetId()); err != nil {
-		t.Fatal(err)
-	}
+	handOver(t, other, lead)
 	next, _ := leader(t, []*member{other})
 	if next.CAFingerprint() != old || next.Authority.Status().GetCertificate() != old {
 		t.Error("the next CA is used while a node does not trust it")

@@ -166,9 +166,7 @@ func TestLargeStepOfMostClocksNeedsAnOperator(t *testing.T) {
 	lead, rest := leader(t, all)
 	c.awaitComparison(lead)
 	lead.wantStamp("ahead", 0)
-	if err := lead.Consensus.TransferLeadership(); err != nil {
-		t.Fatal(err)
-	}
+	handOver(t, rest[0], all...)
 	lead, _ = leader(t, rest)
 	c.awaitComparison(lead)
 	lead.wantStamp("another leader", 0)

@@ -29,6 +29,7 @@ import (
 	"waypoint/internal/token"
 	"waypoint/internal/wait"
 	"waypoint/state"
+	"waypoint/test/loopback"
 	"waypoint/version"
 )
 
@@ -73,9 +74,10 @@ func config(t *testing.T, name string) Config {
 	if testing.Verbose() {
 		logger = hclog.New(&hclog.LoggerOptions{Name: name, Level: hclog.Debug})
 	}
+	addr := loopback.AnyPort()
 	return Config{
 		DataDir: filepath.Join(t.TempDir(), name), Name: name,
-		ListenAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
+		ListenAddr: addr, GossipAddr: addr,
 		Build: version.Build(), Logger: logger, Tuning: calm(),
 	}
 }
@@ -129,6 +131,19 @@ func electIfAlone(t *testing.T, r *consensus.Replica) {
 	if err := r.Raft.ReloadConfig(timers); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// handOver makes a member the leader. On a busy machine a transfer times out, or another wins.
+func handOver(t *testing.T, to *member, others ...*member) {
+	t.Helper()
+	wait.For(t, patience, to.cfg.Name+" to lead", func() bool {
+		for _, m := range others {
+			if m != to && m.Consensus.Leading() != nil {
+				_ = m.Consensus.TransferLeadershipTo(to.Self.GetId())
+			}
+		}
+		return to.Consensus.Leading() != nil
+	})
 }
 
 // stop leaves in order.

@@ -72,14 +72,7 @@ func TestServerThatIsGoneForLongIsRemoved(t *testing.T) {
 	a := run(t, cfg).ready()
 	b, c := a.join("b"), a.join("c")
 	voters(t, []*member{a, b, c}, 3)
-	wait.For(t, patience, "the node with the short timer to lead", func() bool {
-		for _, m := range []*member{b, c} {
-			if m.Consensus.Leading() != nil {
-				_ = m.Consensus.TransferLeadership() // to either of the others
-			}
-		}
-		return a.Consensus.Leading() != nil
-	})
+	handOver(t, a, b, c) // a has the short timer
 	c.crash()
 	wait.For(t, patience, "c to be removed", func() bool {
 		return len(a.Membership.Roster.Members()) == 2 && len(a.Consensus.Replica.Servers()) == 2

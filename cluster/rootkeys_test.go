@@ -67,9 +67,7 @@ func TestTheRootKeyIsReplacedOnceAllNodesHaveTheNewOne(t *testing.T) {
 		t.Errorf("missing are %q", missing)
 	}
 	// The next leader continues. Soon after the crash, the leader may still choose the node that is away.
-	if err := lead.Consensus.TransferLeadershipTo(other.Self.GetId()); err != nil {
-		t.Fatal(err)
-	}
+	handOver(t, other, lead)
 	next, _ := leader(t, []*member{other})
 	wait.For(t, patience, "the new key on the others", func() bool { return len(next.Secrets.Keyring.IDs()) > 1 && len(lead.Secrets.Keyring.IDs()) > 1 })
 	if lead.rootKey() != old || next.rootKey() != old {

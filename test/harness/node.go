@@ -16,6 +16,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"waypoint/test/loopback"
 )
 
 // Node is one server process.
@@ -236,21 +238,20 @@ func (c *Cluster) nodeAddrs(n int) (addrs [4]string, err error) {
 // ports shifted by 100 n, or any free ones where those are taken or any are wanted.
 func freeAddrs(n int, wantAny bool) ([4]string, error) {
 	var addrs [4]string
+	anyPort := loopback.AnyPort()
 	for i, port := range wellKnownPorts() {
-		port += 100 * n
+		addr := fmt.Sprintf("127.0.0.1:%d", port+100*n)
 		if wantAny {
-			port = 0
+			addr = anyPort
 		}
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+		l, err := net.Listen("tcp", addr)
 		if err != nil {
 			if l, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 				return addrs, err
 			}
 		}
+		defer l.Close() // not before all are chosen, so that they differ
 		addrs[i] = l.Addr().String()
-		if err := l.Close(); err != nil {
-			return addrs, err
-		}
 	}
 	return addrs, nil
 }

@@ -18,6 +18,7 @@ import (
 	"waypoint/client"
 	"waypoint/internal/token"
 	"waypoint/test/harness"
+	"waypoint/test/loopback"
 )
 
 // startLimit bounds how long a node takes to be ready, and all nodes to vote.
@@ -66,8 +67,9 @@ func (c *Cluster) Start(ctx context.Context, n int) error {
 // port, unless cfg says otherwise.
 func (c *Cluster) run(ctx context.Context, cfg agent.Config) (*Node, error) {
 	cfg.Profile = cmp.Or(cfg.Profile, "wan")
+	anyPort := loopback.AnyPort()
 	for _, addr := range []*string{&cfg.Addr, &cfg.GossipAddr, &cfg.HTTP.Addr, &cfg.URL.Addr} {
-		*addr = cmp.Or(*addr, "127.0.0.1:0")
+		*addr = cmp.Or(*addr, anyPort)
 	}
 	logger := hclog.NewNullLogger()
 	if c.Logger != nil {
