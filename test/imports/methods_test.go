@@ -2,6 +2,7 @@ package imports
 
 import (
 	"go/ast"
+	"go/parser"
 	"go/token"
 	"go/types"
 	"strings"
@@ -80,4 +81,14 @@ func TestPromotedMethodsCount(t *testing.T) {
 	if n := countMethods([]source{s})["p.outer"]; n != (methodCount{exported: 2, all: 3}) {
 		t.Errorf("counted %+v, want 2 exported of 3", n)
 	}
+}
+
+// parse makes a source of Go code.
+func parse(t *testing.T, files *token.FileSet, code string) source {
+	t.Helper()
+	tree, err := parser.ParseFile(files, "p.go", code, parser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return source{pkg: goPackage{ImportPath: module + "/p", Name: "p"}, name: "p/p.go", files: files, tree: tree}
 }

@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -75,6 +76,16 @@ func (s source) lines(n ast.Node) int {
 	return s.files.Position(n.End()).Line - s.files.Position(n.Pos()).Line + 1
 }
 
+// function returns the name of the function around n, as "folder.Name".
+func (s source) function(n ast.Node) string {
+	for _, d := range s.tree.Decls {
+		if f, ok := d.(*ast.FuncDecl); ok && f.Pos() <= n.Pos() && n.End() <= f.End() {
+			return short(s.pkg.ImportPath) + "." + declaredNames(f)[0]
+		}
+	}
+	return ""
+}
+
 func packageComments(t *testing.T, all []source) {
 	t.Helper()
 	comments := map[string]string{}
@@ -108,7 +119,6 @@ func packageComments(t *testing.T, all []source) {
 
 func bannedCalls(t *testing.T, all []source) {
 	t.Helper()
-	owned := ownedContexts(all)
 	for _, s := range all {
 		if s.generated {
 			continue
@@ -116,7 +126,7 @@ func bannedCalls(t *testing.T, all []source) {
 		ast.Inspect(s.tree, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.SelectorExpr:
-				if why := bannedCall(s, n); why != "" && !owned[n] {
+				if why := bannedCall(s, n); why != "" {
 					t.Errorf("%s: %s", s.at(n), why)
 				}
 			case *ast.GoStmt:
@@ -142,8 +152,8 @@ func bannedCall(s source, sel *ast.SelectorExpr) string {
 	call := pkg.Name + "." + sel.Sel.Name
 	switch call {
 	case "context.Background", "context.TODO":
-		if !s.test && s.pkg.Name != "main" && !below(short(s.pkg.ImportPath), "test") {
-			return call + " outside of main and tests: take the context from the caller, or keep its cancel function in what a constructor returns and call it in Close"
+		if !s.test && s.pkg.Name != "main" && !below(short(s.pkg.ImportPath), "test") && !slices.Contains(rootContexts(), s.function(sel)) {
+			return call + " outside of main and tests: take the context from the caller, or see rootContexts in test/imports/table_test.go"
 		}
 	case "sync.WaitGroup":
 		if servesClients(s) {
@@ -175,15 +185,7 @@ const stampWhy = " as a time that others see: use the cluster's time, or clock.N
 // stampedByClock says why the time of a clock may not be taken for a stamp, if
 // sel is time.Now().Unix() or one of its like.
 func stampedByClock(s source, sel *ast.SelectorExpr) string {
-	call, ok := sel.X.(*ast.CallExpr)
-	if !ok || !strings.HasPrefix(sel.Sel.Name, "Unix") || !stamps(s) {
-		return ""
-	}
-	of, ok := call.Fun.(*ast.SelectorExpr)
-	if !ok || of.Sel.Name != "Now" {
-		return ""
-	}
-	if pkg, ok := of.X.(*ast.Ident); !ok || pkg.Name != "time" {
+	if !strings.HasPrefix(sel.Sel.Name, "Unix") || types.ExprString(sel.X) != "time.Now()" || !stamps(s) {
 		return ""
 	}
 	return "time.Now()." + sel.Sel.Name + stampWhy

@@ -14,7 +14,7 @@ func libraries() []library {
 		{"golang.org/x/crypto", "XChaCha20-Poly1305 and SSH, which the standard library lacks"},
 		{"github.com/zclconf/go-cty", "the values of HCL"},
 		{"github.com/zclconf/go-cty-yaml", "these values as YAML"},
-		{"github.com/miekg/dns", "a DNS server for ACME, in tests"},
+		{"github.com/miekg/dns", "DNS servers, in tests"},
 		{"github.com/hanwen/go-fuse/v2", "file systems that fail on command, in tests"},
 		{"google.golang.org/grpc", "every call between processes"},
 		{"github.com/hashicorp/go-hclog", "the logger that Raft and gossip want"},
@@ -26,7 +26,7 @@ func libraries() []library {
 		{"github.com/hashicorp/memberlist", "gossip"},
 		{"github.com/moby/moby/client", "calls of Docker engines"},
 		{"github.com/moby/moby/api", "their messages"},
-		{"golang.org/x/net", "domains with letters that are not ASCII"},
+		{"golang.org/x/net", "domains with letters that are not ASCII; frames of HTTP/2, in benchmarks"},
 		{"github.com/letsencrypt/pebble/v2", "an ACME server, in tests"},
 		{"github.com/anishathalye/porcupine", "checks histories for linearizability"},
 		{"github.com/prometheus/client_golang", "metrics, and the format in which Prometheus reads them"},
@@ -119,4 +119,10 @@ func manyMethods() map[string]string {
 		"rpc/rpctest.Fixture":   "what the tests of all services need of a node",
 		"test/sessiontest.Node": "what a node does with instances, and with their exec sessions",
 	}
+}
+
+// rootContexts are the constructors that may call context.Background. What they return
+// cancels that context in its method Close or Stop.
+func rootContexts() []string {
+	return []string{"client.New", "session/attach.NewLifetime", "ui.New"}
 }
