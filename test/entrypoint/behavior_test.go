@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
-	"encoding/pem"
 	"io"
 	"net"
 	"net/http"
@@ -181,7 +180,8 @@ func serve(t *testing.T, cert tls.Certificate, f *fake) behavior {
 	})))
 	entrypointpb.RegisterEntrypointServer(server, f)
 	versionpb.RegisterVersionServer(server, f)
-	lis := &chanListener{conns: make(chan net.Conn), over: make(chan struct{})}
+	lis, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(lis) })
 	t.Cleanup(func() {
@@ -189,51 +189,5 @@ func serve(t *testing.T, cert tls.Certificate, f *fake) behavior {
 		server.Stop()
 		serving.Wait()
 	})
-	return func(conn net.Conn) {
-		c := &notifyingConn{Conn: conn, closed: make(chan struct{})}
-		select {
-		case lis.conns <- c:
-			<-c.closed
-		case <-lis.over:
-		}
-	}
-}
-
-// chanListener is a listener for connections that were accepted elsewhere.
-type chanListener struct {
-	conns chan net.Conn
-	over  chan struct{}
-	once  sync.Once
-}
-
-func (h *chanListener) Accept() (net.Conn, error) {
-	select {
-	case conn := <-h.conns:
-		return conn, nil
-	case <-h.over:
-		return nil, net.ErrClosed
-	}
-}
-
-func (h *chanListener) Close() error {
-	h.once.Do(func() { close(h.over) })
-	return nil
-}
-
-func (h *chanListener) Addr() net.Addr { return &net.TCPAddr{} }
-
-// notifyingConn closes a channel when it is closed.
-type notifyingConn struct {
-	net.Conn
-	once   sync.Once
-	closed chan struct{}
-}
-
-func (c *notifyingConn) Close() error {
-	c.once.Do(func() { close(c.closed) })
-	return c.Conn.Close()
-}
-
-func pemOf(der []byte) string {
-	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+	return forward(lis.Addr().String(), 0)
 }

@@ -25,6 +25,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/test/harness"
+	"waypoint/test/testcert"
 	"waypoint/test/testcluster"
 )
 
@@ -85,7 +86,7 @@ func caOf(addr string) (string, error) {
 	defer conn.Close()
 	for _, cert := range conn.ConnectionState().PeerCertificates {
 		if cert.IsCA {
-			return pemOf(cert.Raw), nil
+			return (&testcert.CA{Cert: cert}).PEM(), nil
 		}
 	}
 	return "", errors.New("the node does not show its CA")

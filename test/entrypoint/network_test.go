@@ -10,9 +10,9 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 
+	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
 )
 
@@ -152,45 +152,15 @@ func (n *network) resolve(addr string) {
 		conn, err = net.ListenPacket("udp", net.JoinHostPort(resolver, "53"))
 		return err
 	}))
-	var serving sync.WaitGroup
-	serving.Go(func() {
-		for packet := make([]byte, 1500); ; {
-			size, from, err := conn.ReadFrom(packet)
-			if err != nil {
-				return
-			}
-			if reply := answer(packet[:size], net.ParseIP(addr).To4()); reply != nil {
-				_, _ = conn.WriteTo(reply, from)
-			}
+	server := &dns.Server{PacketConn: conn, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
+		reply := new(dns.Msg).SetReply(query)
+		reply.RecursionAvailable = true
+		if q := query.Question[0]; q.Qtype == dns.TypeA { // others have no answer
+			header := dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: 60}
+			reply.Answer = []dns.RR{&dns.A{Hdr: header, A: net.ParseIP(addr)}}
 		}
-	})
-	n.t.Cleanup(func() {
-		conn.Close()
-		serving.Wait()
-	})
-}
-
-// answer makes a DNS answer (RFC 1035, section 4) to a query of one question.
-func answer(query []byte, addr net.IP) []byte {
-	const header, typeA = 12, 1
-	end := header
-	for end < len(query) && query[end] != 0 {
-		end += int(query[end]) + 1
-	}
-	end += 5 // the root label, type and class
-	if len(query) < end {
-		return nil
-	}
-	reply := append([]byte{}, query[:end]...)
-	reply[2], reply[3] = 0x81, 0x80 // an answer; recursion is available; no error
-	for i := 4; i < header; i++ {
-		reply[i] = 0
-	}
-	reply[5] = 1                                    // one question
-	if query[end-4] == 0 && query[end-3] == typeA { // others have no answer
-		reply[7] = 1
-		reply = append(reply, 0xc0, header, 0, typeA, 0, 1, 0, 0, 0, 60, 0, 4)
-		reply = append(reply, addr...)
-	}
-	return reply
+		_ = w.WriteMsg(reply) // whoever asked has gone
+	})}
+	go func() { _ = server.ActivateAndServe() }() // until conn is closed
+	n.t.Cleanup(func() { conn.Close() })
 }
