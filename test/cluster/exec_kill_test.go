@@ -21,15 +21,8 @@ type processes struct {
 
 func startProcesses(t *testing.T) *processes {
 	t.Helper()
-	p := &processes{Cluster: harness.New(binDir, t.TempDir()), t: t}
-	p.AnyPort, p.Profile = true, "wan"
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		if err := p.Close(ctx); err != nil {
-			t.Errorf("stop the cluster: %v", err)
-		}
-	})
+	p := &processes{Cluster: harness.ForTest(t, binDir), t: t}
+	p.Profile = "wan"
 	p.check(p.Start(t.Context(), 3))
 	return p
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"waypoint/api/clusterpb"
+	"waypoint/test/harness"
 )
 
 // clockFaults are what happens to nodes' clocks.
@@ -73,7 +74,7 @@ func jumpClocks(ctx context.Context, s *injection) (healFunc, error) {
 			n, off := wrong[s.random.IntN(len(wrong))], s.jump()
 			s.timeline.note("the clock of n%d is off by %s", n+1, off)
 			failed = append(failed, s.setClock(n, off))
-			pause(working, s.between(300*time.Millisecond, 3*time.Second))
+			harness.Pause(working, s.between(300*time.Millisecond, 3*time.Second))
 		}
 		done <- errors.Join(failed...)
 	}()
@@ -101,7 +102,7 @@ func (s *injection) jump() time.Duration {
 // jumpMostClocks sets the clocks of a majority ahead by more than a day, and right again. The
 // cluster's time must not follow: no operator accepts that. TestClocksAsDocumented does.
 func jumpMostClocks(ctx context.Context, s *injection) (healFunc, error) {
-	pause(ctx, 3*time.Second) // cluster time follows the clocks for a moment after a start of all nodes
+	harness.Pause(ctx, 3*time.Second) // cluster time follows the clocks for a moment after a start of all nodes
 	step := s.between(25*time.Hour, 48*time.Hour)
 	s.timeline.note("the clocks of most nodes jump by %s", step.Round(time.Second))
 	wrong := s.random.Perm(s.size)[:s.size/2+1]

@@ -45,7 +45,7 @@ func loseMajority(ctx context.Context, s *injection) (healFunc, error) {
 	for _, n := range lost {
 		<-n.Ended()
 	}
-	pause(ctx, s.between(0, 5*time.Second))
+	harness.Pause(ctx, s.between(0, 5*time.Second))
 	if err := s.recoverFrom(ctx, left); err != nil {
 		return nil, err
 	}
@@ -145,6 +145,6 @@ func (w *testbed) writeTo(ctx context.Context, addrs []string, project string) e
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		pause(ctx, 10*time.Millisecond)
+		harness.Pause(ctx, 10*time.Millisecond)
 	}
 }

@@ -154,7 +154,7 @@ func (n *nemesis) step(ctx context.Context) error {
 		}
 	}
 	if len(heals) > 0 {
-		pause(ctx, n.lasts(random))
+		harness.Pause(ctx, n.lasts(random))
 	}
 	if err := healAll(ctx, heals); err != nil {
 		return fmt.Errorf("step %d: end %s: %w", n.steps, strings.Join(names, " and "), err)
@@ -165,7 +165,7 @@ func (n *nemesis) step(ctx context.Context) error {
 	}
 	n.testbed.timeline.note("healthy again %s after %s", took.Round(time.Millisecond), strings.Join(names, " and "))
 	n.worst = max(n.worst, took)
-	pause(ctx, n.quiet)
+	harness.Pause(ctx, n.quiet)
 	return ctx.Err()
 }
 
@@ -191,14 +191,4 @@ func healAll(ctx context.Context, heals []healFunc) error {
 		failed = append(failed, <-ended)
 	}
 	return errors.Join(failed...)
-}
-
-// pause lets the workloads run for a while.
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"waypoint/test/faults/network"
+	"waypoint/test/harness"
 )
 
 // networkFaults are what happens to packets.
@@ -116,9 +117,9 @@ func flap(ctx context.Context, s *injection) (healFunc, error) {
 		defer close(done)
 		for working.Err() == nil {
 			undo := s.network.Disturb(network.Effect{Cut: true}, paths...)
-			pause(working, s.between(200*time.Millisecond, 1200*time.Millisecond))
+			harness.Pause(working, s.between(200*time.Millisecond, 1200*time.Millisecond))
 			undo()
-			pause(working, s.between(100*time.Millisecond, 800*time.Millisecond))
+			harness.Pause(working, s.between(100*time.Millisecond, 800*time.Millisecond))
 		}
 	}()
 	return func(context.Context) error {

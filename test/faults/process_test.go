@@ -96,9 +96,9 @@ func stopRepeatedly(ctx context.Context, s *injection) (healFunc, error) {
 		defer close(done)
 		for working.Err() == nil {
 			n.Signal(syscall.SIGSTOP)
-			pause(working, s.between(100*time.Millisecond, 1500*time.Millisecond))
+			harness.Pause(working, s.between(100*time.Millisecond, 1500*time.Millisecond))
 			n.Signal(syscall.SIGCONT)
-			pause(working, s.between(50*time.Millisecond, 800*time.Millisecond))
+			harness.Pause(working, s.between(50*time.Millisecond, 800*time.Millisecond))
 		}
 	}()
 	return func(context.Context) error {

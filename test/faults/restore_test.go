@@ -26,7 +26,7 @@ func TestRestoreFromASnapshotUnderLoad(t *testing.T) {
 		return []load.Workload{set, apps}
 	}
 	run.disturb = func(ctx context.Context, w *testbed) error {
-		pause(ctx, 3*time.Second)
+		harness.Pause(ctx, 3*time.Second)
 		restored := set.MayLose()
 		if err := w.restore(ctx); err != nil {
 			return err
@@ -40,7 +40,7 @@ func TestRestoreFromASnapshotUnderLoad(t *testing.T) {
 		if _, err := w.recover(ctx); err != nil {
 			return err
 		}
-		pause(ctx, 3*time.Second)
+		harness.Pause(ctx, 3*time.Second)
 		return harness.Attached(ctx, w.cluster, apps.Count, time.Minute)
 	}
 	run.run(t)
@@ -63,7 +63,7 @@ func (w *testbed) restore(ctx context.Context) error {
 		return err
 	}
 	w.timeline.note("%s", out)
-	pause(ctx, 3*time.Second)
+	harness.Pause(ctx, 3*time.Second)
 	w.timeline.note("destroy all nodes")
 	for _, n := range w.members() {
 		n.Kill()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"waypoint/test/faults/load"
+	"waypoint/test/harness"
 )
 
 // options describe a run. The same options repeat it, as far as real processes
@@ -93,7 +94,7 @@ func disturb(t *testing.T, o options) {
 		if o.quick {
 			n.hold, n.quiet = 2*time.Second, 300*time.Millisecond
 		}
-		pause(ctx, n.quiet)
+		harness.Pause(ctx, n.quiet)
 		return n.run(ctx, o.duration)
 	}
 	run.run(t)

@@ -153,8 +153,6 @@ func (w *testbed) start(ctx context.Context) error {
 
 // close stops everything. What was written stays.
 func (w *testbed) close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
 	for _, n := range w.cluster.Nodes { // a run that failed leaves its faults
 		n.Signal(syscall.SIGCONT)
 	}
@@ -162,7 +160,7 @@ func (w *testbed) close() error {
 		d.Hang(false)
 		d.SetDelay(0)
 	}
-	failed := []error{w.cluster.Close(ctx), w.unmount()}
+	failed := []error{harness.Stop(w.cluster), w.unmount()}
 	if w.network != nil {
 		failed = append(failed, w.network.Close())
 	}

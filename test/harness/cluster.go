@@ -52,7 +52,7 @@ func New(bin, dir string) *Cluster {
 
 var (
 	caPattern    = regexp.MustCompile(`sha256:[0-9a-f]{64}`)
-	loginPattern = regexp.MustCompile(`-token=(@?)(\S+)`)
+	loginPattern = regexp.MustCompile(`-token=@(\S+)`)
 	joinPattern  = regexp.MustCompile(`wpj_[A-Za-z0-9_.-]+`)
 )
 
@@ -84,14 +84,11 @@ func (c *Cluster) StartFirst(ctx context.Context) error {
 	if c.CA = caPattern.FindString(output); c.CA == "" || login == nil {
 		return fmt.Errorf("the first node printed no CA fingerprint or no token:\n%s", output)
 	}
-	c.Token = login[2]
-	if login[1] != "" { // older releases print the token itself
-		text, err := os.ReadFile(c.Token)
-		if err != nil {
-			return fmt.Errorf("read the first user token: %w", err)
-		}
-		c.Token = strings.TrimSpace(string(text))
+	text, err := os.ReadFile(login[1])
+	if err != nil {
+		return fmt.Errorf("read the first user token: %w", err)
 	}
+	c.Token = strings.TrimSpace(string(text))
 	return c.Login(ctx)
 }
 
@@ -301,16 +298,33 @@ func (c *Cluster) Instances(ctx context.Context) ([]*deploymentpb.Instance, erro
 // not end by that within ctx.
 func (c *Cluster) Close(ctx context.Context) error {
 	for _, n := range c.Nodes {
-		n.signal(syscall.SIGTERM)
+		n.Signal(syscall.SIGTERM)
 	}
 	var errs []error
 	for _, n := range c.Nodes {
 		if err := n.wait(ctx); err != nil {
 			errs = append(errs, err)
-			n.signal(syscall.SIGKILL)
+			n.Signal(syscall.SIGKILL)
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// Stop is Cluster.Close with a minute of its own, for callers whose context may have ended.
+func Stop(c *Cluster) error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	return c.Close(ctx)
+}
+
+// Pause lets time pass, or returns the error of ctx when that ends.
+func Pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // Until tries check, for at most limit, until it returns nil. Most checks start a process, so the

@@ -22,8 +22,9 @@ import (
 // Deployment is the record of a deployment without a platform: the caller starts
 // its instances.
 type Deployment struct {
-	ID  string
-	App *apppb.Ref
+	ID    string
+	App   *apppb.Ref
+	Token string // of its entrypoints
 
 	cluster *Cluster
 	env     []string // what an entrypoint needs to attach
@@ -53,7 +54,7 @@ func Deploy(ctx context.Context, c *Cluster, project string) (*Deployment, error
 		return nil, err
 	}
 	return &Deployment{
-		ID: made.GetDeployment().GetId(), App: ref, cluster: c,
+		ID: made.GetDeployment().GetId(), App: ref, Token: made.GetEntrypointToken(), cluster: c,
 		env: []string{
 			"WAYPOINT_SERVER_ADDR=" + strings.Join(made.GetServerAddrs(), ","),
 			"WAYPOINT_SERVER_CA=" + made.GetServerCa(),

@@ -175,7 +175,7 @@ func (n *Node) Running() bool {
 
 // Kill ends the process with SIGKILL and waits for it.
 func (n *Node) Kill() {
-	n.signal(syscall.SIGKILL)
+	n.Signal(syscall.SIGKILL)
 	<-n.ended
 }
 
@@ -184,16 +184,13 @@ func (n *Node) Ended() <-chan struct{} { return n.ended }
 
 // Terminate asks the process to leave with SIGTERM and waits for its end.
 func (n *Node) Terminate(ctx context.Context) error {
-	n.signal(syscall.SIGTERM)
+	n.Signal(syscall.SIGTERM)
 	return n.wait(ctx)
 }
 
-// Signal sends any signal to the process.
-func (n *Node) Signal(s syscall.Signal) { n.signal(s) }
-
-// signal reaches only a process that is still ours: one that has been waited
+// Signal reaches only a process that is still ours: one that has been waited
 // for gets no signal. A host may have put a process of its own before it, in the same group.
-func (n *Node) signal(s syscall.Signal) {
+func (n *Node) Signal(s syscall.Signal) {
 	if n.Running() {
 		_ = syscall.Kill(-n.cmd.Process.Pid, s) // it may end at this moment
 	}

@@ -18,8 +18,8 @@ type Usage struct {
 	Files    int // open descriptors; -1 if they may not be counted
 }
 
-// tick is the kernel's unit of a process's time: USER_HZ, 100 on every Linux.
-const tick = 10 * time.Millisecond
+// Tick is the kernel's unit of a process's time: USER_HZ, 100 on every Linux.
+const Tick = 10 * time.Millisecond
 
 // UsageOf reads what a process uses.
 func UsageOf(pid int) (Usage, error) {
@@ -53,7 +53,7 @@ func UsageOf(pid int) (Usage, error) {
 	}
 	user, _ := strconv.ParseInt(fields[11], 10, 64)
 	system, _ := strconv.ParseInt(fields[12], 10, 64)
-	u.CPU = time.Duration(user+system) * tick
+	u.CPU = time.Duration(user+system) * Tick
 	if files, err := os.ReadDir(filepath.Join(dir, "fd")); err == nil {
 		u.Files = len(files)
 	}

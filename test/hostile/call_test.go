@@ -3,6 +3,7 @@ package hostile
 import (
 	"context"
 	"crypto/tls"
+	"encoding/binary"
 	"strings"
 	"testing"
 	"time"
@@ -160,15 +161,7 @@ func nested(depth int) []byte {
 		if len(b) > 60<<10 {
 			break
 		}
-		head := []byte{0x0a}
-		for n := len(b); ; n >>= 7 {
-			if n < 128 {
-				head = append(head, byte(n))
-				break
-			}
-			head = append(head, byte(n)|128)
-		}
-		b = append(head, b...)
+		b = append(binary.AppendUvarint([]byte{0x0a}, uint64(len(b))), b...)
 	}
 	return b
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"waypoint/client"
+	"waypoint/test/harness"
 )
 
 // What regular clients may rely on, whatever hostile clients do.
@@ -127,6 +128,6 @@ func (n *nodes) calm(t *testing.T, before usage) {
 			t.Errorf("after %s the nodes still use %+v, up from %+v", calmWithin, now, before)
 			return
 		}
-		pause(t.Context(), 100*time.Millisecond)
+		harness.Pause(t.Context(), 100*time.Millisecond)
 	}
 }

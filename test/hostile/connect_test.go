@@ -30,15 +30,7 @@ const idleConnections = 2000
 // complete it and send nothing more.
 func idle(t *testing.T, n *nodes) {
 	before := n.usage()
-	conns := make([]net.Conn, idleConnections)
-	each(64, len(conns), func(i int) {
-		conn, err := net.DialTimeout("tcp", n.Addrs[target], 10*time.Second)
-		if err != nil {
-			t.Errorf("connection %d: %v", i, err)
-			return
-		}
-		conns[i] = conn
-	})
+	conns := dialMany(t, n.Addrs[target], idleConnections)
 	defer closeAll(conns)
 	n.connectNew(t)
 	// The node keeps the newest 1,024 of them.
@@ -92,6 +84,18 @@ func each(atOnce, n int, do func(i int)) {
 	}
 	close(next)
 	all.Wait()
+}
+
+// dialMany opens that many TCP connections.
+func dialMany(t *testing.T, addr string, count int) []net.Conn {
+	conns := make([]net.Conn, count)
+	each(64, count, func(i int) {
+		var err error
+		if conns[i], err = net.DialTimeout("tcp", addr, 10*time.Second); err != nil {
+			t.Errorf("connection %d: %v", i, err)
+		}
+	})
+	return conns
 }
 
 func closeAll(conns []net.Conn) {

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 )
 
 // healthClients misuse the HTTPS port: connections that send nothing, oversized
@@ -20,16 +19,7 @@ func healthClients(t *testing.T, n *nodes) {
 		t.Errorf("%s accepts a header of 1 MiB", addr)
 	}
 
-	conns := make([]net.Conn, 500)
-	defer closeAll(conns)
-	each(64, len(conns), func(i int) {
-		conn, err := net.DialTimeout("tcp", addr, 10*time.Second)
-		if err != nil {
-			t.Errorf("connection %d: %v", i, err)
-			return
-		}
-		conns[i] = conn
-	})
+	defer closeAll(dialMany(t, addr, 500))
 	// The node keeps the newest 256 of them.
 	if now := n.usage(); now.Files > before.Files+256+moreFiles {
 		t.Errorf("the nodes have %d open files, up from %d", now.Files, before.Files)

@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc/metadata"
-
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
 	"waypoint/api/entrypointpb"
@@ -17,7 +15,6 @@ import (
 	"waypoint/client"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
-	"waypoint/protocol"
 	"waypoint/test/harness"
 	"waypoint/test/sessiontest"
 )
@@ -84,8 +81,7 @@ func (a *app) countLines(t *testing.T, n *nodes) int {
 // attachMany attaches instances to the first node, a hundred for each connection, and lets act use each stream.
 func (a *app) attachMany(t *testing.T, n *nodes, count int, act func(entrypointpb.Entrypoint_AttachClient) error) {
 	t.Helper()
-	ctx := metadata.AppendToOutgoingContext(t.Context(), protocol.HeaderAuthorization, "Bearer "+a.token,
-		protocol.HeaderRanges, protocol.EncodeRanges(protocol.Current()))
+	ctx := with(t.Context(), a.token)
 	each(8, count/100, func(int) {
 		api := entrypointpb.NewEntrypointClient(n.plain(t, n.Addrs[0]))
 		for range 100 {

@@ -6,11 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"runtime"
-	"runtime/pprof"
-	"syscall"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -34,10 +31,6 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	if err := raiseLimit(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
 	if dir := os.Getenv(nodesDir); dir != "" {
 		if err := runNodes(dir); err != nil {
 			fmt.Fprintln(os.Stderr, "nodes:", err)
@@ -46,19 +39,6 @@ func TestMain(m *testing.M) {
 		return
 	}
 	os.Exit(m.Run())
-}
-
-// raiseLimit lets this process open as many files as it may.
-func raiseLimit() error {
-	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return fmt.Errorf("read the limit of open files: %w", err)
-	}
-	limit.Cur = limit.Max
-	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return fmt.Errorf("raise the limit of open files: %w", err)
-	}
-	return nil
 }
 
 // greeting is the first line that the nodes write.
@@ -99,17 +79,8 @@ func serveUsage(hello greeting) error {
 	if err := out.Encode(hello); err != nil {
 		return err
 	}
-	for in := bufio.NewReader(os.Stdin); ; {
-		line, err := in.ReadString('\n')
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		if line == "goroutines\n" {
-			_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 1)
-		}
+	in := bufio.NewScanner(os.Stdin)
+	for in.Scan() {
 		runtime.GC()
 		var stats runtime.MemStats
 		runtime.ReadMemStats(&stats)
@@ -122,4 +93,5 @@ func serveUsage(hello greeting) error {
 			return err
 		}
 	}
+	return in.Err()
 }

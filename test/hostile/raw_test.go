@@ -91,11 +91,7 @@ func length(b []byte, n int) []byte {
 	if n < 127 {
 		return append(b, byte(n))
 	}
-	b = append(b, 127)
-	for n -= 127; n >= 128; n >>= 7 {
-		b = append(b, byte(n)|128)
-	}
-	return append(b, byte(n))
+	return binary.AppendUvarint(append(b, 127), uint64(n-127))
 }
 
 // call is the headers of a gRPC call.

@@ -52,7 +52,7 @@ func (n *nodes) watch() *regularClients {
 	h.all.Go(func() {
 		for ctx.Err() == nil {
 			h.noteMemory()
-			pause(ctx, time.Second)
+			harness.Pause(ctx, time.Second)
 		}
 	})
 	return h
@@ -63,13 +63,6 @@ func (h *regularClients) noteMemory() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.memory = max(h.memory, held)
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 func (h *regularClients) work(ctx context.Context, api configpb.ConfigClient, name string) {
@@ -84,7 +77,7 @@ func (h *regularClients) work(ctx context.Context, api configpb.ConfigClient, na
 			_, err := api.Get(ctx, &configpb.GetRequest{Scope: scope})
 			return err
 		})
-		pause(ctx, 200*time.Millisecond)
+		harness.Pause(ctx, 200*time.Millisecond)
 	}
 }
 
@@ -96,7 +89,7 @@ func (h *regularClients) deploy(ctx context.Context) {
 			_, err := harness.RecordDeployment(ctx, h.n.api.Conn(), ref)
 			return err
 		})
-		pause(ctx, time.Second)
+		harness.Pause(ctx, time.Second)
 	}
 }
 
@@ -165,7 +158,7 @@ func (n *nodes) machine() machine {
 	line, _, _ := strings.Cut(string(stat), "\n")
 	for i, field := range strings.Fields(line) {
 		ticks, _ := strconv.ParseUint(field, 10, 64)
-		if i >= 1 && i <= 8 { // what conns take is counted twice
+		if i >= 1 && i <= 8 { // what guests take is counted twice
 			m.all += ticks
 		}
 		if i == 4 || i == 5 {
@@ -173,13 +166,8 @@ func (n *nodes) machine() machine {
 		}
 	}
 	for _, pid := range []int{os.Getpid(), n.pid} {
-		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-		_, after, _ := strings.Cut(string(stat), ") ")
-		if fields := strings.Fields(after); len(fields) > 12 {
-			user, _ := strconv.ParseUint(fields[11], 10, 64)
-			system, _ := strconv.ParseUint(fields[12], 10, 64)
-			m.ours += user + system
-		}
+		used, _ := harness.UsageOf(pid)
+		m.ours += uint64(used.CPU / harness.Tick)
 	}
 	return m
 }

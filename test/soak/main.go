@@ -62,9 +62,7 @@ func run(ctx context.Context, seed uint64, duration time.Duration) (err error) {
 	c := harness.New(filepath.Join(root, "bin"), dir)
 	c.AnyPort = true
 	defer func() {
-		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
-		defer cancel()
-		err = errors.Join(err, c.Close(closing))
+		err = errors.Join(err, harness.Stop(c))
 		if err != nil && ctx.Err() == nil {
 			err = fmt.Errorf("%w\nthe nodes' logs are kept in %s", err, dir)
 			return

@@ -21,13 +21,8 @@ const (
 
 // each calls do again and again, after times that are drawn, until ctx ends.
 func (s *soak) each(ctx context.Context, least, most time.Duration, do func()) {
-	for {
-		select {
-		case <-time.After(s.between(least, most)):
-			do()
-		case <-ctx.Done():
-			return
-		}
+	for harness.Pause(ctx, s.between(least, most)) == nil {
+		do()
 	}
 }
 
@@ -154,14 +149,7 @@ func (s *soak) crash(ctx context.Context) {
 
 // sample watches what the steady entrypoints and the nodes use.
 func (s *soak) sample(ctx context.Context) {
-	tick := time.NewTicker(sampleEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for harness.Pause(ctx, sampleEvery) == nil {
 		for _, one := range s.steady {
 			select {
 			case <-one.instance.Ended():
@@ -180,14 +168,7 @@ func (s *soak) sample(ctx context.Context) {
 // progress prints the counters every minute.
 func (s *soak) progress(ctx context.Context) {
 	began := time.Now()
-	tick := time.NewTicker(time.Minute)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			fmt.Printf("%s: %s\n", time.Since(began).Round(time.Second), s.did())
-		case <-ctx.Done():
-			return
-		}
+	for harness.Pause(ctx, time.Minute) == nil {
+		fmt.Printf("%s: %s\n", time.Since(began).Round(time.Second), s.did())
 	}
 }

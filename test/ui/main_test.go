@@ -28,18 +28,7 @@ func TestMain(m *testing.M) { os.Exit(run(m)) }
 func run(m *testing.M) int {
 	dir := os.Getenv(binDir)
 	if dir == "" {
-		dir, err := os.MkdirTemp("", "waypoint-ui-")
-		code := 1
-		if err == nil {
-			defer os.RemoveAll(dir)
-			if err = harness.Build(dir); err == nil {
-				code, err = enter(dir)
-			}
-		}
-		if err != nil {
-			fmt.Fprintln(os.Stderr, err)
-		}
-		return code
+		return harness.Main(&dir, func() int { return enter(dir) })
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()

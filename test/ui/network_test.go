@@ -21,7 +21,7 @@ const (
 )
 
 // enter runs the tests in a network and with a DNS server of their own, and returns their exit code.
-func enter(dir string) (int, error) {
+func enter(dir string) int {
 	const script = `ip link set lo up && echo nameserver 127.0.0.1 >"$0/resolv.conf" && mount --bind "$0/resolv.conf" /etc/resolv.conf && "$@"`
 	cmd := exec.Command("unshare", append([]string{"--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", script, dir}, os.Args...)...)
 	cmd.Env = append(os.Environ(), binDir+"="+dir)
@@ -29,9 +29,10 @@ func enter(dir string) (int, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	err := cmd.Run()
 	if cmd.ProcessState.Exited() {
-		return cmd.ProcessState.ExitCode(), nil
+		return cmd.ProcessState.ExitCode()
 	}
-	return 1, err
+	fmt.Fprintln(os.Stderr, err)
+	return 1
 }
 
 // resolve answers questions for the name until the process ends.

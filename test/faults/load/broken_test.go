@@ -5,9 +5,7 @@ package load
 import (
 	"context"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"waypoint/api/configpb"
 	"waypoint/client"
@@ -24,32 +22,6 @@ func TestCheckerFindsRequestsThatAreDoneTwice(t *testing.T) {
 	checkDetects(t, "break_dedupe", 1, "was done more than once", repeatedRequest)
 }
 
-// startNodes runs some nodes of the binaries in a folder for the time of the test.
-func startNodes(t *testing.T, bin string, nodes int) *harness.Cluster {
-	t.Helper()
-	c := harness.New(bin, t.TempDir())
-	c.AnyPort = true
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		for _, n := range c.Nodes {
-			n.Signal(syscall.SIGCONT) // what a test has stopped and not continued
-		}
-		if err := c.Close(ctx); err != nil {
-			t.Error(err)
-		}
-		if t.Failed() {
-			for _, n := range c.Nodes {
-				t.Logf("the last lines of %s:\n%s", n.Name, n.LastLog(40))
-			}
-		}
-	})
-	if err := c.Start(t.Context(), nodes); err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
 // checkDetects runs a test case with the defect of a build tag and without it.
 func checkDetects(t *testing.T, tag string, nodes int, says string, situation func(*testing.T, *harness.Cluster) *check.Verdict) {
 	for _, broken := range []string{"", tag} {
@@ -58,7 +30,10 @@ func checkDetects(t *testing.T, tag string, nodes int, says string, situation fu
 			name = broken
 		}
 		t.Run(name, func(t *testing.T) {
-			v := situation(t, startNodes(t, buildWith(t, broken), nodes))
+			c := harness.ForTest(t, t.TempDir())
+			must(t, harness.BuildServer(c.Bin, broken))
+			must(t, c.Start(t.Context(), nodes))
+			v := situation(t, c)
 			t.Logf("%s", v)
 			switch err := v.Err(); {
 			case broken == "" && err != nil:
@@ -68,20 +43,6 @@ func checkDetects(t *testing.T, tag string, nodes int, says string, situation fu
 			}
 		})
 	}
-}
-
-// buildWith builds the server with a tag and returns the folder of the binary.
-func buildWith(t *testing.T, tag string) string {
-	t.Helper()
-	dir := t.TempDir()
-	var tags []string
-	if tag != "" {
-		tags = []string{tag}
-	}
-	if err := harness.BuildServer(dir, tags...); err != nil {
-		t.Fatal(err)
-	}
-	return dir
 }
 
 // repeatedRequest lets a client repeat a write under its request id after

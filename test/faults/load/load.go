@@ -9,8 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"waypoint/client"
 	"waypoint/errs"
 	"waypoint/test/faults/check"
+	"waypoint/test/harness"
 )
 
 // Workload is one way of using a cluster.
@@ -93,4 +95,22 @@ func each(ctx context.Context, rate float64, do func(ctx context.Context)) {
 		do(bounded)
 		cancel()
 	}
+}
+
+// runClients runs work for that many clients at once. Each has a connection of its own, and begins
+// with another node.
+func runClients(c *harness.Cluster, count int, work func(n int, conn *client.Client)) error {
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	for n := range count {
+		conn, err := c.Dial(n)
+		if err != nil {
+			return err
+		}
+		clients.Go(func() {
+			defer conn.Close()
+			work(n, conn)
+		})
+	}
+	return nil
 }

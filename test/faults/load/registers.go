@@ -2,7 +2,6 @@ package load
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -112,22 +111,10 @@ func makeProject(ctx context.Context, c *harness.Cluster, name string, apps ...s
 
 // Run lets all clients work until ctx ends.
 func (r *Registers) Run(ctx context.Context) error {
-	var clients sync.WaitGroup
-	var errs []error
-	for n := range r.Clients {
-		conn, err := r.cluster.Dial(n)
-		if err != nil {
-			errs = append(errs, err)
-			break
-		}
+	return runClients(r.cluster, r.Clients, func(n int, conn *client.Client) {
 		w := &registerClient{r: r, number: n, conn: conn, random: rand.New(rand.NewPCG(r.Seed, uint64(n)))}
-		clients.Go(func() {
-			defer conn.Close()
-			each(ctx, r.Rate, w.operate)
-		})
-	}
-	clients.Wait()
-	return errors.Join(errs...)
+		each(ctx, r.Rate, w.operate)
+	})
 }
 
 // Check reads every register once more, also those that were given up in the

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"waypoint/api/configpb"
 	"waypoint/client"
@@ -41,25 +40,13 @@ func (s *Set) Prepare(ctx context.Context) error { return makeProject(ctx, s.clu
 
 // Run lets all clients work until ctx ends.
 func (s *Set) Run(ctx context.Context) error {
-	var clients sync.WaitGroup
-	var errs []error
-	for n := range s.Clients {
-		conn, err := s.cluster.Dial(n)
-		if err != nil {
-			errs = append(errs, err)
-			break
-		}
-		clients.Go(func() {
-			defer conn.Close()
-			count := 0
-			each(ctx, s.Rate, func(ctx context.Context) {
-				count++
-				s.add(ctx, conn, n, fmt.Sprintf("S%d_%d", n, count))
-			})
+	return runClients(s.cluster, s.Clients, func(n int, conn *client.Client) {
+		count := 0
+		each(ctx, s.Rate, func(ctx context.Context) {
+			count++
+			s.add(ctx, conn, n, fmt.Sprintf("S%d_%d", n, count))
 		})
-	}
-	clients.Wait()
-	return errors.Join(errs...)
+	})
 }
 
 // add adds a name that must not be there: if it is, it was done twice.

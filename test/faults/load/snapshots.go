@@ -2,11 +2,9 @@ package load
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
-	"sync"
 
 	"waypoint/api/configpb"
 	"waypoint/client"
@@ -47,31 +45,19 @@ func (s *Snapshots) Prepare(ctx context.Context) error {
 
 // Run lets all clients work until ctx ends.
 func (s *Snapshots) Run(ctx context.Context) error {
-	var clients sync.WaitGroup
-	var errs []error
-	for n := range s.Clients {
-		conn, err := s.cluster.Dial(n)
-		if err != nil {
-			errs = append(errs, err)
-			break
-		}
+	return runClients(s.cluster, s.Clients, func(n int, conn *client.Client) {
 		random := rand.New(rand.NewPCG(s.Seed, uint64(n)))
-		clients.Go(func() {
-			defer conn.Close()
-			count := 0
-			each(ctx, s.Rate, func(ctx context.Context) {
-				count++
-				switch kind := random.IntN(10); {
-				case kind < 4:
-					s.change(ctx, conn, random, fmt.Sprintf("c%d-%d", n, count))
-				default:
-					s.read(ctx, conn, n, kind < 6)
-				}
-			})
+		count := 0
+		each(ctx, s.Rate, func(ctx context.Context) {
+			count++
+			switch kind := random.IntN(10); {
+			case kind < 4:
+				s.change(ctx, conn, random, fmt.Sprintf("c%d-%d", n, count))
+			default:
+				s.read(ctx, conn, n, kind < 6)
+			}
 		})
-	}
-	clients.Wait()
-	return errors.Join(errs...)
+	})
 }
 
 // change changes a pair. Half of the time the second half has a condition, which

@@ -45,7 +45,7 @@ func readsOfAStoppedLeader(t *testing.T, c *harness.Cluster) *check.Verdict {
 		for n := range 20 {
 			reads.Go(func() { b.get(ctx, 2+20*round+n, reader) })
 		}
-		pause(ctx, 200*time.Millisecond)
+		harness.Pause(ctx, 200*time.Millisecond)
 		c.Nodes[old].Signal(syscall.SIGCONT)
 		reads.Wait()
 		if err := harness.Until(ctx, 30*time.Second, func() error { return c.Voters(ctx, len(c.Nodes)) }); err != nil {
@@ -211,14 +211,4 @@ func awaitLeader(ctx context.Context, c *harness.Cluster) (leader *harness.Node,
 		return err
 	})
 	return leader, err
-}
-
-// pause lets the workloads work.
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }
