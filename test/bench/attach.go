@@ -1,13 +1,8 @@
 package main
 
 import (
-	"bufio"
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"os"
-	"os/exec"
 	"syscall"
 	"time"
 
@@ -56,29 +51,23 @@ func attachRound(ctx context.Context, c *harness.Cluster, instances int) (got at
 	if err != nil {
 		return got, err
 	}
-	if err := pause(ctx, settleAttached/4); err != nil {
+	if err := harness.Pause(ctx, settleAttached/4); err != nil {
 		return got, err
 	}
 	before, err := nodeUsages(c)
 	if err != nil {
 		return got, err
 	}
-	crowd, err := startCrowd(ctx, d)
-	if err != nil {
-		return got, err
-	}
-	defer func() { err = errors.Join(err, crowd.end()) }()
-	if err := crowd.join(instances); err != nil {
-		return got, err
-	}
-	if err := registered(ctx, c, d, instances); err != nil {
+	ctx, disconnect := context.WithCancel(ctx)
+	defer disconnect()
+	if _, err := startCrowd(ctx, c, d, instances); err != nil {
 		return got, err
 	}
 	busy, err := nodeUsages(c)
 	if err != nil {
 		return got, err
 	}
-	if err := pause(ctx, settleAttached); err != nil {
+	if err := harness.Pause(ctx, settleAttached); err != nil {
 		return got, err
 	}
 	after, err := nodeUsages(c)
@@ -141,60 +130,4 @@ func mayOpen(files uint64) error {
 		return fmt.Errorf("a process may open %d files and needs %d: raise it with \"ulimit -Hn %d\"", limit.Max, files, files)
 	}
 	return nil // Go raises the soft limit by itself
-}
-
-// crowdProcess is a running crowd.
-type crowdProcess struct {
-	cmd     *exec.Cmd
-	orders  io.WriteCloser
-	answers *bufio.Scanner
-}
-
-func startCrowd(ctx context.Context, d *harness.Deployment) (*crowdProcess, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	cmd := exec.CommandContext(ctx, self, crowdCommand)
-	cmd.Env, cmd.Stderr = d.Environ(), os.Stderr
-	p := &crowdProcess{cmd: cmd}
-	if p.orders, err = cmd.StdinPipe(); err != nil {
-		return nil, err
-	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	p.answers = bufio.NewScanner(out)
-	return p, cmd.Start()
-}
-
-// join attaches that many instances and returns when all are welcomed.
-func (p *crowdProcess) join(instances int) error {
-	var joined int
-	_, err := fmt.Sscanf(p.ask(fmt.Sprintf("join %d", instances)), "joined %d", &joined)
-	if err == nil && joined != instances {
-		err = fmt.Errorf("%d of %d instances joined", joined, instances)
-	}
-	return err
-}
-
-// wait returns when the first and the last instance got the value, by the
-// monotonic clock.
-func (p *crowdProcess) wait(value string) (first, last int64, err error) {
-	_, err = fmt.Sscanf(p.ask("wait "+value), "have "+value+" %d %d", &first, &last)
-	return first, last, err
-}
-
-// ask returns the answer to an order, empty if the crowd has ended.
-func (p *crowdProcess) ask(order string) string {
-	if _, err := fmt.Fprintln(p.orders, order); err != nil || !p.answers.Scan() {
-		return ""
-	}
-	return p.answers.Text()
-}
-
-// end disconnects every instance.
-func (p *crowdProcess) end() error {
-	return errors.Join(p.orders.Close(), p.cmd.Wait())
 }

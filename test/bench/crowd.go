@@ -1,24 +1,20 @@
 package main
 
 import (
-	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"runtime/debug"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"waypoint/api/entrypointpb"
+	"waypoint/test/harness"
 )
 
 const (
-	// crowdCommand makes this binary a crowd of simulated instances.
-	crowdCommand = "crowd"
-	// joining is how many of them attach at a time.
+	// joining is how many simulated instances attach at a time.
 	joining   = 128
 	joinLimit = time.Minute
 	pingEvery = 10 * time.Second
@@ -26,86 +22,43 @@ const (
 	roundVariable = "ROUND"
 )
 
-// crowd is instances of one deployment, each with a connection of its own. It
-// is a process of its own, so that its resources are counted separately, and takes
-// commands on standard input: "join N" adds N instances, "wait VALUE" waits until
-// all have a configuration with that value. It answers each with a line.
+// crowd is simulated instances of one deployment, each with a connection of its own.
 type crowd struct {
 	callers *callers
-	addrs   []string
-	lost    chan error
+	nodes   []*harness.Node
 
 	mu      sync.Mutex
 	members []*member
-	got     map[string]*arrival
-	changed chan struct{} // closed when got changes
+	got     map[string]arrival // by value
+	lost    error              // why the first connection ended
 }
 
-// arrival says how many instances have a value of the variable.
+// arrival says how many instances have a value of the variable, and when the last one got it.
 type arrival struct {
-	instances   int
-	first, last int64 // by the monotonic clock, nanoseconds
+	instances int
+	last      time.Time
 }
 
-// runCrowd takes its cluster and deployment from the environment, as an
-// entrypoint does.
-func runCrowd(ctx context.Context) error {
-	debug.SetGCPercent(400) // it is not what is measured
-	callers, err := newCallers(os.Getenv("WAYPOINT_SERVER_CA"), os.Getenv("WAYPOINT_ENTRYPOINT_TOKEN"))
-	if err != nil {
-		return err
-	}
-	c := &crowd{
-		callers: callers, addrs: strings.Split(os.Getenv("WAYPOINT_SERVER_ADDR"), ","),
-		lost: make(chan error, 1), got: map[string]*arrival{}, changed: make(chan struct{}),
-	}
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
+// startCrowd attaches instances and waits until all are registered. They stay until ctx ends.
+func startCrowd(ctx context.Context, cluster *harness.Cluster, d *harness.Deployment, count int) (*crowd, error) {
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // this process is not what is measured
+	c := &crowd{callers: newCallers(cluster.CA, d.Token), nodes: cluster.Nodes, got: map[string]arrival{}}
 	go c.ping(ctx)
-	orders := bufio.NewScanner(os.Stdin)
-	for orders.Scan() {
-		var count int
-		var value string
-		if _, err := fmt.Sscanf(orders.Text(), "join %d", &count); err == nil {
-			err = c.join(ctx, count)
-			if err != nil {
-				return err
-			}
-			fmt.Println("joined", count)
-			continue
-		}
-		if _, err := fmt.Sscanf(orders.Text(), "wait %s", &value); err != nil {
-			return fmt.Errorf("order %q is unknown", orders.Text())
-		}
-		at, err := c.wait(ctx, value)
-		if err != nil {
-			return err
-		}
-		fmt.Println("have", value, at.first, at.last)
+	err := c.join(ctx, count)
+	for _, m := range c.members {
+		context.AfterFunc(ctx, func() { m.conn.Close() })
 	}
-	return orders.Err()
+	if err != nil {
+		return nil, err
+	}
+	return c, registered(ctx, cluster, d, count)
 }
 
 // join adds instances, the i-th on the i-th node.
 func (c *crowd) join(ctx context.Context, count int) error {
 	ctx, cancel := context.WithTimeout(ctx, joinLimit)
 	defer cancel()
-	var next atomic.Int64
-	var group sync.WaitGroup
-	failed := make(chan error, joining)
-	for range joining {
-		group.Go(func() {
-			for i := next.Add(1) - 1; i < int64(count); i = next.Add(1) - 1 {
-				if err := c.add(ctx, c.addrs[i%int64(len(c.addrs))]); err != nil {
-					failed <- err
-					return
-				}
-			}
-		})
-	}
-	group.Wait()
-	close(failed)
-	return <-failed
+	return parallel(joining, count, func(i int) error { return c.add(ctx, c.nodes[i%len(c.nodes)].Addr) })
 }
 
 func (c *crowd) add(ctx context.Context, addr string) error {
@@ -118,72 +71,36 @@ func (c *crowd) add(ctx context.Context, addr string) error {
 	c.mu.Unlock()
 	go func() {
 		err := m.receive()
-		select {
-		case c.lost <- fmt.Errorf("instance on %s: %w", addr, err):
-		default: // the first is enough
-		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.lost = cmp.Or(c.lost, fmt.Errorf("instance on %s: %w", addr, err))
 	}()
 	return nil
 }
 
 // take counts a configuration.
 func (c *crowd) take(down *entrypointpb.Down) {
-	if down.GetConfig() == nil {
-		return
-	}
-	now, err := monotonic()
-	if err != nil {
-		return // there is always that clock on Linux
-	}
 	for _, v := range down.GetConfig().GetVariables() {
 		if v.GetName() == roundVariable {
-			c.count(v.GetValue(), now)
+			c.mu.Lock()
+			c.got[v.GetValue()] = arrival{c.got[v.GetValue()].instances + 1, time.Now()}
+			c.mu.Unlock()
 		}
 	}
 }
 
-func (c *crowd) count(value string, now int64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	at := c.got[value]
-	if at == nil {
-		at = &arrival{first: now}
-		c.got[value] = at
-	}
-	at.instances++
-	at.last = max(at.last, now)
-	if at.instances >= len(c.members) {
-		close(c.changed)
-		c.changed = make(chan struct{})
-	}
-}
-
-// wait returns when all instances have the value.
-func (c *crowd) wait(ctx context.Context, value string) (arrival, error) {
-	ctx, cancel := context.WithTimeout(ctx, joinLimit)
-	defer cancel()
-	for {
+// wait waits until the value has come once for each instance, and returns when the last one got it.
+func (c *crowd) wait(ctx context.Context, value string) (time.Time, error) {
+	var got arrival
+	err := harness.Until(ctx, joinLimit, func() error {
 		c.mu.Lock()
-		var at arrival
-		if got := c.got[value]; got != nil {
-			at = *got
+		defer c.mu.Unlock()
+		if got = c.got[value]; got.instances != len(c.members) {
+			return errors.Join(fmt.Errorf("%d instances got value %s %d times", len(c.members), value, got.instances), c.lost)
 		}
-		members, changed := len(c.members), c.changed
-		c.mu.Unlock()
-		if at.instances == members {
-			return at, nil
-		}
-		if at.instances > members {
-			return at, fmt.Errorf("%d instances had value %s %d times", members, value, at.instances)
-		}
-		select {
-		case <-changed:
-		case err := <-c.lost:
-			return at, err
-		case <-ctx.Done():
-			return at, errors.Join(fmt.Errorf("%d of %d instances have value %s", at.instances, members, value), ctx.Err())
-		}
-	}
+		return c.lost
+	})
+	return got.last, err
 }
 
 // ping makes every instance ping, spread over the time.

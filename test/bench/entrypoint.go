@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"waypoint/test/harness"
@@ -94,7 +93,7 @@ func footprint(ctx context.Context, c *harness.Cluster, d *harness.Deployment) (
 
 // usages reads what every instance uses, after a while.
 func usages(ctx context.Context, instances []*harness.Instance, after time.Duration) ([]harness.Usage, error) {
-	if err := pause(ctx, after); err != nil {
+	if err := harness.Pause(ctx, after); err != nil {
 		return nil, err
 	}
 	var all []harness.Usage
@@ -108,45 +107,25 @@ func usages(ctx context.Context, instances []*harness.Instance, after time.Durat
 	return all, nil
 }
 
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // runSessions runs the exec sessions in every instance, in all of them at once.
 func runSessions(ctx context.Context, c *harness.Cluster) error {
 	list, err := c.Instances(ctx)
 	if err != nil {
 		return err
 	}
-	var group sync.WaitGroup
-	failed := make(chan error, len(list))
-	for _, i := range list {
-		group.Go(func() {
-			for n := range execSessions {
-				want := fmt.Sprintf("session %d\n", n)
-				out, err := c.Run(ctx, "exec", "-instance="+i.GetId(), "--", "printf", want)
-				if err == nil && out != want {
-					err = fmt.Errorf("exec printed %q, want %q", out, want)
-				}
-				if err != nil {
-					failed <- err
-					return
-				}
+	return parallel(len(list), len(list), func(i int) error {
+		for n := range execSessions {
+			want := fmt.Sprintf("session %d\n", n)
+			out, err := c.Run(ctx, "exec", "-instance="+list[i].GetId(), "--", "printf", want)
+			if err != nil {
+				return err
 			}
-		})
-	}
-	group.Wait()
-	close(failed)
-	var errs []error
-	for err := range failed {
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
+			if out != want {
+				return fmt.Errorf("exec printed %q, want %q", out, want)
+			}
+		}
+		return nil
+	})
 }
 
 // need fails early with what to do when a program is missing.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
-	"time"
+	"path/filepath"
 
 	"waypoint/test/harness"
 )
@@ -12,19 +12,27 @@ import (
 // fresh measures on three new nodes, started with further flags, and stops them.
 // The shared ones are idle meanwhile.
 func fresh(ctx context.Context, shared *harness.Cluster, name string, measure func(*harness.Cluster) ([]row, error), flags ...string) (rows []row, err error) {
-	dir, err := os.MkdirTemp(shared.Dir, name)
+	c, err := startCluster(ctx, shared.Bin, shared.Dir, name, flags...)
 	if err != nil {
 		return nil, err
 	}
-	c := harness.New(shared.Bin, dir)
-	c.AnyPort, c.NodeArgs = true, func(int) []string { return flags }
-	defer func() {
-		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
-		defer cancel()
-		err = errors.Join(err, c.Close(closing))
-	}()
-	if err := c.Start(ctx, 3); err != nil {
+	defer func() { err = errors.Join(err, harness.Stop(c)) }()
+	return measure(c)
+}
+
+// startCluster starts three nodes of the binaries in bin, in a new folder below dir.
+func startCluster(ctx context.Context, bin, dir, name string, flags ...string) (*harness.Cluster, error) {
+	bin, err := filepath.Abs(bin)
+	if err != nil {
 		return nil, err
 	}
-	return measure(c)
+	if dir, err = os.MkdirTemp(dir, name); err != nil {
+		return nil, err
+	}
+	c := harness.New(bin, dir)
+	c.AnyPort, c.NodeArgs = true, func(int) []string { return flags }
+	if err := c.Start(ctx, 3); err != nil {
+		return nil, errors.Join(err, harness.Stop(c))
+	}
+	return c, nil
 }

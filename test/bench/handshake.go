@@ -7,7 +7,6 @@ import (
 	"io"
 	"os/exec"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"waypoint/test/harness"
@@ -45,10 +44,6 @@ func serveTLS(addr, data string) error {
 // handshakeCost returns a server's CPU time for one bare TLS handshake, with as many
 // clients at a time as a crowd has.
 func handshakeCost(ctx context.Context, c *harness.Cluster) (time.Duration, error) {
-	callers, err := newCallers(c.CA, "")
-	if err != nil {
-		return 0, err
-	}
 	addrs, err := freeAddrs(1)
 	if err != nil {
 		return 0, err
@@ -59,22 +54,14 @@ func handshakeCost(ctx context.Context, c *harness.Cluster) (time.Duration, erro
 		return 0, err
 	}
 	defer stop()
-	dialer := tls.Dialer{Config: callers.tls}
-	var clients sync.WaitGroup
-	failed := make([]error, joining)
-	for i := range joining {
-		clients.Go(func() {
-			for range handshakesEach {
-				conn, err := dialer.DialContext(ctx, "tcp", addrs[0])
-				if err != nil {
-					failed[i] = err
-					return
-				}
-				conn.Close()
-			}
-		})
-	}
-	clients.Wait()
+	dialer := tls.Dialer{Config: pinnedTLS(c.CA)}
+	failed := parallel(joining, joining*handshakesEach, func(int) error {
+		conn, err := dialer.DialContext(ctx, "tcp", addrs[0])
+		if err == nil {
+			conn.Close()
+		}
+		return err
+	})
 	used, err := harness.UsageOf(server.Process.Pid)
-	return used.CPU / (joining * handshakesEach), errors.Join(append(failed, err)...)
+	return used.CPU / (joining * handshakesEach), errors.Join(failed, err)
 }

@@ -25,7 +25,7 @@ func (o options) measureIdle(ctx context.Context, shared *harness.Cluster) ([]ro
 		defer peer.stop()
 		var ours, theirs idleUsage
 		for range 1 + rounds {
-			if err := errors.Join(pause(ctx, idleRound), ours.sample(ctx, own{c}), theirs.sample(ctx, peer)); err != nil {
+			if err := errors.Join(harness.Pause(ctx, idleRound), ours.sample(ctx, own{c}), theirs.sample(ctx, peer)); err != nil {
 				return nil, err
 			}
 		}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -9,8 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -87,24 +84,11 @@ func runJobs(ctx context.Context, c *harness.Cluster, count int) (took time.Dura
 }
 
 func submit(ctx context.Context, conns []*client.Client, list []string) error {
-	var next atomic.Int64
-	var group sync.WaitGroup
-	failed := make(chan error, submitters)
-	for n := range submitters {
-		group.Go(func() {
-			api := jobpb.NewJobServiceClient(conns[n%len(conns)].Conn())
-			for i := next.Add(1) - 1; i < int64(len(list)); i = next.Add(1) - 1 {
-				_, err := api.Submit(ctx, &jobpb.SubmitRequest{Id: list[i], Spec: &jobpb.Spec{Operation: jobpb.Operation_OPERATION_NOOP}})
-				if err != nil {
-					failed <- err
-					return
-				}
-			}
-		})
-	}
-	group.Wait()
-	close(failed)
-	return <-failed
+	return parallel(submitters, len(list), func(i int) error {
+		api := jobpb.NewJobServiceClient(conns[i%len(conns)].Conn())
+		_, err := api.Submit(ctx, &jobpb.SubmitRequest{Id: list[i], Spec: &jobpb.Spec{Operation: jobpb.Operation_OPERATION_NOOP}})
+		return err
+	})
 }
 
 // noneLeft waits until no job is queued or runs.
@@ -196,18 +180,12 @@ func (r *runners) begun() (map[string]int, error) {
 	pattern := regexp.MustCompile(`job assigned: job=(\w+)`)
 	begun := map[string]int{}
 	for _, path := range r.logs {
-		file, err := os.Open(path)
+		text, err := os.ReadFile(path)
 		if err != nil {
 			return nil, err
 		}
-		lines := bufio.NewScanner(file)
-		for lines.Scan() {
-			if found := pattern.FindStringSubmatch(lines.Text()); found != nil {
-				begun[found[1]]++
-			}
-		}
-		if err := errors.Join(lines.Err(), file.Close()); err != nil {
-			return nil, err
+		for _, found := range pattern.FindAllSubmatch(text, -1) {
+			begun[string(found[1])]++
 		}
 	}
 	return begun, nil

@@ -91,13 +91,7 @@ func (l load) dial(ctx context.Context, c *harness.Cluster) (loader, error) {
 		}
 		clients = append(clients, conn)
 	}
-	var group sync.WaitGroup
-	failed := make([]error, len(clients))
-	for i, conn := range clients {
-		group.Go(func() { failed[i] = put(ctx, conn, i) })
-	}
-	group.Wait()
-	return clients, errors.Join(failed...)
+	return clients, parallel(len(clients), len(clients), func(i int) error { return put(ctx, clients[i], i) })
 }
 
 func variable(i int) string { return fmt.Sprintf("CLIENT_%d", i) }

@@ -23,10 +23,8 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"syscall"
-	"time"
 
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
@@ -93,9 +91,6 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	work := func() error { return o.run(ctx, flag.Args()) }
-	if len(os.Args) > 1 && os.Args[1] == crowdCommand {
-		work = func() error { return runCrowd(ctx) }
-	}
 	if len(os.Args) > 1 && os.Args[1] == fillCommand {
 		work = func() error { return fill(os.Args[2:]) }
 	}
@@ -127,21 +122,11 @@ func (o options) run(ctx context.Context, names []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	bin, err := filepath.Abs(o.bin)
+	c, err := startCluster(ctx, o.bin, dir, "shared")
 	if err != nil {
 		return err
 	}
-	c := harness.New(bin, dir)
-	c.AnyPort = true
-	defer func() {
-		// The caller's context may have ended; the nodes must end all the same.
-		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
-		defer cancel()
-		err = errors.Join(err, c.Close(closing))
-	}()
-	if err := c.Start(ctx, 3); err != nil {
-		return err
-	}
+	defer func() { err = errors.Join(err, harness.Stop(c)) }()
 	var rows []row
 	for _, b := range chosen {
 		fmt.Fprintf(os.Stderr, "measuring %s ...\n", b.name)

@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"os"
 	"path/filepath"
-	"time"
 
 	"waypoint/test/harness"
 )
@@ -20,20 +18,11 @@ func (o options) startPeer(ctx context.Context, dir string) (peer, error) {
 	if o.against == "" {
 		return startEtcd(ctx, dir, filepath.Join("bin", "tools", "etcdload"))
 	}
-	bin, err := filepath.Abs(o.against)
+	c, err := startCluster(ctx, o.against, dir, "other")
 	if err != nil {
 		return nil, err
 	}
-	if dir, err = os.MkdirTemp(dir, "other-"); err != nil {
-		return nil, err
-	}
-	c := harness.New(bin, dir)
-	c.AnyPort = true
 	b := otherBuild{own{c}}
-	if err := c.Start(ctx, 3); err != nil {
-		b.stop()
-		return nil, err
-	}
 	if _, err := c.Run(ctx, "project", "apply", benchProject); err != nil {
 		b.stop()
 		return nil, err
@@ -91,7 +80,5 @@ type otherBuild struct{ own }
 func (otherBuild) name() string { return "other build" }
 
 func (b otherBuild) stop() {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	_ = b.Close(ctx) // nodes that do not end by themselves are killed
+	_ = harness.Stop(b.Cluster) // nodes that do not end by themselves are killed
 }
