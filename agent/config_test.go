@@ -10,13 +10,12 @@ import (
 
 	"waypoint/archiver"
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 func TestNothingIsMadeWhereTheNodeCouldNotListen(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer taken.Close()
 	addr, dir := taken.Addr().String(), filepath.Join(t.TempDir(), "n1")
 	for flag, cfg := range map[string]Config{
@@ -41,12 +40,8 @@ func TestNothingIsMadeWhereTheNodeCouldNotListen(t *testing.T) {
 	if err := free.checkFirstStart(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "node.json"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.MkdirAll(dir, 0o700))
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "node.json"), nil, 0o600))
 	if err := (Config{DataDir: dir, Addr: addr, Bootstrap: true}).checkFirstStart(t.Context()); err != nil {
 		t.Errorf("of a folder that is not empty: %v", err)
 	}

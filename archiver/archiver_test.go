@@ -17,6 +17,7 @@ import (
 	"waypoint/errs"
 	"waypoint/state"
 	"waypoint/state/archive"
+	"waypoint/test/must"
 	"waypoint/version"
 )
 
@@ -69,9 +70,7 @@ func (n *node) run(d time.Duration) (completed time.Time, problem string) {
 func (n *node) has(want ...string) {
 	n.t.Helper()
 	entries, err := os.ReadDir(n.Dir)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	must.NoError(n.t, err)
 	var names []string
 	for _, e := range entries {
 		names = append(names, e.Name())
@@ -88,14 +87,10 @@ func (n *node) has(want ...string) {
 func (n *node) restorable(path string) {
 	n.t.Helper()
 	file, err := os.Open(path)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	must.NoError(n.t, err)
 	defer file.Close()
 	info, err := file.Stat()
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	must.NoError(n.t, err)
 	a, err := archive.Open(file, info.Size())
 	if err == nil {
 		_, err = a.Load(version.Build())
@@ -115,9 +110,7 @@ func TestNewestArchivesOfTheNodeAreKept(t *testing.T) {
 		n.has(at("0200"), at("0300"), at("0400"))
 		others := []string{"notes", "waypoint-cluster-19991231T000000Z-n2.snapshot", "waypoint-other-19991231T000000Z-n1.snapshot"}
 		for _, name := range append(others, "."+at("0430")+".123.tmp") { // the last one is of a node that was killed
-			if err := os.WriteFile(filepath.Join(n.Dir, name), nil, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, os.WriteFile(filepath.Join(n.Dir, name), nil, 0o600))
 		}
 
 		n.run(10 * time.Minute) // a restart
@@ -212,9 +205,7 @@ func TestCommandGetsEachArchiveUntilItSucceeds(t *testing.T) {
 	calls := filepath.Join(t.TempDir(), "calls")
 	program := filepath.Join(t.TempDir(), "send")
 	script := "#!/bin/sh\necho \"$1\" \"$WAYPOINT_ARCHIVE\" >>" + calls + "\n[ \"$(wc -l <" + calls + ")\" -gt 1 ]\n"
-	if err := os.WriteFile(program, []byte(script), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(program, []byte(script), 0o700))
 	var log strings.Builder
 	n.Logger = hclog.New(&hclog.LoggerOptions{Output: &log})
 	n.Command = program

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"waypoint/test/must"
 )
 
 func TestArchivesDoNotFillTheDisk(t *testing.T) {
@@ -16,13 +18,9 @@ func TestArchivesDoNotFillTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
 		mount := func(flags uintptr, options string) {
-			if err := syscall.Mount("tmpfs", n.Dir, "tmpfs", flags, options); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, syscall.Mount("tmpfs", n.Dir, "tmpfs", flags, options))
 		}
-		if err := os.Mkdir(n.Dir, 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.Mkdir(n.Dir, 0o700))
 		mount(0, "size=1g")
 		defer syscall.Unmount(n.Dir, 0)
 		n.run(time.Minute)

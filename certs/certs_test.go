@@ -30,6 +30,7 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
 	"waypoint/state"
+	"waypoint/test/must"
 )
 
 const limit = 30 * time.Second
@@ -67,9 +68,7 @@ func pebble(t *testing.T, port int) *httptest.Server {
 // resolver is a DNS server that finds every host on loopback.
 func resolver(t *testing.T) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	server := &dns.Server{Listener: listener, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, question *dns.Msg) {
 		answer := new(dns.Msg).SetReply(question)
 		if q := question.Question[0]; q.Qtype == dns.TypeA {
@@ -88,9 +87,7 @@ func TestHostsGetCertificates(t *testing.T) {
 	port, client := site(t, f.Store)
 	server := pebble(t, port)
 	account, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	task := certs.New(certs.Config{
 		Store: f.Store, Sealer: f.Keyring, Account: func() (crypto.Signer, error) { return account, nil },
 		Site: client, ACME: server.Client(), Now: time.Now, Logger: hclog.NewNullLogger(),
@@ -115,13 +112,9 @@ func TestHostsGetCertificates(t *testing.T) {
 		t.Fatalf("the order has failed: %s", got.GetError())
 	}
 	key, err := f.Keyring.Open(got.GetSealedKey(), state.CertificateAAD("shop.test"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	pair, err := tls.X509KeyPair(got.GetChain(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if err := pair.Leaf.VerifyHostname("shop.test"); err != nil {
 		t.Error(err)
 	}

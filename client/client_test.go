@@ -13,6 +13,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/protocol"
+	"waypoint/test/must"
 	"waypoint/test/testcert"
 )
 
@@ -72,7 +73,7 @@ func TestConfigDialIsUsed(t *testing.T) {
 			return dial(ctx, n.addr)
 		}})
 	_, err := call(t.Context(), c)
-	check(t, err)
+	must.NoError(t, err)
 }
 
 func TestUnaryMovesToTheNextNodeUnderTheSameRequestID(t *testing.T) {
@@ -85,7 +86,7 @@ func TestUnaryMovesToTheNextNodeUnderTheSameRequestID(t *testing.T) {
 		a.answer = func(context.Context, string) error { return errs.New(errs.Unavailable, "no leader") }
 	})
 	got, err := call(t.Context(), c)
-	check(t, err)
+	must.NoError(t, err)
 	if got != b.addr || c.Current() != b.addr {
 		t.Fatalf("done by %s, current %s, want %s", got, c.Current(), b.addr)
 	}
@@ -122,7 +123,7 @@ func TestClientLeavesAKilledNode(t *testing.T) {
 	}()
 	<-entered
 	a.kill()
-	check(t, <-done)
+	must.NoError(t, <-done)
 	if c.Current() != b.addr {
 		t.Fatalf("current is %s", c.Current())
 	}
@@ -152,7 +153,7 @@ func TestUnknownOutcomeIsRetriedOnAnotherNode(t *testing.T) {
 		a.answer = func(context.Context, string) error { return errs.New(errs.OutcomeUnknown, "no answer yet") }
 	})
 	_, err := call(t.Context(), c)
-	check(t, err)
+	must.NoError(t, err)
 	if a.calls() != 1 || b.calls() != 1 || a.header(0, protocol.HeaderRequestID) != b.header(0, protocol.HeaderRequestID) {
 		t.Errorf("%d and %d calls, ids %s and %s", a.calls(), b.calls(),
 			a.header(0, protocol.HeaderRequestID), b.header(0, protocol.HeaderRequestID))
@@ -171,7 +172,7 @@ func TestOutcomeIsUnknownWhenTheCallWasLost(t *testing.T) {
 	n := startNode(t, ca.Issue(t, "server.c1"))
 	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.Pin()})
 	_, err := call(t.Context(), c)
-	check(t, err)
+	must.NoError(t, err)
 	c.tuning.try, c.tuning.unary = 50*time.Millisecond, 2*time.Second
 	n.set(func() {
 		n.answer = func(ctx context.Context, _ string) error { <-ctx.Done(); return ctx.Err() }
@@ -241,7 +242,7 @@ func TestSilentAddressDelaysButDoesNotBlock(t *testing.T) {
 	c.tuning.stagger = 10 * time.Millisecond
 	c.tuning.connect, c.tuning.unary = time.Hour, 30*time.Second // it does not wait for them
 	got, err := call(t.Context(), c)
-	check(t, err)
+	must.NoError(t, err)
 	if got != n.addr {
 		t.Fatalf("answered by %s", got)
 	}
@@ -261,9 +262,9 @@ func TestCarriesTheHighestIndexOfTheNewestEpoch(t *testing.T) {
 	for i, s := range steps {
 		n.set(func() { n.epoch, n.index = s.epoch, s.index })
 		_, err := call(t.Context(), c)
-		check(t, err)
+		must.NoError(t, err)
 		_, err = call(WithStale(t.Context()), c)
-		check(t, err)
+		must.NoError(t, err)
 		if got := n.header(2*i+1, protocol.HeaderIndex); got != s.want {
 			t.Errorf("step %d: sent %q, want %q", i, got, s.want)
 		}
@@ -279,17 +280,17 @@ func TestRequestIDsUseTheServersClock(t *testing.T) {
 	n.clock = func() time.Time { return time.Now().Add(48 * time.Hour) }
 	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.Pin()})
 	_, err := call(t.Context(), c)
-	check(t, err)
+	must.NoError(t, err)
 	// The first id may be of our own clock; the server accepts or refuses it.
 	_, err = call(t.Context(), c)
-	check(t, err)
+	must.NoError(t, err)
 	born, err := ids.Time(n.header(1, protocol.HeaderRequestID))
-	check(t, err)
+	must.NoError(t, err)
 	if off := n.clock().Sub(born); off > time.Minute || off < -time.Minute {
 		t.Fatalf("id is %s off", off)
 	}
 	_, err = call(WithRequestID(t.Context(), "01ARZ3NDEKTSV4RRFFQ69G5FAV"), c)
-	check(t, err)
+	must.NoError(t, err)
 	if got := n.header(2, protocol.HeaderRequestID); got != "01ARZ3NDEKTSV4RRFFQ69G5FAV" {
 		t.Fatalf("own id became %s", got)
 	}
@@ -307,10 +308,10 @@ func TestCallRefusedForOurClockIsRepeated(t *testing.T) {
 	}
 	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.Pin()})
 	_, err := call(t.Context(), c)
-	check(t, err)
+	must.NoError(t, err)
 	c.observed.time = time.Now() // the servers' time jumps
 	_, err = call(t.Context(), c)
-	check(t, err)
+	must.NoError(t, err)
 }
 
 func TestBrokenStreamIsUnavailableAndReopensElsewhere(t *testing.T) {
@@ -330,9 +331,9 @@ func TestBrokenStreamIsUnavailableAndReopensElsewhere(t *testing.T) {
 	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.Pin()})
 	open := func() (logspb.Logs_StreamClient, string) {
 		s, err := logspb.NewLogsClient(c.Conn()).Stream(t.Context(), &logspb.StreamRequest{})
-		check(t, err)
+		must.NoError(t, err)
 		first, err := s.Recv()
-		check(t, err)
+		must.NoError(t, err)
 		return s, first.GetNotice()
 	}
 	s, at := open()
@@ -363,7 +364,7 @@ func TestAvoidLeavesOpenStreamsAlone(t *testing.T) {
 	c := newClient(t, Config{Addrs: []string{a.addr, b.addr}, CA: ca.Pin()})
 	sticky := Sticky(t.Context())
 	s, err := logspb.NewLogsClient(c.Conn()).Stream(sticky, &logspb.StreamRequest{})
-	check(t, err)
+	must.NoError(t, err)
 	if got := NodeOf(sticky); got != a.addr {
 		t.Fatal(got)
 	}
@@ -372,7 +373,7 @@ func TestAvoidLeavesOpenStreamsAlone(t *testing.T) {
 		t.Fatal(got, err)
 	}
 	beside, err := logspb.NewLogsClient(c.Conn()).Stream(sticky, &logspb.StreamRequest{})
-	check(t, err)
+	must.NoError(t, err)
 	close(more)
 	if got, err := beside.Recv(); err != nil || got.GetNotice() != "still here" {
 		t.Fatal(got, err)
@@ -403,7 +404,7 @@ func TestLearnsMembersAndReturnsWhenANodeComesBack(t *testing.T) {
 	c := newClient(t, Config{Addrs: []string{a.addr}, CA: ca.Pin(), Token: "t", Spread: true})
 	c.tuning.refresh = time.Millisecond
 	_, err := call(t.Context(), c)
-	check(t, err)
+	must.NoError(t, err)
 	wait.For(t, 10*time.Second, "the first look at the members", func() bool { return c.Current() == a.addr })
 	a.set(func() { a.servers = []string{a.addr, b.addr} })
 	// One of two servers is new: half of the clients move, so this one may
@@ -422,7 +423,7 @@ func TestMembersComeWithTheFirstAnswer(t *testing.T) {
 	a.set(func() { a.servers = []string{a.addr, b.addr} })
 	c := newClient(t, Config{Addrs: []string{a.addr}, CA: ca.Pin(), Token: "t"})
 	_, err := call(t.Context(), c)
-	check(t, err)
+	must.NoError(t, err)
 	wait.For(t, 10*time.Second, "the members to be known", func() bool { return c.endpoints.count() == 2 })
 	a.set(func() {
 		if a.gets != 1 {
@@ -445,10 +446,10 @@ func TestCloseEndsCallsAndStreams(t *testing.T) {
 	}
 	c := newClient(t, Config{Addrs: []string{n.addr}, CA: ca.Pin()})
 	s, err := logspb.NewLogsClient(c.Conn()).Stream(t.Context(), &logspb.StreamRequest{})
-	check(t, err)
+	must.NoError(t, err)
 	_, err = s.Recv()
-	check(t, err)
-	check(t, c.Close())
+	must.NoError(t, err)
+	must.NoError(t, c.Close())
 	if _, err := s.Recv(); err == nil {
 		t.Fatal("the stream outlived its client")
 	}
@@ -470,7 +471,7 @@ func TestCanceledCallReturnsAtOnce(t *testing.T) {
 func listen(t *testing.T) net.Listener {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
+	must.NoError(t, err)
 	t.Cleanup(func() { lis.Close() })
 	return lis
 }
@@ -479,7 +480,7 @@ func listen(t *testing.T) net.Listener {
 func unusedAddr(t *testing.T) string {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
+	must.NoError(t, err)
 	defer lis.Close()
 	return lis.Addr().String()
 }

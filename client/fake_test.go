@@ -19,6 +19,7 @@ import (
 	"waypoint/api/versionpb"
 	"waypoint/errs"
 	"waypoint/protocol"
+	"waypoint/test/must"
 )
 
 // node is a real gRPC server over TLS with just enough of a node's services.
@@ -54,7 +55,7 @@ func startNode(t *testing.T, cert tls.Certificate) *node {
 func (n *node) serve(t *testing.T, cert tls.Certificate, addr string) {
 	t.Helper()
 	lis, err := net.Listen("tcp", addr)
-	check(t, err)
+	must.NoError(t, err)
 	n.addr = lis.Addr().String()
 	n.server = grpc.NewServer(
 		grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS13})),
@@ -141,9 +142,9 @@ func (n *node) calls() int {
 func newClient(t *testing.T, cfg Config) *Client {
 	t.Helper()
 	c, err := New(cfg)
-	check(t, err)
+	must.NoError(t, err)
 	c.tuning.stagger = time.Minute // the first address is used, however slow the machine is
-	t.Cleanup(func() { check(t, c.Close()) })
+	t.Cleanup(func() { must.NoError(t, c.Close()) })
 	return c
 }
 
@@ -151,11 +152,4 @@ func newClient(t *testing.T, cfg Config) *Client {
 func call(ctx context.Context, c *Client) (string, error) {
 	reply, err := clusterpb.NewClusterClient(c.Conn()).CreateJoinToken(ctx, &clusterpb.CreateJoinTokenRequest{})
 	return reply.GetText(), err
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

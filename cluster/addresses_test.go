@@ -8,6 +8,7 @@ import (
 
 	"waypoint/cluster/gossip"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // TestAllNodesMove gives all nodes new addresses while they are off.
@@ -65,9 +66,7 @@ func TestAllNodesMove(t *testing.T) {
 func freePort(t *testing.T) int {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer listener.Close()
 	return listener.Addr().(*net.TCPAddr).Port
 }

@@ -26,6 +26,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/state"
+	"waypoint/test/must"
 )
 
 // replaceAuthority asks for a new certificate authority.
@@ -35,9 +36,7 @@ func (m *member) replaceAuthority() {
 		RequestId: ids.New(), TokenId: commandpb.NodeTokenID(m.Self.GetId()),
 		Kind: &commandpb.Command_AuthorityReplace{AuthorityReplace: &commandpb.AuthorityReplace{}},
 	})
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	must.NoError(m.t, err)
 }
 
 // usesAnother waits until the node uses and trusts only a CA with another fingerprint.
@@ -70,9 +69,7 @@ func (m *member) stolen() *pki.Identity {
 	m.t.Helper()
 	cert := m.Identity.Certificate()
 	id, err := pki.NewIdentity(m.Identity.ClusterID, m.Self.GetId(), cert.Certificate, m.Identity.Trusted(), cert.PrivateKey.(*ecdsa.PrivateKey))
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	must.NoError(m.t, err)
 	return id
 }
 
@@ -80,17 +77,11 @@ func (m *member) stolen() *pki.Identity {
 func forge(t *testing.T, ca *pki.CA, victim *member) *pki.Identity {
 	t.Helper()
 	key, err := pki.NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	certs, err := ca.Sign(&key.PublicKey, victim.Identity.ClusterID, victim.Self.GetId(), pki.Serial([]byte("forged")), time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	forged, err := pki.NewIdentity(victim.Identity.ClusterID, victim.Self.GetId(), certs, [][]byte{ca.DER}, key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return forged
 }
 
@@ -98,9 +89,7 @@ func forge(t *testing.T, ca *pki.CA, victim *member) *pki.Identity {
 func (m *member) callAs(id *pki.Identity) error {
 	m.t.Helper()
 	cc, err := grpc.NewClient("passthrough:///"+m.Self.GetAddr(), grpc.WithTransportCredentials(credentials.NewTLS(id.Client(m.Self.GetId(), pki.ALPNGRPC))))
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	must.NoError(m.t, err)
 	defer cc.Close()
 	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
 	defer cancel()
@@ -112,9 +101,7 @@ func (m *member) callAs(id *pki.Identity) error {
 func (m *member) dialAs(id *pki.Identity) net.Conn {
 	m.t.Helper()
 	conn, err := tls.DialWithDialer(&net.Dialer{Timeout: patience}, "tcp", m.Self.GetAddr(), id.Client(m.Self.GetId(), pki.ALPNRaft))
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	must.NoError(m.t, err)
 	m.t.Cleanup(func() { conn.Close() })
 	return conn
 }
@@ -145,9 +132,7 @@ func TestTheAuthorityIsReplacedWhileEverythingRuns(t *testing.T) {
 	away, other := rest[0], rest[1]
 	old := lead.CAFingerprint()
 	ca, err := lead.Secrets.CA()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	token := lead.joinToken(0)
 	stolen := other.stolen()
 	if err := lead.callAs(stolen); err != nil {
@@ -181,9 +166,7 @@ func TestTheAuthorityIsReplacedWhileEverythingRuns(t *testing.T) {
 		m.refuses(stolen)
 	}
 	fake, err := pki.Listen("127.0.0.1:0", stolen, func(tls.ConnectionState) bool { return true }, hclog.NewNullLogger())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	go fake.Run(t.Context())
 	for _, alpn := range []string{pki.ALPNGRPC, pki.ALPNRaft, pki.ALPNData} {
 		if conn, err := tls.DialWithDialer(&net.Dialer{Timeout: patience}, "tcp", fake.Addr().String(), lead.Identity.Client(other.Self.GetId(), alpn)); err == nil {
@@ -213,9 +196,7 @@ func TestTheAuthorityIsReplacedWhileEverythingRuns(t *testing.T) {
 	for _, m := range all {
 		m.usesAnother(second)
 	}
-	if err := lead.stop(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, lead.stop())
 	lead = lead.again().ready()
 	for _, ca := range []string{old, second, fresh.CAFingerprint()} {
 		if err := lead.connects(ca); err != nil {
@@ -234,13 +215,9 @@ func TestWhatACompromisedNodeKnewIsReplaced(t *testing.T) {
 	removed, other := rest[0], rest[1]
 	ca, key, unused := lead.CAFingerprint(), lead.rootKey(), lead.joinToken(0)
 	derived, err := lead.Secrets.Derive("test")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	stolen, err := lead.Secrets.CA()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	removed.crash()
 	// With the CA's key alone, nobody passes for another member, even before it is replaced.
 	lead.refuses(forge(t, stolen, other))
@@ -270,28 +247,20 @@ func TestANodeStartsAfterACrashWhileItGetsTheNewAuthority(t *testing.T) {
 	old, file := a.CAFingerprint(), func(name string) string { return filepath.Join(a.cfg.DataDir, name) }
 	certificate, errCert := os.ReadFile(file("node.crt"))
 	before, errCA := os.ReadFile(file("ca.crt"))
-	if err := errors.Join(errCert, errCA); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, errors.Join(errCert, errCA))
 	a.replaceAuthority()
 	a.usesAnother(old)
 	current, archive, keyring := a.CAFingerprint(), a.archive(), filepath.Join(t.TempDir(), "keyring")
-	if err := errors.Join(ExportKeyring(a.cfg.DataDir, keyring), a.stop()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, errors.Join(ExportKeyring(a.cfg.DataDir, keyring), a.stop()))
 
 	// It trusted both, but still had the old certificate, which has expired since.
 	after, err := os.ReadFile(file("ca.crt"))
 	if err == nil {
 		err = errors.Join(os.WriteFile(file("node.crt"), certificate, 0o600), os.WriteFile(file("ca.crt"), append(after, before...), 0o600))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	c, err := Open(a.cfg.withClock(200 * day))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if got := c.Authority.Status(); got.GetCertificate() != current {
 		t.Errorf("it renewed its certificate with another CA: %v", got)
 	}
@@ -300,13 +269,9 @@ func TestANodeStartsAfterACrashWhileItGetsTheNewAuthority(t *testing.T) {
 	back.usesAnother(old)
 
 	// So does a node that is restored from an archive.
-	if err := back.stop(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, back.stop())
 	cfg := config(t, "b").withClock(0)
-	if err := Restore(t.Context(), cfg, archive, keyring); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, Restore(t.Context(), cfg, archive, keyring))
 	restored := run(t, cfg).ready()
 	for _, ca := range []string{old, current} {
 		if err := restored.connects(ca); err != nil {

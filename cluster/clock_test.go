@@ -9,6 +9,7 @@ import (
 	"waypoint/cluster/consensus"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // clocks are those of a cluster's nodes; each can be set wrong at any time.
@@ -74,9 +75,7 @@ func TestTheTimeIgnoresALeadersWrongClock(t *testing.T) {
 		}
 		// Leadership moves from a node with a correct clock to one with a wrong
 		// clock, and back.
-		if err := lead.Consensus.TransferLeadership(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, lead.Consensus.TransferLeadership())
 		leader(t, rest)
 		for j, m := range all {
 			m.wantStamp(string(rune('a'+i))+"2"+string(rune('a'+j)), 0)
@@ -175,9 +174,7 @@ func TestLargeStepOfMostClocksNeedsAnOperator(t *testing.T) {
 	accept := func(check bool) *clusterpb.AcceptClockResponse {
 		t.Helper()
 		resp, err := steps.AcceptClock(t.Context(), &clusterpb.AcceptClockRequest{Check: check})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return resp
 	}
 	for _, check := range []bool{true, false} {

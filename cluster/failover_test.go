@@ -20,6 +20,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 func TestWritesGoOnWhenTheLeaderDies(t *testing.T) {
@@ -29,9 +30,7 @@ func TestWritesGoOnWhenTheLeaderDies(t *testing.T) {
 	dead, rest := leader(t, all)
 	cmd := dead.project("once")
 	result, err := dead.Consensus.Apply(t.Context(), cmd)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	dead.crash()
 	again, err := rest[0].Consensus.Apply(t.Context(), cmd)
 	if err != nil || again.GetUnchanged() != result.GetUnchanged() || !slices.Equal(again.GetIds(), result.GetIds()) {
@@ -54,9 +53,7 @@ func TestALeavingLeaderTransfersLeadershipFirst(t *testing.T) {
 	old, rest := leader(t, all)
 	called := make(chan string, 1)
 	old.Cluster.cfg.BeforeLeave = func(context.Context) { called <- old.Consensus.LeaderID() }
-	if err := old.stop(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, old.stop())
 	if during := <-called; during == old.Self.GetId() {
 		t.Error("sessions were moved before leadership was")
 	}
@@ -225,9 +222,7 @@ func TestNewNodeStartsFromASnapshot(t *testing.T) {
 		a.apply(fmt.Sprint("p", i))
 	}
 	// The remaining entries in the log are not commands.
-	if err := errors.Join(a.Consensus.Replica.Raft.Barrier(time.Second).Error(), a.Consensus.Replica.Raft.Barrier(time.Second).Error(), a.Consensus.Replica.Raft.Snapshot().Error()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, errors.Join(a.Consensus.Replica.Raft.Barrier(time.Second).Error(), a.Consensus.Replica.Raft.Barrier(time.Second).Error(), a.Consensus.Replica.Raft.Snapshot().Error()))
 	a.reads("p19")
 	b := a.join("b")
 	b.reads("p0", "p19")
@@ -241,9 +236,7 @@ func TestDiskFailureEndsTheNode(t *testing.T) {
 	cfg.Fatal = func(err error) { fatal <- err }
 	a := run(t, cfg).ready()
 	// The next write fails as it would on a disk that is gone.
-	if err := a.Consensus.Replica.Stores.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, a.Consensus.Replica.Stores.Close())
 	if _, err := a.Consensus.Apply(t.Context(), a.project("p")); err == nil {
 		t.Error("the write was acknowledged")
 	}
@@ -285,9 +278,7 @@ func TestALeaderWhoseLoggingHangsIsReplaced(t *testing.T) {
 func TestANodeThatCannotSaveATermStopsInOrder(t *testing.T) {
 	t.Parallel()
 	lead, rest := leader(t, three(t))
-	if err := rest[0].Consensus.Replica.Stores.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, rest[0].Consensus.Replica.Stores.Close())
 	lead.crash()
 	select {
 	case err := <-rest[0].ended:
@@ -323,24 +314,18 @@ func TestNodeThatTookASnapshotStartsAgain(t *testing.T) {
 	all := threeWith(t, func(cfg *Config) { cfg.Tuning.Consensus.TrailingLogs = 1 })
 	lead, rest := leader(t, all)
 	away := rest[0]
-	if err := away.stop(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, away.stop())
 	for i := range 20 {
 		lead.apply(fmt.Sprint("p", i))
 	}
-	if err := lead.Consensus.Replica.Raft.Snapshot().Error(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, lead.Consensus.Replica.Raft.Snapshot().Error())
 	back := away.again().ready()
 	if snaps, err := back.Consensus.Replica.Stores.Snapshots.List(); err != nil || len(snaps) == 0 {
 		t.Fatalf("the node took no snapshot; the test shows nothing: %v", err)
 	}
 	lead.apply("behind the snapshot")
 	back.reads()
-	if err := back.stop(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, back.stop())
 	again := back.again().ready()
 	again.reads("p0", "behind the snapshot")
 }

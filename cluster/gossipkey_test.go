@@ -8,15 +8,14 @@ import (
 	"waypoint/cluster/datadir"
 	"waypoint/cluster/gossip"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // gossipKey returns the key in the node's data directory.
 func (m *member) gossipKey() []byte {
 	m.t.Helper()
 	material, _, err := datadir.Peek(m.cfg.DataDir)
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	must.NoError(m.t, err)
 	return material.GossipKey
 }
 
@@ -29,15 +28,11 @@ func TestTheGossipKeyIsReplacedWhenANodeIsRemoved(t *testing.T) {
 	away, removed, alive := rest[0], rest[1], rest[2]
 	old := lead.gossipKey()
 	conn, err := removed.Peers.DialRaft(lead.Self.GetId(), patience)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer conn.Close()
 
 	away.crash()
-	if err := lead.remove(removed.Self.GetId(), false); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, lead.remove(removed.Self.GetId(), false))
 	for _, m := range []*member{lead, alive} {
 		wait.For(t, patience, m.cfg.Name+" to get another key", func() bool { return !bytes.Equal(m.gossipKey(), old) })
 	}
@@ -53,9 +48,7 @@ func TestTheGossipKeyIsReplacedWhenANodeIsRemoved(t *testing.T) {
 	}
 
 	// The others have forgotten the key of a node that was away for long.
-	if err := os.WriteFile(away.cfg.DataDir+"/gossip.key", bytes.Repeat([]byte("5a"), datadir.GossipKeySize), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(away.cfg.DataDir+"/gossip.key", bytes.Repeat([]byte("5a"), datadir.GossipKeySize), 0o600))
 	back := away.again().ready()
 	wait.For(t, patience, "it to be found", func() bool { return lead.gossip.State(back.Self.GetId()) == gossip.Alive })
 	if !bytes.Equal(back.gossipKey(), lead.gossipKey()) {

@@ -30,6 +30,7 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/state"
 	"waypoint/test/loopback"
+	"waypoint/test/must"
 	"waypoint/version"
 )
 
@@ -101,9 +102,7 @@ func run(t *testing.T, cfg Config, before ...func(*Cluster)) *member {
 	machine := &machine{StateMachine: fsm.New(cfg.Store, cfg.Logger)}
 	cfg.FSM = machine
 	c, err := Open(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	electIfAlone(t, c.Consensus.Replica)
 	for _, fn := range before {
 		fn(c)
@@ -128,9 +127,7 @@ func electIfAlone(t *testing.T, r *consensus.Replica) {
 	}
 	timers := r.Raft.ReloadableConfig()
 	timers.HeartbeatTimeout--
-	if err := r.Raft.ReloadConfig(timers); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, r.Raft.ReloadConfig(timers))
 }
 
 // handOver makes a member the leader. On a busy machine a transfer times out, or another wins.
@@ -220,9 +217,7 @@ func (m *member) joinToken(lifetime time.Duration) string {
 func (m *member) joinTokenOf(requestID string, secret token.Secret, lifetime time.Duration) string {
 	m.t.Helper()
 	resp, err := m.Membership.Admission.CreateJoinToken(m.t.Context(), requestID, m.userToken(), lifetime, secret.Hash())
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	must.NoError(m.t, err)
 	return resp.GetText() + base64.RawURLEncoding.EncodeToString(secret[:])
 }
 
@@ -233,9 +228,7 @@ func (m *member) userToken() string { return m.cfg.Store.Read().Tokens()[0].GetI
 func (m *member) join(name string) *member {
 	m.t.Helper()
 	cfg := config(m.t, name)
-	if err := Join(m.t.Context(), cfg, m.joinToken(0)); err != nil {
-		m.t.Fatal(err)
-	}
+	must.NoError(m.t, Join(m.t.Context(), cfg, m.joinToken(0)))
 	return run(m.t, cfg).ready()
 }
 
@@ -258,9 +251,7 @@ func threeWith(t *testing.T, set func(*Config)) []*member {
 		} else {
 			err = Join(t.Context(), cfg, all[0].joinToken(0))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		all = append(all, run(t, cfg).ready())
 	}
 	voters(t, all, 3)

@@ -17,6 +17,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/state"
+	"waypoint/test/must"
 	"waypoint/version"
 )
 
@@ -24,9 +25,7 @@ func TestBootstrapCreatesAValidToken(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "a")
 	made, err := Bootstrap(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	a := run(t, cfg).ready()
 	id, hash, err := token.Parse(made.UserToken)
 	if err != nil || !bytes.Equal(a.cfg.Store.Read().Token(id).GetSecretHash(), hash) {
@@ -57,17 +56,13 @@ func TestJoinTokenWorksOnce(t *testing.T) {
 	t.Parallel()
 	a := first(t, "a")
 	text := a.joinToken(0)
-	if err := Join(t.Context(), config(t, "b"), text); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, Join(t.Context(), config(t, "b"), text))
 	c := config(t, "c")
 	if err := Join(t.Context(), c, text); !errs.Is(err, errs.Unauthenticated) {
 		t.Errorf("second use: %v", err)
 	}
 	// A new token and the same directory do.
-	if err := Join(t.Context(), c, a.joinToken(0)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, Join(t.Context(), c, a.joinToken(0)))
 }
 
 func TestExpiredJoinTokenIsRefused(t *testing.T) {
@@ -95,9 +90,7 @@ func (m *member) joinThrough(addrs ...string) error {
 	tok, _ := m.joining()
 	tok.Addrs = addrs
 	text, err := tok.Encode()
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	must.NoError(m.t, err)
 	return Join(m.t.Context(), config(m.t, "b"), text)
 }
 
@@ -121,9 +114,7 @@ func TestJoinNamesEveryAddressThatFailed(t *testing.T) {
 		}
 	}
 	// One that answers is enough.
-	if err := a.joinThrough(append(dead, a.Self.GetAddr())...); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, a.joinThrough(append(dead, a.Self.GetAddr())...))
 }
 
 func TestAnInterruptedJoinContinuesAsTheSameNode(t *testing.T) {
@@ -138,9 +129,7 @@ func TestAnInterruptedJoinContinuesAsTheSameNode(t *testing.T) {
 		t.Errorf("open of half a join: %v", err)
 	}
 	a.lose.Store(false)
-	if err := Join(t.Context(), cfg, text); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, Join(t.Context(), cfg, text))
 	run(t, cfg).ready()
 	if n := len(a.Membership.Roster.Members()); n != 2 {
 		t.Errorf("the cluster has %d members", n)
@@ -189,21 +178,15 @@ func TestDamagedNodeIsRefused(t *testing.T) {
 	for _, name := range []string{"node.crt", "ca.crt", "root.keyring", "raft/raft.db", segment, "addresses.json"} {
 		file := filepath.Join(cfg.DataDir, name)
 		good, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(file, []byte("damaged"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
+		must.NoError(t, os.WriteFile(file, []byte("damaged"), 0o600))
 		if _, err := Open(withState(cfg)); err == nil || !strings.Contains(err.Error(), cfg.DataDir) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if got, _ := os.ReadFile(file); string(got) != "damaged" {
 			t.Errorf("%s was replaced", name)
 		}
-		if err := os.WriteFile(file, good, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(file, good, 0o600))
 	}
 	run(t, cfg).ready()
 }
@@ -239,13 +222,9 @@ func TestJoinRequestsWithoutAValidTokenWriteNothing(t *testing.T) {
 func (m *member) joining() (tok *membership.JoinToken, csr []byte) {
 	m.t.Helper()
 	tok, err := membership.ParseJoinToken(m.joinToken(0))
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	must.NoError(m.t, err)
 	key, err := pki.NewKey()
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	must.NoError(m.t, err)
 	if csr, err = pki.Request(key); err != nil {
 		m.t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"waypoint/cluster/consensus"
 	"waypoint/errs"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // leaderRuns records the leader terms of one node.
@@ -46,9 +47,7 @@ func TestLeaderTaskLivesAsLongAsLeadership(t *testing.T) {
 	if res, err := lead.Apply(t.Context(), noop()); err != nil || res.GetIndex() == 0 {
 		t.Fatalf("apply as leader: %v, %v", res, err)
 	}
-	if err := a.Consensus.TransferLeadership(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, a.Consensus.TransferLeadership())
 	if ctx := <-runs.ended; !errors.Is(context.Cause(ctx), consensus.ErrLeadershipLost) {
 		t.Errorf("the task ended because of %v", context.Cause(ctx))
 	}
@@ -77,17 +76,13 @@ func TestCallersWaitUntilANewLeaderIsReady(t *testing.T) {
 		// It cannot apply the entries committed before, which it must do to be ready.
 		next.machine.busy.Lock()
 		old.apply("before-" + name)
-		if err := old.Consensus.Replica.Raft.LeadershipTransferToServer(raft.ServerID(next.Self.GetId()), raft.ServerAddress(next.Self.GetId())).Error(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, old.Consensus.Replica.Raft.LeadershipTransferToServer(raft.ServerID(next.Self.GetId()), raft.ServerAddress(next.Self.GetId())).Error())
 		wait.For(t, patience, "the other node to lead", func() bool { return next.Consensus.Replica.Raft.State() == raft.Leader })
 		time.AfterFunc(100*time.Millisecond, next.machine.busy.Unlock)
 		if err := call(t.Context()); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if err := next.Consensus.TransferLeadership(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, next.Consensus.TransferLeadership())
 		old, _ = leader(t, all)
 		if old == next {
 			t.Fatal("the node still leads")

@@ -10,13 +10,12 @@ import (
 
 	"waypoint/cluster/datadir"
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 func TestAFullDiskIsNotReportedAsADamagedLog(t *testing.T) {
 	dir, err := datadir.Create(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer dir.Close()
 	err = refusedLog(dir, fmt.Errorf("make a segment: %w", syscall.ENOSPC))
 	if !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "make room") || strings.Contains(err.Error(), "damaged") {
@@ -54,9 +53,7 @@ func TestANodeWorksWithAMigratedLog(t *testing.T) {
 	for _, to := range []string{"bolt", "wal"} {
 		m := run(t, cfg).ready()
 		m.apply("with a log that is moved to " + to)
-		if err := m.stop(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, m.stop())
 		moved, err := MigrateLog(t.Context(), cfg.DataDir, to, nil, hclog.NewNullLogger())
 		if err != nil || moved.To != to || moved.From == to || moved.Entries < 3 {
 			t.Fatalf("%+v, %v", moved, err)

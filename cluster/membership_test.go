@@ -13,6 +13,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 	"waypoint/version"
 )
 
@@ -26,9 +27,7 @@ func (m *member) attachRunner() (id string) {
 			Id: id, Name: id, NodeId: m.Self.GetId(), NodeBoot: m.Self.GetBootId(), Generation: 1,
 		}}},
 	})
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	must.NoError(m.t, err)
 	return id
 }
 
@@ -132,13 +131,9 @@ func TestLocalCredentialsWorkOnTheNodesHost(t *testing.T) {
 		return err == nil && addr == a.Self.GetAddr()
 	})
 	config, addr, err := LocalCredentials(a.cfg.DataDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	conn, err := tls.Dial("tcp", addr, config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer conn.Close()
 	if id, ok := a.Peers.PeerIdentity(conn.ConnectionState()); !ok || id != a.Self.GetId() {
 		t.Errorf("the node at the other end is %q, %v", id, ok)
@@ -150,9 +145,7 @@ func TestOneConnectionToEachPeer(t *testing.T) {
 	a := first(t, "a")
 	b := a.join("b")
 	one, err := a.Peers.Peer(b.Self.GetId())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	two, err := a.Peers.Peer(b.Self.GetId())
 	if err != nil || one != two {
 		t.Errorf("two connections to one peer: %v", err)

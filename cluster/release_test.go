@@ -10,6 +10,7 @@ import (
 	"waypoint/api/versionpb"
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/test/must"
 	"waypoint/version"
 )
 
@@ -72,9 +73,7 @@ func TestNoServerStaysTwoReleasesBehind(t *testing.T) {
 		}
 	}
 	next.Build = release("6.0.0", "5.1")
-	if err := Join(t.Context(), next, a.joinToken(0)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, Join(t.Context(), next, a.joinToken(0)))
 	b := run(t, next).ready()
 	b.stop()
 	refusesToOpen(t, b.cfg, release("6.1.0", "6.0"), "the server at "+a.Self.GetAddr()+" ran release 5.1.0")

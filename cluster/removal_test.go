@@ -12,6 +12,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // remove asks m to remove another node.
@@ -50,9 +51,7 @@ func TestADeadNodeIsReplacedByOneOfTheSameName(t *testing.T) {
 	lead, rest := leader(t, all)
 	dead, alive := rest[0], rest[1]
 	dead.crash()
-	if err := alive.remove(dead.Self.GetId(), false); err != nil { // through a follower
-		t.Fatal(err)
-	}
+	must.NoError(t, alive.remove(dead.Self.GetId(), false)) // through a follower
 	for _, m := range []*member{lead, alive} {
 		wait.For(t, patience, m.cfg.Name+" to know two members", func() bool {
 			return len(m.Membership.Roster.Members()) == 2 && len(m.configured()) == 2
@@ -68,9 +67,7 @@ func TestALeaderTransfersLeadershipBeforeItIsRemoved(t *testing.T) {
 	t.Parallel()
 	all := three(t)
 	lead, rest := leader(t, all)
-	if err := lead.remove(lead.Self.GetId(), false); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, lead.remove(lead.Self.GetId(), false))
 	lead.endsRemoved()
 	voters(t, rest, 2)
 	rest[0].apply("after")
@@ -84,9 +81,7 @@ func TestARetriedRemovalGetsTheSameAnswer(t *testing.T) {
 	rest[0].crash()
 	req := &nodepb.RemoveNodeRequest{RequestId: request, TokenId: lead.userToken(), NodeId: id}
 	first, err := lead.Membership.Removal.RemoveNode(t.Context(), req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	again, err := rest[1].Membership.Removal.RemoveNode(t.Context(), req)
 	if err != nil || again < first {
 		t.Errorf("the second time: index %d after %d, %v", again, first, err)

@@ -10,6 +10,7 @@ import (
 
 	"waypoint/cluster/datadir"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 const day = 24 * time.Hour
@@ -22,9 +23,7 @@ func stopped(t *testing.T) Config {
 		_, err := os.Stat(filepath.Join(a.cfg.DataDir, "ca.key"))
 		return err == nil
 	})
-	if err := a.stop(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, a.stop())
 	return a.cfg
 }
 
@@ -38,13 +37,9 @@ func (c Config) withClock(off time.Duration) Config {
 func expires(t *testing.T, dataDir string) time.Duration {
 	t.Helper()
 	m, _, err := datadir.Peek(dataDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	cert, err := x509.ParseCertificate(m.Certs[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return time.Until(cert.NotAfter)
 }
 
@@ -60,9 +55,7 @@ func TestExpiredCertificateIsRenewedWithoutALeader(t *testing.T) {
 	cfg := stopped(t)
 	wantExpiry(t, expires(t, cfg.DataDir), 90*day)
 	c, err := Open(cfg.withClock(200 * day)) // it does not run, so nothing leads
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer c.Close()
 	wantExpiry(t, expires(t, cfg.DataDir), 290*day)
 	wantExpiry(t, time.Until(c.Identity.Certificate().Leaf.NotAfter), 290*day)
@@ -74,14 +67,10 @@ func TestNodeWithoutTheSealedKeyRenewsItsCertificateOnceItIsReady(t *testing.T) 
 	t.Parallel()
 	for _, damage := range []func(path string) error{os.Remove, func(path string) error { return os.Truncate(path, 10) }} {
 		cfg := stopped(t)
-		if err := damage(filepath.Join(cfg.DataDir, "ca.key")); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, damage(filepath.Join(cfg.DataDir, "ca.key")))
 		a := run(t, cfg.withClock(200*day)).ready()
 		wait.For(t, patience, "the certificate to be renewed", func() bool { return expires(t, cfg.DataDir) > 280*day })
-		if err := a.stop(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, a.stop())
 	}
 }
 
@@ -90,9 +79,7 @@ func TestWrongClockIsNamedInsteadOfTheCertificate(t *testing.T) {
 	cfg := stopped(t)
 	for _, date := range []string{"1970-01-02", "2099-12-31"} {
 		at, err := time.Parse(time.DateOnly, date)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		c, err := Open(cfg.withClock(time.Until(at) + time.Hour))
 		if err == nil {
 			c.Close()

@@ -12,15 +12,14 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/state"
 	"waypoint/state/archive"
+	"waypoint/test/must"
 )
 
 // replaceRootKey asks for it, and returns the names of the nodes that do not answer.
 func (m *member) replaceRootKey() (missing []string) {
 	m.t.Helper()
 	resp, err := m.RootKeys.Answer(m.t.Context(), &nodepb.RootKeysRequest{Replace: true, All: true})
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	must.NoError(m.t, err)
 	for _, node := range resp.GetNodes() {
 		if node.GetError() != "" {
 			missing = append(missing, node.GetName())
@@ -57,9 +56,7 @@ func TestTheRootKeyIsReplacedOnceAllNodesHaveTheNewOne(t *testing.T) {
 	lead, rest := leader(t, all)
 	old := lead.rootKey()
 	derived, err := lead.Secrets.Derive("test")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	before := lead.archive()
 	away, other := rest[0], rest[1]
 	away.crash()
@@ -84,9 +81,7 @@ func TestTheRootKeyIsReplacedOnceAllNodesHaveTheNewOne(t *testing.T) {
 		t.Error("the new node uses another key")
 	}
 	keyring := t.TempDir() + "/keyring"
-	if err := ExportKeyring(fresh.cfg.DataDir, keyring); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, ExportKeyring(fresh.cfg.DataDir, keyring))
 	for name, path := range map[string]string{"before": before, "after": lead.archive()} {
 		loaded, err := LoadArchive(path, keyring, lead.cfg.Build)
 		if err != nil {
@@ -101,12 +96,8 @@ func (m *member) archive() string {
 	m.t.Helper()
 	path := m.t.TempDir() + "/archive"
 	file, err := os.Create(path)
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	if err := errors.Join(archive.Write(file, m.cfg.Store.Snapshot(), 1, m.cfg.Build), file.Close()); err != nil {
-		m.t.Fatal(err)
-	}
+	must.NoError(m.t, err)
+	must.NoError(m.t, errors.Join(archive.Write(file, m.cfg.Store.Snapshot(), 1, m.cfg.Build), file.Close()))
 	return path
 }
 
@@ -114,9 +105,7 @@ func TestAnArchiveNamesTheRootKeyThatItNeeds(t *testing.T) {
 	t.Parallel()
 	a := first(t, "a")
 	old := t.TempDir() + "/old.keyring"
-	if err := ExportKeyring(a.cfg.DataDir, old); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, ExportKeyring(a.cfg.DataDir, old))
 	key := a.rootKey()
 	derived, _ := a.Secrets.Derive("test")
 	a.replaceRootKey()

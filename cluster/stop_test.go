@@ -12,6 +12,7 @@ import (
 	"waypoint/fsm"
 	"waypoint/internal/wait"
 	"waypoint/state"
+	"waypoint/test/must"
 )
 
 // output is what a node logs.
@@ -59,9 +60,7 @@ func TestNodeStopsDuringASnapshot(t *testing.T) {
 	machine := endless{fsm.New(cfg.Store, cfg.Logger), make(chan struct{})}
 	cfg.FSM = machine
 	c, err := Open(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	ended := make(chan error, 1)
@@ -91,9 +90,7 @@ func TestCleanStopLogsNoErrors(t *testing.T) {
 	_, followers := leader(t, all)
 	stopped := followers[0]
 	before := len(logs[stopped.cfg.Name].errors())
-	if err := stopped.stop(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, stopped.stop())
 	if lines := logs[stopped.cfg.Name].errors()[before:]; len(lines) > 0 {
 		t.Errorf("it logged errors:\n%s", strings.Join(lines, ""))
 	}

@@ -12,6 +12,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
+	"waypoint/test/must"
 )
 
 // completes returns what the shell offers for a command line.
@@ -68,15 +69,11 @@ func TestCompletionIsInstalledInHome(t *testing.T) {
 	w.Environ = []string{"HOME=" + home}
 	w.fails(codeFailed, "no configuration of bash, zsh or fish in "+home, "-autocomplete-install")
 	program, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	bash, zsh, fish := filepath.Join(home, ".bashrc"), filepath.Join(home, ".zshrc"), filepath.Join(home, ".config/fish/completions/waypoint.fish")
 	write := func(path, text string) {
 		t.Helper()
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	}
 	holds := func(path, want string) {
 		t.Helper()
@@ -86,9 +83,7 @@ func TestCompletionIsInstalledInHome(t *testing.T) {
 	}
 	write(bash, "alias l=ls\ncomplete -C /old/waypoint waypoint\nset -o vi")
 	write(zsh, "")
-	if err := os.MkdirAll(filepath.Join(home, ".config/fish"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.MkdirAll(filepath.Join(home, ".config/fish"), 0o700))
 	const added = "Added shell completion to %s. Open a new shell to use it.\n"
 	w.prints(strings.ReplaceAll(added, "%s", bash)+strings.ReplaceAll(added, "%s", zsh)+strings.ReplaceAll(added, "%s", fish), "-autocomplete-install")
 	installed := "alias l=ls\nset -o vi\ncomplete -C " + program + " waypoint\n"

@@ -38,6 +38,7 @@ import (
 	"waypoint/api/versionpb"
 	"waypoint/errs"
 	"waypoint/runner"
+	"waypoint/test/must"
 )
 
 // fakeCluster answers calls with canned replies, by full method name without the
@@ -84,9 +85,7 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 	conn, err := grpc.NewClient("passthrough:///fake",
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }),
 		grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	f.conn = conn
 	t.Cleanup(func() {
 		conn.Close()
@@ -341,9 +340,7 @@ func (w *testEnv) project(name string, apps ...string) {
 func (w *testEnv) file(name, text string) string {
 	w.t.Helper()
 	path := filepath.Join(w.Dir, name)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		w.t.Fatal(err)
-	}
+	must.NoError(w.t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"waypoint/api/uploadpb"
 	"waypoint/errs"
+	"waypoint/test/must"
 	"waypoint/upload"
 )
 
@@ -68,9 +69,7 @@ func TestRemoteJobGetsTheProjectsFolder(t *testing.T) {
 	w.file(".gitignore", "*.log\n")
 	w.file("a.log", "")
 	below := filepath.Join(w.Dir, "src")
-	if err := os.Mkdir(below, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Mkdir(below, 0o700))
 	w.file("src/main.go", "package main")
 	w.Dir = below // the project's folder is above
 	if code, _, stderr := w.run("up", "-remote", "-detach"); code != 0 || !strings.Contains(stderr, "Sending 3 files (") {

@@ -11,6 +11,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/versionpb"
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 // stranger is an environment without WAYPOINT_ variables.
@@ -30,13 +31,9 @@ func TestLoginCreatesAndSelectsContext(t *testing.T) {
 	w.prints("Logged in as user admin. Selected context \"prod\": a:9701, b:9701, c:9701\n",
 		"login", "-addr=a:9701,b:9701", "-ca=sha256:aa", "-token=wp1_x", "-context=prod")
 	raw, err := os.ReadFile(filepath.Join(dir, "prod.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var got map[string]any
-	if err := json.Unmarshal(raw, &got); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, json.Unmarshal(raw, &got))
 	want := map[string]any{"addrs": []any{"a:9701", "b:9701", "c:9701"}, "ca": "sha256:aa", "token": "wp1_x"}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("the context is %v, want %v", got, want)

@@ -10,6 +10,7 @@ import (
 
 	"waypoint/api/nodepb"
 	"waypoint/internal/seal"
+	"waypoint/test/must"
 )
 
 const rootKeysMethod = "waypoint.node.NodeService/RootKeys"
@@ -30,9 +31,7 @@ func TestKeyringCommands(t *testing.T) {
 
 	keys := seal.New()
 	file := t.TempDir() + "/root.keyring"
-	if err := keys.Save(file); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, keys.Save(file))
 	w.prints(table, "operator", "keyring", "import", "-data-dir=n1", file)
 	if content, err := os.ReadFile(file); err != nil || string(asked.GetKeyring()) != string(content) {
 		t.Errorf("import sent %v, %v", asked, err)

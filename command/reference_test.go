@@ -7,14 +7,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 func TestReferenceHasAllServerSettingsWithTheirDefaults(t *testing.T) {
 	const document = "../docs/server-config.md"
 	page, err := os.ReadFile(document)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defaults := map[string]string{}
 	for _, row := range regexp.MustCompile("(?m)^\\| `(.*?)` \\|(.*?)\\|").FindAllStringSubmatch(string(page), -1) {
 		for name := range strings.SplitSeq(row[1], "`, `") {

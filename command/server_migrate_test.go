@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"waypoint/cluster"
+	"waypoint/test/must"
 	"waypoint/version"
 )
 
@@ -36,16 +37,10 @@ func TestMigrateLogRejectsRunningNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	lock, err := os.Open(filepath.Join(data, "lock")) // as a node that runs holds it
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
+	must.NoError(t, syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
 	w.fails(codeFailed, "stop the node first", "server", "migrate-log", "-data-dir=n1", "-to=bolt")
-	if err := lock.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, lock.Close())
 	if code, _, stderr := w.run("server", "migrate-log", "-data-dir=n1", "-to=bolt"); code != 0 {
 		t.Errorf("of the stopped node: %s", stderr)
 	}

@@ -19,6 +19,7 @@ import (
 	"waypoint/archiver"
 	"waypoint/errs"
 	"waypoint/runner"
+	"waypoint/test/must"
 )
 
 // serving makes "server run" run a fake node until it is interrupted, and records its
@@ -42,9 +43,7 @@ func TestFirstNodePrintsNextSteps(t *testing.T) {
 	info := agent.Info{NodeID: idA, Name: "n1", Addr: "10.0.0.1:9701", HTTPAddr: "10.0.0.1:9702", CAFingerprint: "sha256:aa", ClusterID: idB, UserToken: "wp1_secret"}
 	cfg := w.serving(info)
 	data := filepath.Join(w.Dir, "n1")
-	if err := os.Mkdir(data, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Mkdir(data, 0o700))
 	w.prints(`
 Node n1 is ready.
 
@@ -112,9 +111,7 @@ func TestJoinTokenFromFlagFileOrEnvironment(t *testing.T) {
 		}
 	}
 	// A node that has already joined ignores the environment.
-	if err := os.Mkdir(filepath.Join(w.Dir, "n2"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Mkdir(filepath.Join(w.Dir, "n2"), 0o700))
 	w.file("n2/node.json", "{}")
 	if w.run("server", "run", "-data-dir=n2"); cfg.JoinToken != "" {
 		t.Errorf("a node with data joins with %q", cfg.JoinToken)
@@ -219,9 +216,7 @@ func TestInitWithoutClusterWritesFile(t *testing.T) {
 	w := newTestEnv(t)
 	w.Environ = []string{"XDG_CONFIG_HOME=" + t.TempDir()}
 	w.Dir = filepath.Join(w.Dir, "My App")
-	if err := os.Mkdir(w.Dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Mkdir(w.Dir, 0o700))
 	code, stdout, stderr := w.run("init")
 	if code != 0 || !strings.Contains(stdout, "is valid: project my-app with my-app.\nProject not registered: no cluster configured") {
 		t.Errorf("exit code %d\n%s%s", code, stdout, stderr)

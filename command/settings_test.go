@@ -19,6 +19,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/archiver"
 	"waypoint/internal/sdnotify"
+	"waypoint/test/must"
 )
 
 func TestFlagsOverrideEnvironmentOverridesFile(t *testing.T) {
@@ -59,13 +60,9 @@ func TestFirstStartSettingsInFileAreIgnoredLater(t *testing.T) {
 	if code, _, stderr := w.run("server", "run", "-config=bootstrap.hcl"); code != 0 || !cfg.Bootstrap {
 		t.Errorf("does not bootstrap\n%s", stderr)
 	}
-	if err := os.Mkdir(filepath.Join(w.Dir, "data"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Mkdir(filepath.Join(w.Dir, "data"), 0o700))
 	w.file("data/node.json", "{}")
-	if err := os.Remove(token); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Remove(token))
 	for _, file := range []string{"join.hcl", "bootstrap.hcl"} {
 		if code, _, stderr := w.run("server", "run", "-config="+file); code != 0 || cfg.JoinToken != "" || cfg.Bootstrap {
 			t.Errorf("a later start with %s: %+v\n%s", file, cfg, stderr)
@@ -114,13 +111,9 @@ func (w *testEnv) systemd() *net.UnixConn {
 	w.t.Helper()
 	path := filepath.Join(w.t.TempDir(), "notify")
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	must.NoError(w.t, err)
 	w.t.Cleanup(func() { conn.Close() })
-	if err := conn.SetReadDeadline(time.Now().Add(20 * time.Second)); err != nil {
-		w.t.Fatal(err)
-	}
+	must.NoError(w.t, conn.SetReadDeadline(time.Now().Add(20*time.Second)))
 	w.Environ = append(w.Environ, sdnotify.Variable+"="+path)
 	return conn
 }
@@ -144,9 +137,7 @@ func TestServiceReportsItsStateAndReloads(t *testing.T) {
 		return node, nil
 	}
 	w.file("s.hcl", "data_dir = \"data\"\nlog_format = \"json\"\n")
-	if err := os.Mkdir(filepath.Join(w.Dir, "data"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Mkdir(filepath.Join(w.Dir, "data"), 0o700))
 	done := make(chan int)
 	go func() { done <- Main(t.Context(), w.Env, []string{"server", "run", "-config=s.hcl"}) }()
 	received(t, manager, "STATUS=Connecting to the cluster")
@@ -245,14 +236,10 @@ func TestExampleFilesAreValidAndComplete(t *testing.T) {
 		w := newTestEnv(t)
 		verb := strings.TrimSuffix(file, ".hcl")
 		abs, err := filepath.Abs(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		w.prints("The configuration is valid.\n", verb, "validate-config", abs)
 		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		all := w.file(file, commented.ReplaceAllString(string(text), "$1"))
 		if err := s.readFiles(w.Env, []string{all}); err != nil {
 			t.Error(err)

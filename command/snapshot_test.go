@@ -17,6 +17,7 @@ import (
 	"waypoint/errs"
 	"waypoint/state"
 	"waypoint/state/archive"
+	"waypoint/test/must"
 	"waypoint/version"
 )
 
@@ -31,9 +32,7 @@ func sampleSnapshot(t *testing.T) []byte {
 	tx.Commit()
 	entry.Commit(42, testTime.Add(-time.Hour))
 	var b bytes.Buffer
-	if err := archive.Write(&b, store.Snapshot(), 3, version.Build()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, archive.Write(&b, store.Snapshot(), 3, version.Build()))
 	return b.Bytes()
 }
 

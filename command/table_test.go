@@ -7,6 +7,7 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 func TestCommandsHaveSynopsisAndValidExamples(t *testing.T) {
@@ -192,17 +193,13 @@ func TestHelpCommandIsTheSameAsTheFlag(t *testing.T) {
 func capture(t *testing.T, fn func()) string {
 	t.Helper()
 	file, err := os.CreateTemp(t.TempDir(), "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer file.Close()
 	before := os.Stdout
 	os.Stdout = file
 	defer func() { os.Stdout = before }()
 	fn()
 	text, err := os.ReadFile(file.Name())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return string(text)
 }

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/versionpb"
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 const (
@@ -116,9 +117,7 @@ func TestUpgradeTargets(t *testing.T) {
 	w := newTestEnv(t)
 	script := func(name, text string) string {
 		path := w.file(name, "#!/bin/sh\n"+text)
-		if err := os.Chmod(path, 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.Chmod(path, 0o700))
 		return path
 	}
 	w.Environ = append(w.Environ, "PATH="+os.Getenv("PATH"))
@@ -238,9 +237,7 @@ func TestDrainDoesNotWaitForAStoppedNode(t *testing.T) {
 func TestDrainEndsAtItsTimeLimit(t *testing.T) {
 	w := newTestEnv(t)
 	cc, err := (&connection{}).dial(w.Env)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer cc.Close()
 	ctx, cancel := context.WithDeadline(t.Context(), time.Now().Add(-time.Second))
 	defer cancel()

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 const good = `
@@ -74,9 +75,7 @@ func load(t *testing.T, text string, vars map[string]string, workspace string) *
 func loadFile(t *testing.T, path string, options Options) *Project {
 	t.Helper()
 	p, err := LoadProject(path, options)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		if err := p.Close(); err != nil {
 			t.Error(err)
@@ -160,9 +159,7 @@ func TestErrorsHaveLineAndColumn(t *testing.T) {
 func TestVariablesFromEnvironmentFilesAndFlags(t *testing.T) {
 	path := write(t, good)
 	file := filepath.Join(t.TempDir(), "v.hcl")
-	if err := os.WriteFile(file, []byte("copies = 4\ngreeting = \"file\"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(file, []byte("copies = 4\ngreeting = \"file\"\n"), 0o600))
 	env := []string{"WP_VAR_greeting=env", "WP_VAR_other=x", "HOME=/"}
 	vars, err := Variables(path, nil, nil, env)
 	if err != nil || len(vars) != 1 || vars["greeting"] != "env" {
@@ -189,9 +186,7 @@ func TestVariablesFromEnvironmentFilesAndFlags(t *testing.T) {
 func TestFindProjectSearchesParents(t *testing.T) {
 	path := write(t, good)
 	deep := filepath.Join(filepath.Dir(path), "a", "b")
-	if err := os.MkdirAll(deep, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.MkdirAll(deep, 0o700))
 	found, err := FindProject(deep)
 	if err != nil || found != path {
 		t.Errorf("found %s, %v", found, err)

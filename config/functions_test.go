@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 // evaluate returns the value of an expression in a project with some files.
@@ -31,12 +32,8 @@ func put(t *testing.T, dir string, files map[string]string) {
 	t.Helper()
 	for name, text := range files {
 		path := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		must.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	}
 }
 
@@ -119,9 +116,7 @@ func TestTemplatesSeeTheArtifactAndAreDeleted(t *testing.T) {
 	path := write(t, "project = \"p\"\napp \"x\" {\n  deploy {\n    use \"nomad\" {\n      job = templatefile(\"job.tpl\")\n    }\n  }\n}\n")
 	put(t, filepath.Dir(path), map[string]string{"job.tpl": "image = ${artifact.image}, ${workspace.name}"})
 	p, err := LoadProject(path, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var body struct {
 		Job string `hcl:"job"`
 	}
@@ -131,9 +126,7 @@ func TestTemplatesSeeTheArtifactAndAreDeleted(t *testing.T) {
 	}
 	made := ""
 	for range 2 {
-		if err := use.Decode(&body, map[string]map[string]string{"artifact": {"image": "web:1"}}); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, use.Decode(&body, map[string]map[string]string{"artifact": {"image": "web:1"}}))
 		if made != "" && made != body.Job {
 			t.Errorf("the second decoding made %s, the first %s", body.Job, made)
 		}
@@ -233,9 +226,7 @@ func TestEvaluationIsBounded(t *testing.T) {
 		shared = "[for x in [" + shared + "] : [" + all(50, "x") + "]][0]"
 	}
 	deep, err := json.Marshal(strings.Repeat("[", 200_000))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for name, expr := range map[string]string{
 		"loops":       "jsonencode(" + loops + ")",
 		"errors":      strings.ReplaceAll("jsonencode("+loops+")", ": 1", ": null.x"),

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 // Any project file is either errs.Invalid or valid for the cluster.
@@ -18,22 +19,16 @@ func FuzzLoadProject(f *testing.F) {
 	f.Add([]byte("project = \"p\"\napp \"a\" {\n  config {\n    env = {\n      A = selectorlookup(labels, { \"not a == b or (a in c)\" = 1 }, 0)\n      B = yamlencode(yamldecode(\"a: &x [1]\\nb: *x\"))\n      C = length(fileset(\".\", \"**/{a,b}*\"))\n    }\n  }\n}\n"))
 	f.Add([]byte("project = format(\"%s\", null)\n"))
 	projects, err := filepath.Glob("testdata/projects/*.hcl")
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
 	for _, path := range projects {
 		src, err := os.ReadFile(path)
-		if err != nil {
-			f.Fatal(err)
-		}
+		must.NoError(f, err)
 		f.Add(src)
 	}
 	f.Add([]byte("project = <<X\n${[for x in [1]: x]}\nX\n"))
 	path := filepath.Join(f.TempDir(), FileName)
 	f.Fuzz(func(t *testing.T, src []byte) {
-		if err := os.WriteFile(path, src, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(path, src, 0o600))
 		outline, outlineErr := LoadOutline(path, "")
 		project, err := LoadProject(path, Options{Given: map[string]string{"v": "1"}, Placeholders: true})
 		for _, err := range []error{outlineErr, err} {
@@ -77,9 +72,7 @@ func FuzzReadAgent(f *testing.F) {
 	f.Add([]byte("label = { for a in [1] : a => a }\nname = \"%{if true}a%{endif}\""))
 	path := filepath.Join(f.TempDir(), "server.hcl")
 	f.Fuzz(func(t *testing.T, src []byte) {
-		if err := os.WriteFile(path, src, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(path, src, 0o600))
 		_, from, err := readAgent(path)
 		for name, at := range from {
 			if at.File != path || at.Line < 1 || at.Column < 1 {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 func TestOutlineNeedsNoValues(t *testing.T) {
@@ -21,9 +22,7 @@ app "web" {
 app "worker" {}
 `)
 	got, err := LoadOutline(path, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if got.Name != "shop" || got.Path != path || !slices.Equal(got.Apps, []string{"web", "worker"}) {
 		t.Errorf("got %+v", got)
 	}

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 // The first lines of each file say what it must result in: the names of its apps, the lines of what
@@ -19,9 +21,7 @@ func TestProjectFilesOfTheOriginalAreValid(t *testing.T) {
 	for _, path := range files {
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			src, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			expected := func(what string) string {
 				found := regexp.MustCompile(`(?m)^# ` + what + `: (.*)$`).FindSubmatch(src)
 				if found == nil {
@@ -30,9 +30,7 @@ func TestProjectFilesOfTheOriginalAreValid(t *testing.T) {
 				return string(found[1])
 			}
 			outline, err := LoadOutline(path, "")
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			p := loadFile(t, path, Options{Placeholders: true})
 			if got := strings.Join(p.Names(), " "); got != expected("apps") || got != strings.Join(outline.Apps, " ") || p.Name != outline.Name {
 				t.Errorf("apps are %s, %s", got, outline.Apps)

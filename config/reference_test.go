@@ -16,6 +16,7 @@ import (
 	"waypoint/config"
 	"waypoint/plugin"
 	"waypoint/runner"
+	"waypoint/test/must"
 )
 
 var update = flag.Bool("update", false, "write the generated parts of the reference instead of checking them")
@@ -30,9 +31,7 @@ func TestReferenceDescribesTheCode(t *testing.T) {
 // checkPart compares a generated part of a document with text, or with -update replaces it.
 func checkPart(t *testing.T, document, name, text string) {
 	src, err := os.ReadFile(document)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	begin, end := "<!-- begin "+name+": make generate -->\n", "<!-- end "+name+" -->"
 	before, rest, found := strings.Cut(string(src), begin)
 	_, after, ended := strings.Cut(rest, end)
@@ -46,9 +45,7 @@ func checkPart(t *testing.T, document, name, text string) {
 	if !*update {
 		t.Fatalf("%s is out of date: run `make generate`", document)
 	}
-	if err := os.WriteFile(document, []byte(want), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(document, []byte(want), 0o644))
 }
 
 // section is a block of the file or a plugin: types[body] has its attributes.
@@ -108,9 +105,7 @@ func blockSections(t *testing.T) []section {
 // pluginSections returns the plugins of each stage.
 func pluginSections(t *testing.T) []section {
 	table, err := runner.BuiltIn()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var sections []section
 	for _, stage := range []struct {
 		name    string
@@ -169,9 +164,7 @@ func afterColon(doc string) string {
 // functionsText describes our own functions, and only names those of HCL's standard library.
 func functionsText(t *testing.T) string {
 	src, err := os.ReadFile("functions.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var standard []string
 	var text strings.Builder
 	text.WriteString("| function | meaning |\n|---|---|\n")
@@ -205,15 +198,11 @@ func TestExamplesOfTheReferenceAreValid(t *testing.T) {
 	var src []byte
 	for _, name := range []string{"project-file", "deploying", "configuration", "images", "docker", "kubernetes"} {
 		page, err := os.ReadFile("../docs/" + name + ".md")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		src = append(src, page...)
 	}
 	table, err := runner.BuiltIn()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	examples := example.FindAllStringSubmatch(string(src), -1)
 	if len(examples) < 5 {
 		t.Fatalf("found %d examples", len(examples))
@@ -228,9 +217,7 @@ func TestExamplesOfTheReferenceAreValid(t *testing.T) {
 		}
 		dir := t.TempDir()
 		for name, text := range map[string]string{config.FileName: text, "app.conf.tpl": "level = ${level}\n"} {
-			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 		}
 		p, err := config.LoadProject(filepath.Join(dir, config.FileName), config.Options{Placeholders: true})
 		if err == nil {

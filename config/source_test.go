@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 func TestRunnerBlockNamesTheRepository(t *testing.T) {
@@ -59,9 +61,7 @@ func TestRunnerBlockNamesTheRepository(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			path := write(t, "project = \"p\"\nvariable \"token\" {\n  default = \"t\"\n}\nvariable \"stored\" {}\n"+c.block+"\n")
 			got, err := LoadSource(path, Options{Workspace: "staging"})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if (got == nil) != (c.want == nil) || got != nil && *got != *c.want {
 				t.Errorf("%+v, want %+v", got, c.want)
 			}

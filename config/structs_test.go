@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"unicode"
+
+	"waypoint/test/must"
 )
 
 // structs are the struct types of a package by name, as their comments and tags describe them. The
@@ -33,18 +35,14 @@ type field struct {
 func structsIn(t *testing.T, dir string) structs {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(dir, "*.go"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	all, described := structs{"package": {}}, map[string]string{} // aliases
 	for _, path := range paths {
 		if strings.HasSuffix(path, "_test.go") {
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if file.Doc != nil {
 			all["package"].doc = file.Doc.Text()
 		}

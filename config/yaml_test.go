@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 const manifest = `
@@ -58,8 +59,6 @@ func indented(t *testing.T) string {
 	t.Helper()
 	const depth = 5_000
 	text, err := json.Marshal(strings.Repeat("[", depth) + strings.Repeat("1,", 50_000) + "1" + strings.Repeat("]", depth))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return "yamlencode(yamldecode(" + string(text) + "))"
 }

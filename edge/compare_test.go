@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 // comparedApp answers in all the ways that HTTP/1.1 knows.
@@ -92,13 +94,9 @@ type comparedAnswer struct {
 func answers(t *testing.T, addr, head, body string) (list []comparedAnswer) {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(limit)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, conn.SetDeadline(time.Now().Add(limit)))
 	text := strings.ReplaceAll(head, "\n", "\r\n") + "\r\nHost: web.localhost\r\nConnection: close\r\n\r\n"
 	if !strings.Contains(head, "Expect") {
 		text += body

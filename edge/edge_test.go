@@ -16,6 +16,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/api/nodepb"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 func TestHostsLeadToTheirDeployments(t *testing.T) {
@@ -183,9 +184,7 @@ func TestAppsLearnAboutTheClientWhatIsTrue(t *testing.T) {
 	request.Header.Set("Connection", "X-Secret")
 	request.Header.Set("X-Secret", "for the edge")
 	answer, err := c.client().Do(request)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	answer.Body.Close()
 	r := <-seen
 	if r.Host != "web.localhost:9704" || r.URL.EscapedPath() != "/a%2Fb" || r.URL.RawQuery != "x=1;y=2&z=%zz" || r.Header.Get("X-Secret") != "" {
@@ -252,9 +251,7 @@ func TestProblemsSuitTheClient(t *testing.T) {
 	request.Host = "a&b.localhost"
 	request.Header.Set("Accept", "text/html,*/*;q=0.8")
 	answer, err := c.client().Do(request)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer answer.Body.Close()
 	body, _ := io.ReadAll(answer.Body)
 	if answer.StatusCode != http.StatusNotFound || !strings.HasPrefix(answer.Header.Get("Content-Type"), "text/html") ||

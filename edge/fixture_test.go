@@ -22,6 +22,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/internal/ids"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 const limit = 20 * time.Second
@@ -73,9 +74,7 @@ func newCluster(t testing.TB, change func(*Config)) *cluster {
 	t.Helper()
 	c := unstarted(t, change)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	c.addr = listener.Addr().String()
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -196,18 +195,12 @@ func (c *cluster) get(url string) (int, string) {
 func (c *cluster) do(method, url, body string) (int, string) {
 	c.t.Helper()
 	request, err := http.NewRequestWithContext(c.t.Context(), method, url, strings.NewReader(body))
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	answer, err := c.client().Do(request)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	defer answer.Body.Close()
 	text, err := io.ReadAll(answer.Body)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	return answer.StatusCode, string(text)
 }
 

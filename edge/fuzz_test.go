@@ -20,6 +20,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/nodepb"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // When the app of FuzzRequests answers, and what it does then.
@@ -73,9 +74,7 @@ func FuzzRequests(f *testing.F) {
 		app.does.Store(&appPlan{answer, plan})
 		talk(t, c.addr, sent, plan&halfway != 0)
 		response, err := other.Get("http://web--v2.localhost/")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer response.Body.Close()
 		if body, err := io.ReadAll(response.Body); string(body) != "unharmed" || err != nil {
 			t.Errorf("another app: %s %q %v", response.Status, body, err)
@@ -110,9 +109,7 @@ func (p panics) Write(line []byte) (int, error) {
 func talk(t *testing.T, addr string, sent []byte, half bool) {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer conn.Close()
 	go func() {
 		_, _ = conn.Write(sent) // the edge may refuse to read on
@@ -150,9 +147,7 @@ type appPlan struct {
 func (a *fuzzedApp) listen(f *testing.F) (addr string) {
 	f.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
 	f.Cleanup(func() { listener.Close() })
 	go func() {
 		for {

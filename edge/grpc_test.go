@@ -15,6 +15,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"waypoint/test/must"
 )
 
 // echoGRPC returns each message of any method, until one says how the call ends.
@@ -46,9 +48,7 @@ func TestGRPC(t *testing.T) {
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "tcp", c.addr)
 		}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer client.Close()
 	for name, tt := range map[string]struct {
 		messages []string
@@ -65,14 +65,10 @@ func TestGRPC(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			defer cancel()
 			stream, err := client.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, "/app.Echo/Converse")
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			var message wrapperspb.StringValue
 			for _, text := range tt.messages {
-				if err := stream.SendMsg(wrapperspb.String(text)); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, stream.SendMsg(wrapperspb.String(text)))
 				if strings.HasPrefix(text, "fail") {
 					break
 				}
@@ -80,9 +76,7 @@ func TestGRPC(t *testing.T) {
 					t.Fatalf("%.20q is answered with %.20q, %v", text, message.GetValue(), err)
 				}
 			}
-			if err := stream.CloseSend(); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, stream.CloseSend())
 			err = stream.RecvMsg(&message)
 			if tt.ends == codes.OK && !errors.Is(err, io.EOF) || tt.ends != codes.OK && (status.Code(err) != tt.ends || status.Convert(err).Message() != "it is closed") {
 				t.Errorf("the call ends with %v", err)

@@ -21,6 +21,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 	"waypoint/test/testcert"
 )
 
@@ -59,9 +60,7 @@ func TestOnePortSpeaksHTTPAndTLS(t *testing.T) {
 		}
 		defer answer.Body.Close()
 		body, err := io.ReadAll(answer.Body)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return answer.Proto + " " + string(body), answer.TLS
 	}
 	if got, _ := fetch(c.secureClient(first), "https://web.localhost/"); got != "HTTP/2.0 https" {
@@ -85,9 +84,7 @@ func TestOnePortSpeaksHTTPAndTLS(t *testing.T) {
 func TestThePlainPortRedirectsToTLS(t *testing.T) {
 	c := serving(t, says("here"))
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ended := make(chan error, 1)
 	go func() { ended <- c.edge.RunRedirect(t.Context(), listener) }()
 	t.Cleanup(func() {
@@ -108,9 +105,7 @@ func TestThePlainPortRedirectsToTLS(t *testing.T) {
 	client := c.client()
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	answer, err := client.Get("http://web.localhost/a%2Fb?c=d")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	answer.Body.Close()
 	if got := answer.Header.Get("Location"); answer.StatusCode != http.StatusPermanentRedirect || got != "https://web.localhost:9704/a%2Fb?c=d" {
 		t.Errorf("%d %s", answer.StatusCode, got)
@@ -130,27 +125,21 @@ func TestPrivateURLsNeedATicket(t *testing.T) {
 	fetch := func(path string, cookies ...*http.Cookie) *http.Response {
 		t.Helper()
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url+path, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		for _, cookie := range cookies {
 			request.AddCookie(cookie)
 		}
 		client := c.client()
 		client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 		answer, err := client.Do(request)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		t.Cleanup(func() { answer.Body.Close() })
 		return answer
 	}
 	ticket := func(host string) string {
 		t.Helper()
 		link, err := c.edge.Ticket(host)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		_, query, _ := strings.Cut(link, "?")
 		return query
 	}
@@ -184,13 +173,9 @@ func TestPrivateURLsNeedATicket(t *testing.T) {
 func (c *cluster) raw(text string) (codes []int) {
 	c.t.Helper()
 	conn, err := net.Dial("tcp", c.addr)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(limit)); err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, conn.SetDeadline(time.Now().Add(limit)))
 	if _, err := io.WriteString(conn, text); err != nil {
 		c.t.Fatal(err)
 	}
@@ -307,9 +292,7 @@ func TestIdleConnectionsDoNotLockOthersOut(t *testing.T) {
 	c.edge.clients.SetLimit(20)
 	for i := range 200 {
 		conn, err := net.Dial("tcp", c.addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer conn.Close()
 		if i%2 == 0 { // half of them say something
 			if _, err := io.WriteString(conn, "GET / HT"); err != nil {

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 // endless is a body that never ends and never blocks.
@@ -62,9 +64,7 @@ func TestStalledClientsAreDisconnected(t *testing.T) {
 			method, body = http.MethodPost, io.MultiReader(strings.NewReader("the first part"), stopped)
 		}
 		request, err := http.NewRequestWithContext(ctx, method, tt.protocol+"://web.localhost"+tt.path, body)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		client := c.client()
 		if tt.protocol == "https" {
 			client = c.secureClient(trusted) // with HTTP/2
@@ -138,9 +138,7 @@ func TestQuietTransfersGoOn(t *testing.T) {
 	trusted := c.certificate(time.Hour, "*.localhost")
 	for url, client := range map[string]*http.Client{"http://web.localhost/": c.client(), "https://web.localhost/": c.secureClient(trusted)} {
 		answer, err := client.Get(url)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer answer.Body.Close()
 		if body, err := io.ReadAll(answer.Body); string(body) != "0\n1\n" || err != nil {
 			t.Errorf("%s: %q, %v", url, body, err)
@@ -156,13 +154,9 @@ func TestSlowReadersAreNotStalled(t *testing.T) {
 	c, ended := stalling(t, stall)
 	trusted := c.certificate(time.Hour, "*.localhost")
 	conn, err := tls.Dial("tcp", c.addr, &tls.Config{InsecureSkipVerify: true, ServerName: trusted.DNSNames[0]})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer conn.Close()
-	if err := conn.NetConn().(*net.TCPConn).SetReadBuffer(64 << 10); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, conn.NetConn().(*net.TCPConn).SetReadBuffer(64<<10))
 	fmt.Fprint(conn, "GET /download HTTP/1.1\r\nHost: web.localhost\r\n\r\n")
 	if _, err := io.CopyN(io.Discard, conn, 8<<20); err != nil { // at first it reads fast
 		t.Fatal(err)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 // serving returns a cluster whose app answers with the handler.
@@ -32,9 +34,7 @@ func TestEventsArriveAtOnce(t *testing.T) {
 		}
 	})
 	answer, err := c.client().Get("http://web.localhost/")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer answer.Body.Close()
 	lines := bufio.NewScanner(answer.Body)
 	for i := range 3 {
@@ -55,9 +55,7 @@ func TestTrailersReachTheClient(t *testing.T) {
 	request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://web.localhost/", strings.NewReader("body"))
 	request.ContentLength, request.Trailer = -1, http.Header{"Mine": {"2"}}
 	answer, err := c.client().Do(request)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer answer.Body.Close()
 	if body, err := io.ReadAll(answer.Body); string(body) != "body" || err != nil {
 		t.Errorf("the body is %q: %v", body, err)
@@ -82,13 +80,9 @@ func echo(w http.ResponseWriter, r *http.Request) {
 func TestUpgradedConnectionsPassBothWays(t *testing.T) {
 	c := serving(t, echo)
 	conn, err := net.Dial("tcp", c.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(limit)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, conn.SetDeadline(time.Now().Add(limit)))
 	fmt.Fprint(conn, "GET / HTTP/1.1\r\nHost: web.localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
 	in := bufio.NewReader(conn)
 	answer, err := http.ReadResponse(in, nil)
@@ -96,9 +90,7 @@ func TestUpgradedConnectionsPassBothWays(t *testing.T) {
 		t.Fatalf("%v %v", answer, err)
 	}
 	fmt.Fprint(conn, "hello ")
-	if err := conn.(*net.TCPConn).CloseWrite(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, conn.(*net.TCPConn).CloseWrite())
 	if got, err := io.ReadAll(in); string(got) != "hello bye" || err != nil {
 		t.Errorf("got %q: %v", got, err)
 	}
@@ -124,9 +116,7 @@ func TestAppsThatNeedHTTP2GetIt(t *testing.T) {
 		request.Header.Set("Content-Type", contentType)
 		request.Header.Set("Te", "trailers")
 		answer, err := c.http2Client().Do(request)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		body, err := io.ReadAll(answer.Body)
 		answer.Body.Close()
 		if string(body) != want || err != nil || answer.Trailer.Get("Grpc-Status") != "0" {

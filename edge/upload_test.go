@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // TestAppsMayAnswerWithoutReadingUploads sends files to an app that does not want them.
@@ -20,13 +21,9 @@ func TestAppsMayAnswerWithoutReadingUploads(t *testing.T) {
 	})
 	c.certificate(time.Hour, "*.localhost")
 	file := filepath.Join(t.TempDir(), "upload")
-	if err := os.WriteFile(file, bytes.Repeat([]byte("x"), 6<<20), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(file, bytes.Repeat([]byte("x"), 6<<20), 0o600))
 	_, port, err := net.SplitHostPort(c.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, protocol := range []string{"--http1.1", "--http2"} {
 		got := c.program("curl", "--insecure", "--silent", "--show-error", "--write-out", "%{http_code}", "--upload-file", file,
 			protocol, "--connect-to", "::127.0.0.1:"+port, "https://web.localhost/")

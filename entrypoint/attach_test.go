@@ -12,6 +12,7 @@ import (
 	"waypoint/api/entrypointpb"
 	"waypoint/errs"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // runsUntilTerm prints how it was started and runs until SIGTERM.
@@ -83,7 +84,7 @@ func TestChangesDuringARestartAreAppliedTogether(t *testing.T) {
 	t.Parallel()
 	h := configuredHomes(t, 1, "A", "1")
 	release := filepath.Join(t.TempDir(), "fifo")
-	check(t, syscall.Mkfifo(release, 0o600))
+	must.NoError(t, syscall.Mkfifo(release, 0o600))
 	p := start(t, options{servers: h, grace: testTimeout}, "sh", "-c", `
 		trap "[ $A != 1 ] || { echo term; read x <`+release+`; }; exit 0" TERM; echo "run $$ A=$A"
 		while :; do sleep 60 & wait $!; done`)
@@ -94,7 +95,7 @@ func TestChangesDuringARestartAreAppliedTogether(t *testing.T) {
 		h[0].configure(uint64(3+i), "A", fmt.Sprint(3+i))
 	}
 	h[0].exec(shell("true")).exit() // the order comes after the configurations
-	check(t, os.WriteFile(release, []byte("go\n"), 0o600))
+	must.NoError(t, os.WriteFile(release, []byte("go\n"), 0o600))
 	p.waitForStdout("A=22")
 	if runs := p.runs(); len(runs) > 3 { // two, or three if the last configuration was not handled yet
 		t.Errorf("20 changes: %q", runs)
@@ -193,13 +194,13 @@ func TestChildStateIsReported(t *testing.T) {
 	p.waitForStdout("A=2")
 	var pid int
 	_, err := fmt.Sscanf(p.runs()[len(p.runs())-1], "run %d", &pid)
-	check(t, err)
+	must.NoError(t, err)
 	h[0].set(func() {
 		if int(h[0].child.GetPid()) != pid {
 			t.Errorf("child %d is reported as %d", pid, h[0].child.GetPid())
 		}
 	})
-	check(t, syscall.Kill(pid, syscall.SIGKILL))
+	must.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
 	p.wantExit(137)
 	h[0].until("the goodbye", func() bool {
 		return h[0].goodbye.GetExitCode() == 137 && !h[0].goodbye.GetAsked() && h[0].child.GetExited() && h[0].child.GetExitCode() == 137

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 func TestBooleanOptions(t *testing.T) {
@@ -21,7 +23,7 @@ func TestBooleanOptions(t *testing.T) {
 		cfg, err := DefaultConfig().FromEnviron([]string{"true"}, []string{
 			EnvDisable + "=" + text, EnvRequireConfig + "=" + text, EnvDisableExec + "=" + text,
 		})
-		check(t, err)
+		must.NoError(t, err)
 		if got := [3]bool{cfg.Disable, cfg.RequireConfig, cfg.DisableExec}; got != want {
 			t.Errorf("%q is %v, want %v", text, got, want)
 		}
@@ -34,7 +36,7 @@ func TestBooleanOptions(t *testing.T) {
 func TestOptionsNeverReachTheChild(t *testing.T) {
 	environ := []string{"A=1", EnvAddr + "=a:1", EnvCA + "=x", EnvDeployment + "=d", EnvToken + "=t", ownPrefix + "FUTURE=1", "WAYPOINT_OTHER=2"}
 	cfg, err := DefaultConfig().FromEnviron([]string{"true"}, environ)
-	check(t, err)
+	must.NoError(t, err)
 	if got := strings.Join(cfg.Env, " "); got != "A=1 "+EnvDeployment+"=d WAYPOINT_OTHER=2" {
 		t.Errorf("the child gets %s", got)
 	}
@@ -54,7 +56,7 @@ func TestInvalidOptionsCauseWarnings(t *testing.T) {
 
 func TestHelpListsEveryVariable(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "config.go", nil, 0)
-	check(t, err)
+	must.NoError(t, err)
 	count := 0
 	ast.Inspect(file, func(n ast.Node) bool {
 		if spec, ok := n.(*ast.ValueSpec); ok && strings.HasPrefix(spec.Names[0].Name, "Env") {
@@ -79,7 +81,7 @@ func TestTokenFileThatHangs(t *testing.T) {
 	if _, err := readToken(environ, readTokenFile, testTimeout); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("without a file: %v", err)
 	}
-	check(t, os.WriteFile(path, []byte(" secret\n"), 0o600))
+	must.NoError(t, os.WriteFile(path, []byte(" secret\n"), 0o600))
 	if token, err := readToken(environ, readTokenFile, testTimeout); err != nil || token != "secret" {
 		t.Errorf("%q, %v", token, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"waypoint/api/entrypointpb"
+	"waypoint/test/must"
 )
 
 // TestCommandGetsItsSignalAfterItsRequests stops entrypoints whose commands have requests.
@@ -25,7 +26,7 @@ func TestCommandGetsItsSignalAfterItsRequests(t *testing.T) {
 		"they do not end": {func(*home, *program) {}, 4 * time.Second, 0},
 		"a second signal": {func(_ *home, p *program) { p.signal(syscall.SIGTERM) }, time.Minute, 0},
 		"the command ends": {func(h *home, _ *program) {
-			h.set(func() { check(t, syscall.Kill(int(h.child.GetPid()), syscall.SIGKILL)) })
+			h.set(func() { must.NoError(t, syscall.Kill(int(h.child.GetPid()), syscall.SIGKILL)) })
 		}, time.Minute, killed},
 	} {
 		t.Run(name, func(t *testing.T) {

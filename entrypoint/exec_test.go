@@ -13,6 +13,7 @@ import (
 	"waypoint/api/execpb"
 	"waypoint/errs"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // attachedChild starts an entrypoint whose child has configuration A=1.
@@ -192,7 +193,7 @@ func TestOutputOfRemainingProcessesEnds(t *testing.T) {
 			said := regexp.MustCompile(`left=(\d+)\n`)
 			s.reads(said.MatchString)
 			pid, err := strconv.Atoi(said.FindStringSubmatch(string(s.stdout))[1])
-			check(t, err)
+			must.NoError(t, err)
 			s.input("exit\n")
 			began, limit := time.Now(), 10*time.Second+testTimeout/2
 			if tt.ask {

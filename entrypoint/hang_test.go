@@ -12,6 +12,7 @@ import (
 
 	"waypoint/api/entrypointpb"
 	"waypoint/entrypoint/files"
+	"waypoint/test/must"
 )
 
 const (
@@ -64,12 +65,12 @@ func hanging(pipe string) files.WriteFunc {
 func drive(t *testing.T) (pipe string, answer func()) {
 	t.Helper()
 	pipe = filepath.Join(t.TempDir(), "drive")
-	check(t, syscall.Mkfifo(pipe, 0o600))
+	must.NoError(t, syscall.Mkfifo(pipe, 0o600))
 	return pipe, func() {
 		t.Helper()
 		f, err := os.OpenFile(pipe, os.O_WRONLY, 0)
-		check(t, err)
-		check(t, f.Close())
+		must.NoError(t, err)
+		must.NoError(t, f.Close())
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/internal/window"
+	"waypoint/test/must"
 	"waypoint/test/testcert"
 )
 
@@ -62,7 +63,7 @@ func homes(t *testing.T, n int) []*home {
 	all := make([]*home, n)
 	for i := range all {
 		lis, err := net.Listen("tcp", "127.0.0.1:0")
-		check(t, err)
+		must.NoError(t, err)
 		h := &home{
 			t: t, addr: lis.Addr().String(), pin: pin,
 			execs: make(map[string]chan entrypointpb.Entrypoint_ExecServer), cut: make(chan struct{}), end: make(chan struct{}),
@@ -253,7 +254,7 @@ func (h *home) openStream(open *execpb.Open) *execStream {
 	h.broadcast(&entrypointpb.Down{Kind: &entrypointpb.Down_Exec{Exec: &entrypointpb.ExecOpen{SessionId: open.GetSessionId()}}})
 	select {
 	case s := <-taken:
-		check(h.t, s.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: open}}))
+		must.NoError(h.t, s.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: open}}))
 		return &execStream{t: h.t, stream: s}
 	case <-time.After(testTimeout):
 		h.t.Fatal("nobody takes up the exec session")
@@ -274,7 +275,7 @@ type execStream struct {
 
 func (s *execStream) send(in *execpb.Input) {
 	s.t.Helper()
-	check(s.t, s.stream.Send(in))
+	must.NoError(s.t, s.stream.Send(in))
 }
 
 // input sends input as soon as the window has room for it.
@@ -291,7 +292,7 @@ func (s *execStream) input(text string) {
 func (s *execStream) next() *execpb.Output {
 	s.t.Helper()
 	up, err := s.stream.Recv()
-	check(s.t, err)
+	must.NoError(s.t, err)
 	out := up.GetOutput()
 	switch kind := out.GetKind().(type) {
 	case *execpb.Output_Opened:

@@ -14,19 +14,20 @@ import (
 	"time"
 
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 func TestDescriptorsAreInheritedWithoutServers(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "out")
 	out, err := os.Create(path)
-	check(t, err)
+	must.NoError(t, err)
 	defer out.Close()
 	if got := start(t, options{stdout: out}, "readlink", "/proc/self/fd/1").code(); got != 0 {
 		t.Fatal(got)
 	}
 	got, err := os.ReadFile(path)
-	check(t, err)
+	must.NoError(t, err)
 	if strings.TrimSpace(string(got)) != path {
 		t.Errorf("standard output is %s, want %s", got, path)
 	}
@@ -72,9 +73,9 @@ func TestBlockedOutputs(t *testing.T) {
 	t.Parallel()
 	full := func() *os.File {
 		from, to, err := os.Pipe()
-		check(t, err)
+		must.NoError(t, err)
 		t.Cleanup(func() { from.Close() })
-		check(t, to.SetWriteDeadline(time.Now().Add(50*time.Millisecond)))
+		must.NoError(t, to.SetWriteDeadline(time.Now().Add(50*time.Millisecond)))
 		for err == nil {
 			_, err = to.Write(make([]byte, 4096))
 		}
@@ -86,11 +87,11 @@ func TestBlockedOutputs(t *testing.T) {
 	o := options{servers: homes(t, 1), wait: time.Millisecond, grace: time.Second}
 	cmd.Env = append(o.environ(), EnvLogBytes+"=wrong")
 	cmd.Stdout, cmd.Stderr = stdout, stderr
-	check(t, cmd.Start())
+	must.NoError(t, cmd.Start())
 	stdout.Close()
 	stderr.Close()
 	wait.For(t, testTimeout, "the start", func() bool { _, err := os.Stat(started); return err == nil })
-	check(t, cmd.Process.Signal(syscall.SIGTERM))
+	must.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 	_ = cmd.Wait()
 	if got := cmd.ProcessState.ExitCode(); got != 8 {
 		t.Errorf("exit status %d", got)
@@ -129,19 +130,19 @@ func TestUnkillableProcessesDoNotDelayTheExitStatus(t *testing.T) {
 		exit 3`)
 	p.wantExit(3)
 	pid, err := os.ReadFile(path)
-	check(t, err)
+	must.NoError(t, err)
 	parent, err := strconv.Atoi(strings.TrimSpace(string(pid)))
-	check(t, err)
-	check(t, syscall.Kill(parent, syscall.SIGKILL))
+	must.NoError(t, err)
+	must.NoError(t, syscall.Kill(parent, syscall.SIGKILL))
 	p.waitForStderr("continuing without waiting for them")
 }
 
 func TestTokenCanComeFromAFile(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "token")
-	check(t, os.WriteFile(path, []byte("from-file\n"), 0o600))
+	must.NoError(t, os.WriteFile(path, []byte("from-file\n"), 0o600))
 	cfg, err := DefaultConfig().FromEnviron([]string{"true"}, []string{EnvAddr + "=a:1, b:2", EnvTokenFile + "=" + path, "A=1"})
-	check(t, err)
+	must.NoError(t, err)
 	if cfg.Token != "from-file" || cfg.ConnectError != nil || !slices.Equal(cfg.Addrs, []string{"a:1", "b:2"}) {
 		t.Errorf("%+v", cfg)
 	}
@@ -153,7 +154,7 @@ func TestTokenCanComeFromAFile(t *testing.T) {
 func listen(t *testing.T) net.Listener {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
+	must.NoError(t, err)
 	t.Cleanup(func() { lis.Close() })
 	return lis
 }

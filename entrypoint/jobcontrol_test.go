@@ -14,6 +14,7 @@ import (
 	"waypoint/internal/procgroup"
 	"waypoint/internal/terminal"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // jobShell is an interactive shell on a terminal of its own.
@@ -29,13 +30,13 @@ const ctrlZ = "\x1a"
 func newJobShell(t *testing.T, env ...string) *jobShell {
 	t.Helper()
 	controller, terminal, err := terminal.Open()
-	check(t, err)
+	must.NoError(t, err)
 	cmd := exec.Command("sh", "-i")
 	cmd.Env = append(options{}.environ(), "PS1=$ ", "WP="+os.Args[0]+" "+asEntrypoint, "HISTFILE=")
 	cmd.Env = append(cmd.Env, env...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = terminal, terminal, terminal
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	check(t, cmd.Start())
+	must.NoError(t, cmd.Start())
 	terminal.Close()
 	s := &jobShell{t: t, terminal: controller, pid: cmd.Process.Pid}
 	copied := make(chan struct{})
@@ -63,7 +64,7 @@ func (s *jobShell) types(text string, shows ...string) {
 	s.t.Helper()
 	from := len(s.out.String())
 	_, err := s.terminal.WriteString(text)
-	check(s.t, err)
+	must.NoError(s.t, err)
 	s.shows(from, shows...)
 }
 
@@ -109,7 +110,7 @@ func TestCtrlZStopsTheWaitForAConfiguration(t *testing.T) {
 	s.types("fg\n", "echo started")
 	wait.For(t, testTimeout, "the job to have the terminal", func() bool {
 		group, err := terminal.Foreground(s.terminal)
-		check(t, err)
+		must.NoError(t, err)
 		return group != s.pid
 	})
 	s.types("\x03") // Ctrl-C
@@ -157,7 +158,7 @@ func TestOwnLogDoesNotStopTheJob(t *testing.T) {
 func TestCtrlZWithoutAShellStopsOnlyTheChild(t *testing.T) {
 	t.Parallel()
 	controller, terminal, err := terminal.Open()
-	check(t, err)
+	must.NoError(t, err)
 	defer controller.Close()
 	cmd := exec.Command(os.Args[0], asEntrypoint, "sh", "-c", `
 		trap "echo continues" CONT; trap "exit 7" USR1; echo ready; while :; do sleep 60 & wait $!; done`)
@@ -165,15 +166,15 @@ func TestCtrlZWithoutAShellStopsOnlyTheChild(t *testing.T) {
 	var out wait.Buffer
 	cmd.Stdin, cmd.Stdout = terminal, &out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	check(t, cmd.Start())
+	must.NoError(t, cmd.Start())
 	terminal.Close()
 	wait.For(t, testTimeout, "the child", func() bool { return strings.Contains(out.String(), "ready") })
 	_, err = controller.WriteString(ctrlZ)
-	check(t, err)
+	must.NoError(t, err)
 	wait.For(t, testTimeout, "the child to stop", func() bool { return stateOf(t, childOf(t, cmd.Process.Pid)) == "T" })
-	check(t, cmd.Process.Signal(syscall.SIGCONT))
+	must.NoError(t, cmd.Process.Signal(syscall.SIGCONT))
 	wait.For(t, testTimeout, "the child to continue", func() bool { return strings.Contains(out.String(), "continues") })
-	check(t, cmd.Process.Signal(syscall.SIGUSR1))
+	must.NoError(t, cmd.Process.Signal(syscall.SIGUSR1))
 	_ = cmd.Wait()
 	if got := cmd.ProcessState.ExitCode(); got != 7 {
 		t.Errorf("exit status %d", got)
@@ -202,7 +203,7 @@ func childOf(t *testing.T, parent int) string {
 func stateOf(t *testing.T, path string) string {
 	t.Helper()
 	stat, err := os.ReadFile(path)
-	check(t, err)
+	must.NoError(t, err)
 	_, after, _ := strings.Cut(string(stat), ") ")
 	return after[:1]
 }
@@ -211,7 +212,7 @@ func stateOf(t *testing.T, path string) string {
 func childrenOf(t *testing.T, parent int) []string {
 	t.Helper()
 	stats, err := filepath.Glob("/proc/[0-9]*/stat")
-	check(t, err)
+	must.NoError(t, err)
 	return slices.DeleteFunc(stats, func(path string) bool {
 		stat, err := os.ReadFile(path)
 		_, after, _ := strings.Cut(string(stat), ") ")

@@ -16,6 +16,7 @@ import (
 	"waypoint/api/logspb"
 	"waypoint/internal/terminal"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 const maxLine = 30 << 10 // bytes, above which a line is split
@@ -40,7 +41,7 @@ func TestOutputIsLoggedAndPassedOnUnchanged(t *testing.T) {
 	t.Parallel()
 	h := homes(t, 1)
 	long := filepath.Join(t.TempDir(), "long")
-	check(t, os.WriteFile(long, bytes.Repeat([]byte("x"), 3*maxLine+10), 0o600))
+	must.NoError(t, os.WriteFile(long, bytes.Repeat([]byte("x"), 3*maxLine+10), 0o600))
 	h[0].set(func() { h[0].config = config(1) })
 	p := start(t, options{servers: h}, "sh", "-c", `
 		echo one; echo two >&2; echo; printf 'caf\351\n'; cat `+long+`; echo; printf 'no newline'`)
@@ -75,7 +76,7 @@ func TestLogsContinueOnAnotherNode(t *testing.T) {
 	t.Parallel()
 	h := homes(t, 2)
 	go2 := filepath.Join(t.TempDir(), "fifo")
-	check(t, syscall.Mkfifo(go2, 0o600))
+	must.NoError(t, syscall.Mkfifo(go2, 0o600))
 	start(t, options{servers: h, wait: time.Millisecond}, "sh", "-c", `
 		for i in 1 2 3 4 5; do echo $i; done; read x <`+go2+`; for i in 6 7 8; do echo $i; done; sleep 60`)
 	from := homeOf(t, h, 0)
@@ -88,7 +89,7 @@ func TestLogsContinueOnAnotherNode(t *testing.T) {
 	from.set(func() { last = from.lines[len(from.lines)-1].GetSeq() })
 	to.set(func() { to.after = last - 2 })
 	from.server.Stop()
-	check(t, os.WriteFile(go2, []byte("go\n"), 0o600))
+	must.NoError(t, os.WriteFile(go2, []byte("go\n"), 0o600))
 	to.until("the rest", func() bool { return len(to.lines) >= 5 })
 	to.set(func() {
 		for i, l := range to.lines {
@@ -127,7 +128,7 @@ func TestSlowlyReadOutputIsNotLost(t *testing.T) {
 	for _, patient := range []bool{true, false} {
 		h := configuredHomes(t, 1)
 		from, to, err := os.Pipe()
-		check(t, err)
+		must.NoError(t, err)
 		defer from.Close()
 		p := start(t, options{servers: h, grace: testTimeout, stdout: to}, "sh", "-c", fmt.Sprintf("head -c %d /dev/zero; exit 3", size))
 		to.Close()
@@ -150,18 +151,18 @@ func TestOutputContinuesWithANewReader(t *testing.T) {
 	t.Parallel()
 	h := configuredHomes(t, 1)
 	path := filepath.Join(t.TempDir(), "fifo")
-	check(t, syscall.Mkfifo(path, 0o600))
+	must.NoError(t, syscall.Mkfifo(path, 0o600))
 	reader, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	check(t, err)
+	must.NoError(t, err)
 	to, err := os.OpenFile(path, os.O_WRONLY, 0)
-	check(t, err)
+	must.NoError(t, err)
 	p := start(t, options{servers: h, stdout: to}, "sh", "-c", `
 		trap "echo two" USR1; trap "echo three" USR2; trap "exit 0" TERM
 		echo one; while :; do sleep 60 & wait $!; done`)
 	to.Close()
 	one := make([]byte, 4)
 	wait.For(t, testTimeout, "the first line", func() bool { n, _ := reader.Read(one); return n == 4 })
-	check(t, reader.Close())
+	must.NoError(t, reader.Close())
 	logged := func(times int) { // the shell may have output of its own after it
 		h[0].until("two", func() bool {
 			n := 0
@@ -178,7 +179,7 @@ func TestOutputContinuesWithANewReader(t *testing.T) {
 	p.signal(syscall.SIGUSR1)
 	logged(2)
 	reader, err = os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	check(t, err)
+	must.NoError(t, err)
 	defer reader.Close()
 	p.signal(syscall.SIGUSR2)
 	three := make([]byte, 64)
@@ -191,7 +192,7 @@ func TestOutputContinuesWithANewReader(t *testing.T) {
 func TestTerminalStaysATerminal(t *testing.T) {
 	t.Parallel()
 	controller, terminal, err := terminal.Open()
-	check(t, err)
+	must.NoError(t, err)
 	defer controller.Close()
 	h := homes(t, 1)
 	cmd := exec.Command(os.Args[0], asEntrypoint, "sh", "-c", `
@@ -201,7 +202,7 @@ func TestTerminalStaysATerminal(t *testing.T) {
 	var stderr wait.Buffer
 	cmd.Stderr = &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	check(t, cmd.Start())
+	must.NoError(t, cmd.Start())
 	terminal.Close()
 	var out wait.Buffer
 	copied := make(chan struct{})
@@ -211,7 +212,7 @@ func TestTerminalStaysATerminal(t *testing.T) {
 	}()
 	wait.For(t, testTimeout, "the terminal", func() bool { return strings.Contains(out.String(), "terminal") })
 	_, err = controller.WriteString("typed\n")
-	check(t, err)
+	must.NoError(t, err)
 	if err := cmd.Wait(); err != nil {
 		t.Error(err, stderr.String())
 	}

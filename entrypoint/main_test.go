@@ -14,6 +14,7 @@ import (
 
 	"waypoint/internal/environ"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 const (
@@ -105,7 +106,7 @@ func start(t *testing.T, o options, argv ...string) *program {
 		p.cmd.Stdout = o.stdout
 	}
 	p.cmd.WaitDelay = time.Second
-	check(t, p.cmd.Start())
+	must.NoError(t, p.cmd.Start())
 	go func() {
 		defer close(p.exited)
 		_ = p.cmd.Wait()
@@ -147,7 +148,7 @@ func (o options) environ() []string {
 // signal sends a signal to the entrypoint.
 func (p *program) signal(sig syscall.Signal) {
 	p.t.Helper()
-	check(p.t, p.cmd.Process.Signal(sig))
+	must.NoError(p.t, p.cmd.Process.Signal(sig))
 }
 
 // code waits for the entrypoint's end and returns its exit status.
@@ -183,13 +184,6 @@ func (p *program) waitForStderr(text string) {
 	wait.For(p.t, testTimeout, fmt.Sprintf("%q on standard error", text), func() bool {
 		return strings.Contains(p.err.String(), text)
 	})
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // alive reports whether a process exists and is not a zombie.

@@ -13,6 +13,7 @@ import (
 
 	"waypoint/api/entrypointpb"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 	"waypoint/test/testcert"
 )
 
@@ -253,8 +254,8 @@ func TestFileErrorIsLoggedOnce(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	plain := filepath.Join(dir, "plain")
-	check(t, os.WriteFile(plain, nil, 0o600))
-	check(t, os.Mkdir(dir+"/folder", 0o700)) // the failure names a temporary file
+	must.NoError(t, os.WriteFile(plain, nil, 0o600))
+	must.NoError(t, os.Mkdir(dir+"/folder", 0o700)) // the failure names a temporary file
 	h := homes(t, 1)[0]
 	files := func(c *entrypointpb.Config) {
 		c.Files = []*entrypointpb.ConfigFile{configFile(dir+"/good", "x"), configFile(plain+"/bad", "x"), configFile(dir+"/folder", "x")}
@@ -320,7 +321,7 @@ func TestSignalsEndTheWaitForARequiredConfiguration(t *testing.T) {
 func TestRequiredFilesAreWaitedFor(t *testing.T) {
 	t.Parallel()
 	plain := filepath.Join(t.TempDir(), "plain")
-	check(t, os.WriteFile(plain, nil, 0o600))
+	must.NoError(t, os.WriteFile(plain, nil, 0o600))
 	h := homes(t, 1)[0]
 	h.send(config(1, "A", "1"), func(c *entrypointpb.Config) {
 		c.Files = []*entrypointpb.ConfigFile{configFile(plain+"/bad", "x")}
@@ -330,7 +331,7 @@ func TestRequiredFilesAreWaitedFor(t *testing.T) {
 	if p.out.String() != "" {
 		t.Errorf("started: %s", p.out.String())
 	}
-	check(t, os.Remove(plain)) // now it can be written
+	must.NoError(t, os.Remove(plain)) // now it can be written
 	p.waitForStdout("A=1")
 	hasContent(t, plain+"/bad", "x", 0o600)
 	h.send(config(2, "A", "2"), func(c *entrypointpb.Config) {
@@ -346,13 +347,13 @@ func TestDisabledEntrypointIsAPlainInit(t *testing.T) {
 	h := homes(t, 1)[0]
 	path := filepath.Join(t.TempDir(), "out")
 	out, err := os.Create(path)
-	check(t, err)
+	must.NoError(t, err)
 	defer out.Close()
 	env := []string{EnvDisable + "=1", EnvRequireConfig + "=1"}
 	p := start(t, options{servers: []*home{h}, env: env, stdout: out}, "sh", "-c", "readlink /proc/self/fd/1; env; exit 3")
 	p.wantExit(3)
 	got, err := os.ReadFile(path)
-	check(t, err)
+	must.NoError(t, err)
 	if !strings.HasPrefix(string(got), path+"\n") || strings.Contains(string(got), "WAYPOINT_") {
 		t.Errorf("%s", got)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"waypoint/api/logspb"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 func TestExitedCommandIsStartedAgain(t *testing.T) {
@@ -68,15 +69,15 @@ func TestOutputFileIsRotated(t *testing.T) {
 	h := configuredHomes(t, 1)[0]
 	path := filepath.Join(t.TempDir(), "log")
 	out, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	check(t, err)
+	must.NoError(t, err)
 	defer out.Close()
 	p := start(t, options{servers: []*home{h}, stdout: out, env: []string{EnvRotateBytes + "=1000"}}, "sh", "-c", `
 		i=0; while [ $i -lt 100 ]; do echo "line $i: 0123456789012345"; i=$((i+1)); done`)
 	p.wantExit(0)
 	older, err := os.ReadFile(path + ".1")
-	check(t, err)
+	must.NoError(t, err)
 	newer, err := os.ReadFile(path)
-	check(t, err)
+	must.NoError(t, err)
 	if len(older) < 1000 || len(newer) >= 1000 {
 		t.Errorf("the files have %d and %d bytes", len(older), len(newer))
 	}

@@ -16,6 +16,7 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/internal/window"
 	"waypoint/protocol"
+	"waypoint/test/must"
 )
 
 func shellWithInput(script string) *execpb.Open {
@@ -117,7 +118,7 @@ func TestLargeOutputSurvivesManyStreams(t *testing.T) {
 	code := -1
 	for code < 0 {
 		up, err := s.stream.Recv()
-		check(t, err)
+		must.NoError(t, err)
 		switch kind := up.GetOutput().GetKind().(type) {
 		case *execpb.Output_Stdout:
 			if up.GetOutput().GetOffset() != total {
@@ -144,7 +145,7 @@ func TestLargeOutputSurvivesManyStreams(t *testing.T) {
 		t.Fatalf("exit code %d, %d bytes", code, total)
 	}
 	want, err := os.ReadFile(file)
-	check(t, err)
+	must.NoError(t, err)
 	if !strings.HasPrefix(string(want), fmt.Sprintf("%x", sum.Sum(nil))) {
 		t.Errorf("got %x, want %s", sum.Sum(nil), want)
 	}

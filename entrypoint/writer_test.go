@@ -5,17 +5,19 @@ import (
 	"io"
 	"os"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 func TestMessagesAfterCloseAreDropped(t *testing.T) {
 	from, to, err := os.Pipe()
-	check(t, err)
+	must.NoError(t, err)
 	defer from.Close()
 	w := newNonblockingWriter(to)
 	fmt.Fprint(w, "first")
 	w.close(testTimeout)
 	fmt.Fprint(w, "late")
-	check(t, to.Close())
+	must.NoError(t, to.Close())
 	if got, err := io.ReadAll(from); err != nil || string(got) != "first" {
 		t.Errorf("%q, %v", got, err)
 	}

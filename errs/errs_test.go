@@ -13,6 +13,7 @@ import (
 
 	"waypoint/api/errpb"
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 func TestEveryKindSurvivesTheWire(t *testing.T) {
@@ -158,9 +159,7 @@ func TestAKindOfANewerBuildIsInternal(t *testing.T) {
 		t.Errorf("got %v", errs.KindOf(newer))
 	}
 	st, err := status.New(codes.Unavailable, "new").WithDetails(&errpb.Error{Kind: 4711})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if !errs.Is(st.Err(), errs.Internal) {
 		t.Errorf("got %v", errs.KindOf(st.Err()))
 	}

@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/errpb"
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 // Whatever status a peer sends: it becomes an error of a known kind, and sent on
@@ -30,9 +31,7 @@ func FuzzFromStatus(f *testing.F) {
 	add(&errs.Error{Kind: errs.Internal, Message: "broken", ID: "01ID"})
 	detail := func(any *anypb.Any) {
 		data, err := proto.Marshal(&status.Status{Code: 77, Message: "odd", Details: []*anypb.Any{any, any}})
-		if err != nil {
-			f.Fatal(err)
-		}
+		must.NoError(f, err)
 		f.Add(data)
 	}
 	detail(&anypb.Any{TypeUrl: "type.googleapis.com/waypoint.err.Error", Value: []byte{0xff}})

@@ -19,6 +19,7 @@ import (
 	"waypoint/errs"
 	"waypoint/protocol"
 	"waypoint/state"
+	"waypoint/test/must"
 )
 
 func TestEveryCommandKindIsHandled(t *testing.T) {
@@ -188,9 +189,7 @@ func (s *sink) Write(p []byte) (int, error) {
 func TestSnapshotsGoThroughRaftsInterfaces(t *testing.T) {
 	r := newRig(t)
 	snap, err := r.Snapshot()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	r.one(&commandpb.Command{Term: 1, Kind: &commandpb.Command_NodeVersionRaise{NodeVersionRaise: &commandpb.NodeVersionRaise{Version: 5}}})
 	kept := &sink{}
 	if err := snap.Persist(kept); err != nil || !kept.closed || kept.canceled {
@@ -203,9 +202,7 @@ func TestSnapshotsGoThroughRaftsInterfaces(t *testing.T) {
 	if got := r.store.Read().Meta().NodeVersion; got != 5 {
 		t.Errorf("a refused restore has changed the version to %d", got)
 	}
-	if err := r.Restore(io.NopCloser(bytes.NewReader(kept.Bytes()))); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, r.Restore(io.NopCloser(bytes.NewReader(kept.Bytes()))))
 	if got := r.store.Read().Meta().NodeVersion; got != 1 {
 		t.Errorf("the version is %d, not that of the snapshot's moment", got)
 	}

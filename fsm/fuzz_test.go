@@ -17,6 +17,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/protofuzz"
+	"waypoint/test/must"
 )
 
 // Any decodable entry applies without a panic or an internal error, with the
@@ -58,9 +59,7 @@ func FuzzCommands(f *testing.F) {
 				entry.Time = int64(source.Number())
 			}
 			encoded, err := proto.Marshal(entry)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			entries = append(entries, encoded)
 		}
 		same(t, start, entries...)
@@ -122,9 +121,7 @@ func busy(t testing.TB) origin {
 func (o origin) machine(t *testing.T) *machine {
 	t.Helper()
 	m := emptyMachine(t)
-	if err := m.fsm.Restore(io.NopCloser(bytes.NewReader(o.snapshot))); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.fsm.Restore(io.NopCloser(bytes.NewReader(o.snapshot))))
 	m.index, m.now = o.index, o.now
 	return m
 }

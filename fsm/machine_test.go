@@ -25,6 +25,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/protocol"
 	"waypoint/state"
+	"waypoint/test/must"
 )
 
 const (
@@ -101,9 +102,7 @@ func wrap(kind proto.Message) *commandpb.Command {
 func (m *machine) entry(commands ...*commandpb.Command) *raft.Log {
 	m.Helper()
 	data, err := proto.Marshal(&commandpb.Entry{Time: m.now.UnixNano(), Commands: commands})
-	if err != nil {
-		m.Fatal(err)
-	}
+	must.NoError(m, err)
 	m.index++
 	return &raft.Log{Index: m.index, Term: term, Type: raft.LogCommand, Data: data}
 }
@@ -243,8 +242,6 @@ func (m *machine) stampAt(t time.Time) *timestamppb.Timestamp { return timestamp
 // restoreTo makes the other machine one with this one's state and log.
 func (m *machine) restoreTo(other *machine) {
 	m.Helper()
-	if err := other.fsm.Restore(io.NopCloser(bytes.NewReader(m.snapshot()))); err != nil {
-		m.Fatal(err)
-	}
+	must.NoError(m, other.fsm.Restore(io.NopCloser(bytes.NewReader(m.snapshot()))))
 	other.index, other.now = m.index, m.now
 }

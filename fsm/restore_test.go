@@ -21,24 +21,21 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm"
 	"waypoint/state"
+	"waypoint/test/must"
 )
 
 // saved returns the state of now, as a snapshot has it.
 func (m *machine) saved() *state.Tx {
 	m.Helper()
 	store := state.New()
-	if err := store.Restore(bytes.NewReader(m.snapshot())); err != nil {
-		m.Fatal(err)
-	}
+	must.NoError(m, store.Restore(bytes.NewReader(m.snapshot())))
 	return store.Read()
 }
 
 func (m *machine) planRestore(then *state.Tx) *fsm.RestorePlan {
 	m.Helper()
 	plan, err := fsm.PlanRestore(m.store.Read(), then)
-	if err != nil {
-		m.Fatal(err)
-	}
+	must.NoError(m, err)
 	return plan
 }
 

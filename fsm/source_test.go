@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 // Constructs that could make two machines diverge on the same log, and why.
@@ -36,9 +38,7 @@ func TestNothingDependsOnTheMachine(t *testing.T) {
 func inspect(t *testing.T, name string) {
 	set := token.NewFileSet()
 	file, err := parser.ParseFile(set, name, nil, parser.SkipObjectResolution)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ast.Inspect(file, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.GoStmt:

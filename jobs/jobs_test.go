@@ -19,6 +19,7 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/jobs"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 const patience = 20 * time.Second
@@ -215,9 +216,7 @@ func TestOldRecordsOfExecSessionsArePruned(t *testing.T) {
 		_, err := b.Apply(t.Context(), &commandpb.Command{RequestId: ids.New(), TokenId: commandpb.NodeTokenID(b.NodeID), Kind: &commandpb.Command_ExecStart{
 			ExecStart: &commandpb.ExecStart{Session: &execpb.Session{Id: ids.New(), InstanceId: "i"}},
 		}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 	}
 	b.lead(new(atomic.Int64))
 	wait.For(t, patience, "two records to be left", func() bool { return len(b.Store.Read().ExecSessions(nil, "", false, 0)) == 2 })

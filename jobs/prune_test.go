@@ -9,6 +9,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/rpc/rpctest"
 	"waypoint/state"
+	"waypoint/test/must"
 )
 
 // counting is a leader that counts commands.
@@ -32,9 +33,7 @@ func TestAllOldRowsArePrunedAtOnce(t *testing.T) {
 		lead.Do(&commandpb.Command_JobCancel{JobCancel: &commandpb.JobCancel{Id: id}})
 	}
 	j := New(Config{Store: lead.Store, JobsKeep: 5})
-	if err := j.pruneAll(t.Context(), lead); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, j.pruneAll(t.Context(), lead))
 	if left := len(lead.Store.Read().Jobs(state.JobFilter{})); left != 5 || lead.commands != 3 {
 		t.Errorf("%d jobs are left after %d commands", left, lead.commands)
 	}

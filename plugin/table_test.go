@@ -7,6 +7,7 @@ import (
 	"waypoint/errs"
 	"waypoint/plugin"
 	"waypoint/plugin/noop"
+	"waypoint/test/must"
 )
 
 func TestUnknownPluginErrorListsExistingOnes(t *testing.T) {
@@ -26,9 +27,7 @@ func TestUnknownPluginErrorListsExistingOnes(t *testing.T) {
 func TestNoopWorksWithoutBody(t *testing.T) {
 	ctx := context.Background()
 	artifact, err := noop.Noop{}.Build(ctx, &plugin.BuildRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if pushed, err := (noop.Noop{}).Push(ctx, &plugin.PushRequest{Artifact: artifact}); err != nil || pushed != artifact {
 		t.Errorf("pushed %v, %v", pushed, err)
 	}

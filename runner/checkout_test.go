@@ -16,6 +16,7 @@ import (
 	"waypoint/git/gittest"
 	"waypoint/internal/ids"
 	"waypoint/state"
+	"waypoint/test/must"
 )
 
 const repositoryApp = `
@@ -40,13 +41,9 @@ func (b *fixture) repository(onlyPath bool) (repo *gittest.Repository, url strin
 	repo = gittest.New(b.T)
 	url = repo.HTTP("me", "hunter2", nil)
 	secret, err := proto.Marshal(&gitpb.Credentials{Password: "hunter2"})
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	sealed, err := b.Keyring.Seal(secret, state.SourceAAD("shop"), ids.New())
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	b.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop", Apps: []string{"web"}, Source: &gitpb.Source{
 		Url: url, Path: "web", OnlyPath: onlyPath, Username: "me", Sealed: sealed, Branches: []*gitpb.Branch{{Workspace: "default", Ref: "main"}},
 	}}})

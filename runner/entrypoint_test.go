@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 // The names are those in the release archives: see scripts/release.
@@ -22,9 +23,7 @@ func TestEntrypointIsFoundForEachArchitecture(t *testing.T) {
 			t.Errorf("%v: found %s (%v) although there is none", platform, path, err)
 		}
 		want := filepath.Join(dir, name)
-		if err := os.WriteFile(want, nil, 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(want, nil, 0o700))
 		if path, err := config.findEntrypoint(platform[0], platform[1]); err != nil || path != want {
 			t.Errorf("%v: found %s (%v), want %s", platform, path, err, want)
 		}

@@ -40,6 +40,7 @@ import (
 	"waypoint/session/attach"
 	sessionrunner "waypoint/session/runner"
 	"waypoint/state"
+	"waypoint/test/must"
 	"waypoint/upload/store"
 )
 
@@ -134,9 +135,7 @@ func (b *fixture) addNode() {
 
 func (b *fixture) uploads() *store.Store {
 	folders, err := store.Open(store.Config{Dir: b.TempDir(), KeepFree: 1, InUse: func(string) bool { return false }})
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	return folders
 }
 
@@ -265,9 +264,7 @@ func withBuilder(f builder) func(*runner.Config) {
 func (b *fixture) project(app string) {
 	b.Helper()
 	text := "project = \"shop\"\napp \"web\" {\n" + app + "\n}\n"
-	if err := os.WriteFile(filepath.Join(b.dir, "waypoint.hcl"), []byte(text), 0o600); err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, os.WriteFile(filepath.Join(b.dir, "waypoint.hcl"), []byte(text), 0o600))
 	b.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop", Apps: []string{"web"}}})
 }
 
@@ -282,9 +279,7 @@ func (b *fixture) spec(op jobpb.Operation) *jobpb.Spec {
 func (b *fixture) submit(spec *jobpb.Spec) string {
 	b.Helper()
 	answer, err := b.client(0).Submit(context.Background(), &jobpb.SubmitRequest{Spec: spec})
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	return answer.GetJob().GetId()
 }
 

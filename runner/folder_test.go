@@ -11,6 +11,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/uploadpb"
+	"waypoint/test/must"
 	"waypoint/upload"
 	"waypoint/upload/folder"
 )
@@ -19,15 +20,11 @@ import (
 func (b *fixture) send() string {
 	b.Helper()
 	from, err := folder.Read(b.T.Context(), b.dir)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	defer from.Close()
 	client := uploadpb.NewUploadServiceClient(b.nodes[0].server.Dial(b.User))
 	id, err := upload.Put(b.T.Context(), client, upload.Folder{Files: from.Files, Open: from.Open})
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	return id
 }
 
@@ -46,23 +43,15 @@ func TestSentFolderIsBuiltAndRemoved(t *testing.T) {
     use "noop" {}
   }
 `)
-	if err := os.WriteFile(filepath.Join(b.dir, "text"), []byte("sent"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(filepath.Join(b.dir, "text"), []byte("sent"), 0o600))
 	spec := b.spec(jobpb.Operation_OPERATION_UP)
 	spec.Folder, spec.UploadId = "", b.send()
 	spec.Source = &deploymentpb.Source{Commit: strings.Repeat("a", 40), Modified: true}
-	if err := os.RemoveAll(b.dir); err != nil { // it is another machine's
-		t.Fatal(err)
-	}
+	must.NoError(t, os.RemoveAll(b.dir)) // it is another machine's
 	left := filepath.Join(os.TempDir(), "waypoint-job-left")
-	if err := os.Mkdir(left, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Mkdir(left, 0o700))
 	yesterday := time.Now().Add(-24 * time.Hour)
-	if err := os.Chtimes(left, yesterday, yesterday); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Chtimes(left, yesterday, yesterday))
 	b.start(nil)
 	id := b.submit(spec)
 	b.ended(id, jobpb.State_STATE_SUCCEEDED)
@@ -71,9 +60,7 @@ func TestSentFolderIsBuiltAndRemoved(t *testing.T) {
 	}
 	artifact := b.Store.Read().LatestArtifact(webRef())
 	var values map[string]string
-	if err := json.Unmarshal(artifact.GetData(), &values); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, json.Unmarshal(artifact.GetData(), &values))
 	if text, err := os.ReadFile(values["path"]); string(text) != "sent" || artifact.GetDescription() != "out/sub/made" {
 		t.Errorf("after the job, the artifact %v has %q, %v", artifact, text, err)
 	}

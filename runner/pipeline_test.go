@@ -12,6 +12,7 @@ import (
 	"waypoint/plugin"
 	"waypoint/plugin/noop"
 	"waypoint/runner"
+	"waypoint/test/must"
 )
 
 func TestProjectIsAppliedOnlyForNewApps(t *testing.T) {
@@ -37,9 +38,7 @@ func TestJobUsesTheFileThatItsCommandHasEvaluated(t *testing.T) {
 	b.project(wholeApp)
 	spec := b.spec(jobpb.Operation_OPERATION_BUILD)
 	project, err := runner.LoadProject(t.Context(), spec)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer project.Close()
 	b.project("a mistake that fails each job that reads the file")
 	run := func(age time.Duration, want jobpb.State) {

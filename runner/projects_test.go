@@ -7,24 +7,21 @@ import (
 	"waypoint/config"
 	"waypoint/errs"
 	"waypoint/runner"
+	"waypoint/test/must"
 )
 
 // Project files of the original may need plugins that do not exist here, but what they say to those
 // that do is valid.
 func TestPluginsAcceptWhatProjectFilesOfTheOriginalSay(t *testing.T) {
 	table, err := runner.BuiltIn()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	files, err := filepath.Glob("../config/testdata/projects/*.hcl")
 	if err != nil || len(files) == 0 {
 		t.Fatal(len(files), err)
 	}
 	for _, path := range files {
 		project, err := config.LoadProject(path, config.Options{Placeholders: true})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		for _, err := range runner.Check(project.Apps, table) {
 			if !errs.Is(err, errs.Unimplemented) {
 				t.Error(err)

@@ -19,6 +19,7 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/plugin"
 	"waypoint/runner"
+	"waypoint/test/must"
 )
 
 const wholeApp = `
@@ -364,9 +365,7 @@ func TestManyJobsRunOnceEach(t *testing.T) {
 	var all []string
 	for range count {
 		answer, err := client.Submit(context.Background(), &jobpb.SubmitRequest{Spec: &jobpb.Spec{Operation: jobpb.Operation_OPERATION_NOOP}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		all = append(all, answer.GetJob().GetId())
 	}
 	for _, id := range all {

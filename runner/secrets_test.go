@@ -18,6 +18,7 @@ import (
 	"waypoint/plugin"
 	"waypoint/plugin/noop"
 	"waypoint/runner"
+	"waypoint/test/must"
 )
 
 // leakyPlatform prints what it knows.
@@ -37,13 +38,9 @@ func TestSecretsReachPluginsAndNothingElse(t *testing.T) {
 	b.project("build {\n use \"test\" {}\n}\ndeploy {\n use \"leaky\" {}\n}")
 	path := filepath.Join(b.dir, "waypoint.hcl")
 	src, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	variables := "\nvariable \"given\" { sensitive = true }\nvariable \"stored\" {}\nvariable \"open\" {}\n"
-	if err := os.WriteFile(path, append(src, variables...), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(path, append(src, variables...), 0o600))
 	projects := projectpb.NewProjectServiceClient(b.nodes[0].server.Dial(b.User))
 	stored := map[string]string{"stored": "hunter2", "other": "xyzzy"}
 	if _, err := projects.ApplyProject(t.Context(), &projectpb.ApplyProjectRequest{Name: "shop", Variables: stored}); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/test/must"
 )
 
 func TestBuildRecordsItsCommit(t *testing.T) {
@@ -44,9 +45,7 @@ func TestBuildRecordsItsCommit(t *testing.T) {
 	if source := build(); source.GetCommit() != commit || source.GetModified() {
 		t.Errorf("source is %v, want %s", source, commit)
 	}
-	if err := os.WriteFile(filepath.Join(b.dir, "new"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(filepath.Join(b.dir, "new"), nil, 0o600))
 	if source := build(); source.GetCommit() != commit || !source.GetModified() {
 		t.Errorf("source is %v, want a modified %s", source, commit)
 	}

@@ -14,6 +14,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/internal/ids"
+	"waypoint/test/must"
 )
 
 // history returns a state with so many objects: of ten, four variables, two builds, two deployments, an instance
@@ -77,9 +78,7 @@ func BenchmarkRestore(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		s := New()
-		if err := s.Restore(bytes.NewReader(snapshot.Bytes())); err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, s.Restore(bytes.NewReader(snapshot.Bytes())))
 		b.StopTimer()
 		b.ReportMetric(float64(live()-before)/count, "B/object")
 		runtime.KeepAlive(s)

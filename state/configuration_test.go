@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"waypoint/api/configpb"
+	"waypoint/test/must"
 )
 
 func TestConfigurationSharesWhatIsTheSame(t *testing.T) {
@@ -22,9 +23,7 @@ func TestConfigurationSharesWhatIsTheSame(t *testing.T) {
 	now := s.Read()
 
 	then, err := now.Configuration(bytes.NewReader(saved), math.MaxInt64)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if then.Project("shop") != now.Project("shop") || string(then.Variable(scope, "K").GetSealed()) != "x" || then.Meta().Index != 7 {
 		t.Errorf("project %p, not %p; variable %v, entry %d", then.Project("shop"), now.Project("shop"), then.Variable(scope, "K"), then.Meta().Index)
 	}

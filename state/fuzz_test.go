@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"waypoint/test/must"
 )
 
 // Snapshot frames with arbitrary content.
@@ -85,9 +87,7 @@ func restoreAny(t *testing.T, data []byte) {
 func packed(f *testing.F, raw []byte) []byte {
 	f.Helper()
 	z, err := zstd.NewWriter(nil)
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
 	defer z.Close()
 	return z.EncodeAll(raw, nil)
 }

@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/internal/ids"
+	"waypoint/test/must"
 )
 
 func remember(s *Store, id string, born time.Time, version uint64) {
@@ -58,9 +59,7 @@ func TestASnapshotHasNoLaterRequests(t *testing.T) {
 		t.Error("the request is still there")
 	}
 	restored := New()
-	if err := restored.Restore(bytes.NewReader(want)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, restored.Restore(bytes.NewReader(want)))
 	if row := restored.Read().Request("t", early); row.GetResult().GetVersion() != 1 {
 		t.Errorf("restored %v", row)
 	}

@@ -22,6 +22,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/internal/ids"
+	"waypoint/test/must"
 )
 
 // sample returns a store with a few rows.
@@ -68,9 +69,7 @@ func TestSnapshotRestoresTheSameState(t *testing.T) {
 		t.Error(err)
 	}
 	to := New()
-	if err := to.Restore(iotest.OneByteReader(bytes.NewReader(data))); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, to.Restore(iotest.OneByteReader(bytes.NewReader(data))))
 	if again := encode(t, to); !bytes.Equal(again, data) {
 		t.Error("the restored state has another snapshot")
 	}
@@ -93,9 +92,7 @@ func TestSnapshotRestoresTheSameState(t *testing.T) {
 
 func TestSnapshotOfAnEmptyStoreRestores(t *testing.T) {
 	to := sample(t)
-	if err := to.Restore(bytes.NewReader(encode(t, New()))); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, to.Restore(bytes.NewReader(encode(t, New()))))
 	if m := to.Read().Meta(); m != (Meta{}) {
 		t.Errorf("meta is %+v", m)
 	}
@@ -178,9 +175,7 @@ func frames(t testing.TB, raw []byte) []byte {
 	var b bytes.Buffer
 	b.WriteString(magic + string([]byte{formatVersion}))
 	z, err := zstd.NewWriter(&b, zstd.WithEncoderConcurrency(1))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	z.Write(raw)
 	z.Close()
 	sum := sha256.Sum256(b.Bytes())
@@ -190,14 +185,10 @@ func frames(t testing.TB, raw []byte) []byte {
 func unpack(t testing.TB, data []byte) []byte {
 	t.Helper()
 	z, err := zstd.NewReader(bytes.NewReader(data[len(magic)+1 : len(data)-sumSize]))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer z.Close()
 	raw, err := io.ReadAll(z)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return raw
 }
 
@@ -254,14 +245,10 @@ func TestRestoreWakesEveryWatcher(t *testing.T) {
 	go func() { waits <- s.WaitIndex(t.Context(), "epoch", 9) }()
 
 	later := New()
-	if err := later.Restore(bytes.NewReader(data)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, later.Restore(bytes.NewReader(data)))
 	e := later.Begin()
 	e.Commit(9, time.Unix(1_700_000_002, 0))
-	if err := s.Restore(bytes.NewReader(encode(t, later))); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Restore(bytes.NewReader(encode(t, later))))
 	for range 2 {
 		if err := <-waits; err != nil {
 			t.Error(err)

@@ -11,6 +11,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/runnerpb"
+	"waypoint/test/must"
 )
 
 func TestLinesAreInTheLanesOfTheirServers(t *testing.T) {
@@ -65,17 +66,13 @@ func TestQuorumSaysHowManyServersCanBeLost(t *testing.T) {
 
 func TestTheClusterPageHasEachServer(t *testing.T) {
 	templates, err := parseTemplates()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	silent := &clusterpb.Member{Node: &clusterpb.Node{Name: "n1"}, Gossip: "dead", Suffrage: "voter"}
 	behind := &clusterpb.Member{Node: &clusterpb.Node{Name: "n2"}, Gossip: "alive", Suffrage: "voter", AppliedIndex: 10, Instances: 42, Archives: &clusterpb.ArchiveStatus{Error: "disk full"}}
 	page := &clusterPage{Servers: []server{{silent, 5000}, {behind, 5000}}, Runners: []runner{{&runnerpb.Runner{Name: "build", Labels: map[string]string{"zone": "a"}}, "n2"}}}
 	v := &view{conn: &calls{}, User: &authpb.WhoAmIResponse{Role: authpb.Role_ROLE_VIEWER}}
 	var out strings.Builder
-	if err := templates["cluster"].ExecuteTemplate(&out, "live", content{v, page}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, templates["cluster"].ExecuteTemplate(&out, "live", content{v, page}))
 	for _, text := range []string{"Does not respond", "Not known", "4990 entries behind", "42", "Failed: disk full", "zone=a", "With the role admin"} {
 		if !strings.Contains(out.String(), text) {
 			t.Errorf("%q is missing:\n%s", text, out.String())

@@ -14,6 +14,7 @@ import (
 
 	"waypoint/api/authpb"
 	"waypoint/api/execpb"
+	"waypoint/test/must"
 )
 
 // instance is the other end of sessions, which the test plays.
@@ -44,8 +45,8 @@ func (i *instance) session(t *testing.T, b *browser, open map[string]any, input 
 	page := b.open("/p/shop/web/exec", map[string]any{"open": open})
 	stream := <-i.streams
 	first, err := stream.Recv()
-	check(t, err)
-	check(t, stream.Send(&execpb.Output{Kind: &execpb.Output_Opened{Opened: &execpb.Opened{SessionId: "S", InstanceId: "I", StdinOffset: input}}}))
+	must.NoError(t, err)
+	must.NoError(t, stream.Send(&execpb.Output{Kind: &execpb.Output_Opened{Opened: &execpb.Opened{SessionId: "S", InstanceId: "I", StdinOffset: input}}}))
 	return page, stream, first.GetOpen()
 }
 
@@ -58,20 +59,20 @@ func TestShellPassesInputOutputAndExitCode(t *testing.T) {
 	}
 	equal(t, page.next(), `{"session":"S","instance":"I","input":0}`)
 	for at, text := range []string{"l", "s"} {
-		check(t, page.Write(page.ctx, websocket.MessageBinary, []byte(text)))
+		must.NoError(t, page.Write(page.ctx, websocket.MessageBinary, []byte(text)))
 		in, err := stream.Recv()
-		check(t, err)
+		must.NoError(t, err)
 		if string(in.GetStdin()) != text || in.GetOffset() != uint64(at) {
 			t.Errorf("input %d is %v", at, in)
 		}
 	}
-	check(t, stream.Send(&execpb.Output{Kind: &execpb.Output_Stdout{Stdout: []byte("files")}}))
+	must.NoError(t, stream.Send(&execpb.Output{Kind: &execpb.Output_Stdout{Stdout: []byte("files")}}))
 	equal(t, page.next(), "files")
-	check(t, stream.Send(&execpb.Output{Kind: &execpb.Output_Exit{Exit: &execpb.Exit{Code: 3}}}))
+	must.NoError(t, stream.Send(&execpb.Output{Kind: &execpb.Output_Exit{Exit: &execpb.Exit{Code: 3}}}))
 	equal(t, page.next(), `{"exit":3}`)
-	check(t, wsjson.Write(page.ctx, page.Conn, map[string]any{"ack": map[string]any{"stdout": 5, "exit": true}}))
+	must.NoError(t, wsjson.Write(page.ctx, page.Conn, map[string]any{"ack": map[string]any{"stdout": 5, "exit": true}}))
 	in, err := stream.Recv()
-	check(t, err)
+	must.NoError(t, err)
 	if !in.GetAck().GetExit() || in.GetAck().GetStdout() != 5 {
 		t.Errorf("acknowledged with %v", in)
 	}
@@ -85,7 +86,7 @@ func TestShellGoesOnAtTheOffsetsOfThePage(t *testing.T) {
 		t.Errorf("opened with %v", open)
 	}
 	equal(t, page.next(), `{"session":"S","instance":"I","input":7}`)
-	check(t, stream.Send(&execpb.Output{Offset: 2, Kind: &execpb.Output_Stdout{Stdout: []byte("cdef")}}))
+	must.NoError(t, stream.Send(&execpb.Output{Offset: 2, Kind: &execpb.Output_Stdout{Stdout: []byte("cdef")}}))
 	equal(t, page.next(), "ef")
 }
 
@@ -97,14 +98,14 @@ func TestSilentConnectionsDoNotCutAShell(t *testing.T) {
 	var first net.Conn
 	for range maxConns + 1 {
 		conn, err := net.Dial("tcp", strings.TrimPrefix(b.address, "http://"))
-		check(t, err)
+		must.NoError(t, err)
 		defer conn.Close()
 		first = cmp.Or(first, conn)
 	}
 	if _, err := first.Read(make([]byte, 1)); err == nil { // until a newer one replaces it
 		t.Error("a silent connection gets an answer")
 	}
-	check(t, stream.Send(&execpb.Output{Kind: &execpb.Output_Stdout{Stdout: []byte("still here")}}))
+	must.NoError(t, stream.Send(&execpb.Output{Kind: &execpb.Output_Stdout{Stdout: []byte("still here")}}))
 	equal(t, page.next(), "still here")
 }
 
@@ -117,7 +118,7 @@ func TestALostStreamEndsThePagesConnection(t *testing.T) {
 	for err := error(nil); err == nil; { // until the script knows that it has to connect again
 		_, _, err = page.Read(page.ctx)
 	}
-	check(t, page.ctx.Err())
+	must.NoError(t, page.ctx.Err())
 }
 
 func TestOnlyLeavingThePageEndsTheCommand(t *testing.T) {
@@ -141,7 +142,7 @@ func TestOnlyLeavingThePageEndsTheCommand(t *testing.T) {
 func TestShellPage(t *testing.T) {
 	answer := newBrowser(t, authpb.Role_ROLE_DEVELOPER, newInstance().register).get("/p/shop/web/exec")
 	text, err := io.ReadAll(answer.Body)
-	check(t, err)
+	must.NoError(t, err)
 	_, rest, _ := strings.Cut(answer.Header.Get("Content-Security-Policy"), "'nonce-")
 	nonce, _, _ := strings.Cut(rest, "'")
 	if nonce == "" || !strings.Contains(string(text), `nonce="`+nonce+`"`) {

@@ -20,6 +20,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/internal/connlimit"
+	"waypoint/test/must"
 )
 
 const maxConns = 16
@@ -69,18 +70,18 @@ func newBrowser(t *testing.T, role authpb.Role, register func(grpc.ServiceRegist
 	t.Cleanup(server.Stop)
 	conn, err := grpc.NewClient("passthrough:", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
-	check(t, err)
+	must.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	local := NewLocal("token")
 	pages, err := New(Config{Conn: conn, Local: local, Now: time.Now, Logger: hclog.NewNullLogger()})
-	check(t, err)
+	must.NoError(t, err)
 	site := httptest.NewUnstartedServer(pages)
 	site.Listener = connlimit.Listen(site.Listener, site.Config, maxConns)
 	site.Start()
 	t.Cleanup(site.Close)
 	t.Cleanup(pages.Close)
 	jar, err := cookiejar.New(nil)
-	check(t, err)
+	must.NoError(t, err)
 	b := &browser{t, &http.Client{Jar: jar}, site.URL}
 	b.get(local.Path()).Body.Close()
 	return b
@@ -89,7 +90,7 @@ func newBrowser(t *testing.T, role authpb.Role, register func(grpc.ServiceRegist
 func (b *browser) get(path string) *http.Response {
 	b.t.Helper()
 	answer, err := b.Get(b.address + path)
-	check(b.t, err)
+	must.NoError(b.t, err)
 	b.t.Cleanup(func() { answer.Body.Close() })
 	return answer
 }
@@ -109,9 +110,9 @@ func (b *browser) open(path string, first any) *tabConn {
 	conn, _, err := websocket.Dial(ctx, "ws"+strings.TrimPrefix(b.address, "http")+path, &websocket.DialOptions{
 		HTTPClient: b.Client, HTTPHeader: http.Header{"Origin": {b.address}},
 	})
-	check(b.t, err)
+	must.NoError(b.t, err)
 	b.t.Cleanup(func() { conn.CloseNow() })
-	check(b.t, wsjson.Write(ctx, conn, first))
+	must.NoError(b.t, wsjson.Write(ctx, conn, first))
 	return &tabConn{b.t, ctx, conn}
 }
 
@@ -120,17 +121,10 @@ func (c *tabConn) next() string {
 	c.t.Helper()
 	for {
 		_, data, err := c.Read(c.ctx)
-		check(c.t, err)
+		must.NoError(c.t, err)
 		if string(data) != "{}" {
 			return string(data)
 		}
-	}
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 

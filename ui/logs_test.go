@@ -11,6 +11,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/logspb"
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 // storedLogs sends the same lines to everybody, and then the error.
@@ -71,7 +72,7 @@ func TestDownloadOfLogs(t *testing.T) {
 	b := newBrowser(t, authpb.Role_ROLE_VIEWER, newStoredLogs(nil).register)
 	answer := b.get("/p/shop/web/logs/raw")
 	text, err := io.ReadAll(answer.Body)
-	check(t, err)
+	must.NoError(t, err)
 	equal(t, answer.Header.Get("Content-Disposition"), `attachment; filename="shop-web.log"`)
 	equal(t, string(text), "--- A 2 lines lost (2 KiB): ring overwritten ---\n"+
 		"1970-01-01T00:00:01.000Z A \x1b[31mred\n"+

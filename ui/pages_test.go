@@ -23,6 +23,7 @@ import (
 	"waypoint/rpc/config"
 	"waypoint/rpc/deployment"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 // node serves the UI of a server without a cluster.
@@ -57,9 +58,7 @@ func (n *node) open(token string) *visitor {
 	n.t.Helper()
 	local := NewLocal(token)
 	s, err := New(Config{Conn: n.server.Dial(token), Local: local, Now: time.Now, Logger: hclog.NewNullLogger()})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	must.NoError(n.t, err)
 	n.t.Cleanup(s.Close)
 	b := &visitor{t: n.t, handler: s}
 	answer := b.do(httptest.NewRequest(http.MethodGet, local.Path(), nil))
@@ -119,9 +118,7 @@ func (n *node) deploy(name, value string) {
 	n.Do(&commandpb.Command_DeploymentCreate{DeploymentCreate: &commandpb.DeploymentCreate{Deployment: &deploymentpb.Deployment{Id: id, App: web, Fence: n.fence}}})
 	scope := &configpb.Scope{Project: web.GetProject(), App: web.GetApp(), Workspace: web.GetWorkspace(), Deployment: id}
 	_, err := configpb.NewConfigClient(n.server.Dial(n.User)).Set(n.t.Context(), &configpb.SetRequest{Changes: []*configpb.Change{{Scope: scope, Name: name, Value: value}}})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	must.NoError(n.t, err)
 	n.Do(&commandpb.Command_DeploymentFinish{DeploymentFinish: &commandpb.DeploymentFinish{Id: id, Fence: n.fence}})
 }
 

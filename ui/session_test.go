@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+
+	"waypoint/test/must"
 )
 
 func TestTheLinkOfALocalSessionWorksOnce(t *testing.T) {
 	local := NewLocal("token")
 	pages, err := New(Config{Local: local, Logger: hclog.NewNullLogger()})
-	check(t, err)
+	must.NoError(t, err)
 	t.Cleanup(pages.Close)
 	open := func(path string) *http.Response {
 		w := httptest.NewRecorder()

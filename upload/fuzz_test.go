@@ -10,14 +10,13 @@ import (
 
 	"waypoint/api/uploadpb"
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 // Whatever a client sends as contents: a chunk never becomes larger than it may be.
 func FuzzContents(f *testing.F) {
 	encoder, err := zstd.NewWriter(nil)
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
 	f.Add(encoder.EncodeAll([]byte("text"), nil))
 	f.Add(encoder.EncodeAll(make([]byte, 4<<20), nil))
 	f.Add([]byte{})
@@ -30,9 +29,7 @@ func FuzzContents(f *testing.F) {
 			sent = true
 			return data, nil
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		n, err := io.Copy(io.Discard, r)
 		if n > chunk || err != nil && !errs.Is(err, errs.Invalid) {
 			t.Errorf("%d bytes became %d, %v", len(data), n, err)
@@ -47,9 +44,7 @@ func FuzzManifest(f *testing.F) {
 		{{Path: "l", Kind: uploadpb.Kind_KIND_LINK, Target: "a/../.."}, {Path: "d", Kind: uploadpb.Kind_KIND_FOLDER}},
 	} {
 		data, err := proto.Marshal(&uploadpb.Manifest{Files: files})
-		if err != nil {
-			f.Fatal(err)
-		}
+		must.NoError(f, err)
 		f.Add(data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

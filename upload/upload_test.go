@@ -13,6 +13,7 @@ import (
 
 	"waypoint/api/uploadpb"
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 func file(path, content string) *uploadpb.File {
@@ -92,17 +93,13 @@ func TestContentsSurviveTheStream(t *testing.T) {
 	contents := []string{"", "a", strings.Repeat("text ", chunk), string(random), "end"}
 	var chunks [][]byte
 	w, err := NewWriter(func(data []byte) error { chunks = append(chunks, data); return nil })
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, content := range contents {
 		if _, err := io.WriteString(w, content); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := w.Flush(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, w.Flush())
 	r := newReader(t, chunks)
 	for _, content := range contents {
 		var got bytes.Buffer
@@ -125,17 +122,13 @@ func newReader(t *testing.T, chunks [][]byte) *Reader {
 		chunks = chunks[1:]
 		return next, nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return r
 }
 
 func TestBadContentsAreRefused(t *testing.T) {
 	encoder, err := zstd.NewWriter(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	pack := func(content string) []byte { return encoder.EncodeAll([]byte(content), nil) }
 	bomb := pack(strings.Repeat("\x00", 8<<20))
 	if len(bomb) > 8<<10 {

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/test/must"
 	"waypoint/version"
 )
 
@@ -83,14 +84,10 @@ var update = flag.Bool("update", false, "write "+document+" instead of checking 
 func TestTheDocumentShowsTheTable(t *testing.T) {
 	want := version.Markdown()
 	if *update {
-		if err := os.WriteFile(document, []byte(want), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(document, []byte(want), 0o644))
 	}
 	got, err := os.ReadFile(document)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if string(got) != want {
 		t.Errorf("docs/protocol-versions.md does not show the table: run `make generate`")
 	}

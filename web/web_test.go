@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/errs"
+	"waypoint/test/must"
 	"waypoint/test/testcert"
 )
 
@@ -22,9 +23,7 @@ func (f Files) write(t *testing.T, name string) {
 	t.Helper()
 	cert, key := testcert.PEM(t, testcert.NewCA(t).Issue(t, name))
 	for path, data := range map[string][]byte{f.Cert: cert, f.Key: key} {
-		if err := os.WriteFile(path, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(path, data, 0o600))
 	}
 }
 
@@ -32,9 +31,7 @@ func (f Files) write(t *testing.T, name string) {
 func serve(t *testing.T, s *Server, handler http.HandlerFunc) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(listener, handler) }()
 	t.Cleanup(func() {
@@ -52,18 +49,14 @@ func newServer(t *testing.T, files Files) *Server {
 	t.Helper()
 	own := testcert.NewCA(t).Issue(t, "own")
 	s, err := New(Config{Certificate: func() *tls.Certificate { return &own }, Files: files, Logger: hclog.NewNullLogger()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return s
 }
 
 func dial(t *testing.T, addr string) *tls.Conn {
 	t.Helper()
 	conn, err := tls.Dial("tcp", addr, &tls.Config{InsecureSkipVerify: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	return conn
 }
@@ -84,9 +77,7 @@ func TestServerFollowsTheFilesOfItsCertificate(t *testing.T) {
 	presents("first")
 	files.write(t, "the second")
 	presents("the second")
-	if err := os.WriteFile(files.Key, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(files.Key, nil, 0o600))
 	presents("the second")
 	if _, err := New(Config{Files: files, Logger: hclog.NewNullLogger()}); !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), files.Key) {
 		t.Errorf("a new server with a broken key: %v", err)
@@ -138,9 +129,7 @@ func TestPanicEndsOnlyItsConnection(t *testing.T) {
 		reply.Body.Close()
 	}
 	reply, err := client.Get("https://" + addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	reply.Body.Close()
 	if reply.StatusCode != http.StatusOK {
 		t.Errorf("the next request: %s", reply.Status)

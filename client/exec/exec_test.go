@@ -22,6 +22,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/window"
 	"waypoint/protocol"
+	"waypoint/test/must"
 )
 
 // server plays what is behind a session, one function per stream.
@@ -97,9 +98,7 @@ func dial(t *testing.T, streams ...func(*talk) error) (*server, execpb.ExecClien
 	}()
 	conn, err := grpc.NewClient("passthrough:///fake", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		conn.Close()
 		grpcServer.Stop()

@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 // reviewed are the functions of hashicorp/raft that the package comment depends on,
@@ -103,18 +105,14 @@ func libraryFunctions(t *testing.T) (hashes map[string]string, version string) {
 		}
 		fset := token.NewFileSet()
 		file, err := parser.ParseFile(fset, path, nil, parser.SkipObjectResolution) // without comments
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		for _, decl := range file.Decls {
 			fn, ok := decl.(*ast.FuncDecl)
 			if !ok {
 				continue
 			}
 			var code bytes.Buffer
-			if err := format.Node(&code, fset, fn); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, format.Node(&code, fset, fn))
 			if matters.Match(code.Bytes()) {
 				hashes[filepath.Base(path)+" "+fn.Name.Name] = fmt.Sprintf("%x", sha256.Sum256(code.Bytes()))[:12]
 			}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"waypoint/test/must"
 )
 
 // slowLog is a log store whose writes the test permits one by one.
@@ -61,15 +63,9 @@ func TestLeaderQueuesCommands(t *testing.T) {
 	leads := true
 	l, disk := newTestLog(t, &leads)
 	disk.writes <- nil
-	if err := l.StoreLogs(commands(1, 2)); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.waitWritten(2); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.StoreLogs(commands(3, 4)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.StoreLogs(commands(1, 2)))
+	must.NoError(t, l.waitWritten(2))
+	must.NoError(t, l.StoreLogs(commands(3, 4)))
 	if got := l.committed(4); got != 2 {
 		t.Errorf("committed up to %d", got)
 	}
@@ -97,24 +93,18 @@ func TestLeaderQueuesCommands(t *testing.T) {
 func TestOnlyCommandsOfALeaderAreQueued(t *testing.T) {
 	leads := true
 	l, disk := newTestLog(t, &leads)
-	if err := l.StoreLogs(commands(1, 1)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.StoreLogs(commands(1, 1)))
 	noop := async(func() error { return l.StoreLog(&raft.Log{Index: 2, Term: 2, Type: raft.LogNoop}) })
 	stillWaits(t, "a no-op", noop)
 	disk.writes <- nil
 	stillWaits(t, "a no-op behind a command", noop)
 	disk.writes <- nil
-	if err := <-noop; err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, <-noop)
 	leads = false
 	follows := async(func() error { return l.StoreLogs(commands(3, 3)) })
 	stillWaits(t, "a follower's entry", follows)
 	disk.writes <- nil
-	if err := <-follows; err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, <-follows)
 	if last, err := l.LastIndex(); err != nil || last != 3 {
 		t.Errorf("the log ends at %d, %v", last, err)
 	}
@@ -123,15 +113,11 @@ func TestOnlyCommandsOfALeaderAreQueued(t *testing.T) {
 func TestQueueIsWrittenBeforeTheLogIsTruncated(t *testing.T) {
 	leads := true
 	l, disk := newTestLog(t, &leads)
-	if err := l.StoreLogs(commands(1, 5)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.StoreLogs(commands(1, 5)))
 	cut := async(func() error { return l.DeleteRange(4, 5) })
 	stillWaits(t, "the write", cut)
 	disk.writes <- nil
-	if err := <-cut; err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, <-cut)
 	if last, err := l.LastIndex(); err != nil || last != 3 {
 		t.Errorf("the log ends at %d, %v", last, err)
 	}
@@ -141,9 +127,7 @@ func TestNothingIsWrittenAfterAFailedWrite(t *testing.T) {
 	leads := true
 	l, disk := newTestLog(t, &leads)
 	broken := errors.New("input/output error")
-	if err := l.StoreLogs(commands(1, 1)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.StoreLogs(commands(1, 1)))
 	disk.writes <- broken
 	if err := l.waitWritten(1); !errors.Is(err, broken) {
 		t.Errorf("written: %v", err)

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 const patience = 30 * time.Second
@@ -67,17 +68,13 @@ func startCluster(t *testing.T) []*member {
 		conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = time.Second, time.Second, time.Second
 		conf.CommitTimeout = 5 * time.Millisecond
 		snapshots, stable := raft.NewInmemSnapshotStore(), raft.NewInmemStore()
-		if err := raft.BootstrapCluster(conf, n.disk, stable, snapshots, n.trans, raft.Configuration{Servers: servers}); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, raft.BootstrapCluster(conf, n.disk, stable, snapshots, n.trans, raft.Configuration{Servers: servers}))
 		var err error
 		n.Raft, err = Start(Config{
 			Raft: conf, FSM: n.fsm, Log: n.disk, Stable: stable, Snapshots: snapshots, Transport: n.trans,
 			OnAppend: func(uint64) {}, Fatal: func(err error) { t.Errorf("fatal: %v", err) },
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		t.Cleanup(func() {
 			if err := n.Close(); err != nil {
 				t.Error(err)
@@ -95,9 +92,7 @@ func startCluster(t *testing.T) []*member {
 		return false
 	})
 	nodes[0], nodes[leader] = nodes[leader], nodes[0]
-	if err := nodes[0].Barrier(time.Minute).Error(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, nodes[0].Barrier(time.Minute).Error())
 	return nodes
 }
 
@@ -140,9 +135,7 @@ func TestNoEntryIsVisibleBeforeTheLeadersDiskHasIt(t *testing.T) {
 		return false
 	})
 	resume()
-	if err := applied.Error(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, applied.Error())
 	wait.For(t, patience, "entry applied everywhere", func() bool {
 		return nodes[0].fsm.applied.Load() == 1 && nodes[1].fsm.applied.Load() == 1 && nodes[2].fsm.applied.Load() == 1
 	})
@@ -165,9 +158,7 @@ func TestFormerLeaderDoesNotCountBeforeItsDiskHasTheEntries(t *testing.T) {
 		return last == index
 	})
 	addr := next.trans.LocalAddr()
-	if err := old.LeadershipTransferToServer(raft.ServerID(addr), addr).Error(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, old.LeadershipTransferToServer(raft.ServerID(addr), addr).Error())
 	wait.For(t, patience, "entry of the next leader", func() bool { return next.State() == raft.Leader && next.LastIndex() > index })
 	never(t, "the next leader commits an entry that only its own disk has", func() bool {
 		return next.Raft.Raft.CommitIndex() >= index

@@ -11,6 +11,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 func TestReadersShareAReadIndexButNeverAnOldOne(t *testing.T) {
@@ -71,9 +72,7 @@ func TestQueuedCommandsAreBatchedWithinBounds(t *testing.T) {
 	t.Parallel()
 	q := newQueue()
 	for i := range 10 {
-		if err := q.put(t.Context(), &proposal{size: i}); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, q.put(t.Context(), &proposal{size: i}))
 	}
 	var sizes []int
 	for _, tt := range []struct{ count, bytes, want int }{

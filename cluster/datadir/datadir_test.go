@@ -12,6 +12,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/seal"
+	"waypoint/test/must"
 )
 
 func material() *Material {
@@ -27,18 +28,10 @@ func node(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "data")
 	d, err := Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := d.Begin(Pending{Operation: "bootstrap", NodeID: "N"}); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.Save(material()); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
+	must.NoError(t, d.Begin(Pending{Operation: "bootstrap", NodeID: "N"}))
+	must.NoError(t, d.Save(material()))
+	must.NoError(t, d.Close())
 	return path
 }
 
@@ -46,9 +39,7 @@ func node(t *testing.T) string {
 func opened(t *testing.T, path string) *Dir {
 	t.Helper()
 	d, err := Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { d.Close() })
 	return d
 }
@@ -56,9 +47,7 @@ func opened(t *testing.T, path string) *Dir {
 func TestNodeIsLoadedFromItsDirectory(t *testing.T) {
 	d := opened(t, node(t))
 	got, err := d.Load()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	want := material()
 	if got.Node.NodeID != "N" || !bytes.Equal(got.Key, want.Key) || !slices.EqualFunc(got.Trusted, want.Trusted, bytes.Equal) ||
 		!slices.EqualFunc(got.Certs, want.Certs, bytes.Equal) || !bytes.Equal(got.GossipKey, want.GossipKey) {
@@ -70,9 +59,7 @@ func TestNodeIsLoadedFromItsDirectory(t *testing.T) {
 // that only needs more space.
 func TestFullDiskIsNotReportedAsDamage(t *testing.T) {
 	path := node(t)
-	if err := os.Symlink("/dev/full", filepath.Join(path, fileProbe)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Symlink("/dev/full", filepath.Join(path, fileProbe)))
 	_, err := Open(path)
 	if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "nothing is lost") {
 		t.Fatalf("on a full disk: %v", err)
@@ -95,9 +82,7 @@ func TestOnlyTheOwnerCanRead(t *testing.T) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 }
 
 func TestCreateRefusesAnExistingNode(t *testing.T) {
@@ -122,15 +107,9 @@ func TestMissingNodeIsReported(t *testing.T) {
 func TestInterruptedStartIsReportedAndRetried(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "data")
 	d, err := Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := d.Begin(Pending{Operation: "join", NodeID: "N", TokenID: "T"}); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.SaveKey([]byte("key")); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
+	must.NoError(t, d.Begin(Pending{Operation: "join", NodeID: "N", TokenID: "T"}))
+	must.NoError(t, d.SaveKey([]byte("key")))
 	if _, err := d.Load(); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "again") {
 		t.Errorf("load of half a node: %v", err)
 	}
@@ -147,9 +126,7 @@ func TestInterruptedStartIsReportedAndRetried(t *testing.T) {
 	if key, err := d.PendingKey(); err != nil || string(key) != "key" {
 		t.Errorf("key of the interrupted join: %q, %v", key, err)
 	}
-	if err := d.Save(material()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, d.Save(material()))
 	if p, err := d.Pending(); p != nil || err != nil {
 		t.Errorf("still pending: %v, %v", p, err)
 	}
@@ -160,13 +137,9 @@ func TestDamagedFileIsNamedAndNothingIsReplaced(t *testing.T) {
 		for _, content := range []string{"", "x", "{\"format\":1}"} {
 			path := node(t)
 			file := filepath.Join(path, name)
-			if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, os.WriteFile(file, []byte(content), 0o600))
 			d, err := Open(path)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if _, err := d.Load(); err == nil || !strings.Contains(err.Error(), file) {
 				t.Errorf("%s = %q: %v", name, content, err)
 			}
@@ -183,9 +156,7 @@ func TestDamagedFileIsNamedAndNothingIsReplaced(t *testing.T) {
 
 func TestLostNodeFileIsNotAnEmptyDirectory(t *testing.T) {
 	path := node(t)
-	if err := os.Remove(filepath.Join(path, fileNode)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Remove(filepath.Join(path, fileNode)))
 	if _, err := Create(path); !errs.Is(err, errs.Conflict) {
 		t.Errorf("create: %v", err)
 	}
@@ -198,9 +169,7 @@ func TestLostNodeFileIsNotAnEmptyDirectory(t *testing.T) {
 func TestLaterFormatIsRefused(t *testing.T) {
 	path := node(t)
 	later := `{"format":2,"cluster_id":"C","node_id":"N"}`
-	if err := os.WriteFile(filepath.Join(path, fileNode), []byte(later), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(filepath.Join(path, fileNode), []byte(later), 0o600))
 	d := opened(t, path)
 	if _, err := d.Load(); err == nil || !strings.Contains(err.Error(), "format 2") {
 		t.Errorf("got %v", err)
@@ -211,19 +180,13 @@ func TestLaterFormatIsRefused(t *testing.T) {
 // program.
 func TestCloseUnlocksForEverybody(t *testing.T) {
 	d, err := Open(node(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	child, err := syscall.Dup(int(d.lock.Fd()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer syscall.Close(child)
 	if _, err := Open(d.Path()); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("open it twice: %v", err)
 	}
-	if err := d.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, d.Close())
 	opened(t, d.Path())
 }

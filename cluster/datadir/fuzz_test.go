@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"reflect"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 // Files of a node's directory with arbitrary damage: either the content
@@ -14,18 +16,10 @@ func FuzzLoad(f *testing.F) {
 	names := []string{fileNode, fileKey, fileCert, fileCA, fileKeyring, fileGossip, fileAddresses, filePending}
 	path := filepath.Join(f.TempDir(), "data")
 	d, err := Create(path)
-	if err != nil {
-		f.Fatal(err)
-	}
-	if err := d.Save(material()); err != nil {
-		f.Fatal(err)
-	}
-	if err := d.SaveAddresses(&Addresses{Self: Peer{ID: "N", Addr: "h:1"}, Seeds: []string{"s:1"}}); err != nil {
-		f.Fatal(err)
-	}
-	if err := d.Close(); err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
+	must.NoError(f, d.Save(material()))
+	must.NoError(f, d.SaveAddresses(&Addresses{Self: Peer{ID: "N", Addr: "h:1"}, Seeds: []string{"s:1"}}))
+	must.NoError(f, d.Close())
 	whole := make([][]byte, len(names))
 	for i, name := range names {
 		whole[i], _ = os.ReadFile(filepath.Join(path, name))
@@ -37,9 +31,7 @@ func FuzzLoad(f *testing.F) {
 	f.Fuzz(func(t *testing.T, which uint8, data []byte) {
 		i := int(which) % len(names)
 		file := filepath.Join(path, names[i])
-		if err := os.WriteFile(file, data, fileMode); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(file, data, fileMode))
 		defer func() {
 			if whole[i] == nil {
 				_ = os.Remove(file)
@@ -58,12 +50,8 @@ func FuzzLoad(f *testing.F) {
 			t.Fatalf("half a node was accepted: %+v", m)
 		}
 		again := &Dir{path: t.TempDir()}
-		if err := again.Save(m); err != nil {
-			t.Fatal(err)
-		}
-		if err := again.SaveAddresses(addrs); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, again.Save(m))
+		must.NoError(t, again.SaveAddresses(addrs))
 		m2, addrs2, err := Peek(again.path)
 		if err != nil || !reflect.DeepEqual(m, m2) || !same(addrs, addrs2) {
 			t.Fatalf("%+v, %+v became %+v, %+v: %v", m, addrs, m2, addrs2, err)

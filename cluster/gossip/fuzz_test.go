@@ -10,15 +10,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/clusterpb"
+	"waypoint/test/must"
 )
 
 // Arbitrary announcements and messages of another node: its name and address
 // are always those known to gossip itself, and its state is always valid.
 func FuzzAnnouncement(f *testing.F) {
 	whole, err := proto.Marshal(&clusterpb.Node{Id: "other", Name: "b", Addr: "h:1", GossipAddr: "elsewhere:9"})
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
 	f.Add("b", append([]byte{staying}, whole...), []byte("b"))
 	f.Add("b", append([]byte{leaving}, whole...), []byte("nobody"))
 	f.Add("b", []byte{}, []byte{})

@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 const patience = 20 * time.Second
@@ -21,9 +22,7 @@ func start(t *testing.T, id string, known map[string]string, key byte) *Gossip {
 		NodeID: id, Bind: "127.0.0.1:0", Key: bytes.Repeat([]byte{key}, 32), Profile: "local",
 		Logger: hclog.NewNullLogger(), Changed: func() {},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- g.Run(ctx, func() map[string]string { return known }) }()
@@ -50,21 +49,15 @@ func TestNodesSeeEachOtherComeAndGo(t *testing.T) {
 	sees(t, a, "b", Alive)
 	sees(t, b, "c", Alive)
 
-	if err := b.Announce(&clusterpb.Node{Name: "bee", Addr: "b:1"}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, b.Announce(&clusterpb.Node{Name: "bee", Addr: "b:1"}))
 	wait.For(t, patience, "b's address", func() bool { return c.Node("b").GetAddr() == "b:1" })
 	if c.Node("b").GetGossipAddr() != b.Addr() {
 		t.Errorf("gossip address %q, want %q", c.Node("b").GetGossipAddr(), b.Addr())
 	}
 
-	if err := b.Leave(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, b.Leave())
 	sees(t, a, "b", Left)
-	if err := c.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.Stop())
 	sees(t, a, "c", Dead)
 	if a.State("d") != Unknown {
 		t.Error("a node that never was is not unknown")
@@ -90,9 +83,7 @@ func TestTheKeyIsReplacedWithoutAPause(t *testing.T) {
 	sees(t, b, "a", Alive)
 	next := bytes.Repeat([]byte{2}, 32)
 	for _, g := range []*Gossip{a, b} {
-		if err := g.ReplaceKey(next); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, g.ReplaceKey(next))
 	}
 	if bytes.Equal(a.keys.ring.GetPrimaryKey(), next) {
 		t.Error("the new key is used before the others accept it")
@@ -111,9 +102,7 @@ func TestTheKeyIsReplacedWithoutAPause(t *testing.T) {
 		t.Error("the old key still works")
 	}
 	// A node that is alone uses a key at once.
-	if err := old.ReplaceKey(next); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, old.ReplaceKey(next))
 	old.join(t.Context(), known, true)
 	sees(t, b, "old", Alive)
 	if a.State("b") != Alive || b.State("a") != Alive {
@@ -146,13 +135,9 @@ func TestNodeThatCameBackAtAnotherAddressIsFound(t *testing.T) {
 		NodeID: "b", Bind: "127.0.0.1:0", Key: bytes.Repeat([]byte{1}, 32), Profile: "wan",
 		Logger: hclog.NewNullLogger(), Changed: func() {},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer back.Stop()
-	if err := back.Announce(&clusterpb.Node{Name: "bee", Addr: "b:2"}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, back.Announce(&clusterpb.Node{Name: "bee", Addr: "b:2"}))
 	back.join(t.Context(), known, true)
 	for _, other := range []*Gossip{a, c} {
 		wait.For(t, patience, "the claim", func() bool {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // ended reports whether the other side has closed the connection.
@@ -27,9 +28,7 @@ func TestIdleStreamsDoNotBlockOthers(t *testing.T) {
 	var silent []net.Conn
 	for range maxStreams + 10 {
 		conn, err := net.Dial("tcp", a.Addr())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		t.Cleanup(func() { conn.Close() })
 		silent = append(silent, conn)
 	}
@@ -44,9 +43,7 @@ func TestStreamsAreLimitedInSize(t *testing.T) {
 	t.Parallel()
 	a := start(t, "a", nil, 1)
 	conn, err := net.Dial("tcp", a.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer conn.Close()
 	const encrypted, claimed = 10, 16 << 20
 	conn.SetDeadline(time.Now().Add(10 * time.Second))

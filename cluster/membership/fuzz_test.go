@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 // A text that parses as a join token is unchanged by encoding and parsing it
@@ -12,9 +13,7 @@ import (
 func FuzzParseJoinToken(f *testing.F) {
 	real := &JoinToken{ClusterID: "C", Fingerprint: "sha256:00", TokenID: "T", Secret: []byte("s"), Addrs: []string{"h:1"}}
 	text, err := real.Encode()
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
 	f.Add(text)
 	f.Add(" " + text + "\n")
 	f.Add("wpj_e30")
@@ -30,9 +29,7 @@ func FuzzParseJoinToken(f *testing.F) {
 			return
 		}
 		written, err := token.Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if again, err := ParseJoinToken(written); err != nil || !reflect.DeepEqual(again, token) {
 			t.Fatalf("%+v became %+v, %v", token, again, err)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"waypoint/internal/wait"
 	"waypoint/protocol"
+	"waypoint/test/must"
 )
 
 const clusterID = "01JZ0000000000000000000000"
@@ -22,9 +23,7 @@ const clusterID = "01JZ0000000000000000000000"
 func authority(t *testing.T) *CA {
 	t.Helper()
 	ca, err := NewCA(clusterID, time.Now().Add(-365*day))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return ca
 }
 
@@ -37,17 +36,11 @@ func identity(t *testing.T, ca *CA, nodeID string) *Identity {
 func identityOf(t *testing.T, ca *CA, nodeID string, signed time.Time) *Identity {
 	t.Helper()
 	key, err := NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	der, err := ca.Sign(&key.PublicKey, clusterID, nodeID, Serial([]byte(nodeID)), signed)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	id, err := NewIdentity(clusterID, nodeID, der, [][]byte{ca.DER}, key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return id
 }
 
@@ -57,9 +50,7 @@ func listen(t *testing.T, id *Identity) *Listener {
 		_, ok := id.Peer(s)
 		return ok
 	}, hclog.NewNullLogger())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- l.Run(ctx) }()
@@ -85,9 +76,7 @@ func dial(l *Listener, config *tls.Config) error {
 func connect(t *testing.T, l *Listener, config *tls.Config) *tls.Conn {
 	t.Helper()
 	conn, err := tls.Dial("tcp", l.Addr().String(), config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	return conn
 }
@@ -96,9 +85,7 @@ func connect(t *testing.T, l *Listener, config *tls.Config) *tls.Conn {
 func pinned(t *testing.T, ca *CA) *tls.Config {
 	t.Helper()
 	config, err := Pinned(clusterID, protocol.Fingerprint(ca.DER))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return config
 }
 
@@ -116,9 +103,7 @@ func TestConnectionsAreSplitByProtocol(t *testing.T) {
 
 	connect(t, l, client.Client("a", ALPNGRPC))
 	h2, err := l.GRPC().Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer h2.Close()
 	if _, info, err := ServerCredentials().ServerHandshake(h2); err != nil || info.AuthType() != "tls" {
 		t.Errorf("handshake for gRPC: %v", err)
@@ -158,9 +143,7 @@ func TestPinnedClientTrustsOnlyThatCA(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			config, err := Pinned(tt.cluster, tt.fingerprint)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			err = dial(l, config)
 			if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got %v", err)
@@ -177,9 +160,7 @@ func TestIdleConnectionsDoNotBlockOthers(t *testing.T) {
 	l := listen(t, identity(t, ca, "a"))
 	for range maxPending + 50 {
 		conn, err := net.Dial("tcp", l.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer conn.Close()
 	}
 	wait.For(t, 10*time.Second, "the port to be full", func() bool { return l.pending.Len() >= maxPending })
@@ -211,13 +192,9 @@ func TestMismatchedFilesAreRefused(t *testing.T) {
 
 func TestRequestProvesTheKey(t *testing.T) {
 	key, err := NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	csr, err := Request(key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	got, hash, err := CheckRequest(csr)
 	if err != nil || !got.Equal(&key.PublicKey) || len(hash) != 32 {
 		t.Fatalf("check request: %v", err)
@@ -231,13 +208,9 @@ func TestRequestProvesTheKey(t *testing.T) {
 func TestCAIsLoadedFromItsParts(t *testing.T) {
 	ca := authority(t)
 	key, err := ca.KeyDER()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	back, err := LoadCA(ca.Chain, key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	identity(t, back, "a")
 	if _, err := LoadCA(authority(t).Chain, key); err == nil {
 		t.Error("key and certificate of different CAs were accepted")
@@ -247,9 +220,7 @@ func TestCAIsLoadedFromItsParts(t *testing.T) {
 func TestOnlyCertificatesOfTheClusterPassTheHandshake(t *testing.T) {
 	old, other := authority(t), authority(t)
 	next, err := old.Successor(clusterID, time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	next.Chain = [][]byte{next.DER, next.Cross, old.DER}
 	server, removed, stranger := identity(t, next, "a"), identity(t, old, "b"), identity(t, other, "b")
 	l := listen(t, server)
@@ -291,9 +262,7 @@ func parsed(t *testing.T, ders [][]byte) (certs []*x509.Certificate) {
 	t.Helper()
 	for _, der := range ders {
 		cert, err := x509.ParseCertificate(der)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		certs = append(certs, cert)
 	}
 	return certs

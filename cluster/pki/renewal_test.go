@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 const day = 24 * time.Hour
@@ -33,12 +35,8 @@ func TestRenewedCertificateIsUsedForNewConnections(t *testing.T) {
 
 	before := a.Certificate().Leaf.SerialNumber
 	der, err := a.Renewed(ca, time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := a.SetCertificate(der); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
+	must.NoError(t, a.SetCertificate(der))
 	conn := connect(t, l, pinned(t, ca))
 	if got := conn.ConnectionState().PeerCertificates[0].SerialNumber; got.Cmp(before) == 0 {
 		t.Error("the renewed certificate has the serial number of the old one")

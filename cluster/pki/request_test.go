@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"waypoint/cluster/pki"
+	"waypoint/test/must"
 )
 
 // signedRequest and its parts are PKCS #10, for requests that no library makes.
@@ -46,9 +47,7 @@ func hugeRequest(t testing.TB, bits uint) []byte {
 	t.Helper()
 	modulus := new(big.Int).Lsh(big.NewInt(1), bits-1)
 	key, err := asn1.Marshal(rsaKey{modulus.Add(modulus, big.NewInt(1)), 65537})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	null := asn1.RawValue{Tag: asn1.TagNull}
 	signature := make([]byte, bits/8)
 	der, err := asn1.Marshal(signedRequest{
@@ -62,9 +61,7 @@ func hugeRequest(t testing.TB, bits uint) []byte {
 		Algorithm: pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 1, 11}, Parameters: null},
 		Signature: asn1.BitString{Bytes: signature, BitLength: 8 * len(signature)},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return der
 }
 
@@ -81,9 +78,7 @@ func TestAnOversizedRequestIsRefused(t *testing.T) {
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{
 		Subject: pkix.Name{CommonName: strings.Repeat("x", 64<<10)},
 	}, newKey(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if _, _, err := pki.CheckRequest(der); err == nil || !strings.Contains(err.Error(), "bytes") {
 		t.Errorf("got %v", err)
 	}
@@ -92,9 +87,7 @@ func TestAnOversizedRequestIsRefused(t *testing.T) {
 func newKey(t testing.TB) *ecdsa.PrivateKey {
 	t.Helper()
 	key, err := pki.NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return key
 }
 
@@ -102,21 +95,13 @@ func newKey(t testing.TB) *ecdsa.PrivateKey {
 // can issue a certificate for it.
 func FuzzCheckRequest(f *testing.F) {
 	real, err := pki.Request(newKey(f))
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
 	other, err := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
 	odd, err := pki.Request(other)
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
 	ca, err := pki.NewCA("C", time.Now())
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
 	f.Add(real)
 	f.Add(odd)
 	f.Add(hugeRequest(f, 4096))
@@ -129,9 +114,7 @@ func FuzzCheckRequest(f *testing.F) {
 			return
 		}
 		spki, err := x509.MarshalPKIXPublicKey(key)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if sum := sha256.Sum256(spki); key.Curve != elliptic.P256() || !bytes.Equal(sum[:], hash) {
 			t.Fatalf("key on %s with hash %x, want %x", key.Params().Name, hash, sum)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // acceptor is a listener whose connections are all accepted, and the configuration of
@@ -68,9 +69,7 @@ func TestOldestUnauthenticatedConnectionIsClosed(t *testing.T) {
 	}
 	for range maxPending {
 		conn, err := net.Dial("tcp", a.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer conn.Close()
 	}
 	wait.For(t, 10*time.Second, "the oldest connection to be closed", func() bool { return ended(first) })
@@ -142,9 +141,7 @@ func TestNodeCertificateAuthenticates(t *testing.T) {
 		}
 	}()
 	conn, err := l.GRPC().Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer conn.Close()
 	if !conn.(*unauthenticatedConn).authenticated.Load() {
 		t.Error("the connection is not authenticated")

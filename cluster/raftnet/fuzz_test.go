@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"waypoint/test/must"
 )
 
 // Whatever a peer sends: the transport does not fail, holds no more memory than
@@ -48,18 +50,12 @@ func FuzzStream(f *testing.F) {
 func listening(t *testing.T) net.Conn {
 	t.Helper()
 	port, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer port.Close()
 	peer, err := net.Dial("tcp", port.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	accepted, err := port.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	inbound := make(chan net.Conn, 1)
 	inbound <- accepted
 	tr := NewTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{

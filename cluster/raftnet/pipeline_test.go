@@ -6,6 +6,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"waypoint/test/must"
 )
 
 // sent records what goes down a pipeline.
@@ -97,9 +99,7 @@ func TestPipelineFailsAfterARefusal(t *testing.T) {
 		return &raft.NetworkTransportConfig{MaxPool: 1, MaxRPCsInFlight: 2, Timeout: time.Minute, Logger: hclog.NewNullLogger()}
 	}
 	follower, err := raft.NewTCPTransportWithConfig("127.0.0.1:0", nil, config())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { follower.Close() })
 	go func() {
 		for {
@@ -112,24 +112,18 @@ func TestPipelineFailsAfterARefusal(t *testing.T) {
 		}
 	}()
 	inner, err := raft.NewTCPTransportWithConfig("127.0.0.1:0", nil, config())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	leader := NewTransport(inner, leaderNode(nil))
 	t.Cleanup(func() { leader.Close() })
 	p, err := leader.AppendEntriesPipeline("b", follower.LocalAddr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	send := func(index uint64) error {
 		_, err := p.AppendEntries(&raft.AppendEntriesRequest{
 			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: 4, Entries: []*raft.Log{{Index: index, Term: 4}},
 		}, &raft.AppendEntriesResponse{})
 		return err
 	}
-	if err := send(1); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, send(1))
 	if answer := <-p.Consumer(); answer.Response().Success {
 		t.Fatal("the entry was not refused")
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"waypoint/test/must"
 )
 
 // wire is a transport whose incoming messages a test makes.
@@ -115,9 +117,7 @@ func TestAnswersAreRecordedAsContact(t *testing.T) {
 		t.Error("contact without an answer")
 	}
 	before := time.Now()
-	if err := tr.AppendEntries("b", "b", &raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, tr.AppendEntries("b", "b", &raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{}))
 	c, ok := tr.Contact("b")
 	if !ok || c.LastLog != 17 || c.At.Before(before) {
 		t.Errorf("contact %v, %v", c, ok)
@@ -174,9 +174,7 @@ func TestEntriesForAnUnreachableNodeWaitUntilItAnswers(t *testing.T) {
 func TestMutedTransportSendsNothing(t *testing.T) {
 	tr := newTransport(t, newWire(), nil)
 	pipe, err := tr.AppendEntriesPipeline("b", "b")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	tr.Mute()
 	if err := tr.AppendEntries("b", "b", &raft.AppendEntriesRequest{}, nil); !errors.Is(err, ErrMuted) {
 		t.Errorf("heartbeat: %v", err)
@@ -201,9 +199,7 @@ func TestClosedTransportReleasesHeartbeats(t *testing.T) {
 		w.beat(raft.RPC{Command: &raft.AppendEntriesRequest{Term: 1}})
 		close(ended)
 	}()
-	if err := tr.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, tr.Close())
 	<-ended
 }
 
@@ -218,9 +214,7 @@ func TestClosedStreamClosesItsConnections(t *testing.T) {
 	if _, err := s.Accept(); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Close())
 	if _, err := far.Read(make([]byte, 1)); err == nil {
 		t.Error("the connection is still open")
 	}

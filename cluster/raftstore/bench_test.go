@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"waypoint/test/must"
 )
 
 // BenchmarkAppend writes batches of entries of 300 bytes, each batch with an
@@ -26,9 +28,7 @@ func BenchmarkAppend(b *testing.B) {
 
 func benchmarkSync(b *testing.B) {
 	f, err := os.Create(filepath.Join(b.TempDir(), "file"))
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	defer f.Close()
 	data := bytes.Repeat([]byte("x"), 300)
 	if _, err := f.Write(make([]byte, 1<<20)); err != nil {
@@ -39,9 +39,7 @@ func benchmarkSync(b *testing.B) {
 		if _, err := f.WriteAt(data, at%(1<<19)); err != nil {
 			b.Fatal(err)
 		}
-		if err := f.Sync(); err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, f.Sync())
 		at += int64(len(data))
 	}
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "fsyncs/s")
@@ -52,9 +50,7 @@ func benchmarkAppend(b *testing.B, kind string, size int) {
 		Create: true, Kind: kind, Logger: hclog.NewNullLogger(),
 		Guard: NewGuard(time.Minute, func(err error) { b.Error(err) }),
 	})
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	defer s.Close()
 	data := bytes.Repeat([]byte("x"), 300)
 	next := uint64(1)
@@ -64,9 +60,7 @@ func benchmarkAppend(b *testing.B, kind string, size int) {
 			entries[i] = &raft.Log{Index: next, Term: 1, Data: data, AppendedAt: time.Now()}
 			next++
 		}
-		if err := s.Log.StoreLogs(entries); err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, s.Log.StoreLogs(entries))
 	}
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "batches/s")
 	b.ReportMetric(float64(next-1)/b.Elapsed().Seconds(), "entries/s")

@@ -4,15 +4,15 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"waypoint/test/must"
 )
 
 func logs(t *testing.T, kinds ...raft.LogType) *raft.InmemStore {
 	t.Helper()
 	store := raft.NewInmemStore()
 	for i, kind := range kinds {
-		if err := store.StoreLog(&raft.Log{Index: uint64(i + 1), Term: 1, Type: kind}); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, store.StoreLog(&raft.Log{Index: uint64(i + 1), Term: 1, Type: kind}))
 	}
 	return store
 }
@@ -32,9 +32,7 @@ func TestNewestCommandAtOrBelow(t *testing.T) {
 		{6, 5},
 	} {
 		got, err := c.Newest(tt.upTo)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if got != tt.want {
 			t.Errorf("newest command at or below %d is %d, want %d", tt.upTo, got, tt.want)
 		}
@@ -43,9 +41,7 @@ func TestNewestCommandAtOrBelow(t *testing.T) {
 
 func TestCompactedLogMayHaveNoCommand(t *testing.T) {
 	store := logs(t, raft.LogCommand, raft.LogNoop, raft.LogBarrier)
-	if err := store.DeleteRange(1, 1); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, store.DeleteRange(1, 1))
 	if got, err := NewCommands(store).Newest(3); got != 0 || err != nil {
 		t.Errorf("got %d, %v", got, err)
 	}

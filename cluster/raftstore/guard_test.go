@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 // envStopped is set for the process that a test stops while it writes.
@@ -36,26 +38,16 @@ func TestTimeOfAStoppedProcessDoesNotCount(t *testing.T) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), envStopped+"=1")
 	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
+	must.NoError(t, cmd.Start())
 	if _, err := io.ReadFull(out, make([]byte, len("writing"))); err != nil {
 		t.Fatal(err)
 	}
-	if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, cmd.Process.Signal(syscall.SIGSTOP))
 	<-time.After(2 * stoppedLimit)
-	if err := errors.Join(in.Close(), cmd.Process.Signal(syscall.SIGCONT)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, errors.Join(in.Close(), cmd.Process.Signal(syscall.SIGCONT)))
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("the write failed: %v", err)
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
+
+	"waypoint/test/must"
 )
 
 func logOn(disk raft.LogStore) *Log {
@@ -30,21 +32,15 @@ func TestEntryWithChecksumIsReadBack(t *testing.T) {
 			})
 		}
 		before := fmt.Sprintf("%+v", *batch[0])
-		if err := s.StoreLogs(batch); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, s.StoreLogs(batch))
 		if after := fmt.Sprintf("%+v", *batch[0]); after != before {
 			t.Fatalf("the caller's entry was changed from %s to %s", before, after)
 		}
 		for i, want := range batch {
 			var got, stored raft.Log
-			if err := errors.Join(s.read(want.Index, &got), logs.GetLog(want.Index, &stored)); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, errors.Join(s.read(want.Index, &got), logs.GetLog(want.Index, &stored)))
 			position, err := removeTrailer(&stored)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if got.Term != want.Term || got.Type != want.Type || !bytes.Equal(got.Data, want.Data) || !bytes.Equal(got.Extensions, want.Extensions) || position != uint32(i) {
 				t.Fatalf("entry %+v came back as %+v at %d", want, got, position)
 			}
@@ -72,9 +68,7 @@ func TestChangedEntryIsDetected(t *testing.T) {
 			e.Extensions = withTrailer(original, 1)
 			change(&e)
 			logs := raft.NewInmemStore()
-			if err := logs.StoreLog(&e); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, logs.StoreLog(&e))
 			var got raft.Log
 			err := logOn(logs).GetLog(e.Index, &got)
 			if !errors.Is(err, errDamaged) || !strings.Contains(err.Error(), fmt.Sprintf("the-file is damaged: entry %d", e.Index)) {
@@ -109,17 +103,13 @@ func (s swapped) GetLog(_ uint64, entry *raft.Log) error {
 func flip(t *testing.T, file, needle string) {
 	t.Helper()
 	data, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	at := bytes.LastIndex(data, []byte(needle))
 	if at < 0 {
 		t.Fatalf("%s does not hold %s", file, needle)
 	}
 	f, err := os.OpenFile(file, os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer f.Close()
 	if _, err := f.WriteAt([]byte{data[at] ^ 1}, int64(at)); err != nil {
 		t.Fatal(err)
@@ -163,9 +153,7 @@ func TestLargeEntriesAreNotKeptInMemory(t *testing.T) {
 	log := logOn(disk)
 	for index, size := range []int{1: 10, 2: maxCached + 1, 3: 10} {
 		if index > 0 {
-			if err := log.StoreLog(&raft.Log{Index: uint64(index), Data: make([]byte, size)}); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, log.StoreLog(&raft.Log{Index: uint64(index), Data: make([]byte, size)}))
 		}
 	}
 	read := func(index uint64) (size int, err error) {
@@ -176,9 +164,7 @@ func TestLargeEntriesAreNotKeptInMemory(t *testing.T) {
 	if size, err := read(2); err != nil || size != maxCached+1 {
 		t.Errorf("the large entry has %d bytes, %v", size, err)
 	}
-	if err := disk.DeleteRange(1, 3); err != nil { // what is left is in memory
-		t.Fatal(err)
-	}
+	must.NoError(t, disk.DeleteRange(1, 3)) // what is left is in memory
 	for index, cached := range map[uint64]bool{1: true, 2: false, 3: true} {
 		if _, err := read(index); (err == nil) != cached {
 			t.Errorf("entry %d is in memory: %v, want %v", index, err == nil, cached)
@@ -193,9 +179,9 @@ func TestCacheHasNoEntriesThatTheLogLacks(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	must(t, log.StoreLogs(batch(1, 3)))
+	must.NoError(t, log.StoreLogs(batch(1, 3)))
 	missing("an entry with the same place in the ring", 1+cached)
-	must(t, log.DeleteRange(3, 3))
+	must.NoError(t, log.DeleteRange(3, 3))
 	missing("a deleted entry", 3)
 	log.guard.fail(errors.New("input/output error"))
 	if log.StoreLog(entry(3)) == nil {

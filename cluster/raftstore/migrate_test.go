@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+
+	"waypoint/test/must"
 )
 
 func migrate(t *testing.T, dir, to string, step func()) (Migration, error) {
@@ -29,9 +31,7 @@ func other(kind string) string {
 func names(t *testing.T, dir string) (names []string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, e := range entries {
 		names = append(names, e.Name())
 	}
@@ -62,9 +62,7 @@ func trimmed(t *testing.T, kind string) (dir string) {
 	took(t, s, 20)
 	drop(t, s, 1, 10)
 	vote(t, s.Stable, 3, "b")
-	if err := s.Stable.SetUint64([]byte(keyTerm), 4); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Stable.SetUint64([]byte(keyTerm), 4))
 	closed(t, s)
 	return dir
 }
@@ -74,9 +72,7 @@ func TestLogMigratesBothWays(t *testing.T) {
 		dir := trimmed(t, kind)
 		for _, to := range []string{other(kind), kind, other(kind)} {
 			m, err := migrate(t, dir, to, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if want := (Migration{From: other(to), To: to, First: 11, Last: 300}); m != want || m.Entries() != 290 {
 				t.Errorf("got %+v, want %+v", m, want)
 			}
@@ -170,9 +166,7 @@ func TestDamagedLogDoesNotMigrate(t *testing.T) {
 		file := newest(t, dir, kind)
 		if kind == WAL { // the newest is empty
 			files, err := filepath.Glob(filepath.Join(dir, dirWAL, "*.wal"))
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			file = files[0]
 		}
 		flip(t, file, string(entry(12).Data))

@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"waypoint/test/must"
 )
 
 // segmentInTests is the size of segments, which tests copy often.
@@ -32,9 +34,7 @@ func open(t *testing.T, dir string) (*Stores, error) {
 func opened(t *testing.T, dir string) *Stores {
 	t.Helper()
 	s, err := open(t, dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return s
 }
 
@@ -56,9 +56,7 @@ func wantRefused(t *testing.T, dir string, texts ...string) {
 func created(t *testing.T, dir, kind string) *Stores {
 	t.Helper()
 	s, err := Open(dir, Options{Create: true, Kind: kind, Guard: guard(t), Logger: hclog.NewNullLogger(), segment: segmentInTests})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return s
 }
 
@@ -71,9 +69,7 @@ func batch(from, to uint64) (entries []*raft.Log) {
 
 func closed(t *testing.T, s *Stores) {
 	t.Helper()
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Close())
 }
 
 func entry(index uint64) *raft.Log {
@@ -121,9 +117,7 @@ func checkLog(t *testing.T, s *Stores, from, to uint64) {
 	}
 	for i := from; i <= to; i++ {
 		var got raft.Log
-		if err := s.Log.GetLog(i, &got); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, s.Log.GetLog(i, &got))
 		if want := entry(i); got.Index != i || got.Term != want.Term || string(got.Data) != string(want.Data) || got.Extensions != nil {
 			t.Fatalf("entry %d is %+v", i, got)
 		}
@@ -192,9 +186,7 @@ func TestFilesArePrivate(t *testing.T) {
 			}
 			return err
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 	})
 }
 
@@ -234,17 +226,11 @@ func refused(t *testing.T, dir, kind string, damage func([]byte) []byte) {
 	t.Helper()
 	file := newest(t, dir, kind)
 	data, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	data = damage(data)
-	if err := os.Remove(file); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Remove(file))
 	if data != nil {
-		if err := os.WriteFile(file, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(file, data, 0o600))
 	}
 	for range 2 {
 		wantRefused(t, dir, file)
@@ -256,9 +242,7 @@ func refused(t *testing.T, dir, kind string, damage func([]byte) []byte) {
 
 func TestMissingSegmentsFolderIsRefused(t *testing.T) {
 	dir := written(t, WAL)
-	if err := os.RemoveAll(filepath.Join(dir, dirWAL)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.RemoveAll(filepath.Join(dir, dirWAL)))
 	wantRefused(t, dir, filepath.Join(dir, dirWAL))
 	if _, err := os.Stat(filepath.Join(dir, dirWAL)); err == nil {
 		t.Error("an empty log was made")

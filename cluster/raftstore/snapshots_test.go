@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+
+	"waypoint/test/must"
 )
 
 var errUnreadable = errors.New("unreadable")
@@ -22,9 +24,7 @@ func readable(r io.Reader) error {
 func indexes(t *testing.T, s *Stores) (list []uint64) {
 	t.Helper()
 	found, err := s.Snapshots.List()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, meta := range found {
 		list = append(list, meta.Index)
 	}
@@ -33,9 +33,7 @@ func indexes(t *testing.T, s *Stores) (list []uint64) {
 
 func TestUnreadableSnapshotsReplaceNone(t *testing.T) {
 	s, err := Open(written(t, WAL), Options{Guard: guard(t), Logger: hclog.NewNullLogger(), Verify: readable, segment: segmentInTests})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer s.Close()
 	took(t, s, 10)
 	took(t, s, 20)

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 // disk is a stable store in memory that counts its writes.
@@ -37,29 +39,21 @@ func guard(t *testing.T) *Guard {
 func stable(t *testing.T, d *disk) *Stable {
 	t.Helper()
 	s, err := newStable(d, guard(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return s
 }
 
 func vote(t *testing.T, s *Stable, term uint64, cand string) {
 	t.Helper()
-	if err := errors.Join(s.SetUint64([]byte(keyVoteTerm), term), s.Set([]byte(keyVoteCand), []byte(cand))); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, errors.Join(s.SetUint64([]byte(keyVoteTerm), term), s.Set([]byte(keyVoteCand), []byte(cand))))
 }
 
 func checkVote(t *testing.T, s *Stable, term uint64, cand string) {
 	t.Helper()
 	gotTerm, err := s.GetUint64([]byte(keyVoteTerm))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	gotCand, err := s.Get([]byte(keyVoteCand))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if gotTerm != term || string(gotCand) != cand {
 		t.Errorf("vote is (%d, %s), want (%d, %s)", gotTerm, gotCand, term, cand)
 	}
@@ -78,9 +72,7 @@ func TestIncompleteVoteIsIgnored(t *testing.T) {
 	d := newDisk()
 	s := stable(t, d)
 	vote(t, s, 7, "b")
-	if err := s.SetUint64([]byte(keyVoteTerm), 8); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.SetUint64([]byte(keyVoteTerm), 8))
 	checkVote(t, s, 7, "b")
 	checkVote(t, stable(t, d), 7, "b") // as after a crash
 }
@@ -97,9 +89,7 @@ func TestMissingVoteIsReportedAsRaftExpects(t *testing.T) {
 
 func TestTermNeverFalls(t *testing.T) {
 	s := stable(t, newDisk())
-	if err := s.SetUint64([]byte(keyTerm), 5); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.SetUint64([]byte(keyTerm), 5))
 	if err := s.SetUint64([]byte(keyTerm), 4); err == nil {
 		t.Error("term 4 was stored after term 5")
 	}
@@ -107,9 +97,7 @@ func TestTermNeverFalls(t *testing.T) {
 
 func TestHeldTermDoesNotChange(t *testing.T) {
 	s := stable(t, newDisk())
-	if err := s.SetUint64([]byte(keyTerm), 5); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.SetUint64([]byte(keyTerm), 5))
 	moved := make(chan error, 1)
 	held := s.HoldTerm(5, func() bool {
 		go func() { moved <- s.SetUint64([]byte(keyTerm), 6) }()
@@ -127,9 +115,7 @@ func TestHeldTermDoesNotChange(t *testing.T) {
 	if !held {
 		t.Error("the term was not held")
 	}
-	if err := <-moved; err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, <-moved)
 	if s.HoldTerm(5, func() bool { t.Error("called in another term"); return true }) {
 		t.Error("an old term was held")
 	}
@@ -149,9 +135,7 @@ func TestChangedTermOrVoteIsDetected(t *testing.T) {
 	d := newDisk()
 	s := stable(t, d)
 	vote(t, s, 7, "candidate")
-	if err := s.SetUint64([]byte(keyTerm), 8); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.SetUint64([]byte(keyTerm), 8))
 	again := stable(t, d)
 	checkVote(t, again, 7, "candidate")
 	if term, err := again.GetUint64([]byte(keyTerm)); term != 8 || err != nil {

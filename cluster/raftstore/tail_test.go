@@ -11,6 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/fs"
+
+	"waypoint/test/must"
 )
 
 // copied returns a copy of a directory with open stores, as if the process were
@@ -18,9 +20,7 @@ import (
 func copied(t *testing.T, dir string) string {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "copy")
-	if err := os.CopyFS(to, os.DirFS(dir)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.CopyFS(to, os.DirFS(dir)))
 	return to
 }
 
@@ -55,13 +55,9 @@ func find(t *testing.T, data []byte, index uint64) int {
 func edit(t *testing.T, file string, change func(data []byte)) {
 	t.Helper()
 	data, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	change(data)
-	if err := os.WriteFile(file, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(file, data, 0o600))
 }
 
 func TestUnfinishedBatchIsRemoved(t *testing.T) {
@@ -118,17 +114,13 @@ func TestLostEndOfAClosedLogIsRefused(t *testing.T) {
 
 func TestKnownIndexFollowsALongLog(t *testing.T) {
 	s, err := Open(t.TempDir(), Options{Create: true, Guard: guard(t), Logger: hclog.NewNullLogger()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer s.Close()
 	for from := uint64(1); from < 3*noteEvery; from += 512 {
 		addBatch(t, s, from, from+511)
 	}
 	last, err := s.Log.LastIndex()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	l, err := readSegments(s.bolt)
 	if err != nil || len(l.Segments) != 1 || l.Reached+noteEvery < last {
 		t.Errorf("the list of segments has %d of %d: %v", l.Reached, last, err)
@@ -143,9 +135,7 @@ func full(t *testing.T) string {
 	defer s.Close()
 	addBatch(t, s, 1, 3)
 	s.wal.meta.mu.Lock() // raft-wal cannot end the segment
-	if err := s.wal.WAL.StoreLogs(stored(&raft.Log{Index: 4, Term: 1, Data: bytes.Repeat([]byte("x"), segmentInTests)})); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.wal.WAL.StoreLogs(stored(&raft.Log{Index: 4, Term: 1, Data: bytes.Repeat([]byte("x"), segmentInTests)})))
 	dir := copied(t, running)
 	s.wal.meta.mu.Unlock()
 	return dir
@@ -162,9 +152,7 @@ func TestFullSegmentIsSealedAtTheNextStart(t *testing.T) {
 	dir := full(t)
 	for last := uint64(4); last < 7; last++ {
 		s := opened(t, dir)
-		if err := s.Log.StoreLog(entry(last + 1)); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, s.Log.StoreLog(entry(last+1)))
 		closed(t, s)
 	}
 	s := opened(t, dir)
@@ -188,9 +176,7 @@ func TestOldSegmentsAreVerifiedToo(t *testing.T) {
 	dir := t.TempDir()
 	s := created(t, dir, WAL)
 	add(t, s, 1, 3)
-	if err := s.Log.StoreLog(&raft.Log{Index: 4, Term: 1, Data: make([]byte, segmentInTests)}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Log.StoreLog(&raft.Log{Index: 4, Term: 1, Data: make([]byte, segmentInTests)}))
 	add(t, s, 5, 8)
 	closed(t, s)
 	files, err := filepath.Glob(filepath.Join(dir, dirWAL, "*.wal"))
@@ -199,9 +185,7 @@ func TestOldSegmentsAreVerifiedToo(t *testing.T) {
 	}
 	edit(t, files[0], func(d []byte) { d[find(t, d, 2)+20] ^= 1 })
 	wantRefused(t, dir, files[0]+" is damaged: entry 2")
-	if err := os.Remove(files[0]); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Remove(files[0]))
 	wantRefused(t, dir, files[0])
 }
 
@@ -245,8 +229,8 @@ func TestEmptyLogMayStartAtAnyIndex(t *testing.T) {
 
 func TestUnusedSegmentIsCreatedAgain(t *testing.T) {
 	for name, leave := range map[string]func(t *testing.T, file string){
-		"not made":     func(t *testing.T, file string) { must(t, os.Remove(file)) },
-		"made in part": func(t *testing.T, file string) { must(t, os.Truncate(file, 100)) },
+		"not made":     func(t *testing.T, file string) { must.NoError(t, os.Remove(file)) },
+		"made in part": func(t *testing.T, file string) { must.NoError(t, os.Truncate(file, 100)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -262,21 +246,12 @@ func TestUnusedSegmentIsCreatedAgain(t *testing.T) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // TestSegmentHasContentAheadOfItsEntries shows what makes its syncs cheap.
 func TestSegmentHasContentAheadOfItsEntries(t *testing.T) {
 	v := vfs{fs.New()}
 	dir := t.TempDir()
 	f, err := v.Create(dir, "a", 3*zeroAhead)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	at, extended, zeroed := int64(0), 0, int64(0)
 	for at <= 3*zeroAhead { // in the end beyond the size that it was made with
 		if _, err := f.WriteAt(bytes.Repeat([]byte("x"), 1000), at); err != nil {
@@ -290,11 +265,11 @@ func TestSegmentHasContentAheadOfItsEntries(t *testing.T) {
 			t.Fatalf("with entries up to %d the file has content up to %d", at, zeroed)
 		}
 	}
-	must(t, f.Sync())
+	must.NoError(t, f.Sync())
 	if extended > 5 {
 		t.Errorf("the content was extended %d times", extended)
 	}
-	must(t, f.Close())
+	must.NoError(t, f.Close())
 	data, err := os.ReadFile(filepath.Join(dir, "a"))
 	if err != nil || len(data) != int(at) || len(bytes.Trim(data, "x")) != 0 {
 		t.Errorf("%d bytes, of which some are not what was written: %v", len(data), err)

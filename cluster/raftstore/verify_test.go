@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"waypoint/test/must"
 )
 
 // took puts a snapshot of everything up to index into the stores, as one that
@@ -15,9 +17,7 @@ import (
 func took(t *testing.T, s *Stores, index uint64) {
 	t.Helper()
 	sink := beginSnapshot(t, s, index, "state")
-	if err := sink.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, sink.Close())
 }
 
 // beginSnapshot writes a snapshot and leaves it open.
@@ -25,32 +25,28 @@ func beginSnapshot(t *testing.T, s *Stores, index uint64, content string) raft.S
 	t.Helper()
 	_, trans := raft.NewInmemTransport("a")
 	sink, err := s.Snapshots.Create(1, index, 1, raft.Configuration{}, 0, trans)
-	must(t, err)
+	must.NoError(t, err)
 	_, err = sink.Write([]byte(content))
-	must(t, err)
+	must.NoError(t, err)
 	return sink
 }
 
 func add(t *testing.T, s *Stores, from, to uint64) {
 	t.Helper()
 	for i := from; i <= to; i++ {
-		if err := s.Log.StoreLog(entry(i)); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, s.Log.StoreLog(entry(i)))
 	}
 }
 
 // addBatch is add with one write for all entries.
 func addBatch(t *testing.T, s *Stores, from, to uint64) {
 	t.Helper()
-	must(t, s.Log.StoreLogs(batch(from, to)))
+	must.NoError(t, s.Log.StoreLogs(batch(from, to)))
 }
 
 func drop(t *testing.T, s *Stores, from, to uint64) {
 	t.Helper()
-	if err := s.Log.DeleteRange(from, to); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Log.DeleteRange(from, to))
 }
 
 func damageSnapshot(t *testing.T, dir, index string) {
@@ -59,9 +55,7 @@ func damageSnapshot(t *testing.T, dir, index string) {
 	if err != nil || len(files) != 1 {
 		t.Fatalf("no snapshot in %s: %v", dir, err)
 	}
-	if err := os.WriteFile(files[0], []byte("stale"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(files[0], []byte("stale"), 0o600))
 }
 
 // meeting is a case of TestGapBetweenSnapshotAndLogIsRefused: a change to a log of 50
@@ -82,9 +76,7 @@ func meetings() map[string]meeting {
 		"snapshots are gone": {func(t *testing.T, dir string, s *Stores) {
 			took(t, s, 40)
 			drop(t, s, 1, 30)
-			if err := os.RemoveAll(filepath.Join(dir, "snapshots")); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, os.RemoveAll(filepath.Join(dir, "snapshots")))
 		}, "begins at 31"},
 		"damaged snapshot, older one and log will do": {func(t *testing.T, dir string, s *Stores) {
 			took(t, s, 20)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 func store(t *testing.T) *Store {
@@ -18,18 +19,14 @@ func store(t *testing.T) *Store {
 		}
 		return ""
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return s
 }
 
 func TestPutAndGetContext(t *testing.T) {
 	s := store(t)
 	want := &Context{Addrs: []string{"a:9701", "b:9701"}, CA: "sha256:00", Token: "wp1_x"}
-	if err := s.Put("prod", want); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Put("prod", want))
 	got, err := s.Get("prod")
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %+v, %v", got, err)
@@ -38,21 +35,15 @@ func TestPutAndGetContext(t *testing.T) {
 
 func TestContextFilesArePrivate(t *testing.T) {
 	s := store(t)
-	if err := os.MkdirAll(s.dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Put("prod", &Context{}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.MkdirAll(s.dir, 0o755))
+	must.NoError(t, s.Put("prod", &Context{}))
 	for path, want := range map[string]os.FileMode{
 		s.dir:                             0o700,
 		s.Path("prod"):                    0o600,
 		filepath.Join(s.dir, defaultFile): 0o600,
 	} {
 		info, err := os.Stat(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if info.Mode().Perm() != want {
 			t.Errorf("%s has mode %o, want %o", path, info.Mode().Perm(), want)
 		}
@@ -61,12 +52,8 @@ func TestContextFilesArePrivate(t *testing.T) {
 
 func TestDeletingDefaultLeavesNoDefault(t *testing.T) {
 	s := store(t)
-	if err := s.Put("one", &Context{}); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Delete("one"); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Put("one", &Context{}))
+	must.NoError(t, s.Delete("one"))
 	if name, err := s.Default(); err != nil || name != "" {
 		t.Fatalf("default is %q, %v", name, err)
 	}
@@ -92,18 +79,12 @@ func TestMissingAndInvalidNamesAreErrors(t *testing.T) {
 
 func TestCorruptContextIsAnErrorAndCanBeDeleted(t *testing.T) {
 	s := store(t)
-	if err := s.Put("one", &Context{}); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(s.Path("one"), []byte("{"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Put("one", &Context{}))
+	must.NoError(t, os.WriteFile(s.Path("one"), []byte("{"), 0o600))
 	if _, err := s.Get("one"); !errs.Is(err, errs.Invalid) {
 		t.Fatalf("got %v", err)
 	}
-	if err := s.Delete("one"); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Delete("one"))
 }
 
 func TestNewRequiresHome(t *testing.T) {

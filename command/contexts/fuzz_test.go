@@ -8,6 +8,7 @@ import (
 
 	"waypoint/command/contexts"
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 // Any context file with any name is either invalid or stays the same when written
@@ -24,9 +25,7 @@ func FuzzContext(f *testing.F) {
 		}
 		return ""
 	})
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
 	f.Fuzz(func(t *testing.T, name string, data []byte) {
 		if contexts.CheckName(name) != nil {
 			if _, err := store.Get(name); !errs.Is(err, errs.Invalid) {
@@ -40,27 +39,19 @@ func FuzzContext(f *testing.F) {
 		if filepath.Dir(store.Path(name)) != filepath.Join(dir, "waypoint", "contexts") {
 			t.Fatalf("name %q leads to %s", name, store.Path(name))
 		}
-		if err := os.MkdirAll(filepath.Dir(store.Path(name)), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(store.Path(name), data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.MkdirAll(filepath.Dir(store.Path(name)), 0o700))
+		must.NoError(t, os.WriteFile(store.Path(name), data, 0o600))
 		c, err := store.Get(name)
 		if err != nil {
 			if !errs.Is(err, errs.Invalid) {
 				t.Fatalf("error of another kind: %v", err)
 			}
 		} else {
-			if err := store.Put(name, c); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, store.Put(name, c))
 			if again, err := store.Get(name); err != nil || !reflect.DeepEqual(again, c) {
 				t.Fatalf("%+v became %+v, %v", c, again, err)
 			}
 		}
-		if err := store.Delete(name); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, store.Delete(name))
 	})
 }

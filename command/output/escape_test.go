@@ -10,6 +10,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/logspb"
+	"waypoint/test/must"
 )
 
 func TestEscapeLeavesNothingThatTerminalActsOn(t *testing.T) {
@@ -59,13 +60,9 @@ func printed(t *testing.T, options LogOptions, batches ...*logspb.Batch) string 
 	for _, batch := range batches {
 		batch = proto.Clone(batch).(*logspb.Batch)
 		l.DropSeen(batch)
-		if err := l.Response(&logspb.StreamResponse{Batches: []*logspb.Batch{batch}}); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, l.Response(&logspb.StreamResponse{Batches: []*logspb.Batch{batch}}))
 	}
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Close())
 	return out.String()
 }
 

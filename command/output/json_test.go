@@ -12,6 +12,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/test/must"
 )
 
 // TestJSONIsReadByProtojson checks that clients of the API can decode the output.
@@ -23,9 +24,7 @@ func TestJSONIsReadByProtojson(t *testing.T) {
 		&deploymentpb.Instance{App: &apppb.Ref{}, DeploymentSequence: 1<<63 + 1, RestartWanted: []byte{0, 255}},
 	} {
 		var b bytes.Buffer
-		if err := Message(&b, m); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, Message(&b, m))
 		got := m.ProtoReflect().New().Interface()
 		if err := protojson.Unmarshal(b.Bytes(), got); err != nil || !proto.Equal(got, m) {
 			t.Errorf("%v: got %v, want %v\n%s", err, got, m, b.String())
@@ -38,9 +37,7 @@ func TestJSONIsReadByProtojson(t *testing.T) {
 
 func TestJSONNumbersAndTextNeedNoDecoding(t *testing.T) {
 	var b bytes.Buffer
-	if err := MessageLine(&b, &jobpb.WatchResponse{Output: []byte("ok\n"), OutputOffset: 1 << 53, Attempt: 1}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, MessageLine(&b, &jobpb.WatchResponse{Output: []byte("ok\n"), OutputOffset: 1 << 53, Attempt: 1}))
 	if want := `{"output":"ok\n","outputOffset":9007199254740992,"attempt":1,"heartbeat":false}` + "\n"; b.String() != want {
 		t.Errorf("got %s want %s", b.String(), want)
 	}
@@ -53,9 +50,7 @@ func TestJSONNumbersAndTextNeedNoDecoding(t *testing.T) {
 func TestJSONOfValuesIsSafeForTerminals(t *testing.T) {
 	const text = "<a> \u009b \x1b €"
 	var b bytes.Buffer
-	if err := Value(&b, map[string]any{"text": text, "job": JSON{&jobpb.Stage{Name: "<b>"}}}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, Value(&b, map[string]any{"text": text, "job": JSON{&jobpb.Stage{Name: "<b>"}}}))
 	var got struct {
 		Text string
 		Job  struct{ Name string }

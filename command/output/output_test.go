@@ -11,6 +11,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/test/must"
 )
 
 var now = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -35,9 +36,7 @@ func TestTableHasNoTrailingSpaces(t *testing.T) {
 	table.Row("a", "one\ttwo\nthree")
 	table.Row("longer", "")
 	var b bytes.Buffer
-	if err := table.Write(&b); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, table.Write(&b))
 	if want := "NAME    NOTE\na       one two three\nlonger  -\n"; b.String() != want {
 		t.Errorf("got:\n%q\nwant:\n%q", b.String(), want)
 	}
@@ -46,12 +45,8 @@ func TestTableHasNoTrailingSpaces(t *testing.T) {
 func TestJSONIncludesDefaultsButNotUnsetMessages(t *testing.T) {
 	m := &deploymentpb.AppStatus{Summary: "s", App: &apppb.Ref{Project: "p"}}
 	var many, line bytes.Buffer
-	if err := Message(&many, m); err != nil {
-		t.Fatal(err)
-	}
-	if err := MessageLine(&line, m); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, Message(&many, m))
+	must.NoError(t, MessageLine(&line, m))
 	if want := `{"app":{"project":"p","app":"","workspace":""},"summary":"s","healthy":false,"urls":[],"connected":0,"connectedOthers":0}` + "\n"; line.String() != want {
 		t.Errorf("got %s want %s", line.String(), want)
 	}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 func TestWideTableKeepsToItsWidth(t *testing.T) {
@@ -12,9 +14,7 @@ func TestWideTableKeepsToItsWidth(t *testing.T) {
 	table.Row("a", "", strings.Repeat("x", 60), "short", long)
 	table.Row("b", "", "y", "", "two  spaces")
 	var b bytes.Buffer
-	if err := table.Write(&b); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, table.Write(&b))
 	want := `NAME  ID                                                            NOTE
 a     xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx  short
     ERROR: several words several words several words several words several words several words

@@ -10,6 +10,7 @@ import (
 	"waypoint/api/logspb"
 	"waypoint/api/nodepb"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 const patience = 10 * time.Second
@@ -25,9 +26,7 @@ func read(t *testing.T, l *Log, req *nodepb.LogsRequest) (paths string, lost uin
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return strings.Join(all, " "), lost
 }
 

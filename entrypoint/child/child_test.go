@@ -13,6 +13,7 @@ import (
 
 	"waypoint/api/entrypointpb"
 	"waypoint/entrypoint/files"
+	"waypoint/test/must"
 )
 
 const testTimeout = 20 * time.Second
@@ -96,9 +97,7 @@ func TestPanicWhileWritingFilesIsAFailure(t *testing.T) {
 func TestLookPath(t *testing.T) {
 	dir := t.TempDir()
 	for name, mode := range map[string]fs.FileMode{"tool": 0o755, "text": 0o644} {
-		if err := os.WriteFile(filepath.Join(dir, name), nil, mode); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, mode))
 	}
 	env := []string{"PATH=/nowhere:" + dir}
 	if got, err := LookPath(env, "tool"); err != nil || got != filepath.Join(dir, "tool") {
@@ -117,15 +116,11 @@ func TestLookPath(t *testing.T) {
 // An orphan may have had the PID of a new process before.
 func TestStatusOfAnOrphanIsNotThatOfANewProcess(t *testing.T) {
 	stdin, keepOpen, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer stdin.Close()
 	defer keepOpen.Close()
 	running, err := os.StartProcess("/bin/sh", []string{"sh", "-c", "read x"}, &os.ProcAttr{Files: []*os.File{stdin}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer func() {
 		_ = running.Kill()
 		_, _ = running.Wait()

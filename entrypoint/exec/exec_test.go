@@ -12,6 +12,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/wait"
 	"waypoint/internal/window"
+	"waypoint/test/must"
 )
 
 const testTimeout = 20 * time.Second
@@ -59,9 +60,7 @@ func TestSessionThatIsSlowToStartDoesNotBlockOthers(t *testing.T) {
 // not scheduled.
 func TestAvailableOutputIsReadAfterTheDeadline(t *testing.T) {
 	from, to, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer from.Close()
 	defer to.Close() // open: there is no end of file
 	const size = 50_000
@@ -71,9 +70,7 @@ func TestAvailableOutputIsReadAfterTheDeadline(t *testing.T) {
 	out := &output{file: from}
 	deadline := time.Now().Add(time.Hour)
 	out.deadline.Store(&deadline)
-	if err := from.SetReadDeadline(time.Now().Add(-time.Second)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, from.SetReadDeadline(time.Now().Add(-time.Second)))
 	s := newSession("s", "i", &execpb.Open{}, &command{outputs: []*output{out}}, nil)
 	s.copyOutput(0)
 	if got := s.outputs[0].Buffered(); got != size {

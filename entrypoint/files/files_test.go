@@ -10,17 +10,11 @@ import (
 	"testing"
 
 	"waypoint/api/entrypointpb"
+	"waypoint/test/must"
 )
 
 func configFile(path, content string) *entrypointpb.ConfigFile {
 	return &entrypointpb.ConfigFile{Name: "F", Path: path, Content: content}
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // expect compares a file's content and permissions.
@@ -39,7 +33,7 @@ func expect(t *testing.T, path, content string, mode fs.FileMode) {
 func tree(t *testing.T, dir string) string {
 	t.Helper()
 	var all []string
-	check(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+	must.NoError(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		if path != dir {
 			all = append(all, strings.TrimPrefix(path, dir+"/"))
 		}
@@ -52,7 +46,7 @@ func TestUpdateWritesAndRemoves(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o077))
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
-	check(t, os.WriteFile(at("image"), []byte("image"), 0o644))
+	must.NoError(t, os.WriteFile(at("image"), []byte("image"), 0o644))
 	f := NewSet((*os.File).Write)
 	update := func(rewrite bool, want ...*entrypointpb.ConfigFile) {
 		t.Helper()
@@ -72,7 +66,7 @@ func TestUpdateWritesAndRemoves(t *testing.T) {
 		}
 	}
 	// What the application has changed stays until it is rewritten.
-	check(t, os.WriteFile(at("x/secret"), []byte("changed"), 0o600))
+	must.NoError(t, os.WriteFile(at("x/secret"), []byte("changed"), 0o600))
 	update(false, shared, configFile(at("x/secret"), "s"))
 	expect(t, at("x/secret"), "changed", 0o600)
 	update(true, shared, configFile(at("x/secret"), "s"))
@@ -83,12 +77,12 @@ func TestUpdateWritesAndRemoves(t *testing.T) {
 		t.Errorf("there is %s", got)
 	}
 	// A directory with files of others stays.
-	check(t, os.WriteFile(at("x/other"), nil, 0o600))
+	must.NoError(t, os.WriteFile(at("x/other"), nil, 0o600))
 	update(false)
 	if got := tree(t, dir); got != "x x/other" {
 		t.Errorf("there is %s", got)
 	}
-	check(t, os.Remove(at("x/other")))
+	must.NoError(t, os.Remove(at("x/other")))
 	update(false)
 	if got := tree(t, dir); got != "" {
 		t.Errorf("there is %s", got)
@@ -98,8 +92,8 @@ func TestUpdateWritesAndRemoves(t *testing.T) {
 func TestUpdateContinuesAfterAFailure(t *testing.T) {
 	dir := t.TempDir()
 	plain := filepath.Join(dir, "plain")
-	check(t, os.WriteFile(plain, []byte("text"), 0o600))
-	check(t, os.Mkdir(filepath.Join(dir, "folder"), 0o700))
+	must.NoError(t, os.WriteFile(plain, []byte("text"), 0o600))
+	must.NoError(t, os.Mkdir(filepath.Join(dir, "folder"), 0o700))
 	owned := configFile(filepath.Join(dir, "owned"), "o")
 	owned.Owner = "no-such-user-here"
 	want := []*entrypointpb.ConfigFile{
@@ -138,7 +132,7 @@ func TestOwnerIsSetIfPossible(t *testing.T) {
 	failures := NewSet((*os.File).Write).Update([]*entrypointpb.ConfigFile{file}, true)
 	expect(t, path, "x", 0o640)
 	info, err := os.Stat(path)
-	check(t, err)
+	must.NoError(t, err)
 	owner := info.Sys().(*syscall.Stat_t)
 	if os.Geteuid() == 0 {
 		if len(failures) != 0 || owner.Uid != 12345 || owner.Gid != 54321 {
@@ -152,8 +146,8 @@ func TestOwnerIsSetIfPossible(t *testing.T) {
 func TestResolveOwner(t *testing.T) {
 	dir := t.TempDir()
 	a := accounts{users: filepath.Join(dir, "passwd"), groups: filepath.Join(dir, "group")}
-	check(t, os.WriteFile(a.users, []byte("root:x:0:0::/root:/bin/sh\n# note\n\nbad\napp:x:1001:1002::/:/bin/false\nodd:x:-1:0\n"), 0o600))
-	check(t, os.WriteFile(a.groups, []byte("root:x:0:\nweb:x:33:app,root"), 0o600))
+	must.NoError(t, os.WriteFile(a.users, []byte("root:x:0:0::/root:/bin/sh\n# note\n\nbad\napp:x:1001:1002::/:/bin/false\nodd:x:-1:0\n"), 0o600))
+	must.NoError(t, os.WriteFile(a.groups, []byte("root:x:0:\nweb:x:33:app,root"), 0o600))
 	for owner, want := range map[string][2]int{
 		"": {-1, -1}, "app": {1001, -1}, "app:web": {1001, 33}, ":web": {-1, 33}, "7:8": {7, 8}, "app:": {1001, -1}, "0:web": {0, 33},
 	} {
@@ -179,8 +173,8 @@ func TestFailureSaysWhetherTheContentIsMissing(t *testing.T) {
 	if failures := f.Update([]*entrypointpb.ConfigFile{configFile(at("old"), "x"), configFile(at("kept"), "k")}, true); len(failures) != 0 {
 		t.Fatal(failures)
 	}
-	check(t, os.Remove(at("old")))
-	check(t, os.Mkdir(at("old"), 0o700)) // not to be removed as a file
+	must.NoError(t, os.Remove(at("old")))
+	must.NoError(t, os.Mkdir(at("old"), 0o700)) // not to be removed as a file
 	f.write = func(*os.File, []byte) (int, error) { return 0, syscall.ENOSPC }
 	got := make(map[string]bool)
 	for _, failure := range f.Update([]*entrypointpb.ConfigFile{configFile(at("kept"), "k"), configFile(at("new"), "n")}, true) {

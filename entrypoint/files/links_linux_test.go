@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"waypoint/api/entrypointpb"
+	"waypoint/test/must"
 )
 
 const nobody = 65534 // another user than root
@@ -31,15 +32,15 @@ func newPlace(t *testing.T) *place {
 		t.Skip("needs root")
 	}
 	p := &place{t, t.TempDir(), NewSet((*os.File).Write)}
-	check(t, os.Chmod(filepath.Dir(p.dir), 0o755))
+	must.NoError(t, os.Chmod(filepath.Dir(p.dir), 0o755))
 	for _, name := range []string{"system", "app", "app/private"} {
-		check(t, os.Mkdir(p.at(name), 0o755))
+		must.NoError(t, os.Mkdir(p.at(name), 0o755))
 	}
 	for _, path := range []string{"system/passwd", "app/private/key"} {
-		check(t, os.WriteFile(p.at(path), []byte("root's"), 0o600))
+		must.NoError(t, os.WriteFile(p.at(path), []byte("root's"), 0o600))
 	}
-	check(t, os.Chmod(p.at("app/private"), 0o700))
-	check(t, os.Chown(p.at("app"), nobody, nobody))
+	must.NoError(t, os.Chmod(p.at("app/private"), 0o700))
+	must.NoError(t, os.Chown(p.at("app"), nobody, nobody))
 	return p
 }
 
@@ -67,7 +68,7 @@ func (p *place) expectSystemUntouched() {
 		p.Errorf("the directory of the system has %s", got)
 	}
 	info, err := os.Lstat(p.at("system"))
-	check(p.T, err)
+	must.NoError(p.T, err)
 	if info.Mode().Perm() != 0o755 || info.Sys().(*syscall.Stat_t).Uid != 0 {
 		p.Errorf("the directory of the system has mode %v", info.Mode())
 	}
@@ -75,15 +76,15 @@ func (p *place) expectSystemUntouched() {
 
 func TestLinksOfOthersAreNotFollowed(t *testing.T) {
 	p := newPlace(t)
-	check(t, os.Symlink(p.at("system"), p.at("app/conf")))
-	check(t, os.Symlink("../system", p.at("app/relative")))
+	must.NoError(t, os.Symlink(p.at("system"), p.at("app/conf")))
+	must.NoError(t, os.Symlink("../system", p.at("app/relative")))
 	for _, name := range []string{"app/conf/passwd", "app/conf/new/file", "app/relative/passwd"} {
 		if got := p.update(name); !strings.Contains(got, "symbolic link") || !strings.Contains(got, "use a path without it") {
 			t.Errorf("%s: %s", name, got)
 		}
 	}
 	p.expectSystemUntouched()
-	check(t, os.Symlink(p.at("system/passwd"), p.at("app/file")))
+	must.NoError(t, os.Symlink(p.at("system/passwd"), p.at("app/file")))
 	if got := p.update("app/file"); got != "" {
 		t.Error(got)
 	}
@@ -96,10 +97,10 @@ func TestFilesBehindNewLinksAreNotRemoved(t *testing.T) {
 	if got := p.update("app/conf/passwd", "app/new/system/file"); got != "" {
 		t.Fatal(got)
 	}
-	check(t, os.Rename(p.at("app/conf"), p.at("app/old")))
-	check(t, os.Symlink(p.at("system"), p.at("app/conf")))
-	check(t, os.RemoveAll(p.at("app/new")))
-	check(t, os.Symlink(p.dir, p.at("app/new")))
+	must.NoError(t, os.Rename(p.at("app/conf"), p.at("app/old")))
+	must.NoError(t, os.Symlink(p.at("system"), p.at("app/conf")))
+	must.NoError(t, os.RemoveAll(p.at("app/new")))
+	must.NoError(t, os.Symlink(p.dir, p.at("app/new")))
 	if got := p.update(); !strings.Contains(got, "remove "+p.at("app/conf/passwd")) {
 		t.Errorf("failures: %s", got)
 	}
@@ -108,10 +109,10 @@ func TestFilesBehindNewLinksAreNotRemoved(t *testing.T) {
 
 func TestLinksOfRootAreFollowed(t *testing.T) {
 	p := newPlace(t)
-	check(t, os.Mkdir(p.at("run"), 0o755))
-	check(t, os.Symlink(p.at("run"), p.at("absolute")))
-	check(t, os.Symlink("../absolute", p.at("run/again")))
-	check(t, os.Symlink("loop", p.at("loop")))
+	must.NoError(t, os.Mkdir(p.at("run"), 0o755))
+	must.NoError(t, os.Symlink(p.at("run"), p.at("absolute")))
+	must.NoError(t, os.Symlink("../absolute", p.at("run/again")))
+	must.NoError(t, os.Symlink("loop", p.at("loop")))
 	if got := p.update("absolute/again/etc/file"); got != "" {
 		t.Error(got)
 	}
@@ -128,7 +129,7 @@ func TestLinksOfRootAreFollowed(t *testing.T) {
 // comes between two steps sooner or later.
 func TestDirectoriesThatAreReplacedMeanwhile(t *testing.T) {
 	p := newPlace(t)
-	check(t, os.Symlink(p.at("system"), p.at("app/link")))
+	must.NoError(t, os.Symlink(p.at("system"), p.at("app/link")))
 	stop, stopped := make(chan struct{}), make(chan error)
 	go func() {
 		runtime.LockOSThread() // and never unlocked: the thread ends with its user
@@ -159,7 +160,7 @@ func TestDirectoriesThatAreReplacedMeanwhile(t *testing.T) {
 		p.update()
 	}
 	close(stop)
-	check(t, <-stopped)
+	must.NoError(t, <-stopped)
 	p.expectSystemUntouched()
 	for _, name := range []string{"conf", "link", "private"} { // one of them is root's private one
 		key := p.at("app/" + name + "/key")

@@ -12,15 +12,14 @@ import (
 	"waypoint/api/entrypointpb"
 	"waypoint/internal/splice"
 	"waypoint/protocol"
+	"waypoint/test/must"
 )
 
 // listen returns a port that accepts connections until the test ends.
 func listen(t *testing.T) uint32 {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { l.Close() })
 	return uint32(l.Addr().(*net.TCPAddr).Port)
 }
@@ -50,13 +49,9 @@ func TestOnlyTheOwnPortIsOpenIfOthersAreDisabled(t *testing.T) {
 		tunnels.SetPort(own)
 		ctx, cancel := context.WithCancel(t.Context())
 		tunnels.Open(ctx, &entrypointpb.Connect{Port: tt.port}, "")
-		if err := node.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, node.SetDeadline(time.Now().Add(10*time.Second)))
 		var hello entrypointpb.DataHello
-		if err := protocol.ReadDataHello(node, &hello); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, protocol.ReadDataHello(node, &hello))
 		if got := hello.GetRefused(); !strings.Contains(got, tt.refused) || (got == "") != (tt.refused == "") {
 			t.Errorf("port %d with ownPort %t: refused %q, want %q", tt.port, tt.ownPort, got, tt.refused)
 		}

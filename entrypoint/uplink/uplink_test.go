@@ -11,14 +11,8 @@ import (
 
 	"waypoint/api/entrypointpb"
 	"waypoint/api/logspb"
+	"waypoint/test/must"
 )
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // variables remembers what exec sessions would get.
 type variables []*entrypointpb.EnvVar
@@ -66,15 +60,15 @@ func TestOlderConfigurationIsDropped(t *testing.T) {
 
 func TestPanicInTheLogDoesNotLoseOutput(t *testing.T) {
 	from, to, err := os.Pipe()
-	check(t, err)
+	must.NoError(t, err)
 	defer from.Close()
 	o, err := OpenOutputs(&LogBuffer{}, to, to, 0) // without a ring, which panics
-	check(t, err)
+	must.NoError(t, err)
 	_, err = o.Stdout.WriteString("one\ntwo\n")
-	check(t, err)
+	must.NoError(t, err)
 	const timeout = 20 * time.Second
 	o.Finish(timeout, timeout, nil, nil)
-	check(t, to.Close())
+	must.NoError(t, to.Close())
 	if got, err := io.ReadAll(from); err != nil || string(got) != "one\ntwo\n" {
 		t.Errorf("%q, %v", got, err)
 	}
@@ -107,7 +101,7 @@ func TestLineSplitter(t *testing.T) {
 	s.write([]byte("\nz\n"))
 	s.write(append(bytes.Repeat([]byte("w"), maxLine+1), '\n'))
 	lines, _, err := log.ring.Reader(0).TryNext(0, 0)
-	check(t, err)
+	must.NoError(t, err)
 	var got []string
 	for _, l := range lines {
 		got = append(got, fmt.Sprintf("%d%.1s%t", len(l.GetData()), l.GetData(), l.GetPartial()))

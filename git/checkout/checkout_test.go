@@ -14,6 +14,7 @@ import (
 	"waypoint/git/checkout"
 	"waypoint/git/gittest"
 	"waypoint/git/remote"
+	"waypoint/test/must"
 )
 
 // bench checks commits of one repository out.
@@ -35,9 +36,7 @@ func newBench(t *testing.T) *bench {
 func (b *bench) request(commit string) checkout.Request {
 	b.Helper()
 	url, err := remote.ParseURL(b.url)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	return checkout.Request{URL: url, Credentials: b.Credentials, Commit: commit}
 }
 
@@ -45,9 +44,7 @@ func (b *bench) open(req checkout.Request) (out *checkout.Checkout, dir string) 
 	b.Helper()
 	dir = b.TempDir()
 	out, err := b.cache.Open(b.Context(), req, dir)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	b.Cleanup(out.Close)
 	return out, dir
 }
@@ -62,9 +59,7 @@ func (b *bench) has(dir, name, want string) {
 func TestCommitIsCheckedOut(t *testing.T) {
 	b := newBench(t)
 	first := b.repo.Commit(map[string]string{"a": "1", "run": "#!/bin/sh"})
-	if err := os.Chmod(filepath.Join(b.repo.Dir, "run"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Chmod(filepath.Join(b.repo.Dir, "run"), 0o700))
 	second := b.repo.Commit(map[string]string{"a": "2"})
 	b.repo.Commit(map[string]string{"a": "3"})
 	for commit, want := range map[string]string{first: "1", second: "2"} {
@@ -127,14 +122,10 @@ func TestOnlyChangesAreFetched(t *testing.T) {
 func (b *bench) size() (size int64) {
 	b.Helper()
 	packs, err := filepath.Glob(filepath.Join(b.cache.Dir, "*", "objects", "*", "*"))
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	for _, pack := range packs {
 		info, err := os.Stat(pack)
-		if err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, err)
 		size += info.Size()
 	}
 	return size
@@ -240,17 +231,13 @@ func TestCacheIsBounded(t *testing.T) {
 	cached := func() int {
 		t.Helper()
 		ready, err := filepath.Glob(filepath.Join(b.cache.Dir, "*", "ready"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return len(ready)
 	}
 	if got := cached(); got != 2 {
 		t.Errorf("%d repositories are cached while both are in use", got)
 	}
-	if err := os.RemoveAll(dir); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.RemoveAll(dir))
 	out.Close()
 	third := newBench(t)
 	third.cache = b.cache

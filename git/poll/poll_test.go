@@ -21,6 +21,7 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
 	"waypoint/state"
+	"waypoint/test/must"
 )
 
 const patience = 30 * time.Second
@@ -65,13 +66,9 @@ func (b *bench) lead() (stop func()) {
 func (b *bench) apply(project, password string, interval time.Duration, refs map[string]string) {
 	b.Helper()
 	secret, err := proto.Marshal(&gitpb.Credentials{Password: password})
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	sealed, err := b.Keyring.Seal(secret, state.SourceAAD(project), ids.New())
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	source := &gitpb.Source{Url: b.url, Path: "a", Username: "user", Sealed: sealed}
 	if interval > 0 {
 		source.Poll = durationpb.New(interval)

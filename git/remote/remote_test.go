@@ -9,14 +9,13 @@ import (
 	"waypoint/errs"
 	"waypoint/git/gittest"
 	"waypoint/git/remote"
+	"waypoint/test/must"
 )
 
 func mustParse(t *testing.T, text string) *remote.URL {
 	t.Helper()
 	u, err := remote.ParseURL(text)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return u
 }
 
@@ -44,9 +43,7 @@ func TestOneRequestListsRefs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			requests = 0
 			refs, err := remote.Client{}.List(t.Context(), mustParse(t, c.url), c.credentials, []string{"", "main", "v1", "v2", "missing"})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			for ref, want := range map[string]string{
 				"": second, "HEAD": second, "main": second, "refs/heads/main": second, "v1": first, "refs/tags/v1": first, "v2": second, "missing": "",
 			} {

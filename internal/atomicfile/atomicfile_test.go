@@ -6,16 +6,13 @@ import (
 	"testing"
 
 	"waypoint/internal/atomicfile"
+	"waypoint/test/must"
 )
 
 func TestWriteReplacesContentAndMode(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keyring")
-	if err := os.WriteFile(path, []byte("a much longer old content"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if err := atomicfile.Write(path, []byte("new"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(path, []byte("a much longer old content"), 0o644))
+	must.NoError(t, atomicfile.Write(path, []byte("new"), 0o600))
 	content, err := os.ReadFile(path)
 	if err != nil || string(content) != "new" {
 		t.Errorf("content is %q (%v)", content, err)
@@ -33,9 +30,7 @@ func TestFailedWriteChangesNothing(t *testing.T) {
 	if err := atomicfile.Write(path, nil, 0o600); err == nil {
 		t.Error("no error for a missing directory")
 	}
-	if err := os.MkdirAll(filepath.Join(path, "child"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.MkdirAll(filepath.Join(path, "child"), 0o700))
 	if err := atomicfile.Write(path, []byte("x"), 0o600); err == nil {
 		t.Error("a file replaced a directory")
 	}

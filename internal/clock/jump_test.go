@@ -8,14 +8,14 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 func TestWriteToFileMakesClockJump(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "offset")
 	f, err := os.Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer f.Close()
 	t.Setenv(envFile, path)
 	for _, want := range []time.Duration{0, 2 * time.Hour, -30 * time.Hour, 0} {

@@ -11,15 +11,14 @@ import (
 	"time"
 
 	"waypoint/internal/connlimit"
+	"waypoint/test/must"
 )
 
 // dial connects to the listener and returns both ends.
 func dial(t *testing.T, l net.Listener) (client, server net.Conn) {
 	t.Helper()
 	client, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { client.Close() })
 	if server, err = l.Accept(); err != nil {
 		t.Fatal(err)
@@ -32,9 +31,7 @@ func dial(t *testing.T, l net.Listener) (client, server net.Conn) {
 // nothing on it.
 func isOpen(t *testing.T, c net.Conn, patience time.Duration) bool {
 	t.Helper()
-	if err := c.SetReadDeadline(time.Now().Add(patience)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.SetReadDeadline(time.Now().Add(patience)))
 	_, err := c.Read(make([]byte, 1))
 	if err == nil || !errors.Is(err, io.EOF) && !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("read: %v", err)
@@ -44,9 +41,7 @@ func isOpen(t *testing.T, c net.Conn, patience time.Duration) bool {
 
 func TestNewConnectionReplacesTheOldest(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer inner.Close()
 	l := connlimit.Listen(inner, &http.Server{}, 2)
 	first, _ := dial(t, l)
@@ -55,9 +50,7 @@ func TestNewConnectionReplacesTheOldest(t *testing.T) {
 	if isOpen(t, first, time.Minute) {
 		t.Error("the oldest of three connections is open, the limit is 2")
 	}
-	if err := secondServer.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, secondServer.Close())
 	if isOpen(t, second, time.Minute) {
 		t.Error("a closed connection is open")
 	}
@@ -71,9 +64,7 @@ func TestNewConnectionReplacesTheOldest(t *testing.T) {
 // A released connection counts again when its answer has ended.
 func TestOnlyRequestsInProgressAreReleased(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	goOn := make(chan struct{})
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		connlimit.Release(r.Context())
@@ -85,9 +76,7 @@ func TestOnlyRequestsInProgressAreReleased(t *testing.T) {
 	dial := func() net.Conn {
 		t.Helper()
 		conn, err := net.Dial("tcp", inner.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		t.Cleanup(func() { conn.Close() })
 		return conn
 	}
@@ -96,9 +85,7 @@ func TestOnlyRequestsInProgressAreReleased(t *testing.T) {
 		t.Fatal(err)
 	}
 	answer, err := http.ReadResponse(bufio.NewReader(busy), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	first, second := dial(), dial()
 	if isOpen(t, first, time.Minute) {
 		t.Error("two silent connections are open, the limit is 1")

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 // TestPatternsMeanWhatTheyMeanToGit compares random .gitignore files with the installed Git.
@@ -29,12 +31,8 @@ func compareWithGit(t *testing.T, foldCase bool) {
 		text := randomPatterns(random)
 		rules[i] = ParseGit(text, foldCase)
 		folder := filepath.Join(repo, fmt.Sprint(i))
-		if err := os.MkdirAll(filepath.Join(folder, "d/d/d"), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(folder, ".gitignore"), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.MkdirAll(filepath.Join(folder, "d/d/d"), 0o700))
+		must.NoError(t, os.WriteFile(filepath.Join(folder, ".gitignore"), []byte(text), 0o600))
 		for _, path := range paths {
 			fmt.Fprintf(&asked, "%d/%s\x00", i, strings.TrimSuffix(path, "/"))
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 const patience = 10 * time.Second
@@ -25,9 +26,7 @@ func start(t *testing.T, cfg Config) (l *Log, stop func()) {
 		cfg.Logger = hclog.NewNullLogger()
 	}
 	l, err := Open(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() { defer close(ended); _ = l.Run(ctx) }()
@@ -66,9 +65,7 @@ func TestOtherProgramsCanRenameTheFile(t *testing.T) {
 	l, stop := start(t, Config{Path: path, MaxSize: 1 << 20})
 	l.Add([]byte("one"))
 	wait.For(t, patience, "the first line", func() bool { return read(path) == "one\n" })
-	if err := os.Rename(path, path+".old"); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Rename(path, path+".old"))
 	l.Add([]byte("two"))
 	stop()
 	if read(path) != "two\n" || read(path+".old") != "one\n" {
@@ -78,15 +75,11 @@ func TestOtherProgramsCanRenameTheFile(t *testing.T) {
 
 func TestLinesWaitForTheDiskAndThenAreDropped(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "mount")
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Mkdir(dir, 0o700))
 	var logged wait.Buffer
 	path := filepath.Join(dir, "audit.log")
 	l, stop := start(t, Config{Path: path, MaxSize: 1 << 30, Logger: hclog.New(&hclog.LoggerOptions{Output: &logged})})
-	if err := os.RemoveAll(dir); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.RemoveAll(dir))
 	l.Add([]byte("first"))
 	wait.For(t, patience, "an error in the log", func() bool { return strings.Contains(logged.String(), "cannot write the file") })
 	large := bytes.Repeat([]byte("x"), maxWaiting/2)
@@ -96,9 +89,7 @@ func TestLinesWaitForTheDiskAndThenAreDropped(t *testing.T) {
 	if n := l.Dropped(); n != 2 {
 		t.Errorf("%d lines were dropped", n)
 	}
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Mkdir(dir, 0o700))
 	wait.For(t, patience, "a message that it works again", func() bool { return strings.Contains(logged.String(), "written again") })
 	l.Add([]byte("last"))
 	stop()

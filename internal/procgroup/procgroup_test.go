@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // run starts a script that leads a process group, and returns when it has printed "ready".
@@ -18,9 +19,7 @@ func run(t *testing.T, script string) (*Group, *wait.Buffer, *exec.Cmd) {
 	cmd, out := exec.Command("sh", "-c", script), &wait.Buffer{}
 	cmd.Stdout = out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, cmd.Start())
 	g := &Group{ID: cmd.Process.Pid}
 	t.Cleanup(func() { g.Signal(syscall.SIGKILL) })
 	wait.For(t, 20*time.Second, "the script", func() bool { return strings.Contains(out.String(), "ready") })
@@ -34,9 +33,7 @@ func TestRestIsAskedAfterItsParents(t *testing.T) {
 		"worker": `trap ": >$1/asked" TERM; sh $1/helper $1 & wait $!; wait $!; echo finished`,
 		"helper": `trap "echo lost; exit 1" TERM; echo ready; while [ ! -e $1/asked ]; do sleep 0.01; done; echo helped`,
 	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(script), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(script), 0o600))
 	}
 	g, out, cmd := run(t, "sh "+dir+"/worker "+dir+"; exit")
 	g.Stop(syscall.SIGTERM)

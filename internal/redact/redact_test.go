@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"waypoint/internal/redact"
+	"waypoint/test/must"
 )
 
 func hidden(secrets ...string) (*redact.Writer, *bytes.Buffer) {
@@ -71,9 +72,7 @@ func FuzzWriter(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		if err := w.Flush(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, w.Flush())
 		if whole := w.Text(text); out.String() != whole {
 			t.Fatalf("%q in parts of %d became %q, not %q", text, size, out, whole)
 		}

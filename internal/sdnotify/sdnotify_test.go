@@ -8,21 +8,17 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 func TestSend(t *testing.T) {
 	for _, address := range []string{filepath.Join(t.TempDir(), "notify"), "@waypoint-sdnotify-test"} {
 		listener, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: address, Net: "unixgram"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer listener.Close()
-		if err := listener.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
-			t.Fatal(err)
-		}
-		if err := Send(address, Reloading(), Status("two\nlines"), Ready); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, listener.SetReadDeadline(time.Now().Add(10*time.Second)))
+		must.NoError(t, Send(address, Reloading(), Status("two\nlines"), Ready))
 		got := make([]byte, 200)
 		n, err := listener.Read(got)
 		if want := "^RELOADING=1\nMONOTONIC_USEC=[1-9][0-9]+\nSTATUS=two lines\nREADY=1$"; err != nil || !regexp.MustCompile(want).Match(got[:n]) {

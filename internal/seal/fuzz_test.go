@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"waypoint/internal/seal"
+	"waypoint/test/must"
 )
 
 // Open only accepts envelopes that were sealed with the same aad.
@@ -26,9 +27,7 @@ func FuzzOpen(f *testing.F) {
 			}
 			// Any bytes can be sealed.
 			sealed, err := keys.Seal(envelope, about, "salt")
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if back, err := keys.Open(sealed, about); err != nil || !bytes.Equal(back, envelope) {
 				t.Fatalf("%x came back as %x, %v", envelope, back, err)
 			}
@@ -44,9 +43,7 @@ func FuzzOpen(f *testing.F) {
 // A valid keyring survives Marshal and Parse.
 func FuzzParse(f *testing.F) {
 	data, err := seal.New().Marshal()
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
 	f.Add(data)
 	f.Add([]byte(`{"format":1,"active":"","keys":[]}`))
 	f.Add([]byte(`{"format":1,"active":"00","keys":[{"id":"00","key":"AAAA"}]}`))
@@ -59,9 +56,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		written, err := keys.Marshal()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		again, err := seal.Parse(written)
 		if err != nil {
 			t.Fatalf("%s was accepted, but not what was written of it: %v", data, err)

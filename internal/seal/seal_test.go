@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"waypoint/internal/seal"
+	"waypoint/test/must"
 )
 
 var aad = []byte("config/p/a/w/NAME")
@@ -17,9 +18,7 @@ var aad = []byte("config/p/a/w/NAME")
 func sealed(t testing.TB, k *seal.Keyring, plaintext, salt string) []byte {
 	t.Helper()
 	envelope, err := k.Seal([]byte(plaintext), aad, salt)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return envelope
 }
 
@@ -75,16 +74,12 @@ func TestOpenRejectsModifiedValueAndOtherAAD(t *testing.T) {
 func TestSaveAndLoadKeyring(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keyring.json")
 	k := seal.New()
-	if err := k.Save(path); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, k.Save(path))
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("mode is %v (%v)", info.Mode(), err)
 	}
 	loaded, err := seal.Load(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if got, err := loaded.Open(sealed(t, k, "v", "s"), aad); err != nil || string(got) != "v" {
 		t.Errorf("Open = %q, %v", got, err)
 	}
@@ -108,22 +103,16 @@ type keyringFile struct {
 func stored(t *testing.T, k *seal.Keyring) keyringFile {
 	t.Helper()
 	data, err := k.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var f keyringFile
-	if err := json.Unmarshal(data, &f); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, json.Unmarshal(data, &f))
 	return f
 }
 
 func parse(t *testing.T, f keyringFile) (*seal.Keyring, error) {
 	t.Helper()
 	data, err := json.Marshal(f)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return seal.Parse(data)
 }
 
@@ -132,9 +121,7 @@ func TestOldKeyOpensActiveKeySeals(t *testing.T) {
 	both := stored(t, newer)
 	both.Keys = append(both.Keys, stored(t, older).Keys...)
 	k, err := parse(t, both)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if got, err := k.Open(sealed(t, older, "old", "s"), aad); err != nil || string(got) != "old" {
 		t.Errorf("Open = %q, %v", got, err)
 	}
@@ -153,9 +140,7 @@ func TestAnAddedKeyIsUsedOnlyWhenAsked(t *testing.T) {
 	if got := seal.KeyOf(sealed(t, k, "v", "s")); got != seal.KeyOf(old) || len(k.IDs()) != 2 {
 		t.Errorf("sealed with %s, keys %q", got, k.IDs())
 	}
-	if err := k.Use(id); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, k.Use(id))
 	if got := seal.KeyOf(sealed(t, k, "v", "s")); got != id || k.IDs()[0] != id {
 		t.Errorf("sealed with %s, want %s", got, id)
 	}

@@ -8,24 +8,20 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 // pair returns both ends of a TCP connection.
 func pair(t *testing.T) (near, far *net.TCPConn) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer l.Close()
 	dialed, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	accepted, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { dialed.Close(); accepted.Close() })
 	return dialed.(*net.TCPConn), accepted.(*net.TCPConn)
 }
@@ -75,13 +71,9 @@ func TestOneDirectionGoesOnAfterTheOtherHasEnded(t *testing.T) {
 
 func TestAFailureEndsBothDirections(t *testing.T) {
 	client, server, joined := join(t)
-	if err := server.SetLinger(0); err != nil { // closing it resets the connection
-		t.Fatal(err)
-	}
+	must.NoError(t, server.SetLinger(0)) // closing it resets the connection
 	server.Close()
-	if err := client.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, client.SetReadDeadline(time.Now().Add(10*time.Second)))
 	if _, err := io.ReadAll(client); os.IsTimeout(err) {
 		t.Fatal("the client's connection is still open")
 	}

@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/http/httptest"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 // counted counts the calls of Write.
@@ -32,12 +34,8 @@ func secured(t *testing.T) (client *TLSConn, below *counted, server *tls.Conn) {
 	go func() { shaken <- server.Handshake() }()
 	below = &counted{Conn: near}
 	client = TLSClient(below, &tls.Config{InsecureSkipVerify: true})
-	if err := client.Handshake(); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-shaken; err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, client.Handshake())
+	must.NoError(t, <-shaken)
 	return client, below, server
 }
 
@@ -61,9 +59,7 @@ func TestRecordsAreSentTogether(t *testing.T) {
 			t.Errorf("%d bytes needed %d writes", size, writes)
 		}
 	}
-	if err := client.CloseWrite(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, client.CloseWrite())
 	if got := <-received; !bytes.Equal(got, sent.Bytes()) {
 		t.Errorf("received %d bytes, want the %d that were sent", len(got), sent.Len())
 	}

@@ -6,13 +6,12 @@ import (
 	"time"
 
 	"waypoint/internal/terminal"
+	"waypoint/test/must"
 )
 
 func TestPseudoTerminal(t *testing.T) {
 	controller, tty, err := terminal.Open()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer controller.Close()
 	defer tty.Close()
 	if !terminal.Is(tty) || !terminal.Is(controller) {
@@ -24,9 +23,7 @@ func TestPseudoTerminal(t *testing.T) {
 	if _, err := tty.WriteString("x"); err != nil {
 		t.Fatal(err)
 	}
-	if err := controller.SetReadDeadline(time.Now().Add(-time.Second)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, controller.SetReadDeadline(time.Now().Add(-time.Second)))
 	buffer := make([]byte, 8)
 	if n, err := terminal.ReadAvailable(controller, buffer); err != nil || string(buffer[:n]) != "x" {
 		t.Errorf("read %q, %v", buffer[:n], err)
@@ -35,9 +32,7 @@ func TestPseudoTerminal(t *testing.T) {
 
 func TestPipeIsNoTerminal(t *testing.T) {
 	from, to, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer from.Close()
 	defer to.Close()
 	if terminal.Is(from) {

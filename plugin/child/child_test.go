@@ -15,6 +15,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 func TestCancelKillsProcessGroup(t *testing.T) {
@@ -25,13 +26,9 @@ func TestCancelKillsProcessGroup(t *testing.T) {
 		done <- Run(ctx, Command{Args: []string{"sh", "-c", "sleep 300 & echo $!; wait"}, Output: w})
 	}()
 	line, err := bufio.NewReader(r).ReadString('\n')
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	pid, err := strconv.Atoi(strings.TrimSpace(line))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	cancel()
 	if err := <-done; !errs.Is(err, errs.Canceled) {
 		t.Errorf("canceled command: %v", err)
@@ -55,23 +52,15 @@ func TestKilledProcessLeavesNoCommand(t *testing.T) {
 	if err == nil {
 		err = cmd.Start()
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	line, err := bufio.NewReader(out).ReadString('\n')
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	pid, err := strconv.Atoi(strings.TrimSpace(line))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if ended(pid) {
 		t.Fatal("the command does not run")
 	}
-	if err := cmd.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, cmd.Process.Kill())
 	_ = cmd.Wait() // it was killed
 	wait.For(t, 20*time.Second, "the command to end", func() bool { return ended(pid) })
 }

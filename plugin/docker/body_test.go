@@ -11,6 +11,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/plugin"
+	"waypoint/test/must"
 )
 
 func TestInvalidBodies(t *testing.T) {
@@ -72,9 +73,7 @@ func TestPort(t *testing.T) {
 			req.Entrypoint.Binary = nil
 		}
 		decoded, err := decode(req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		command := []string{"app"}
 		if test.refused == "set command" {
 			command = nil
@@ -106,12 +105,8 @@ func TestEngineIsThatOfTheCLI(t *testing.T) {
 	check("unix:///var/run/docker.sock")
 	write := func(path, text string) {
 		t.Helper()
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		must.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	}
 	write(filepath.Join(dir, "config.json"), `{"currentContext": "rootless"}`)
 	// The directory's name is the SHA-256 of the context's.

@@ -10,6 +10,7 @@ import (
 	"waypoint/plugin"
 	"waypoint/plugin/image"
 	"waypoint/test/dockerd"
+	"waypoint/test/must"
 )
 
 func TestBuild(t *testing.T) {
@@ -41,16 +42,12 @@ func TestBuildFails(t *testing.T) {
 		_, err := Builder{}.Build(t.Context(), &plugin.BuildRequest{App: b.app, Body: body[BuildBody](nil), Output: &b.output})
 		return err
 	}
-	if err := os.WriteFile(filepath.Join(b.app.Dir, "Dockerfile"), []byte("FROM busybox\nRUN echo compiling; exit 4\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(filepath.Join(b.app.Dir, "Dockerfile"), []byte("FROM busybox\nRUN echo compiling; exit 4\n"), 0o600))
 	if err := build(); !errs.Is(err, errs.Invalid) || !strings.Contains(b.output.String(), "compiling") {
 		t.Errorf("error is %v, output:\n%s", err, b.output.String())
 	}
 	old := t.TempDir()
-	if err := os.WriteFile(filepath.Join(old, "docker"), []byte("#!/bin/sh\nexit 1\n"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(filepath.Join(old, "docker"), []byte("#!/bin/sh\nexit 1\n"), 0o700))
 	t.Setenv("PATH", old+":"+os.Getenv("PATH"))
 	if err := build(); err == nil || !strings.Contains(err.Error(), "has no BuildKit: install") {
 		t.Errorf("error is %v", err)

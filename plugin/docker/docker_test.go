@@ -11,6 +11,7 @@ import (
 	"waypoint/errs"
 	"waypoint/plugin"
 	"waypoint/test/dockerd"
+	"waypoint/test/must"
 )
 
 // forever is an image that runs until it is stopped.
@@ -145,9 +146,7 @@ func TestOnlyTheSameImageAndSettingsAreUnchanged(t *testing.T) {
 	b := newFixture(t)
 	volume := volumeOf(b)
 	t.Cleanup(func() { dockerd.Docker(t, "volume", "rm", volume) }) // it outlives the deployments
-	if err := os.WriteFile(filepath.Join(b.app.Dir, "app.conf"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(filepath.Join(b.app.Dir, "app.conf"), nil, 0o600))
 	set := func(body *Body) { body.Volumes = []string{volume + ":/data"} }
 	image := b.build(forever, nil)
 	d, _ := b.deploy(b.request(image, set))
@@ -183,9 +182,7 @@ func testStorage(b *fixture, storage string, set body[Body]) {
 		b.Errorf("%q is missing in\n%s", want, b.output.String())
 	}
 	b.run(map[string]plugin.Deployment{"exited": first, "running": second})
-	if err := (Platform{}).Restore(b.Context(), &plugin.RestoreRequest{Deployment: first, Output: &b.output}); err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, (Platform{}).Restore(b.Context(), &plugin.RestoreRequest{Deployment: first, Output: &b.output}))
 	b.run(map[string]plugin.Deployment{"running": first, "exited": second})
 
 	// A version that cannot start gives the volume back.
@@ -220,9 +217,7 @@ func TestScale(t *testing.T) {
 		{0, map[string]int{"exited": 1}},
 		{2, map[string]int{"running": 2}},
 	} {
-		if err := (Platform{}).Scale(t.Context(), &plugin.ScaleRequest{Deployment: d, Instances: step.instances, Output: &b.output}); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, (Platform{}).Scale(t.Context(), &plugin.ScaleRequest{Deployment: d, Instances: step.instances, Output: &b.output}))
 		if got := b.states(d); !maps.Equal(got, step.want) {
 			t.Errorf("scaled to %d: containers are %v", step.instances, got)
 		}

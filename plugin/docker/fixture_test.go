@@ -15,6 +15,7 @@ import (
 	"waypoint/plugin"
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // binary is the path of waypoint-entrypoint. It is set once, before any test.
@@ -67,9 +68,7 @@ func newFixture(t *testing.T) *fixture {
 // build builds a Dockerfile.
 func (b *fixture) build(dockerfile string, set body[BuildBody]) *plugin.Artifact {
 	b.Helper()
-	if err := os.WriteFile(filepath.Join(b.app.Dir, "Dockerfile"), []byte(dockerfile), 0o600); err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, os.WriteFile(filepath.Join(b.app.Dir, "Dockerfile"), []byte(dockerfile), 0o600))
 	artifact, err := Builder{}.Build(b.Context(), &plugin.BuildRequest{App: b.app, Body: set, Output: &b.output})
 	if err != nil {
 		b.Fatalf("%v\n%s", err, b.output.String())
@@ -98,9 +97,7 @@ func (b *fixture) request(artifact *plugin.Artifact, set body[Body]) *plugin.Dep
 func (b *fixture) deployment(req *plugin.DeployRequest) plugin.Deployment {
 	b.Helper()
 	plan, err := Platform{}.Plan(b.Context(), req)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	req.Data = plan.Data
 	d := plugin.Deployment{App: b.app, ID: req.ID, Sequence: req.Sequence, Data: plan.Data}
 	b.Cleanup(func() { b.destroy(d) })
@@ -167,9 +164,7 @@ func (b *fixture) containers(deployment string) []inspected {
 	var list []inspected
 	for id := range bytes.FieldsSeq([]byte(dockerd.Docker(b, "ps", "--all", "--quiet", "--filter="+filter))) {
 		var one []inspected
-		if err := json.Unmarshal([]byte(dockerd.Docker(b, "inspect", string(id))), &one); err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, json.Unmarshal([]byte(dockerd.Docker(b, "inspect", string(id))), &one))
 		list = append(list, one...)
 	}
 	return list

@@ -15,6 +15,7 @@ import (
 	"waypoint/plugin/files"
 	"waypoint/plugin/registry"
 	"waypoint/test/dockerd"
+	"waypoint/test/must"
 )
 
 // TestPushedImageIsPulled pushes an image, which adds the entrypoint, removes it from the engine and
@@ -30,9 +31,7 @@ func TestPushedImageIsPulled(t *testing.T) {
 			p.Image = strings.TrimPrefix(server.URL, "http://") + "/shop/web"
 		}),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	dockerd.Docker(t, "rmi", built.Image.Name)
 	d, _ := b.deploy(b.request(pushed, func(body *Body) { body.Restart = "never" }))
 	if s := b.await(d, 1, "failed", failed)[0]; !strings.Contains(s.Reason, "exit code 7") || !strings.Contains(s.Output, "hello\n") {
@@ -51,16 +50,12 @@ func TestFilesAreLoaded(t *testing.T) {
 	if err == nil {
 		err = os.WriteFile(filepath.Join(b.app.Dir, "sh"), busybox, 0o700)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	made, err := files.Builder{StateDir: t.TempDir()}.Build(t.Context(), &plugin.BuildRequest{
 		App: b.app, Output: &b.output,
 		Body: body[files.Body](func(f *files.Body) { f.Path, f.Command = "sh", []string{"/app/sh", "-c", "echo hello; exit 7"} }),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	d, _ := b.deploy(b.request(made, func(body *Body) { body.Restart = "never" }))
 	if s := b.await(d, 1, "failed", failed)[0]; !strings.Contains(s.Reason, "exit code 7") || !strings.Contains(s.Output, "hello\n") {
 		t.Errorf("status is %+v", s)

@@ -20,6 +20,7 @@ import (
 	"waypoint/plugin"
 	"waypoint/plugin/registry"
 	"waypoint/test/dockerd"
+	"waypoint/test/must"
 )
 
 // TestServices has all tests that need a swarm. The engine leaves it afterwards, because it would
@@ -64,9 +65,7 @@ func TestServices(t *testing.T) {
 func serveImages(t *testing.T) {
 	t.Helper()
 	listener, err := net.Listen("tcp", registry.LoopbackAddr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	server := &http.Server{Handler: web.New(web.Logger(log.New(io.Discard, "", 0)))}
 	ended := make(chan error)
 	go func() { ended <- server.Serve(listener) }()
@@ -98,9 +97,7 @@ func volumeOf(b *fixture) string { return strings.ToLower(b.app.Project) }
 func (b *fixture) engine() *engine {
 	b.Helper()
 	e, err := connect(b.Context())
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	b.Cleanup(func() { e.Close() })
 	return e
 }
@@ -212,17 +209,13 @@ func testServiceAfterContainers(b *fixture, older plugin.Deployment, req *plugin
 	}
 	b.awaitRunning(newer, 1)
 	b.awaitRunning(older, 0)
-	if err := (Platform{}).Restore(b.Context(), &plugin.RestoreRequest{Deployment: older, Output: &b.output}); err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, (Platform{}).Restore(b.Context(), &plugin.RestoreRequest{Deployment: older, Output: &b.output}))
 	b.awaitRunning(older, 1)
 	b.awaitRunning(newer, 0)
 
 	// Later versions follow the volume, whichever machine deploys them.
 	l, err := b.engine().newLocator(b.Context(), req, true)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	l.settings.Swarm.NodeID = "other"
 	node, err := l.place([]mount.Mount{{Type: mount.TypeVolume, Source: volumeOf(b)}}, nil)
 	if want := dockerd.Docker(b, "info", "--format={{.Swarm.NodeID}}"); err != nil || node == nil || node.ID != want {

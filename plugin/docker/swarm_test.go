@@ -7,6 +7,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/test/dockerd"
+	"waypoint/test/must"
 )
 
 func TestSwarm(t *testing.T) {
@@ -15,9 +16,7 @@ func TestSwarm(t *testing.T) {
 	look := func() *SwarmState {
 		t.Helper()
 		found, err := s.State(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return found
 	}
 	if found := look(); !found.Inactive || found.Manager {
@@ -31,9 +30,7 @@ func TestSwarm(t *testing.T) {
 		t.Fatalf("after it could not join, the engine has %+v", found)
 	}
 	t.Cleanup(func() { dockerd.Docker(t, "swarm", "leave", "--force") })
-	if err := s.Init(t.Context(), addr); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Init(t.Context(), addr))
 	found := look()
 	if !found.Manager || found.Inactive || found.Starting || found.Problem != "" || found.ID == "" ||
 		strings.Join(found.Managers, " ") != addr+":2377" || found.JoinToken != dockerd.Docker(t, "swarm", "join-token", "--quiet", "worker") {

@@ -10,6 +10,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/plugin"
+	"waypoint/test/must"
 )
 
 // body is a fake body of the project file.
@@ -37,9 +38,7 @@ func TestOutputBecomesAbsolutePath(t *testing.T) {
 	artifact, out, dir, err := build(t, body{
 		Command: []string{"sh", "-c", "echo building; echo \"$WHAT\" >made"}, Env: map[string]string{"WHAT": "it"}, Output: "made",
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	want := filepath.Join(dir, "made")
 	if artifact.Values["path"] != want || !artifact.HostBound {
 		t.Errorf("artifact is %+v", artifact)

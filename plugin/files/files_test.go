@@ -31,14 +31,8 @@ import (
 	"waypoint/errs"
 	"waypoint/plugin"
 	"waypoint/plugin/image"
+	"waypoint/test/must"
 )
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // body is a fake body of the project file.
 type body Body
@@ -60,8 +54,8 @@ func app(t *testing.T, files map[string]string) plugin.App {
 		if program, ok := strings.CutSuffix(path, "*"); ok {
 			path, mode = program, 0o700
 		}
-		check(t, os.MkdirAll(filepath.Dir(path), 0o700))
-		check(t, os.WriteFile(path, []byte(content), mode))
+		must.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		must.NoError(t, os.WriteFile(path, []byte(content), mode))
 	}
 	return plugin.App{Project: "Shop", Name: "web", Workspace: "default", Dir: dir}
 }
@@ -70,12 +64,12 @@ func app(t *testing.T, files map[string]string) plugin.App {
 func build(t *testing.T, b Builder, a plugin.App, body body) (*plugin.Artifact, v1.Image) {
 	t.Helper()
 	made, err := b.Build(context.Background(), &plugin.BuildRequest{App: a, Body: body, Output: io.Discard})
-	check(t, err)
+	must.NoError(t, err)
 	tag, err := name.NewTag(made.Image.Name)
-	check(t, err)
+	must.NoError(t, err)
 	read, err := tarball.ImageFromPath(made.Values["archive"], &tag)
-	check(t, err)
-	check(t, validate.Image(read))
+	must.NoError(t, err)
+	must.NoError(t, validate.Image(read))
 	return made, read
 }
 
@@ -83,9 +77,9 @@ func build(t *testing.T, b Builder, a plugin.App, body body) (*plugin.Artifact, 
 func list(t *testing.T, i v1.Image) []string {
 	t.Helper()
 	layers, err := i.Layers()
-	check(t, err)
+	must.NoError(t, err)
 	content, err := layers[len(layers)-1].Uncompressed()
-	check(t, err)
+	must.NoError(t, err)
 	defer content.Close()
 	var entries []string
 	for reader := tar.NewReader(content); ; {
@@ -93,16 +87,16 @@ func list(t *testing.T, i v1.Image) []string {
 		if errors.Is(err, io.EOF) {
 			return entries
 		}
-		check(t, err)
+		must.NoError(t, err)
 		text, err := io.ReadAll(reader)
-		check(t, err)
+		must.NoError(t, err)
 		entries = append(entries, fmt.Sprintf("%s %d %s %s%s", header.FileInfo().Mode(), header.Uid, header.Name, header.Linkname, text))
 	}
 }
 
 func TestFolderBecomesAnImage(t *testing.T) {
 	a := app(t, map[string]string{"out/run*": "#!run", "out/a/b.txt": "b", "out/.git/config": "secret", "other": "x"})
-	check(t, os.Symlink("a/b.txt", filepath.Join(a.Dir, "out/link")))
+	must.NoError(t, os.Symlink("a/b.txt", filepath.Join(a.Dir, "out/link")))
 	made, read := build(t, Builder{t.TempDir()}, a, body{
 		Path: "out", Command: []string{"./run", "-v"}, User: "65532", Env: map[string]string{"B": "2", "A": "1"},
 	})
@@ -115,7 +109,7 @@ func TestFolderBecomesAnImage(t *testing.T) {
 		t.Errorf("files are %q", got)
 	}
 	config, err := read.ConfigFile()
-	check(t, err)
+	must.NoError(t, err)
 	c := config.Config
 	if !slices.Equal(c.Cmd, []string{"./run", "-v"}) || c.User != "65532" || c.WorkingDir != "/app" || !slices.Equal(c.Env, []string{"A=1", "B=2"}) {
 		t.Errorf("configuration is %+v", c)
@@ -124,7 +118,7 @@ func TestFolderBecomesAnImage(t *testing.T) {
 		t.Errorf("configuration is %+v", config)
 	}
 	id, err := read.ConfigName()
-	check(t, err)
+	must.NoError(t, err)
 	if i := made.Image; !strings.HasPrefix(i.Name, "waypoint/shop-web:") || i.Digest != id.String() || i.Pushed || !made.HostBound {
 		t.Errorf("artifact is %+v, %+v", made, made.Image)
 	}
@@ -151,7 +145,7 @@ func TestOldArchivesAreRemoved(t *testing.T) {
 		made = append(made, artifact.Values["archive"])
 	}
 	left, err := filepath.Glob(filepath.Join(b.StateDir, "*", "*"))
-	check(t, err)
+	must.NoError(t, err)
 	if !slices.Equal(left, made[2:]) {
 		t.Errorf("left are %q of %q", left, made)
 	}
@@ -180,7 +174,7 @@ func TestFilesAreAddedToABase(t *testing.T) {
 			t.Errorf("files are %q", got)
 		}
 		config, err := read.ConfigFile()
-		check(t, err)
+		must.NoError(t, err)
 		if c := config.Config; !slices.Equal(c.Entrypoint, []string{"/nginx"}) || !slices.Equal(c.Env, []string{"PATH=/bin", "LANG=C"}) || c.User != "33" {
 			t.Errorf("configuration is %+v", c)
 		}
@@ -193,7 +187,7 @@ func TestFilesAreAddedToABase(t *testing.T) {
 func pushBase(t *testing.T, reference string) {
 	t.Helper()
 	scratch, err := image.Scratch("linux", runtime.GOARCH)
-	check(t, err)
+	must.NoError(t, err)
 	layer, err := image.FileLayer(filepath.Join(t.TempDir(), "layer"), func(w io.Writer) error {
 		archive := tar.NewWriter(w)
 		return errors.Join(
@@ -202,14 +196,14 @@ func pushBase(t *testing.T, reference string) {
 			archive.Close(),
 		)
 	})
-	check(t, err)
+	must.NoError(t, err)
 	made, err := image.Append(scratch, layer, "test", map[string]any{
 		"Entrypoint": []string{"/nginx"}, "Env": []string{"PATH=/bin", "LANG=en"}, "User": "33",
 	})
-	check(t, err)
+	must.NoError(t, err)
 	tag, err := name.NewTag(reference)
-	check(t, err)
-	check(t, remote.Write(tag, made))
+	must.NoError(t, err)
+	must.NoError(t, remote.Write(tag, made))
 }
 
 // program returns the start of a program for Linux, with segments of these types.
@@ -218,19 +212,19 @@ func program(t *testing.T, machine elf.Machine, segments ...elf.ProgType) string
 	header := elf.Header64{Type: uint16(elf.ET_EXEC), Machine: uint16(machine), Version: 1, Ehsize: 64, Phoff: 64, Phentsize: 56, Phnum: uint16(len(segments))}
 	copy(header.Ident[:], elf.ELFMAG+string([]byte{byte(elf.ELFCLASS64), byte(elf.ELFDATA2LSB), byte(elf.EV_CURRENT)}))
 	var content bytes.Buffer
-	check(t, binary.Write(&content, binary.LittleEndian, header))
+	must.NoError(t, binary.Write(&content, binary.LittleEndian, header))
 	for _, segment := range segments {
-		check(t, binary.Write(&content, binary.LittleEndian, elf.Prog64{Type: uint32(segment)}))
+		must.NoError(t, binary.Write(&content, binary.LittleEndian, elf.Prog64{Type: uint32(segment)}))
 	}
 	return content.String()
 }
 
 func TestProgramIsTheCommand(t *testing.T) {
 	a := app(t, map[string]string{"bin/web-v2*": program(t, elf.EM_AARCH64)})
-	check(t, os.Symlink("bin/web-v2", filepath.Join(a.Dir, "web")))
+	must.NoError(t, os.Symlink("bin/web-v2", filepath.Join(a.Dir, "web")))
 	_, read := build(t, Builder{t.TempDir()}, a, body{Path: "web", Platform: "linux/arm64"})
 	config, err := read.ConfigFile()
-	check(t, err)
+	must.NoError(t, err)
 	if files := list(t, read); !slices.Equal(config.Config.Cmd, []string{"/app/web"}) || !strings.HasPrefix(files[2], "-rwxr-xr-x 0 app/web ") {
 		t.Errorf("command is %q, files are %q", config.Config.Cmd, files)
 	}

@@ -11,24 +11,26 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
+
+	"waypoint/test/must"
 )
 
 func TestArchiveWithCompressedLayers(t *testing.T) {
 	want := base(t, "amd64", []string{"/app"}, nil)
 	path := filepath.Join(t.TempDir(), "image.tar")
-	check(t, tarball.WriteToFile(path, name.MustParseReference("web:1"), want))
+	must.NoError(t, tarball.WriteToFile(path, name.MustParseReference("web:1"), want))
 	got, err := fromFile(t, path)
-	check(t, err)
-	check(t, validate.Image(got))
+	must.NoError(t, err)
+	must.NoError(t, validate.Image(got))
 	sameLayers(t, got, want)
 }
 
 func sameLayers(t *testing.T, got, want v1.Image) {
 	t.Helper()
 	a, err := got.ConfigName()
-	check(t, err)
+	must.NoError(t, err)
 	b, err := want.ConfigName()
-	check(t, err)
+	must.NoError(t, err)
 	if a != b {
 		t.Errorf("configuration is %s, want %s", a, b)
 	}
@@ -52,10 +54,10 @@ func olderEngine() map[string]string {
 
 func TestArchiveOfAnOlderEngine(t *testing.T) {
 	made, err := fromFile(t, writeArchive(t, t.TempDir(), olderEngine()))
-	check(t, err)
-	check(t, validate.Image(made))
+	must.NoError(t, err)
+	must.NoError(t, validate.Image(made))
 	layers, err := made.Layers()
-	check(t, err)
+	must.NoError(t, err)
 	if size, _ := layers[1].Size(); len(layers) != 2 || size >= int64(len(plainLayer)) {
 		t.Errorf("%d layers, the second has %d bytes", len(layers), size)
 	}
@@ -86,7 +88,7 @@ func TestBrokenArchives(t *testing.T) {
 func fromFile(t *testing.T, path string) (v1.Image, error) {
 	t.Helper()
 	file, err := os.Open(path)
-	check(t, err)
+	must.NoError(t, err)
 	defer file.Close()
 	return FromArchive(file, t.TempDir())
 }
@@ -96,7 +98,7 @@ func writeArchive(t testing.TB, dir string, files map[string]string) string {
 	t.Helper()
 	path := filepath.Join(dir, "image.tar")
 	file, err := os.Create(path)
-	check(t, err)
+	must.NoError(t, err)
 	defer file.Close()
 	archive := tar.NewWriter(file)
 	for name, content := range files {
@@ -105,10 +107,10 @@ func writeArchive(t testing.TB, dir string, files map[string]string) string {
 			header = &tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: target}
 			content = ""
 		}
-		check(t, archive.WriteHeader(header))
+		must.NoError(t, archive.WriteHeader(header))
 		_, err := archive.Write([]byte(content))
-		check(t, err)
+		must.NoError(t, err)
 	}
-	check(t, archive.Close())
+	must.NoError(t, archive.Close())
 	return path
 }

@@ -19,6 +19,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/plugin"
+	"waypoint/test/must"
 )
 
 // binaries is a plugin.Binary that has the entrypoint for linux on amd64 and arm64.
@@ -34,24 +35,17 @@ func binaries(t *testing.T) plugin.Binary {
 	}
 }
 
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // base returns an image with two layers for linux on arch that starts a command.
 func base(t *testing.T, arch string, entrypoint, cmd []string) v1.Image {
 	t.Helper()
 	made, err := random.Image(100, 2)
-	check(t, err)
+	must.NoError(t, err)
 	config, err := made.ConfigFile()
-	check(t, err)
+	must.NoError(t, err)
 	config.OS, config.Architecture = "linux", arch
 	config.Config = v1.Config{Entrypoint: entrypoint, Cmd: cmd, User: "65532", WorkingDir: "/app"}
 	made, err = mutate.ConfigFile(made, config)
-	check(t, err)
+	must.NoError(t, err)
 	return made
 }
 
@@ -69,10 +63,10 @@ func TestContainersStartTheEntrypointAndTheirCommand(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			old := base(t, "amd64", c.entrypoint, c.cmd)
 			made, err := WithEntrypoint(old, binaries(t))
-			check(t, err)
-			check(t, validate.Image(made))
+			must.NoError(t, err)
+			must.NoError(t, validate.Image(made))
 			config, err := made.ConfigFile()
-			check(t, err)
+			must.NoError(t, err)
 			if !slices.Equal(config.Config.Entrypoint, c.want) || !slices.Equal(config.Config.Cmd, c.cmd) {
 				t.Errorf("Entrypoint %q, Cmd %q", config.Config.Entrypoint, config.Config.Cmd)
 			}
@@ -100,11 +94,11 @@ func TestUnknownFieldsOfTheConfigurationStay(t *testing.T) {
 	raw := `{"os":"linux","architecture":"amd64","rootfs":{"type":"layers","diff_ids":[]},"future":1e3,` +
 		`"config":{"Cmd":["/app"],"Healthcheck":{"StartInterval":5}}}`
 	old, err := assemble(newManifest(), []byte(raw), nil)
-	check(t, err)
+	must.NoError(t, err)
 	made, err := WithEntrypoint(old, binaries(t))
-	check(t, err)
+	must.NoError(t, err)
 	config, err := made.RawConfigFile()
-	check(t, err)
+	must.NoError(t, err)
 	for _, want := range []string{`"future":1e3`, `"Healthcheck":{"StartInterval":5}`, `"Cmd":["/app"]`} {
 		if !strings.Contains(string(config), want) {
 			t.Errorf("no %s in %s", want, config)
@@ -114,14 +108,14 @@ func TestUnknownFieldsOfTheConfigurationStay(t *testing.T) {
 
 func TestAnyUserCanRunTheEntrypoint(t *testing.T) {
 	made, err := WithEntrypoint(base(t, "arm64", []string{"/app"}, nil), binaries(t))
-	check(t, err)
+	must.NoError(t, err)
 	layers, err := made.Layers()
-	check(t, err)
+	must.NoError(t, err)
 	if len(layers) != 3 {
 		t.Fatalf("%d layers, want one more than 2", len(layers))
 	}
 	content, err := layers[2].Uncompressed()
-	check(t, err)
+	must.NoError(t, err)
 	defer content.Close()
 	var got []string
 	for reader := tar.NewReader(content); ; {
@@ -129,9 +123,9 @@ func TestAnyUserCanRunTheEntrypoint(t *testing.T) {
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		check(t, err)
+		must.NoError(t, err)
 		text, err := io.ReadAll(reader)
-		check(t, err)
+		must.NoError(t, err)
 		got = append(got, header.FileInfo().Mode().String()+" "+header.Name+" "+string(text))
 		if header.Uid != 0 || header.Gid != 0 || !header.ModTime.Equal(time.Unix(0, 0)) {
 			t.Errorf("header is %+v", header)
@@ -148,12 +142,12 @@ func TestDigestIsReproducible(t *testing.T) {
 	var digests []v1.Hash
 	for _, modified := range []time.Time{time.Unix(1e9, 0), time.Unix(2e9, 0)} {
 		path := filepath.Join(t.TempDir(), modified.Format("entrypoint-2006"))
-		check(t, os.WriteFile(path, []byte("the same"), 0o700))
-		check(t, os.Chtimes(path, modified, modified))
+		must.NoError(t, os.WriteFile(path, []byte("the same"), 0o700))
+		must.NoError(t, os.Chtimes(path, modified, modified))
 		made, err := WithEntrypoint(old, func(string, string) (string, error) { return path, nil })
-		check(t, err)
+		must.NoError(t, err)
 		digest, err := made.Digest()
-		check(t, err)
+		must.NoError(t, err)
 		digests = append(digests, digest)
 	}
 	if digests[0] != digests[1] {
@@ -164,9 +158,9 @@ func TestDigestIsReproducible(t *testing.T) {
 func TestOCIImageGetsAnOCILayer(t *testing.T) {
 	old := mutate.MediaType(base(t, "amd64", []string{"/app"}, nil), types.OCIManifestSchema1)
 	made, err := WithEntrypoint(old, binaries(t))
-	check(t, err)
+	must.NoError(t, err)
 	manifest, err := made.Manifest()
-	check(t, err)
+	must.NoError(t, err)
 	if manifest.MediaType != types.OCIManifestSchema1 || manifest.Layers[2].MediaType != types.OCILayer {
 		t.Errorf("manifest is %+v", manifest)
 	}
@@ -178,15 +172,15 @@ func TestEachArchitectureGetsItsEntrypoint(t *testing.T) {
 		of(t, "unknown", map[string]string{attestation: "attestation-manifest"}))
 	var output strings.Builder
 	made, err := IndexWithEntrypoint(index, binaries(t), &output)
-	check(t, err)
-	check(t, validate.Index(made))
+	must.NoError(t, err)
+	must.NoError(t, validate.Index(made))
 	manifest, err := made.IndexManifest()
-	check(t, err)
+	must.NoError(t, err)
 	var architectures []string
 	for _, described := range manifest.Manifests {
 		architectures = append(architectures, described.Platform.Architecture)
 		image, err := made.Image(described.Digest)
-		check(t, err)
+		must.NoError(t, err)
 		if starts, err := Starts(image); !starts || err != nil {
 			t.Errorf("%s starts the entrypoint: %v, %v", described.Platform, starts, err)
 		}
@@ -208,7 +202,7 @@ func TestEachArchitectureGetsItsEntrypoint(t *testing.T) {
 func emptyIndex(t *testing.T) v1.ImageIndex {
 	t.Helper()
 	index, err := random.Index(1, 1, 0)
-	check(t, err)
+	must.NoError(t, err)
 	return index
 }
 
@@ -224,14 +218,14 @@ func of(t *testing.T, arch string, annotations map[string]string) mutate.IndexAd
 func TestEntrypointKnowsTheStopSignal(t *testing.T) {
 	old := base(t, "amd64", []string{"/postgres"}, nil)
 	config, err := old.ConfigFile()
-	check(t, err)
+	must.NoError(t, err)
 	config.Config.StopSignal, config.Config.Env = "SIGINT", []string{"A=1"}
 	old, err = mutate.ConfigFile(old, config)
-	check(t, err)
+	must.NoError(t, err)
 	made, err := WithEntrypoint(old, binaries(t))
-	check(t, err)
+	must.NoError(t, err)
 	config, err = made.ConfigFile()
-	check(t, err)
+	must.NoError(t, err)
 	if want := []string{"WAYPOINT_ENTRYPOINT_STOP_SIGNAL=SIGINT", "A=1"}; !slices.Equal(config.Config.Env, want) || config.Config.StopSignal != "SIGINT" {
 		t.Errorf("Env %q, StopSignal %q", config.Config.Env, config.Config.StopSignal)
 	}

@@ -20,6 +20,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"waypoint/test/must"
 )
 
 // fake is an API server with one namespace, and as much of the controllers behind it as the tests need. It
@@ -57,9 +59,7 @@ func (f *fake) use(t *testing.T, context string) {
 	text := fmt.Sprintf(`{"apiVersion": "v1", "kind": "Config", "current-context": %q,
 		"contexts": [{"name": %q, "context": {"cluster": "fake", "namespace": "apps"}}],
 		"clusters": [{"name": "fake", "cluster": {"server": %q}}]}`, context, context, f.URL)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	t.Setenv("KUBECONFIG", path)
 }
 

@@ -14,6 +14,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/plugin"
+	"waypoint/test/must"
 )
 
 // body is the text of a body.
@@ -62,9 +63,7 @@ func run(t *testing.T, req *plugin.DeployRequest) (*plugin.Plan, *plugin.Deploym
 	unnamed := *req
 	unnamed.ID, unnamed.Sequence = "", 0
 	plan, err := Platform{}.Plan(t.Context(), &unnamed)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	d := &plugin.Deployment{App: req.App, ID: req.ID, Sequence: req.Sequence, Data: plan.Data}
 	t.Cleanup(func() { destroy(t, d) })
 	if _, err := (Platform{}).Deploy(t.Context(), req); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/plugin"
+	"waypoint/test/must"
 )
 
 const sleeps = `pod {
@@ -22,13 +23,9 @@ const sleeps = `pod {
 func selected(t *testing.T, d *plugin.Deployment) string {
 	t.Helper()
 	known, err := decodeData(d)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	c, err := known.Target.reconnect(&bytes.Buffer{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	found, err := c.in(services).Get(t.Context(), serviceName(d.App), metav1.GetOptions{})
 	if err != nil {
 		return ""
@@ -44,18 +41,14 @@ func TestClusterRunsVersionsAndSwitchesBetweenThem(t *testing.T) {
 		t.Errorf("plan is %+v", plan)
 	}
 	await(t, first, "2 pods", ready(2))
-	if err := (Platform{}).Scale(t.Context(), &plugin.ScaleRequest{Deployment: *first, Instances: 3, Output: output}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, (Platform{}).Scale(t.Context(), &plugin.ScaleRequest{Deployment: *first, Instances: 3, Output: output}))
 	await(t, first, "3 pods", ready(3))
 
 	release := func(req *plugin.ReleaseRequest) []byte {
 		t.Helper()
 		req.Output = output
 		made, err := Releaser{}.Release(t.Context(), req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if id := selected(t, &req.Deployment); id != req.ID {
 			t.Errorf("the Service selects %q, want v%d", id, req.Sequence)
 		}
@@ -68,9 +61,7 @@ func TestClusterRunsVersionsAndSwitchesBetweenThem(t *testing.T) {
 	release(&plugin.ReleaseRequest{Deployment: *first, Repeat: old})
 
 	for range 2 {
-		if err := (Releaser{}).DestroyRelease(t.Context(), &plugin.DestroyReleaseRequest{App: first.App, Data: old, Output: output}); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, (Releaser{}).DestroyRelease(t.Context(), &plugin.DestroyReleaseRequest{App: first.App, Data: old, Output: output}))
 		destroy(t, first)
 		await(t, first, "no pods", ready(0))
 	}
@@ -112,9 +103,7 @@ func TestInterruptedDeploymentLeavesNothing(t *testing.T) {
 		f.fail[failing] = response{code: 409}
 		req, _ := request(t, 1, "autoscale {\nmax_replicas = 3\n}")
 		plan, err := Platform{}.Plan(t.Context(), req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if _, err := (Platform{}).Deploy(t.Context(), req); !errs.Is(err, errs.Conflict) {
 			t.Errorf("%s: error is %v", failing, err)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/plugin"
+	"waypoint/test/must"
 )
 
 // withEntrypoint makes a request one for an image that was pushed with the entrypoint.
@@ -137,9 +138,7 @@ func TestSidecars(t *testing.T) {
 	if err == nil {
 		err = json.Unmarshal(text, &made)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	secret := f.objects["secrets/"+name]["data"].(object)
 	var containers []string
 	for _, c := range made.Spec.Template.Spec.Containers {
@@ -167,9 +166,7 @@ func TestSidecars(t *testing.T) {
 func TestStatusNamesTheContainer(t *testing.T) {
 	var p podObject
 	text := `{"status": {"containerStatuses": [{"name": "app"}, {"name": "proxy", "state": {"terminated": {"exitCode": 2}}}]}}`
-	if err := json.Unmarshal([]byte(text), &p); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, json.Unmarshal([]byte(text), &p))
 	if s := p.status(); s.Reason != "container proxy: exited with code 2" {
 		t.Errorf("the reason is %q", s.Reason)
 	}

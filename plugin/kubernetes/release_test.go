@@ -10,6 +10,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/plugin"
+	"waypoint/test/must"
 )
 
 func TestReleases(t *testing.T) {
@@ -75,9 +76,7 @@ func TestKubeconfigOfTheProject(t *testing.T) {
 	newFake(t)
 	const text = `kubeconfig = "cluster"`
 	req, output := request(t, 1, text)
-	if err := os.Rename(os.Getenv("KUBECONFIG"), filepath.Join(req.App.Dir, "cluster")); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Rename(os.Getenv("KUBECONFIG"), filepath.Join(req.App.Dir, "cluster")))
 	_, d := run(t, req)
 	if _, err := (Releaser{}).Release(t.Context(), &plugin.ReleaseRequest{Deployment: *d, Body: body(text), Output: output}); err != nil {
 		t.Errorf("release: %v", err)

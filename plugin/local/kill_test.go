@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // envHelper is the directory of a fixture for the process that deploys in
@@ -56,12 +57,8 @@ func (b *fixture) deployKilledAfter(delay time.Duration) bool {
 	cmd := exec.Command(os.Args[0], "-test.run=^TestDeployHelper$")
 	cmd.Env = append(os.Environ(), envHelper+"="+b.dir)
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		b.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
+	must.NoError(b, cmd.Start())
 	defer func() { _ = cmd.Wait() }() // it was killed
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {
@@ -81,9 +78,7 @@ func (b *fixture) nothingLeft() {
 	b.Helper()
 	wait.For(b.T, 20*time.Second, "the instances to end", func() bool {
 		environs, err := filepath.Glob("/proc/[0-9]*/environ")
-		if err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, err)
 		for _, path := range environs {
 			if text, err := os.ReadFile(path); err == nil && bytes.Contains(text, []byte("DIR="+b.dir+"\x00")) {
 				return false

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 func TestEnvironmentIsNotInherited(t *testing.T) {
@@ -34,9 +35,7 @@ func TestEnvironmentIsNotInherited(t *testing.T) {
 // Another process would answer the health checks of the new version.
 func TestPortOfAnotherProcessIsRefused(t *testing.T) {
 	listener, err := net.Listen("tcp", ":0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer listener.Close()
 	b := newFixture(t)
 	b.write("app", "#!/bin/sh\nexec sleep 300\n")

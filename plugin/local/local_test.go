@@ -14,6 +14,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/wait"
 	"waypoint/plugin"
+	"waypoint/test/must"
 )
 
 // body is a fake body of the project file.
@@ -54,9 +55,7 @@ func newFixture(t *testing.T) *fixture {
 
 func (b *fixture) write(name, text string) {
 	b.Helper()
-	if err := os.WriteFile(filepath.Join(b.dir, name), []byte(text), 0o700); err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, os.WriteFile(filepath.Join(b.dir, name), []byte(text), 0o700))
 }
 
 func (b *fixture) request(id string, instances int, change func(*Body)) *plugin.DeployRequest {
@@ -91,18 +90,14 @@ func (b *fixture) deploy(req *plugin.DeployRequest) {
 func (b *fixture) deployment(id string) plugin.Deployment {
 	b.Helper()
 	plan, err := b.platform.Plan(context.Background(), b.request("", 1, nil))
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	return plugin.Deployment{ID: id, Sequence: 1, Data: plan.Data}
 }
 
 func (b *fixture) record(id string) *record {
 	b.Helper()
 	rec, err := loadRecord(b.platform.dir(id))
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	return rec
 }
 
@@ -161,17 +156,11 @@ func TestDestroyStopsOrphansOfKilledEntrypoint(t *testing.T) {
 	b.write("app", "#!/bin/sh\necho $$ >\"$DIR/pid\"\nwhile :; do sleep 0.05; done\n")
 	b.deploy(b.request("d1", 1, nil))
 	pid, err := strconv.Atoi(b.read(filepath.Join(b.dir, "pid")))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	startedAt, err := startTime(pid)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	leader := b.record("d1").Processes[0]
-	if err := syscall.Kill(leader.PID, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, syscall.Kill(leader.PID, syscall.SIGKILL))
 	wait.For(t, 20*time.Second, "the entrypoint to end", func() bool { return !leader.alive() })
 	app := process{PID: pid, Start: startedAt}
 	if !app.alive() {
@@ -239,24 +228,16 @@ func TestDestroyKillsSessionThatIgnoresSIGTERM(t *testing.T) {
 func TestDestroyIgnoresUnrelatedProcesses(t *testing.T) {
 	b := newFixture(t)
 	self, err := startTime(os.Getpid())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	boot, err := bootID()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for name, rec := range map[string]*record{
 		"another start time": {Boot: boot, Processes: []process{{PID: os.Getpid(), Start: self + 1}}},
 		"another boot":       {Boot: "other", Processes: []process{{PID: os.Getpid(), Start: self}}},
 	} {
 		dir := b.platform.dir("d1")
-		if err := os.MkdirAll(dir, 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := rec.save(dir); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.MkdirAll(dir, 0o700))
+		must.NoError(t, rec.save(dir))
 		b.destroy("d1")
 		if b.output.Len() > 0 {
 			t.Errorf("%s: %s", name, b.output.String())
@@ -267,14 +248,10 @@ func TestDestroyIgnoresUnrelatedProcesses(t *testing.T) {
 func TestNoInstanceRunsUnrecorded(t *testing.T) {
 	marker := filepath.Join(t.TempDir(), "ran")
 	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	proc, err := os.StartProcess("/bin/sh", []string{"sh", "-c", gate, "sh", "touch", marker},
 		&os.ProcAttr{Files: []*os.File{r, nil, nil}, Sys: &syscall.SysProcAttr{Setsid: true}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	r.Close()
 	w.Close()
 	if _, err := proc.Wait(); err != nil {

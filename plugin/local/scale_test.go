@@ -11,6 +11,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/wait"
 	"waypoint/plugin"
+	"waypoint/test/must"
 )
 
 func TestScale(t *testing.T) {
@@ -19,9 +20,7 @@ func TestScale(t *testing.T) {
 	before := b.record("d1").Processes
 	for _, n := range []int{4, 1} {
 		err := b.platform.Scale(context.Background(), &plugin.ScaleRequest{Deployment: b.deployment("d1"), Instances: n, Output: &b.output})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		now := b.record("d1").Processes
 		if len(now) != n || slices.ContainsFunc(now, func(p process) bool { return !p.alive() }) {
 			t.Errorf("%d instances: processes are %v", n, now)
@@ -39,9 +38,7 @@ func TestScale(t *testing.T) {
 func (b *fixture) lost() []string {
 	b.Helper()
 	ids, err := b.platform.Lost()
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	return ids
 }
 
@@ -50,9 +47,7 @@ func (b *fixture) restore(id string) {
 	err := b.platform.Restore(context.Background(), &plugin.RestoreRequest{
 		Deployment: b.deployment(id), ServerAddrs: []string{"c:1"}, Output: &b.output,
 	})
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 }
 
 func TestRestoreStartsKilledInstances(t *testing.T) {
@@ -64,9 +59,7 @@ func TestRestoreStartsKilledInstances(t *testing.T) {
 	}
 	before := b.record("d1").Processes
 	for _, p := range []process{before[1], b.record("d2").Processes[0]} {
-		if err := syscall.Kill(p.PID, syscall.SIGKILL); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, syscall.Kill(p.PID, syscall.SIGKILL))
 		wait.For(t, 20*time.Second, "the instance to end", func() bool { return !p.alive() })
 	}
 	if lost := b.lost(); !slices.Equal(lost, []string{"d1"}) {
@@ -90,15 +83,11 @@ func TestSuspendedInstancesStayStoppedUntilTheyAreRestored(t *testing.T) {
 		t.Helper()
 		rec := b.record("d1")
 		rec.Boot = boot
-		if err := rec.save(b.platform.dir("d1")); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, rec.save(b.platform.dir("d1")))
 		return b.lost()
 	}
 	for range 2 {
-		if err := b.platform.Suspend(t.Context(), &plugin.SuspendRequest{Deployment: b.deployment("d1"), Output: &b.output}); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, b.platform.Suspend(t.Context(), &plugin.SuspendRequest{Deployment: b.deployment("d1"), Output: &b.output}))
 	}
 	if procs := b.record("d1").Processes; slices.ContainsFunc(procs, process.alive) {
 		t.Errorf("processes are %v", procs)
@@ -123,9 +112,7 @@ func TestRestoreAfterReboot(t *testing.T) {
 	before := rec.Processes[0]
 	t.Cleanup(func() { _ = syscall.Kill(before.PID, syscall.SIGKILL) })
 	rec.Boot = "earlier"
-	if err := rec.save(b.platform.dir("d1")); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, rec.save(b.platform.dir("d1")))
 	if lost := b.lost(); !slices.Equal(lost, []string{"d1"}) {
 		t.Errorf("lost %v", lost)
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"waypoint/plugin"
+	"waypoint/test/must"
 )
 
 const user, password = "builder", "correct horse"
@@ -75,14 +76,14 @@ var login = remote.WithAuth(authn.FromConfig(authn.AuthConfig{Username: user, Pa
 func (s *server) add(t *testing.T, repository string) v1.Image {
 	t.Helper()
 	made := newImage(t)
-	check(t, remote.Write(s.tag(t, repository), made, login))
+	must.NoError(t, remote.Write(s.tag(t, repository), made, login))
 	return made
 }
 
 func (s *server) tag(t *testing.T, repository string) name.Tag {
 	t.Helper()
 	tag, err := name.NewTag(s.host + "/" + repository)
-	check(t, err)
+	must.NoError(t, err)
 	return tag
 }
 
@@ -90,33 +91,26 @@ func (s *server) tag(t *testing.T, repository string) name.Tag {
 func (s *server) read(t *testing.T, repository string) v1.Image {
 	t.Helper()
 	found, err := remote.Image(s.tag(t, repository), login)
-	check(t, err)
+	must.NoError(t, err)
 	return found
 }
 
 func newImage(t *testing.T) v1.Image {
 	t.Helper()
 	made, err := random.Image(1000, 2)
-	check(t, err)
+	must.NoError(t, err)
 	config, err := made.ConfigFile()
-	check(t, err)
+	must.NoError(t, err)
 	config.OS, config.Architecture, config.Config = "linux", "amd64", v1.Config{Cmd: []string{"/app"}}
 	made, err = mutate.ConfigFile(made, config)
-	check(t, err)
+	must.NoError(t, err)
 	return made
-}
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func digestOf(t *testing.T, i v1.Image) string {
 	t.Helper()
 	digest, err := i.Digest()
-	check(t, err)
+	must.NoError(t, err)
 	return digest.String()
 }
 
@@ -143,7 +137,7 @@ func noLogins(t *testing.T) string {
 func entrypoint(t *testing.T) plugin.Binary {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "entrypoint")
-	check(t, os.WriteFile(path, []byte("entrypoint"), 0o700))
+	must.NoError(t, os.WriteFile(path, []byte("entrypoint"), 0o700))
 	return func(string, string) (string, error) { return path, nil }
 }
 

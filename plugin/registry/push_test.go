@@ -19,12 +19,13 @@ import (
 	"waypoint/errs"
 	"waypoint/plugin"
 	"waypoint/plugin/image"
+	"waypoint/test/must"
 )
 
 func pull(t *testing.T, b PullBody) *plugin.Artifact {
 	t.Helper()
 	made, err := Pull{}.Build(context.Background(), &plugin.BuildRequest{Body: body{b}, Output: io.Discard})
-	check(t, err)
+	must.NoError(t, err)
 	return made
 }
 
@@ -44,7 +45,7 @@ func TestImageOfARegistryGetsTheEntrypointWithoutReadingItsLayers(t *testing.T) 
 		t.Errorf("pulled %+v", made)
 	}
 	pushed, err := push(t, nil, made, PushBody{Image: s.host + "/shop/web", Tag: "2", Username: user, Password: password})
-	check(t, err)
+	must.NoError(t, err)
 	found := s.read(t, "shop/web:2")
 	if starts, err := image.Starts(found); !starts || err != nil {
 		t.Errorf("starts the entrypoint: %v, %v", starts, err)
@@ -54,10 +55,10 @@ func TestImageOfARegistryGetsTheEntrypointWithoutReadingItsLayers(t *testing.T) 
 		t.Errorf("pushed %+v, %+v", pushed.Image, pushed)
 	}
 	layers, err := old.Layers()
-	check(t, err)
+	must.NoError(t, err)
 	for _, l := range layers {
 		digest, err := l.Digest()
-		check(t, err)
+		must.NoError(t, err)
 		if n := s.count("GET", digest.String()); n != 0 {
 			t.Errorf("layer %s was read %d times", digest, n)
 		}
@@ -75,7 +76,7 @@ func TestImageIsCopiedBetweenRegistries(t *testing.T) {
 	pushed, err := Push{}.Push(context.Background(), &plugin.PushRequest{
 		Body: body{PushBody{Image: to.host + "/web", Auth: &Auth{Username: user, Password: password}}}, Artifact: made, Output: io.Discard,
 	})
-	check(t, err)
+	must.NoError(t, err)
 	if got := digestOf(t, to.read(t, "web:latest")); got != digestOf(t, old) || pushed.Image.Digest != got || pushed.Image.Entrypoint {
 		t.Errorf("without an entrypoint the image changed, or %+v is wrong", pushed.Image)
 	}
@@ -99,14 +100,14 @@ func TestLogins(t *testing.T) {
 		"credential store for all": {config: `{"credsStore":"test"}`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			check(t, os.WriteFile(filepath.Join(noLogins(t), "config.json"), []byte(c.config), 0o600))
+			must.NoError(t, os.WriteFile(filepath.Join(noLogins(t), "config.json"), []byte(c.config), 0o600))
 			helper := fmt.Sprintf("#!/bin/sh\ncat >/dev/null; echo '{\"ServerURL\":\"x\",\"Username\":%q,\"Secret\":%q}'\n", user, password)
 			bin := t.TempDir()
-			check(t, os.WriteFile(filepath.Join(bin, "docker-credential-test"), []byte(helper), 0o700))
+			must.NoError(t, os.WriteFile(filepath.Join(bin, "docker-credential-test"), []byte(helper), 0o700))
 			t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 			c.body.Image = s.host + "/web"
 			_, err := push(t, engine{"web:1": newImage(t)}, &plugin.Artifact{Image: &plugin.Image{Name: "web:1"}}, c.body)
-			check(t, err)
+			must.NoError(t, err)
 		})
 	}
 }
@@ -131,7 +132,7 @@ func TestSecretsAreNeitherInErrorsNorInArtifacts(t *testing.T) {
 	}
 	made, err := push(t, engine{"web:1": newImage(t)}, &plugin.Artifact{Image: &plugin.Image{Name: "web:1"}},
 		PushBody{Image: s.host + "/web", Username: user, Password: password})
-	check(t, err)
+	must.NoError(t, err)
 	if text := fmt.Sprintf("%+v %+v", made, made.Image); strings.Contains(text, password) || made.Image.Login != "" {
 		t.Errorf("artifact is %s", text)
 	}
@@ -141,12 +142,12 @@ func TestArchiveIsPushed(t *testing.T) {
 	noLogins(t)
 	s := newServer(t)
 	path := filepath.Join(t.TempDir(), "image.tar")
-	check(t, tarball.WriteToFile(path, name.MustParseReference("web:1"), newImage(t)))
+	must.NoError(t, tarball.WriteToFile(path, name.MustParseReference("web:1"), newImage(t)))
 	made := &plugin.Artifact{HostBound: true, Image: &plugin.Image{Name: "web:1"}, Values: map[string]string{"archive": path}}
 	pushed, err := push(t, nil, made, PushBody{Image: s.host + "/web", Username: user, Password: password})
-	check(t, err)
+	must.NoError(t, err)
 	again, err := push(t, nil, made, PushBody{Image: s.host + "/web", Username: user, Password: password})
-	check(t, err)
+	must.NoError(t, err)
 	if pushed.Image.Digest != digestOf(t, s.read(t, "web")) || again.Image.Digest != pushed.Image.Digest || pushed.HostBound {
 		t.Errorf("pushed %+v, then %+v", pushed.Image, again.Image)
 	}
@@ -157,7 +158,7 @@ func TestLocalImagesOnlyGetAName(t *testing.T) {
 	s := newServer(t)
 	remote := s.add(t, "base:1")
 	path := filepath.Join(t.TempDir(), "image.tar")
-	check(t, tarball.WriteToFile(path, name.MustParseReference("web:1"), newImage(t)))
+	must.NoError(t, tarball.WriteToFile(path, name.MustParseReference("web:1"), newImage(t)))
 	built := newImage(t)
 	pulled := pull(t, PullBody{Image: s.host + "/base:1", Username: user, Password: password})
 	for name, c := range map[string]struct {
@@ -171,7 +172,7 @@ func TestLocalImagesOnlyGetAName(t *testing.T) {
 		e := engine{"built:1": built}
 		before := s.count("PUT", "")
 		made, err := push(t, e, c.made, PushBody{Image: "shop/web", Tag: "dev", Local: true})
-		check(t, err)
+		must.NoError(t, err)
 		if made.Image.Name != "shop/web:dev" || made.Image.Pushed || made.Image.Entrypoint || !made.HostBound {
 			t.Errorf("%s: artifact is %+v", name, made.Image)
 		}
@@ -191,7 +192,7 @@ func TestLocalImagesOnlyGetAName(t *testing.T) {
 func layersOf(t *testing.T, i v1.Image) []v1.Hash {
 	t.Helper()
 	config, err := i.ConfigFile()
-	check(t, err)
+	must.NoError(t, err)
 	return config.RootFS.DiffIDs
 }
 
@@ -221,7 +222,7 @@ func TestWhatCannotBePushed(t *testing.T) {
 func encode(t *testing.T) string {
 	t.Helper()
 	text, err := encodeLogin(user, password, "", nil)
-	check(t, err)
+	must.NoError(t, err)
 	return text
 }
 
@@ -230,10 +231,10 @@ func TestSharedImageStaysWhereAllMachinesReachIt(t *testing.T) {
 	s := newServer(t)
 	pushed, err := push(t, engine{"web:1": newImage(t)}, &plugin.Artifact{Image: &plugin.Image{Name: "web:1"}},
 		PushBody{Image: s.host + "/web", Username: user, Password: password})
-	check(t, err)
+	must.NoError(t, err)
 	pushed.Image.Login = encode(t)
 	shared, err := Push{}.Share(t.Context(), &plugin.PushRequest{Artifact: pushed, Entrypoint: entrypoint(t), Output: io.Discard}, "v1")
-	check(t, err)
+	must.NoError(t, err)
 	if shared.Artifact != pushed || !slices.Equal(shared.Entrypoint, []string{image.EntrypointPath}) || !slices.Equal(shared.Command, []string{"/app"}) {
 		t.Errorf("shared %+v", shared)
 	}
@@ -255,14 +256,14 @@ func TestLoginForEngines(t *testing.T) {
 		{Push{}, PushBody{Image: image}, ""},
 	} {
 		login, err := test.from.Login(body{test.body}, made)
-		check(t, err)
+		must.NoError(t, err)
 		made.Image.Login = login
 		encoded, err := EngineLogin(made.Image.Name, made)
-		check(t, err)
+		must.NoError(t, err)
 		text, err := base64.URLEncoding.DecodeString(encoded)
-		check(t, err)
+		must.NoError(t, err)
 		var got struct{ Username, Password string }
-		check(t, json.Unmarshal(text, &got))
+		must.NoError(t, json.Unmarshal(text, &got))
 		if got.Username != test.want || (got.Password == password) != (test.want != "") {
 			t.Errorf("%+v results in %s", test.body, text)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/plugin"
+	"waypoint/test/must"
 )
 
 func TestReferencesAreNotChecked(t *testing.T) {
@@ -27,7 +28,7 @@ func TestReferencesAreNotChecked(t *testing.T) {
 		{RefBody{Image: "a:1@" + digest}, "a:1", map[string]string{"image": "a", "tag": "1", "digest": digest}},
 	} {
 		made, err := Ref{}.Build(context.Background(), &plugin.BuildRequest{Body: body{c.body}})
-		check(t, err)
+		must.NoError(t, err)
 		want := plugin.Image{Name: c.name, Digest: c.values["digest"], Pushed: true}
 		if *made.Image != want || !maps.Equal(made.Values, c.values) || made.HostBound {
 			t.Errorf("%+v: %+v, %v", c.body, made.Image, made.Values)
@@ -64,9 +65,9 @@ func TestLongUploadsReportTheirProgress(t *testing.T) {
 	output := make(lines, 1)
 	defer m.report(output, time.Millisecond)()
 	req, err := http.NewRequest(http.MethodPatch, "http://localhost", strings.NewReader(strings.Repeat("x", 1_200_000)))
-	check(t, err)
+	must.NoError(t, err)
 	_, err = m.RoundTrip(req)
-	check(t, err)
+	must.NoError(t, err)
 	for line := range output { // a first one may come before all is sent
 		if line == "1.2 MB sent\n" {
 			break

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
 	"waypoint/api/jobpb"
+	"waypoint/test/must"
 )
 
 func TestObjectsOfRequests(t *testing.T) {
@@ -58,9 +59,7 @@ func TestObjectsOfRequests(t *testing.T) {
 					o.add(tt.answer.ProtoReflect(), true)
 				}
 				text, err := json.Marshal(o.fields)
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				texts = append(texts, string(text))
 			}
 			if got := strings.Join(texts, " "); got != tt.want {

@@ -15,6 +15,7 @@ import (
 	"waypoint/internal/token"
 	"waypoint/rpc/auth"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 func start(t *testing.T) (*rpctest.Fixture, *rpctest.Server, authpb.AuthClient) {
@@ -26,9 +27,7 @@ func start(t *testing.T) (*rpctest.Fixture, *rpctest.Server, authpb.AuthClient) 
 func TestMadeTokenWorksUntilItIsRevoked(t *testing.T) {
 	f, server, client := start(t)
 	made, err := token.Create(t.Context(), client, &authpb.CreateTokenRequest{Kind: authpb.TokenKind_TOKEN_KIND_RUNNER, Subject: "builder", Description: "host a"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	row := made.GetToken()
 	if row.GetSubject() != "builder" || row.GetDescription() != "host a" || row.GetCreatedAt() == nil || row.GetExpiresAt() != nil || row.GetCreatedBy() == "" {
 		t.Errorf("record %v", row)
@@ -55,9 +54,7 @@ func TestRetryReturnsTheSameToken(t *testing.T) {
 	ctx := rpctest.WithRequestID(t.Context(), id)
 	req := &authpb.CreateTokenRequest{Kind: authpb.TokenKind_TOKEN_KIND_USER, Subject: "ann", Lifetime: durationpb.New(time.Hour), SecretHash: token.New().Hash()}
 	first, err := client.CreateToken(ctx, req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	second, err := client.CreateToken(ctx, req)
 	if err != nil || !proto.Equal(second, first) {
 		t.Fatalf("second answer %v %v, first %v", second, err, first)
@@ -100,9 +97,7 @@ func TestNodeReplacesALostToken(t *testing.T) {
 	f, server, _ := start(t)
 	client := authpb.NewAuthClient(server.DialNode(ids.New()))
 	made, err := token.Create(t.Context(), client, &authpb.CreateTokenRequest{Kind: authpb.TokenKind_TOKEN_KIND_USER, Subject: "admin"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if got := f.Store.Read().Token(made.GetToken().GetId()).GetCreatedBy(); got != "recover" {
 		t.Errorf("created by %q", got)
 	}

@@ -19,6 +19,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 func (f *fake) Transfer(_ context.Context, to string) (former, leader string, err error) {
@@ -91,9 +92,7 @@ func TestComponentsAreGroupedByBuild(t *testing.T) {
 	delete(c.status, c.members[2].GetNode().GetId())
 
 	reply, err := client.Components(t.Context(), &clusterpb.ComponentsRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if got := reply.GetInstances(); len(got) != 2 || got[0].GetConnected() != 1 || got[0].GetDisconnected() != 1 || got[1].GetBuild().GetRelease() != "0.2.0" {
 		t.Errorf("instances: %v", got)
 	}
@@ -117,9 +116,7 @@ func TestMembersShowTheirStatusOnRequest(t *testing.T) {
 	c.members[2].Gossip = "dead"
 	for _, asked := range []bool{false, true} {
 		reply, err := client.Members(t.Context(), &clusterpb.MembersRequest{Status: asked})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		for i, m := range reply.GetMembers() {
 			if got := m.GetArchives().GetError() == m.GetNode().GetName() && m.GetAppliedIndex() == 7; got != (asked && i < 2) {
 				t.Errorf("asked: %v, member %d: %v", asked, i, m)
@@ -162,9 +159,7 @@ func TestANodeIsSafeToStopWhenNothingDependsOnIt(t *testing.T) {
 	status := func() *clusterpb.DrainStatusResponse {
 		t.Helper()
 		reply, err := client.DrainStatus(t.Context(), &clusterpb.DrainStatusRequest{Node: other})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return reply
 	}
 	if s := status(); s.GetSafeToStop() || s.GetNeeded() != 2 || s.GetReady() != 2 {

@@ -18,6 +18,7 @@ import (
 	"waypoint/internal/seal"
 	"waypoint/rpc/rpctest"
 	"waypoint/state/archive"
+	"waypoint/test/must"
 	"waypoint/version"
 )
 
@@ -25,9 +26,7 @@ import (
 func archived(t *testing.T, f *rpctest.Fixture) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	if err := archive.Write(&b, f.Store.Snapshot(), 1, version.Build()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, archive.Write(&b, f.Store.Snapshot(), 1, version.Build()))
 	return b.Bytes()
 }
 
@@ -75,9 +74,7 @@ func TestASnapshotThatNeedsAnotherRootKeyIsRefused(t *testing.T) {
 	client := clusterpb.NewClusterClient(server.Dial(f.User))
 	other := seal.New()
 	value, err := other.Seal([]byte("v"), []byte("x"), "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	f.Do(&commandpb.Command_ConfigSet{ConfigSet: &commandpb.ConfigSet{Changes: []*configpb.Change{{Name: "V", Sealed: value}}}})
 	data := archived(t, f)
 	if _, err := restore(t.Context(), client, data, true); !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), other.IDs()[0]) {
@@ -126,9 +123,7 @@ func TestOneSnapshotIsCheckedAtATime(t *testing.T) {
 	c, f, server := start(t)
 	client := clusterpb.NewClusterClient(server.Dial(f.User))
 	first, err := client.RestoreSnapshot(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	<-c.receiving
 	if _, err := restore(t.Context(), client, nil, true); !errs.Is(err, errs.Exhausted) {
 		t.Errorf("a second one: %v", err)

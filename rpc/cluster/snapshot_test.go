@@ -8,15 +8,14 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 // receive returns what SaveSnapshot sends, and its error.
 func receive(t *testing.T, client clusterpb.ClusterClient) ([]byte, error) {
 	t.Helper()
 	stream, err := client.SaveSnapshot(t.Context(), &clusterpb.SaveSnapshotRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var all []byte
 	for {
 		part, err := stream.Recv()

@@ -17,6 +17,7 @@ import (
 	"waypoint/rpc/config"
 	"waypoint/rpc/rpctest"
 	"waypoint/state"
+	"waypoint/test/must"
 )
 
 func start(t *testing.T) (*rpctest.Fixture, *rpctest.Server, configpb.ConfigClient) {
@@ -37,9 +38,7 @@ func TestValuesAreSealedInTheStateAndOpenForUsers(t *testing.T) {
 	var command []byte
 	f.OnApply(func(c *commandpb.Command) error { command, _ = proto.Marshal(c); return nil })
 	answer, err := client.Set(t.Context(), &configpb.SetRequest{Changes: []*configpb.Change{set(web, "PASSWORD", "hunter2")}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if v := answer.GetVariables()[0]; v.GetVersion() != 1 || v.GetValue() != "" || len(v.GetSealed()) > 0 {
 		t.Errorf("set answered %v", v)
 	}
@@ -80,9 +79,7 @@ func TestRetrySealsToTheSameCommand(t *testing.T) {
 func values(t *testing.T, client configpb.ConfigClient, req *configpb.GetRequest) string {
 	t.Helper()
 	answer, err := client.Get(t.Context(), req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var list []string
 	for _, v := range answer.GetVariables() {
 		list = append(list, v.GetName()+"="+v.GetValue())
@@ -97,9 +94,7 @@ func TestNarrowerScopesWin(t *testing.T) {
 	_, err := client.Set(ctx, &configpb.SetRequest{Changes: []*configpb.Change{
 		set(nil, "WHO", "all"), set(&configpb.Scope{Project: "shop"}, "WHO", "shop"), set(narrow, "WHO", "web"), set(nil, "ONLY", "all"),
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for want, req := range map[string]*configpb.GetRequest{
 		"ONLY=all WHO=web":          {Scope: web, Effective: true},
 		"ONLY=all WHO=shop":         {Scope: &configpb.Scope{Project: "shop", App: "web", Workspace: "beta"}, Effective: true},
@@ -147,9 +142,7 @@ func TestEffectiveConfigurationIsThatOfADeployment(t *testing.T) {
 			Deployment: &deploymentpb.Deployment{Id: scope.GetDeployment(), App: ref},
 		}})
 		_, err := client.Set(t.Context(), &configpb.SetRequest{Changes: []*configpb.Change{set(scope, "FILE", value), set(scope, "BOTH", value)}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		f.Do(&commandpb.Command_DeploymentFinish{DeploymentFinish: &commandpb.DeploymentFinish{Id: scope.GetDeployment()}})
 		return scope
 	}

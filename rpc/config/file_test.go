@@ -10,6 +10,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 func toFile(name, value string, file *configpb.File) *configpb.Change {
@@ -25,9 +26,7 @@ func TestVariableMovesToAFileAndBack(t *testing.T) {
 		{nil, nil},
 	} {
 		answer, err := client.Set(t.Context(), one(toFile("KEY", "secret", c.set)))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if v := answer.GetVariables()[0]; !proto.Equal(v.GetFile(), c.want) || v.GetValue() != "" {
 			t.Errorf("set answered %v, want the file %v", v, c.want)
 		}

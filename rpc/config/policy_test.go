@@ -10,6 +10,7 @@ import (
 	"waypoint/api/configpb"
 	"waypoint/errs"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 const (
@@ -22,9 +23,7 @@ const (
 func policyOf(t *testing.T, client configpb.ConfigClient) (policy, set *configpb.Policy) {
 	t.Helper()
 	answer, err := client.GetPolicy(t.Context(), &configpb.GetPolicyRequest{Project: "shop", App: "web"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return answer.GetPolicy(), answer.GetSet()
 }
 

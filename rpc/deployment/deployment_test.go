@@ -13,6 +13,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 func TestBuildLeavesAnArtifact(t *testing.T) {
@@ -42,9 +43,7 @@ func TestBuildLeavesAnArtifact(t *testing.T) {
 func TestFailureIsRecordedHoweverLong(t *testing.T) {
 	n := start(t)
 	made, err := n.client.CreateBuild(t.Context(), &deploymentpb.CreateBuildRequest{App: web, Plugin: "exec"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	done, err := n.client.FinishBuild(t.Context(), &deploymentpb.FinishBuildRequest{Id: made.GetBuild().GetId(), Error: strings.Repeat("é", 10_000)})
 	if err != nil || done.GetBuild().GetStatus() != deploymentpb.Status_STATUS_FAILED || done.GetArtifact() != nil {
 		t.Fatalf("%v %v", done.GetBuild().GetStatus(), err)
@@ -79,9 +78,7 @@ func TestRetryOfADeploymentIsTheSameDeployment(t *testing.T) {
 	req := &deploymentpb.CreateDeploymentRequest{App: web, Plugin: "local", ArtifactId: n.built().GetId(), Instances: 1, Entrypoint: true, EntrypointSecretHash: token.New().Hash()}
 	ctx := rpctest.WithRequestID(t.Context(), ids.New())
 	first, err := n.client.CreateDeployment(ctx, req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	second, err := n.client.CreateDeployment(ctx, req)
 	if err != nil || second.GetDeployment().GetId() != first.GetDeployment().GetId() {
 		t.Errorf("second %v %v", second, err)

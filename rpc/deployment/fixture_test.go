@@ -10,6 +10,7 @@ import (
 	"waypoint/internal/token"
 	"waypoint/rpc/deployment"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 type node struct {
@@ -38,13 +39,9 @@ func artifact() *deploymentpb.Artifact {
 func (n *node) built() *deploymentpb.Artifact {
 	n.t.Helper()
 	made, err := n.client.CreateBuild(n.t.Context(), &deploymentpb.CreateBuildRequest{App: web, Plugin: "exec"})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	must.NoError(n.t, err)
 	done, err := n.client.FinishBuild(n.t.Context(), &deploymentpb.FinishBuildRequest{Id: made.GetBuild().GetId(), Artifact: artifact()})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	must.NoError(n.t, err)
 	return done.GetArtifact()
 }
 
@@ -54,9 +51,7 @@ func (n *node) begun(entrypoint bool, instances uint32) *deploymentpb.CreateDepl
 	made, err := token.CreateDeployment(n.t.Context(), n.client, &deploymentpb.CreateDeploymentRequest{
 		App: web, Plugin: "local", Host: "a", ArtifactId: n.built().GetId(), Instances: instances, Entrypoint: entrypoint,
 	})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	must.NoError(n.t, err)
 	return made
 }
 
@@ -72,13 +67,9 @@ func (n *node) deployed(entrypoint bool, instances uint32) *deploymentpb.CreateD
 func (n *node) released(d *deploymentpb.Deployment) *deploymentpb.Release {
 	n.t.Helper()
 	made, err := n.client.CreateRelease(n.t.Context(), &deploymentpb.CreateReleaseRequest{App: web, DeploymentId: d.GetId(), Plugin: "noop"})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	must.NoError(n.t, err)
 	done, err := n.client.FinishRelease(n.t.Context(), &deploymentpb.FinishReleaseRequest{Id: made.GetRelease().GetId(), Url: "http://web"})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	must.NoError(n.t, err)
 	return done.GetRelease()
 }
 
@@ -96,8 +87,6 @@ func (n *node) attach(d *deploymentpb.Deployment) string {
 func (n *node) status(ref *apppb.Ref) []*deploymentpb.AppStatus {
 	n.t.Helper()
 	answer, err := n.client.Status(n.t.Context(), &deploymentpb.StatusRequest{App: ref})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	must.NoError(n.t, err)
 	return answer.GetApps()
 }

@@ -11,6 +11,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 // Clients take answers of at most 4 MiB by default.
@@ -33,9 +34,7 @@ func TestLongListsComeInPages(t *testing.T) {
 	req := &deploymentpb.ListInstancesRequest{DeploymentId: d.GetId()}
 	for pages := 1; ; pages++ {
 		answer, err := n.client.ListInstances(t.Context(), req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		for _, row := range answer.GetInstances() {
 			if !want[row.GetId()] {
 				t.Fatalf("page %d: %s was listed before, or does not exist", pages, row.GetId())

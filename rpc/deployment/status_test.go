@@ -8,6 +8,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 // check asserts the words and verdict about the app web.
@@ -86,9 +87,7 @@ func TestStatusTellsOfFailures(t *testing.T) {
 	n := start(t)
 	d := n.begun(true, 1).GetDeployment()
 	_, err := n.client.FinishDeployment(t.Context(), &deploymentpb.FinishDeploymentRequest{Id: d.GetId(), Error: "no such host\ndetails"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	n.check("failed", "v1 failed: no such host", false)
 }
 

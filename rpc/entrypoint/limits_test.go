@@ -14,6 +14,7 @@ import (
 	"waypoint/rpc/entrypoint"
 	"waypoint/rpc/rpctest"
 	"waypoint/session/instance"
+	"waypoint/test/must"
 	"waypoint/test/sessiontest"
 )
 
@@ -66,9 +67,7 @@ func TestInstancesThatDoNotReadShareTheirConfiguration(t *testing.T) {
 	before := heap()
 	for range attaches {
 		sessiontest.Attach(t, conn, &entrypointpb.Hello{})
-		if err := <-p.sent; err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, <-p.sent)
 	}
 	if grown := heap() - before; grown > attaches*size/4 {
 		t.Errorf("%d instances that do not read %d KiB take %d KiB of memory", attaches, size>>10, grown>>10)

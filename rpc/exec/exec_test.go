@@ -18,6 +18,7 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/rpc/exec"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 	"waypoint/test/sessiontest"
 )
 
@@ -62,9 +63,7 @@ func (c *cluster) startAs(t *testing.T, token string, open *execpb.Open) (execpb
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 	t.Cleanup(cancel)
 	stream, err := execpb.NewExecClient(c.a.Server.Dial(token)).Start(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if open.GetArgv() == nil {
 		open.Argv = []string{"sh"}
 	}

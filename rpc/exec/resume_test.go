@@ -9,6 +9,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 	"waypoint/test/sessiontest"
 )
 
@@ -92,9 +93,7 @@ func TestSessionsAreListed(t *testing.T) {
 	list := func(req *execpb.ListSessionsRequest) []*execpb.Session {
 		t.Helper()
 		reply, err := client.ListSessions(t.Context(), req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return reply.GetSessions()
 	}
 	wait.For(t, patience, "the records", func() bool {

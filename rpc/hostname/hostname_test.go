@@ -21,6 +21,7 @@ import (
 	"waypoint/rpc/hostname"
 	"waypoint/rpc/node"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 var web = &apppb.Ref{Project: "shop", App: "web", Workspace: "default"}
@@ -97,9 +98,7 @@ func TestURLsOfAppsAndDeployments(t *testing.T) {
 	url := func(req *hostnamepb.GetURLRequest) string {
 		t.Helper()
 		answer, err := f.GetURL(t.Context(), req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return answer.GetUrl()
 	}
 	ref := &apppb.Ref{Project: "shop", App: "web"}

@@ -19,6 +19,7 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/rpc/image"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 var digest = "sha256:" + strings.Repeat("0", 64)
@@ -52,9 +53,7 @@ func offer(t *testing.T, api imagepb.ImageServiceClient, first *imagepb.Offer, a
 	if err == nil {
 		err = stream.Send(first)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)

@@ -22,6 +22,7 @@ import (
 	"waypoint/rpc/job"
 	"waypoint/rpc/rpctest"
 	"waypoint/state"
+	"waypoint/test/must"
 )
 
 // outputs is the output of one attempt, in pieces; each call gets the pieces
@@ -78,9 +79,7 @@ func noop() *jobpb.Spec { return &jobpb.Spec{Operation: jobpb.Operation_OPERATIO
 func (b *bench) submit() string {
 	b.Helper()
 	answer, err := b.client.Submit(context.Background(), &jobpb.SubmitRequest{Spec: noop()})
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	return answer.GetJob().GetId()
 }
 
@@ -94,18 +93,14 @@ func (b *bench) assign(id string) *deploymentpb.Fence {
 	result, err := b.Apply(context.Background(), &commandpb.Command{Term: 1, Kind: &commandpb.Command_JobAssign{
 		JobAssign: &commandpb.JobAssign{Id: id, RunnerId: runner},
 	}})
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	return &deploymentpb.Fence{JobId: id, Attempt: uint32(result.GetVersion())}
 }
 
 func (b *bench) finish(f *deploymentpb.Fence, output string, total uint64) {
 	b.Helper()
 	pack, err := zstd.NewWriter(nil)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	b.Do(&commandpb.Command_JobFinish{JobFinish: &commandpb.JobFinish{
 		Fence: f, State: jobpb.State_STATE_SUCCEEDED, OutputZstd: pack.EncodeAll([]byte(output), nil),
 		OutputBytes: total, OutputTruncated: total > uint64(len(output)),
@@ -185,17 +180,13 @@ func (b *bench) follow(req *jobpb.WatchRequest, each func(*jobpb.WatchResponse))
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	stream, err := b.client.Watch(ctx, req)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	for {
 		answer, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			return text, last
 		}
-		if err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, err)
 		if answer.GetJob() != nil {
 			last = answer.GetJob()
 		}
@@ -273,9 +264,7 @@ func TestOnlyTheRunnerGetsValuesOfVariables(t *testing.T) {
 	id := ids.New()
 	for range 2 { // the same ID and spec again is the same job
 		answer, err := b.client.Submit(ctx, &jobpb.SubmitRequest{Spec: spec, Id: id})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		hasOnlyNames(t, answer.GetJob())
 	}
 	stored := b.Store.Read().Job(id).GetSpec()
@@ -287,9 +276,7 @@ func TestOnlyTheRunnerGetsValuesOfVariables(t *testing.T) {
 	b.Do(&commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: old, Spec: spec}})
 	for _, id := range []string{id, old} {
 		got, err := b.client.Get(ctx, &jobpb.GetRequest{Id: id})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		hasOnlyNames(t, got.GetJob())
 	}
 	list, err := b.client.List(ctx, &jobpb.ListRequest{})

@@ -19,6 +19,7 @@ import (
 	"waypoint/api/logspb"
 	"waypoint/errs"
 	"waypoint/rpc/limit"
+	"waypoint/test/must"
 )
 
 func text(n int) string { return strings.Repeat("x", n) }
@@ -93,22 +94,16 @@ func BenchmarkCheck(b *testing.B) {
 	for _, name := range slices.Sorted(maps.Keys(messages)) {
 		message := messages[name]
 		data, err := proto.Marshal(message)
-		if err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, err)
 		b.Run(name+"/check", func(b *testing.B) {
 			var checker limit.Checker
 			for b.Loop() {
-				if err := checker.Check(message, len(data)); err != nil {
-					b.Fatal(err)
-				}
+				must.NoError(b, checker.Check(message, len(data)))
 			}
 		})
 		b.Run(name+"/decode", func(b *testing.B) {
 			for b.Loop() {
-				if err := proto.Unmarshal(data, message.ProtoReflect().New().Interface()); err != nil {
-					b.Fatal(err)
-				}
+				must.NoError(b, proto.Unmarshal(data, message.ProtoReflect().New().Interface()))
 			}
 		})
 	}

@@ -19,6 +19,7 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/rpc/logs"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 	"waypoint/test/sessiontest"
 )
 
@@ -78,9 +79,7 @@ func (c *cluster) read(t testing.TB, ctx context.Context, req *logspb.StreamRequ
 		req.App = sessiontest.Ref()
 	}
 	stream, err := logspb.NewLogsClient(c.a.Server.Dial(c.f.User)).Stream(ctx, req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	r := &reader{t: t, stream: stream, name: map[string]string{}}
 	for i, e := range names {
 		r.name[e.ID] = string(rune('a' + i))
@@ -264,9 +263,7 @@ func TestQuietStreamHasHeartbeats(t *testing.T) {
 	c.attach(t, c.a, token, &entrypointpb.Hello{Generation: 1})
 	r := c.read(t, bounded(t), &logspb.StreamRequest{Follow: true})
 	for r.beats < 3 {
-		if err := r.next(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, r.next())
 	}
 }
 
@@ -293,9 +290,7 @@ func TestSlowReaderGetsGapsAndOthersAreNotHeldUp(t *testing.T) {
 	seen, lost := 0, 0
 	for ended := false; !ended; {
 		slow.words = nil
-		if err := slow.next(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, slow.next())
 		for _, w := range slow.words {
 			gap := 0
 			switch _, err := fmt.Sscanf(w, "a:gap%d", &gap); {

@@ -14,6 +14,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/rpc/node"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 // parts answers as the parts of a node would.
@@ -92,9 +93,7 @@ func TestNodeAnswersOtherNodes(t *testing.T) {
 		t.Errorf("remove: %v, %v", r, err)
 	}
 	output, err := client.JobOutput(t.Context(), &nodepb.JobOutputRequest{Fence: &deploymentpb.Fence{JobId: "job"}, Offset: 5})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if r, err := output.Recv(); err != nil || string(r.GetData()) != "job" || r.GetOffset() != 5 || !r.GetEnded() {
 		t.Errorf("job output: %v, %v", r, err)
 	}
@@ -113,9 +112,7 @@ func TestRowsThatDoNotFitIntoAnAnswerAreLeftOut(t *testing.T) {
 	p := &parts{leader: true, rows: &commandpb.Rows{Deployment: &deploymentpb.Deployment{Data: make([]byte, 1<<20)}}}
 	client := nodepb.NewNodeServiceClient(f.Serve(node.New(node.Config{Consensus: p})).DialNode(ids.New()))
 	answer, err := client.Apply(t.Context(), &nodepb.ApplyRequest{Commands: make([]*commandpb.Command, 128)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	with := 0
 	for _, result := range answer.GetResults() {
 		if result.GetRows() != nil {
@@ -131,12 +128,8 @@ func TestExecBeginsWithOpen(t *testing.T) {
 	f := rpctest.New(t)
 	server := f.Serve(node.New(node.Config{}))
 	stream, err := nodepb.NewNodeServiceClient(server.DialNode(ids.New())).Exec(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := stream.Send(&execpb.Input{Kind: &execpb.Input_Close{Close: true}}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
+	must.NoError(t, stream.Send(&execpb.Input{Kind: &execpb.Input_Close{Close: true}}))
 	if _, err := stream.Recv(); !errs.Is(errs.FromStatus(err), errs.Invalid) {
 		t.Errorf("ended with %v", err)
 	}

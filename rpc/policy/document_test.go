@@ -24,6 +24,7 @@ import (
 	_ "waypoint/api/runnerpb"
 	_ "waypoint/api/uploadpb"
 	"waypoint/rpc/policy"
+	"waypoint/test/must"
 )
 
 // document is the page that shows people who may call what.
@@ -33,9 +34,7 @@ var update = flag.Bool("update", false, "write the table in "+document+" instead
 
 func TestTheDocumentShowsWhoMayCallWhat(t *testing.T) {
 	page, err := os.ReadFile(document)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	const begin, end = "<!-- generated: rights -->\n", "<!-- end -->"
 	before, rest, found := strings.Cut(string(page), begin)
 	_, after, ended := strings.Cut(rest, end)
@@ -44,9 +43,7 @@ func TestTheDocumentShowsWhoMayCallWhat(t *testing.T) {
 	}
 	want := before + begin + markdown(t) + end + after
 	if *update {
-		if err := os.WriteFile(document, []byte(want), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(document, []byte(want), 0o644))
 	} else if string(page) != want {
 		t.Errorf("%s does not show the table of rights: run `make generate`", document)
 	}
@@ -55,9 +52,7 @@ func TestTheDocumentShowsWhoMayCallWhat(t *testing.T) {
 // markdown returns the table: a row for the methods of a service that the same callers may call.
 func markdown(t *testing.T) string {
 	table, err := policy.Load()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	type row struct{ service, callers string }
 	var rows []row
 	methods := map[row][]string{}

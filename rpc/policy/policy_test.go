@@ -11,13 +11,12 @@ import (
 	"waypoint/api/policypb"
 	_ "waypoint/api/versionpb"
 	"waypoint/rpc/policy"
+	"waypoint/test/must"
 )
 
 func TestPoliciesAreReadFromTheDescriptors(t *testing.T) {
 	table, err := policy.Load()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	create := table.Lookup("/waypoint.auth.Auth/CreateToken")
 	if !policy.Admits(create, policypb.Caller_CALLER_NODE) || policy.Admits(create, policypb.Caller_CALLER_RUNNER) || policy.Open(create) {
 		t.Errorf("CreateToken: %v", create)
@@ -32,9 +31,7 @@ func TestPoliciesAreReadFromTheDescriptors(t *testing.T) {
 
 func TestCheckNamesMethodsWithoutPolicy(t *testing.T) {
 	table, err := policy.Load()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	services := map[string]grpc.ServiceInfo{"waypoint.auth.Auth": {Methods: []grpc.MethodInfo{{Name: "WhoAmI"}}}}
 	if err := table.Check(services); err != nil {
 		t.Error(err)

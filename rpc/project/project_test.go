@@ -10,6 +10,7 @@ import (
 	"waypoint/rpc/project"
 	"waypoint/rpc/rpctest"
 	"waypoint/state"
+	"waypoint/test/must"
 )
 
 func start(t *testing.T) projectpb.ProjectServiceClient {
@@ -79,17 +80,11 @@ func TestValuesOfVariablesAreNeverAnswered(t *testing.T) {
 		t.Fatal(err)
 	}
 	answer, err := client.ApplyProject(ctx, &projectpb.ApplyProjectRequest{Name: "shop", DeleteVariables: []string{"gone"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	got, err := client.GetProject(ctx, &projectpb.GetProjectRequest{Name: "shop"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	list, err := client.ListProjects(ctx, &projectpb.ListProjectsRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, p := range []*projectpb.Project{answer.GetProject(), got.GetProject(), list.GetProjects()[0]} {
 		if v := p.GetVariables(); len(v) != 1 || v[0].GetName() != "password" || len(v[0].GetSealed()) > 0 {
 			t.Errorf("answered %v", p)

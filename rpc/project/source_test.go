@@ -17,6 +17,7 @@ import (
 	"waypoint/rpc/project"
 	"waypoint/rpc/rpctest"
 	"waypoint/state"
+	"waypoint/test/must"
 )
 
 func TestCredentialsOfRepositoriesAreSealed(t *testing.T) {
@@ -28,9 +29,7 @@ func TestCredentialsOfRepositoriesAreSealed(t *testing.T) {
 		Credentials: &gitpb.Credentials{Password: "hunter2", Webhook: "hook"}, Branches: []*gitpb.Branch{{Workspace: "default", Commit: "forged"}},
 	}}
 	answer, err := client.ApplyProject(t.Context(), request)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	want := &gitpb.Source{Url: "https://example.com/a", Path: "web", Username: "me", Branches: []*gitpb.Branch{{Workspace: "default"}}}
 	if got := answer.GetProject().GetSource(); !proto.Equal(got, want) {
 		t.Errorf("a user gets %v, want %v", got, want)

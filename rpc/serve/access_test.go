@@ -23,6 +23,7 @@ import (
 	"waypoint/internal/token"
 	"waypoint/rpc/rpctest"
 	"waypoint/rpc/serve"
+	"waypoint/test/must"
 )
 
 // Calls every method of every service with every kind of credentials, and
@@ -96,9 +97,7 @@ func TestJobsCredentialEndsWithTheTokenThatSubmittedIt(t *testing.T) {
 	})
 	_, job := f.Job(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_NOOP})
 	call := func() error { return rpctest.Call(t.Context(), server.Dial(job), "/waypoint.job.JobService/Get") }
-	if err := call(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, call())
 	f.Revoke(row.GetId())
 	if err := call(); !errs.Is(err, errs.Unauthenticated) {
 		t.Errorf("after the revocation: %v", err)

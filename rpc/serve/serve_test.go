@@ -32,6 +32,7 @@ import (
 	"waypoint/rpc/call"
 	"waypoint/rpc/rpctest"
 	"waypoint/rpc/serve"
+	"waypoint/test/must"
 )
 
 const (
@@ -156,9 +157,7 @@ func TestTimeIsNeverBeforeTheNewestEntry(t *testing.T) {
 	server := f.ServeWith(func(cfg *serve.Config) { cfg.Now = func() time.Time { return slow } },
 		&project{list: func(ctx context.Context) error { born = call.From(ctx).RequestID; return nil }})
 	header, _, err := list(t, server.Dial(f.User))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	entry := f.Store.Read().Meta().Time.UnixMilli()
 	if got := strings.Join(header.Get(protocol.HeaderTime), ""); got != strconv.FormatInt(entry, 10) {
 		t.Errorf("time header %s, entry %d", got, entry)
@@ -253,12 +252,8 @@ func TestLongFieldsAreRefused(t *testing.T) {
 		t.Errorf("what other nodes send was checked where it came from: %v", err)
 	}
 	stream, err := execpb.NewExecClient(user).Start(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := stream.Send(&execpb.Input{Kind: &execpb.Input_Stdin{Stdin: make([]byte, 1<<20)}}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
+	must.NoError(t, stream.Send(&execpb.Input{Kind: &execpb.Input_Stdin{Stdin: make([]byte, 1<<20)}}))
 	_, err = stream.Recv()
 	rpctest.WantError(t, err, errs.Exhausted, "stdin has 1048576 bytes and may have at most 65536")
 }
@@ -338,9 +333,7 @@ func TestStreamOfRevokedTokenEnds(t *testing.T) {
 	server := f.Serve(handler)
 	row, text := f.Token(authpb.TokenKind_TOKEN_KIND_RUNNER, "builder")
 	stream, err := server.Dial(text).NewStream(t.Context(), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, "/waypoint.runner.RunnerService/Session")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	<-handler.entered
 	f.Revoke(row.GetId())
 	rpctest.WantError(t, stream.RecvMsg(&emptypb.Empty{}), errs.Unauthenticated, "revoked")
@@ -352,9 +345,7 @@ func TestStreamOfRemovedNodeEnds(t *testing.T) {
 	handler := &deaf{entered: make(chan struct{}), left: make(chan struct{})}
 	server, id := f.Serve(handler), ids.New()
 	stream, err := server.DialNode(id).NewStream(t.Context(), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, "/waypoint.node.NodeService/Exec")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	<-handler.entered
 	f.Do(&commandpb.Command_NodeRemove{NodeRemove: &commandpb.NodeRemove{Id: id}})
 	rpctest.WantError(t, stream.RecvMsg(&emptypb.Empty{}), errs.Unauthenticated, "removed")
@@ -370,9 +361,7 @@ func TestStreamOfExpiredTokenEnds(t *testing.T) {
 	server := f.ServeWith(func(cfg *serve.Config) { cfg.Now = func() time.Time { return time.Unix(0, now.Load()) } }, handler)
 	_, text := f.TokenUntil(authpb.TokenKind_TOKEN_KIND_RUNNER, "builder", expiry)
 	stream, err := server.Dial(text).NewStream(t.Context(), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, "/waypoint.runner.RunnerService/Session")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	<-handler.entered
 	now.Store(expiry.UnixNano())
 	rpctest.WantError(t, stream.RecvMsg(&emptypb.Empty{}), errs.Unauthenticated, "expired")
@@ -405,9 +394,7 @@ func TestStreamOfRevokedTokenEndsWithoutAReader(t *testing.T) {
 	server := f.Serve(handler)
 	row, text := f.Token(authpb.TokenKind_TOKEN_KIND_RUNNER, "builder")
 	_, err := server.Dial(text).NewStream(t.Context(), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, "/waypoint.runner.RunnerService/Session")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	<-handler.stuck
 	f.Revoke(row.GetId())
 	<-handler.left

@@ -13,6 +13,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 // endless has streams that last until their caller or the server ends them.
@@ -43,9 +44,7 @@ func TestStreamsOfUsersAreListedAndMoved(t *testing.T) {
 		_, ann := f.Token(authpb.TokenKind_TOKEN_KIND_USER, "ann")
 		conn := server.Dial(ann)
 		logs, err := logspb.NewLogsClient(conn).Stream(t.Context(), &logspb.StreamRequest{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if _, err := runnerpb.NewRunnerServiceClient(conn).Session(t.Context()); err != nil { // it is moved in its own protocol
 			t.Fatal(err)
 		}

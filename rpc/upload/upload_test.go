@@ -22,6 +22,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/rpc/rpctest"
 	rpcupload "waypoint/rpc/upload"
+	"waypoint/test/must"
 	"waypoint/upload"
 	"waypoint/upload/store"
 )
@@ -45,9 +46,7 @@ func start(t *testing.T, n int) (*rpctest.Fixture, []*node) {
 			nodes[0].server.DialNode(this.id) // makes it a member
 		}
 		folders, err := store.Open(store.Config{Dir: this.dir, KeepFree: 1, InUse: func(string) bool { return false }})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		peer := func(id string) (grpc.ClientConnInterface, error) {
 			for _, other := range nodes {
 				if other.id == id && !other.down {
@@ -67,9 +66,7 @@ func start(t *testing.T, n int) (*rpctest.Fixture, []*node) {
 func (n *node) folders(t *testing.T) int {
 	t.Helper()
 	entries, err := os.ReadDir(n.dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return len(entries)
 }
 
@@ -111,9 +108,7 @@ func TestFolderSurvivesTheLossOfAnyNode(t *testing.T) {
 	f, nodes := start(t, 3)
 	user := uploadpb.NewUploadServiceClient(nodes[0].server.Dial(f.User))
 	id, err := upload.Put(t.Context(), user, folderOf("one ", "", "two"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var with, without []*node
 	for _, n := range nodes {
 		if n.folders(t) > 0 {
@@ -168,9 +163,7 @@ func TestUploadWorksWithoutOtherNodes(t *testing.T) {
 	nodes[1].down = true
 	user := uploadpb.NewUploadServiceClient(nodes[0].server.Dial(f.User))
 	id, err := upload.Put(t.Context(), user, folderOf("text"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if got, err := get(user, id); got != "text" || err != nil {
 		t.Errorf("%q, %v", got, err)
 	}
@@ -189,9 +182,7 @@ func TestHostileUploads(t *testing.T) {
 	t.Run("content of another file", func(t *testing.T) {
 		folder := folderOf("good")
 		stream, err := user.Put(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		w, err := upload.NewWriter(func(zstd []byte) error { return stream.Send(&uploadpb.PutRequest{Zstd: zstd}) })
 		if err == nil {
 			err = stream.Send(&uploadpb.PutRequest{Files: folder.Files, Complete: true})
@@ -210,9 +201,7 @@ func TestHostileUploads(t *testing.T) {
 	t.Run("silence", func(t *testing.T) {
 		for range 6 { // more than can be served at a time
 			stream, err := user.Put(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			defer func() {
 				if _, err := stream.Recv(); !errs.Is(errs.FromStatus(err), errs.Unavailable) {
 					t.Error(err)

@@ -9,6 +9,7 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/plugin/docker"
 	"waypoint/test/dockerd"
+	"waypoint/test/must"
 )
 
 func TestMain(m *testing.M) { os.Exit(dockerd.Main(m.Run)) }
@@ -42,10 +43,10 @@ func TestDockerEnginePushesAndPulls(t *testing.T) {
 	for _, deleted := range []bool{false, true} {
 		if deleted {
 			hash, err := parseDigest(strings.TrimSpace(digest))
-			check(t, err)
-			check(t, os.Remove(to.store.blob(hash)))
+			must.NoError(t, err)
+			must.NoError(t, os.Remove(to.store.blob(hash)))
 		}
-		check(t, to.pruneEngine(t.Context()))
+		must.NoError(t, to.pruneEngine(t.Context()))
 		list := dockerd.Docker(t, "images", "--digests", "--format={{.Repository}}@{{.Digest}}")
 		if gone := !strings.Contains(list, pulled); gone != deleted {
 			t.Errorf("the registry has deleted the image: %t, the engine: %t\n%s", deleted, gone, list)

@@ -27,6 +27,7 @@ import (
 	"waypoint/rpc/image"
 	"waypoint/rpc/rpctest"
 	"waypoint/state"
+	"waypoint/test/must"
 )
 
 // nodes is a cluster of nodes for registries.
@@ -71,45 +72,38 @@ func (c *nodes) start(node int, dir string) *machine {
 		dir = c.t.TempDir()
 	}
 	r, err := New(Config{Addr: "127.0.0.1:0", Dir: dir, Conn: c.conn(node)})
-	check(c.t, err)
+	must.NoError(c.t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- r.Run(ctx) }()
 	var stopped atomic.Bool
 	m := &machine{Registry: r, t: c.t, stop: func() {
 		if cancel(); !stopped.Swap(true) {
-			check(c.t, <-ended)
+			must.NoError(c.t, <-ended)
 		}
 	}}
 	c.t.Cleanup(m.stop)
 	return m
 }
 
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func newImage(t testing.TB, layer int64) (v1.Image, v1.Hash) {
 	t.Helper()
 	made, err := random.Image(layer, 2)
-	check(t, err)
+	must.NoError(t, err)
 	digest, err := made.Digest()
-	check(t, err)
+	must.NoError(t, err)
 	return made, digest
 }
 
 func (m *machine) push(made v1.Image, name string) {
 	m.t.Helper()
-	check(m.t, remote.Write(m.ref(name), made))
+	must.NoError(m.t, remote.Write(m.ref(name), made))
 }
 
 func (m *machine) ref(text string) name.Reference {
 	m.t.Helper()
 	ref, err := name.ParseReference(m.Addr() + "/" + text)
-	check(m.t, err)
+	must.NoError(m.t, err)
 	return ref
 }
 
@@ -139,7 +133,7 @@ func (m *machine) pull(name string) error {
 // blobs returns how many blobs are on the machine's disk.
 func (m *machine) blobs() int {
 	entries, err := os.ReadDir(m.store.path(blobs))
-	check(m.t, err)
+	must.NoError(m.t, err)
 	return len(entries)
 }
 
@@ -147,12 +141,12 @@ func (m *machine) blobs() int {
 func (m *machine) request(method, path string, body io.Reader, change func(*http.Request)) (*http.Response, string) {
 	m.t.Helper()
 	req, err := http.NewRequestWithContext(m.t.Context(), method, "http://"+m.Addr()+path, body)
-	check(m.t, err)
+	must.NoError(m.t, err)
 	if change != nil {
 		change(req)
 	}
 	answer, err := http.DefaultClient.Do(req)
-	check(m.t, err)
+	must.NoError(m.t, err)
 	defer answer.Body.Close()
 	text, _ := io.ReadAll(answer.Body) // may be cut off
 	return answer, string(text)
@@ -230,7 +224,7 @@ func (c *nodes) deployment(id, digest string, status deploymentpb.Status) {
 // received returns how many bytes of incomplete blobs a machine has.
 func (m *machine) received() int {
 	entries, err := os.ReadDir(m.store.path(drafts))
-	check(m.t, err)
+	must.NoError(m.t, err)
 	size := 0
 	for _, entry := range entries {
 		if info, err := entry.Info(); err == nil {

@@ -23,6 +23,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 const patience = 20 * time.Second
@@ -62,16 +63,16 @@ func TestIndexIsPushedAndPulled(t *testing.T) {
 	made, _ := newImage(t, 1000)
 	other, _ := newImage(t, 1000)
 	index := mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: made}, mutate.IndexAddendum{Add: other})
-	check(t, remote.WriteIndex(from.ref("app:1"), index))
+	must.NoError(t, remote.WriteIndex(from.ref("app:1"), index))
 	digest, err := index.Digest()
-	check(t, err)
+	must.NoError(t, err)
 	wait.For(t, patience, "the index", func() bool {
 		_, err := remote.Index(to.ref("other/name@" + digest.String()))
 		return err == nil
 	})
 	imageDigest, err := made.Digest()
-	check(t, err)
-	check(t, to.pull("other/name@"+imageDigest.String()))
+	must.NoError(t, err)
+	must.NoError(t, to.pull("other/name@"+imageDigest.String()))
 }
 
 func TestDownloadContinuesFromAnotherRegistry(t *testing.T) {
@@ -79,7 +80,7 @@ func TestDownloadContinuesFromAnotherRegistry(t *testing.T) {
 	to := c.start(0, "")
 	content := randomBytes(1 << 20)
 	digest, _, err := v1.SHA256(bytes.NewReader(content))
-	check(t, err)
+	must.NoError(t, err)
 	half := len(content) / 2
 	dying := &source{content: content, gate: func(at int) bool {
 		if at < half {
@@ -104,7 +105,7 @@ func TestBlobIsDownloadedOnceForAll(t *testing.T) {
 	to := c.start(0, "")
 	content := randomBytes(300_000)
 	digest, _, err := v1.SHA256(bytes.NewReader(content))
-	check(t, err)
+	must.NoError(t, err)
 	begin := make(chan struct{})
 	from := &source{content: content, gate: func(int) bool { <-begin; return true }}
 	c.connect(0, digest, from)
@@ -131,7 +132,7 @@ func TestWrongContentIsNotStored(t *testing.T) {
 	m := c.start(0, "")
 	content := randomBytes(1000)
 	digest, _, err := v1.SHA256(strings.NewReader("something else"))
-	check(t, err)
+	must.NoError(t, err)
 	t.Run("from another registry", func(t *testing.T) {
 		from := &source{content: content, gate: func(int) bool { return true }}
 		c.connect(0, digest, from)
@@ -166,7 +167,7 @@ func TestWrongContentIsNotStored(t *testing.T) {
 	t.Run("manifest", func(t *testing.T) {
 		made, _ := newImage(t, 1000)
 		raw, err := made.RawManifest()
-		check(t, err)
+		must.NoError(t, err)
 		for path, body := range map[string]string{
 			"/v2/app/manifests/1":                         string(raw), // its layers are missing
 			"/v2/app/manifests/" + digest.String():        string(raw),
@@ -197,7 +198,7 @@ func TestImagesSurviveARestart(t *testing.T) {
 	}
 	m.stop()
 	m = c.start(0, dir)
-	check(t, m.pull("app:1"))
+	must.NoError(t, m.pull("app:1"))
 	if entries, err := os.ReadDir(m.store.path(drafts)); err != nil || len(entries) > 0 {
 		t.Errorf("unfinished uploads are left: %v, %v", entries, err)
 	}
@@ -246,7 +247,7 @@ func TestOnlyImagesInUseAreKept(t *testing.T) {
 		return kept
 	}
 	rest := &cluster{api: imagepb.NewImageServiceClient(m.cfg.Conn), store: m.store, logger: m.cfg.Logger}
-	check(t, rest.pruneOnce(t.Context(), time.Now().Add(-time.Hour)))
+	must.NoError(t, rest.pruneOnce(t.Context(), time.Now().Add(-time.Hour)))
 	if m.blobs() != len(digests)*parts {
 		t.Errorf("%d blobs after pruning, want all of the %d images that were just used", m.blobs(), len(digests))
 	}
@@ -257,14 +258,14 @@ func TestOnlyImagesInUseAreKept(t *testing.T) {
 	}
 	c.OnReadBarrier(nil)
 	for _, dir := range []string{blobs, tags} {
-		check(t, rest.each(dir, func(path string, _ os.FileInfo) error { return os.Chtimes(path, time.Time{}, soon.Add(-24*time.Hour)) }))
+		must.NoError(t, rest.each(dir, func(path string, _ os.FileInfo) error { return os.Chtimes(path, time.Time{}, soon.Add(-24*time.Hour)) }))
 	}
-	check(t, rest.pruneOnce(t.Context(), soon.Add(-2*time.Hour)))
+	must.NoError(t, rest.pruneOnce(t.Context(), soon.Add(-2*time.Hour)))
 	if got := remaining(); !slices.Equal(got, []bool{true, true, false, false}) {
 		t.Errorf("kept %v, want the images of the deployments that exist", got)
 	}
-	check(t, m.pull("app:"+tagged))
-	check(t, m.pull("app@"+digests[1].String()))
+	must.NoError(t, m.pull("app:"+tagged))
+	must.NoError(t, m.pull("app@"+digests[1].String()))
 }
 
 func randomBytes(n int) []byte {

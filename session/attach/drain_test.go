@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 // fakeStream is a stream that was opened at a certain time.
@@ -19,9 +21,7 @@ func TestStreamsThatStayAreAskedAgainLater(t *testing.T) {
 	streams := NewStreams[*fakeStream]()
 	add := func(id string, opened time.Time) *fakeStream {
 		s := &fakeStream{opened}
-		if err := streams.Put(id, s); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, streams.Put(id, s))
 		return s
 	}
 	var first []string // of the servers that each was offered
@@ -58,9 +58,7 @@ func TestMovesArePaced(t *testing.T) {
 	since := time.Now()
 	streams := NewStreams[*fakeStream]()
 	for i := range 1000 {
-		if err := streams.Put(fmt.Sprint(i), &fakeStream{since.Add(-time.Hour)}); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, streams.Put(fmt.Sprint(i), &fakeStream{since.Add(-time.Hour)}))
 	}
 	total, rounds := 0, 0
 	for total < 1000 && rounds < 10 {

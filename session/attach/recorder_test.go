@@ -13,6 +13,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/errs"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 const patience = 10 * time.Second
@@ -83,9 +84,7 @@ func TestFailingCommandsDoNotDelayOtherKeys(t *testing.T) {
 		r.Add(fmt.Sprint("good", i), command("good"), func(err error) { done <- err })
 		select {
 		case err := <-done:
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 		case <-time.After(patience):
 			t.Fatalf("command %d is not applied", i)
 		}

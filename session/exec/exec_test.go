@@ -14,6 +14,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/window"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 	"waypoint/test/sessiontest"
 )
 
@@ -108,9 +109,7 @@ func attach(t *testing.T, n *sessiontest.Node, token, id string, generation uint
 
 func reply(t *testing.T, stream entrypointpb.Entrypoint_ExecClient, out *execpb.Output) {
 	t.Helper()
-	if err := stream.Send(&entrypointpb.ExecUp{Output: out}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, stream.Send(&entrypointpb.ExecUp{Output: out}))
 }
 
 func exit(code int32) *execpb.Output {
@@ -178,12 +177,8 @@ func TestOnlyItsInstanceCanOpenASessionAndOnce(t *testing.T) {
 
 		take := func(token string) (entrypointpb.Entrypoint_ExecClient, error) {
 			stream, err := entrypointpb.NewEntrypointClient(n.Server.Dial(token)).Exec(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := stream.Send(&entrypointpb.ExecUp{SessionId: order.GetSessionId(), InstanceId: e.ID}); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
+			must.NoError(t, stream.Send(&entrypointpb.ExecUp{SessionId: order.GetSessionId(), InstanceId: e.ID}))
 			_, err = stream.Recv()
 			return stream, errs.FromStatus(err)
 		}
@@ -191,9 +186,7 @@ func TestOnlyItsInstanceCanOpenASessionAndOnce(t *testing.T) {
 			t.Errorf("another deployment: %v", err)
 		}
 		stream, err := take(token)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if _, err := take(token); !errs.Is(err, errs.Conflict) {
 			t.Errorf("second time: %v", err)
 		}

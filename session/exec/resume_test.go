@@ -15,6 +15,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 	"waypoint/test/sessiontest"
 )
 
@@ -229,9 +230,7 @@ func TestLongRefusalDoesNotDelayOtherRecords(t *testing.T) {
 			refused := &execpb.Output{Kind: &execpb.Output_Refused{Refused: errs.ToProto(errs.New(errs.NotFound, "%s", message))}}
 			reply(t, stream, refused)
 			<-s.out
-			if err := s.end(t); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, s.end(t))
 		}
 		for _, id := range sessions {
 			row := record(t, f, id, "the end of the session to be recorded", func(r *execpb.Session) bool { return r.GetEndedAt() != nil })

@@ -17,6 +17,7 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
 	"waypoint/state"
+	"waypoint/test/must"
 	"waypoint/test/sessiontest"
 )
 
@@ -32,9 +33,7 @@ func setFile(t testing.TB, f *rpctest.Fixture, name, content string, file *confi
 func sealed(t testing.TB, f *rpctest.Fixture, name, content string) *configpb.Change {
 	t.Helper()
 	envelope, err := f.Keyring.Seal([]byte(content), state.ConfigAAD(&configpb.Scope{Project: "shop", App: "web"}, name), ids.New())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return &configpb.Change{Scope: &configpb.Scope{Project: "shop", App: "web"}, Name: name, Sealed: envelope}
 }
 
@@ -67,9 +66,7 @@ func checkHash(t *testing.T, config *entrypointpb.Config) {
 	content := proto.CloneOf(config)
 	content.Epoch, content.Index, content.Hash = "", 0, nil
 	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(content)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if want := sha256.Sum256(encoded); string(config.GetHash()) != string(want[:]) {
 		t.Errorf("the hash is not that of %v", config)
 	}
@@ -144,9 +141,7 @@ func TestInstancesHaveTheConfigurationOfTheirDeployment(t *testing.T) {
 		id, token := sessiontest.Deploy(f)
 		scope := state.DeploymentScope(sessiontest.Ref(), id)
 		value, err := f.Keyring.Seal([]byte(color), state.ConfigAAD(scope, "COLOR"), ids.New())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		f.Do(&commandpb.Command_ConfigSet{ConfigSet: &commandpb.ConfigSet{Changes: []*configpb.Change{{Scope: scope, Name: "COLOR", Sealed: value}}}})
 		e := joined(t, n, token)
 		if vars, _ := e.Config(); vars["COLOR"] != color {

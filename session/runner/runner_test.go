@@ -24,6 +24,7 @@ import (
 	"waypoint/rpc/rpctest"
 	"waypoint/session/attach"
 	"waypoint/session/runner"
+	"waypoint/test/must"
 	"waypoint/test/sessiontest"
 )
 
@@ -209,9 +210,7 @@ func (b *fixture) lead(cmd *commandpb.Command) *commandpb.Result {
 	b.Helper()
 	cmd.Term = 1
 	result, err := b.Apply(context.Background(), cmd)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	return result
 }
 

@@ -20,6 +20,7 @@ import (
 	"waypoint/internal/splice"
 	"waypoint/protocol"
 	"waypoint/session/tunnel"
+	"waypoint/test/must"
 	"waypoint/test/testcert"
 )
 
@@ -67,9 +68,7 @@ func (f *fixture) newNode(id string) *node {
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{
 		Certificates: []tls.Certificate{testcert.SelfSigned(f.t, time.Hour)}, NextProtos: []string{protocol.DataALPN},
 	})
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	must.NoError(f.t, err)
 	n := &node{id: id, addr: listener.Addr().String()}
 	n.Tunnels = tunnel.New(tunnel.Config{
 		NodeID: id, Addr: n.addr, Instances: f, Logger: hclog.NewNullLogger(),
@@ -114,9 +113,7 @@ func (f *fixture) Connect(id string, order *entrypointpb.Connect) error {
 func app(t *testing.T) uint32 {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { listener.Close() })
 	go func() {
 		for {
@@ -142,19 +139,13 @@ func instanceRow(id string) *deploymentpb.Instance {
 func converse(t *testing.T, conn net.Conn, text string) string {
 	t.Helper()
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, conn.SetDeadline(time.Now().Add(patience)))
 	if _, err := io.WriteString(conn, text); err != nil {
 		t.Fatal(err)
 	}
-	if err := conn.(splice.Conn).CloseWrite(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, conn.(splice.Conn).CloseWrite())
 	answer, err := io.ReadAll(conn)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return string(answer)
 }
 
@@ -175,9 +166,7 @@ func TestAnyNodeReachesThePortOfAnInstance(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f.blocked = c.blocked
 			conn, err := c.node.Connect(t.Context(), instanceRow("i1"), c.port)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if got := converse(t, conn, "hello"); got != "HELLO" {
 				t.Errorf("got %q", got)
 			}
@@ -188,9 +177,7 @@ func TestAnyNodeReachesThePortOfAnInstance(t *testing.T) {
 func TestRefusedPortIsToldApartFromAnInstanceThatWasNotReached(t *testing.T) {
 	f := newFixture(t)
 	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	port := uint32(free.Addr().(*net.TCPAddr).Port)
 	free.Close()
 	var refused *tunnel.RefusedError
@@ -215,17 +202,13 @@ func TestProbeReportsOnlyAPortThatRefuses(t *testing.T) {
 	probe := func(port uint32) {
 		t.Helper()
 		f.instance.SetPort(port)
-		if err := f.home.Probe("i1", func(reason string) { reasons <- reason }); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, f.home.Probe("i1", func(reason string) { reasons <- reason }))
 		f.instance.Wait()
 	}
 	probe(app(t))
 	probe(0) // a worker
 	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	free.Close()
 	probe(uint32(free.Addr().(*net.TCPAddr).Port))
 	if reason := <-reasons; !strings.Contains(reason, "connection refused") || len(reasons) > 0 {
@@ -245,15 +228,9 @@ func TestStrangersAreRefused(t *testing.T) {
 		"relay to an unknown one": {NodeId: "nowhere", Ticket: make([]byte, 16)},
 	} {
 		conn, err := dial(t.Context(), f.home.addr, protocol.DataALPN)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := protocol.WriteDataHello(conn, hello); err != nil {
-			t.Fatal(err)
-		}
-		if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
+		must.NoError(t, protocol.WriteDataHello(conn, hello))
+		must.NoError(t, conn.SetReadDeadline(time.Now().Add(patience)))
 		if _, err := conn.Read(make([]byte, 1)); err == nil || errors.Is(err, context.DeadlineExceeded) || isTimeout(err) {
 			t.Errorf("%s: the connection stays open: %v", name, err)
 		}

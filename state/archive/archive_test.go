@@ -12,6 +12,7 @@ import (
 	"waypoint/api/versionpb"
 	"waypoint/errs"
 	"waypoint/state"
+	"waypoint/test/must"
 	"waypoint/version"
 )
 
@@ -25,9 +26,7 @@ func sample(t testing.TB, build *versionpb.Build, nodeVersion uint32) []byte {
 	tx.Commit()
 	entry.Commit(7, time.Unix(1_700_000_000, 0))
 	var b bytes.Buffer
-	if err := Write(&b, store.Snapshot(), 3, build); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, Write(&b, store.Snapshot(), 3, build))
 	return b.Bytes()
 }
 
@@ -35,17 +34,13 @@ func open(data []byte) (*Archive, error) { return Open(bytes.NewReader(data), in
 
 func TestArchiveDescribesAndRestoresTheState(t *testing.T) {
 	a, err := open(sample(t, version.Build(), 1))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if about := a.About; about.GetClusterId() != "cluster" || about.GetIndex() != 7 || about.GetTerm() != 3 ||
 		len(about.GetMembers()) != 1 || about.GetTime().GetSeconds() != 1_700_000_000 {
 		t.Errorf("it is described as %v", about)
 	}
 	store, err := a.Load(version.Build())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if store.Read().NodeByName("a") == nil {
 		t.Error("the state lacks a row")
 	}

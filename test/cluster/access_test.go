@@ -24,6 +24,7 @@ import (
 	"waypoint/errs"
 	"waypoint/protocol"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // admitted is the whole table of access: who may call which method. A method
@@ -179,9 +180,7 @@ func offeredMethods(t *testing.T, g *group) []protoreflect.MethodDescriptor {
 	var methods []protoreflect.MethodDescriptor
 	for service := range g.Nodes[0].ServiceInfo() {
 		d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		list := d.(protoreflect.ServiceDescriptor).Methods()
 		for i := range list.Len() {
 			methods = append(methods, list.Get(i))
@@ -213,9 +212,7 @@ func (g *group) everyCaller() []caller {
 	}
 	foreign := startGroup(g.t, 1).Token
 	nodeTLS, _, err := cluster.LocalCredentials(g.Nodes[0].DataDir)
-	if err != nil {
-		g.t.Fatal(err)
-	}
+	must.NoError(g.t, err)
 	// Verifying the server's certificate is tested with the client.
 	plain := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}, MinVersion: tls.VersionTLS13}
 	conn, nodeConn := g.rawConn(plain), g.rawConn(nodeTLS)
@@ -235,9 +232,7 @@ func (g *group) everyCaller() []caller {
 func (g *group) rawConn(cfg *tls.Config) *grpc.ClientConn {
 	g.t.Helper()
 	conn, err := grpc.NewClient("passthrough:///"+g.Nodes[0].Info().Addr, grpc.WithTransportCredentials(credentials.NewTLS(cfg)))
-	if err != nil {
-		g.t.Fatal(err)
-	}
+	must.NoError(g.t, err)
 	g.t.Cleanup(func() { _ = conn.Close() })
 	return conn
 }

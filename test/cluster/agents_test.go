@@ -15,6 +15,7 @@ import (
 	"waypoint/client"
 	"waypoint/internal/token"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 	"waypoint/test/testcluster"
 )
 
@@ -44,9 +45,7 @@ func startConfigured(t *testing.T, n int, cfg agent.Config) *group {
 
 func (g *group) check(err error) {
 	g.t.Helper()
-	if err != nil {
-		g.t.Fatal(err)
-	}
+	must.NoError(g.t, err)
 }
 
 // testWriter hands log lines to the test, and drops those of library goroutines
@@ -147,7 +146,5 @@ func eventually(t *testing.T, what string, done func() bool) {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 }

@@ -11,6 +11,7 @@ import (
 	"waypoint/api/execpb"
 	"waypoint/client"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // processes is a cluster of real processes, which can be killed.
@@ -29,9 +30,7 @@ func startProcesses(t *testing.T) *processes {
 
 func (p *processes) check(err error) {
 	p.t.Helper()
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must.NoError(p.t, err)
 }
 
 // dial returns a client that goes to one node first.

@@ -25,6 +25,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 	"waypoint/test/testcluster"
 )
 
@@ -36,9 +37,7 @@ func runEntrypoint(t *testing.T, addrs []string, ca, token, script string) *wait
 		"WAYPOINT_ENTRYPOINT_TOKEN="+token, "WAYPOINT_ENTRYPOINT_GRACE=10s")
 	out := &wait.Buffer{}
 	cmd.Stdout, cmd.Stderr = out, newTestWriter(t)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		late := time.AfterFunc(20*time.Second, func() { _ = cmd.Process.Kill() })
@@ -278,13 +277,9 @@ func TestOnlyTheTokenThatOpenedASessionResumesIt(t *testing.T) {
 	v := converse(t, g.dialAddrs(g.Addrs(), g.Token), instance)
 	other, _ := g.newToken(authpb.TokenKind_TOKEN_KIND_USER)
 	stream, err := execpb.NewExecClient(g.dialAddrs(g.Addrs(), other).Conn()).Start(g.context(time.Minute))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	open := &execpb.Open{SessionId: v.id, InstanceId: instance, Argv: []string{"cat"}, Resume: &execpb.Resume{}}
-	if err := stream.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: open}}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, stream.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: open}}))
 	if out, err := stream.Recv(); !errs.Is(err, errs.PermissionDenied) && out.GetRefused().GetKind() != errs.PermissionDenied {
 		t.Errorf("another token gets %v, %v", out, err)
 	}

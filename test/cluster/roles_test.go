@@ -32,15 +32,14 @@ import (
 	"waypoint/internal/token"
 	"waypoint/protocol"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // documented returns who may call each method according to docs/access.md, by "Service/Method".
 func documented(t *testing.T) map[string][]string {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/access.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	_, table, _ := strings.Cut(string(page), "<!-- generated: rights -->")
 	table, _, _ = strings.Cut(table, "<!-- end -->")
 	callers := map[string][]string{}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"waypoint/test/harness"
+	"waypoint/test/must"
 	"waypoint/test/testcert"
 )
 
@@ -23,9 +24,7 @@ func TestClients(t *testing.T) {
 	deployApp(t, c)
 	_, through := homeAndOther(t, ctx, c)
 	_, port, err := net.SplitHostPort(through.URL)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Run("WebSocket", func(t *testing.T) { compareWebSockets(t, ctx, c, through) })
 	for _, protocol := range []string{"http", "https"} {
 		t.Run("Chromium with "+protocol, func(t *testing.T) {
@@ -68,9 +67,7 @@ func client(t *testing.T, ctx context.Context, name string, args ...string) stri
 func homeAndOther(t *testing.T, ctx context.Context, c *harness.Cluster) (home, other *harness.Node) {
 	t.Helper()
 	home, err := harness.NodeByID(ctx, c, instance(t, ctx, c).GetNodeId())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if home == c.Nodes[0] {
 		return home, c.Nodes[1]
 	}
@@ -82,7 +79,7 @@ func addCertificate(t *testing.T, ctx context.Context, c *harness.Cluster) {
 	t.Helper()
 	cert, key := testcert.PEM(t, testcert.SelfSigned(t, 24*time.Hour, "*.localhost"))
 	certFile, keyFile := filepath.Join(c.Dir, "cert.pem"), filepath.Join(c.Dir, "key.pem")
-	must(t, os.WriteFile(certFile, cert, 0o600))
-	must(t, os.WriteFile(keyFile, key, 0o600))
+	must.NoError(t, os.WriteFile(certFile, cert, 0o600))
+	must.NoError(t, os.WriteFile(keyFile, key, 0o600))
 	mustRun(t, c, ctx, "operator", "certificate", "add", "-cert="+certFile, "-key="+keyFile)
 }

@@ -13,6 +13,7 @@ import (
 
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // TestContainers deploys a web app in three containers, and uses it as other apps.
@@ -63,9 +64,7 @@ func TestVolumeOfContainers(t *testing.T) {
 	if err == nil {
 		err = os.WriteFile(path, bytes.Replace(text, []byte("replicas = 3"), []byte(`volumes = ["e2e-data:/data"]`), 1), 0o600)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	mustRun(t, c, ctx, "up")
 	failsToDeploy(t, c, "stop v1 before v2 starts: both use volume docker_e2e-data", "v1 runs again")
 	if err := harness.Until(ctx, 30*time.Second, func() error { return pageHas(ctx, c.Nodes[0], "Hello from") }); err != nil {

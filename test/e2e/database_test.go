@@ -11,6 +11,7 @@ import (
 
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 const databaseFile = `
@@ -44,9 +45,7 @@ func newDatabase(t *testing.T, c *harness.Cluster, project string) *database {
 	if err == nil {
 		err = os.WriteFile(filepath.Join(d.folder, "waypoint.hcl"), []byte("project = \""+project+"\"\n"+databaseFile), 0o600)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		if _, err := d.run(context.Background(), "destroy", "-auto-approve"); err != nil {
 			t.Error(err)
@@ -97,9 +96,7 @@ func TestDatabases(t *testing.T) {
 	err := harness.Until(t.Context(), time.Minute, func() error {
 		return exec.Command("docker", "exec", id, "psql", "--host=127.0.0.1", "--username=postgres", "--command=CREATE TABLE t AS SELECT 'of the blog' AS name").Run()
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	other := newDatabase(t, c, "other")
 	other.refuses(`external_volumes = ["data:/var/lib/postgresql/data"]`, "up")
 	dockerd.Docker(t, "stop", id)

@@ -18,6 +18,7 @@ import (
 
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // interrupted is a project with an image that exists.
@@ -52,9 +53,7 @@ func (i *interrupter) start(t *testing.T) {
 	network, addr, _ := strings.Cut(os.Getenv("DOCKER_HOST"), "://")
 	socket := filepath.Join(t.TempDir(), "socket")
 	listener, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, network, addr)
 	}}
@@ -89,7 +88,7 @@ func TestKilledRunnerLeavesNoContainers(t *testing.T) {
 	ctx := testContext(t)
 	c := startForContainers(t)
 	c.WorkDir = t.TempDir()
-	must(t, os.WriteFile(filepath.Join(c.WorkDir, "waypoint.hcl"), []byte(interrupted), 0o600))
+	must.NoError(t, os.WriteFile(filepath.Join(c.WorkDir, "waypoint.hcl"), []byte(interrupted), 0o600))
 	var i interrupter
 	i.start(t)
 	changes := 0
@@ -115,9 +114,7 @@ func deployKilledAfter(t *testing.T, ctx context.Context, c *harness.Cluster, i 
 	if err == nil {
 		err = os.WriteFile(entrypoint, append(program, make([]byte, changes)...), 0o700)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	cmd := c.Command(ctx, "up", fmt.Sprintf("-workspace=w%d", changes), "-entrypoint="+entrypoint)
 	var output strings.Builder
 	cmd.Stdout, cmd.Stderr = &output, &output
@@ -130,9 +127,7 @@ func deployKilledAfter(t *testing.T, ctx context.Context, c *harness.Cluster, i 
 	i.left.Store(int64(changes))
 	err = cmd.Start()
 	close(started)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	err = cmd.Wait()
 	if killed := i.left.Load() <= 0; killed != (err != nil) {
 		t.Fatalf("killed: %v, but the command ended with %v:\n%s", killed, err, output.String())

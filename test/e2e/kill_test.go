@@ -12,6 +12,7 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // slowProject is a project whose build prints lines until there is a file "done", and counts how
@@ -40,9 +41,7 @@ func TestKillAnyNode(t *testing.T) {
 	deployHello(t, c)
 	before := childStarts(t, ctx, c)
 	logs, err := c.Follow(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer logs.Stop()
 	startRunner(t, ctx, c)
 
@@ -50,7 +49,7 @@ func TestKillAnyNode(t *testing.T) {
 		job := startSlowJob(t, ctx, c)
 		underLoad(t, ctx, c, logs, "kill "+node.Name, node.Kill)
 		job.finishesOnce(t, ctx, c)
-		must(t, node.Restart(ctx))
+		must.NoError(t, node.Restart(ctx))
 	}
 	if err := harness.Until(ctx, 30*time.Second, func() error { return sameStarts(ctx, c, before) }); err != nil {
 		t.Error(err)
@@ -66,9 +65,7 @@ func TestWholeClusterRestarts(t *testing.T) {
 	deployHello(t, c)
 	before := childStarts(t, ctx, c)
 	logs, err := c.Follow(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer logs.Stop()
 	for round := range 2 {
 		if _, err := logs.Next(ctx, 4, 30*time.Second, ""); err != nil {
@@ -84,11 +81,11 @@ func TestWholeClusterRestarts(t *testing.T) {
 			go func() { started <- n.Start(ctx) }()
 		}
 		for range c.Nodes {
-			must(t, <-started)
+			must.NoError(t, <-started)
 		}
-		must(t, harness.Until(ctx, time.Minute, func() error { return c.Voters(ctx, 3) }))
+		must.NoError(t, harness.Until(ctx, time.Minute, func() error { return c.Voters(ctx, 3) }))
 		mustRun(t, c, ctx, "project", "inspect", name)
-		must(t, harness.Until(ctx, time.Minute, func() error { return sameStarts(ctx, c, before) }))
+		must.NoError(t, harness.Until(ctx, time.Minute, func() error { return sameStarts(ctx, c, before) }))
 	}
 	if _, err := logs.Next(ctx, 4, 30*time.Second, ""); err != nil {
 		t.Error(err)
@@ -117,15 +114,13 @@ func TestWithoutQuorumApplicationsAreReached(t *testing.T) {
 		t.Error(err)
 	}
 	logs, err := c.Follow(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer logs.Stop()
 	if _, err := logs.Next(ctx, 4, 30*time.Second, ""); err != nil {
 		t.Error(err)
 	}
 	for _, n := range c.Nodes[:2] {
-		must(t, n.Start(ctx))
+		must.NoError(t, n.Start(ctx))
 	}
 	if err := harness.Until(ctx, time.Minute, func() error { return sameStarts(ctx, c, before) }); err != nil {
 		t.Error(err)
@@ -160,9 +155,7 @@ func sameStarts(ctx context.Context, c *harness.Cluster, before map[string]uint3
 func killOrder(t *testing.T, ctx context.Context, c *harness.Cluster) []*harness.Node {
 	t.Helper()
 	leader, err := c.Leader(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	order := []*harness.Node{leader}
 	for _, n := range c.Nodes {
 		if n != leader {
@@ -181,12 +174,12 @@ func underLoad(t *testing.T, ctx context.Context, c *harness.Cluster, logs *harn
 		return err
 	})
 	defer writes.Stop()
-	must(t, writes.Await(ctx, 10, time.Minute))
+	must.NoError(t, writes.Await(ctx, 10, time.Minute))
 	if _, err := logs.Next(ctx, 2, 20*time.Second, ""); err != nil {
 		t.Fatal(err)
 	}
 	disturb()
-	must(t, writes.Await(ctx, 30, time.Minute))
+	must.NoError(t, writes.Await(ctx, 30, time.Minute))
 	writes.Stop()
 	gap, failed, last := writes.Result()
 	t.Logf("%s: longest time between two writes: %s", what, gap)
@@ -208,9 +201,7 @@ func underLoad(t *testing.T, ctx context.Context, c *harness.Cluster, logs *harn
 func childStarts(t *testing.T, ctx context.Context, c *harness.Cluster) map[string]uint32 {
 	t.Helper()
 	s, err := starts(ctx, c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if len(s) != 2 {
 		t.Fatalf("%d instances are attached, want 2", len(s))
 	}
@@ -231,11 +222,9 @@ func startRunner(t *testing.T, ctx context.Context, c *harness.Cluster) {
 	t.Helper()
 	cmd := c.Command(ctx, "runner", "agent", "-name=r1")
 	log, err := os.Create(filepath.Join(c.Dir, "runner.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	cmd.Stdout, cmd.Stderr = log, log
-	must(t, cmd.Start())
+	must.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		if err := cmd.Cancel(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 			t.Error(err)
@@ -254,10 +243,8 @@ type slowJob struct{ id, folder string }
 func startSlowJob(t *testing.T, ctx context.Context, c *harness.Cluster) slowJob {
 	t.Helper()
 	folder, err := os.MkdirTemp(c.Dir, "slow-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	must(t, os.WriteFile(filepath.Join(folder, "waypoint.hcl"), []byte(slowProject), 0o600))
+	must.NoError(t, err)
+	must.NoError(t, os.WriteFile(filepath.Join(folder, "waypoint.hcl"), []byte(slowProject), 0o600))
 	out := mustRun(t, c, ctx, "build", "-p="+folder, "-remote", "-folder="+folder, "-detach")
 	fields := strings.Fields(out)
 	job := slowJob{folder: folder}
@@ -276,9 +263,7 @@ func startSlowJob(t *testing.T, ctx context.Context, c *harness.Cluster) slowJob
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return job
 }
 
@@ -292,7 +277,7 @@ func (j slowJob) state(ctx context.Context, c *harness.Cluster) (*jobpb.Job, err
 // and ended exactly once and that its whole output is there.
 func (j slowJob) finishesOnce(t *testing.T, ctx context.Context, c *harness.Cluster) {
 	t.Helper()
-	must(t, os.WriteFile(filepath.Join(j.folder, "done"), nil, 0o600))
+	must.NoError(t, os.WriteFile(filepath.Join(j.folder, "done"), nil, 0o600))
 	err := harness.Until(ctx, time.Minute, func() error {
 		state, err := j.state(ctx, c)
 		if err == nil && state.GetState() != jobpb.State_STATE_SUCCEEDED {
@@ -300,9 +285,7 @@ func (j slowJob) finishesOnce(t *testing.T, ctx context.Context, c *harness.Clus
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ran, err := os.ReadFile(filepath.Join(j.folder, "ran"))
 	if err != nil || string(ran) != "begin\nend\n" {
 		t.Errorf("the job's work ran as %q (%v), want once", ran, err)

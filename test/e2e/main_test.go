@@ -15,6 +15,7 @@ import (
 
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // binDir holds the binaries of this run. It is set once, before any test.
@@ -72,7 +73,7 @@ func startCluster(t *testing.T, n int, set ...func(*harness.Cluster)) *harness.C
 			}
 		}
 	})
-	must(t, c.Start(testContext(t), n))
+	must.NoError(t, c.Start(testContext(t), n))
 	return c
 }
 
@@ -86,11 +87,9 @@ func deployHello(t *testing.T, c *harness.Cluster, flags ...string) {
 func deployApp(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	destroyLater(t, c)
-	must(t, harness.DeployWeb(testContext(t), c, 1, self, appCommand))
+	must.NoError(t, harness.DeployWeb(testContext(t), c, 1, self, appCommand))
 }
 
 // deployExample copies an example into the cluster's folder and deploys it. It
@@ -106,7 +105,7 @@ func deployExample(t *testing.T, c *harness.Cluster, name string, flags ...strin
 func copyExample(t *testing.T, c *harness.Cluster, name string, flags ...string) {
 	t.Helper()
 	c.WorkDir = filepath.Join(c.Dir, name)
-	must(t, os.CopyFS(c.WorkDir, os.DirFS("../../examples/"+name)))
+	must.NoError(t, os.CopyFS(c.WorkDir, os.DirFS("../../examples/"+name)))
 	destroyLater(t, c, flags...)
 }
 
@@ -120,14 +119,6 @@ func destroyLater(t *testing.T, c *harness.Cluster, flags ...string) {
 			t.Errorf("clean up: %v", err)
 		}
 	})
-}
-
-// must ends the test if a step has failed.
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // mustRun calls the CLI and returns its output; a failure ends the test.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // startSleeper runs an instance of a deployment until the test ends, and waits until it is
@@ -17,20 +18,16 @@ import (
 func startSleeper(t *testing.T, c *harness.Cluster, ctx context.Context) {
 	t.Helper()
 	deployment, err := harness.Deploy(ctx, c, "blog")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	instance, err := deployment.StartInstance(nil, nil, "sleep", "600")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { instance.Stop(10 * time.Second) })
 	reconnects(t, c, ctx)
 }
 
 func reconnects(t *testing.T, c *harness.Cluster, ctx context.Context) {
 	t.Helper()
-	must(t, harness.Attached(ctx, c, 1, time.Minute))
+	must.NoError(t, harness.Attached(ctx, c, 1, time.Minute))
 }
 
 // guided runs commands as a page in docs says, and checks that it shows what they print.
@@ -43,9 +40,7 @@ type guided struct {
 func newGuided(t *testing.T, page string, c *harness.Cluster) *guided {
 	t.Helper()
 	guide, err := harness.ReadGuide(page)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return &guided{Cluster: c, t: t, guide: guide}
 }
 
@@ -90,17 +85,17 @@ func (g *guided) showsConfirmed(ctx context.Context, done string, args ...string
 func (g *guided) lose(n *harness.Node) {
 	g.t.Helper()
 	n.Kill()
-	must(g.t, os.RemoveAll(n.Data))
+	must.NoError(g.t, os.RemoveAll(n.Data))
 }
 
 func (g *guided) awaitVoters(ctx context.Context, n int) {
 	g.t.Helper()
-	must(g.t, harness.Until(ctx, time.Minute, func() error { return g.Voters(ctx, n) }))
+	must.NoError(g.t, harness.Until(ctx, time.Minute, func() error { return g.Voters(ctx, n) }))
 }
 
 func (g *guided) join(ctx context.Context, n *harness.Node) {
 	g.t.Helper()
-	must(g.t, n.Join(ctx))
+	must.NoError(g.t, n.Join(ctx))
 }
 
 // TestLostNodesAreReplaced loses one node of three, and then two.
@@ -119,7 +114,7 @@ func TestLostNodesAreReplaced(t *testing.T) {
 
 	mustRun(t, g.Cluster, ctx, "config", "set", "GREETING=hello")
 	for _, n := range lost { // in turn and in order, so that the last node has everything and notices at once
-		must(t, n.Terminate(ctx))
+		must.NoError(t, n.Terminate(ctx))
 		g.lose(n)
 	}
 	g.awaits(ctx, "project", "list")
@@ -128,7 +123,7 @@ func TestLostNodesAreReplaced(t *testing.T) {
 	}
 	left.Kill() // in order, it would wait for the application to find another node
 	g.showsConfirmed(ctx, "The cluster is recovered", "server", "recover", "-data-dir="+left.Data)
-	must(t, left.Start(ctx))
+	must.NoError(t, left.Start(ctx))
 	g.stillKnows(ctx, "GREETING")
 	mustRun(t, g.Cluster, ctx, "config", "set", "GREETING=recovered")
 	reconnects(t, g.Cluster, ctx)
@@ -158,7 +153,7 @@ func TestClusterIsRestoredFromASnapshot(t *testing.T) {
 	}
 	each("config set GREETING=hello LOG_LEVEL=info", "project apply shop", "config set -project=shop DATABASE_URL=x")
 	node, keyring := g.Nodes[0], filepath.Join(g.WorkDir, "root.keyring")
-	must(t, os.Link(filepath.Join(node.Data, "root.keyring"), keyring))
+	must.NoError(t, os.Link(filepath.Join(node.Data, "root.keyring"), keyring))
 	g.shows(ctx, "operator", "snapshot", "save", "waypoint.snapshot")
 	g.shows(ctx, "operator", "snapshot", "inspect", "waypoint.snapshot")
 	g.shows(ctx, "operator", "snapshot", "verify", "-keyring=root.keyring", "waypoint.snapshot")
@@ -168,9 +163,9 @@ func TestClusterIsRestoredFromASnapshot(t *testing.T) {
 
 	g.lose(node)
 	g.shows(ctx, "project", "list")
-	must(t, node.Restore(ctx, filepath.Join(g.WorkDir, "waypoint.snapshot"), keyring))
+	must.NoError(t, node.Restore(ctx, filepath.Join(g.WorkDir, "waypoint.snapshot"), keyring))
 	g.stillKnows(ctx, "GREETING")
 	reconnects(t, g.Cluster, ctx)
-	must(t, g.JoinNext(ctx))
+	must.NoError(t, g.JoinNext(ctx))
 	g.awaitVoters(ctx, 2)
 }

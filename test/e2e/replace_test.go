@@ -12,6 +12,7 @@ import (
 
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // replaced is a project whose old version stops before the new one starts.
@@ -45,7 +46,7 @@ func TestInterruptedDeploymentIsUndone(t *testing.T) {
 	c := startForContainers(t)
 	t.Cleanup(func() { dockerd.Docker(t, "volume", "rm", "replaced-killed_data", "replaced-hungup_data") }) // they outlive the deployments
 	c.WorkDir = t.TempDir()
-	must(t, os.WriteFile(filepath.Join(c.WorkDir, "waypoint.hcl"), []byte(replaced), 0o600))
+	must.NoError(t, os.WriteFile(filepath.Join(c.WorkDir, "waypoint.hcl"), []byte(replaced), 0o600))
 	for workspace, signal := range map[string]syscall.Signal{"killed": syscall.SIGKILL, "hungup": syscall.SIGHUP} {
 		destroyLater(t, c, "-workspace="+workspace)
 		mustRun(t, c, ctx, "up", "-workspace="+workspace)
@@ -66,9 +67,7 @@ func TestInterruptedDeploymentIsUndone(t *testing.T) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	mustRun(t, c, ctx, "build", "-workspace=killed") // any job on this host will do
 	if err := harness.Until(ctx, 10*time.Second, func() error { return serves("killed") }); err != nil {
 		t.Error(err)
@@ -82,13 +81,11 @@ func TestInterruptedDeploymentIsUndone(t *testing.T) {
 func interruptUp(t *testing.T, ctx context.Context, c *harness.Cluster, workspace string, signal syscall.Signal) {
 	t.Helper()
 	output, err := os.Create(filepath.Join(t.TempDir(), "output"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer output.Close()
 	cmd := c.Command(ctx, "up", "-workspace="+workspace, "-var=seconds=100")
 	cmd.Stdout, cmd.Stderr = output, output
-	must(t, cmd.Start())
+	must.NoError(t, cmd.Start())
 	err = harness.Until(ctx, 30*time.Second, func() error {
 		text, err := os.ReadFile(output.Name())
 		if err == nil && !strings.Contains(string(text), "instance 1: container") {

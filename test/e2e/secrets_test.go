@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"waypoint/test/must"
 )
 
 // TestVariablesAreSealed looks for the values of variables in all that a cluster keeps and
@@ -20,11 +22,9 @@ func TestVariablesAreSealed(t *testing.T) {
 	copyExample(t, c, "hello")
 	file := filepath.Join(c.WorkDir, "waypoint.hcl")
 	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	text = bytes.Replace(text, []byte("GREETING = "), []byte("PASSWORD = var.password\n      GREETING = "), 1)
-	must(t, os.WriteFile(file, append(text, "\nvariable \"password\" {}\n"...), 0o600))
+	must.NoError(t, os.WriteFile(file, append(text, "\nvariable \"password\" {}\n"...), 0o600))
 	stored, given, wrong := "stored-Xk29fQ", "given-Lw83nZ", "wrong-Pr47vB"
 	mustRun(t, c, ctx, "project", "apply", "-var=password="+stored, "hello")
 	mustRun(t, c, ctx, "up", "-var=greeting="+given)
@@ -55,9 +55,7 @@ func TestVariablesAreSealed(t *testing.T) {
 		data = append(data, content...)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	kept["the data directory"] = data
 	for name, content := range kept {
 		if name != "the node's log" && !bytes.Contains(content, []byte("hello")) {
@@ -75,17 +73,13 @@ func TestVariablesAreSealed(t *testing.T) {
 func unpack(t *testing.T, archive string) []byte {
 	t.Helper()
 	packed, err := os.ReadFile(archive)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	begin := bytes.Index(packed, []byte{0x28, 0xb5, 0x2f, 0xfd}) // the magic number of zstd
 	if begin < 0 {
 		t.Fatal("the archive has no compressed rows")
 	}
 	reader, err := zstd.NewReader(bytes.NewReader(packed[begin:]))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer reader.Close()
 	rows, _ := io.ReadAll(reader) // it ends with an error, because checksums follow
 	return rows

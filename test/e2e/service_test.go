@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // service is a process that the test runs as systemd would, according to a unit of the
@@ -36,9 +37,7 @@ func startService(t *testing.T, c *harness.Cluster, name, config string) *servic
 	s := &service{t: t, cluster: c, unit: readUnit(t, name), config: filepath.Join(c.Dir, name+".hcl"), log: filepath.Join(c.Dir, name+".log")}
 	var err error
 	s.manager, err = net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(c.Dir, name+".sock"), Net: "unixgram"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		s.stop()
 		s.manager.Close()
@@ -54,9 +53,7 @@ func startService(t *testing.T, c *harness.Cluster, name, config string) *servic
 func readUnit(t *testing.T, name string) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("../../examples/systemd", name+".service"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	unit := map[string]string{}
 	for line := range strings.Lines(string(text)) {
 		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok {
@@ -68,7 +65,7 @@ func readUnit(t *testing.T, name string) map[string]string {
 
 func (s *service) configure(text string) {
 	s.t.Helper()
-	must(s.t, os.WriteFile(s.config, []byte(text), 0o600))
+	must.NoError(s.t, os.WriteFile(s.config, []byte(text), 0o600))
 }
 
 func (s *service) start() {
@@ -80,9 +77,7 @@ func (s *service) start() {
 func (s *service) launch() {
 	s.t.Helper()
 	log, err := os.OpenFile(s.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must.NoError(s.t, err)
 	defer log.Close()
 	args := strings.Fields(s.unit["ExecStart"])[1:]
 	for i, arg := range args {
@@ -94,7 +89,7 @@ func (s *service) launch() {
 	cmd.Dir, cmd.Stdout, cmd.Stderr = "/", log, log
 	cmd.Env = append(cmd.Env, "NOTIFY_SOCKET="+s.manager.LocalAddr().String(),
 		strings.ReplaceAll(s.unit["Environment"], "%S", filepath.Join(s.cluster.Dir, "lib")))
-	must(s.t, cmd.Start())
+	must.NoError(s.t, cmd.Start())
 	s.cmd = cmd
 }
 
@@ -110,7 +105,7 @@ func (s *service) isRestarted() bool {
 // await reads what the service reports until it has this state.
 func (s *service) await(state string) {
 	s.t.Helper()
-	must(s.t, s.manager.SetReadDeadline(time.Now().Add(time.Minute)))
+	must.NoError(s.t, s.manager.SetReadDeadline(time.Now().Add(time.Minute)))
 	message := make([]byte, 4096)
 	for {
 		n, err := s.manager.Read(message)
@@ -186,7 +181,7 @@ func TestServices(t *testing.T) {
 	mustRun(t, c, ctx, "login", "-addr="+addr, "-ca="+ca, "-token=@"+filepath.Join(data, "admin.token"))
 
 	token := filepath.Join(c.Dir, "runner-token")
-	must(t, os.WriteFile(token, []byte(mustRun(t, c, ctx, "token", "create", "-kind=runner", "-subject=r1")), 0o600))
+	must.NoError(t, os.WriteFile(token, []byte(mustRun(t, c, ctx, "token", "create", "-kind=runner", "-subject=r1")), 0o600))
 	runner := startService(t, c, "waypoint-runner", fmt.Sprintf("addr = %q\nca = %q\ntoken = %q\n", addr, ca, "@"+token))
 	if runner.unit["KillMode"] != "process" {
 		t.Error("systemd would stop the applications with the runner")
@@ -204,9 +199,7 @@ func TestCrashedServiceIsRestarted(t *testing.T) {
 	c := harness.New(binDir, t.TempDir())
 	settings := fmt.Sprintf("data_dir = %q\nbootstrap = true\naddr = \"127.0.0.1:0\"\ngossip_addr = \"127.0.0.1:0\"\n", filepath.Join(c.Dir, "data"))
 	server := startService(t, c, "waypoint-server", settings)
-	if err := server.cmd.Process.Signal(syscall.SIGABRT); err != nil { // as the watchdog does
-		t.Fatal(err)
-	}
+	must.NoError(t, server.cmd.Process.Signal(syscall.SIGABRT)) // as the watchdog does
 	if !server.isRestarted() {
 		t.Error("a server that the watchdog has ended stays down")
 	}
@@ -224,9 +217,7 @@ func TestCrashedServiceIsRestarted(t *testing.T) {
 func instances(t *testing.T, c *harness.Cluster) []string {
 	t.Helper()
 	list, err := c.Instances(testContext(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var ids []string
 	for _, i := range list {
 		ids = append(ids, i.GetId())

@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // TestNoRequestFails changes what runs of the shop while it is used, and then kills each node.
@@ -38,7 +39,7 @@ func TestNoRequestFails(t *testing.T) {
 
 	for i, lost := range c.Nodes { // some instances are attached to it
 		duringRequests(t, "kill "+lost.Name, []*harness.Node{c.Nodes[(i+1)%3], c.Nodes[(i+2)%3]}, lost.Kill)
-		must(t, lost.Restart(ctx))
+		must.NoError(t, lost.Restart(ctx))
 	}
 }
 
@@ -49,9 +50,9 @@ func duringRequests(t *testing.T, what string, nodes []*harness.Node, change fun
 		return pageHas(ctx, nodes[n%len(nodes)], "Corner Shop")
 	})
 	defer load.Stop()
-	must(t, load.Await(t.Context(), 30, time.Minute))
+	must.NoError(t, load.Await(t.Context(), 30, time.Minute))
 	change()
-	must(t, load.Await(t.Context(), 300, time.Minute))
+	must.NoError(t, load.Await(t.Context(), 300, time.Minute))
 	load.Stop()
 	if _, failed, err := load.Result(); failed > 0 {
 		t.Errorf("%s: %d requests failed, the last one with: %v", what, failed, err)
@@ -61,7 +62,7 @@ func duringRequests(t *testing.T, what string, nodes []*harness.Node, change fun
 func checkServing(t *testing.T, c *harness.Cluster, version uint64, instances uint32) {
 	t.Helper()
 	var status deploymentpb.StatusResponse
-	must(t, c.Query(t.Context(), &status, "status", "-app=web"))
+	must.NoError(t, c.Query(t.Context(), &status, "status", "-app=web"))
 	app := status.GetApps()[0]
 	if app.GetReleased().GetSequence() != version || app.GetDeployment().GetInstances() != instances || !app.GetHealthy() {
 		t.Errorf("v%d: %s, want %d instances of v%d", app.GetReleased().GetSequence(), app.GetSummary(), instances, version)

@@ -9,15 +9,14 @@ import (
 
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // TestWorkerInAContainerFinishesItsTask stops a container as its engine does. Its programs are those of this machine.
 func TestWorkerInAContainerFinishesItsTask(t *testing.T) {
 	dockerd.Need(t)
 	folder, err := filepath.Abs("../entrypoint/testdata/worker")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	container := dockerd.Docker(t, "run", "--detach", "--network=none", "--volume=/:/host:ro", "--tmpfs=/host/tmp", "--env=HOME=/tmp",
 		"--volume="+folder+":/host/tmp/worker:ro",
 		"--volume="+filepath.Join(binDir, "waypoint-entrypoint")+":/waypoint-entrypoint:ro", "--entrypoint=/waypoint-entrypoint",

@@ -14,6 +14,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // transfers are a download, an upload and a WebSocket through one node. Half of each is done.
@@ -34,13 +35,9 @@ func startTransfers(t *testing.T, ctx context.Context, through *harness.Node) *t
 	t.Cleanup(client.CloseIdleConnections)
 	x := &transfers{received: content(), sent: content(), uploaded: make(chan error, 1)}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://web.localhost/content", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	answer, err := client.Do(request)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	x.download = answer.Body
 	t.Cleanup(func() { x.download.Close() })
 	if _, err := compare(x.download, x.received, contentSize/2); err != nil {
@@ -56,7 +53,7 @@ func startTransfers(t *testing.T, ctx context.Context, through *harness.Node) *t
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = x.socket.CloseNow() }) // it may be closed already
-	must(t, x.talk(ctx))
+	must.NoError(t, x.talk(ctx))
 	return x
 }
 
@@ -134,7 +131,7 @@ func TestTransfers(t *testing.T) {
 		x := startTransfers(t, ctx, other)
 		home.Kill()
 		x.goOn(t, ctx)
-		must(t, home.Restart(ctx))
+		must.NoError(t, home.Restart(ctx))
 	})
 	t.Run("the clients' node is killed", func(t *testing.T) {
 		home, other := homeAndOther(t, ctx, c)
@@ -147,7 +144,7 @@ func TestTransfers(t *testing.T) {
 			t.Errorf("clients do not learn that their transfers have failed\ndownload: %v\nupload: %v\nWebSocket: %v", download, upload, socket)
 		}
 		startTransfers(t, ctx, home).goOn(t, ctx)
-		must(t, other.Restart(ctx))
+		must.NoError(t, other.Restart(ctx))
 	})
 	t.Run("the configuration changes", func(t *testing.T) {
 		before := instance(t, ctx, c)

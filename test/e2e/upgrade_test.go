@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"waypoint/test/harness"
+	"waypoint/test/must"
 	"waypoint/version"
 )
 
@@ -41,7 +42,7 @@ func buildReleases(t *testing.T) releases {
 		{r.user, "waypoint-entrypoint", "4.1.0", []string{"4.1 2-4 1-3 1-1"}},
 		{r.old, "waypoint-entrypoint", "3.3.0", []string{"3.3 1-3 1-2 1-1"}},
 	} {
-		must(t, harness.BuildRelease(b.dir, b.program, harness.Release{Number: b.number, Table: b.table}))
+		must.NoError(t, harness.BuildRelease(b.dir, b.program, harness.Release{Number: b.number, Table: b.table}))
 	}
 	return r
 }
@@ -68,18 +69,18 @@ func rollingUpgrade(t *testing.T, r releases) {
 	startRunner(t, ctx, c)
 
 	logs, err := c.Follow(ctx)
-	must(t, err)
+	must.NoError(t, err)
 	defer logs.Stop()
 	shell, err := c.StartShell(ctx, "-instance="+slices.Sorted(maps.Keys(staying))[0])
-	must(t, err)
+	must.NoError(t, err)
 	defer shell.Stop()
-	must(t, shell.Echo("before the upgrade"))
+	must.NoError(t, shell.Echo("before the upgrade"))
 	order := killOrder(t, ctx, c)
 	for _, node := range append(order[1:], order[0]) { // the leader last
 		job := startSlowJob(t, ctx, c)
 		node.Bin = r.newServer
-		underLoad(t, ctx, c, logs, "upgrade "+node.Name, func() { must(t, node.Restart(ctx)) })
-		must(t, shell.Echo("after "+node.Name))
+		underLoad(t, ctx, c, logs, "upgrade "+node.Name, func() { must.NoError(t, node.Restart(ctx)) })
+		must.NoError(t, shell.Echo("after "+node.Name))
 		job.finishesOnce(t, ctx, c)
 	}
 	if err := harness.Until(ctx, 30*time.Second, func() error { return newProtocolUsed(c) }); err != nil {
@@ -106,9 +107,7 @@ func checksAsDocumented(t *testing.T, ctx context.Context, c *harness.Cluster, t
 		t.Errorf("the check of an upgrade that leaves an entrypoint behind: %v", err)
 	}
 	guide, err := os.ReadFile("../../docs/upgrade.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if !strings.Contains(ages.ReplaceAllString(string(guide), "ago"), ages.ReplaceAllString(out, "ago")) {
 		t.Errorf("docs/upgrade.md does not show what the check prints:\n%s", out)
 	}
@@ -118,9 +117,7 @@ func checksAsDocumented(t *testing.T, ctx context.Context, c *harness.Cluster, t
 func newInstances(t *testing.T, ctx context.Context, c *harness.Cluster, old map[string]uint32) map[string]uint32 {
 	t.Helper()
 	all, err := starts(ctx, c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for id := range old {
 		delete(all, id)
 	}
@@ -180,7 +177,7 @@ func toldAndRunning(c *harness.Cluster, want int) error {
 func refusesToRun(t *testing.T, n *harness.Node, bin, want string) {
 	t.Helper()
 	ctx := testContext(t)
-	must(t, n.Terminate(ctx))
+	must.NoError(t, n.Terminate(ctx))
 	n.Bin = bin
 	if err := n.Start(ctx); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("%s: %v\nwant: %s", n.Name, err, want)

@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // TestUpThroughFollower deploys through the address of a node that does not lead.
@@ -18,9 +19,7 @@ func TestUpThroughFollower(t *testing.T) {
 	ctx := testContext(t)
 	c := startCluster(t, 3)
 	leader, err := c.Leader(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	follower := c.Nodes[0]
 	if follower == leader {
 		follower = c.Nodes[1]
@@ -28,7 +27,7 @@ func TestUpThroughFollower(t *testing.T) {
 	deployHello(t, c, "-addr="+follower.Addr)
 
 	var status deploymentpb.StatusResponse
-	must(t, c.Query(ctx, &status, "status", "-addr="+leader.Addr))
+	must.NoError(t, c.Query(ctx, &status, "status", "-addr="+leader.Addr))
 	if len(status.GetApps()) != 1 || !status.GetApps()[0].GetHealthy() {
 		t.Errorf("status through the leader: %v", status.GetApps())
 	}
@@ -44,7 +43,7 @@ func TestUpThroughFollower(t *testing.T) {
 			mustRun(t, c, ctx, "up")
 		}
 		var list deploymentpb.ListDeploymentsResponse
-		must(t, c.Query(ctx, &list, "deployment", "list"))
+		must.NoError(t, c.Query(ctx, &list, "deployment", "list"))
 		var kept []uint64
 		for _, d := range list.GetDeployments() {
 			if d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
@@ -83,8 +82,8 @@ func TestMistakesAreRefused(t *testing.T) {
 	token := strings.Fields(mustRun(t, c, ctx, "server", "join-token"))[0]
 	wrongCA := "sha256:" + strings.Repeat("0", 64)
 	broken := filepath.Join(c.Dir, "broken")
-	must(t, os.Mkdir(broken, 0o700))
-	must(t, os.WriteFile(filepath.Join(broken, "waypoint.hcl"), []byte(brokenProject), 0o600))
+	must.NoError(t, os.Mkdir(broken, 0o700))
+	must.NoError(t, os.WriteFile(filepath.Join(broken, "waypoint.hcl"), []byte(brokenProject), 0o600))
 	cases := []struct {
 		name string
 		args []string
@@ -122,9 +121,7 @@ func TestDemo(t *testing.T) {
 		if err == nil {
 			err = os.Symlink(from, filepath.Join(root, to))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 	}
 	demo := filepath.Join(t.TempDir(), "demo")
 	build := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", demo, "../../scripts/demo")
@@ -137,7 +134,5 @@ func TestDemo(t *testing.T) {
 	cmd.Env = append(os.Environ(), "DEMO=once")
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 }

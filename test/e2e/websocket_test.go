@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // Opcodes of RFC 6455, section 5.2, and the bit of a message's last frame.
@@ -95,11 +96,9 @@ func compareWebSockets(t *testing.T, ctx context.Context, c *harness.Cluster, th
 func converse(t *testing.T, addr, frames string, piece int) []byte {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer conn.Close()
-	must(t, conn.SetDeadline(time.Now().Add(30*time.Second)))
+	must.NoError(t, conn.SetDeadline(time.Now().Add(30*time.Second)))
 	fmt.Fprint(conn, "GET /websocket HTTP/1.1\r\nHost: web.localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"+
 		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")
 	in := bufio.NewReader(conn)

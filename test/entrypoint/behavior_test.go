@@ -17,6 +17,7 @@ import (
 	"waypoint/api/entrypointpb"
 	"waypoint/api/versionpb"
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 // fakeServer is a server whose behavior can be changed while it runs.
@@ -181,7 +182,7 @@ func serve(t *testing.T, cert tls.Certificate, f *fake) behavior {
 	entrypointpb.RegisterEntrypointServer(server, f)
 	versionpb.RegisterVersionServer(server, f)
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
+	must.NoError(t, err)
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(lis) })
 	t.Cleanup(func() {

@@ -25,6 +25,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 	"waypoint/test/testcert"
 	"waypoint/test/testcluster"
 )
@@ -49,7 +50,7 @@ var theServer struct {
 func node(t *testing.T) *server {
 	t.Helper()
 	theServer.once.Do(func() { theServer.s, theServer.err = startServer() })
-	check(t, theServer.err)
+	must.NoError(t, theServer.err)
 	return theServer.s
 }
 
@@ -111,7 +112,7 @@ func deploy(t *testing.T) *deployment {
 	d := &deployment{t: t, s: s, project: "p-" + fmt.Sprintf("%x", ids.New()[10:20])}
 	d.greeting = "hello " + d.project
 	made, err := harness.RecordDeployment(ctx, s.Conn(), d.app())
-	check(t, err)
+	must.NoError(t, err)
 	d.id, d.token, d.tokenID = made.GetDeployment().GetId(), made.GetEntrypointToken(), made.GetDeployment().GetTokenId()
 	d.set("GREETING", d.greeting)
 	return d
@@ -134,21 +135,21 @@ func (d *deployment) set(name, value string) {
 	_, err := configpb.NewConfigClient(d.s.Conn()).Set(within(d.t, time.Minute), &configpb.SetRequest{
 		Changes: []*configpb.Change{{Scope: &configpb.Scope{Project: d.project}, Name: name, Value: value}},
 	})
-	check(d.t, err)
+	must.NoError(d.t, err)
 }
 
 // revoke makes the deployment's token worthless.
 func (d *deployment) revoke() {
 	d.t.Helper()
 	_, err := authpb.NewAuthClient(d.s.Conn()).RevokeToken(within(d.t, time.Minute), &authpb.RevokeTokenRequest{Id: d.tokenID})
-	check(d.t, err)
+	must.NoError(d.t, err)
 }
 
 func (d *deployment) destroy() {
 	d.t.Helper()
 	_, err := deploymentpb.NewDeploymentServiceClient(d.s.Conn()).DestroyDeployment(within(d.t, time.Minute),
 		&deploymentpb.DestroyDeploymentRequest{Id: d.id})
-	check(d.t, err)
+	must.NoError(d.t, err)
 }
 
 // expired makes a token whose time is over: its request says that it was made
@@ -160,7 +161,7 @@ func (s *server) expired(t *testing.T) string {
 	made, err := token.Create(ctx, authpb.NewAuthClient(s.Conn()), &authpb.CreateTokenRequest{
 		Kind: authpb.TokenKind_TOKEN_KIND_RUNNER, Subject: "test", Lifetime: durationpb.New(time.Minute),
 	})
-	check(t, err)
+	must.NoError(t, err)
 	if expires := made.GetToken().GetExpiresAt().AsTime(); expires.After(time.Now()) {
 		t.Fatalf("the token expires only at %s", expires)
 	}
@@ -174,7 +175,7 @@ func (d *deployment) instance() *deploymentpb.Instance {
 	eventually(d.t, "an attached instance", func() bool {
 		reply, err := deploymentpb.NewDeploymentServiceClient(d.s.Conn()).ListInstances(within(d.t, testTimeout),
 			&deploymentpb.ListInstancesRequest{DeploymentId: d.id})
-		check(d.t, err)
+		must.NoError(d.t, err)
 		for _, one := range reply.GetInstances() {
 			if one.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
 				found = one
@@ -190,14 +191,14 @@ func (d *deployment) instance() *deploymentpb.Instance {
 func (d *deployment) logs() string {
 	d.t.Helper()
 	stream, err := logspb.NewLogsClient(d.s.Conn()).Stream(within(d.t, testTimeout), &logspb.StreamRequest{DeploymentId: d.id, App: d.app()})
-	check(d.t, err)
+	must.NoError(d.t, err)
 	var text bytes.Buffer
 	for {
 		reply, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			return text.String()
 		}
-		check(d.t, err)
+		must.NoError(d.t, err)
 		for _, batch := range reply.GetBatches() {
 			if gap := batch.GetGap(); gap != nil {
 				fmt.Fprintf(&text, "(gap of %d lines: %s)\n", gap.GetLines(), gap.GetReason())

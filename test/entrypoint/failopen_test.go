@@ -12,6 +12,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/logonce"
 	"waypoint/protocol"
+	"waypoint/test/must"
 	"waypoint/test/testcert"
 )
 
@@ -214,7 +215,7 @@ func checkConnected(t *testing.T, d *deployment, p *program) {
 	t.Helper()
 	instance := d.instance()
 	out, code, err := d.exec(within(t, testTimeout), instance.GetId(), "sh", "-c", `echo "$GREETING"; exit 3`)
-	check(t, err)
+	must.NoError(t, err)
 	if code != 3 || out != d.greeting+"\n" {
 		t.Errorf("exec: status %d, output %q; want 3 and the configuration's %q", code, out, d.greeting)
 	}

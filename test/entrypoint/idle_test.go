@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 const (
@@ -38,17 +39,17 @@ func TestIdle(t *testing.T) {
 	child := p.runs("sleep")
 	path := filepath.Join(t.TempDir(), "trace")
 	trace := exec.Command("strace", "-f", "-y", "-tt", "-qq", "-o", path, "-p", fmt.Sprint(p.pid()))
-	check(t, trace.Start())
+	must.NoError(t, trace.Start())
 	over := time.After(settled + idleFor)
 	notListening(t, p.pid())
 	<-over
-	check(t, trace.Process.Signal(syscall.SIGINT))
+	must.NoError(t, trace.Process.Signal(syscall.SIGINT))
 	_ = trace.Wait()
 	if got := childrenOf(p.pid()); len(got) != 1 || got[0] != child {
 		t.Errorf("the entrypoint has the children %v, want %d", got, child)
 	}
 	text, err := os.ReadFile(path)
-	check(t, err)
+	must.NoError(t, err)
 	wakeups := checkTrace(t, string(text))
 	t.Logf("%d wakeups in %s: %s", len(wakeups), idleFor, strings.Join(wakeups, ", "))
 	if len(wakeups) > maxWakeups {
@@ -71,7 +72,7 @@ func checkTrace(t *testing.T, text string) (wakeups []string) {
 			continue
 		}
 		at, err := time.Parse("15:04:05.000000", parts[2])
-		check(t, err)
+		must.NoError(t, err)
 		if first.IsZero() {
 			first = at
 		}
@@ -144,7 +145,7 @@ func notListening(t *testing.T, pid int) {
 	const listening, inodeField = "0A", 9
 	for _, table := range []string{"tcp", "tcp6", "udp", "udp6", "raw", "raw6"} {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/%s", pid, table))
-		check(t, err)
+		must.NoError(t, err)
 		for line := range strings.Lines(string(text)) {
 			fields := strings.Fields(line)
 			if len(fields) <= inodeField || !own[fields[inodeField]] {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"waypoint/test/must"
 )
 
 const orphans = `
@@ -93,7 +95,7 @@ func TestInitWithBlockedOutput(t *testing.T) {
 	const long = 500 * time.Millisecond // longer than a reader takes its time
 	flood := func(l launch, argv ...string) (*program, int) {
 		read, write, err := os.Pipe()
-		check(t, err)
+		must.NoError(t, err)
 		t.Cleanup(func() { read.Close(); write.Close() })
 		l.stdout = write
 		p := start(t, l, argv...)
@@ -116,7 +118,7 @@ func TestInitWithBlockedOutput(t *testing.T) {
 	}
 	const pipe = 64 // KiB that a pipe holds
 	alone, without := flood(launch{bare: true}, built.child, "flood")
-	check(t, alone.cmd.Process.Kill())
+	must.NoError(t, alone.cmd.Process.Kill())
 	d := deploy(t)
 	p, with := flood(launch{env: d.env(d.s.addr, "WAYPOINT_ENTRYPOINT_GRACE=1s")}, built.child, "flood")
 	t.Logf("held back after %d KiB alone, after %d KiB under the entrypoint", without, with)

@@ -76,10 +76,3 @@ func build() error {
 	}
 	return nil
 }
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

@@ -14,6 +14,8 @@ import (
 
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
+
+	"waypoint/test/must"
 )
 
 // Addresses in a network. Nobody answers at them until they are given to it.
@@ -44,12 +46,12 @@ func newNetwork(t *testing.T, resolvConf string) *network {
 		}
 	}()
 	t.Cleanup(func() { close(n.work) })
-	check(t, n.do(func() error { return unix.Unshare(unix.CLONE_NEWNET) }))
+	must.NoError(t, n.do(func() error { return unix.Unshare(unix.CLONE_NEWNET) }))
 	n.ip("link set lo up")
 	if resolvConf != "" {
 		path := filepath.Join(t.TempDir(), "resolv.conf")
-		check(t, os.WriteFile(path, []byte(resolvConf), 0o644))
-		check(t, n.do(func() error { return mountOver(path, "/etc/resolv.conf") }))
+		must.NoError(t, os.WriteFile(path, []byte(resolvConf), 0o644))
+		must.NoError(t, n.do(func() error { return mountOver(path, "/etc/resolv.conf") }))
 	}
 	return n
 }
@@ -76,7 +78,7 @@ func (n *network) do(fn func() error) error {
 // ip runs a command of iproute2.
 func (n *network) ip(command string) {
 	n.t.Helper()
-	check(n.t, n.do(func() error {
+	must.NoError(n.t, n.do(func() error {
 		if out, err := exec.Command("ip", strings.Fields(command)...).CombinedOutput(); err != nil {
 			return fmt.Errorf("ip %s: %w: %s", command, err, out)
 		}
@@ -106,7 +108,7 @@ func (n *network) give(addr string) {
 func (n *network) listen(addr string) net.Listener {
 	n.t.Helper()
 	var lis net.Listener
-	check(n.t, n.do(func() (err error) {
+	must.NoError(n.t, n.do(func() (err error) {
 		lis, err = net.Listen("tcp", addr)
 		return err
 	}))
@@ -148,7 +150,7 @@ func (n *network) counter(of counter) (value int) {
 func (n *network) resolve(addr string) {
 	n.t.Helper()
 	var conn net.PacketConn
-	check(n.t, n.do(func() (err error) {
+	must.NoError(n.t, n.do(func() (err error) {
 		conn, err = net.ListenPacket("udp", net.JoinHostPort(resolver, "53"))
 		return err
 	}))

@@ -15,6 +15,7 @@ import (
 	"waypoint/internal/backoff"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 const (
@@ -61,9 +62,9 @@ func start(t *testing.T, l launch, argv ...string) *program {
 	p.cmd.WaitDelay = time.Second
 	p.began = time.Now()
 	if l.network != nil {
-		check(t, l.network.do(p.cmd.Start))
+		must.NoError(t, l.network.do(p.cmd.Start))
 	} else {
-		check(t, p.cmd.Start())
+		must.NoError(t, p.cmd.Start())
 	}
 	go func() {
 		defer close(p.exited)
@@ -127,7 +128,7 @@ func (p *program) pid() int {
 // signal sends a signal to the entrypoint.
 func (p *program) signal(sig syscall.Signal) {
 	p.t.Helper()
-	check(p.t, syscall.Kill(p.pid(), sig))
+	must.NoError(p.t, syscall.Kill(p.pid(), sig))
 }
 
 // code waits for the end and returns the exit status as a shell tells it.
@@ -199,7 +200,7 @@ func (p *program) waitForStart(n int) greeting {
 	var at int64
 	var g greeting
 	_, err := fmt.Sscanf(line, "started %d %d %q\n", &at, &g.pid, &g.text)
-	check(p.t, err)
+	must.NoError(p.t, err)
 	g.after = time.Unix(0, at).Sub(p.began)
 	return g
 }

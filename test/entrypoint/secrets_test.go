@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 // readToken is how a child of the same user tries to read the token.
@@ -27,8 +29,8 @@ const readToken = `
 func TestSecretsAreHidden(t *testing.T) {
 	d := deploy(t)
 	path := filepath.Join(built.dir, "token-"+d.id)
-	check(t, os.WriteFile(path, []byte(d.token+"\n"), 0o600))
-	check(t, os.Chown(path, nobody, nobody))
+	must.NoError(t, os.WriteFile(path, []byte(d.token+"\n"), 0o600))
+	must.NoError(t, os.Chown(path, nobody, nobody))
 	for _, row := range []struct {
 		name string
 		env  []string
@@ -56,7 +58,7 @@ func TestSecretsAreHidden(t *testing.T) {
 			}
 			// Not even root finds it where the kernel keeps the environment.
 			environ, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.pid()))
-			check(t, err)
+			must.NoError(t, err)
 			if strings.Contains(string(environ), d.token) {
 				t.Errorf("the token is in the entrypoint's environment")
 			}

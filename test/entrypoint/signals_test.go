@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // notPassedOn returns why a signal does not reach the child.
@@ -76,7 +77,7 @@ func passEverySignal(t *testing.T, p *program) {
 		name := nameOf(sig)
 		if why := notPassedOn(sig); why != "" {
 			if !strings.Contains(why, "no process") && n < 32 {
-				check(t, syscall.Kill(pid, sig))
+				must.NoError(t, syscall.Kill(pid, sig))
 			}
 			t.Logf("%2d %-10s not passed on: %s", n, name, why)
 			continue
@@ -90,14 +91,14 @@ func passEverySignal(t *testing.T, p *program) {
 			continue
 		}
 		began := time.Now()
-		check(t, syscall.Kill(pid, sig))
+		must.NoError(t, syscall.Kill(pid, sig))
 		p.waitForStdout(fmt.Sprintf("signal %d\n", n))
 		t.Logf("%2d %-10s reached the child after %s", n, name, time.Since(began).Round(time.Millisecond))
 	}
 	began := time.Now()
-	check(t, syscall.Kill(pid, syscall.SIGINT))
+	must.NoError(t, syscall.Kill(pid, syscall.SIGINT))
 	p.waitForStdout("signal 2\n")
-	check(t, syscall.Kill(pid, syscall.SIGTERM))
+	must.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
 	p.waitForStdout("signal 15\n")
 	t.Logf(" 2 SIGINT     and 15 SIGTERM reached the child")
 	if got := p.code(); got != 137 {
@@ -234,8 +235,8 @@ func TestSignalsEndTheProcessGroupAndNoMore(t *testing.T) {
 		if !alive(first) || !alive(second) {
 			t.Errorf("a session of its own was ended with the child")
 		}
-		check(t, syscall.Kill(first, syscall.SIGKILL))
-		check(t, syscall.Kill(second, syscall.SIGKILL))
+		must.NoError(t, syscall.Kill(first, syscall.SIGKILL))
+		must.NoError(t, syscall.Kill(second, syscall.SIGKILL))
 	})
 	t.Run("an orphan in a session of its own is adopted and reaped", func(t *testing.T) {
 		p := start(t, launch{}, "sh", "-c", `
@@ -247,7 +248,7 @@ func TestSignalsEndTheProcessGroupAndNoMore(t *testing.T) {
 			fields := stat(orphan)
 			return len(fields) > 1 && fields[1] == strconv.Itoa(p.pid())
 		})
-		check(t, syscall.Kill(orphan, syscall.SIGKILL))
+		must.NoError(t, syscall.Kill(orphan, syscall.SIGKILL))
 		p.until("its zombie to go", func() bool { return stat(orphan) == nil })
 		p.signal(syscall.SIGTERM)
 		if got := p.code(); got != 4 {
@@ -262,7 +263,7 @@ func number(t *testing.T, text, after string) int {
 	_, rest, _ := strings.Cut(text, after)
 	digits, _, _ := strings.Cut(rest, ".")
 	pid, err := strconv.Atoi(digits)
-	check(t, err)
+	must.NoError(t, err)
 	return pid
 }
 
@@ -271,11 +272,11 @@ func TestSignalsStopAndContinueTheChild(t *testing.T) {
 	p := start(t, launch{}, "sleep", "600")
 	child := p.runs("sleep")
 	state := func() string { return stat(child)[0] }
-	check(t, syscall.Kill(child, syscall.SIGSTOP))
+	must.NoError(t, syscall.Kill(child, syscall.SIGSTOP))
 	wait.For(t, testTimeout, "the child to stop", func() bool { return state() == "T" })
 	p.signal(syscall.SIGCONT)
 	wait.For(t, testTimeout, "the child to continue", func() bool { return state() != "T" })
-	check(t, syscall.Kill(child, syscall.SIGSTOP))
+	must.NoError(t, syscall.Kill(child, syscall.SIGSTOP))
 	wait.For(t, testTimeout, "the child to stop", func() bool { return state() == "T" })
 	p.signal(syscall.SIGTERM)
 	if got := p.code(); got != 143 {

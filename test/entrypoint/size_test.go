@@ -3,6 +3,8 @@ package entrypoint
 import (
 	"os"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 const maxSize = 11_000_000 // bytes, as the design promises
@@ -13,7 +15,7 @@ func TestBinaryIsSmall(t *testing.T) { checkSize(t, built.entrypoint) }
 func checkSize(t *testing.T, binary string) {
 	t.Helper()
 	info, err := os.Stat(binary)
-	check(t, err)
+	must.NoError(t, err)
 	if info.Size() > maxSize {
 		t.Errorf("the binary has %d bytes, at most %d are promised: find what it reaches now with \"go list -deps ./cmd/waypoint-entrypoint\"", info.Size(), maxSize)
 	}

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 // The entrypoint returns the exit status of its child.
@@ -14,7 +16,7 @@ func TestExitStatuses(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, text string, mode os.FileMode) string {
 		path := filepath.Join(dir, name)
-		check(t, os.WriteFile(path, []byte(text), mode))
+		must.NoError(t, os.WriteFile(path, []byte(text), mode))
 		return path
 	}
 	type ending struct {

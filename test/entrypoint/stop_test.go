@@ -5,13 +5,15 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 // Without an entrypoint, and as the first process of a container, only the command gets the signal. What is behind it must
 // not get it again and again.
 func TestWorkerFinishesItsTask(t *testing.T) {
 	folder, err := filepath.Abs("testdata/worker")
-	check(t, err)
+	must.NoError(t, err)
 	node := "node " + folder + "/worker.js"
 	for name, command := range map[string][]string{
 		"alone":                   strings.Fields(node),

@@ -16,6 +16,7 @@ import (
 	"waypoint/client"
 	"waypoint/test/faults/disk"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // diskNode is one node whose data directory is on a disk with injected faults.
@@ -31,16 +32,12 @@ type diskNode struct {
 func startOnDisk(t *testing.T, logStore string) *diskNode {
 	t.Helper()
 	bin, err := filepath.Abs("../../bin")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	s := &diskNode{t: t, size: 2 << 10, c: harness.New(bin, t.TempDir())}
 	s.c.AnyPort = true
 	s.c.NodeArgs = func(int) []string { return []string{"-log-store=" + logStore} }
 	front := filepath.Join(s.c.Dir, "n1")
-	if err := os.Mkdir(front, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Mkdir(front, 0o700))
 	if s.disk, err = disk.Mount(front, t.TempDir()); err != nil {
 		t.Fatal(err)
 	}
@@ -60,9 +57,7 @@ func startOnDisk(t *testing.T, logStore string) *diskNode {
 			t.Logf("the last lines of the node:\n%s", s.c.Nodes[0].LastLog(50))
 		}
 	})
-	if err := s.c.StartFirst(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.c.StartFirst(t.Context()))
 	if _, err := s.c.Run(t.Context(), "project", "apply", "disk"); err != nil {
 		t.Fatal(err)
 	}
@@ -93,9 +88,7 @@ func (s *diskNode) writeMany(n int) time.Duration {
 	best := time.Hour
 	for range n {
 		began := time.Now()
-		if err := s.write(30 * time.Second); err != nil {
-			s.t.Fatal(err)
-		}
+		must.NoError(s.t, s.write(30*time.Second))
 		best = min(best, time.Since(began))
 	}
 	return best
@@ -125,13 +118,9 @@ func (s *diskNode) awaitExit(says ...string) {
 // restart starts the node again and checks that every acknowledged write is there.
 func (s *diskNode) restart() {
 	s.t.Helper()
-	if err := s.c.Nodes[0].Start(s.t.Context()); err != nil {
-		s.t.Fatal(err)
-	}
+	must.NoError(s.t, s.c.Nodes[0].Start(s.t.Context()))
 	out, err := s.c.Run(s.t.Context(), "config", "get", "-project=disk", "-json")
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must.NoError(s.t, err)
 	for _, name := range s.acked {
 		if !strings.Contains(out, `"`+name+`"`) {
 			s.t.Errorf("the acknowledged write of %s is lost", name)

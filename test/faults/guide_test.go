@@ -12,6 +12,7 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 const day = 24 * time.Hour
@@ -40,9 +41,7 @@ func (w *testbed) jumpUntilHeld(ctx context.Context, off time.Duration) error {
 // months, clocks that jump ahead, and a clock in 1970.
 func TestClocksAsDocumented(t *testing.T) {
 	guide, err := harness.ReadGuide("clocks.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	w := &testbed{dir: t.TempDir()}
 	w.cluster = harness.New(binDir, w.dir)
 	w.cluster.NodeEnv = func(n int) []string { return []string{"WAYPOINT_TEST_CLOCK=" + w.clockFile(n)} }
@@ -53,9 +52,7 @@ func TestClocksAsDocumented(t *testing.T) {
 	})
 	check := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 	}
 	shows := func(text string) {
 		t.Helper()

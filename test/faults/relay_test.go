@@ -16,6 +16,7 @@ import (
 
 	"waypoint/test/faults/network"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // appCommand makes this binary a web app.
@@ -33,9 +34,7 @@ func serveApp() int {
 func TestURLsWorkThroughNodesThatAppsCannotReach(t *testing.T) {
 	t.Parallel()
 	w, err := newTestbed(1, 3, t.Logf)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		if err := errors.Join(w.close(), os.RemoveAll(w.dir)); err != nil {
 			t.Error(err)
@@ -43,25 +42,17 @@ func TestURLsWorkThroughNodesThatAppsCannotReach(t *testing.T) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	if err := w.start(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, w.start(ctx))
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		if _, err := w.cluster.Run(context.Background(), "destroy", "-auto-approve"); err != nil {
 			t.Error(err)
 		}
 	})
-	if err := harness.DeployWeb(ctx, w.cluster, 1, self, appCommand); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, harness.DeployWeb(ctx, w.cluster, 1, self, appCommand))
 	through, err := w.notHome(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	between := network.Both([]*network.Host{w.host(harness.UserRole, 0)}, []*network.Host{w.nodeHost(through)})
 	before := w.network.Counts(between...).Dropped
 	defer w.network.Disturb(network.Effect{Cut: true}, between...)()

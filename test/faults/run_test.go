@@ -16,6 +16,7 @@ import (
 
 	"waypoint/test/faults/load"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // options describe a run. The same options repeat it, as far as real processes
@@ -114,9 +115,7 @@ type scenario struct {
 func (s *scenario) run(t *testing.T) {
 	t.Helper()
 	w, err := newTestbed(s.seed, s.nodes, t.Logf)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	failed := s.runIn(t.Context(), w)
 	if err := w.close(); err != nil {
 		failed = errors.Join(failed, fmt.Errorf("stop the cluster: %w", err))

@@ -26,6 +26,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/protocol"
+	"waypoint/test/must"
 	"waypoint/version"
 )
 
@@ -35,9 +36,7 @@ func (n *nodes) plain(t *testing.T, addr string) *grpc.ClientConn {
 	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithNoProxy(), grpc.WithDisableRetry(),
 		grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{InsecureSkipVerify: true})),
 		grpc.WithDefaultCallOptions(grpc.MaxCallSendMsgSize(64<<20)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	return conn
 }
@@ -252,9 +251,7 @@ func replayed(t *testing.T, n *nodes) {
 		}
 	}
 	reply, err := token.CreateJoin(t.Context(), clusterpb.NewClusterClient(n.api.Conn()), &clusterpb.CreateJoinTokenRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	join := joinRequest(t, reply.GetText())
 	for i := range 2 * nodeCount {
 		if _, err := clusterpb.NewClusterClient(n.plain(t, n.Addrs[i%nodeCount])).Join(anonymous(t), join); err != nil {
@@ -279,17 +276,11 @@ func anonymous(t *testing.T) context.Context {
 func joinRequest(t *testing.T, text string) *clusterpb.JoinRequest {
 	t.Helper()
 	parsed, err := membership.ParseJoinToken(text)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	key, err := pki.NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	csr, err := pki.Request(key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return &clusterpb.JoinRequest{TokenId: parsed.TokenID, Secret: parsed.Secret, Csr: csr,
 		Node: &clusterpb.Node{Id: ids.New(), Name: "ghost", Build: version.Build()}}
 }

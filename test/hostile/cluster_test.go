@@ -12,6 +12,7 @@ import (
 
 	"waypoint/client"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // What regular clients may rely on, whatever hostile clients do.
@@ -50,16 +51,10 @@ func startNodes(t *testing.T) *nodes {
 	cmd.Env = append(os.Environ(), nodesDir+"="+t.TempDir())
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
+	must.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		in.Close()
 		late := time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() })
@@ -79,9 +74,7 @@ func startNodes(t *testing.T) *nodes {
 func (n *nodes) dial(addrs ...string) *client.Client {
 	n.t.Helper()
 	c, err := client.New(client.Config{Addrs: addrs, CA: n.CA, Token: n.Token})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	must.NoError(n.t, err)
 	n.t.Cleanup(func() { _ = c.Close() })
 	return c
 }

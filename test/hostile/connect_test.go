@@ -21,6 +21,7 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/versionpb"
+	"waypoint/test/must"
 )
 
 // idleConnections is how many connections that send nothing are open at a time.
@@ -138,9 +139,7 @@ func otherProtocols(t *testing.T, n *nodes) {
 		"gRPC with another CA":     secure(&tls.Config{NextProtos: []string{"h2"}, Certificates: forged}, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"),
 	} {
 		conn, err := net.Dial("tcp", n.Addrs[target])
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		conn.SetDeadline(time.Now().Add(patience))
 		speak(conn)
 		_, err = io.Copy(io.Discard, conn)
@@ -155,9 +154,7 @@ func otherProtocols(t *testing.T, n *nodes) {
 func forgedIdentity(t *testing.T, clusterID string) []tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Waypoint cluster " + clusterID},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
@@ -165,9 +162,7 @@ func forgedIdentity(t *testing.T, clusterID string) []tls.Certificate {
 		URIs: []*url.URL{{Scheme: "waypoint", Host: clusterID, Path: "/node/01JZ0000000000000000000000"}},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}
 }
 
@@ -176,9 +171,7 @@ func gossipGarbage(t *testing.T, n *nodes) {
 	noise := randv2.NewChaCha8([32]byte{})
 	addr := n.members(t)[target].GetNode().GetGossipAddr()
 	packets, err := net.Dial("udp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for range 5000 {
 		packet := make([]byte, noise.Uint64()%1400)
 		_, _ = noise.Read(packet)    // never fails

@@ -26,6 +26,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/protocol"
+	"waypoint/test/must"
 )
 
 const (
@@ -46,9 +47,7 @@ func (n *nodes) holders(t *testing.T, victim *app) []holder {
 	create := func(request *authpb.CreateTokenRequest) string {
 		request.Subject = "hostile"
 		reply, err := token.Create(t.Context(), authpb.NewAuthClient(n.api.Conn()), request)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return reply.GetText()
 	}
 	var list []holder
@@ -63,14 +62,10 @@ func (n *nodes) holders(t *testing.T, victim *app) []holder {
 func (n *nodes) job(t *testing.T, runner string, a *app) string {
 	t.Helper()
 	session, err := runnerpb.NewRunnerServiceClient(n.plain(t, n.Addrs[0])).Session(with(t.Context(), runner))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	id := ids.New()
 	hello := &runnerpb.Hello{Runner: &runnerpb.Runner{Id: id, Name: "hostile", Slots: 1, Generation: 1}}
-	if err := session.Send(&runnerpb.Up{Kind: &runnerpb.Up_Hello{Hello: hello}}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, session.Send(&runnerpb.Up{Kind: &runnerpb.Up_Hello{Hello: hello}}))
 	if _, err := jobpb.NewJobServiceClient(n.api.Conn()).Submit(t.Context(), &jobpb.SubmitRequest{Spec: &jobpb.Spec{
 		Operation: jobpb.Operation_OPERATION_NOOP, Project: a.ref.GetProject(), App: a.ref.GetApp(), Workspace: a.ref.GetWorkspace(),
 		Target: &jobpb.Target{RunnerId: id},
@@ -79,9 +74,7 @@ func (n *nodes) job(t *testing.T, runner string, a *app) string {
 	}
 	for {
 		down, err := session.Recv()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if assign := down.GetAssign(); assign != nil {
 			return assign.GetToken()
 		}

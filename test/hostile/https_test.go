@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 // healthClients misuse the HTTPS port: connections that send nothing, oversized
@@ -26,9 +28,7 @@ func healthClients(t *testing.T, n *nodes) {
 	}
 	for range 10 {
 		r := dialProtocol(t, addr, "http/1.1")
-		if err := r.Conn.(*tls.Conn).NetConn().(*net.TCPConn).SetReadBuffer(4 << 10); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, r.Conn.(*tls.Conn).NetConn().(*net.TCPConn).SetReadBuffer(4<<10))
 		r.send([]byte(strings.Repeat("GET /metrics HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer "+n.Token+"\r\n\r\n", 100)))
 	}
 	n.scrape(t, addr)
@@ -41,9 +41,7 @@ func (n *nodes) scrape(t *testing.T, addr string) {
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true,
 	}}
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+addr+"/metrics", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	request.Header.Set("Authorization", "Bearer "+n.Token)
 	reply, err := client.Do(request)
 	if err != nil {

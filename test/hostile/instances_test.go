@@ -16,6 +16,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 	"waypoint/test/sessiontest"
 )
 
@@ -30,9 +31,7 @@ func (n *nodes) deployIn(project string) *app {
 	n.t.Helper()
 	ref := &apppb.Ref{Project: project, App: "web", Workspace: "default"}
 	made, err := harness.RecordDeployment(n.t.Context(), n.api.Conn(), ref)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	must.NoError(n.t, err)
 	return &app{ref: ref, token: made.GetEntrypointToken()}
 }
 
@@ -40,9 +39,7 @@ func (n *nodes) deployIn(project string) *app {
 func (a *app) logLines(t *testing.T, n *nodes) {
 	t.Helper()
 	entrypoint, err := client.New(client.Config{Addrs: n.Addrs[:1], CA: n.CA, Token: a.token})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { _ = entrypoint.Close() })
 	instance := sessiontest.Attach(t, entrypoint.Conn(), &entrypointpb.Hello{})
 	instance.Welcome()
@@ -60,18 +57,14 @@ func (a *app) logLines(t *testing.T, n *nodes) {
 func (a *app) countLines(t *testing.T, n *nodes) int {
 	t.Helper()
 	stream, err := logspb.NewLogsClient(n.api.Conn()).Stream(t.Context(), &logspb.StreamRequest{App: a.ref, Tail: 2 * keptLines})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	lines := 0
 	for {
 		reply, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			return lines
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		for _, batch := range reply.GetBatches() {
 			lines += len(batch.GetLines())
 		}

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/entrypointpb"
 	"waypoint/api/logspb"
 	"waypoint/client"
+	"waypoint/test/must"
 	"waypoint/test/sessiontest"
 )
 
@@ -39,9 +40,7 @@ func writeLogs(instance *sessiontest.Entrypoint, bytes int) {
 // their streams, some their connections.
 func (a *app) slowReaders(t *testing.T, n *nodes) {
 	entrypoint, err := client.New(client.Config{Addrs: n.Addrs[:1], CA: n.CA, Token: a.token})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer entrypoint.Close()
 	instance := sessiontest.Attach(t, entrypoint.Conn(), &entrypointpb.Hello{})
 	instance.Welcome()
@@ -81,9 +80,7 @@ func (n *nodes) beginEndless() *endless {
 	e := &endless{begun: time.Now(), conns: map[string]*raw{}}
 	for _, addr := range n.Addrs {
 		conn, err := net.Dial("tcp", addr)
-		if err != nil {
-			n.t.Fatal(err)
-		}
+		must.NoError(n.t, err)
 		n.t.Cleanup(func() { conn.Close() })
 		hello := &raw{conn, n.t}
 		e.conns["TLS a byte a second, "+addr] = hello

@@ -27,14 +27,13 @@ import (
 	_ "waypoint/api/versionpb"
 	"waypoint/rpc/limit"
 	"waypoint/rpc/policy"
+	"waypoint/test/must"
 )
 
 // What others than nodes send is checked, see rpc/limit.
 func TestEveryFieldOfARequestHasALimit(t *testing.T) {
 	table, err := policy.Load()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	linked := map[string]bool{}
 	protoregistry.GlobalFiles.RangeFiles(func(file protoreflect.FileDescriptor) bool {
 		linked[path.Dir(file.Path())] = true

@@ -7,6 +7,8 @@ import (
 	"go/types"
 	"strings"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 // methodCount is how many methods a type has.
@@ -87,8 +89,6 @@ func TestPromotedMethodsCount(t *testing.T) {
 func parse(t *testing.T, files *token.FileSet, code string) source {
 	t.Helper()
 	tree, err := parser.ParseFile(files, "p.go", code, parser.SkipObjectResolution)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return source{pkg: goPackage{ImportPath: module + "/p", Name: "p"}, name: "p/p.go", files: files, tree: tree}
 }

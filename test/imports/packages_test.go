@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 // module is the path that this module's packages begin with.
@@ -48,9 +50,7 @@ func watch(t *testing.T) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 }
 
 // goList runs "go list" with the given flags and patterns. Packages that do not
@@ -72,9 +72,7 @@ func goList(t *testing.T, args ...string) []goPackage {
 		if errors.Is(err, io.EOF) {
 			return packages
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		packages = append(packages, p)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 // The limits for files and functions, in lines, and for types, in fields and methods.
@@ -56,9 +58,7 @@ func sources(t *testing.T) []source {
 				mode = parser.ParseComments | parser.PackageClauseOnly
 			}
 			tree, err := parser.ParseFile(files, filepath.Join(p.Dir, name), nil, mode)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			all = append(all, source{
 				pkg: p, name: short(p.ImportPath) + "/" + name, files: files, tree: tree,
 				test: i >= code, generated: generated,

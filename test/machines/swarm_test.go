@@ -13,6 +13,7 @@ import (
 
 	"waypoint/test/harness"
 	"waypoint/test/machines"
+	"waypoint/test/must"
 )
 
 // host is the host name of the example's URL.
@@ -43,9 +44,7 @@ func TestAnyMachineDies(t *testing.T) {
 	t.Cleanup(cancel)
 	s := start(t, ctx)
 	s.Cluster.WorkDir = filepath.Join(s.Cluster.Dir, "docker")
-	if err := os.CopyFS(s.Cluster.WorkDir, os.DirFS("../../examples/docker")); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.CopyFS(s.Cluster.WorkDir, os.DirFS("../../examples/docker")))
 	run(t, ctx, s, "up")
 	within(t, ctx, 30*time.Second, func() error { return containers(ctx, s, 1, 1, 1) })
 	serves(t, ctx, s, "Hello from")
@@ -57,13 +56,9 @@ func TestAnyMachineDies(t *testing.T) {
 	run(t, ctx, s, "up", "-remote")
 	serves(t, ctx, s, "Welcome from")
 
-	if err := s.Boot(ctx, builder); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Boot(ctx, builder))
 	leader, err := s.Cluster.Leader(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	kill(t, ctx, s, leader)
 	change(t, s, "Welcome", "Goodbye")
 	run(t, ctx, s, "up")
@@ -90,16 +85,10 @@ func replaceAndRemove(t *testing.T, ctx context.Context, s *machines.Swarm, lost
 			return err
 		}
 	}
-	if err := s.Replace(lost); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.BootEngine(ctx, lost); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Replace(lost))
+	must.NoError(t, s.BootEngine(ctx, lost))
 	within(t, ctx, time.Minute, engines("Down", "Ready"))
-	if err := s.Kill(lost); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Kill(lost))
 	within(t, ctx, time.Minute, engines("Down", "Down"))
 	run(t, ctx, s, "runner", "remove", lost.Name)
 	if err := engines()(); err != nil {
@@ -133,9 +122,7 @@ func volumeStays(t *testing.T, ctx context.Context, s *machines.Swarm) {
 func hasVolume(t *testing.T, ctx context.Context, m *machines.Machine) bool {
 	t.Helper()
 	list, err := m.Docker(ctx, "volume", "ls", "--quiet")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return strings.Contains(list, "docker_uploads")
 }
 
@@ -143,9 +130,7 @@ func hasVolume(t *testing.T, ctx context.Context, m *machines.Machine) bool {
 func start(t *testing.T, ctx context.Context) *machines.Swarm {
 	t.Helper()
 	s, err := machines.NewSwarm(ctx, harness.New(binDir, t.TempDir()), 3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(s.Logs(60))
@@ -156,13 +141,9 @@ func start(t *testing.T, ctx context.Context) *machines.Swarm {
 			t.Error(err)
 		}
 	})
-	if err := s.Cluster.Start(ctx, len(s.Machines)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.Cluster.Start(ctx, len(s.Machines)))
 	for _, m := range s.Machines {
-		if err := s.StartRunner(ctx, m); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, s.StartRunner(ctx, m))
 	}
 	within(t, ctx, time.Minute, func() error { return s.Managers(ctx, len(s.Machines)) })
 	return s
@@ -179,15 +160,9 @@ func kill(t *testing.T, ctx context.Context, s *machines.Swarm, lost *harness.No
 	}
 	visitors := harness.Visit(ctx, host, others)
 	defer visitors.Stop()
-	if err := visitors.Await(ctx, 50, time.Minute); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Kill(lost); err != nil {
-		t.Fatal(err)
-	}
-	if err := visitors.Await(ctx, 200, time.Minute); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, visitors.Await(ctx, 50, time.Minute))
+	must.NoError(t, s.Kill(lost))
+	must.NoError(t, visitors.Await(ctx, 200, time.Minute))
 	count, failed, longest, err := visitors.Result()
 	t.Logf("%s was switched off: %d requests succeeded, %d failed, the longest pause was %s", lost.Name, count, failed, longest)
 	if failed > 0 {
@@ -240,9 +215,7 @@ func change(t *testing.T, s *machines.Swarm, from, to string) {
 	if err == nil {
 		err = os.WriteFile(path, bytes.ReplaceAll(text, []byte(from), []byte(to)), 0o600)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 }
 
 // nothingLeft returns an error if a machine that runs still has something that was made for the app.
@@ -273,7 +246,5 @@ func run(t *testing.T, ctx context.Context, s *machines.Swarm, args ...string) {
 
 func within(t *testing.T, ctx context.Context, limit time.Duration, check func() error) {
 	t.Helper()
-	if err := harness.Until(ctx, limit, check); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, harness.Until(ctx, limit, check))
 }

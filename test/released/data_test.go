@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // TestStoredDataOpens starts this build with the data of each release, which runs all migrations, and again with
@@ -25,9 +26,7 @@ func TestStoredDataOpens(t *testing.T) {
 			startStored(t, ctx, c, archive)
 			queries := read(t, filepath.Dir(archive), "queries")
 			compareOutput(t, ctx, c, queries)
-			if err := errors.Join(c.Nodes[0].Terminate(ctx), c.Nodes[0].Start(ctx)); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, errors.Join(c.Nodes[0].Terminate(ctx), c.Nodes[0].Start(ctx)))
 			compareOutput(t, ctx, c, queries)
 			for _, user := range []string{"vera", "alice"} {
 				token, _ := decode(t, read(t, c.Dir, user+".json")).(map[string]any)["text"].(string)
@@ -52,9 +51,7 @@ func startStored(t *testing.T, ctx context.Context, c *harness.Cluster, archive 
 	}
 	authority, _ := pem.Decode([]byte(read(t, c.Dir, "n1", "ca.crt")))
 	pin := fmt.Sprintf("sha256:%x", sha256.Sum256(authority.Bytes))
-	if err := harness.StartStored(ctx, c, pin, read(t, c.Dir, "admin.token")); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, harness.StartStored(ctx, c, pin, read(t, c.Dir, "admin.token")))
 }
 
 // compareOutput runs each query, a line "name: command", and compares with the archive's expected/name.json.

@@ -13,6 +13,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 // notProduct matches the paths of what is generated, hidden, or neither printed nor stored.
@@ -38,9 +40,7 @@ func TestReleasedJSONFieldsAreKept(t *testing.T) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	Hold(t, root, "json.txt", today)
 }
 

@@ -15,6 +15,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // Some metrics exist only with another node, and after a snapshot, an archive or a request that failed.
@@ -24,13 +25,9 @@ func TestReleasedMetricsAreKept(t *testing.T) {
 	c.NodeArgs = func(int) []string {
 		return []string{"-snapshot-after=1", "-snapshot-every=1s", "-archive-dir=archives"}
 	}
-	if err := c.Start(ctx, 3); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.Start(ctx, 3))
 	conn, err := c.Dial(0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer conn.Close()
 	app := &apppb.Ref{Project: "shop", App: "web", Workspace: "default"}
 	if _, err := harness.RecordService(ctx, conn.Conn(), app, &deploymentpb.Service{Private: true}); err != nil {
@@ -61,16 +58,12 @@ var labelValue = regexp.MustCompile(`="[^"]*"`)
 func scrape(t *testing.T, ctx context.Context, n *harness.Node, token string) []string {
 	t.Helper()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+n.HTTP+"/metrics", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	request.Header.Set("Authorization", "Bearer "+token)
 	// The connection does not leave this machine.
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}
 	response, err := client.Do(request)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
 	if err != nil || response.StatusCode != http.StatusOK {

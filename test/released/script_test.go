@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"waypoint/test/must"
 )
 
 // TestScriptsStillWork runs each script in the folder of a new cluster, which has the data directories
@@ -17,13 +19,9 @@ func TestScriptsStillWork(t *testing.T) {
 		t.Run(strings.TrimPrefix(script, "testdata/"), func(t *testing.T) {
 			t.Parallel()
 			script, err := filepath.Abs(script)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			ctx, c := newCluster(t)
-			if err := c.Start(ctx, 3); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, c.Start(ctx, 3))
 			user := c.Command(ctx)
 			cmd := exec.CommandContext(ctx, "bash", "-eux", script, filepath.Dir(script), c.Nodes[0].Addr, c.CA, c.Token)
 			cmd.Dir, cmd.Env, cmd.WaitDelay = user.Dir, user.Env, user.WaitDelay

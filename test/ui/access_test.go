@@ -9,20 +9,18 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+
+	"waypoint/test/must"
 )
 
 // visitor is a program that sends what browsers do not.
 func visitor(t *testing.T, token string) *http.Client {
 	t.Helper()
 	jar, err := cookiejar.New(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	c := &http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	answer, err := c.PostForm(address("/login"), url.Values{"token": {token}, "next": {"//elsewhere.example/"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	answer.Body.Close()
 	if answer.StatusCode != http.StatusOK || answer.Request.URL.Path != "/" {
 		t.Fatalf("the login leads to %s: %s", answer.Request.URL, answer.Status)
@@ -36,9 +34,7 @@ func address(path string) string { return "https://" + name + ":9702" + path }
 func newToken(t *testing.T, flags ...string) (text, id string) {
 	t.Helper()
 	out, err := site.Run(t.Context(), append([]string{"token", "create"}, flags...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	text = lastLine(out)
 	return text, strings.Split(text, "_")[1]
 }
@@ -60,9 +56,7 @@ func TestForgedRequestsAreRefused(t *testing.T) {
 	}
 	for _, tt := range tests {
 		request, err := http.NewRequestWithContext(t.Context(), tt.method, address(tt.path), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		for name, value := range tt.header {
 			request.Header.Set(name, value)
 		}
@@ -99,9 +93,7 @@ func TestViewerChangesNothing(t *testing.T) {
 	user := visitor(t, token)
 	refused := func(path string, answer *http.Response, err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		answer.Body.Close()
 		if answer.StatusCode != http.StatusForbidden {
 			t.Errorf("%s: %s", path, answer.Status)
@@ -136,14 +128,10 @@ func TestRevokedTokenEndsItsPages(t *testing.T) {
 func TestLogoutEndsCopiesOfTheCookie(t *testing.T) {
 	user := visitor(t, site.Token)
 	home, err := url.Parse(address("/"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	copied := user.Jar.Cookies(home)
 	answer, err := user.Post(address("/logout"), "", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	answer.Body.Close()
 	user.Jar.SetCookies(home, copied)
 	if answer, err = user.Get(address("/jobs")); err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // patience bounds each wait for a page.
@@ -42,18 +43,12 @@ func open(t *testing.T) *browser {
 	// A page with cookies of its own needs a new window, which chromedp does not ask for.
 	chromium := cdp.WithExecutor(site.chromium, chromedp.FromContext(site.chromium).Browser)
 	cookies, err := target.CreateBrowserContext().WithDisposeOnDetach(true).Do(chromium)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	tab, err := target.CreateTarget("about:blank").WithBrowserContextID(cookies).WithNewWindow(true).Do(chromium)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ctx, cancel := chromedp.NewContext(site.chromium, chromedp.WithTargetID(tab))
 	t.Cleanup(cancel)
-	if err := chromedp.Run(ctx); err != nil { // the page ends with the context of its first call
-		t.Fatal(err)
-	}
+	must.NoError(t, chromedp.Run(ctx)) // the page ends with the context of its first call
 	b := &browser{t: t, ctx: ctx, base: address("")}
 	chromedp.ListenTarget(ctx, b.event)
 	return b
@@ -140,12 +135,8 @@ func (b *browser) picture(name string) {
 	var image []byte
 	b.do("take a picture", chromedp.FullScreenshot(&image, 100))
 	dir := "../../bin/screenshots"
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		b.t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, name+".png"), image, 0o644); err != nil {
-		b.t.Fatal(err)
-	}
+	must.NoError(b.t, os.MkdirAll(dir, 0o755))
+	must.NoError(b.t, os.WriteFile(filepath.Join(dir, name+".png"), image, 0o644))
 }
 
 func lastLine(text string) string {

@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // hand is how a person uses a page.
@@ -112,9 +113,7 @@ func TestReleaseAnotherVersion(t *testing.T) {
 func serving(t *testing.T) uint64 {
 	t.Helper()
 	var status deploymentpb.StatusResponse
-	if err := site.Query(t.Context(), &status, "status"); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, site.Query(t.Context(), &status, "status"))
 	return status.GetApps()[0].GetReleased().GetSequence()
 }
 
@@ -172,9 +171,7 @@ func TestFindTheLogOfATime(t *testing.T) {
 
 func TestCheckAnUpgrade(t *testing.T) {
 	version, err := site.Run(t.Context(), "version", "-client", "-json")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	byHand(t, "/cluster", func(_ *testing.T, b *browser, h hand, _ string) {
 		h.press(b, "Check an upgrade")
 		b.shows("Version of the release")
@@ -188,9 +185,7 @@ func TestCheckAnUpgrade(t *testing.T) {
 func instances(t *testing.T) []*deploymentpb.Instance {
 	t.Helper()
 	var list deploymentpb.ListInstancesResponse
-	if err := site.Query(t.Context(), &list, "instance", "list", "-app=web"); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, site.Query(t.Context(), &list, "instance", "list", "-app=web"))
 	return list.GetInstances()
 }
 

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
+
+	"waypoint/test/must"
 )
 
 // missing lists where the numbers of an instance's lines do not rise by one. Of instances that have
@@ -67,7 +69,5 @@ func TestPagesOutliveServers(t *testing.T) {
 	form.shows("COLOR")
 	shell.do("end the shell", chromedp.KeyEvent("exit 3\r"))
 	shell.shows("exited with code 3")
-	if err := killed.Restart(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, killed.Restart(ctx))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/miekg/dns"
 
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 const (
@@ -61,9 +62,7 @@ func hostOf(node int) harness.Address { return harness.Address(fmt.Sprintf("127.
 func silence(t *testing.T, node *harness.Node) {
 	t.Helper()
 	addr, port, err := net.SplitHostPort(node.HTTP)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	change := func(action string) {
 		t.Helper()
 		for _, rule := range [][]string{{"--destination", addr, "--protocol", "tcp", "--dport", port}, {"--source", addr, "--protocol", "tcp", "--sport", port}} {

@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"waypoint/api/jobpb"
+	"waypoint/test/must"
 )
 
 // axe finds what keeps people with disabilities out.
@@ -81,8 +82,6 @@ func inspect(b *browser, name string) {
 func lastJob(t *testing.T) string {
 	t.Helper()
 	var list jobpb.ListResponse
-	if err := site.Query(t.Context(), &list, "job", "list"); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, site.Query(t.Context(), &list, "job", "list"))
 	return list.GetJobs()[0].GetId()
 }

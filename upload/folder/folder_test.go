@@ -15,6 +15,7 @@ import (
 
 	"waypoint/api/uploadpb"
 	"waypoint/errs"
+	"waypoint/test/must"
 	"waypoint/upload"
 	"waypoint/upload/folder"
 )
@@ -25,9 +26,7 @@ func fill(t *testing.T, files map[string]string) (dir string) {
 	dir = t.TempDir()
 	for name, content := range files {
 		path := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		var err error
 		if target, isLink := strings.CutPrefix(content, "->"); isLink {
 			err = os.Symlink(target, path)
@@ -36,9 +35,7 @@ func fill(t *testing.T, files map[string]string) (dir string) {
 		} else {
 			err = os.WriteFile(path, []byte(content), 0o600)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 	}
 	return dir
 }
@@ -46,9 +43,7 @@ func fill(t *testing.T, files map[string]string) (dir string) {
 func read(t *testing.T, dir string) *folder.Folder {
 	t.Helper()
 	f, err := folder.Read(t.Context(), dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { f.Close() })
 	return f
 }
@@ -109,17 +104,11 @@ func TestRulesOfTheRepositoryCount(t *testing.T) {
 
 func TestFolderArrivesAsItWas(t *testing.T) {
 	dir := fill(t, map[string]string{"a": "text", "d/e/run": "#!/bin/sh", "empty/": "", "d/up": "->../a", "gone": "->d/missing", "d/here": "->."})
-	if err := os.Chmod(filepath.Join(dir, "d/e/run"), 0o711); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Chmod(filepath.Join(dir, "d/e/run"), 0o711))
 	old := time.Date(2020, 1, 2, 3, 4, 5, 678, time.UTC)
-	if err := os.Chtimes(filepath.Join(dir, "a"), old, old); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Chtimes(filepath.Join(dir, "a"), old, old))
 	sent, to := read(t, dir), t.TempDir()
-	if err := folder.Write(to, sent.Files, contents(t, sent)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, folder.Write(to, sent.Files, contents(t, sent)))
 	arrived := read(t, to)
 	if upload.ID(arrived.Files) != upload.ID(sent.Files) {
 		t.Errorf("sent %v\narrived %v", sent.Files, arrived.Files)
@@ -138,9 +127,7 @@ func contents(t *testing.T, f *folder.Folder) io.Reader {
 			continue
 		}
 		content, err := f.Open(i)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if _, err := all.ReadFrom(content); err != nil {
 			t.Fatal(err)
 		}
@@ -171,18 +158,14 @@ func TestWhatCannotBeSentIsNamed(t *testing.T) {
 	}
 	t.Run("pipe", func(t *testing.T) {
 		dir := t.TempDir()
-		if err := syscall.Mkfifo(filepath.Join(dir, "pipe"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, syscall.Mkfifo(filepath.Join(dir, "pipe"), 0o600))
 		if _, err := folder.Read(t.Context(), dir); !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "pipe") {
 			t.Errorf("%v", err)
 		}
 	})
 	t.Run("too large", func(t *testing.T) {
 		dir := fill(t, map[string]string{"a": "x", "data/big": ""})
-		if err := os.Truncate(filepath.Join(dir, "data/big"), upload.MaxBytes); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.Truncate(filepath.Join(dir, "data/big"), upload.MaxBytes))
 		if _, err := folder.Read(t.Context(), dir); !errs.Is(err, errs.Exhausted) || !strings.Contains(err.Error(), `"data"`) {
 			t.Errorf("%v", err)
 		}
@@ -209,9 +192,7 @@ func TestNothingIsWrittenOutside(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			parent := t.TempDir()
 			dir := filepath.Join(parent, "in")
-			if err := os.Mkdir(dir, 0o700); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, os.Mkdir(dir, 0o700))
 			if err := folder.Write(dir, files, strings.NewReader("")); err == nil {
 				t.Error("it is accepted")
 			}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/test/must"
 	"waypoint/upload/folder"
 )
 
@@ -53,9 +54,7 @@ func TestWhatGitLeavesOutStays(t *testing.T) {
 			dir := fill(t, tree)
 			git(t, dir, "init", "-q")
 			for name, content := range c.files {
-				if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
 			}
 			for _, project := range []string{dir, filepath.Join(dir, "d")} {
 				want := strings.Fields(git(t, project, "ls-files", "--others", "--exclude-standard"))
@@ -94,9 +93,7 @@ func TestOtherRepositoriesInTheFolder(t *testing.T) {
 		if !filepath.IsAbs(file) {
 			file = filepath.Join(dir, file)
 		}
-		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(file, []byte(content), 0o600))
 	}
 	if got, want := names(read(t, dir)), ".gitignore .gitmodules lib/a lib/private"; got != want {
 		t.Errorf("sends %s, want %s", got, want)

@@ -13,6 +13,7 @@ import (
 
 	"waypoint/api/uploadpb"
 	"waypoint/errs"
+	"waypoint/test/must"
 	"waypoint/upload"
 	"waypoint/upload/store"
 )
@@ -24,9 +25,7 @@ func open(t *testing.T, dir string, change func(*store.Config)) *store.Store {
 		change(&cfg)
 	}
 	s, err := store.Open(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return s
 }
 
@@ -56,28 +55,20 @@ func put(s *store.Store, contents ...string) (id, sent string, err error) {
 func mustPut(t *testing.T, s *store.Store, contents ...string) (id, sent string) {
 	t.Helper()
 	id, sent, err := put(s, contents...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return id, sent
 }
 
 func contents(t *testing.T, s *store.Store, id string) string {
 	t.Helper()
 	archive, err := s.Open(id)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer archive.Close()
 	var each bytes.Buffer
 	for i := range archive.Files {
 		content, err := archive.Open(i)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := upload.Copy(&each, content, archive.Files[i]); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
+		must.NoError(t, upload.Copy(&each, content, archive.Files[i]))
 	}
 	all, err := io.ReadAll(archive.Contents())
 	if err != nil || string(all) != each.String() {
@@ -116,9 +107,7 @@ func TestFailedTransferLeavesNothing(t *testing.T) {
 	s := open(t, dir, func(c *store.Config) { c.MaxBytes = 10 })
 	for sent, kind := range map[string]errs.Kind{"12345": errs.Unavailable, "12345x": errs.Conflict} {
 		draft, err := s.Receive(manifest("123456"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if _, err := draft.Complete(strings.NewReader(sent)); !errs.Is(err, kind) {
 			t.Errorf("%s: %v", sent, err)
 		}
@@ -127,9 +116,7 @@ func TestFailedTransferLeavesNothing(t *testing.T) {
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
 		t.Errorf("left: %v, %v", entries, err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "tmp-1"), make([]byte, 10), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "tmp-1"), make([]byte, 10), 0o600))
 	mustPut(t, open(t, dir, nil), "x")
 	if _, err := os.Stat(filepath.Join(dir, "tmp-1")); !os.IsNotExist(err) {
 		t.Errorf("what a stopped node was receiving is left: %v", err)
@@ -142,14 +129,10 @@ func TestDamagedFolderIsReplaced(t *testing.T) {
 	id, _ := mustPut(t, s, "content")
 	path := filepath.Join(dir, id)
 	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	damage := func(text []byte) {
 		t.Helper()
-		if err := os.WriteFile(path, text, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(path, text, 0o600))
 	}
 	damage(append(text[:len(text)-1:len(text)-1], 'x'))
 	if _, _, err := put(s, "content", "more"); !errs.Is(err, errs.Unavailable) {
@@ -174,9 +157,7 @@ func TestRoomIsLimited(t *testing.T) {
 	age := func(id string, by time.Duration) {
 		t.Helper()
 		at := time.Now().Add(-by)
-		if err := os.Chtimes(filepath.Join(dir, id), at, at); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.Chtimes(filepath.Join(dir, id), at, at))
 	}
 	exists := func(id string) bool { _, err := os.Stat(filepath.Join(dir, id)); return err == nil }
 	large := func(char string) string { return strings.Repeat(char, 300) }
@@ -221,9 +202,7 @@ func TestLinksAndEmptyFoldersHaveNoContent(t *testing.T) {
 		&uploadpb.File{Path: "link", Kind: uploadpb.Kind_KIND_LINK, Target: "f"},
 		&uploadpb.File{Path: "folder", Kind: uploadpb.Kind_KIND_FOLDER})
 	draft, err := s.Receive(files)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer draft.Close()
 	if _, err := draft.Complete(strings.NewReader("one")); err != nil {
 		t.Error(err)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"waypoint/test/must"
 )
 
 // The operations of the tests' histories. Times are small numbers.
@@ -141,9 +143,7 @@ func TestVerdictShowsHistoryAndPicture(t *testing.T) {
 		t.Fatalf("saved %q: %v", files, err)
 	}
 	text, err := os.ReadFile(files[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	again, err := ReadLines[Op](bytes.NewReader(text))
 	if err != nil || !reflect.DeepEqual(again, history) {
 		t.Errorf("the saved history is %v (%v), want %v", again, err, history)

@@ -18,6 +18,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"waypoint/internal/wait"
+	"waypoint/test/must"
 )
 
 // envBolt is set for the process that works with bolt on the disk: the one that
@@ -40,9 +41,7 @@ func mount(t *testing.T) (d *Disk, front, back string) {
 	t.Helper()
 	front, back = t.TempDir(), t.TempDir()
 	d, err := Mount(front, back)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		if err := d.Unmount(); err != nil {
 			t.Error(err)
@@ -57,9 +56,7 @@ func create(t *testing.T, path, text string) *os.File {
 	if err == nil {
 		_, err = f.WriteString(text)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { _ = f.Close() })
 	return f
 }
@@ -81,9 +78,7 @@ func TestWhatIsWrittenLiesInTheFolder(t *testing.T) {
 			t.Errorf("%s holds %q, %v", folder, got, err)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(back, "one/two/b"), []byte("changed behind"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(filepath.Join(back, "one/two/b"), []byte("changed behind"), 0o600))
 	if got, err := os.ReadFile(filepath.Join(front, "one/two/b")); err != nil || string(got) != "changed behind" {
 		t.Errorf("after a change behind it: %q, %v", got, err)
 	}
@@ -174,9 +169,7 @@ func TestSyncFailsUntilItIsToldNotTo(t *testing.T) {
 	d, front, _ := mount(t)
 	f := create(t, filepath.Join(front, "a"), "text")
 	folder, err := os.Open(front)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer folder.Close()
 	d.FailSync(true)
 	for name, op := range map[string]func() error{
@@ -200,9 +193,7 @@ func TestAFullDiskTakesOnlyWhatNeedsNoSpace(t *testing.T) {
 	d, front, _ := mount(t)
 	f := create(t, filepath.Join(front, "a"), "text")
 	const size = 1 << 20
-	if err := f.Truncate(size); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, f.Truncate(size))
 	d.Full(true)
 	if _, err := f.WriteAt([]byte("TEXT"), 0); err != nil {
 		t.Errorf("write over what is there: %v", err)
@@ -245,15 +236,11 @@ func TestAPowerCutTakesWhatWasNotSynced(t *testing.T) {
 	for range 100 {
 		path := filepath.Join(front, "a")
 		f := create(t, path, strings.Repeat("s", size))
-		if err := f.Sync(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, f.Sync())
 		if _, err := f.WriteAt(bytes.Repeat([]byte("n"), size), size/2); err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(f.Close(), d.CutPower(random)); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, errors.Join(f.Close(), d.CutPower(random)))
 		got, err := os.ReadFile(filepath.Join(back, "a"))
 		if err != nil || len(got) != size*3/2 || !bytes.Equal(got[:size/2], bytes.Repeat([]byte("s"), size/2)) {
 			t.Fatalf("what was synced is %q, %v", got, err)
@@ -311,9 +298,7 @@ func TestUnmountEndsAlsoWhatIsInUse(t *testing.T) {
 // The guard acts when its input ends, which it does when this process is gone.
 func TestTheMountDoesNotOutliveItsProcess(t *testing.T) {
 	d, front, _ := mount(t)
-	if err := d.guard.end(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, d.guard.end())
 	wait.For(t, 10*time.Second, "the guard to unmount", func() bool { return !mounted(t, front) })
 }
 
@@ -330,8 +315,6 @@ func TestMountSaysWhatIsMissing(t *testing.T) {
 func mounted(t *testing.T, path string) bool {
 	t.Helper()
 	mounts, err := os.ReadFile("/proc/self/mounts")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return strings.Contains(string(mounts), " "+path+" ")
 }

@@ -12,6 +12,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/test/faults/check"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 // The tests whose names begin with TestCheckerFinds build a server with one known
@@ -31,8 +32,8 @@ func checkDetects(t *testing.T, tag string, nodes int, says string, situation fu
 		}
 		t.Run(name, func(t *testing.T) {
 			c := harness.ForTest(t, t.TempDir())
-			must(t, harness.BuildServer(c.Bin, broken))
-			must(t, c.Start(t.Context(), nodes))
+			must.NoError(t, harness.BuildServer(c.Bin, broken))
+			must.NoError(t, c.Start(t.Context(), nodes))
 			v := situation(t, c)
 			t.Logf("%s", v)
 			switch err := v.Err(); {
@@ -74,9 +75,7 @@ type bench struct {
 
 func newBench(t *testing.T, c *harness.Cluster) *bench {
 	t.Helper()
-	if err := makeProject(t.Context(), c, registerProject); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, makeProject(t.Context(), c, registerProject))
 	return &bench{t: t, cluster: c, history: newRecorder[check.Op]()}
 }
 
@@ -84,9 +83,7 @@ func newBench(t *testing.T, c *harness.Cluster) *bench {
 func (b *bench) client(node int) *client.Client {
 	b.t.Helper()
 	conn, err := b.cluster.Dial(node)
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	must.NoError(b.t, err)
 	b.t.Cleanup(func() { _ = conn.Close() })
 	return conn
 }

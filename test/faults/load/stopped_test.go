@@ -16,6 +16,7 @@ import (
 	"waypoint/client"
 	"waypoint/test/faults/check"
 	"waypoint/test/harness"
+	"waypoint/test/must"
 )
 
 func TestCheckerFindsReadsThatAreNotConfirmed(t *testing.T) {
@@ -48,9 +49,7 @@ func readsOfAStoppedLeader(t *testing.T, c *harness.Cluster) *check.Verdict {
 		harness.Pause(ctx, 200*time.Millisecond)
 		c.Nodes[old].Signal(syscall.SIGCONT)
 		reads.Wait()
-		if err := harness.Until(ctx, 30*time.Second, func() error { return c.Voters(ctx, len(c.Nodes)) }); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, harness.Until(ctx, 30*time.Second, func() error { return c.Voters(ctx, len(c.Nodes)) }))
 	}
 	return check.Registers(b.history.all(), checkLimit)
 }
@@ -58,9 +57,7 @@ func readsOfAStoppedLeader(t *testing.T, c *harness.Cluster) *check.Verdict {
 func leaderNumber(t *testing.T, ctx context.Context, c *harness.Cluster) int {
 	t.Helper()
 	leader, err := awaitLeader(ctx, c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for i, n := range c.Nodes {
 		if n == leader {
 			return i
@@ -96,36 +93,29 @@ func lateFinish(t *testing.T, c *harness.Cluster) *check.Verdict {
 	old := leaderNumber(t, ctx, c)
 	other := c.Nodes[(old+1)%len(c.Nodes)]
 	conn, err := c.Dial(old + 1)
-	must(t, err)
+	must.NoError(t, err)
 	defer conn.Close()
-	must(t, makeProject(ctx, c, jobProject, "work"))
+	must.NoError(t, makeProject(ctx, c, jobProject, "work"))
 	first := j.runner(ctx, "-addr="+c.Nodes[old].Addr)
 	j.awaitLog(ctx, first, "is connected", 1)
 	for n := range lateJobs {
-		must(t, j.submit(ctx, conn, workspace(n), lateScript))
+		must.NoError(t, j.submit(ctx, conn, workspace(n), lateScript))
 	}
 	j.began(ctx, conn, 1)
 
 	c.Nodes[old].Signal(syscall.SIGSTOP)
 	j.finishWork()
 	j.awaitLog(ctx, first, "job ended", lateJobs)
-	must(t, first.cmd.Process.Signal(syscall.SIGSTOP))
+	must.NoError(t, first.cmd.Process.Signal(syscall.SIGSTOP))
 	j.runner(ctx, "-addr="+other.Addr)
 	j.began(ctx, conn, 2)
 
 	c.Nodes[old].Signal(syscall.SIGCONT)
-	must(t, first.cmd.Process.Signal(syscall.SIGCONT))
+	must.NoError(t, first.cmd.Process.Signal(syscall.SIGCONT))
 	j.decided(ctx, conn, first)
 	j.finishWork()
-	must(t, harness.Until(ctx, 30*time.Second, func() error { return c.Voters(ctx, len(c.Nodes)) }))
+	must.NoError(t, harness.Until(ctx, 30*time.Second, func() error { return c.Voters(ctx, len(c.Nodes)) }))
 	return j.Check(ctx)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // lateWork is jobs whose work ends on a signal from the test.
@@ -138,7 +128,7 @@ type lateWork struct {
 func (j *lateWork) runner(ctx context.Context, flags ...string) *runnerProcess {
 	j.t.Helper()
 	r, err := j.startRunner(ctx, flags...)
-	must(j.t, err)
+	must.NoError(j.t, err)
 	j.t.Cleanup(func() {
 		if !r.stop() {
 			_ = r.cmd.Process.Signal(syscall.SIGCONT) // it may have ended already
@@ -159,7 +149,7 @@ func (r *runnerProcess) logged(text string) int {
 // awaitLog waits until a runner has logged a text that many times.
 func (j *lateWork) awaitLog(ctx context.Context, r *runnerProcess, text string, times int) {
 	j.t.Helper()
-	must(j.t, harness.Until(ctx, 30*time.Second, func() error {
+	must.NoError(j.t, harness.Until(ctx, 30*time.Second, func() error {
 		if got := r.logged(text); got < times {
 			return fmt.Errorf("the runner has logged %q %d times, want %d", text, got, times)
 		}
@@ -170,7 +160,7 @@ func (j *lateWork) awaitLog(ctx context.Context, r *runnerProcess, text string, 
 // began waits until so many processes have begun to work on each job.
 func (j *lateWork) began(ctx context.Context, conn *client.Client, times int) {
 	j.t.Helper()
-	must(j.t, harness.Until(ctx, time.Minute, func() error {
+	must.NoError(j.t, harness.Until(ctx, time.Minute, func() error {
 		j.look(ctx, conn)
 		for id, record := range j.jobs {
 			text, _ := os.ReadFile(filepath.Join(record.folder, "ran"))
@@ -185,7 +175,7 @@ func (j *lateWork) began(ctx context.Context, conn *client.Client, times int) {
 // decided waits until the late ends of all jobs are refused, or one is not.
 func (j *lateWork) decided(ctx context.Context, conn *client.Client, late *runnerProcess) {
 	j.t.Helper()
-	must(j.t, harness.Until(ctx, time.Minute, func() error {
+	must.NoError(j.t, harness.Until(ctx, time.Minute, func() error {
 		j.look(ctx, conn)
 		refused := late.logged("the cluster did not record the end of a job")
 		if refused < lateJobs && j.open() == lateJobs {
@@ -199,7 +189,7 @@ func (j *lateWork) decided(ctx context.Context, conn *client.Client, late *runne
 func (j *lateWork) finishWork() {
 	j.t.Helper()
 	for _, record := range j.jobs {
-		must(j.t, os.WriteFile(filepath.Join(record.folder, "go"), nil, 0o600))
+		must.NoError(j.t, os.WriteFile(filepath.Join(record.folder, "go"), nil, 0o600))
 	}
 }
 

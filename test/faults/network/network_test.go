@@ -17,27 +17,21 @@ import (
 
 	"waypoint/internal/wait"
 	"waypoint/test/faults/network"
+	"waypoint/test/must"
 )
 
 // limit is how long a test waits for anything.
 const limit = 20 * time.Second
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // hosts makes a network of n hosts for the time of the test.
 func hosts(t *testing.T, n int) (*network.Network, []*network.Host) {
 	t.Helper()
 	net, err := network.New(7)
-	check(t, err)
-	t.Cleanup(func() { check(t, net.Close()) })
+	must.NoError(t, err)
+	t.Cleanup(func() { must.NoError(t, net.Close()) })
 	for range n {
 		_, err := net.Add("host")
-		check(t, err)
+		must.NoError(t, err)
 	}
 	return net, net.Hosts()
 }
@@ -56,7 +50,7 @@ type receiver struct {
 func receive(t *testing.T, h *network.Host) *receiver {
 	t.Helper()
 	r := &receiver{host: h}
-	check(t, h.Do(func() (err error) {
+	must.NoError(t, h.Do(func() (err error) {
 		r.conn, err = net.ListenPacket("udp", net.JoinHostPort(h.Addr(), "7000"))
 		return err
 	}))
@@ -72,7 +66,7 @@ func receive(t *testing.T, h *network.Host) *receiver {
 		}
 	})
 	t.Cleanup(func() {
-		check(t, r.conn.Close())
+		must.NoError(t, r.conn.Close())
 		r.done.Wait()
 	})
 	return r
@@ -93,14 +87,14 @@ func (r *receiver) send(t *testing.T, n *network.Network, from *network.Host, co
 	had := func() uint64 { c := n.Counts(path); return c.Delivered + c.Dropped }
 	before := had()
 	var conn net.Conn
-	check(t, from.Do(func() (err error) {
+	must.NoError(t, from.Do(func() (err error) {
 		conn, err = net.Dial("udp", r.conn.LocalAddr().String())
 		return err
 	}))
 	defer conn.Close()
 	for i := range count {
 		_, err := conn.Write(binary.BigEndian.AppendUint32(nil, uint32(i)))
-		check(t, err)
+		must.NoError(t, err)
 	}
 	wait.For(t, limit, "the router to have all packets", func() bool { return had() >= before+uint64(count) })
 }
@@ -133,7 +127,7 @@ func TestConnections(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	conn, err := h[0].Dial(ctx, lis.Addr().String())
-	check(t, err)
+	must.NoError(t, err)
 	defer conn.Close()
 	if host, _, _ := net.SplitHostPort(conn.LocalAddr().String()); host != h[0].Addr() {
 		t.Errorf("the connection comes from %s, want %s", host, h[0].Addr())
@@ -143,8 +137,8 @@ func TestConnections(t *testing.T) {
 	var echoing sync.WaitGroup
 	echoing.Go(func() { received = accept(lis) })
 	_, err = io.WriteString(conn, sent)
-	check(t, err)
-	check(t, conn.Close())
+	must.NoError(t, err)
+	must.NoError(t, conn.Close())
 	echoing.Wait()
 	if string(received) != sent {
 		t.Errorf("%d bytes arrived of %d, or others", len(received), len(sent))
@@ -154,7 +148,7 @@ func TestConnections(t *testing.T) {
 func listen(t *testing.T, h *network.Host) net.Listener {
 	t.Helper()
 	var lis net.Listener
-	check(t, h.Do(func() (err error) {
+	must.NoError(t, h.Do(func() (err error) {
 		lis, err = net.Listen("tcp", net.JoinHostPort(h.Addr(), "7000"))
 		return err
 	}))
@@ -221,8 +215,8 @@ func TestADialThroughACutEndsWithItsContext(t *testing.T) {
 		}
 	})
 	conn, err := h[0].Dial(t.Context(), open.Addr().String()) // the other does not hold it up
-	check(t, err)
-	check(t, conn.Close())
+	must.NoError(t, err)
+	must.NoError(t, conn.Close())
 	cancel()
 	dialing.Wait()
 }
@@ -332,9 +326,9 @@ func TestCommandsRunInTheHost(t *testing.T) {
 
 func TestNothingElseIsInTheHost(t *testing.T) {
 	_, h := hosts(t, 1)
-	check(t, h[0].Do(func() error { return nil }))
+	must.NoError(t, h[0].Do(func() error { return nil }))
 	cards, err := net.Interfaces()
-	check(t, err)
+	must.NoError(t, err)
 	for _, card := range cards {
 		if card.Name == "wp0" {
 			t.Error("the host's device is outside of it")
