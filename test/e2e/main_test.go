@@ -5,7 +5,6 @@ package e2e
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -25,25 +24,10 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == appCommand {
 		os.Exit(serveApp())
 	}
-	os.Exit(dockerd.MainParallel(m, func() int { return run(m) }))
-}
-
-func run(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "waypoint-e2e-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	binDir = dir
 	if signal.Ignored(syscall.SIGHUP) { // as under nohup; what is caught here is not ignored in what the tests start
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
-	if err := harness.Build(dir); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return m.Run()
+	os.Exit(dockerd.MainParallel(m, func() int { return harness.Main(&binDir, m.Run) }))
 }
 
 // testContext ends shortly before the test binary's own limit would.
@@ -57,22 +41,11 @@ func testContext(t *testing.T) context.Context {
 // configuration. The nodes' logs are shown if the test fails.
 func startCluster(t *testing.T, n int, set ...func(*harness.Cluster)) *harness.Cluster {
 	t.Helper()
-	c := harness.New(binDir, t.TempDir())
+	c := harness.ForTest(t, binDir)
+	c.AnyPort = false // the documents show the well-known ports
 	for _, fn := range set {
 		fn(c)
 	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		if err := c.Close(ctx); err != nil {
-			t.Error(err)
-		}
-		if t.Failed() {
-			for _, node := range c.Nodes {
-				t.Logf("the last lines of %s:\n%s", node.Name, node.LastLog(60))
-			}
-		}
-	})
 	must.NoError(t, c.Start(testContext(t), n))
 	return c
 }

@@ -23,18 +23,7 @@ const host = "web.localhost"
 var binDir string
 
 func TestMain(m *testing.M) {
-	os.Exit(machines.Main(func() int {
-		dir, err := os.MkdirTemp("", "waypoint-machines-")
-		if err == nil {
-			defer os.RemoveAll(dir)
-			binDir, err = dir, harness.Build(dir)
-		}
-		if err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
-		return m.Run()
-	}))
+	os.Exit(machines.Main(func() int { return harness.Main(&binDir, m.Run) }))
 }
 
 // TestAnyMachineDies switches off the machine that has built the image, and later that of the leader, during
