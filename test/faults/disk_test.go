@@ -99,7 +99,11 @@ func (s *diskNode) awaitExit(says ...string) {
 	s.t.Helper()
 	node := s.c.Nodes[0]
 	if err := harness.Until(s.t.Context(), time.Minute, func() error {
-		_ = s.write(2 * time.Second) // some may yet be acknowledged
+		for range 20 { // some may yet be acknowledged
+			if s.write(2*time.Second) != nil {
+				break
+			}
+		}
 		if node.Running() {
 			return errors.New("the node still runs")
 		}
