@@ -10,10 +10,7 @@ import (
 )
 
 // nextRelease does not exist: it is this source with another number and newer protocols.
-const (
-	nextRelease  = "0.2.0"
-	nextVersions = "0.2 1-2 1-2 1-2"
-)
+func nextRelease() harness.Release { return harness.LaterRelease(1) }
 
 // upgradeSteps returns the steps of "make demo-upgrade".
 func (d *demo) upgradeSteps() []step {
@@ -28,11 +25,11 @@ func (d *demo) upgradeSteps() []step {
 }
 
 // newBin is the folder of the next release.
-func (d *demo) newBin() string { return filepath.Join(d.cluster.Dir, nextRelease) }
+func (d *demo) newBin() string { return filepath.Join(d.cluster.Dir, nextRelease().Number) }
 
 func (d *demo) checkUpgrade(ctx context.Context) error {
-	d.out.say("Building release %s: this source with another number and newer protocols ...", nextRelease)
-	if err := harness.BuildRelease(d.newBin(), "waypoint", harness.Release{Number: nextRelease, Table: []string{nextVersions}}); err != nil {
+	d.out.say("Building release %s: this source with another number and newer protocols ...", nextRelease().Number)
+	if err := harness.BuildRelease(d.newBin(), "waypoint", nextRelease()); err != nil {
 		return err
 	}
 	_, err := d.show(ctx, "operator", "upgrade", "check", "-target="+filepath.Join(d.newBin(), "waypoint"))
@@ -70,7 +67,7 @@ func (d *demo) upgradeServer(ctx context.Context, n *harness.Node) error {
 	if _, err := d.show(ctx, "operator", "upgrade", "drain", n.Name); err != nil {
 		return err
 	}
-	d.out.command(filepath.Join(nextRelease, "waypoint"), "server", "run", "-data-dir="+n.Name)
+	d.out.command(filepath.Join(nextRelease().Number, "waypoint"), "server", "run", "-data-dir="+n.Name)
 	n.Bin = d.newBin()
 	return n.Restart(ctx)
 }

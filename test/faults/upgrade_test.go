@@ -4,7 +4,6 @@ package faults
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 
 	"waypoint/test/harness"
@@ -37,15 +36,9 @@ func upgradeNode(ctx context.Context, s *injection) (healFunc, error) {
 	return func(ctx context.Context) error { return s.startAgain(ctx, n) }, nil
 }
 
-// buildRelease builds the n-th release after this one, once, and returns its folder. Each
-// release adds a version of every protocol. That of the nodes supports only two.
+// buildRelease builds the n-th release after this one, once, and returns its folder.
 func (w *testbed) buildRelease(n int) (string, error) {
-	var r harness.Release
-	for i := 1; i <= n; i++ {
-		name := fmt.Sprintf("0.%d", 1+i)
-		r.Number = name + ".0"
-		r.Table = append(r.Table, fmt.Sprintf("%s 1-%d 1-%d %d-%d", name, 1+i, 1+i, i, 1+i))
-	}
+	r := harness.LaterRelease(n)
 	bin := filepath.Join(w.dir, "release "+r.Number)
 	if w.upgraded[bin] == n {
 		return bin, nil

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"waypoint/version"
 )
 
 // Release describes a release that does not exist yet, to test upgrades: this source
@@ -19,6 +21,25 @@ type Release struct {
 	// Table has the rows that the release adds to the table of releases, its own last:
 	// "6.0 5-6 3-4 2-3" has the versions of the API, entrypoint and node protocols.
 	Table []string
+}
+
+// LaterRelease returns the n-th release after this one. Each adds a version of every protocol,
+// and supports only two of the node protocol.
+func LaterRelease(n int) (r Release) {
+	all := version.Releases()
+	row := all[len(all)-1]
+	var major, minor int
+	_, _ = fmt.Sscanf(row.Name, "%d.%d", &major, &minor) // the tests of package version check the form
+	for range n {
+		minor++
+		row.API.Current++
+		row.Entrypoint.Current++
+		row.Node.Current++
+		r.Number = fmt.Sprintf("%d.%d.0", major, minor)
+		r.Table = append(r.Table, fmt.Sprintf("%d.%d %d-%d %d-%d %d-%d", major, minor,
+			row.API.Min, row.API.Current, row.Entrypoint.Min, row.Entrypoint.Current, row.Node.Current-1, row.Node.Current))
+	}
+	return r
 }
 
 // BuildRelease builds a program, "waypoint" or "waypoint-entrypoint", as another release.
