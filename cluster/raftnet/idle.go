@@ -22,8 +22,8 @@ const (
 //
 // A new entry ends the pause. So does a heartbeat that is overdue or fails: the pipeline
 // stands in for a connection that has stalled, and only by using it does Raft notice a
-// follower that has restarted and forgotten the commit index. Heartbeats end with
-// leadership, so a pause does not outlast that either.
+// follower that has restarted and forgotten the commit index. The end of leadership ends
+// it too: Raft sends heartbeats until replication returns, and they would delay an election.
 type idleGate struct {
 	lastIndex *atomic.Uint64 // of this node's log
 	confirmed atomic.Uint64  // the follower's last entry and commit index; 0: unknown
@@ -62,9 +62,9 @@ func (g *idleGate) accepted(req *raft.AppendEntriesRequest) {
 	}
 }
 
-// heartbeat is called with the result of each heartbeat.
-func (g *idleGate) heartbeat(err error) {
-	if err == nil {
+// heartbeat is called after each heartbeat; ok says that it was answered and this node still leads.
+func (g *idleGate) heartbeat(ok bool) {
+	if ok {
 		g.overdue.Reset(heartbeatOverdue)
 		return
 	}

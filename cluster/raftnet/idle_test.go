@@ -39,10 +39,12 @@ func TestIdlePipelinePauses(t *testing.T) {
 		"heartbeats are answered": {func(tr *Transport) { tr.record("b", 4, 8, nil) }, keepAlive},
 		"heartbeats fail":         {func(tr *Transport) { tr.record("b", 4, 0, errDown) }, every},
 		"heartbeats stall":        {func(*Transport) {}, heartbeatOverdue},
+		"leadership ends":         {func(tr *Transport) { tr.record("b", 3, 8, nil) }, every},
 		"the log grows":           {func(tr *Transport) { tr.Appending(9) }, every},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			tr := newTransport(t, newWire(), nil)
+			tr.node.Leads = func(_ raft.ServerID, term uint64) bool { return term == 4 }
 			tr.Appending(8)
 			p := newPipeline(make(accepting), tr, "b")
 			defer p.Close()

@@ -164,7 +164,7 @@ func (t *Transport) record(id raft.ServerID, term, lastLog uint64, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if p := t.pipelines[id]; p != nil {
-		p.idle.heartbeat(err)
+		p.idle.heartbeat(err == nil && t.node.Leads(id, term))
 	}
 	o, unreachable := t.unreachable[id]
 	if unreachable && (err == nil || o.term != term) {
