@@ -82,7 +82,9 @@ func (d deployment) awaitReady(ctx context.Context, limit time.Duration) (ready 
 	if !d.row.GetEntrypoint() {
 		return wanted, nil
 	}
-	done := waitUntil(ctx, limit, []watcher{d.watch}, func() bool {
+	// A node that is cut off from the others reports no change.
+	recheck := func(ctx context.Context, changed chan<- struct{}) { poll(ctx, failurePoll, changed) }
+	done := waitUntil(ctx, limit, []watcher{d.watch, recheck}, func() bool {
 		var rows []*deploymentpb.Instance
 		rows, err = d.instances(ctx, false)
 		ready = countReady(fromRows(rows, map[string]bool{}))

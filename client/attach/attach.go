@@ -55,6 +55,9 @@ type Client[Up, Down any] struct {
 	Ping           *Up
 	PingInterval   time.Duration
 	WelcomeTimeout time.Duration
+	// Stable is how long a stream must last for the pauses to start over: a node may refuse
+	// what it has just welcomed.
+	Stable time.Duration
 	// Overlap keeps the old stream during a move, until another node has welcomed the new one.
 	Overlap bool
 	// Permanent reports whether an error ends Run; nil: none does.
@@ -63,6 +66,8 @@ type Client[Up, Down any] struct {
 	OnError func(error)
 	// OnAttach is called after each welcome. recovered says that OnError was called before it.
 	OnAttach func(s *Stream[Up, Down], recovered bool)
+	// OnGoodbye, if set, is called as soon as a node has received the goodbye, even during a move.
+	OnGoodbye func()
 
 	generation uint64 // of the newest stream
 	reported   logonce.Filter
@@ -91,7 +96,7 @@ func (c *Client[Up, Down]) stayAttached(ctx context.Context, progress func()) er
 	defer func(since time.Time) {
 		c.attached.Store(false)
 		home.close()
-		if time.Since(since) > maxPause { // a node may refuse what it has just welcomed
+		if time.Since(since) >= c.Stable {
 			progress()
 		}
 	}(time.Now())

@@ -105,6 +105,9 @@ func (s *Stream[Up, Down]) receive(context.Context) error {
 		case !errors.Is(err, io.EOF):
 			return s.client.wrap("attached to "+s.Node, err)
 		case s.goodbyeSent.Load():
+			if s.client.OnGoodbye != nil {
+				s.client.OnGoodbye()
+			}
 			return errGoodbye
 		default:
 			return errs.New(errs.Unavailable, "%s closed the stream", s.Node)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -30,8 +31,9 @@ type (
 
 func (u *Uplink) newAttachClient(logger hclog.Logger) *attachClient {
 	return &attachClient{
-		Cluster: u.client, Open: u.api.Attach, WelcomeTimeout: welcomeTimeout, Overlap: true,
-		Ping: &entrypointpb.Up{Kind: &entrypointpb.Up_Ping{Ping: true}}, PingInterval: protocol.EntrypointPing,
+		Cluster: u.client, Open: u.api.Attach, WelcomeTimeout: welcomeTimeout, Stable: 5 * time.Second, Overlap: true,
+		OnGoodbye: sync.OnceFunc(func() { close(u.goodbyeTaken) }),
+		Ping:      &entrypointpb.Up{Kind: &entrypointpb.Up_Ping{Ping: true}}, PingInterval: protocol.EntrypointPing,
 		NewHandler: func(s *attachStream) attach.Handler[entrypointpb.Up, entrypointpb.Down] {
 			return &attachment{uplink: u, stream: s}
 		},

@@ -123,9 +123,7 @@ func (u *Uplink) InstanceID() string { return u.instanceID }
 // costs the connection, not the application.
 func (u *Uplink) Run(ctx context.Context, sessions ExecSessions, tunnels Tunnels) {
 	u.sessions, u.tunnels, u.running = sessions, tunnels, ctx
-	if u.home.Run(ctx) == nil {
-		close(u.goodbyeTaken)
-	}
+	_ = u.home.Run(ctx) // no error is permanent
 }
 
 // Report sets the state of the child that is sent to the cluster. It does not
