@@ -14,7 +14,7 @@ import (
 
 type (
 	// configBlock is the app's configuration, which instances get from the cluster. Variables that are set with "waypoint config
-	// set" override it. At the top level of the file it applies to all apps.
+	// set -app" override it. At the top level of the file it applies to all apps.
 	configBlock struct {
 		Env      mapExpr `hcl:"env,optional"`      // environment variables
 		FileMap  mapExpr `hcl:"file,optional"`     // contents of files, by absolute path
