@@ -99,10 +99,8 @@ func (s *diskNode) awaitExit(says ...string) {
 	s.t.Helper()
 	node := s.c.Nodes[0]
 	if err := harness.Until(s.t.Context(), time.Minute, func() error {
-		for range 20 { // some may yet be acknowledged
-			if s.write(2*time.Second) != nil {
-				break
-			}
+		for i := 0; i < 20 && node.Running(); i++ {
+			_ = s.write(2 * time.Second) // some may yet be acknowledged, and refused ones fill the log too
 		}
 		if node.Running() {
 			return errors.New("the node still runs")

@@ -122,10 +122,8 @@ func (d *Disk) Refused() int {
 // fail from now on. It may be called again.
 func (d *Disk) Unmount() error {
 	d.Hang(false)
-	err := syscall.Unmount(d.mountpoint, 0)
-	if errors.Is(err, syscall.EBUSY) {
-		err = syscall.Unmount(d.mountpoint, syscall.MNT_FORCE|syscall.MNT_DETACH)
-	}
+	// By force, because mount namespaces that other tests made meanwhile have copies of the mount.
+	err := syscall.Unmount(d.mountpoint, syscall.MNT_FORCE|syscall.MNT_DETACH)
 	if err != nil && !errors.Is(err, syscall.EINVAL) { // not mounted any more
 		return fmt.Errorf("unmount %s: %w", d.mountpoint, err)
 	}
