@@ -19,6 +19,9 @@ import (
 	"waypoint/test/must"
 )
 
+// diskProjects share the variables: those of one project cannot fill a file of the log.
+func diskProjects() [3]string { return [3]string{"disk1", "disk2", "disk3"} }
+
 // diskNode is one node whose data directory is on a disk with injected faults.
 type diskNode struct {
 	t     *testing.T
@@ -58,8 +61,9 @@ func startOnDisk(t *testing.T, logStore string) *diskNode {
 		}
 	})
 	must.NoError(t, s.c.StartFirst(t.Context()))
-	if _, err := s.c.Run(t.Context(), "project", "apply", "disk"); err != nil {
-		t.Fatal(err)
+	for _, project := range diskProjects() {
+		_, err := s.c.Run(t.Context(), "project", "apply", project)
+		must.NoError(t, err)
 	}
 	if s.conn, err = s.c.Dial(0); err != nil {
 		t.Fatal(err)
@@ -74,7 +78,7 @@ func (s *diskNode) write(limit time.Duration) error {
 	defer cancel()
 	name := fmt.Sprintf("V%d", len(s.acked))
 	_, err := configpb.NewConfigClient(s.conn.Conn()).Set(ctx, &configpb.SetRequest{Changes: []*configpb.Change{
-		{Scope: &configpb.Scope{Project: "disk"}, Name: name, Value: strings.Repeat("v", s.size)},
+		{Scope: &configpb.Scope{Project: diskProjects()[len(s.acked)%len(diskProjects())]}, Name: name, Value: strings.Repeat("v", s.size)},
 	}})
 	if err == nil {
 		s.acked = append(s.acked, name)
@@ -100,7 +104,7 @@ func (s *diskNode) awaitExit(says ...string) {
 	node := s.c.Nodes[0]
 	if err := harness.Until(s.t.Context(), time.Minute, func() error {
 		for i := 0; i < 20 && node.Running(); i++ {
-			_ = s.write(2 * time.Second) // some may yet be acknowledged, and refused ones fill the log too
+			_ = s.write(2 * time.Second) // some may yet be acknowledged
 		}
 		if node.Running() {
 			return errors.New("the node still runs")
@@ -121,8 +125,12 @@ func (s *diskNode) awaitExit(says ...string) {
 func (s *diskNode) restart() {
 	s.t.Helper()
 	must.NoError(s.t, s.c.Nodes[0].Start(s.t.Context()))
-	out, err := s.c.Run(s.t.Context(), "config", "get", "-project=disk", "-json")
-	must.NoError(s.t, err)
+	var out string
+	for _, project := range diskProjects() {
+		list, err := s.c.Run(s.t.Context(), "config", "get", "-project="+project, "-json")
+		must.NoError(s.t, err)
+		out += list
+	}
 	for _, name := range s.acked {
 		if !strings.Contains(out, `"`+name+`"`) {
 			s.t.Errorf("the acknowledged write of %s is lost", name)
