@@ -19,16 +19,24 @@ func ConfigSize(v *configpb.Variable) int {
 // TooLargeConfig returns a scope of a project, or of no project, whose instances would get more than MaxConfig
 // bytes of configuration, and how many; nil if there is none. Variables that a narrower one replaces count too.
 func (q configQueries) TooLargeConfig(project string) (scope *configpb.Scope, size int) {
+	if q.Size() <= MaxConfig { // of all rows, and none is smaller than its ConfigSize
+		return nil, 0
+	}
 	rows := q.ProjectVariables("")
 	if project != "" {
 		rows = append(rows, q.ProjectVariables(project)...)
 	}
 	total := 0
+	for _, v := range rows {
+		total += ConfigSize(v)
+	}
+	if total <= MaxConfig {
+		return nil, 0
+	}
 	sizes := map[string]int{} // by scope
 	var scopes []*configpb.Scope
 	workspaces := []string{""}
 	for _, v := range rows {
-		total += ConfigSize(v)
 		at := string(key{}.scope(v.GetScope()))
 		if sizes[at] == 0 {
 			scopes = append(scopes, v.GetScope())
@@ -37,9 +45,6 @@ func (q configQueries) TooLargeConfig(project string) (scope *configpb.Scope, si
 		if w := v.GetScope().GetWorkspace(); !slices.Contains(workspaces, w) {
 			workspaces = append(workspaces, w)
 		}
-	}
-	if total <= MaxConfig {
-		return nil, 0
 	}
 	for _, s := range scopes {
 		for _, workspace := range workspaces {
