@@ -20,7 +20,7 @@ import (
 )
 
 // diskProjects share the variables: those of one project cannot fill a file of the log.
-func diskProjects() [3]string { return [3]string{"disk1", "disk2", "disk3"} }
+func diskProjects() []string { return []string{"disk1", "disk2", "disk3"} }
 
 // diskNode is one node whose data directory is on a disk with injected faults.
 type diskNode struct {
