@@ -232,6 +232,9 @@ func (e *engine) templateOf(ctx context.Context, c container.Summary) (*template
 		t.config.Image = c.ImageID // the tag has moved
 	}
 	t.host.Resources = container.Resources{NanoCPUs: t.host.NanoCPUs, Memory: t.host.Memory, Ulimits: t.host.Ulimits, PidsLimit: t.host.PidsLimit} // Podman reports others that it does not accept
+	for _, limit := range t.host.Ulimits {
+		limit.Name = strings.ToLower(strings.TrimPrefix(limit.Name, "RLIMIT_")) // and these by the names of the kernel
+	}
 	if !i.HostConfig.NetworkMode.IsHost() {
 		first := networkName(plugin.App{Project: c.Labels[labelProject], Workspace: c.Labels[labelWorkspace]}) // Podman's NetworkMode is "bridge"
 		others := slices.Sorted(maps.Keys(i.NetworkSettings.Networks))
