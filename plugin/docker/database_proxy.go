@@ -60,7 +60,7 @@ func (d *Database) StartProxy(ctx context.Context, image, config string) (addr s
 	case len(found) == 0:
 		_, err = e.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec})
 	case found[0].Spec.Labels[labelSettings] != labels[labelSettings]:
-		_, err = e.ServiceUpdate(ctx, found[0].ID, client.ServiceUpdateOptions{Version: found[0].Version, Spec: *spec})
+		err = e.changeService(ctx, found[0].ID, func(current *swarm.ServiceSpec) { *current = *spec })
 	}
 	if err != nil {
 		return "", errs.New(errs.Invalid, "start service %s: %w", spec.Name, err)

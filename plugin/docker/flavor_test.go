@@ -17,32 +17,43 @@ import (
 	"waypoint/test/must"
 )
 
-// imitate puts a proxy before the real engine, and makes it the engine of the test. It changes the answers to paths with a suffix.
-func imitate[T any](b *fixture, suffix string, change func(*T)) {
+// intercept puts a proxy before the real engine, and makes it the engine of the test.
+func intercept(b *fixture, change func(*http.Response) error) {
 	b.Helper()
 	dial := b.engine().Dialer()
 	server := httptest.NewServer(&httputil.ReverseProxy{
-		Rewrite:       func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "engine" },
-		Transport:     &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }},
-		FlushInterval: -1,
-		ModifyResponse: func(r *http.Response) error {
-			if !strings.HasSuffix(r.Request.URL.Path, suffix) {
-				return nil
-			}
-			defer r.Body.Close()
-			var answer T
-			if err := json.NewDecoder(r.Body).Decode(&answer); err != nil {
-				return err
-			}
-			change(&answer)
-			text, err := json.Marshal(answer)
-			r.Header.Del("Content-Length")
-			r.Body = io.NopCloser(bytes.NewReader(text))
-			return err
-		},
+		Rewrite:        func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "engine" },
+		Transport:      &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }},
+		FlushInterval:  -1,
+		ModifyResponse: change,
 	})
 	b.Cleanup(server.Close)
 	b.Setenv("DOCKER_HOST", "tcp://"+server.Listener.Addr().String())
+}
+
+// imitate changes the engine's answers to paths with a suffix.
+func imitate[T any](b *fixture, suffix string, change func(*T)) {
+	b.Helper()
+	intercept(b, func(r *http.Response) error {
+		if !strings.HasSuffix(r.Request.URL.Path, suffix) {
+			return nil
+		}
+		var answer T
+		if err := json.NewDecoder(r.Body).Decode(&answer); err != nil {
+			return err
+		}
+		change(&answer)
+		return replaceBody(r, answer)
+	})
+}
+
+func replaceBody(r *http.Response, answer any) error {
+	text, err := json.Marshal(answer)
+	r.Body.Close()
+	r.Header.Del("Content-Length")
+	r.Header.Set("Content-Type", "application/json")
+	r.Body = io.NopCloser(bytes.NewReader(text))
+	return err
 }
 
 // The engines are stand-ins: the real one, with the settings that they report.

@@ -36,10 +36,6 @@ func (s *service) replicas() int {
 	return 0
 }
 
-// electionTimeout is how long a deployment waits for the managers of the swarm to elect a leader. If the old one
-// dies soon after another manager has returned, that takes them up to a minute.
-const electionTimeout = 90 * time.Second
-
 // swarmID returns the ID of the engine's swarm, "" if it is in none. It is an error if the engine cannot
 // change that swarm.
 func (e *engine) swarmID(ctx context.Context) (string, error) {
@@ -193,14 +189,12 @@ func (s *service) remove(ctx context.Context) error {
 
 // resize changes the number of instances, and waits until those that are too many have ended.
 func (s *service) resize(ctx context.Context, replicas int) error {
-	current, err := s.engine.ServiceInspect(ctx, s.ID, client.ServiceInspectOptions{})
+	err := s.engine.changeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
+		n := uint64(replicas)
+		spec.Labels, spec.Mode = s.Spec.Labels, swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &n}}
+	})
 	if errdefs.IsNotFound(err) && replicas == 0 {
 		return nil
-	}
-	if err == nil {
-		spec, n := current.Service.Spec, uint64(replicas)
-		spec.Labels, spec.Mode = s.Spec.Labels, swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &n}}
-		_, err = s.engine.ServiceUpdate(ctx, s.ID, client.ServiceUpdateOptions{Version: current.Service.Version, Spec: spec})
 	}
 	if err != nil {
 		return errs.New(errs.Unavailable, "change service %s to %d instances: %w", s.Spec.Name, replicas, err)

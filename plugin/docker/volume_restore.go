@@ -167,15 +167,12 @@ func (s *service) pin(ctx context.Context, node string) error {
 	if s.node() == node {
 		return nil
 	}
-	current, err := s.engine.ServiceInspect(ctx, s.ID, client.ServiceInspectOptions{})
-	if err == nil {
-		spec := current.Service.Spec
+	err := s.engine.changeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
 		if spec.TaskTemplate.Placement == nil {
 			spec.TaskTemplate.Placement = &swarm.Placement{}
 		}
 		spec.TaskTemplate.Placement.Constraints = []string{pinned + node}
-		_, err = s.engine.ServiceUpdate(ctx, s.ID, client.ServiceUpdateOptions{Version: current.Service.Version, Spec: spec})
-	}
+	})
 	if err != nil {
 		return errs.New(errs.Unavailable, "move service %s to this machine: %w; run \"waypoint up\"", s.Spec.Name, err)
 	}

@@ -1,0 +1,98 @@
+package docker
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"waypoint/errs"
+	"waypoint/internal/backoff"
+)
+
+// electionTimeout is how long a deployment waits for the managers of the swarm to elect a leader. If the old one
+// dies soon after another manager has returned, that takes them up to a minute.
+const electionTimeout = 90 * time.Second
+
+// leaderless reports whether a manager could not get an answer from the leader of its swarm. Each manager forwards
+// all calls there, reads too. The HTTP status does not tell: it is 500, or 503 as from an engine that is no manager.
+func leaderless(err error) bool {
+	return err != nil && slices.ContainsFunc([]string{
+		"code = DeadlineExceeded", "code = Unavailable", "does not have a leader", "lost leader status",
+	}, func(text string) bool { return strings.Contains(err.Error(), text) })
+}
+
+// withLeader repeats a call while the swarm elects a leader. A call that failed may have had its effect.
+func withLeader[T any](ctx context.Context, call func() (T, error)) (T, error) {
+	pause := backoff.New(250*time.Millisecond, 2*time.Second)
+	for begun := time.Now(); ; {
+		result, err := call()
+		if !leaderless(err) {
+			return result, err
+		}
+		if time.Since(begun) > electionTimeout || pause.Wait(ctx) != nil {
+			// Not wrapped, so that nobody takes its status for that of a worker.
+			return result, errs.New(errs.Unavailable, `the swarm has no leader (see "docker node ls"): %s`, err.Error())
+		}
+	}
+}
+
+// The following methods replace those of the client by ones that outlast an election.
+
+func (e *engine) NodeList(ctx context.Context, options client.NodeListOptions) (client.NodeListResult, error) {
+	return withLeader(ctx, func() (client.NodeListResult, error) { return e.Client.NodeList(ctx, options) })
+}
+
+func (e *engine) NodeInspect(ctx context.Context, id string, options client.NodeInspectOptions) (client.NodeInspectResult, error) {
+	return withLeader(ctx, func() (client.NodeInspectResult, error) { return e.Client.NodeInspect(ctx, id, options) })
+}
+
+func (e *engine) TaskList(ctx context.Context, options client.TaskListOptions) (client.TaskListResult, error) {
+	return withLeader(ctx, func() (client.TaskListResult, error) { return e.Client.TaskList(ctx, options) })
+}
+
+func (e *engine) ServiceList(ctx context.Context, options client.ServiceListOptions) (client.ServiceListResult, error) {
+	return withLeader(ctx, func() (client.ServiceListResult, error) { return e.Client.ServiceList(ctx, options) })
+}
+
+func (e *engine) ServiceRemove(ctx context.Context, id string, options client.ServiceRemoveOptions) (client.ServiceRemoveResult, error) {
+	return withLeader(ctx, func() (client.ServiceRemoveResult, error) { return e.Client.ServiceRemove(ctx, id, options) })
+}
+
+func (e *engine) NetworkCreate(ctx context.Context, name string, options client.NetworkCreateOptions) (client.NetworkCreateResult, error) {
+	return withLeader(ctx, func() (client.NetworkCreateResult, error) { return e.Client.NetworkCreate(ctx, name, options) })
+}
+
+func (e *engine) NetworkRemove(ctx context.Context, id string, options client.NetworkRemoveOptions) (client.NetworkRemoveResult, error) {
+	return withLeader(ctx, func() (client.NetworkRemoveResult, error) { return e.Client.NetworkRemove(ctx, id, options) })
+}
+
+func (e *engine) ServiceCreate(ctx context.Context, options client.ServiceCreateOptions) (client.ServiceCreateResult, error) {
+	attempts := 0
+	return withLeader(ctx, func() (client.ServiceCreateResult, error) {
+		attempts++
+		made, err := e.Client.ServiceCreate(ctx, options)
+		if attempts > 1 && errdefs.IsConflict(err) { // only the answer was lost
+			found, err := e.ServiceInspect(ctx, options.Spec.Name, client.ServiceInspectOptions{})
+			return client.ServiceCreateResult{ID: found.Service.ID}, err
+		}
+		return made, err
+	})
+}
+
+// changeService applies a change, which must do no harm twice, to the current specification of a service.
+func (e *engine) changeService(ctx context.Context, id string, change func(*swarm.ServiceSpec)) error {
+	_, err := withLeader(ctx, func() (none client.ServiceUpdateResult, _ error) {
+		current, err := e.ServiceInspect(ctx, id, client.ServiceInspectOptions{})
+		if err != nil {
+			return none, err
+		}
+		change(&current.Service.Spec)
+		return e.ServiceUpdate(ctx, id, client.ServiceUpdateOptions{Version: current.Service.Version, Spec: current.Service.Spec})
+	})
+	return err
+}
