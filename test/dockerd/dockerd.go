@@ -15,6 +15,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -30,6 +31,9 @@ var startScript string
 // Main runs the tests of a package, with m.Run or a function that calls it, and returns the
 // exit code for the process. If they cannot have an engine, it runs them all the same.
 func Main(run func() int) int {
+	if slices.ContainsFunc(os.Args, func(arg string) bool { return strings.HasPrefix(arg, "-test.fuzz=") }) {
+		return run() // the workers are this program again, and fuzz targets need no engine
+	}
 	if canIsolate() {
 		return isolate(os.Args[1:], os.Stdout, os.Stderr)
 	}
