@@ -33,9 +33,13 @@ func disasters() []fault {
 // recovers the cluster from that one. The others come back with their old data: first at
 // their old addresses, and again at others when new nodes have replaced them.
 func loseMajority(ctx context.Context, s *injection) (healFunc, error) {
-	left := s.leader(ctx)
-	if left == nil {
-		return nil, errors.New("there is no leader")
+	var left *harness.Node
+	err := harness.Until(ctx, 30*time.Second, func() (err error) {
+		left, err = s.cluster.Leader(ctx)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("find the leader: %w", err)
 	}
 	lost := slices.DeleteFunc(slices.Clone(s.members()), func(n *harness.Node) bool { return n == left })
 	s.timeline.note("lose all nodes but %s", left.Name)
