@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -100,6 +101,8 @@ func notifyAttempt(o *op, c *commandpb.NotifyAttempt) (*commandpb.Result, error)
 	return done(c.GetId()), nil
 }
 
+// notifyReport records the result of an attempt. A report that gives up without a time for the next attempt is of a
+// message that has arrived for some recipients only: it counts as delivered, and the status keeps the error.
 func notifyReport(o *op, c *commandpb.NotifyReport) (*commandpb.Result, error) {
 	if err := o.leaderOnly(); err != nil {
 		return nil, err
@@ -110,8 +113,11 @@ func notifyReport(o *op, c *commandpb.NotifyReport) (*commandpb.Result, error) {
 		return unchanged(), nil
 	}
 	box.InFlight, box.RetryAt = false, c.GetRetryAt()
-	if c.GetError() == "" {
-		box.Message, row.Status = nil, &notifypb.Status{DeliveredAt: o.now}
+	if partial := c.GetGiveUp() && c.GetRetryAt() == nil; c.GetError() == "" || partial {
+		box.Message, row.Status = nil, &notifypb.Status{DeliveredAt: o.now, Error: c.GetError()}
+		if c.GetError() != "" {
+			row.Status.FailingSince = cmp.Or(status.GetFailingSince(), o.now)
+		}
 		state.Put(o.WriteTx, row)
 		return done(c.GetId()), nil
 	}

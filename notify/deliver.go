@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -33,6 +34,8 @@ const (
 	maxRetryAfter      = time.Hour
 	// maxRejections is the number of failures after which a message that is rejected makes way for the next.
 	maxRejections = 5
+	// maxDeferrals is the number of failures after which a mail no longer waits for recipients that are refused for now.
+	maxDeferrals = 3
 	// applyPause follows a command that has failed.
 	applyPause = time.Second
 )
@@ -117,13 +120,18 @@ func (n Notifier) attempt(ctx context.Context, lead leaderloop.Leader, t *notify
 		return // it was removed or disabled
 	}
 	report := &commandpb.NotifyReport{Id: t.GetId(), MessageId: t.GetOutbox().GetMessage().GetId()}
-	switch err := n.send(ctx, t); {
+	err := n.send(ctx, t)
+	known, _ := errors.AsType[*send.Error](err)
+	switch {
 	case ctx.Err() != nil:
 		return
+	case known != nil && known.Partial:
+		report.Error, report.GiveUp = err.Error(), true // without RetryAt: it has arrived
+		n.Logger.Warn("a notification has not reached all recipients", "target", t.GetName(), "project", t.GetProject(), "error", err)
 	case err != nil:
 		failures := t.GetStatus().GetFailures()
 		retry := min(minRetry<<min(failures, 10), maxRetry)
-		if known := (*send.Error)(nil); errors.As(err, &known) {
+		if known != nil {
 			retry, report.GiveUp = max(retry, min(known.RetryAfter, maxRetryAfter)), known.Rejected && failures+1 >= maxRejections
 		}
 		report.Error, report.RetryAt = err.Error(), timestamppb.New(n.Now().Add(retry))
@@ -145,7 +153,15 @@ func (n Notifier) send(ctx context.Context, t *notifypb.Target) error {
 	if err != nil {
 		return err
 	}
+	to.WaitForAll = waitsForAll(t)
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	return n.Send(ctx, to, t.GetOutbox().GetMessage())
+}
+
+// waitsForAll reports whether a target's message is held back if a recipient is refused for now. The state does not say
+// who has a message, so it goes out once, to all who are accepted then. A mere test has no later attempt to wait for.
+func waitsForAll(t *notifypb.Target) bool {
+	return t.GetStatus().GetFailures() < maxDeferrals &&
+		slices.ContainsFunc(t.GetOutbox().GetMessage().GetEvents(), func(e *notifypb.Event) bool { return !e.IsTest() })
 }

@@ -124,6 +124,55 @@ func TestARejectedMessageMakesWayAndRetryAfterHolds(t *testing.T) {
 	})
 }
 
+func refuseOne(context.Context, string) error {
+	return &send.Error{Reason: "recipient 2", Partial: true}
+}
+
+func TestAMessageThatSomeRecipientsGotIsNotRepeated(t *testing.T) {
+	simulate(t, func(w *world) {
+		w.serve("web")
+		w.with(func() { w.answer = refuseOne })
+		w.addTarget("good")
+		start := time.Now()
+		for range 2 {
+			w.up("broken")
+			got := w.after(16 * time.Second)
+			w.elect()
+			if again := w.after(time.Hour); len(got) != 1 || got[0].GetDropped() != 0 || len(again) > 0 {
+				t.Errorf("first %v, then %v", got, again)
+			}
+		}
+		status := w.Store.Read().NotifyTarget("good").GetStatus()
+		if since := status.GetFailingSince().AsTime().Sub(start); status.GetError() != "recipient 2" || status.GetDeliveredAt() == nil || since.Abs() > time.Minute {
+			t.Errorf("the status is %v", status)
+		}
+		w.with(func() { w.answer = nil })
+		w.up("")
+		if got, target := w.after(time.Minute), w.Store.Read().NotifyTarget("good"); len(got) != 1 || target.Problem() != "" {
+			t.Errorf("got %v, and the target is %v", got, target)
+		}
+	})
+}
+
+func TestAMessageWaitsBrieflyForADeferredRecipient(t *testing.T) {
+	simulate(t, func(w *world) {
+		w.serve("web")
+		w.with(func() { w.deferred, w.answer = true, refuseOne })
+		w.addTarget("good")
+		for range 2 {
+			w.up("broken")
+			if early, due, late := len(w.after(75*time.Second)), len(w.after(15*time.Second)), len(w.after(time.Hour)); early != 0 || due != 1 || late != 0 {
+				t.Errorf("%d, %d and %d messages", early, due, late)
+			}
+		}
+		w.Do(&commandpb.Command_NotifyTest{NotifyTest: &commandpb.NotifyTest{Id: "good", Event: &notifypb.Event{Type: notifypb.TypeTest, Title: "Test"}}})
+		w.hears(time.Millisecond, "Test")
+		if target := w.Store.Read().NotifyTarget("good"); target.GetOutbox().Testing() || target.Problem() != "recipient 2" {
+			t.Errorf("after a test it is %v", target)
+		}
+	})
+}
+
 func TestATestIsSentAtOnceAndNotAgain(t *testing.T) {
 	simulate(t, func(w *world) {
 		w.with(func() { w.answer = func(context.Context, string) error { return errors.New("no") } })

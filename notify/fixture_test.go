@@ -39,6 +39,7 @@ type world struct {
 	archives *clusterpb.ArchiveStatus
 	asked    int                                 // calls about the servers
 	answer   func(context.Context, string) error // of the target with this host
+	deferred bool                                // the mail server refuses a recipient for now
 	messages []*notifypb.Message                 // that the target "good" has got
 }
 
@@ -87,6 +88,10 @@ func (w *world) elect() {
 
 func (w *world) send(ctx context.Context, to *send.Endpoint, m *notifypb.Message) error {
 	w.mu.Lock()
+	if w.deferred && to.WaitForAll {
+		w.mu.Unlock()
+		return &send.Error{Reason: "code 450"}
+	}
 	answer := w.answer
 	if to.Host() == "good" {
 		w.messages = append(w.messages, m)

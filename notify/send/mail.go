@@ -25,6 +25,7 @@ import (
 const (
 	maxRecipients = 10
 	maxAnswers    = 1 << 20 // bytes that a mail server may send
+	codeClosing   = 421     // answers any command when the server ends the connection
 )
 
 type mailOptions struct {
@@ -85,10 +86,9 @@ func (s Sender) mail(ctx context.Context, to *Endpoint, m *notifypb.Message) err
 	if err := c.Mail(to.mail.from); err != nil {
 		return refused("the sender", err)
 	}
-	for i, address := range to.mail.to {
-		if err := c.Rcpt(address); err != nil {
-			return refused(fmt.Sprintf("recipient %d", i+1), err)
-		}
+	refusal, err := addRecipients(c, to)
+	if err != nil {
+		return err
 	}
 	w, err := c.Data()
 	if err == nil {
@@ -98,7 +98,39 @@ func (s Sender) mail(ctx context.Context, to *Endpoint, m *notifypb.Message) err
 		return refused(content, err)
 	}
 	_ = c.Text.PrintfLine("QUIT") // it has arrived, so the answer must not delay the record of that
+	if refusal != "" {
+		return &Error{Reason: refusal + "; the other recipients got the message", Partial: true}
+	}
 	return nil
+}
+
+// addRecipients returns an error if the message is not to be sent now, and otherwise says who will not get it, if
+// anybody. A refused recipient leaves the transaction open for the others (RFC 5321, 3.3). Addresses are a part of
+// the URL, so recipients are named by their positions.
+func addRecipients(c *smtp.Client, to *Endpoint) (refusal string, err error) {
+	var refusals []string
+	temporary := false
+	for i, address := range to.mail.to {
+		err := c.Rcpt(address)
+		if err == nil {
+			continue
+		}
+		answer, ok := errors.AsType[*textproto.Error](err)
+		if !ok || answer.Code == codeClosing {
+			return "", refused("the connection", err)
+		}
+		refusals = append(refusals, fmt.Sprintf("recipient %d with code %d", i+1, answer.Code))
+		temporary = temporary || answer.Code/100 == 4
+	}
+	if len(refusals) == 0 {
+		return "", nil
+	}
+	refusal = "the mail server refused " + strings.Join(refusals, ", ")
+	if len(refusals) == len(to.mail.to) || temporary && to.WaitForAll {
+		_ = c.Text.PrintfLine("QUIT") // which abandons the transaction
+		return "", &Error{Reason: refusal + "; nobody got the message"}
+	}
+	return refusal, nil
 }
 
 func (s Sender) greet(conn net.Conn, to *Endpoint) (*smtp.Client, error) {

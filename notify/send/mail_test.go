@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"mime"
@@ -46,6 +47,8 @@ func mailServer(conn net.Conn, config *tls.Config, offers string) (commands, dat
 			reply("235 welcome")
 		case verb == "AUTH":
 			reply("535 SECRET is wrong")
+		case strings.HasPrefix(line, "RCPT TO:<code"): // code550@example.com
+			reply(line[len("RCPT TO:<code"):][:3] + " SECRET is not here")
 		case verb == "DATA":
 			reply("354 go on")
 			all, _ := text.ReadDotBytes()
@@ -58,6 +61,10 @@ func mailServer(conn net.Conn, config *tls.Config, offers string) (commands, dat
 }
 
 func sendMail(t *testing.T, scheme, offers string) (commands, data string, err error) {
+	return sendMailTo(t, scheme, offers, "a+b@example.com,c@example.com", false)
+}
+
+func sendMailTo(t *testing.T, scheme, offers, recipients string, waitForAll bool) (commands, data string, err error) {
 	certified := httptest.NewTLSServer(nil)
 	certified.Close()
 	roots := x509.NewCertPool()
@@ -76,7 +83,9 @@ func sendMail(t *testing.T, scheme, offers string) (commands, data string, err e
 	}()
 	m := hostileMessage()
 	m.Events[0].Title += "\r\nBcc: x@example.com"
-	err = Sender{Roots: roots}.Send(t.Context(), parsed(t, scheme+"://user:SECRET@"+listener.Addr().String()+"?from=w@example.com&to=a+b@example.com,c@example.com"), m)
+	to := parsed(t, scheme+"://user:SECRET@"+listener.Addr().String()+"?from=w@example.com&to="+recipients)
+	to.WaitForAll = waitForAll
+	err = Sender{Roots: roots}.Send(t.Context(), to, m)
 	listener.Close()
 	<-done
 	return commands, data, err
@@ -104,5 +113,28 @@ func TestPasswordsOfMailServersStaySecret(t *testing.T) {
 	}
 	if _, _, err := sendMail(t, "smtps", "AUTH PLAIN"); fmt.Sprint(err) != "the mail server refused the user or the password with code 535" {
 		t.Errorf("with a wrong password: %v", err)
+	}
+}
+
+func TestARefusedRecipientDoesNotBlockTheOthers(t *testing.T) {
+	const others, nobody = "; the other recipients got the message", "; nobody got the message"
+	for _, tt := range []struct {
+		users      string
+		waitForAll bool
+		refused    string
+	}{
+		{"code550 a", true, "recipient 1 with code 550" + others},
+		{"a code450 code553", false, "recipient 2 with code 450, recipient 3 with code 553" + others},
+		{"a code450 code553", true, "recipient 2 with code 450, recipient 3 with code 553" + nobody},
+		{"code550 code451", false, "recipient 1 with code 550, recipient 2 with code 451" + nobody},
+		{"code550", false, "recipient 1 with code 550" + nobody},
+		{"a code421 b", false, "the connection with code 421"},
+	} {
+		recipients := strings.ReplaceAll(tt.users, " ", "@example.com,") + "@example.com"
+		_, data, err := sendMailTo(t, "smtp", "STARTTLS", recipients, tt.waitForAll)
+		want := Error{Reason: "the mail server refused " + tt.refused, Partial: strings.HasSuffix(tt.refused, others)}
+		if got, ok := errors.AsType[*Error](err); !ok || *got != want || (data != "") != want.Partial {
+			t.Errorf("%+v: %#v after %d bytes of the message", tt, err, len(data))
+		}
 	}
 }

@@ -19,11 +19,12 @@ import (
 	"waypoint/version"
 )
 
-// Error is why a message may not have arrived.
+// Error is why a message may not have arrived, or not for everybody.
 type Error struct {
 	Reason     string
 	RetryAfter time.Duration // as the target asks; 0: it has not
 	Rejected   bool          // because of the message's content
+	Partial    bool          // it has arrived for some recipients, and must not be sent again
 }
 
 // Error returns the reason.

@@ -27,6 +27,8 @@ const urlForms = "use the https:// URL of a webhook or an ntfy topic, or smtp://
 // Endpoint is the checked URL of a target.
 type Endpoint struct {
 	Service string
+	// WaitForAll holds a mail back if its server refuses a recipient for now. Otherwise the others get it.
+	WaitForAll bool
 
 	url   *url.URL
 	reach outbound.Reach
