@@ -64,10 +64,11 @@ func (h *handle) killSession() {
 	}
 }
 
-// alive reports whether the process runs. A zombie does not.
+// alive reports whether the process runs. A zombie does not, but the state is that of the first thread: while
+// others are left, the process has its files and ports, and wait4 does not report it.
 func (p process) alive() bool {
 	stat, err := readStat(p.PID)
-	return err == nil && stat.start == p.Start && stat.state != 'Z' && stat.state != 'X'
+	return err == nil && stat.start == p.Start && stat.state != 'X' && (stat.state != 'Z' || stat.threads > 1)
 }
 
 func startTime(pid int) (uint64, error) {
@@ -126,6 +127,7 @@ type stat struct {
 	state   byte
 	parent  int
 	session int
+	threads int    // with the first one, also if that is a zombie
 	start   uint64 // clock ticks since boot
 }
 
@@ -148,6 +150,10 @@ func readStat(pid int) (stat, error) {
 	if err != nil {
 		return stat{}, err
 	}
+	threads, err := strconv.Atoi(fields[17])
+	if err != nil {
+		return stat{}, err
+	}
 	start, err := strconv.ParseUint(fields[19], 10, 64)
-	return stat{state: fields[0][0], parent: parent, session: session, start: start}, err
+	return stat{state: fields[0][0], parent: parent, session: session, threads: threads, start: start}, err
 }

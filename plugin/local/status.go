@@ -24,7 +24,6 @@ func (p *Platform) Status(_ context.Context, d *plugin.Deployment) ([]plugin.Ins
 	if err != nil {
 		return nil, errs.New(errs.Internal, "read the processes in %s: %w", dir, err)
 	}
-	p.reap()
 	list := make([]plugin.InstanceStatus, len(rec.Processes))
 	for i, proc := range rec.Processes {
 		list[i] = plugin.InstanceStatus{Name: fmt.Sprintf("%d", i+1), State: plugin.InstanceReady}
@@ -103,8 +102,9 @@ func (p *Platform) forget(processes []process) {
 	}
 }
 
-// exit describes how a process ended.
+// exit describes how a process ended that the caller has found not to be alive.
 func (p *Platform) exit(pid int) string {
+	p.reap() // only now: it may have ended since any earlier call
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch status, ok := p.children[pid]; {
@@ -118,7 +118,7 @@ func (p *Platform) exit(pid int) string {
 }
 
 // reap collects the exit status of children. Instances outlive the operation that
-// started them, so no goroutine waits for them; each operation and reapLater call reap instead.
+// started them, so no goroutine waits for them; exit, awaitExit and reapLater call reap instead.
 func (p *Platform) reap() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
