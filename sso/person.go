@@ -2,6 +2,7 @@ package sso
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"fmt"
 	"strings"
 	"unicode"
@@ -17,7 +18,7 @@ const (
 // Person is what the provider says of somebody.
 type Person struct {
 	ID     string // at the provider; it never changes
-	Name   string // the verified address, or else the user name or the ID
+	Name   string // the verified address, or else one like "unverified:ann#3f9a1c20b7"
 	Email  string // empty unless the provider has verified it
 	Groups []string
 
@@ -69,7 +70,9 @@ func (c claims) add(more claims) {
 
 func (c claims) person(s *ssopb.Settings) Person {
 	p := Person{ID: printable(c.text("sub"), 255), Email: c.email(s.GetIssuer()), tooManyGroups: c.refers(GroupsClaim(s))}
-	p.Name = printable(cmp.Or(p.Email, c.text("preferred_username"), p.ID), maxName)
+	if p.Name = printable(p.Email, maxName); p.Name == "" {
+		p.Name = unverifiedName(cmp.Or(c.text("preferred_username"), p.ID), s.GetIssuer(), c.text("sub"))
+	}
 	switch groups := c.find(GroupsClaim(s)).(type) {
 	case string: // some providers send a single one like this
 		p.Groups = []string{groups}
@@ -129,4 +132,13 @@ func printable(text string, most int) string {
 		return strings.ToValidUTF8(text[:most-3], "") + "..."
 	}
 	return text
+}
+
+// unverifiedName names a person without a verified address. People may choose their user names, so only the hash
+// tells them apart, and the user name cannot seem to end in another one.
+func unverifiedName(user, issuer, subject string) string {
+	const prefix = "unverified:"
+	hash := sha256.Sum256(fmt.Appendf(nil, "%d:%s%s", len(issuer), issuer, subject))
+	suffix := fmt.Sprintf("#%x", hash[:5])
+	return prefix + strings.NewReplacer("#", "_", " ", "_").Replace(printable(user, maxName-len(prefix)-len(suffix))) + suffix
 }

@@ -28,27 +28,31 @@ func settingsWith(t *testing.T, issuer string, rules ...string) *ssopb.Settings 
 // The claims have the forms that the providers document. Nothing is dialed.
 func TestClaimsResultInRights(t *testing.T) {
 	const ann, other = `"email":"ann@work.example","email_verified":true`, "https://id.example"
+	const hash = "#0b830f8ba6" // of the subject 1 at the other issuer
 	tests := []struct{ name, issuer, claim, claims, want string }{
 		{"the highest role", other, "", ann + `,"groups":["shop","ops"]`, "ann@work.example admin"},
 		{"projects add up", other, "", ann + `,"groups":["shop","cn=blog,o=x"]`, "ann@work.example developer blog shop"},
-		{"a single group", other, "", `"groups":"shop"`, "1 developer shop"},
+		{"a single group", other, "", `"groups":"shop"`, "unverified:1" + hash + " developer shop"},
 		{"groups are exact", other, "", `"groups":["OPS",7]`, "sent the groups OPS and no verified e-mail"},
 		{"nobody by default", other, "", `"name":"x"`, `no groups in the claim "groups"`},
 		{"a domain", other, "", `"email":"Ann@Work.Example","email_verified":"true"`, "Ann@Work.Example viewer"},
 		{"an address", other, "", `"email":"Bob@gmail.com","email_verified":true`, "Bob@gmail.com developer"},
-		{"not verified", other, "", `"email":"ann@work.example","email_verified":false`, "1 has no role"},
+		{"not verified", other, "", `"email":"ann@work.example","email_verified":false`, "unverified:1" + hash + " has no role"},
 		{"a subdomain", other, "", `"email":"ann@x.work.example","email_verified":true`, "has no role"},
 		{"two domains", other, "", `"email":"a@x.example@work.example","email_verified":true`, "has no role"},
 		{"the Kelvin sign", other, "", `"email":"ann@wor\u212a.example","email_verified":true`, "has no role"},
-		{"a name is text", other, "", `"preferred_username":"a\u001b[2J\n","groups":["ops"]`, "a?[2J? admin"},
+		{"a name is text", other, "", `"preferred_username":"a\u001b[2J\n","groups":["ops"]`, "unverified:a?[2J?" + hash + " admin"},
+		{"a name like an address", other, "", `"preferred_username":"ann@work.example","groups":["ops"]`, "unverified:ann@work.example" + hash + " admin"},
+		{"a long name", other, "", `"groups":["ops"],"preferred_username":"` + strings.Repeat("a", 200) + `"`, "unverified:" + strings.Repeat("a", 103) + "..." + hash + " admin"},
+		{"a name with a hash", other, "", `"preferred_username":"ann#0123456789 ","groups":["ops"]`, "unverified:ann_0123456789_" + hash + " admin"},
 		{"Google Workspace", google, "", ann + `,"hd":"work.example"`, "ann@work.example viewer"},
 		{"Google, a private account", google, "", ann, "has no role"},
 		{"Google, Gmail", google, "", `"email":"bob@gmail.com","email_verified":true`, "bob@gmail.com developer"},
-		{"Entra ID, app roles", other, "roles", `"preferred_username":"ann@corp","email":"ceo@work.example","roles":["ops"]`, "ann@corp admin"},
+		{"Entra ID, app roles", other, "roles", `"preferred_username":"ann@corp","email":"ceo@work.example","roles":["ops"]`, "unverified:ann@corp" + hash + " admin"},
 		{"Entra ID, an address", other, "", `"email":"ann@work.example"`, "has no role"},
 		{"Entra ID, overage", other, "", `"_claim_names":{"groups":"src1"}`, "there are too many"},
-		{"Keycloak, realm roles", other, "realm_access.roles", `"realm_access":{"roles":["ops"]}`, "1 admin"},
-		{"a claim that is a URL", other, "https://x.example/groups", `"https://x.example/groups":["ops"]`, "1 admin"},
+		{"Keycloak, realm roles", other, "realm_access.roles", `"realm_access":{"roles":["ops"]}`, "unverified:1" + hash + " admin"},
+		{"a claim that is a URL", other, "https://x.example/groups", `"https://x.example/groups":["ops"]`, "unverified:1" + hash + " admin"},
 	}
 	for _, tt := range tests {
 		s := settingsWith(t, tt.issuer, "domain:work.example=viewer", "group:shop=developer:shop", "group:cn=blog,o=x=developer:shop,blog",

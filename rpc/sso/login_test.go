@@ -87,6 +87,20 @@ func TestUserInfoAddsWhatTheIDTokenLacks(t *testing.T) {
 	w.refuses(request, errs.Conflict, "does not answer as it should")
 }
 
+func TestPeopleWithTheSameUserNameAreToldApart(t *testing.T) {
+	w := newWorld(t)
+	var names []string
+	for _, subject := range []string{"1", "2", "1"} {
+		request, _ := w.visit(ssopb.Flow_FLOW_LOOPBACK, ssoprovider.Claims{"sub": subject, "preferred_username": "admin", "email_verified": false, "groups": "shop"}, nil)
+		made, err := w.finish(request)
+		must.NoError(t, err)
+		names = append(names, made.GetSubject())
+	}
+	if !strings.HasPrefix(names[0], "unverified:admin#") || names[0] == names[1] || names[0] != names[2] {
+		t.Errorf("their names are %q", names)
+	}
+}
+
 func TestAuditLogNamesWhoGotInAndWhoDidNot(t *testing.T) {
 	w := newWorld(t)
 	request, _ := w.ann()
