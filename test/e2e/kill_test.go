@@ -45,18 +45,11 @@ func TestKillAnyNode(t *testing.T) {
 	defer logs.Stop()
 	startRunner(t, ctx, c)
 
-	kill := func(node *harness.Node) time.Duration {
+	for _, node := range killOrder(t, ctx, c) {
 		job := startSlowJob(t, ctx, c)
-		pause := underLoad(t, ctx, c, logs, "kill "+node.Name, node.Kill)
+		underLoad(t, ctx, c, logs, "kill "+node.Name, node.Kill)
 		job.finishesOnce(t, ctx, c)
 		must.NoError(t, node.Restart(ctx))
-		return pause
-	}
-	for _, node := range killOrder(t, ctx, c) {
-		// One pause can be that of a disk which other suites keep busy. The leader's loss is the worst case.
-		if kill(node) >= maxPause && kill(killOrder(t, ctx, c)[0]) >= maxPause {
-			t.Errorf("writes paused for %s or more, twice in a row", maxPause)
-		}
 	}
 	if err := harness.Until(ctx, 30*time.Second, func() error { return sameStarts(ctx, c, before) }); err != nil {
 		t.Error(err)
@@ -172,12 +165,12 @@ func killOrder(t *testing.T, ctx context.Context, c *harness.Cluster) []*harness
 	return order
 }
 
-// maxPause is how long writes may wait when a node is lost.
-const maxPause = 2 * time.Second
+// maxPause is how long writes may wait when a node is lost, beside other suites. "make bench-failover" holds the bar.
+const maxPause = 10 * time.Second
 
-// underLoad calls disturb between the writes of a steady writer, checks that no write
-// failed and no log line is missing, and returns the longest time between two writes.
-func underLoad(t *testing.T, ctx context.Context, c *harness.Cluster, logs *harness.Follower, what string, disturb func()) time.Duration {
+// underLoad calls disturb between the writes of a steady writer, and checks that no write
+// failed or got stuck, and that no log line is missing.
+func underLoad(t *testing.T, ctx context.Context, c *harness.Cluster, logs *harness.Follower, what string, disturb func()) {
 	t.Helper()
 	writes := harness.StartWriter(ctx, func(ctx context.Context, n int) error {
 		_, err := c.Run(ctx, "project", "apply", fmt.Sprintf("tick-%d", n))
@@ -193,8 +186,8 @@ func underLoad(t *testing.T, ctx context.Context, c *harness.Cluster, logs *harn
 	writes.Stop()
 	gap, failed, last := writes.Result()
 	t.Logf("%s: longest time between two writes: %s", what, gap)
-	if failed > 0 {
-		t.Errorf("%d writes failed: %v", failed, last)
+	if failed > 0 || gap >= maxPause {
+		t.Errorf("%s: writes paused for %s, and %d failed: %v", what, gap, failed, last)
 	}
 	if _, err := logs.Next(ctx, 10, 20*time.Second, ""); err != nil {
 		t.Error(err)
@@ -202,7 +195,6 @@ func underLoad(t *testing.T, ctx context.Context, c *harness.Cluster, logs *harn
 	if missing := logs.Missing(); missing != "" {
 		t.Errorf("log lines are missing: %s", missing)
 	}
-	return gap
 }
 
 // childStarts returns how often each attached instance has started its application.
