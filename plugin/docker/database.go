@@ -160,7 +160,7 @@ func FindSite(ctx context.Context) (*Site, error) {
 	if id == "" {
 		return &Site{Machines: []Machine{{ID: settings.ID, Host: settings.Name, Ready: true}}}, nil
 	}
-	nodes, err := e.NodeList(ctx, client.NodeListOptions{})
+	nodes, err := e.managers.NodeList(ctx, client.NodeListOptions{})
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
 	}

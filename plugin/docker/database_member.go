@@ -149,7 +149,7 @@ func (d *Database) startService(ctx context.Context, e *engine, m *Member, confi
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &one}
 	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{pinned + m.Machine}}
 	spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Limits: &swarm.Limit{NanoCPUs: host.NanoCPUs, MemoryBytes: host.Memory}}
-	if _, err := e.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec}); err != nil {
+	if _, err := e.managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec}); err != nil {
 		return errs.New(errs.Invalid, "create service %s: %w", spec.Name, err)
 	}
 	return nil

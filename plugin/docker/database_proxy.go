@@ -58,9 +58,9 @@ func (d *Database) StartProxy(ctx context.Context, image, config string) (addr s
 	spec.TaskTemplate.Networks[0].Aliases = []string{d.App.Name}
 	switch {
 	case len(found) == 0:
-		_, err = e.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec})
+		_, err = e.managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec})
 	case found[0].Spec.Labels[labelSettings] != labels[labelSettings]:
-		err = e.changeService(ctx, found[0].ID, func(current *swarm.ServiceSpec) { *current = *spec })
+		err = e.managers.changeService(ctx, found[0].ID, func(current *swarm.ServiceSpec) { *current = *spec })
 	}
 	if err != nil {
 		return "", errs.New(errs.Invalid, "start service %s: %w", spec.Name, err)
@@ -81,7 +81,7 @@ func (d *Database) reserveAddress(ctx context.Context, e *engine, image string) 
 			none := uint64(0)
 			spec := d.serviceSpec(d.App.Name+"-address", labels, container.LogConfig{}, &swarm.ContainerSpec{Image: image})
 			spec.Mode.Replicated, spec.EndpointSpec.Mode = &swarm.ReplicatedService{Replicas: &none}, swarm.ResolutionModeVIP
-			if _, err := e.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec}); err != nil {
+			if _, err := e.managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec}); err != nil {
 				return "", errs.New(errs.Invalid, "create service %s: %w", spec.Name, err)
 			}
 		} else if ips := found[0].Endpoint.VirtualIPs; len(ips) > 0 && ips[0].Addr.IsValid() {

@@ -41,43 +41,44 @@ func withLeader[T any](ctx context.Context, call func() (T, error)) (T, error) {
 	}
 }
 
-// The following methods replace those of the client by ones that outlast an election.
+// managers has the calls of the client that go to the leader of a swarm, and makes them outlast an election.
+type managers struct{ api *client.Client }
 
-func (e *engine) NodeList(ctx context.Context, options client.NodeListOptions) (client.NodeListResult, error) {
-	return withLeader(ctx, func() (client.NodeListResult, error) { return e.Client.NodeList(ctx, options) })
+func (m managers) NodeList(ctx context.Context, options client.NodeListOptions) (client.NodeListResult, error) {
+	return withLeader(ctx, func() (client.NodeListResult, error) { return m.api.NodeList(ctx, options) })
 }
 
-func (e *engine) NodeInspect(ctx context.Context, id string, options client.NodeInspectOptions) (client.NodeInspectResult, error) {
-	return withLeader(ctx, func() (client.NodeInspectResult, error) { return e.Client.NodeInspect(ctx, id, options) })
+func (m managers) NodeInspect(ctx context.Context, id string, options client.NodeInspectOptions) (client.NodeInspectResult, error) {
+	return withLeader(ctx, func() (client.NodeInspectResult, error) { return m.api.NodeInspect(ctx, id, options) })
 }
 
-func (e *engine) TaskList(ctx context.Context, options client.TaskListOptions) (client.TaskListResult, error) {
-	return withLeader(ctx, func() (client.TaskListResult, error) { return e.Client.TaskList(ctx, options) })
+func (m managers) TaskList(ctx context.Context, options client.TaskListOptions) (client.TaskListResult, error) {
+	return withLeader(ctx, func() (client.TaskListResult, error) { return m.api.TaskList(ctx, options) })
 }
 
-func (e *engine) ServiceList(ctx context.Context, options client.ServiceListOptions) (client.ServiceListResult, error) {
-	return withLeader(ctx, func() (client.ServiceListResult, error) { return e.Client.ServiceList(ctx, options) })
+func (m managers) ServiceList(ctx context.Context, options client.ServiceListOptions) (client.ServiceListResult, error) {
+	return withLeader(ctx, func() (client.ServiceListResult, error) { return m.api.ServiceList(ctx, options) })
 }
 
-func (e *engine) ServiceRemove(ctx context.Context, id string, options client.ServiceRemoveOptions) (client.ServiceRemoveResult, error) {
-	return withLeader(ctx, func() (client.ServiceRemoveResult, error) { return e.Client.ServiceRemove(ctx, id, options) })
+func (m managers) ServiceRemove(ctx context.Context, id string, options client.ServiceRemoveOptions) (client.ServiceRemoveResult, error) {
+	return withLeader(ctx, func() (client.ServiceRemoveResult, error) { return m.api.ServiceRemove(ctx, id, options) })
 }
 
-func (e *engine) NetworkCreate(ctx context.Context, name string, options client.NetworkCreateOptions) (client.NetworkCreateResult, error) {
-	return withLeader(ctx, func() (client.NetworkCreateResult, error) { return e.Client.NetworkCreate(ctx, name, options) })
+func (m managers) NetworkCreate(ctx context.Context, name string, options client.NetworkCreateOptions) (client.NetworkCreateResult, error) {
+	return withLeader(ctx, func() (client.NetworkCreateResult, error) { return m.api.NetworkCreate(ctx, name, options) })
 }
 
-func (e *engine) NetworkRemove(ctx context.Context, id string, options client.NetworkRemoveOptions) (client.NetworkRemoveResult, error) {
-	return withLeader(ctx, func() (client.NetworkRemoveResult, error) { return e.Client.NetworkRemove(ctx, id, options) })
+func (m managers) NetworkRemove(ctx context.Context, id string, options client.NetworkRemoveOptions) (client.NetworkRemoveResult, error) {
+	return withLeader(ctx, func() (client.NetworkRemoveResult, error) { return m.api.NetworkRemove(ctx, id, options) })
 }
 
-func (e *engine) ServiceCreate(ctx context.Context, options client.ServiceCreateOptions) (client.ServiceCreateResult, error) {
+func (m managers) ServiceCreate(ctx context.Context, options client.ServiceCreateOptions) (client.ServiceCreateResult, error) {
 	attempts := 0
 	return withLeader(ctx, func() (client.ServiceCreateResult, error) {
 		attempts++
-		made, err := e.Client.ServiceCreate(ctx, options)
+		made, err := m.api.ServiceCreate(ctx, options)
 		if attempts > 1 && errdefs.IsConflict(err) { // only the answer was lost
-			found, err := e.ServiceInspect(ctx, options.Spec.Name, client.ServiceInspectOptions{})
+			found, err := m.api.ServiceInspect(ctx, options.Spec.Name, client.ServiceInspectOptions{})
 			return client.ServiceCreateResult{ID: found.Service.ID}, err
 		}
 		return made, err
@@ -85,14 +86,14 @@ func (e *engine) ServiceCreate(ctx context.Context, options client.ServiceCreate
 }
 
 // changeService applies a change, which must do no harm twice, to the current specification of a service.
-func (e *engine) changeService(ctx context.Context, id string, change func(*swarm.ServiceSpec)) error {
+func (m managers) changeService(ctx context.Context, id string, change func(*swarm.ServiceSpec)) error {
 	_, err := withLeader(ctx, func() (none client.ServiceUpdateResult, _ error) {
-		current, err := e.ServiceInspect(ctx, id, client.ServiceInspectOptions{})
+		current, err := m.api.ServiceInspect(ctx, id, client.ServiceInspectOptions{})
 		if err != nil {
 			return none, err
 		}
 		change(&current.Service.Spec)
-		return e.ServiceUpdate(ctx, id, client.ServiceUpdateOptions{Version: current.Service.Version, Spec: current.Service.Spec})
+		return m.api.ServiceUpdate(ctx, id, client.ServiceUpdateOptions{Version: current.Service.Version, Spec: current.Service.Spec})
 	})
 	return err
 }

@@ -19,8 +19,9 @@ import (
 // engine is a connection to a Docker engine.
 type engine struct {
 	*client.Client
-	at     endpoint
-	images imageStore
+	at       endpoint
+	images   imageStore
+	managers managers
 }
 
 // connect connects to the engine that the Docker CLI would use.
@@ -40,7 +41,7 @@ func connect(ctx context.Context) (*engine, error) {
 		}
 		return nil, unreachable(ctx, at.host, err)
 	}
-	return &engine{c, at, imageStore{c}}, nil
+	return &engine{c, at, imageStore{c}, managers{c}}, nil
 }
 
 // settings returns the settings and the state of the engine.

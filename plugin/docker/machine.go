@@ -39,7 +39,7 @@ func (s *service) failedOn(ctx context.Context, tasks []swarm.Task) string {
 	if at < 0 || tasks[at].NodeID == "" {
 		return ""
 	}
-	found, err := s.engine.NodeInspect(ctx, tasks[at].NodeID, client.NodeInspectOptions{})
+	found, err := s.engine.managers.NodeInspect(ctx, tasks[at].NodeID, client.NodeInspectOptions{})
 	if err != nil {
 		return ""
 	}

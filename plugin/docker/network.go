@@ -38,7 +38,7 @@ func (e *engine) createNetwork(ctx context.Context, name string, options client.
 	if options.Driver == "bridge" {
 		created.ID, err = subnets{e.Client, strings.HasPrefix(e.at.host, "unix://")}.createBridge(ctx, name, options)
 	} else {
-		created, err = e.NetworkCreate(ctx, name, options)
+		created, err = e.managers.NetworkCreate(ctx, name, options)
 	}
 	if errdefs.IsConflict(err) {
 		return nil // another app has created it in the meantime
@@ -54,7 +54,7 @@ func (e *engine) createNetwork(ctx context.Context, name string, options client.
 	}
 	same := slices.DeleteFunc(found.Items, func(n network.Summary) bool { return n.Name != name })
 	if len(same) > 0 && slices.MinFunc(same, func(a, b network.Summary) int { return a.Created.Compare(b.Created) }).ID != created.ID {
-		_, err = e.NetworkRemove(ctx, created.ID, client.NetworkRemoveOptions{})
+		_, err = e.managers.NetworkRemove(ctx, created.ID, client.NetworkRemoveOptions{})
 	}
 	return err
 }
@@ -74,7 +74,7 @@ func (e *engine) removeNetworks(ctx context.Context, app plugin.App) error {
 		if n.Scope == "local" && len(left) > 0 {
 			continue // the engine would remove it under containers that are stopped
 		}
-		_, err := e.NetworkRemove(ctx, n.ID, client.NetworkRemoveOptions{})
+		_, err := e.managers.NetworkRemove(ctx, n.ID, client.NetworkRemoveOptions{})
 		if err != nil && !errdefs.IsNotFound(err) && !inUse(err) {
 			return errs.New(errs.Unavailable, "remove network %s: %w", n.Name, err)
 		}

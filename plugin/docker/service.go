@@ -69,7 +69,7 @@ func (e *engine) swarmOf(settings *system.Info) (string, error) {
 
 // services returns the services with these labels. An engine that is not a manager has none.
 func (e *engine) services(ctx context.Context, labels map[string]string) ([]*service, error) {
-	found, err := e.ServiceList(ctx, client.ServiceListOptions{Filters: labeled(labels)})
+	found, err := e.managers.ServiceList(ctx, client.ServiceListOptions{Filters: labeled(labels)})
 	if errdefs.IsUnavailable(err) || errdefs.IsNotFound(err) { // Podman does not know the call
 		return nil, nil
 	}
@@ -141,7 +141,7 @@ func (e *engine) deployService(ctx context.Context, req *plugin.DeployRequest, b
 	c := spec.TaskTemplate.ContainerSpec
 	c.Env = append(c.Env, l.networkVariable(ctx, e, overlayName(req.App))...)
 	// The registry says for which machines the image is.
-	made, err := e.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec, EncodedRegistryAuth: login, QueryRegistry: !image.offline})
+	made, err := e.managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec, EncodedRegistryAuth: login, QueryRegistry: !image.offline})
 	if err != nil {
 		return false, errs.New(errs.Invalid, "create service %s: %w", spec.Name, err)
 	}
@@ -181,7 +181,7 @@ func (s *service) scale(ctx context.Context, replicas int, output io.Writer) err
 }
 
 func (s *service) remove(ctx context.Context) error {
-	if _, err := s.engine.ServiceRemove(ctx, s.ID, client.ServiceRemoveOptions{}); err != nil && !errdefs.IsNotFound(err) {
+	if _, err := s.engine.managers.ServiceRemove(ctx, s.ID, client.ServiceRemoveOptions{}); err != nil && !errdefs.IsNotFound(err) {
 		return errs.New(errs.Unavailable, "remove service %s: %w", s.Spec.Name, err)
 	}
 	return nil
@@ -189,7 +189,7 @@ func (s *service) remove(ctx context.Context) error {
 
 // resize changes the number of instances, and waits until those that are too many have ended.
 func (s *service) resize(ctx context.Context, replicas int) error {
-	err := s.engine.changeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
+	err := s.engine.managers.changeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
 		n := uint64(replicas)
 		spec.Labels, spec.Mode = s.Spec.Labels, swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &n}}
 	})
@@ -217,7 +217,7 @@ func (s *service) unfinished(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	nodes, err := s.engine.NodeList(ctx, client.NodeListOptions{})
+	nodes, err := s.engine.managers.NodeList(ctx, client.NodeListOptions{})
 	if err != nil {
 		return 0, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
 	}
@@ -233,7 +233,7 @@ func (s *service) unfinished(ctx context.Context) (int, error) {
 
 // tasks returns the containers that the swarm runs, is to run or has run for the service.
 func (s *service) tasks(ctx context.Context) ([]swarm.Task, error) {
-	found, err := s.engine.TaskList(ctx, client.TaskListOptions{Filters: client.Filters{}.Add("service", s.ID)})
+	found, err := s.engine.managers.TaskList(ctx, client.TaskListOptions{Filters: client.Filters{}.Add("service", s.ID)})
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "list the instances of service %s: %w", s.Spec.Name, err)
 	}

@@ -72,7 +72,7 @@ func shareOwn(ctx context.Context, req *plugin.DeployRequest, own *foundImage) (
 
 // mixedSwarm reports whether the machines have different architectures, or may have.
 func (e *engine) mixedSwarm(ctx context.Context) bool {
-	nodes, err := e.NodeList(ctx, client.NodeListOptions{})
+	nodes, err := e.managers.NodeList(ctx, client.NodeListOptions{})
 	return err != nil || slices.ContainsFunc(nodes.Items, func(n swarm.Node) bool {
 		return n.Description.Platform != nodes.Items[0].Description.Platform
 	})

@@ -94,7 +94,7 @@ func (e *engine) addSwarm(ctx context.Context, s *SwarmState) error {
 	if err != nil {
 		return errs.New(errs.Unavailable, "inspect the swarm: %w", err)
 	}
-	nodes, err := e.Client.NodeList(ctx, client.NodeListOptions{}) // a look does not wait for a leader
+	nodes, err := e.NodeList(ctx, client.NodeListOptions{})
 	if err != nil {
 		return errs.New(errs.Unavailable, "list the nodes of the swarm: %w", err)
 	}

@@ -167,7 +167,7 @@ func (s *service) pin(ctx context.Context, node string) error {
 	if s.node() == node {
 		return nil
 	}
-	err := s.engine.changeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
+	err := s.engine.managers.changeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
 		if spec.TaskTemplate.Placement == nil {
 			spec.TaskTemplate.Placement = &swarm.Placement{}
 		}

@@ -48,7 +48,7 @@ func (e *engine) newLocator(ctx context.Context, req *plugin.DeployRequest, inSw
 	if l.services, err = e.services(ctx, nil); err != nil {
 		return l, err
 	}
-	nodes, err := e.NodeList(ctx, client.NodeListOptions{})
+	nodes, err := e.managers.NodeList(ctx, client.NodeListOptions{})
 	if err != nil {
 		return l, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
 	}
