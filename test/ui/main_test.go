@@ -60,7 +60,7 @@ func start(ctx context.Context, dir string) (stop func(), err error) {
 		}
 		return harness.Address("127.0.0.1")
 	}
-	c.NodeArgs = func(int) []string { return []string{"-log-history=7d"} }
+	c.NodeArgs = func(int) []string { return []string{"-log-history=7d", "-log-drain-loki=http://127.0.0.1:1"} } // where nothing listens
 	site.Cluster = c
 	if err := os.Mkdir(c.Dir, 0o700); err != nil {
 		return func() {}, err

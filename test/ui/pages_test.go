@@ -32,10 +32,11 @@ func TestPagesAreAccessible(t *testing.T) {
 		"apps": "/", "deployment": "/p/hello/web/v2", "error": "/p/hello/web/v99", "data": "/data", "jobs": "/jobs", "job": "/jobs/" + lastJob(t),
 		"logs": "/p/hello/web/logs", "compare": "/p/hello/web/compare/v1/v2",
 		"config": "/p/hello/web/config", "variable": "/p/hello/web/config/variable", "scale": "/p/hello/web/scale",
-		"cluster": "/cluster", "upgrade": "/cluster/upgrade", "access": "/access", "new-token": "/access/new", "new-runner-token": "/access/new?kind=runner",
+		"upgrade": "/cluster/upgrade", "access": "/access", "new-token": "/access/new", "new-runner-token": "/access/new?kind=runner",
 	} {
 		look(b, name, path, `document.querySelector("h1") !== null`)
 	}
+	look(b, "cluster", "/cluster", `/Drain loki\s+Fails/.test(document.querySelector("[aria-labelledby=logs]")?.textContent)`)
 	look(b, "app", "/p/hello/web", `document.querySelector("td[data-label=Memory]")?.innerText.includes("MiB") === true`)
 	look(b, "history", "/p/hello/web/history", `document.querySelector(".plot[aria-label^='Memory: peak'] path") !== null`)
 	b.expect("beforeunload") // nobody has touched the page
