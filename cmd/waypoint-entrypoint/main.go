@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+	"time"
 
 	"waypoint/entrypoint"
 	"waypoint/internal/environ"
@@ -19,14 +20,19 @@ const (
 	memoryLimit = 32 << 20 // bytes; a soft limit that makes the collector work harder
 	growth      = 50       // percent; the usual 100 leaves half a MiB more resident after exec sessions
 	threads     = 2        // that run Go code at a time
+
+	// tuneAfter lets the command start first: with growth, the first collection would fall into the attach.
+	tuneAfter = 50 * time.Millisecond
 )
 
 func main() {
 	cfg := entrypoint.DefaultConfig()
 	// Set here, not in the environment, which the command inherits.
 	runtime.MemProfileRate = 0 // nobody reads the profile
-	debug.SetMemoryLimit(memoryLimit)
-	debug.SetGCPercent(growth)
+	time.AfterFunc(tuneAfter, func() {
+		debug.SetMemoryLimit(memoryLimit)
+		debug.SetGCPercent(growth)
+	})
 	runtime.GOMAXPROCS(min(threads, runtime.NumCPU()))
 
 	if len(os.Args) == 2 {
