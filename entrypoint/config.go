@@ -115,7 +115,7 @@ func DefaultConfig() Config {
 		LogBytes:     1 << 20,
 		Streams:      Streams{os.Stdin, os.Stdout, os.Stderr},
 		writeFile:    (*os.File).Write,
-		startProcess: os.StartProcess,
+		startProcess: child.StartProcess,
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"waypoint/api/entrypointpb"
+	"waypoint/entrypoint/child"
 	"waypoint/entrypoint/files"
 	"waypoint/test/must"
 )
@@ -34,19 +35,19 @@ func (c *Config) injectFaults() {
 		c.writeFile = hanging(pipe)
 	}
 	forks, n := os.Getenv(envForks), atomic.Int32{}
-	c.startProcess = func(path string, argv []string, attr *os.ProcAttr) (*os.Process, error) {
+	c.startProcess = func(path string, argv []string, attr *os.ProcAttr) (int, error) {
 		kind := forkFine
 		if i := int(n.Add(1)) - 1; i < len(forks) {
 			kind = rune(forks[i])
 		}
 		if kind == forkBusy {
-			return nil, &fs.PathError{Op: "fork/exec", Path: path, Err: syscall.EAGAIN}
+			return 0, &fs.PathError{Op: "fork/exec", Path: path, Err: syscall.EAGAIN}
 		}
-		started, err := os.StartProcess(path, argv, attr)
-		for kind == forkSlow && err == nil && syscall.Kill(started.Pid, 0) == nil {
+		pid, err := child.StartProcess(path, argv, attr)
+		for kind == forkSlow && err == nil && syscall.Kill(pid, 0) == nil {
 			<-time.After(tick)
 		}
-		return started, err
+		return pid, err
 	}
 }
 

@@ -24,7 +24,7 @@ func TestFilesThatCannotBeRunSayWhy(t *testing.T) {
 	} {
 		path := filepath.Join(t.TempDir(), "start")
 		must.NoError(t, os.WriteFile(path, []byte(test.content), 0o700))
-		r := &Reaper{startProcess: os.StartProcess}
+		r := &Reaper{startProcess: StartProcess}
 		_, err := r.Start(path, []string{"start"}, &os.ProcAttr{})
 		if err == nil || !strings.Contains(err.Error(), test.want) || errors.Is(err, fs.ErrNotExist) != test.missing {
 			t.Errorf("%q: error is %v, want %q", test.content, err, test.want)

@@ -2,7 +2,6 @@ package child
 
 import (
 	"math/rand/v2"
-	"net"
 	"strconv"
 
 	"waypoint/api/entrypointpb"
@@ -30,8 +29,7 @@ func choosePort(env []string) ([]string, uint32) {
 	}
 	for range 100 {
 		port := firstPort + rand.IntN(portCount)
-		if l, err := net.ListenTCP("tcp", &net.TCPAddr{Port: port}); err == nil {
-			l.Close()
+		if portFree(port) {
 			return WithPort(env, uint32(port)), uint32(port)
 		}
 	}

@@ -26,6 +26,24 @@ func childAttr(stdin *os.File, foreground bool) *syscall.SysProcAttr {
 	return attr
 }
 
+// portFree reports whether a server could listen on a TCP port of all addresses. It only binds:
+// net.Listen would first probe the kernel with four more sockets, while the child waits.
+func portFree(port int) bool {
+	const kind = unix.SOCK_STREAM | unix.SOCK_CLOEXEC
+	var addr unix.Sockaddr = &unix.SockaddrInet6{Port: port}
+	fd, err := unix.Socket(unix.AF_INET6, kind, 0)
+	if err == nil {
+		_ = unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, 0) // the default, unless a sysctl has changed it
+	} else {
+		addr = &unix.SockaddrInet4{Port: port}
+		if fd, err = unix.Socket(unix.AF_INET, kind, 0); err != nil {
+			return false
+		}
+	}
+	defer unix.Close(fd)
+	return unix.Bind(fd, addr) == nil
+}
+
 // shellWaits reports whether somebody would continue this process if it
 // stopped: it has a controlling terminal, and one of its ancestors is in the
 // same session but in another process group, as a shell with job control is.

@@ -19,3 +19,5 @@ func childAttr(*os.File, bool) *syscall.SysProcAttr { return &syscall.SysProcAtt
 func shellWaits() bool { return false }
 
 func stopSelf() {}
+
+func portFree(int) bool { return false }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"runtime"
 	"sync"
 	"syscall"
 
@@ -26,8 +27,23 @@ type Reaper struct {
 	early    map[int]syscall.WaitStatus // of unknown processes, while starting > 0
 }
 
-// StartFunc starts a process, as os.StartProcess does.
-type StartFunc func(path string, argv []string, attr *os.ProcAttr) (*os.Process, error)
+// StartFunc starts a process, as StartProcess does.
+type StartFunc func(path string, argv []string, attr *os.ProcAttr) (pid int, err error)
+
+// StartProcess is os.StartProcess without a handle, for which that first starts another process to test the
+// kernel. The environment is attr.Env, even if that is nil.
+func StartProcess(path string, argv []string, attr *os.ProcAttr) (pid int, err error) {
+	files := make([]uintptr, len(attr.Files))
+	for i, f := range attr.Files {
+		files[i] = f.Fd()
+	}
+	pid, err = syscall.ForkExec(path, argv, &syscall.ProcAttr{Dir: attr.Dir, Env: attr.Env, Files: files, Sys: attr.Sys})
+	runtime.KeepAlive(attr) // the collector closes files
+	if err != nil {
+		return 0, &os.PathError{Op: "fork/exec", Path: path, Err: err}
+	}
+	return pid, nil
+}
 
 // Process is a process that a Reaper has started. It leads a process group.
 type Process struct {
@@ -57,9 +73,9 @@ func (r *Reaper) Start(path string, argv []string, attr *os.ProcAttr) (*Process,
 	r.mu.Lock()
 	r.starting++
 	r.mu.Unlock()
-	var started *os.Process
+	var pid int
 	err := task.Protect(func() (err error) {
-		if started, err = r.startProcess(path, argv, attr); err != nil {
+		if pid, err = r.startProcess(path, argv, attr); err != nil {
 			return explainStart(path, err)
 		}
 		return nil
@@ -75,8 +91,7 @@ func (r *Reaper) Start(path string, argv []string, attr *os.ProcAttr) (*Process,
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", argv[0], err)
 	}
-	p := &Process{PID: started.Pid, Group: &procgroup.Group{ID: started.Pid}, Exited: make(chan struct{}), paused: make(chan struct{}, 1)}
-	_ = started.Release()
+	p := &Process{PID: pid, Group: &procgroup.Group{ID: pid}, Exited: make(chan struct{}), paused: make(chan struct{}, 1)}
 	r.started[p.PID] = p
 	r.recordEarly(p)
 	return p, nil

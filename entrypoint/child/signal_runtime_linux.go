@@ -3,6 +3,8 @@
 package child
 
 import (
+	"bytes"
+	"io"
 	"os"
 	"syscall"
 	"unsafe"
@@ -24,43 +26,67 @@ var onSignalAddr uintptr // of onSignal; its value is in the assembly
 //lint:ignore U1000 the assembly reads it
 var wake int32
 
-// catchRuntimeSignals forwards to a channel the signals that the Go runtime
-// does not deliver: SIGPROF, and 34, which is glibc's SIGRTMIN. Without a
-// handler of our own they would be lost, or kill us and leave the child behind.
-func catchRuntimeSignals(to chan<- os.Signal) error {
+// catchDirectly forwards directSignals to a channel with a handler of our own, and returns them.
+func catchDirectly(to chan<- os.Signal) ([]syscall.Signal, error) {
 	reader, writer, err := nonblockingPipe()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	wake = int32(writer)
+	go forwardNumbers(reader, to)
 	// Take flags, mask and restorer from one of the runtime's own handlers. The
 	// handler is the first word of the kernel's struct.
 	var action [4]uintptr
 	if err := sigaction(syscall.SIGUSR1, nil, &action); err != nil {
-		return err
+		return nil, err
 	}
 	action[0] = onSignalAddr
-	for _, sig := range []syscall.Signal{syscall.SIGPROF, 34} {
+	direct := directSignals()
+	for _, sig := range direct {
 		if err := sigaction(sig, &action, nil); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	go func() {
-		numbers := make([]byte, signalQueue)
-		for {
-			n, err := reader.Read(numbers)
-			if err != nil {
-				return
+	return direct, nil
+}
+
+// directSignals returns the signals for onSignal. The Go runtime does not deliver SIGPROF and 34, which is
+// glibc's SIGRTMIN: they would be lost, or kill us and leave the child behind. It does deliver the other
+// real-time signals, but signal.Notify switches threads twice for each, and the child waits for that. Those
+// that were blocked when we started are still left to it, because it unblocks them.
+func directSignals() []syscall.Signal {
+	direct := []syscall.Signal{syscall.SIGPROF, 34}
+	var blocked unix.Sigset_t
+	if unix.PthreadSigmask(unix.SIG_BLOCK, nil, &blocked) != nil {
+		return direct
+	}
+	for sig := syscall.Signal(35); sig <= lastSignal; sig++ {
+		if blocked.Val[0]&(1<<(sig-1)) == 0 {
+			direct = append(direct, sig)
+		}
+	}
+	return direct
+}
+
+// forwardNumbers passes on what onSignal writes. Like package signal, it merges a signal with the same one
+// that is still pending, so that a burst leaves room for SIGTERM, and drops those that do not fit.
+func forwardNumbers(from io.Reader, to chan<- os.Signal) {
+	numbers := make([]byte, 4096)
+	for {
+		n, err := from.Read(numbers)
+		if err != nil {
+			return
+		}
+		for i, number := range numbers[:n] {
+			if bytes.IndexByte(numbers[:i], number) >= 0 {
+				continue
 			}
-			for _, number := range numbers[:n] {
-				select {
-				case to <- syscall.Signal(number):
-				default: // as package signal does it
-				}
+			select {
+			case to <- syscall.Signal(number):
+			default:
 			}
 		}
-	}()
-	return nil
+	}
 }
 
 func nonblockingPipe() (reader *os.File, writer int, err error) {

@@ -2,7 +2,10 @@
 
 package child
 
-import "os"
+import (
+	"os"
+	"syscall"
+)
 
-// catchRuntimeSignals is for the systems that the entrypoint is built for.
-func catchRuntimeSignals(chan<- os.Signal) error { return nil }
+// catchDirectly is for the systems that the entrypoint is built for.
+func catchDirectly(chan<- os.Signal) ([]syscall.Signal, error) { return nil, nil }

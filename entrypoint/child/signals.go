@@ -3,11 +3,15 @@ package child
 import (
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 )
 
-const signalQueue = 64 // signals that can wait for the supervisor
+const (
+	signalQueue = 64 // signals that can wait for the supervisor
+	lastSignal  = 64 // SIGRTMAX
+)
 
 // CatchSignals catches every signal that can be forwarded to a child, and never
 // stops doing so: a signal that comes just before the process exits must not
@@ -16,17 +20,16 @@ const signalQueue = 64 // signals that can wait for the supervisor
 // use inside a process, and signals that were ignored when we started.
 func CatchSignals() <-chan os.Signal {
 	caught := make(chan os.Signal, signalQueue)
-	for n := 1; n <= 64; n++ {
-		sig := syscall.Signal(n)
+	direct, _ := catchDirectly(caught) // package signal then catches what it can
+	for sig := syscall.Signal(1); sig <= lastSignal; sig++ {
 		switch sig {
 		case syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGCHLD, syscall.SIGURG, syscall.SIGPIPE:
 		default:
-			if !signal.Ignored(sig) {
+			if !slices.Contains(direct, sig) && !signal.Ignored(sig) {
 				signal.Notify(caught, sig)
 			}
 		}
 	}
-	_ = catchRuntimeSignals(caught)
 	// Nobody reads this channel: with a handler, writes return an error instead.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	return caught

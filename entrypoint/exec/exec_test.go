@@ -19,9 +19,9 @@ const testTimeout = 20 * time.Second
 
 func TestSessionThatIsSlowToStartDoesNotBlockOthers(t *testing.T) {
 	release := make(chan struct{})
-	reaper := child.NewReaper(func(string, []string, *os.ProcAttr) (*os.Process, error) {
+	reaper := child.NewReaper(func(string, []string, *os.ProcAttr) (int, error) {
 		<-release
-		return nil, os.ErrNotExist
+		return 0, os.ErrNotExist
 	})
 	s := New(Config{InstanceID: "i", Reaper: reaper})
 	ctx, cancel := context.WithCancelCause(t.Context())
