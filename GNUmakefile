@@ -28,7 +28,7 @@ FAULTS ?=
 
 # The suites run whole servers, engines or browsers, most of them as root; the longest comes first.
 # All other packages have unit tests.
-suites := test/e2e test/machines test/data plugin/docker plugin/pack test/ui test/cluster test/lock test/entrypoint test/hostile test/released test/install runner/images test/dockerd
+suites := test/e2e test/machines test/data plugin/docker test/ui test/cluster test/hostile test/entrypoint test/lock runner/images test/released plugin/pack test/dockerd test/install
 suite_packages = $(shell go list $(addprefix ./,$(suites)))
 # These simulate network and disks in the process of the test, so a busy machine is one more fault.
 alone_packages := waypoint/test/faults waypoint/test/faults/network
