@@ -22,14 +22,14 @@ const expiryWarning = 14 * day
 type expiring struct {
 	key, what    string
 	from, until  *timestamppb.Timestamp
-	share        time.Duration // it is told no earlier than in this last part of its life: 4 is a quarter
+	share        time.Duration // it is told no earlier than in this last part of its life, in percent
 	detail, next string
 }
 
 func (s *scan) checkExpiry(x expiring) {
 	until := x.until.AsTime()
 	left, valid := until.Sub(s.now), "It is valid until "+clock(until)+"."
-	if left > min(expiryWarning, until.Sub(x.from.AsTime())/x.share) {
+	if left > min(expiryWarning, until.Sub(x.from.AsTime())/100*x.share) {
 		s.fine(x.key, x.what+" was renewed", valid)
 		return
 	}
@@ -40,8 +40,11 @@ func (s *scan) checkExpiry(x expiring) {
 	s.bad(0, e)
 }
 
-// What the cluster renews is renewed with a third of its life left, however short that is. People need more time.
-const renewedShare, manualShare = 4, 2
+const (
+	manualShare  = 50 // people need time
+	renewedShare = 25 // the cluster renews with a third of the life left, however short that is
+	untriedShare = 16 // an ACME server can put that off until a sixth is left
+)
 
 // checkExpiries looks at the certificates of URLs and at tokens, except logins and those for a day or less.
 func (s *scan) checkExpiries() {
@@ -56,6 +59,9 @@ func (s *scan) checkExpiries() {
 		}
 		if c.GetOrdered() {
 			x.share, x.detail, x.next = renewedShare, strings.TrimSuffix("it was not renewed: "+c.GetError(), ": "), "waypoint operator certificate list"
+			if c.GetError() == "" {
+				x.share = untriedShare
+			}
 		}
 		s.checkExpiry(x)
 	}

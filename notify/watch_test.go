@@ -165,6 +165,7 @@ func TestWhatEndsInTwoWeeksIsTold(t *testing.T) {
 		}
 		certificate("example.com", 76*day, 14*day+soon)
 		certificate("short.example.com", 3*day, 3*day)
+		certificate("put-off.example.com", 4*day, day) // its renewal need not have begun
 		w.TokenUntil(authpb.TokenKind_TOKEN_KIND_USER, "brief", time.Now().Add(10*time.Minute))
 		w.hears(soon - time.Second)
 		w.hears(soon, "The certificate for example.com expires on 2000-01-15")
