@@ -67,9 +67,14 @@ func (s *injection) damage(ctx context.Context, what string, change func(f *os.F
 	if err != nil {
 		return nil, err
 	}
+	defer f.Close() // also in a panic: a process cannot end with a file open on a disk that it serves
 	used, err := usedBytes(f)
 	if err != nil {
-		return nil, errors.Join(err, f.Close())
+		return nil, err
+	}
+	if used < pageSize { // as after a snapshot has replaced the log
+		s.timeline.note("%s of %s has too few entries to damage", filepath.Base(path), n.Name)
+		return func(ctx context.Context) error { return s.startAgain(ctx, n) }, nil
 	}
 	how, err := change(f, used)
 	if err := errors.Join(err, f.Close()); err != nil {

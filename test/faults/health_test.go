@@ -32,8 +32,8 @@ func (w *testbed) recover(ctx context.Context) (time.Duration, error) {
 	return time.Since(began), nil
 }
 
-// healthy returns an error unless every member runs and votes, and answers
-// linearizable reads itself, which needs a leader and an up-to-date state.
+// healthy returns an error unless every member runs and votes, and knows a leader.
+// Its state may still be behind: agree compares that.
 func (w *testbed) healthy(ctx context.Context) error {
 	for _, n := range w.members() {
 		if !n.Running() {
