@@ -84,13 +84,15 @@ var onlyName = regexp.MustCompile(`^\s*(?:export\s+)?([^\s#=:]+)\s*$`)
 
 func (p *parser) parse(statement string, line int) error {
 	entry := Entry{Line: line}
-	var unset []string
+	var unset, earlier []string
 	values, err := dotenv.UnmarshalWithLookup(statement, func(name string) (string, bool) {
 		value, ok := p.environment(name)
 		if ok {
 			entry.Inherited = append(entry.Inherited, name)
 		} else if value, ok = p.values[name]; !ok {
 			unset = append(unset, name)
+		} else {
+			earlier = append(earlier, name)
 		}
 		if p.expanded += len(value); p.expanded > maxExpanded {
 			return "", true
@@ -102,6 +104,9 @@ func (p *parser) parse(statement string, line int) error {
 		return explain(err, statement)
 	case p.expanded > maxExpanded:
 		return fmt.Errorf("makes the values larger than %d MiB: use fewer references", maxExpanded>>20)
+	case len(values) > 1 && slices.ContainsFunc(earlier, func(name string) bool { _, set := values[name]; return set }):
+		// The library does not tell whether the reference comes before or after the new value.
+		return errors.New("has several assignments, and uses a variable that one of them changes: give each a line of its own")
 	}
 	if name := onlyName.FindStringSubmatch(statement); name != nil && len(values) == 0 {
 		p.entries = append(p.entries, Entry{Line: line, Name: name[1], NoValue: true})
