@@ -91,7 +91,7 @@ func (c *Cluster) open() error {
 	}
 	c.Peers = peers.New(peers.Config{
 		Identity: c.Identity, Store: c.cfg.Store, Gossip: c.gossip, Saved: saved, Ranges: c.cfg.Build.GetRanges(), Dial: c.cfg.dial,
-		Addr: c.Self.GetAddr(), RetryJoin: c.cfg.RetryJoin,
+		BootID: c.Self.GetBootId(), Addr: c.Self.GetAddr(), RetryJoin: c.cfg.RetryJoin,
 	})
 	c.cleanup.add("peer connections", c.Peers.Close)
 	// From here on the state may be written in the form of this release.

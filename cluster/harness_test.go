@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
 	"waypoint/api/clusterpb"
@@ -28,6 +29,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/internal/wait"
+	"waypoint/protocol"
 	"waypoint/state"
 	"waypoint/test/loopback"
 	"waypoint/test/must"
@@ -346,6 +348,7 @@ func (s nodeService) Confirm(ctx context.Context, req *nodepb.ConfirmRequest) (*
 			return nil, errs.ToStatus(err)
 		}
 		if s.caller(ctx) == "" {
+			_ = grpc.SetTrailer(ctx, metadata.Pairs(protocol.HeaderIndex, protocol.EncodeIndex(s.c.cfg.Store.Index())))
 			return nil, errs.ToStatus(errs.New(errs.Unauthenticated, "not a member"))
 		}
 	}

@@ -1,13 +1,17 @@
 package cluster
 
 import (
+	"encoding/json"
 	"errors"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"waypoint/api/nodepb"
+	"waypoint/cluster/datadir"
 	"waypoint/cluster/membership"
 	"waypoint/errs"
 	"waypoint/internal/ids"
@@ -61,6 +65,68 @@ func TestADeadNodeIsReplacedByOneOfTheSameName(t *testing.T) {
 	voters(t, []*member{lead, alive, fresh}, 3)
 	dead.again().endsRemoved()
 	lead.apply("after")
+}
+
+// The snapshot, with which a node starts, has members that were replaced while the node still ran.
+func TestTheMembersOfTheLastRunCountUntilTheStateHasCaughtUp(t *testing.T) {
+	t.Parallel()
+	all := three(t)
+	old := all[0]
+	old.apply("before")
+	old.reads("before")
+	must.NoError(t, old.Consensus.Replica.Raft.Snapshot().Error())
+	fresh := []*member{old, old.join("d"), old.join("e")}
+	voters(t, fresh, 5)
+	for _, m := range all[1:] {
+		must.NoError(t, old.remove(m.Self.GetId(), false))
+		m.stop()
+	}
+	want := []string{fresh[1].Self.GetId(), fresh[2].Self.GetId()}
+	slices.Sort(want)
+	wait.For(t, patience, "the members to be saved", func() bool { return slices.Equal(old.savedMembers(), want) })
+	handOver(t, fresh[1], fresh...)
+	old.crash()
+	must.NoError(t, fresh[1].remove(old.Self.GetId(), false))
+
+	back := old.again()
+	back.endsRemoved()
+	if got := back.savedMembers(); !slices.Equal(got, want) {
+		t.Errorf("the next start would look for %q, want %q", got, want)
+	}
+}
+
+// savedMembers returns the sorted ids of the others in the data directory.
+func (m *member) savedMembers() (ids []string) {
+	m.t.Helper()
+	text, err := os.ReadFile(filepath.Join(m.cfg.DataDir, "addresses.json"))
+	must.NoError(m.t, err)
+	var saved datadir.Addresses
+	must.NoError(m.t, json.Unmarshal(text, &saved))
+	for _, p := range saved.Peers {
+		ids = append(ids, p.ID)
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+func TestARemovedNodeLearnsItFromTheSuccessorOfAMember(t *testing.T) {
+	t.Parallel()
+	lead, rest := leader(t, three(t))
+	rest[0].crash()
+	for _, m := range rest {
+		must.NoError(t, lead.remove(m.Self.GetId(), false))
+		m.stop()
+	}
+	cfg := config(t, "successor")
+	cfg.ListenAddr = rest[1].Self.GetAddr()
+	must.NoError(t, Join(t.Context(), cfg, lead.joinToken(0)))
+	successor := run(t, cfg).ready()
+	voters(t, []*member{lead, successor}, 2)
+	must.NoError(t, successor.remove(lead.Self.GetId(), false))
+	lead.stop()
+
+	rest[0].again().endsRemoved()
+	successor.apply("after")
 }
 
 func TestALeaderTransfersLeadershipBeforeItIsRemoved(t *testing.T) {

@@ -76,10 +76,7 @@ func (a *announcer) saveAddresses(ctx context.Context) error {
 	next := *a.cfg.Addresses
 	for saved := false; ; {
 		ws := state.NewWatchSet()
-		peers := a.cfg.Addresses.Peers // until the state is loaded
-		if nodes := a.cfg.Store.Read().Watch(ws).Nodes(); len(nodes) > 0 {
-			peers = otherNodes(nodes, a.cfg.Self.GetId())
-		}
+		peers := a.cfg.Peers.Members(a.cfg.Store.Read().Watch(ws))
 		if !saved || !slices.Equal(next.Peers, peers) {
 			next.Peers = peers
 			if err := a.cfg.Dir.SaveAddresses(&next); err != nil {

@@ -16,6 +16,7 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/cluster/datadir"
+	"waypoint/cluster/peers"
 	"waypoint/cluster/pki"
 	"waypoint/errs"
 	"waypoint/internal/ids"
@@ -51,16 +52,7 @@ func (t *JoinToken) Join(ctx context.Context, dir *datadir.Dir, node *clusterpb.
 		return nil, nil, err
 	}
 	m.Node.Name = node.GetName()
-	return m, &datadir.Addresses{Seeds: t.Addrs, Peers: otherNodes(resp.GetNodes(), nodeID)}, nil
-}
-
-func otherNodes(nodes []*clusterpb.Node, self string) (out []datadir.Peer) {
-	for _, n := range nodes {
-		if n.GetId() != self {
-			out = append(out, datadir.Peer{ID: n.GetId(), Addr: n.GetAddr(), GossipAddr: n.GetGossipAddr(), Release: n.GetBuild().GetRelease()})
-		}
-	}
-	return out
+	return m, &datadir.Addresses{Seeds: t.Addrs, Peers: peers.Without(resp.GetNodes(), nodeID)}, nil
 }
 
 // joinIdentity returns the new node's id and key: those of an interrupted join

@@ -46,7 +46,8 @@ var ErrReplaced = errors.New("the cluster was recovered without this node, whose
 // meet as Raft peers; but they meet in the gossip, or at the addresses of lost nodes if the
 // gossip key was replaced since. That is only a hint: the other
 // node must prove with its certificate that it belongs to the cluster, refuse
-// this node, and be of a newer epoch.
+// this node, and be of a newer epoch. If it is of the same one, this node was removed, and so
+// were the members that it knows and that removalDetector asks.
 type replacementDetector struct {
 	cfg      *Config
 	probed   atomic.Bool          // probe has tried all members
@@ -54,7 +55,7 @@ type replacementDetector struct {
 	searched chan struct{}        // closed when this node has started and no node has replaced it
 }
 
-// run returns ErrReplaced when this node was replaced, or nil when ctx ends.
+// run returns ErrReplaced or ErrRemoved when the cluster goes on without this node, or nil when ctx ends.
 func (d *replacementDetector) run(ctx context.Context) error {
 	tick := time.NewTicker(searchEvery)
 	defer tick.Stop()
@@ -62,8 +63,8 @@ func (d *replacementDetector) run(ctx context.Context) error {
 	for {
 		all := d.cfg.Gossip.Joined() && d.probed.Load()
 		for _, id := range d.strangers(time.Now()) {
-			if d.isReplacedBy(ctx, id) {
-				return ErrReplaced
+			if err := d.ask(ctx, id); err != nil {
+				return err
 			}
 		}
 		all = all && len(d.strangers(time.Now())) == 0
@@ -142,40 +143,43 @@ func (d *replacementDetector) strangers(now time.Time) (ids []string) {
 	return ids
 }
 
-// isReplacedBy asks a node whether this one is a member.
-func (d *replacementDetector) isReplacedBy(ctx context.Context, id string) bool {
+// ask asks a node whether this one is a member, and returns the error with which this one must end, or nil.
+func (d *replacementDetector) ask(ctx context.Context, id string) error {
 	conn, err := d.cfg.Peers.Peer(id)
 	if err != nil {
-		return false
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, strangerTimeout)
 	defer cancel()
 	var trailer metadata.MD
 	_, err = nodepb.NewNodeServiceClient(conn).Confirm(ctx, &nodepb.ConfirmRequest{}, grpc.Trailer(&trailer))
 	if err != nil && !errs.Is(errs.FromStatus(err), errs.Unauthenticated) {
-		return false // it may know more later
+		return nil // it may know more later
 	}
 	values := trailer.Get(protocol.HeaderIndex)
 	if err == nil || len(values) == 0 {
 		d.asked[id] = time.Now()
-		return false
+		return nil
 	}
 	theirs, _, malformed := protocol.DecodeIndex(values[0])
 	if malformed == nil && theirs == "" {
-		return false // it has not loaded its state yet
+		return nil // it has not loaded its state yet
 	}
 	d.asked[id] = time.Now()
 	known, _ := d.cfg.Store.Index()
 	ours := max(known, d.cfg.Epoch)
 	switch node := d.cfg.Gossip.Node(id); {
-	case malformed != nil || ours == "" || theirs == ours:
-		return false
+	case malformed != nil || ours == "":
+		return nil
+	case theirs == ours:
+		d.cfg.Logger.Error("this node is no longer a member, according to another node", "node", id)
+		return ErrRemoved
 	case theirs > ours:
 		d.cfg.Logger.Error("the cluster was recovered without this node", "by", node.GetName(), "addr", node.GetAddr())
-		return true
+		return ErrReplaced
 	default:
 		d.cfg.Logger.Warn("a node from before the cluster was recovered is running: it is refused and exits; wipe its data directory",
 			"name", node.GetName(), "addr", node.GetAddr())
 	}
-	return false
+	return nil
 }

@@ -8,46 +8,50 @@ import (
 	"slices"
 	"time"
 
+	"waypoint/api/clusterpb"
+	"waypoint/cluster/datadir"
 	"waypoint/cluster/gossip"
 	"waypoint/cluster/pki"
+	"waypoint/state"
 )
 
 // attemptTimeout bounds dialing one address if there are more.
 const attemptTimeout = 2 * time.Second
 
-// Others returns the ids of the other members: from the state or, before it is
-// loaded, from the last run.
-func (p *Peers) Others() (ids []string) {
-	nodes := p.cfg.Store.Read().Nodes()
+// Members returns the other members, from tx or from the last run. A node starts with the state of its last
+// snapshot, whose members may have been replaced since: the list of the last run counts until the state has this start.
+func (p *Peers) Members(tx *state.Tx) []datadir.Peer {
+	nodes := tx.Nodes()
+	if slices.ContainsFunc(nodes, func(n *clusterpb.Node) bool { return n.GetBootId() == p.cfg.BootID }) {
+		p.caughtUp.Store(true) // also once this node is removed
+	}
+	if !p.caughtUp.Load() && len(p.cfg.Saved.Peers) > 0 {
+		return p.cfg.Saved.Peers
+	}
+	return Without(nodes, p.cfg.Identity.NodeID)
+}
+
+// Without returns the nodes other than the one with that id, as they are saved for the next start.
+func Without(nodes []*clusterpb.Node, nodeID string) (others []datadir.Peer) {
 	for _, n := range nodes {
-		if n.GetId() != p.cfg.Identity.NodeID {
-			ids = append(ids, n.GetId())
+		if n.GetId() != nodeID {
+			others = append(others, datadir.Peer{ID: n.GetId(), Addr: n.GetAddr(), GossipAddr: n.GetGossipAddr(), Release: n.GetBuild().GetRelease()})
 		}
 	}
-	if len(ids) == 0 {
-		for _, saved := range p.cfg.Saved.Peers {
-			ids = append(ids, saved.ID)
-		}
+	return others
+}
+
+// Others returns the ids of Members.
+func (p *Peers) Others() (ids []string) {
+	for _, member := range p.Members(p.cfg.Store.Read()) {
+		ids = append(ids, member.ID)
 	}
 	return ids
 }
 
 // exists reports whether this node knows a node with that id.
 func (p *Peers) exists(nodeID string) bool {
-	nodes := p.cfg.Store.Read().Nodes()
-	for _, n := range nodes {
-		if n.GetId() == nodeID {
-			return true
-		}
-	}
-	if len(nodes) == 0 { // the state is not loaded yet
-		for _, saved := range p.cfg.Saved.Peers {
-			if saved.ID == nodeID {
-				return true
-			}
-		}
-	}
-	return p.cfg.Gossip.Node(nodeID) != nil || p.foundAddr(nodeID) != ""
+	return p.cfg.Store.Read().Node(nodeID) != nil || slices.Contains(p.Others(), nodeID) || p.cfg.Gossip.Node(nodeID) != nil || p.foundAddr(nodeID) != ""
 }
 
 // config returns the TLS configuration for the node of that id. If it is a known member, it must have that
@@ -117,12 +121,9 @@ func (p *Peers) addrs(nodeID string) []string {
 // its old port there. Through the gossip that node learns where this one is.
 func (p *Peers) GossipAddrs() map[string]string {
 	out := make(map[string]string)
-	for _, saved := range p.cfg.Saved.Peers {
-		out[saved.ID] = saved.GossipAddr
-	}
-	for _, n := range p.cfg.Store.Read().Nodes() {
-		if n.GetGossipAddr() != "" {
-			out[n.GetId()] = n.GetGossipAddr()
+	for _, member := range slices.Concat(p.cfg.Saved.Peers, p.Members(p.cfg.Store.Read())) {
+		if member.GossipAddr != "" {
+			out[member.ID] = member.GossipAddr
 		}
 	}
 	for id, known := range out {

@@ -11,6 +11,7 @@ import (
 	"crypto/tls"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -45,6 +46,7 @@ const (
 // Config describes this node and the others.
 type Config struct {
 	Identity *pki.Identity
+	BootID   string // of this start
 	Store    *state.Store
 	Gossip   *gossip.Gossip
 	Saved    *datadir.Addresses // of the last run; not changed
@@ -57,7 +59,8 @@ type Config struct {
 
 // Peers holds one connection to each other node.
 type Peers struct {
-	cfg Config
+	cfg      Config
+	caughtUp atomic.Bool // the state has had this start
 
 	mu     sync.Mutex
 	conns  map[string]*grpc.ClientConn
