@@ -12,9 +12,9 @@ import (
 	"waypoint/internal/window"
 )
 
-// client is the exec.Client for one connection of a session.
+// client is the exec.Client for one connection of an execution.
 type client struct {
-	*session
+	*execution
 	ctx     context.Context
 	start   bool            // it starts the command
 	closing <-chan struct{} // nil once Recv has asked the command to end

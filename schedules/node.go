@@ -86,7 +86,7 @@ func instanceOf(tx *state.Tx, run *schedulepb.Run) string {
 // work starts a run, or takes it over. It returns when the run has ended or its instance has left.
 func (n Node) work(ctx context.Context, run *schedulepb.Run, instance string) error {
 	if run.GetState() == schedulepb.State_STATE_RUNNING {
-		return newSession(n, run).follow(ctx, false)
+		return newExecution(n, run).follow(ctx, false)
 	}
 	claim := &commandpb.ScheduleClaim{Id: run.GetId(), InstanceId: instance, SessionId: ids.New()}
 	if err := n.insist(ctx, &commandpb.Command_ScheduleClaim{ScheduleClaim: claim}); err != nil {
@@ -99,7 +99,7 @@ func (n Node) work(ctx context.Context, run *schedulepb.Run, instance string) er
 			Id: claim.GetId(), SessionId: claim.GetSessionId(), State: schedulepb.State_STATE_PENDING,
 		}})
 	}
-	return newSession(n, run).follow(ctx, true)
+	return newExecution(n, run).follow(ctx, true)
 }
 
 // insist applies a command until it is applied or refused. It must be one that can be repeated.
