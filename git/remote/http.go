@@ -13,20 +13,20 @@ import (
 const contentType = "application/x-git-upload-pack-" // and "request", "result" or "advertisement"
 
 func (c Client) listHTTP(ctx context.Context, u *URL, credentials Credentials, prefixes []string) (Refs, error) {
-	s := &httpSession{transport: c.HTTP, base: strings.TrimSuffix(u.String(), "/"), credentials: credentials}
-	if s.transport == nil {
-		s.transport = http.DefaultTransport
+	r := &httpRepository{transport: c.HTTP, base: strings.TrimSuffix(u.String(), "/"), credentials: credentials}
+	if r.transport == nil {
+		r.transport = http.DefaultTransport
 	}
-	refs, err := s.list(ctx, prefixes)
-	if errs.Is(err, errs.NotFound) && !strings.HasSuffix(s.base, ".git") {
-		s.base += ".git" // some servers only redirect the first request of the git program
-		return s.list(ctx, prefixes)
+	refs, err := r.list(ctx, prefixes)
+	if errs.Is(err, errs.NotFound) && !strings.HasSuffix(r.base, ".git") {
+		r.base += ".git" // some servers only redirect the first request of the git program
+		return r.list(ctx, prefixes)
 	}
 	return refs, err
 }
 
-// httpSession asks for one repository.
-type httpSession struct {
+// httpRepository is one repository on a server that speaks HTTP.
+type httpRepository struct {
 	transport   http.RoundTripper
 	base        string
 	credentials Credentials
@@ -36,36 +36,36 @@ type httpSession struct {
 // list sends the command without asking first what the server can do, which most servers understand.
 // Those without protocol version 2 and those with SHA-256 fail, each in its own way, and are asked
 // as the git program does.
-func (s *httpSession) list(ctx context.Context, prefixes []string) (Refs, error) {
-	refs, err := s.command(ctx, "", prefixes)
-	if err == nil && len(refs) > 0 || s.status == 0 || s.status == http.StatusTooManyRequests ||
+func (r *httpRepository) list(ctx context.Context, prefixes []string) (Refs, error) {
+	refs, err := r.command(ctx, "", prefixes)
+	if err == nil && len(refs) > 0 || r.status == 0 || r.status == http.StatusTooManyRequests ||
 		errs.Is(err, errs.Unauthenticated) || errs.Is(err, errs.NotFound) {
 		return refs, err
 	}
 	var first advertisement
-	err = s.send(ctx, "/info/refs?service=git-upload-pack", "", func(p packets) (err error) {
+	err = r.send(ctx, "/info/refs?service=git-upload-pack", "", func(p packets) (err error) {
 		first, err = p.readAdvertisement()
 		return err
 	})
 	if err != nil || first.refs != nil {
 		return first.refs, err
 	}
-	return s.command(ctx, first.format, prefixes)
+	return r.command(ctx, first.format, prefixes)
 }
 
-func (s *httpSession) command(ctx context.Context, format string, prefixes []string) (Refs, error) {
+func (r *httpRepository) command(ctx context.Context, format string, prefixes []string) (Refs, error) {
 	found := Refs{}
-	return found, s.send(ctx, "/git-upload-pack", request(format, prefixes), func(p packets) error { return p.readRefs(found) })
+	return found, r.send(ctx, "/git-upload-pack", request(format, prefixes), func(p packets) error { return p.readRefs(found) })
 }
 
 // send posts a command, or gets the advertisement if there is none, and lets read read the answer.
-func (s *httpSession) send(ctx context.Context, path, command string, read func(packets) error) error {
+func (r *httpRepository) send(ctx context.Context, path, command string, read func(packets) error) error {
 	method, want := http.MethodGet, contentType+"advertisement"
 	if command != "" {
 		method, want = http.MethodPost, contentType+"result"
 	}
-	s.status = 0
-	req, err := http.NewRequestWithContext(ctx, method, s.base+path, strings.NewReader(command))
+	r.status = 0
+	req, err := http.NewRequestWithContext(ctx, method, r.base+path, strings.NewReader(command))
 	if err != nil {
 		return errs.New(errs.Invalid, "ask the Git server: %w", err)
 	}
@@ -75,16 +75,16 @@ func (s *httpSession) send(ctx context.Context, path, command string, read func(
 	}
 	req.Header.Set("Git-Protocol", "version=2")
 	req.Header.Set("User-Agent", "git/waypoint") // some servers show others a web page
-	if s.credentials.Password != "" {
-		req.SetBasicAuth(s.credentials.Username, s.credentials.Password)
+	if r.credentials.Password != "" {
+		req.SetBasicAuth(r.credentials.Username, r.credentials.Password)
 	}
-	answer, err := s.transport.RoundTrip(req) // follows no redirects, which might get the password
+	answer, err := r.transport.RoundTrip(req) // follows no redirects, which might get the password
 	if err != nil {
 		return errs.New(errs.Unavailable, "ask %s: %w", req.URL.Host, err)
 	}
 	defer answer.Body.Close()
-	s.status = answer.StatusCode
-	if err := statusError(req.URL.Host, s.status); err != nil {
+	r.status = answer.StatusCode
+	if err := statusError(req.URL.Host, r.status); err != nil {
 		return err
 	}
 	if !strings.HasPrefix(answer.Header.Get("Content-Type"), want) {
