@@ -32,7 +32,7 @@ type Node struct {
 	number  int // from 0
 	cmd     *exec.Cmd
 	lines   chan string   // its standard output until it is ready
-	ended   chan struct{} // closed when the process is gone
+	ended   chan struct{} // closed while there is no process
 }
 
 // startNode starts the next node and returns when it is ready, with what it has
@@ -45,7 +45,8 @@ func (c *Cluster) startNode(ctx context.Context, args ...string) (*Node, []strin
 	}
 	name := fmt.Sprintf("n%d", number+1)
 	n := &Node{Name: name, Addr: addrs[0], Gossip: addrs[1], HTTP: addrs[2], URL: addrs[3], cluster: c, number: number,
-		Data: filepath.Join(c.Dir, name), Log: filepath.Join(c.Dir, name+".log"), Bin: cmp.Or(c.NodeBin, c.Bin)}
+		Data: filepath.Join(c.Dir, name), Log: filepath.Join(c.Dir, name+".log"), Bin: cmp.Or(c.NodeBin, c.Bin), ended: make(chan struct{})}
+	close(n.ended) // it has no process yet
 	c.Nodes = append(c.Nodes, n)
 	lines, err := n.start(ctx, args...)
 	return n, lines, err
@@ -107,7 +108,6 @@ func (n *Node) start(ctx context.Context, args ...string) ([]string, error) {
 	}
 	n.cluster.enter(n.cmd, NodeRole, n.number)
 	n.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	n.lines, n.ended = make(chan string, 256), make(chan struct{})
 	stdout, err := n.cmd.StdoutPipe()
 	if err == nil {
 		err = n.cmd.Start()
@@ -115,6 +115,7 @@ func (n *Node) start(ctx context.Context, args ...string) ([]string, error) {
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
+	n.lines, n.ended = make(chan string, 256), make(chan struct{})
 	go n.follow(stdout, log)
 	lines, err := n.waitReady(ctx)
 	if err != nil {
