@@ -19,7 +19,7 @@ bench := go run ./test/bench $(BENCHFLAGS)
 # Duration of "soak".
 SOAK ?= 30m
 
-# "faults" runs for DURATION in total, in several runs with new seeds. SEED repeats only the
+# "faults" injects faults for DURATION (20m) in total, in several runs with new seeds. SEED repeats only the
 # run with that seed. NODES is 3 or 5, FAULTS a comma-separated list of names, or "quick".
 SEED ?=
 DURATION ?=
@@ -200,7 +200,7 @@ long_tests = $(shell grep -hoP '^func \KTest\w+' $(long_files) | paste -sd'|')
 faults: export FAULTS_SEED := $(SEED)
 faults: export FAULTS_DURATION := $(DURATION)
 faults: export FAULTS_NODES := $(NODES)
-faults: setup-test setup-internet build ## inject faults for 20 minutes, as root: SEED=n repeats a run, DURATION=5m, NODES=5, FAULTS=kill,loss
+faults: setup-test setup-internet build ## as root, for an hour: inject faults, run long tests, fuzz. SEED=n repeats a run, DURATION=5m, NODES=5, FAULTS=kill,loss
 	FAULTS="$(FAULTS)" go test -count=1 -p=1 -v -timeout=3h -tags=faults $(if $(SEED),-run='^TestLongRuns$$') ./test/faults$(if $(SEED),,/...)
 	$(if $(SEED)$(FAULTS),,$(go_test) -timeout=30m -count=1 -tags=faults -run='^($(long_tests))$$' $(sort $(dir $(long_files))))
 	$(if $(SEED)$(FAULTS),,@FUZZTIME=$(or $(FUZZTIME),10s) scripts/fuzz)
