@@ -169,7 +169,7 @@ func kill(t *testing.T, ctx context.Context, s *machines.Swarm, lost *harness.No
 	must.NoError(t, visitors.Await(ctx, 200, 3*time.Minute))
 	count, failed, longest, err := visitors.Result()
 	t.Logf("%s was switched off: %d requests succeeded, %d failed, the longest pause was %s", lost.Name, count, failed, longest)
-	if failed > 0 {
+	if failed > visitors.Cut() { // nobody can finish a response that the lost machine had begun
 		t.Error(err)
 	}
 }
