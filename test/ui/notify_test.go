@@ -16,7 +16,9 @@ func TestTargetsAreManagedByKeyboard(t *testing.T) {
 	b.login(site.Token, "/cluster/notifications/new")
 	b.expect("status of 400")
 	press := func(what, selector, keys string) {
-		b.do(what, chromedp.Focus(selector, chromedp.ByQuery), chromedp.KeyEvent(keys))
+		// chromedp.Focus names the element by an ID, which is void once the page has finished loading.
+		b.poll(`document.readyState === "complete" && (e => (e.focus(), e === document.activeElement))(document.querySelector('` + selector + `'))`)
+		b.do(what, chromedp.KeyEvent(keys))
 	}
 	press("enter what is no URL", "#url", harness.InboxSecret+kb.Enter)
 	b.shows("URL is not valid")
