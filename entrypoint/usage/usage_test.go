@@ -3,6 +3,7 @@ package usage
 import (
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -140,11 +141,15 @@ func TestOtherProcessesCostLittleMemory(t *testing.T) {
 	}
 	machine.write(t, m.root)
 	m.read()
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	m.read()
-	runtime.ReadMemStats(&after)
-	if each := (after.TotalAlloc - before.TotalAlloc) / count; each > 50 {
+	least := uint64(math.MaxUint64) // the runtime allocates too, as for a new thread
+	for range 5 {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		m.read()
+		runtime.ReadMemStats(&after)
+		least = min(least, after.TotalAlloc-before.TotalAlloc)
+	}
+	if each := least / count; each > 50 {
 		t.Errorf("a reading allocates %d bytes for each process", each)
 	}
 }
