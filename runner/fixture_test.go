@@ -80,7 +80,8 @@ func (l leader) Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.R
 
 func newFixture(t *testing.T, lease time.Duration, nodes int) *fixture {
 	t.Helper()
-	b := &fixture{Fixture: rpctest.New(t), T: t, lease: lease, tasks: &tasks{}, hostnames: &hostnames{}, dir: t.TempDir(), tokens: map[string]string{}}
+	b := &fixture{Fixture: rpctest.New(t), T: t, lease: lease, tasks: &tasks{}, dir: t.TempDir(), tokens: map[string]string{}}
+	b.hostnames = &hostnames{drain: func(string) {}}
 	b.jobs = jobs.New(jobs.Config{Store: b.Store, Sealer: b.Keyring, Lease: lease, Margin: lease * 2 / 15, PruneEvery: time.Hour})
 	b.background(func(ctx context.Context) { _ = b.jobs.Run(ctx, leader{b.Fixture}) })
 	for range nodes {
