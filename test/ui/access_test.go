@@ -118,9 +118,9 @@ func TestRevokedTokenEndsItsPages(t *testing.T) {
 	if _, err := site.Run(t.Context(), "token", "revoke", id); err != nil {
 		t.Fatal(err)
 	}
-	b.do("wait for the login", chromedp.WaitVisible("#token"))
+	b.focus("#token")
 	b.expect("status of 401")
-	b.do("log in again", chromedp.SendKeys("#token", token+"\r"))
+	b.do("log in again", chromedp.KeyEvent(token+"\r"))
 	b.shows("has been revoked")
 }
 

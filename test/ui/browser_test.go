@@ -108,9 +108,18 @@ func (b *browser) do(what string, actions ...chromedp.Action) {
 // login logs in with a token and shows the page at path.
 func (b *browser) login(token, path string) {
 	b.t.Helper()
-	b.do("log in", chromedp.Navigate(b.base+path), chromedp.WaitVisible("#token"), chromedp.Focus("#token"), input.InsertText(token),
-		chromedp.Click(".login button"), chromedp.WaitVisible("header.bar"))
-	b.poll(`document.readyState === "complete"`)
+	b.do("open "+path, chromedp.Navigate(b.base+path))
+	b.focus("#token")
+	b.do("paste the token", input.InsertText(token))
+	mouse{}.press(b, "Log in")
+	b.poll(`document.readyState === "complete" && document.querySelector("header.bar") !== null`)
+}
+
+// focus gives the focus to the element of a selector. The actions of chromedp name elements by IDs, which are void once
+// the page has finished loading or has replaced them.
+func (b *browser) focus(selector string) {
+	b.t.Helper()
+	b.poll(fmt.Sprintf(`document.readyState === "complete" && (e => (e.focus(), e === document.activeElement))(document.querySelector(%q))`, selector))
 }
 
 // shows waits until the page contains the text.

@@ -4,8 +4,6 @@ import (
 	"context"
 	"testing"
 
-	"github.com/chromedp/chromedp"
-
 	"waypoint/api/apppb"
 	"waypoint/test/harness"
 	"waypoint/test/must"
@@ -25,7 +23,7 @@ func TestBackupsThatCannotRunNeedAttention(t *testing.T) {
 	b := open(t)
 	b.login(site.Token, "/")
 	b.shows("volume uploads: scheduled backups cannot run")
-	b.do("follow the warning", chromedp.Click(`.attention a[href="/data"]`, chromedp.ByQuery))
+	mouse{}.click(b, warnings+`[@href="/data"]`)
 	b.shows("Restore tested")
 	inspect(b, "data-warning")
 }

@@ -22,6 +22,9 @@ type hand interface {
 	fill(b *browser, label, text string)
 }
 
+// warnings is the XPath expression of the links to what needs attention.
+const warnings = `//*[contains(@class, "attention")]//a`
+
 type mouse struct{}
 
 // click scrolls to the element of an XPath expression and clicks where it is. chromedp.Click would wait for ever for an
@@ -194,7 +197,8 @@ func TestScaleAndRestart(t *testing.T) {
 		want := 5 - len(instances(t)) // 2 and 3 in turns
 		h.press(b, "Scale")
 		b.shows("The next deployment")
-		b.do("clear the field", chromedp.SetValue("#instances", ""))
+		b.focus("#instances")
+		b.do("clear the field", chromedp.Evaluate(`document.activeElement.value = ""`, nil))
 		h.fill(b, "Instances", fmt.Sprint(want))
 		h.press(b, "Scale")
 		b.shows("Succeeded")

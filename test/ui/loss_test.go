@@ -40,7 +40,7 @@ func TestPagesOutliveServers(t *testing.T) {
 	mouse{}.press(shell, "Start")
 	shell.shows("Runs in")
 	form.login(site.Token, "/p/hello/web/config/variable")
-	form.do("fill in half of the form", chromedp.SendKeys("#name", "COLOR"))
+	mouse{}.fill(form, "Name", "COLOR")
 
 	round := func(name string) {
 		t.Helper()
@@ -65,7 +65,9 @@ func TestPagesOutliveServers(t *testing.T) {
 	if lost != "" {
 		t.Errorf("these lines do not follow the one before:\n%s", lost)
 	}
-	form.do("fill in the other half", chromedp.SendKeys("#value", "green"), chromedp.Click("form.fields button.primary"), chromedp.WaitVisible("#variables"))
+	mouse{}.fill(form, "Value", "green")
+	mouse{}.press(form, "Save")
+	form.poll(`document.getElementById("variables") !== null`)
 	form.shows("COLOR")
 	shell.do("end the shell", chromedp.KeyEvent("exit 3\r"))
 	shell.shows("exited with code 3")

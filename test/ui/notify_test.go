@@ -16,8 +16,7 @@ func TestTargetsAreManagedByKeyboard(t *testing.T) {
 	b.login(site.Token, "/cluster/notifications/new")
 	b.expect("status of 400")
 	press := func(what, selector, keys string) {
-		// chromedp.Focus names the element by an ID, which is void once the page has finished loading.
-		b.poll(`document.readyState === "complete" && (e => (e.focus(), e === document.activeElement))(document.querySelector('` + selector + `'))`)
+		b.focus(selector)
 		b.do(what, chromedp.KeyEvent(keys))
 	}
 	press("enter what is no URL", "#url", harness.InboxSecret+kb.Enter)

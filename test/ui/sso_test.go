@@ -52,7 +52,7 @@ func TestSingleSignOnByKeyboardOnAPhone(t *testing.T) {
 	provider.Next(ssoprovider.Verified("bob@example.com", "hello"), nil)
 	look(b, "login-code", "/login/code", `document.getElementById("code") !== null`)
 	var code string
-	b.do("read the code", chromedp.Text("#code", &code))
+	b.do("read the code", chromedp.Evaluate(`document.getElementById("code").innerText`, &code))
 	login := site.Command(t.Context(), "login", "-no-browser", "-addr="+site.Nodes[2].Addr, "-ca="+site.CA)
 	login.Env, login.Stdin = append(login.Env, "XDG_CONFIG_HOME="+t.TempDir()), strings.NewReader(code+"\n")
 	if out, err := login.CombinedOutput(); !strings.Contains(string(out), "Logged in as user bob@example.com (developer of hello)") {
