@@ -39,7 +39,9 @@ func run(m *testing.M) int {
 		return 1
 	}
 	defer stop()
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.Flag("ignore-certificate-errors", true))
+	// The shell has Chromium's engine without its windows, which would take half of the CPU time of these tests.
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath("chromium-headless-shell"), chromedp.DisableGPU,
+		chromedp.NoSandbox, chromedp.Flag("ignore-certificate-errors", true))
 	allocator, end := chromedp.NewExecAllocator(context.Background(), options...)
 	defer end()
 	site.chromium, end = chromedp.NewContext(allocator)
@@ -48,6 +50,7 @@ func run(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, "start Chromium:", err)
 		return 1
 	}
+	defer func() { _ = chromedp.Cancel(site.chromium) }() // end would kill only the script that has started it
 	return m.Run()
 }
 
