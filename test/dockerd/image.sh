@@ -108,7 +108,7 @@ restic() {
 	ln -s usr/{bin,lib,lib64} "$root"
 	echo root:x:0:0::/root:/bin/sh >"$root/etc/passwd"
 	cp "$restic" "$(type -P busybox)" "$root/usr/bin"
-	busybox --list | grep -vx busybox | xargs -I{} ln -s busybox "$root/usr/bin/{}"
+	chroot "$root" /usr/bin/busybox --install -s /usr/bin
 	programs getent # for the loader, which some builds of restic need although ldd does not list it
 	ln -s restic "$root/usr/bin/docker-entrypoint.sh"
 	config='"Env": ["PATH='$path'"]'

@@ -2,14 +2,16 @@
 # there is no registry. Without a directory, the engine in DOCKER_HOST is somebody else's.
 set -euo pipefail
 
-if [[ -n $1 ]] && ! docker version >/dev/null 2>&1; then
+answers() { [[ -S ${DOCKER_HOST#unix://} ]] && docker version >/dev/null 2>&1; }
+
+if [[ -n $1 ]] && ! answers; then
 	# An engine would use the containerd that it finds there.
 	[[ ! -d /run/containerd ]] || mount -t tmpfs tmpfs /run/containerd
 	setsid dockerd --data-root="$1/data" --exec-root="$1/run" --pidfile="$1/pid" --host="$DOCKER_HOST" \
 		--exec-opt=native.cgroupdriver=cgroupfs --cgroup-parent="/${WAYPOINT_TEST_DOCKERD##*/}" \
 		>"$1/log" 2>&1 </dev/null &
 	for ((i = 0; ; i++)); do
-		! docker version >/dev/null 2>&1 || break
+		! answers || break
 		((i < 600)) && kill -0 $! || { tail -20 "$1/log"; exit 1; }
 		sleep 0.1
 	done
@@ -25,9 +27,7 @@ else
 	mkdir -m 1777 "$root/tmp"
 	mkdir "$root/bin" "$root/etc"
 	cp "$(command -v busybox)" "$root/bin/busybox"
-	for applet in $(busybox --list); do
-		[[ $applet == busybox ]] || ln -s busybox "$root/bin/$applet"
-	done
+	chroot "$root" /bin/busybox --install -s /bin
 	echo 'root:x:0:0::/:/bin/sh' >"$root/etc/passwd"
 	tar --create --directory="$root" --owner=0 --group=0 . | docker import --change='CMD ["sh"]' - busybox
 fi
