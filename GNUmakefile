@@ -28,7 +28,7 @@ FAULTS ?=
 
 # The suites run whole servers, engines or browsers, most of them as root; the longest comes first.
 # All other packages have unit tests.
-suites := test/e2e test/machines test/data plugin/docker test/ui test/cluster test/hostile test/entrypoint test/lock runner/images test/released plugin/pack test/dockerd test/install
+suites := test/e2e plugin/docker test/machines test/ui test/data test/cluster test/hostile test/entrypoint test/lock runner/images test/released plugin/pack test/dockerd test/install
 suite_packages = $(shell go list $(addprefix ./,$(suites)))
 # These simulate network and disks in the process of the test, so a busy machine is one more fault.
 alone_packages := waypoint/test/faults waypoint/test/faults/network
@@ -38,8 +38,10 @@ unit_packages = $(filter-out $(suite_packages) $(alone_packages),$(shell go list
 go_test := go test -vet=off -timeout=15m
 
 # The race detector needs cgo; without it, programs are as in a release. By default, it sleeps for a second at each exit.
+# It leaves out the compressor of image layers, which it would slow down by seconds for each push, but not the gzip.Writer around that.
+# GOGC saves CPU time in the toolchain, tests and engines. test/harness does not pass it on to Waypoint's programs.
 export CGO_ENABLED := 0
-go_test_race := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(go_test) -race
+go_test_race := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 GOGC=400 $(go_test) -race -gcflags=github.com/klauspost/compress/flate=-race=false
 
 .PHONY: help
 help: ## list the targets
@@ -80,7 +82,7 @@ test: export WAYPOINT_TEST_BIN := $(CURDIR)/bin/test
 test: setup-test generated lint alerts ## as root: all that a change must pass, with the race detector
 	@rm -rf "$$WAYPOINT_TEST_BIN" # see test/harness/build.go
 	@$(go_test_race) -count=1 -p=4 -parallel=8 $(unit_packages)
-	@$(go_test_race) -count=1 -p=3 -parallel=4 $(suite_packages)
+	@$(go_test_race) -count=1 -p=4 -parallel=4 $(suite_packages)
 	@$(go_test_race) -count=1 -p=1 $(alone_packages)
 
 .PHONY: race
