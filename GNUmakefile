@@ -37,11 +37,15 @@ unit_packages = $(filter-out $(suite_packages) $(alone_packages),$(shell go list
 # Tests mostly wait, so more of them run at a time than there are cores. "lint" has run go vet.
 go_test := go test -vet=off -timeout=15m
 
-# The race detector needs cgo; without it, programs are as in a release. By default, it sleeps for a second at each exit.
-# It leaves out the compressor of image layers, which it would slow down by seconds for each push, but not the gzip.Writer around that.
-# GOGC saves CPU time in the toolchain, tests and engines. test/harness does not pass it on to Waypoint's programs.
+# By default, the race detector sleeps for a second at each exit, and maps new pages for each object above 64 KiB.
+race_options := atexit_sleep_ms=0 clear_shadow_mmap_threshold=16777216
+# It would take seconds to compress each image layer. The gzip.Writer around the compressor is still checked.
+race := -race -gcflags=github.com/klauspost/compress/flate=-race=false
+
+# Only the race detector needs cgo; without it, programs are as in a release.
 export CGO_ENABLED := 0
-go_test_race := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 GOGC=400 $(go_test) -race -gcflags=github.com/klauspost/compress/flate=-race=false
+# GOGC saves CPU time in the toolchain, tests and engines. test/harness does not pass it on to Waypoint's programs.
+go_test_race := CGO_ENABLED=1 GORACE="$(race_options)" GOGC=400 $(go_test) $(race)
 
 .PHONY: help
 help: ## list the targets
