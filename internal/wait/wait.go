@@ -10,7 +10,7 @@ import (
 // engine, and would keep a core busy.
 const (
 	minPause = 2 * time.Millisecond
-	maxPause = 100 * time.Millisecond
+	maxPause = 250 * time.Millisecond
 )
 
 // For waits until done returns true, and fails the test after timeout. what completes the
