@@ -48,7 +48,7 @@ type nodes struct {
 func startNodes(t *testing.T) *nodes {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), nodesDir+"="+t.TempDir())
+	cmd.Env = append(os.Environ(), nodesDir+"="+t.TempDir(), "GOGC=100") // pools keep their buffers until the collector runs
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	must.NoError(t, err)
