@@ -26,9 +26,9 @@ DURATION ?=
 NODES ?=
 FAULTS ?=
 
-# The suites run whole servers, engines or browsers, most of them as root; the longest comes first.
+# The suites run whole servers, engines or browsers, most of them as root; the long ones come first.
 # All other packages have unit tests.
-suites := test/e2e plugin/docker test/machines test/ui test/data test/cluster test/hostile test/entrypoint test/lock runner/images test/released plugin/pack test/dockerd test/install
+suites := test/e2e plugin/docker test/machines test/data test/ui test/cluster test/hostile test/entrypoint test/lock runner/images test/released plugin/pack test/dockerd test/install
 suite_packages = $(shell go list $(addprefix ./,$(suites)))
 # These simulate network and disks in the process of the test, so a busy machine is one more fault.
 alone_packages := waypoint/test/faults waypoint/test/faults/network
@@ -86,7 +86,7 @@ test: export WAYPOINT_TEST_BIN := $(CURDIR)/bin/test
 test: setup-test generated lint alerts ## as root: all that a change must pass, with the race detector
 	@rm -rf "$$WAYPOINT_TEST_BIN" # see test/harness/build.go
 	@$(go_test_race) -count=1 -p=4 -parallel=8 $(unit_packages)
-	@$(go_test_race) -count=1 -p=4 -parallel=4 $(suite_packages)
+	@$(go_test_race) -count=1 -p=3 -parallel=4 $(suite_packages)
 	@$(go_test_race) -count=1 -p=1 $(alone_packages)
 
 .PHONY: race
