@@ -187,48 +187,60 @@ func (s *service) remove(ctx context.Context) error {
 	return nil
 }
 
+// askAgainAfter is how long a swarm has to tell the tasks that are too many to end. It tries that once for each change of
+// the service, and fails if a task changes at that moment, as one does that is just starting.
+const askAgainAfter = 2 * time.Second
+
 // resize changes the number of instances, and waits until those that are too many have ended.
 func (s *service) resize(ctx context.Context, replicas int) error {
-	err := s.engine.managers.changeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
-		n := uint64(replicas)
-		spec.Labels, spec.Mode = s.Spec.Labels, swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &n}}
-	})
-	if errdefs.IsNotFound(err) && replicas == 0 {
-		return nil
-	}
-	if err != nil {
-		return errs.New(errs.Unavailable, "change service %s to %d instances: %w", s.Spec.Name, replicas, err)
-	}
-	for pause := backoff.New(50*time.Millisecond, 500*time.Millisecond); ; {
-		left, err := s.unfinished(ctx)
+	var asked time.Time
+	pause := backoff.New(50*time.Millisecond, 500*time.Millisecond)
+	for ask := true; ; {
+		if ask {
+			err := s.engine.managers.changeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
+				n := uint64(replicas)
+				spec.Labels, spec.Mode = s.Spec.Labels, swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &n}}
+			})
+			if errdefs.IsNotFound(err) && replicas == 0 {
+				return nil
+			}
+			if err != nil {
+				return errs.New(errs.Unavailable, "change service %s to %d instances: %w", s.Spec.Name, replicas, err)
+			}
+			asked = time.Now()
+		}
+		left, staying, err := s.unfinished(ctx)
 		if err != nil || left <= replicas {
 			return err
 		}
+		ask = staying > replicas && time.Since(asked) > askAgainAfter
 		if pause.Wait(ctx) != nil {
 			return errs.New(errs.Canceled, "wait until %d instances of service %s have ended: %w", left-replicas, s.Spec.Name, context.Cause(ctx))
 		}
 	}
 }
 
-// unfinished returns the number of tasks that have not ended. Those on machines that are down do not
-// count: nobody knows when they end.
-func (s *service) unfinished(ctx context.Context) (int, error) {
+// unfinished returns the number of tasks that have not ended, and how many of them were not told to. Those on machines
+// that are down do not count: nobody knows when they end.
+func (s *service) unfinished(ctx context.Context) (left, staying int, err error) {
 	tasks, err := s.tasks(ctx)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	nodes, err := s.engine.managers.NodeList(ctx, client.NodeListOptions{})
 	if err != nil {
-		return 0, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
+		return 0, 0, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
 	}
-	n := 0
 	for _, t := range tasks {
 		lost := slices.ContainsFunc(nodes.Items, func(n swarm.Node) bool { return n.ID == t.NodeID && n.Status.State == swarm.NodeStateDown })
-		if !ended(&t) && !lost {
-			n++
+		if ended(&t) || lost {
+			continue
+		}
+		if left++; t.DesiredState == swarm.TaskStateRunning || t.DesiredState == swarm.TaskStateReady {
+			staying++
 		}
 	}
-	return n, nil
+	return left, staying, nil
 }
 
 // tasks returns the containers that the swarm runs, is to run or has run for the service.
