@@ -15,6 +15,7 @@ import (
 	"waypoint/git/poll"
 	"waypoint/internal/memlimit"
 	"waypoint/jobs"
+	"waypoint/notify/send"
 	"waypoint/protocol"
 	"waypoint/rollout"
 	rpcauth "waypoint/rpc/auth"
@@ -148,7 +149,7 @@ func (a *Agent) services(cfg Config, store *state.Store) []service {
 		rpcvolume.New(rpcvolume.Config{State: replicated, Keyring: a.cluster.Secrets.Keyring, Now: c.Clock.Now, NodeID: id, Peer: peer, Send: a.runners.Send}),
 		rpcschedule.New(rpcschedule.Config{State: replicated, Now: c.Clock.Now}),
 		rpcusage.New(rpcusage.Config{State: replicated, NodeID: id, Local: a.instances.Usage, Peer: peer}),
-		rpcnotify.New(rpcnotify.Config{State: replicated, Sealer: a.cluster.Secrets.Keyring}),
+		rpcnotify.New(rpcnotify.Config{State: replicated, Sealer: a.cluster.Secrets.Keyring, ParseURL: send.Describe}),
 		rpcentrypoint.New(a.instances, a.execs),
 		rpclogs.New(rpclogs.Config{State: replicated, NodeID: id, Local: a.instances, Edge: a.edge, History: a.lines, Peer: peer,
 			Logger: a.logger.Named("logs")}),

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"time"
 
 	"waypoint/api/entrypointpb"
 	"waypoint/database"
@@ -28,7 +29,16 @@ func memberConfig(open members.Open) func(*state.Tx, string) (*entrypointpb.Conf
 // maintainDatabases backs up the databases whose members are attached here, until ctx ends.
 func (a *Agent) maintainDatabases(ctx context.Context) error {
 	return maintenance.Run(ctx, maintenance.Config{
-		NodeID: a.node.ID, Store: a.node.Store, Apply: a.cluster.Consensus.Apply, Exec: exec.Commands{Sessions: a.execs}.Run,
+		NodeID: a.node.ID, Store: a.node.Store, Apply: a.cluster.Consensus.Apply, Exec: a.runInMember,
 		Now: a.node.Now, Logger: a.logger.Named("database"),
 	})
+}
+
+// runInMember runs a command in a member of a database that is attached here.
+func (a *Agent) runInMember(ctx context.Context, instanceID string, argv []string, limit time.Duration) (maintenance.Result, error) {
+	result, err := exec.Commands{Sessions: a.execs}.Run(ctx, instanceID, argv, limit)
+	if err != nil {
+		return maintenance.Result{}, err
+	}
+	return maintenance.Result{Refused: result.Refused, ExitCode: result.ExitCode, Stderr: result.Stderr}, nil
 }

@@ -13,8 +13,8 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/notifypb"
 	"waypoint/backup"
+	"waypoint/internal/shorten"
 	"waypoint/leaderloop"
-	"waypoint/notify/send"
 	"waypoint/state"
 )
 
@@ -189,7 +189,7 @@ func (s *scan) put(e *notifypb.Event, flaps uint32) {
 		s.counts[group(e)]++
 	}
 	e.Type, _, _ = strings.Cut(e.GetKey(), "/")
-	e.Title, e.Detail, e.Impact, e.Next = send.Line(e.GetTitle(), 200), send.Line(e.GetDetail(), 400), send.Line(e.GetImpact(), 250), send.Line(e.GetNext(), 350)
+	e.Title, e.Detail, e.Impact, e.Next = shorten.Line(e.GetTitle(), 200), shorten.Line(e.GetDetail(), 400), shorten.Line(e.GetImpact(), 250), shorten.Line(e.GetNext(), 350)
 	alert := &notifypb.Alert{Event: e, Revision: old.GetRevision() + 1, Flaps: flaps}
 	s.alerts[e.GetKey()], s.changes = alert, append(s.changes, alert)
 }

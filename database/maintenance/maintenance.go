@@ -21,7 +21,6 @@ import (
 	"waypoint/database/members"
 	"waypoint/internal/ids"
 	"waypoint/internal/task"
-	"waypoint/session/exec"
 	"waypoint/state"
 )
 
@@ -39,9 +38,16 @@ type Config struct {
 	// Apply applies a command to the cluster's state.
 	Apply func(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error)
 	// Exec runs a command in an instance that is attached to this node. An error means that the result is not known.
-	Exec   func(ctx context.Context, instanceID string, argv []string, limit time.Duration) (*exec.Result, error)
+	Exec   func(ctx context.Context, instanceID string, argv []string, limit time.Duration) (Result, error)
 	Now    func() time.Time // the cluster's time
 	Logger hclog.Logger
+}
+
+// Result says how a command in a member has ended.
+type Result struct {
+	Refused  string // why the command was not started; empty if it was
+	ExitCode int32
+	Stderr   string
 }
 
 // Run works until ctx ends. Without databases it waits for the first one.

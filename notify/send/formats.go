@@ -7,6 +7,7 @@ import (
 	"unicode"
 
 	"waypoint/api/notifypb"
+	"waypoint/internal/shorten"
 )
 
 // Limits of a body, in bytes. Discord takes 2,000 characters, with a title whose punctuation is escaped.
@@ -48,7 +49,7 @@ func slackMessage(title, body string) object {
 	const maxSection = 3000
 	escape := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace
 	plain := func(text string) object { return object{"type": "plain_text", "text": text, "emoji": false} }
-	blocks := []object{{"type": "header", "text": plain(Line(escape(title), 150))}}
+	blocks := []object{{"type": "header", "text": plain(shorten.Line(escape(title), 150))}}
 	for part := range strings.SplitSeq(escape(body), "\n\n") {
 		blocks = append(blocks, object{"type": "section", "text": plain(strings.ToValidUTF8(part[:min(len(part), maxSection)], ""))})
 	}

@@ -20,6 +20,7 @@ import (
 	"waypoint/api/notifypb"
 	"waypoint/errs"
 	"waypoint/internal/outbound"
+	"waypoint/internal/shorten"
 )
 
 const (
@@ -185,7 +186,7 @@ func refused(what string, err error) error {
 
 func (s Sender) writeMail(w io.Writer, o mailOptions, m *notifypb.Message) error {
 	title, body := s.text(m, longText)
-	subject := strings.ReplaceAll("[Waypoint] "+Line(title, 250), "=?", "= ?") // or readers would decode what follows
+	subject := strings.ReplaceAll("[Waypoint] "+shorten.Line(title, 250), "=?", "= ?") // or readers would decode what follows
 	header := []string{
 		"From: Waypoint <" + o.from + ">", "To: " + strings.Join(o.to, ",\r\n "),
 		"Subject: " + strings.ReplaceAll(mime.QEncoding.Encode("utf-8", subject), "?= =?", "?=\r\n =?"),

@@ -6,21 +6,11 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"waypoint/api/notifypb"
 	"waypoint/internal/amount"
+	"waypoint/internal/shorten"
 )
-
-// Line returns a text as one line of at most so many bytes, without control and invisible characters. What an app has
-// written then cannot pose as another part of a message.
-func Line(text string, most int) string {
-	text = strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, "?"), func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) }), " ")
-	if len(text) <= most {
-		return text
-	}
-	return strings.ToValidUTF8(text[:most-len("...")], "") + "..."
-}
 
 // latest returns the last event of each problem: tests, then problems before their ends, the cluster's before the projects'.
 func latest(m *notifypb.Message) []*notifypb.Event {
@@ -79,7 +69,7 @@ func (s Sender) text(m *notifypb.Message, most int) (title, body string) {
 	if more := len(events) - shown + int(m.GetDropped()); more > 0 {
 		fmt.Fprintf(&b, "Not shown: %s. See: waypoint status\n", amount.Count(more, "more event"))
 	}
-	return title, strings.TrimSpace(b.String()) + "\n\nSent by Waypoint server " + Line(s.Server, 64) + "."
+	return title, strings.TrimSpace(b.String()) + "\n\nSent by Waypoint server " + shorten.Line(s.Server, 64) + "."
 }
 
 func details(e *notifypb.Event) string {

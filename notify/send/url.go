@@ -10,6 +10,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/outbound"
+	"waypoint/internal/shorten"
 )
 
 // The services.
@@ -134,5 +135,14 @@ func (e *Endpoint) Host() string {
 	if _, err := netip.ParseAddr(host); err != nil && len(labels) > 2 {
 		host = "*." + strings.Join(labels[len(labels)-2:], ".")
 	}
-	return Line(host, 100)
+	return shorten.Line(host, 100)
+}
+
+// Describe checks a URL as Parse does, and returns the parts of it that are not secret.
+func Describe(url string, restricted bool) (service, host string, err error) {
+	endpoint, err := Parse(url, restricted)
+	if err != nil {
+		return "", "", err
+	}
+	return endpoint.Service, endpoint.Host(), nil
 }

@@ -13,7 +13,7 @@ import (
 	"waypoint/api/notifypb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
-	"waypoint/notify/send"
+	"waypoint/internal/shorten"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 	"waypoint/state"
@@ -28,6 +28,9 @@ type Sealer interface {
 type Config struct {
 	State  *call.State
 	Sealer Sealer
+	// ParseURL checks the URL of a target, and returns the parts of it that users may see.
+	// A restricted URL must use TLS, a usual port and a public address.
+	ParseURL func(url string, restricted bool) (service, host string, err error)
 }
 
 // Service answers for package waypoint.notify.
@@ -49,7 +52,7 @@ func (s *Service) AddTarget(ctx context.Context, req *notifypb.AddTargetRequest)
 	}
 	info := call.From(ctx)
 	restricted := info.Scope.Holds(policypb.Right_RIGHT_ADMINISTER) != nil
-	to, err := send.Parse(req.GetUrl(), restricted)
+	service, host, err := s.cfg.ParseURL(req.GetUrl(), restricted)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +60,7 @@ func (s *Service) AddTarget(ctx context.Context, req *notifypb.AddTargetRequest)
 		return nil, errs.New(errs.PermissionDenied, "only admins add targets for the whole cluster: name a project")
 	}
 	target := &notifypb.Target{
-		Id: call.ID(ctx, 0), Name: req.GetName(), Project: req.GetProject(), Service: to.Service, Host: to.Host(),
+		Id: call.ID(ctx, 0), Name: req.GetName(), Project: req.GetProject(), Service: service, Host: host,
 		Events: slices.Compact(slices.Sorted(slices.Values(req.GetEvents()))),
 	}
 	if target.SealedUrl, err = s.cfg.Sealer.Seal([]byte(req.GetUrl()), state.TargetAAD(target.GetId()), info.RequestID); err != nil {
@@ -136,7 +139,7 @@ func (s *Service) TestTarget(ctx context.Context, req *notifypb.TestTargetReques
 	}
 	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_NotifyTest{NotifyTest: &commandpb.NotifyTest{Id: req.GetId(), Event: &notifypb.Event{
 		Key: notifypb.TypeTest, Type: notifypb.TypeTest, At: timestamppb.New(at),
-		Title: "Test of notifications", Detail: send.Line(call.From(ctx).Subject, 128) + " has asked for this message", Impact: "Messages arrive here.",
+		Title: "Test of notifications", Detail: shorten.Line(call.From(ctx).Subject, 128) + " has asked for this message", Impact: "Messages arrive here.",
 	}}}); err != nil {
 		return nil, err
 	}

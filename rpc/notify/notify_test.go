@@ -8,6 +8,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/notifypb"
 	"waypoint/errs"
+	"waypoint/notify/send"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
@@ -16,7 +17,7 @@ import (
 func TestWhoMayAddAndSeeTargets(t *testing.T) {
 	f, ctx := rpctest.New(t), t.Context()
 	f.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop"}})
-	server := f.Serve(New(Config{State: f.State(), Sealer: f.Keyring}))
+	server := f.Serve(New(Config{State: f.State(), Sealer: f.Keyring, ParseURL: send.Describe}))
 	admin := notifypb.NewNotifyServiceClient(server.Dial(f.User))
 	developer := notifypb.NewNotifyServiceClient(server.Dial(f.UserWith(authpb.Role_ROLE_DEVELOPER, "shop")))
 	add := func(api notifypb.NotifyServiceClient, url, project string, events ...string) error {
