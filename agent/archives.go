@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"waypoint/agent/archiver"
 	"waypoint/api/clusterpb"
-	"waypoint/archiver"
 	"waypoint/state"
 	"waypoint/state/archive"
 	"waypoint/version"

@@ -7,17 +7,20 @@ import (
 
 	"google.golang.org/grpc"
 
+	"waypoint/agent/edge/certs"
+	"waypoint/agent/edge/zone/probe"
+	"waypoint/agent/leader/jobs"
+	"waypoint/agent/leader/notify/send"
+	"waypoint/agent/leader/poll"
+	"waypoint/agent/leader/rollout"
+	"waypoint/agent/leader/volumes"
+	"waypoint/agent/schedules"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/nodepb"
-	"waypoint/certs"
 	"waypoint/cluster/consensus"
 	"waypoint/errs"
-	"waypoint/git/poll"
 	"waypoint/internal/memlimit"
-	"waypoint/jobs"
-	"waypoint/notify/send"
 	"waypoint/protocol"
-	"waypoint/rollout"
 	rpcauth "waypoint/rpc/auth"
 	"waypoint/rpc/call"
 	rpccluster "waypoint/rpc/cluster"
@@ -40,7 +43,6 @@ import (
 	rpcusage "waypoint/rpc/usage"
 	rpcversion "waypoint/rpc/version"
 	rpcvolume "waypoint/rpc/volume"
-	"waypoint/schedules"
 	"waypoint/session/attach"
 	"waypoint/session/exec"
 	"waypoint/session/health"
@@ -48,8 +50,6 @@ import (
 	"waypoint/session/runner"
 	"waypoint/session/tunnel"
 	"waypoint/state"
-	"waypoint/volumes"
-	"waypoint/zone/probe"
 )
 
 // service is one of the services that a node offers.

@@ -14,11 +14,11 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"waypoint/archiver"
+	"waypoint/agent/archiver"
+	"waypoint/agent/leader/rollout"
 	"waypoint/cluster"
 	"waypoint/errs"
 	"waypoint/fsm"
-	"waypoint/rollout"
 	"waypoint/rpc/serve"
 )
 

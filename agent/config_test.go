@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"waypoint/archiver"
+	"waypoint/agent/archiver"
 	"waypoint/errs"
 	"waypoint/test/must"
 )

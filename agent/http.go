@@ -6,11 +6,11 @@ import (
 	"errors"
 	"net/http"
 
+	"waypoint/agent/web"
+	"waypoint/agent/web/health"
+	"waypoint/agent/web/metrics"
+	"waypoint/agent/web/ui"
 	"waypoint/state"
-	"waypoint/ui"
-	"waypoint/web"
-	"waypoint/web/health"
-	"waypoint/web/metrics"
 )
 
 // DefaultHTTPPort is the port of the web UI, health checks and metrics.

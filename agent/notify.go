@@ -7,12 +7,12 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"waypoint/agent/leader/notify"
+	"waypoint/agent/leader/notify/send"
 	"waypoint/api/nodepb"
 	"waypoint/api/runnerpb"
 	"waypoint/cluster/consensus"
 	"waypoint/internal/diskspace"
-	"waypoint/notify"
-	"waypoint/notify/send"
 	"waypoint/state"
 )
 

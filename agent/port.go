@@ -7,8 +7,8 @@ import (
 	"net"
 	"strconv"
 
+	"waypoint/agent/edge/zone"
 	"waypoint/errs"
-	"waypoint/zone"
 )
 
 // PortOff is the address of a port that the node does not have.

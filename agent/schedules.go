@@ -3,7 +3,7 @@ package agent
 import (
 	"context"
 
-	"waypoint/schedules"
+	"waypoint/agent/schedules"
 	"waypoint/session/exec"
 )
 

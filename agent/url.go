@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"waypoint/agent/edge"
 	"waypoint/api/deploymentpb"
-	"waypoint/edge"
 	"waypoint/internal/task"
 	"waypoint/state"
 )

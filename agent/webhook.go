@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/http"
 
+	"waypoint/agent/edge"
+	"waypoint/agent/edge/webhook"
 	"waypoint/api/commandpb"
-	"waypoint/edge"
-	"waypoint/git/webhook"
 	"waypoint/internal/ids"
 	"waypoint/state"
 )

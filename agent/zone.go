@@ -10,13 +10,13 @@ import (
 	"syscall"
 	"time"
 
+	"waypoint/agent/edge/zone"
+	"waypoint/agent/edge/zone/probe"
 	"waypoint/api/clusterpb"
 	"waypoint/api/nodepb"
 	"waypoint/cluster/consensus"
 	"waypoint/errs"
 	"waypoint/state"
-	"waypoint/zone"
-	"waypoint/zone/probe"
 )
 
 // PublicAuto is the value of URLConfig.PublicAddrs that stands for the address at which other nodes reach the URL service.

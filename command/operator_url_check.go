@@ -11,12 +11,12 @@ import (
 	"github.com/miekg/dns"
 	"github.com/posener/complete"
 
+	"waypoint/agent/edge/zone/check"
 	"waypoint/api/clusterpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/zone/check"
 )
 
 func operatorURLCheckCommand() *Command {

@@ -14,9 +14,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/agent"
+	"waypoint/agent/archiver"
 	"waypoint/api/authpb"
 	"waypoint/api/projectpb"
-	"waypoint/archiver"
 	"waypoint/errs"
 	"waypoint/runner"
 	"waypoint/test/must"

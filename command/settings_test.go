@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/agent"
+	"waypoint/agent/archiver"
 	"waypoint/api/authpb"
-	"waypoint/archiver"
 	"waypoint/internal/sdnotify"
 	"waypoint/test/must"
 )

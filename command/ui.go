@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/posener/complete"
 
-	"waypoint/ui"
+	"waypoint/agent/web/ui"
 )
 
 func uiCommand() *Command {

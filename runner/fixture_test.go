@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"waypoint/agent/leader/jobs"
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
@@ -23,7 +24,6 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
-	"waypoint/jobs"
 	"waypoint/plugin"
 	"waypoint/plugin/execbuild"
 	"waypoint/plugin/noop"

@@ -4,11 +4,11 @@ import (
 	"strings"
 	"testing"
 
+	"waypoint/agent/leader/notify/send"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/notifypb"
 	"waypoint/errs"
-	"waypoint/notify/send"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )

@@ -9,11 +9,11 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"waypoint/agent/leader/poll"
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
-	"waypoint/git/poll"
 	"waypoint/rpc/project"
 	"waypoint/rpc/rpctest"
 	"waypoint/state"

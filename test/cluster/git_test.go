@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/agent/edge"
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
-	"waypoint/edge"
 	"waypoint/git/gittest"
 )
 

@@ -15,11 +15,11 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"waypoint/agent"
+	"waypoint/agent/archiver"
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/clusterpb"
 	"waypoint/api/entrypointpb"
-	"waypoint/archiver"
 	"waypoint/cluster/pki"
 	"waypoint/logs/history"
 	"waypoint/test/harness"

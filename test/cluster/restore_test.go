@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"waypoint/agent"
+	"waypoint/agent/archiver"
 	"waypoint/api/clusterpb"
-	"waypoint/archiver"
 	"waypoint/errs"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"waypoint/agent"
+	"waypoint/agent/leader/rollout"
 	"waypoint/api/deploymentpb"
-	"waypoint/rollout"
 )
 
 // TestConfigChangeRestartsAShareAtATime changes the configuration of four instances, of which a quarter may

@@ -18,7 +18,7 @@ import (
 )
 
 // notProduct matches the paths of what is generated, hidden, or neither printed nor stored.
-var notProduct = regexp.MustCompile(`^(api|examples|scripts|test|ui|\.[^/]+)/|_test\.go$`)
+var notProduct = regexp.MustCompile(`^(api|examples|scripts|test|agent/web/ui|\.[^/]+)/|_test\.go$`)
 
 // The JSON that is no message of the API is what commands print, the audit log, and what nodes, plugins and
 // the command line store. Go's names of packages and types in the lists may follow the source; the rest stays.

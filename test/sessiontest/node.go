@@ -12,12 +12,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/agent/edge/accesslog"
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
 	"waypoint/api/deploymentpb"
-	"waypoint/edge/accesslog"
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/rpc/entrypoint"

@@ -1,0 +1,254 @@
+// Package edge is a node's URL service: it accepts HTTP requests for the hostnames of
+// apps and passes them on to ready instances, whichever nodes those are attached to. Where
+// requests go follows from the replicated state, so any node serves any app.
+//
+// It must not know how instances are reached, gRPC, or Raft.
+package edge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"net/netip"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"waypoint/agent/edge/accesslog"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/logspb"
+	"waypoint/api/nodepb"
+	"waypoint/internal/connlimit"
+	"waypoint/internal/task"
+	"waypoint/protocol"
+	"waypoint/state"
+)
+
+// Limits for clients, who can be anybody.
+const (
+	maxHeader     = 64 << 10 // bytes
+	headerTimeout = 10 * time.Second
+	idleTimeout   = 11 * time.Minute // load balancers must close first, and Google's does after 10
+	maxStreams    = 250              // requests at a time on an HTTP/2 connection
+)
+
+// WebhookPath is the path of webhooks on every host.
+const WebhookPath = "/.well-known/waypoint/webhook/"
+
+// Config is what an edge needs of its node.
+type Config struct {
+	Store *state.Store
+	// CaughtUp is closed once Store has been current. Requests wait for that; nil: they need not.
+	CaughtUp <-chan struct{}
+	// Connect connects to the port that the app of an instance listens on.
+	Connect func(ctx context.Context, instance *deploymentpb.Instance) (net.Conn, error)
+	// Open opens the sealed key of a certificate.
+	Open func(envelope, aad []byte) ([]byte, error)
+	// AccessKey returns the key that signs tickets and cookies for private URLs.
+	AccessKey func() ([]byte, error)
+	NodeID    string
+	Port      string         // of the URLs, as clients see it
+	Proxies   []netip.Prefix // those that are believed what they say about clients
+	Now       func() time.Time
+	Logger    hclog.Logger
+
+	// Webhooks answers requests below WebhookPath, whatever their host; nil: apps do.
+	Webhooks http.Handler
+	// Collect is accesslog.Log.Collect.
+	Collect func(deploymentID, instanceID string, lines ...*logspb.Line)
+
+	Wait  time.Duration // how long a request waits for a ready instance, or for CaughtUp; default: 30 s
+	Stall time.Duration // a transfer ends when nothing has moved for so long; default: 60 s
+}
+
+// Edge is the URL service of one node.
+type Edge struct {
+	Visits Visits
+
+	cfg      Config
+	startup  startup
+	server   *http.Server
+	redirect *http.Server // for RunRedirect
+	dialer   dialer
+	http2    *http.Transport
+	buffer   buffers
+	encoders encoders
+	hasher   hasher
+	idle     notifier // notified when a backend has no more requests
+	log      accesslog.Log
+	metrics  *metrics
+	leaving  atomic.Bool // each answer is the last one on its connection
+	// clients are the connections on which no request is being answered.
+	clients connlimit.Set
+	// certificates are those that were used, by name: *certificate.
+	certificates sync.Map
+
+	mu       sync.RWMutex
+	routes   map[string]*route   // by host; of known hosts only
+	backends map[string]*backend // by instance id
+	apps     map[string]*app     // by project, app and workspace
+}
+
+// New returns an edge that serves nothing yet.
+func New(cfg Config) *Edge {
+	cfg.Wait = cmp.Or(cfg.Wait, 30*time.Second)
+	cfg.Stall = cmp.Or(cfg.Stall, time.Minute)
+	e := &Edge{cfg: cfg, metrics: newMetrics(), routes: map[string]*route{}, backends: map[string]*backend{}, apps: map[string]*app{}}
+	e.Visits.began, e.log.Collect = time.Now(), cfg.Collect
+	e.startup.caughtUp = cfg.CaughtUp
+	e.clients.SetLimit(maxIdleClients())
+	e.dialer = dialer{cfg: &e.cfg, buffers: &e.buffer}
+	e.http2 = e.http2Transport()
+	e.server = e.newServer(e.serve)
+	e.redirect = e.newServer(func(w http.ResponseWriter, r *http.Request) {
+		if !e.redirectToTLS(w, r) {
+			e.serve(w, r)
+		}
+	})
+	return e
+}
+
+func (e *Edge) newServer(handler http.HandlerFunc) *http.Server {
+	var protocols http.Protocols
+	protocols.SetHTTP1(true)
+	protocols.SetHTTP2(true)
+	protocols.SetUnencryptedHTTP2(true)
+	return &http.Server{
+		Handler: task.Handler(func(w http.ResponseWriter, r *http.Request) {
+			r.Context().Value(clientKey{}).(*clientConn).idle.Leave()
+			if r.ProtoMajor == 1 && r.Body != http.NoBody {
+				// Also for a body that nobody reads here: net/http does after the answer.
+				_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(e.cfg.Stall))
+			}
+			switch {
+			case e.answerChallenge(w, r):
+			case r.URL.Path == protocol.ServerPath:
+				identify(w, e.cfg.NodeID, e.leaving.Load())
+			case e.cfg.Webhooks != nil && strings.HasPrefix(r.URL.Path, WebhookPath):
+				e.cfg.Webhooks.ServeHTTP(w, r)
+			case !e.awaitRoute(r):
+				starting().write(w, r)
+			default:
+				e.Visits.note()
+				handler(w, r)
+			}
+		}, func(r *http.Request, err error) { e.cfg.Logger.Error("request failed", "host", r.Host, "error", err) }),
+		ConnContext:       withClient,
+		ConnState:         connState,
+		Protocols:         &protocols,
+		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams, SendPingTimeout: e.cfg.Stall, WriteByteTimeout: e.cfg.Stall},
+		MaxHeaderBytes:    maxHeader,
+		ReadHeaderTimeout: headerTimeout,
+		IdleTimeout:       idleTimeout,
+		// Clients cause these messages, for example by leaving in the middle of an answer.
+		ErrorLog: e.cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
+	}
+}
+
+// Run answers the requests on the connections of listener, which it closes, until Shutdown.
+// Requests that are left then end with ctx.
+func (e *Edge) Run(ctx context.Context, listener net.Listener) error {
+	running, cancel := context.WithCancel(ctx)
+	var sweeping task.WaitGroup
+	defer sweeping.Wait()
+	defer cancel()
+	sweeping.Go(func() { e.sweep(running) })
+	return e.listen(ctx, e.server, listener)
+}
+
+// RunRedirect is Run for a port that sends clients on to the URLs with TLS, where there are
+// any.
+func (e *Edge) RunRedirect(ctx context.Context, listener net.Listener) error {
+	return e.listen(ctx, e.redirect, listener)
+}
+
+func (e *Edge) listen(ctx context.Context, server *http.Server, listener net.Listener) error {
+	server.BaseContext = func(net.Listener) context.Context { return ctx }
+	clients := e.newClientListener(listener)
+	var accepting task.WaitGroup
+	accepting.Go(func() { clients.run(ctx) })
+	err := server.Serve(clients) // it closes the listener
+	accepting.Wait()
+	if errors.Is(err, http.ErrServerClosed) {
+		return nil
+	}
+	return err
+}
+
+// Logs sends the requests for a deployment that this edge has answered, see accesslog.Log.
+func (e *Edge) Logs(ctx context.Context, req *nodepb.LogsRequest, send func(*nodepb.LogsResponse) error) error {
+	return e.log.Logs(ctx, req, send)
+}
+
+// Metrics returns those of the requests.
+func (e *Edge) Metrics() prometheus.Collector { return e.metrics }
+
+// Close ends Run and all requests.
+func (e *Edge) Close() error {
+	defer e.log.Close()
+	defer e.closeIdle()
+	return errors.Join(e.server.Close(), e.redirect.Close())
+}
+
+// closeIdle closes the idle connections to instances.
+func (e *Edge) closeIdle() {
+	e.http2.CloseIdleConnections()
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	for _, b := range e.backends {
+		b.conns.close()
+	}
+}
+
+// sweep forgets what is no longer used, until ctx ends.
+func (e *Edge) sweep(ctx context.Context) {
+	ticker := time.NewTicker(time.Minute)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			e.forget()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// forget drops outdated routes, the backends that no route leads to, and what it knows of
+// apps and deployments that were destroyed.
+func (e *Edge) forget() {
+	e.log.Keep(func(id string) bool {
+		d := e.cfg.Store.Read().Deployment(id)
+		return d != nil && d.GetStatus() != deploymentpb.Status_STATUS_DESTROYED
+	})
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	tx := e.cfg.Store.Read() // not earlier: it must know all apps that have routes
+	backends := map[string]*backend{}
+	for host, r := range e.routes {
+		if r.changed.Fired() {
+			delete(e.routes, host)
+			continue
+		}
+		for _, b := range r.backends {
+			backends[b.id] = b
+		}
+	}
+	for id, b := range e.backends {
+		if backends[id] == nil && b.requests.Load() == 0 {
+			delete(e.backends, id)
+		}
+	}
+	for name, a := range e.apps {
+		if a.waiting.Load() == 0 && len(tx.Deployments(a.ref, false, 1)) == 0 {
+			delete(e.apps, name)
+			e.metrics.remove(a.ref)
+		}
+	}
+}

@@ -1,0 +1,151 @@
+package edge
+
+import (
+	"net"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"waypoint/agent/edge/accesslog"
+	"waypoint/api/apppb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/hostnamepb"
+	"waypoint/state"
+)
+
+// route is where requests for a host, or for one of its paths, go. It never changes: a new one replaces it.
+type route struct {
+	host     string
+	path     string                // empty: the route is that of the host
+	paths    []*hostnamepb.Path    // of the host; they have routes of their own
+	redirect string                // the host that clients are sent on to
+	site     *site                 // nil: requests are just passed on
+	numbered bool                  // the host is that of a single deployment
+	app      *app                  // nil: the host is unknown
+	log      *accesslog.Deployment // nil: there is no deployment
+	backends []*backend            // the ready instances
+	problem  *problem              // why there can be no backends
+	private  bool                  // clients need a ticket
+	changed  *state.WatchSet       // fires when the route may be outdated
+}
+
+// app is what an edge remembers of an app in a workspace.
+type app struct {
+	ref     *apppb.Ref
+	waiting atomic.Int32 // requests that wait for a ready instance
+	metrics *appMetrics
+	site    *site // kept here, since it knows the passwords that have matched; guarded by Edge.mu
+}
+
+// route returns the current route of a host, which one of its paths may follow: "example.com/api".
+func (e *Edge) route(host string) *route {
+	e.mu.RLock()
+	r := e.routes[host]
+	e.mu.RUnlock()
+	if r != nil && !r.changed.Fired() {
+		return r
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if r := e.routes[host]; r != nil && !r.changed.Fired() {
+		return r
+	}
+	r = e.findRoute(host)
+	if (r.problem == nil || len(r.paths) > 0) && (r.site == nil || !r.site.broken) { // there are endless hosts with a problem
+		e.routes[host] = r
+	}
+	return r
+}
+
+// findRoute makes a route from the state. The caller has locked e.mu.
+func (e *Edge) findRoute(name string) *route {
+	host, _, _ := strings.Cut(name, "/")
+	r := &route{host: host, path: name[len(host):], changed: state.NewWatchSet()}
+	tx := e.cfg.Store.Read().Watch(r.changed)
+	hostname, sequence := tx.FindHost(host)
+	ref := appAt(hostname, r.path)
+	if ref == nil {
+		r.problem = unknownHost(name)
+		return r
+	}
+	r.app, r.redirect, r.numbered = e.app(ref), hostname.GetRedirect(), sequence != 0
+	r.site = r.app.currentSite(tx, &e.cfg)
+	if len(hostname.GetPaths()) > 0 && !r.numbered && r.path == "" && tx.HostOf(hostname) != "" {
+		r.paths = hostname.GetPaths()
+	}
+	d := tx.ServingDeployment(ref)
+	if r.numbered {
+		d = tx.DeploymentNumbered(ref, sequence)
+	}
+	assigned := state.IsLabel(hostname.GetName()) && r.path == ""
+	switch {
+	case d == nil || d.GetStatus() == deploymentpb.Status_STATUS_DESTROYED:
+		r.problem = noDeployment(name, sequence)
+	case assigned && !state.HasHostname(d) || !state.Served(d):
+		r.problem = unknownHost(name)
+	}
+	if r.problem != nil {
+		return r
+	}
+	r.log = e.log.Deployment(d.GetId())
+	r.private = r.numbered && d.GetService().GetPrivate()
+	for _, instance := range tx.InstancesOfDeployment(d.GetId()) {
+		if ready(instance) {
+			r.backends = append(r.backends, e.backend(instance))
+		}
+	}
+	return r
+}
+
+// ready reports whether an instance takes new requests.
+func ready(i *deploymentpb.Instance) bool {
+	restarting := len(i.GetRestartWanted()) > 0 && i.RestartDue()
+	if i.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED || i.GetAskedToEnd() || restarting {
+		return false
+	}
+	if i.GetPhase() == deploymentpb.Phase_PHASE_UNSPECIFIED {
+		return i.GetChildPid() != 0
+	}
+	return i.GetPhase() == deploymentpb.Phase_PHASE_READY
+}
+
+// app returns what is remembered of an app. The caller has locked e.mu.
+func (e *Edge) app(ref *apppb.Ref) *app {
+	name := ref.GetProject() + "/" + ref.GetApp() + "/" + ref.GetWorkspace()
+	a := e.apps[name]
+	if a == nil {
+		a = &app{ref: ref, metrics: e.metrics.add(ref, len(e.apps))}
+		e.apps[name] = a
+	}
+	return a
+}
+
+// backend returns the backend of an instance, whose row may be newer than the last one.
+// The caller has locked e.mu.
+func (e *Edge) backend(instance *deploymentpb.Instance) *backend {
+	b := e.backends[instance.GetId()]
+	if b == nil {
+		b = &backend{id: instance.GetId(), turns: make(chan struct{}, maxTurns)}
+		e.backends[b.id] = b
+	}
+	b.update(instance)
+	return b
+}
+
+// hostOf returns the host of a request as it is in the state: without port and final dot,
+// in lower case.
+func hostOf(text string) string {
+	if host, _, err := net.SplitHostPort(text); err == nil {
+		text = host
+	}
+	return strings.ToLower(strings.TrimSuffix(text, "."))
+}
+
+// soonest returns when the first backend that is set aside may be tried again.
+func (r *route) soonest(now time.Time) time.Duration {
+	wait := maxAside
+	for _, b := range r.backends {
+		wait = min(wait, b.asideUntil().Sub(now))
+	}
+	return max(wait, time.Millisecond)
+}

@@ -1,0 +1,163 @@
+// Package check looks at a cluster as visitors do: it asks DNS for the records that the cluster needs,
+// and connects to its servers and to the hosts of its apps.
+//
+// It must not know the API's client, nor how its report is printed.
+package check
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"net"
+	"slices"
+	"syscall"
+	"time"
+
+	"waypoint/agent/edge/zone"
+	"waypoint/api/clusterpb"
+	"waypoint/api/hostnamepb"
+	"waypoint/internal/task"
+)
+
+const (
+	// timeout bounds each request, and each DNS query with its repetition.
+	timeout = 6 * time.Second
+	// parallel is how many ports or hosts are tried at a time.
+	parallel = 16
+)
+
+// Checker checks one cluster.
+type Checker struct {
+	Settings  *hostnamepb.Settings
+	Nodes     []*clusterpb.Node
+	Hostnames []*hostnamepb.Hostname // with their URLs
+
+	Resolvers []string // IP:port of recursive resolvers; the first one that answers counts
+	// Dial connects to an IP address and port, with "tcp" or "udp".
+	Dial  func(ctx context.Context, network, addr string) (net.Conn, error)
+	Roots *x509.CertPool // nil: those of the system
+}
+
+// State is the result of one check.
+type State string
+
+// The values of State.
+const (
+	OK      State = "ok"
+	Missing State = "missing"
+	Wrong   State = "wrong"
+	Failed  State = "failed"  // of ports and hosts
+	Unknown State = "unknown" // DNS has not answered
+)
+
+// Report is what was found.
+type Report struct {
+	Domain   string   `json:"domain"`
+	Zone     bool     `json:"zone"`             // the servers answer for the domain
+	Parent   string   `json:"parent,omitempty"` // the zone that delegates it
+	Problems int      `json:"problems"`         // records, ports and hosts that are not OK
+	Records  []Record `json:"records"`
+	Ports    []Port   `json:"ports"`
+	Hosts    []Host   `json:"hosts"`
+}
+
+// Record is one that a DNS host should have, or has and should not.
+type Record struct {
+	Name   string `json:"name"`
+	Type   string `json:"type"`
+	Value  string `json:"value"`
+	State  State  `json:"state"`
+	Detail string `json:"detail,omitempty"`
+}
+
+// Port is a port of a server at one of its public addresses.
+type Port struct {
+	Server  string `json:"server"`
+	Service string `json:"service"` // "URLs", "redirects", "DNS/udp", "DNS/tcp"
+	Addr    string `json:"addr"`
+	State   State  `json:"state"`
+	Detail  string `json:"detail,omitempty"`
+}
+
+// Host is a hostname of an app.
+type Host struct {
+	URL    string `json:"url"`
+	App    string `json:"app"` // project/app
+	State  State  `json:"state"`
+	Detail string `json:"detail,omitempty"`
+	Advice string `json:"advice,omitempty"` // the records that an own domain should have
+}
+
+// Run checks everything. After ctx has ended, the report has only failures.
+func (c Checker) Run(ctx context.Context) *Report {
+	r := &Report{Domain: c.Settings.GetDomain(), Zone: c.served(), Records: []Record{}}
+	var parts task.WaitGroup
+	parts.Go(func() {
+		if r.Zone {
+			r.Parent, r.Records = c.delegation(ctx)
+		} else if !c.local() {
+			r.Records = c.wildcard(ctx)
+		}
+	})
+	parts.Go(func() { r.Ports = c.ports(ctx) })
+	parts.Go(func() { r.Hosts = c.hosts(ctx) })
+	parts.Wait()
+	count := func(s State) {
+		if s != OK {
+			r.Problems++
+		}
+	}
+	for _, record := range r.Records {
+		count(record.State)
+	}
+	for _, port := range r.Ports {
+		count(port.State)
+	}
+	for _, host := range r.Hosts {
+		count(host.State)
+	}
+	return r
+}
+
+// local reports whether the domain is not in DNS.
+func (c Checker) local() bool { return c.Settings.GetDomain() == "localhost" }
+
+// served reports whether servers answer for the domain.
+func (c Checker) served() bool {
+	return !c.local() && len(zone.NameServers(c.Nodes, c.Settings.GetDomain())) > 0
+}
+
+// urlNodes returns the nodes that serve URLs.
+func (c Checker) urlNodes() []*clusterpb.Node {
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *clusterpb.Node) bool { return n.GetUrlAddr() == "" })
+}
+
+// all runs checks, some at a time, and returns their results in order.
+func all[R any](checks []func() R) []R {
+	results, turns := make([]R, len(checks)), make(chan struct{}, parallel)
+	var running task.WaitGroup
+	for i, check := range checks {
+		turns <- struct{}{}
+		running.Go(func() {
+			defer func() { <-turns }()
+			results[i] = check()
+		})
+	}
+	running.Wait()
+	return results
+}
+
+const noAnswer = "no answer"
+
+// reason says in a few words why a connection has failed.
+func reason(err error) string {
+	var network net.Error
+	var system syscall.Errno
+	switch {
+	case errors.As(err, &network) && network.Timeout():
+		return noAnswer
+	case errors.As(err, &system):
+		return system.Error()
+	}
+	return err.Error()
+}

@@ -1,0 +1,66 @@
+// Package leader runs those tasks of the leader that apply commands when they are due. What is due follows from
+// the state and the time alone, so a new leader goes on where the last one stopped.
+//
+// It must not know how commands reach the cluster, nor what they mean.
+package leader
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"waypoint/api/commandpb"
+	"waypoint/state"
+)
+
+// Leader applies commands as the leader of one term.
+type Leader interface {
+	Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error)
+}
+
+// Plan returns the commands to apply now, or else how long there are none unless what it has read changes.
+type Plan func(tx *state.Tx, now time.Time) ([]commandpb.Kind, time.Duration)
+
+// Loop is what a task needs of its node.
+type Loop struct {
+	Store  *state.Store
+	Now    func() time.Time // the cluster's time
+	Logger hclog.Logger
+}
+
+const refusedPause = 10 * time.Second
+
+// Run follows a plan until ctx ends.
+func (l Loop) Run(ctx context.Context, lead Leader, plan Plan) error {
+	for ctx.Err() == nil {
+		watch := state.NewWatchSet()
+		due, wait := plan(l.Store.Read().Watch(watch), l.Now())
+		if len(due) > 0 {
+			if l.apply(ctx, lead, due) {
+				continue
+			}
+			watch, wait = state.NewWatchSet(), refusedPause
+		}
+		bounded, cancel := context.WithTimeout(ctx, wait)
+		_ = watch.Wait(bounded)
+		cancel()
+	}
+	return ctx.Err()
+}
+
+// apply reports whether any of the commands was applied. One that is refused does not keep back the others.
+func (l Loop) apply(ctx context.Context, lead Leader, due []commandpb.Kind) (applied bool) {
+	for _, kind := range due {
+		_, err := lead.Apply(ctx, &commandpb.Command{Kind: kind})
+		switch {
+		case err == nil:
+			applied = true
+		case ctx.Err() != nil:
+			return applied
+		default:
+			l.Logger.Warn("cannot record what is due, retrying", "error", err)
+		}
+	}
+	return applied
+}

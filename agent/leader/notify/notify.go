@@ -1,0 +1,57 @@
+// Package notify is the leader's task that tells people about problems. It looks for them, records their beginnings
+// and ends as alerts, and delivers the targets' queues. What was told and what waits is in the state, so a new leader
+// goes on where the last one stopped. Without targets it does nothing.
+//
+// It must not know how commands reach the cluster, nor the formats of services.
+package notify
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"waypoint/agent/leader"
+	"waypoint/agent/leader/notify/send"
+	"waypoint/api/clusterpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/nodepb"
+	"waypoint/api/notifypb"
+	"waypoint/internal/task"
+	"waypoint/state"
+)
+
+// Notifier is what the task needs of its node.
+type Notifier struct {
+	Store   *state.Store
+	Now     func() time.Time // the cluster's time
+	Open    func(sealed, aad []byte) ([]byte, error)
+	Send    func(context.Context, *send.Endpoint, *notifypb.Message) error
+	Members func() []*clusterpb.Member
+	Answers func(nodeID string) bool // whether another node is in contact with this leader
+	// Status asks a node, which may be this one, for its vitals.
+	Status func(ctx context.Context, nodeID string) (*nodepb.StatusResponse, error)
+	Logger hclog.Logger
+}
+
+// Run works for one term, until ctx ends.
+func (n Notifier) Run(ctx context.Context, lead leader.Leader) error {
+	return task.Run(ctx,
+		func(ctx context.Context) error { return n.watch(ctx, lead) },
+		func(ctx context.Context) error { return n.deliver(ctx, lead) },
+	)
+}
+
+func apply(ctx context.Context, lead leader.Leader, kind commandpb.Kind) error {
+	_, err := lead.Apply(ctx, &commandpb.Command{Kind: kind})
+	return err
+}
+
+// wait returns when something in the set has changed, the time has passed, or ctx has ended.
+func wait(ctx context.Context, watch *state.WatchSet, d time.Duration) {
+	bounded, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	_ = watch.Wait(bounded)
+}
+
+func pause(ctx context.Context, d time.Duration) { wait(ctx, state.NewWatchSet(), d) }
