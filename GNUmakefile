@@ -90,7 +90,7 @@ test: setup-test generated lint alerts ## as root: all that a change must pass, 
 	@$(go_test_race) -count=1 -p=1 $(alone_packages)
 
 .PHONY: race
-race: setup-test ## only tests, with the race detector: make race PKG=./state/...
+race: setup-test ## only tests, with the race detector: make race PKG=./fsm/...
 	$(go_test_race) $(PKG)
 
 .PHONY: e2e

@@ -9,8 +9,8 @@ import (
 
 	"waypoint/agent/archiver"
 	"waypoint/api/clusterpb"
-	"waypoint/state"
-	"waypoint/state/archive"
+	"waypoint/fsm/state"
+	"waypoint/fsm/state/archive"
 	"waypoint/version"
 )
 

@@ -6,11 +6,11 @@ import (
 
 	"waypoint/api/entrypointpb"
 	"waypoint/database"
+	"waypoint/database/lock"
 	"waypoint/database/maintenance"
 	"waypoint/database/members"
-	"waypoint/lock"
-	"waypoint/session/exec"
-	"waypoint/state"
+	"waypoint/fsm/state"
+	"waypoint/rpc/session/exec"
 )
 
 // lockOf returns how the members of databases reach the lock.

@@ -10,7 +10,7 @@ import (
 	"waypoint/agent/web/health"
 	"waypoint/agent/web/metrics"
 	"waypoint/agent/web/ui"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // DefaultHTTPPort is the port of the web UI, health checks and metrics.

@@ -8,9 +8,9 @@ import (
 
 	"waypoint/api/nodepb"
 	"waypoint/cluster/consensus"
+	"waypoint/database/lock"
 	"waypoint/errs"
-	"waypoint/lock"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // lockService is the node's part in the lock of databases.

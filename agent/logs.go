@@ -7,12 +7,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/cluster"
+	"waypoint/fsm/state"
 	"waypoint/internal/logfile"
 	"waypoint/logs/collect"
 	"waypoint/logs/drain"
 	"waypoint/logs/history"
 	rpclogs "waypoint/rpc/logs"
-	"waypoint/state"
 )
 
 // LogConfig is the part of Config about the logs that a node keeps: the audit log, and the lines of apps.

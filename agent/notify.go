@@ -12,8 +12,8 @@ import (
 	"waypoint/api/nodepb"
 	"waypoint/api/runnerpb"
 	"waypoint/cluster/consensus"
+	"waypoint/fsm/state"
 	"waypoint/internal/diskspace"
-	"waypoint/state"
 )
 
 // notifyWhileLeader makes the node send notifications while it leads.

@@ -7,7 +7,7 @@ import (
 
 	"waypoint/cluster"
 	"waypoint/fsm"
-	"waypoint/state"
+	"waypoint/fsm/state"
 	"waypoint/version"
 )
 

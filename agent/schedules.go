@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"waypoint/agent/schedules"
-	"waypoint/session/exec"
+	"waypoint/rpc/session/exec"
 )
 
 // runSchedules runs scheduled commands in the instances that are attached here, until ctx ends.

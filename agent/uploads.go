@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/api/jobpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 	uploads "waypoint/upload/store"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"waypoint/agent/edge"
 	"waypoint/api/deploymentpb"
+	"waypoint/fsm/state"
 	"waypoint/internal/task"
-	"waypoint/state"
 )
 
 // DefaultURLPort is the port of the URL service.

@@ -7,8 +7,8 @@ import (
 	"waypoint/agent/edge"
 	"waypoint/agent/edge/webhook"
 	"waypoint/api/commandpb"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
-	"waypoint/state"
 )
 
 // webhooks answers those who say that something was pushed to the repository of a project.

@@ -16,7 +16,7 @@ import (
 	"waypoint/api/nodepb"
 	"waypoint/cluster/consensus"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // PublicAuto is the value of URLConfig.PublicAddrs that stands for the address at which other nodes reach the URL service.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"waypoint/cluster/peers"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // admitRaft decides about a connection of a Raft peer. While this node knows of no

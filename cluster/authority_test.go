@@ -23,9 +23,9 @@ import (
 	"waypoint/client"
 	"waypoint/cluster/pki"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

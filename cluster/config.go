@@ -18,7 +18,7 @@ import (
 	"waypoint/cluster/peers"
 	"waypoint/cluster/raftstore"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // The addresses of a node that names none.

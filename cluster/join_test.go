@@ -14,9 +14,9 @@ import (
 	"waypoint/cluster/pki"
 	"waypoint/errs"
 	"waypoint/fsm"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
-	"waypoint/state"
 	"waypoint/test/must"
 	"waypoint/version"
 )

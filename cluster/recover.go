@@ -17,10 +17,10 @@ import (
 	"waypoint/cluster/pki"
 	"waypoint/cluster/secrets"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/clock"
 	"waypoint/internal/ids"
 	"waypoint/protocol"
-	"waypoint/state"
 )
 
 // answerLimit bounds the wait for a server that may still run.

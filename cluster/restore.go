@@ -12,11 +12,11 @@ import (
 	"waypoint/cluster/pki"
 	"waypoint/cluster/secrets"
 	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/fsm/state/archive"
 	"waypoint/internal/clock"
 	"waypoint/internal/ids"
 	"waypoint/internal/seal"
-	"waypoint/state"
-	"waypoint/state/archive"
 )
 
 // Archived is a snapshot archive whose state is loaded, and the secrets in it. It must be

@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"waypoint/api/nodepb"
+	"waypoint/fsm/state"
+	"waypoint/fsm/state/archive"
 	"waypoint/internal/seal"
 	"waypoint/internal/wait"
-	"waypoint/state"
-	"waypoint/state/archive"
 	"waypoint/test/must"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"waypoint/fsm"
+	"waypoint/fsm/state"
 	"waypoint/internal/wait"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

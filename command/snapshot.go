@@ -15,9 +15,9 @@ import (
 	"waypoint/cluster"
 	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/fsm/state/archive"
 	"waypoint/internal/amount"
 	"waypoint/internal/atomicfile"
-	"waypoint/state/archive"
 	"waypoint/version"
 )
 

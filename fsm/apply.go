@@ -10,7 +10,7 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // op is one command being applied: its transaction and its circumstances. The

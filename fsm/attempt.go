@@ -9,7 +9,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // jobFinish ends a job with the result that its runner reports.

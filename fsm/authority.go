@@ -6,7 +6,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // MaxOlderCAs is how many older certificate authorities clients can pin. Each adds about a kilobyte to

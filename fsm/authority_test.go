@@ -9,7 +9,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/errs"
 	"waypoint/fsm"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // The steps of a replacement.

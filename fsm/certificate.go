@@ -5,7 +5,7 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // certificatePut adds or replaces a certificate. One that the cluster has ordered never

@@ -9,7 +9,7 @@ import (
 	"waypoint/api/execpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // bootstrap makes a cluster of an empty state. Its result names the cluster.

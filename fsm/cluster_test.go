@@ -10,7 +10,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 func TestBootstrapHappensOnce(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // configSet makes all of its changes or none. The result names the variables

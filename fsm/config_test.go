@@ -12,7 +12,7 @@ import (
 	"waypoint/api/configpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 func toFile(change *configpb.Change, path string) *configpb.Change {

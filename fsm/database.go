@@ -10,7 +10,7 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // maxDatabases bounds the databases of a project in all workspaces. Each has a part of the lock, which may

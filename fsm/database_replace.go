@@ -7,7 +7,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/databasepb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // databaseReplace gives the name and the address of a database to another one. Each keeps its ID, and with that its

@@ -17,8 +17,8 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/protocol"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

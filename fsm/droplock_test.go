@@ -5,7 +5,7 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/api/lockpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 func TestADroppedLockLeavesNothing(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/execpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // The home nodes of a session's instance keep its record, and each knows only its own

@@ -12,7 +12,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // appDestroy forgets an app and everything that was recorded for it. Its volumes and their backups stay: they are the project's.

@@ -11,7 +11,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 func TestDestroyingAnAppLeavesTheRestOfItsProject(t *testing.T) {

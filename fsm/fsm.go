@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/commandpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // FSM applies Raft's log to a store. Raft calls it from one goroutine.

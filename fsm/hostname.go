@@ -11,7 +11,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // assignLabel gives an app in a workspace its label with the first deployment that can

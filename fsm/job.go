@@ -14,7 +14,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // jobSubmit queues a job. The same id and spec again is the same job.

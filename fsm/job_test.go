@@ -16,7 +16,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 func TestSubmittingAJob(t *testing.T) {

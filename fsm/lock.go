@@ -11,7 +11,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/lockpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // Limits of a namespace of the lock. They hold instead of the limit of the whole state: a full cluster

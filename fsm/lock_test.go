@@ -14,7 +14,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/lockpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // withLocks adds the tokens "t-db0" and "t-db1" for the namespaces "db0" and "db1".

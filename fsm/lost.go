@@ -7,7 +7,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // restoreAfter queues a job that follows one whose runner was lost in the middle of a change: the platform may have

@@ -22,9 +22,9 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
 	"waypoint/fsm"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/protocol"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

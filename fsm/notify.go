@@ -13,7 +13,7 @@ import (
 	"waypoint/api/notifypb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/notifypb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // maxQueue is how many events wait for a target.

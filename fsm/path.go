@@ -10,7 +10,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // maxPaths bounds those of a host, with which each of its requests is compared.

@@ -12,7 +12,7 @@ import (
 	"waypoint/api/policypb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // This file keeps a new project from inheriting what outlives a destroyed project of its name: tokens, rules of single

@@ -11,7 +11,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // maxVariables bounds the values that a project has for the variables of its file, in bytes: they are

@@ -25,8 +25,8 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
-	"waypoint/state"
 )
 
 // Two machines that apply the same log return the same results and end with the

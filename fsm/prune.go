@@ -5,7 +5,7 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // tokenAge is how long the record of a token that has ended is kept for users

@@ -3,7 +3,7 @@ package fsm
 import (
 	"waypoint/api/commandpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // recoverCluster makes a node the only member and begins a new epoch. What was attached

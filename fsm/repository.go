@@ -14,7 +14,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 const (

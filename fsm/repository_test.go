@@ -12,7 +12,7 @@ import (
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 const repoURL = "https://example.com/a.git"

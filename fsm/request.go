@@ -9,8 +9,8 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
-	"waypoint/state"
 )
 
 // request looks the command's request id up. It returns either the first

@@ -12,8 +12,8 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
-	"waypoint/state"
 )
 
 func buildCommand(m *machine, id string) *commandpb.Command {

@@ -11,7 +11,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // restore sets objects back to what they were in a snapshot. Their versions go on: a

@@ -20,7 +20,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/errs"
 	"waypoint/fsm"
-	"waypoint/state"
+	"waypoint/fsm/state"
 	"waypoint/test/must"
 )
 

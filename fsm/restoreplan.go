@@ -17,7 +17,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // maxRestore is the size in bytes up to which changes go into one command.

@@ -3,7 +3,7 @@ package fsm
 import (
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // Rows returns the objects that a command of this kind makes or changes, as they

@@ -7,7 +7,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // runnerAttach records the home of a runner.

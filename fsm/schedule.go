@@ -12,7 +12,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/schedulepb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // A time of a schedule gets one run, because ScheduleDue moves handled_until past it. A run starts once, because only

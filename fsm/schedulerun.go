@@ -10,7 +10,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/schedulepb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 const (

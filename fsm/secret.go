@@ -5,7 +5,7 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // replaceSoon marks a secret for the leader to replace. Whichever node leads then does it.

@@ -9,7 +9,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // aboutApp is for commands that name an app in a workspace.

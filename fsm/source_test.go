@@ -22,7 +22,7 @@ var forbiddenCalls = map[string]string{
 }
 
 func TestNothingDependsOnTheMachine(t *testing.T) {
-	for _, pattern := range []string{"*.go", "../state/*.go"} {
+	for _, pattern := range []string{"*.go", "state/*.go"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
 			t.Fatalf("glob %s: %d files, %v", pattern, len(files), err)

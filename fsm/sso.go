@@ -6,7 +6,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 func ssoSet(o *op, c *commandpb.SSOSet) (*commandpb.Result, error) {

@@ -11,7 +11,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // subject is what a command does to what. Every kind has a function in allKinds that finds out

@@ -4,7 +4,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // swarmSet records the swarm of the cluster's machines. Jobs about it exclude each other, so no

@@ -8,7 +8,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 func swarmSpec(runner, host string) *jobpb.Spec {

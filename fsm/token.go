@@ -10,7 +10,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/notifypb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 func tokenCreate(o *op, c *commandpb.TokenCreate) (*commandpb.Result, error) {

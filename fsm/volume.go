@@ -8,7 +8,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // maxVolumes bounds the volumes of a project, which are part of its row.

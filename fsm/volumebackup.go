@@ -18,7 +18,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 const (

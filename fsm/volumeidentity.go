@@ -10,7 +10,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // A volume carries an ID on its machine, and the record of its project has the same. This file keeps the two in step.

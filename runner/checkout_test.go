@@ -12,9 +12,9 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
+	"waypoint/fsm/state"
 	"waypoint/git/gittest"
 	"waypoint/internal/ids"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

@@ -14,11 +14,11 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/plugin"
 	"waypoint/runner"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

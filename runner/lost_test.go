@@ -6,9 +6,9 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/fsm/state"
 	"waypoint/internal/wait"
 	"waypoint/runner"
-	"waypoint/state"
 )
 
 func TestWhatALostJobHasStoppedRunsAgain(t *testing.T) {

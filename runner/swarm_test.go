@@ -12,11 +12,11 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/wait"
 	"waypoint/plugin/docker"
 	"waypoint/runner"
 	"waypoint/runner/swarm"
-	"waypoint/state"
 )
 
 // engines are fake Docker engines that reach each other.

@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/errs"
-	"waypoint/state"
-	"waypoint/state/archive"
+	"waypoint/fsm/state"
+	"waypoint/fsm/state/archive"
 	"waypoint/test/must"
 	"waypoint/version"
 )

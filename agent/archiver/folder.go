@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
+	"waypoint/fsm/state"
+	"waypoint/fsm/state/archive"
 	"waypoint/internal/atomicfile"
-	"waypoint/state"
-	"waypoint/state/archive"
 )
 
 const (

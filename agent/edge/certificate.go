@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"waypoint/api/hostnamepb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // certificate is one that was read from the state.

@@ -24,10 +24,10 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/logspb"
 	"waypoint/api/nodepb"
+	"waypoint/fsm/state"
 	"waypoint/internal/connlimit"
 	"waypoint/internal/task"
 	"waypoint/protocol"
-	"waypoint/state"
 )
 
 // Limits for clients, who can be anybody.

@@ -8,7 +8,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/hostnamepb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // appAt returns the app that serves a path of a host, nil if there is no such path. The empty path is the host itself.

@@ -10,7 +10,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // route is where requests for a host, or for one of its paths, go. It never changes: a new one replaces it.

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"waypoint/api/hostnamepb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // site is a row of the state, made ready for requests.

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/api/commandpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // Leader applies commands as the leader of one term.

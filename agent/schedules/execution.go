@@ -12,7 +12,7 @@ import (
 	"waypoint/backup"
 	"waypoint/errs"
 	"waypoint/internal/task"
-	"waypoint/session/attach"
+	"waypoint/rpc/session/attach"
 )
 
 const (

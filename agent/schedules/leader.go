@@ -16,10 +16,10 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/schedulepb"
+	"waypoint/fsm/state"
 	"waypoint/internal/cron"
 	"waypoint/internal/ids"
 	"waypoint/protocol"
-	"waypoint/state"
 )
 
 const (

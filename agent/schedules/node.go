@@ -11,10 +11,10 @@ import (
 	"waypoint/api/execpb"
 	"waypoint/api/schedulepb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/task"
-	"waypoint/session/exec"
-	"waypoint/state"
+	"waypoint/rpc/session/exec"
 )
 
 const (

@@ -28,8 +28,8 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/cluster/consensus"
 	"waypoint/cluster/secrets"
+	"waypoint/fsm/state"
 	"waypoint/protocol"
-	"waypoint/state"
 )
 
 // Config is what a node's part in a replacement depends on.

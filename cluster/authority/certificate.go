@@ -17,8 +17,8 @@ import (
 	"waypoint/cluster/datadir"
 	"waypoint/cluster/pki"
 	"waypoint/cluster/secrets"
+	"waypoint/fsm/state"
 	"waypoint/protocol"
-	"waypoint/state"
 )
 
 // renewEvery is the time between two checks of the node's certificate.

@@ -15,9 +15,9 @@ import (
 	"waypoint/cluster/consensus"
 	"waypoint/cluster/secrets"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/seal"
 	"waypoint/protocol"
-	"waypoint/state"
 )
 
 const (

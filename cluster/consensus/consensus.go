@@ -14,8 +14,8 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/cluster/gossip"
+	"waypoint/fsm/state"
 	"waypoint/internal/task"
-	"waypoint/state"
 )
 
 // Peers connects this node to the others.

@@ -13,7 +13,7 @@ import (
 	"waypoint/cluster/asynclog"
 	"waypoint/cluster/raftnet"
 	"waypoint/cluster/raftstore"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 const (

@@ -11,9 +11,9 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/backoff"
 	"waypoint/internal/ids"
-	"waypoint/state"
 )
 
 // announcer records this start in the cluster's state, and saves the addresses of the

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"waypoint/api/clusterpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // replaceGossipKey replaces the gossip key, such as after a node was removed, which knows the old one. It

@@ -14,10 +14,10 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/protocol"
-	"waypoint/state"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"waypoint/api/nodepb"
 	"waypoint/cluster/consensus"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/backoff"
-	"waypoint/state"
 )
 
 // Pauses between attempts of a drained node to transfer leadership.

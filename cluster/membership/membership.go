@@ -17,8 +17,8 @@ import (
 	"waypoint/cluster/peers"
 	"waypoint/cluster/pki"
 	"waypoint/cluster/secrets"
+	"waypoint/fsm/state"
 	"waypoint/internal/task"
-	"waypoint/state"
 )
 
 // Config is this node and what its membership builds on.

@@ -12,7 +12,7 @@ import (
 	"waypoint/cluster/datadir"
 	"waypoint/cluster/gossip"
 	"waypoint/cluster/pki"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // attemptTimeout bounds dialing one address if there are more.

@@ -26,8 +26,8 @@ import (
 	"waypoint/cluster/gossip"
 	"waypoint/cluster/pki"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/protocol"
-	"waypoint/state"
 )
 
 // How the connections to peers behave.

@@ -14,8 +14,8 @@ import (
 	"waypoint/cluster/consensus"
 	"waypoint/cluster/secrets"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/seal"
-	"waypoint/state"
 )
 
 const (

@@ -19,9 +19,9 @@ import (
 	"waypoint/cluster/datadir"
 	"waypoint/cluster/secrets"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/seal"
-	"waypoint/state"
 )
 
 // askLimit bounds a call to another node.

@@ -14,8 +14,8 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/cluster/pki"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/seal"
-	"waypoint/state"
 )
 
 // The names of the secrets in the state.

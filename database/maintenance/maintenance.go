@@ -19,9 +19,9 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/database"
 	"waypoint/database/members"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/task"
-	"waypoint/state"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"waypoint/database"
 	"waypoint/database/engines"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // Open opens a sealed value.

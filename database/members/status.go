@@ -11,7 +11,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/backup"
 	"waypoint/database/engines"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // Status returns how a database is.

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // pageBytes is how many bytes of rows an answer has, about. Clients take 4 MiB by default, and the last

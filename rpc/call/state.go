@@ -7,7 +7,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/errs"
 	"waypoint/fsm"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // appliedWait bounds how long a call waits until this node has applied its write.

@@ -8,10 +8,10 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/rpc/call"
 	"waypoint/rpc/rpctest"
-	"waypoint/state"
 )
 
 // leader answers every command with the same result.

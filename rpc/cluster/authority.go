@@ -9,8 +9,8 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
 	"waypoint/fsm"
+	"waypoint/fsm/state"
 	"waypoint/protocol"
-	"waypoint/state"
 )
 
 // ReplaceAuthority asks the leader to replace the certificate authority.

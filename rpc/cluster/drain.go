@@ -10,9 +10,9 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/protocol"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // maxLag is how many log entries a voter may lack and still count as ready.

@@ -14,12 +14,12 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/errs"
 	"waypoint/fsm"
+	"waypoint/fsm/state"
+	"waypoint/fsm/state/archive"
 	"waypoint/internal/bulk"
 	"waypoint/internal/ids"
 	"waypoint/internal/seal"
 	"waypoint/rpc/call"
-	"waypoint/state"
-	"waypoint/state/archive"
 	"waypoint/version"
 )
 

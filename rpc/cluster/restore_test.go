@@ -15,9 +15,9 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
 	"waypoint/errs"
+	"waypoint/fsm/state/archive"
 	"waypoint/internal/seal"
 	"waypoint/rpc/rpctest"
-	"waypoint/state/archive"
 	"waypoint/test/must"
 	"waypoint/version"
 )

@@ -6,8 +6,8 @@ import (
 
 	"waypoint/api/configpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
-	"waypoint/state"
 )
 
 // Sealer seals and opens values; internal/seal's Keyring is one.

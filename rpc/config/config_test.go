@@ -13,10 +13,10 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/rpc/config"
 	"waypoint/rpc/rpctest"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

@@ -12,9 +12,9 @@ import (
 	"waypoint/api/configpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // Get returns the variables of a scope, sorted by name and then from the widest

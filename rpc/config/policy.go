@@ -9,9 +9,9 @@ import (
 	"waypoint/api/configpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/signals"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // The signals that no process can take as an order to look at its files.

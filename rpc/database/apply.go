@@ -12,11 +12,11 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/database/engines"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/protocol"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // ApplyDatabase creates or changes the record of a database.

@@ -16,9 +16,9 @@ import (
 	"waypoint/database/engines"
 	"waypoint/database/members"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // Keyring seals values for the state and opens them; internal/seal has one.

@@ -20,10 +20,10 @@ import (
 	"waypoint/api/lockpb"
 	"waypoint/database"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/rpc/rpctest"
-	"waypoint/state"
 	"waypoint/test/must"
 
 	rpcdatabase "waypoint/rpc/database"

@@ -8,9 +8,9 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/databasepb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // ReplaceDatabase records that a database takes the place of another one. The password of the apps stays with the name.

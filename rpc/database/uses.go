@@ -10,8 +10,8 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/database/members"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // GetUses says to which databases the variables of a deployment lead. It goes by their values, so it also knows about

@@ -7,11 +7,11 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/token"
 	"waypoint/protocol"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // CreateDeployment records that a deployment has begun. If its instances run

@@ -12,8 +12,8 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
-	"waypoint/state"
 )
 
 // Config holds the dependencies of the service.

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/deploymentpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // located returns an instance with its machine and its volumes.

@@ -9,9 +9,9 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/cron"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // checkSchedules refuses schedules that servers cannot run.

@@ -12,10 +12,10 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/amount"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // Status returns the status of the matching apps: one entry for each workspace

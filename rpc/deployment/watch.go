@@ -7,9 +7,9 @@ import (
 	"google.golang.org/grpc"
 
 	"waypoint/api/deploymentpb"
+	"waypoint/fsm/state"
 	"waypoint/protocol"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // The shortest times between two responses of Watch.

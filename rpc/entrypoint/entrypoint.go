@@ -10,8 +10,8 @@ import (
 
 	"waypoint/api/entrypointpb"
 	"waypoint/rpc/call"
-	"waypoint/session/exec"
-	"waypoint/session/instance"
+	"waypoint/rpc/session/exec"
+	"waypoint/rpc/session/instance"
 )
 
 // Instances serves the attach streams. Calling end ends the stream.

@@ -13,7 +13,7 @@ import (
 	"waypoint/errs"
 	"waypoint/rpc/entrypoint"
 	"waypoint/rpc/rpctest"
-	"waypoint/session/instance"
+	"waypoint/rpc/session/instance"
 	"waypoint/test/must"
 	"waypoint/test/sessiontest"
 )

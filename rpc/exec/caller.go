@@ -12,7 +12,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/task"
 	"waypoint/rpc/call"
-	"waypoint/session/exec"
+	"waypoint/rpc/session/exec"
 )
 
 // callerStream is the caller's side of a session. It answers pings itself, since

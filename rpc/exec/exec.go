@@ -16,12 +16,12 @@ import (
 	"waypoint/api/execpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/protocol"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/session/exec"
-	"waypoint/state"
+	"waypoint/rpc/session/exec"
 )
 
 // Local runs sessions in instances that are attached to this node.

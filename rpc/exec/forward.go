@@ -11,7 +11,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/task"
 	"waypoint/internal/window"
-	"waypoint/session/tunnel"
+	"waypoint/rpc/session/tunnel"
 )
 
 // Forward connects the caller with a port of an instance until the instance has ended its

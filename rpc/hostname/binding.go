@@ -9,8 +9,8 @@ import (
 
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
-	"waypoint/state"
 )
 
 // bindAccount puts the External Account Binding of a request, if it has one, into the change.

@@ -12,8 +12,8 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
-	"waypoint/state"
 )
 
 // AddCertificate adds a certificate for HTTPS, or replaces the one with the same name.

@@ -11,10 +11,10 @@ import (
 	"waypoint/api/nodepb"
 	"waypoint/api/schedulepb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/task"
 	"waypoint/protocol"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // answerTime is how long another node may take to answer after protocol.DrainTimeout.

@@ -17,9 +17,9 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // maxDomain leaves room for a label and a dot, in bytes.

@@ -11,10 +11,10 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/htpasswd"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 const maxRetryAfter = 7 * 24 * time.Hour

@@ -8,8 +8,8 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/rpctest"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

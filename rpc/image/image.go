@@ -14,7 +14,7 @@ import (
 	"waypoint/api/policypb"
 	"waypoint/errs"
 	"waypoint/rpc/call"
-	"waypoint/session/attach"
+	"waypoint/rpc/session/attach"
 )
 
 // Config holds the dependencies of the service.

@@ -19,11 +19,11 @@ import (
 	"waypoint/api/nodepb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/protocol"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/session/runner"
-	"waypoint/state"
+	"waypoint/rpc/session/runner"
 )
 
 // Outputs is the output of attempts whose runners are attached to this node.

@@ -18,10 +18,10 @@ import (
 	"waypoint/api/nodepb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/rpc/job"
 	"waypoint/rpc/rpctest"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

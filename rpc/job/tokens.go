@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"waypoint/api/jobpb"
+	"waypoint/fsm/state"
 	"waypoint/internal/token"
-	"waypoint/state"
 )
 
 // The output of a job can have tokens: the platform "external" prints that of a deployment, which reads all values of the app.

@@ -4,7 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/jobpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // seal replaces the variables of a new job by sealed ones. Only its runner gets the values. The salt

@@ -11,10 +11,10 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/headtail"
 	"waypoint/internal/task"
 	"waypoint/rpc/call"
-	"waypoint/state"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/clusterpb"
 	"waypoint/api/loghistorypb"
+	"waypoint/fsm/state"
 	"waypoint/logs/history"
-	"waypoint/state"
 )
 
 // Catalog tells the collector of a node what the state knows about its lines.

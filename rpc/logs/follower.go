@@ -10,8 +10,8 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/logspb"
+	"waypoint/fsm/state"
 	"waypoint/internal/task"
-	"waypoint/state"
 )
 
 const (

@@ -16,9 +16,9 @@ import (
 	"waypoint/api/loghistorypb"
 	"waypoint/api/logspb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/task"
 	"waypoint/rpc/call"
-	"waypoint/state"
 )
 
 const (

@@ -22,11 +22,11 @@ import (
 	"waypoint/api/nodepb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/task"
 	"waypoint/protocol"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // Lines are those that one node holds.

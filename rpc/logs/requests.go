@@ -11,8 +11,8 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/logspb"
 	"waypoint/api/nodepb"
+	"waypoint/fsm/state"
 	"waypoint/internal/resume"
-	"waypoint/state"
 )
 
 // answerWait bounds how long a read without follow waits for a node that does not answer.

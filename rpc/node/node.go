@@ -18,8 +18,8 @@ import (
 	"waypoint/api/nodepb"
 	"waypoint/errs"
 	"waypoint/rpc/call"
-	"waypoint/session/exec"
-	"waypoint/session/instance"
+	"waypoint/rpc/session/exec"
+	"waypoint/rpc/session/instance"
 )
 
 // Consensus has the leader's methods for the other nodes; from is the id of the

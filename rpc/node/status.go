@@ -10,9 +10,9 @@ import (
 	"waypoint/api/nodepb"
 	"waypoint/api/versionpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/names"
 	"waypoint/rpc/serve"
-	"waypoint/state"
 )
 
 // Callers is what the node's server knows of its callers.

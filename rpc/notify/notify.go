@@ -13,10 +13,10 @@ import (
 	"waypoint/api/notifypb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/shorten"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // Sealer encrypts secrets for the state.

@@ -7,9 +7,9 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/project"
 	"waypoint/rpc/rpctest"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

@@ -12,10 +12,10 @@ import (
 	"waypoint/api/policypb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/git/remote"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 const (

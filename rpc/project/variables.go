@@ -11,9 +11,9 @@ import (
 	"waypoint/api/policypb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // variableName is an identifier of project files.

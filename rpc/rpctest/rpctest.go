@@ -24,12 +24,12 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
 	"waypoint/fsm"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/seal"
 	"waypoint/internal/token"
 	"waypoint/protocol"
 	"waypoint/rpc/call"
-	"waypoint/state"
 	"waypoint/test/testcert"
 	"waypoint/version"
 )

@@ -13,7 +13,7 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/protocol"
 	"waypoint/rpc/call"
-	"waypoint/session/runner"
+	"waypoint/rpc/session/runner"
 )
 
 // Runners serves the streams. Calling end ends the stream.

@@ -12,8 +12,8 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
-	"waypoint/state"
 )
 
 // GetSwarm returns what is known about the swarm.

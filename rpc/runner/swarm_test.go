@@ -10,9 +10,9 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/rpctest"
 	"waypoint/rpc/runner"
-	"waypoint/state"
 )
 
 const joinToken = "SWMTKN-1-secret"

@@ -17,10 +17,10 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/schedulepb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/cron"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // Config holds the dependencies of the service.

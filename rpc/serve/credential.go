@@ -14,8 +14,8 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/token"
-	"waypoint/state"
 )
 
 const bearer = "Bearer "

@@ -25,11 +25,11 @@ import (
 	"waypoint/api/policypb"
 	"waypoint/api/versionpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/task"
 	"waypoint/protocol"
 	"waypoint/rpc/audit"
 	"waypoint/rpc/policy"
-	"waypoint/state"
 )
 
 // Limits of the transport. They bound the memory that a caller can use.

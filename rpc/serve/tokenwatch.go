@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/task"
-	"waypoint/state"
 )
 
 // whileValid runs a stream's handler for as long as the caller's token is valid.

@@ -14,10 +14,10 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/versionpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
 	"waypoint/rpc/serve"
-	"waypoint/state"
 )
 
 // visitors are credentials whose connections count the calls of their methods.

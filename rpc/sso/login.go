@@ -20,11 +20,11 @@ import (
 	"waypoint/api/policypb"
 	"waypoint/api/ssopb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/rpc/call"
 	"waypoint/sso"
-	"waypoint/state"
 )
 
 const (

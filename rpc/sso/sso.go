@@ -15,10 +15,10 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/ssopb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 	"waypoint/sso"
-	"waypoint/state"
 )
 
 // Keyring seals values with the cluster's root key.

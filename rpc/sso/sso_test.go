@@ -14,7 +14,7 @@ import (
 
 	"waypoint/api/ssopb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 	"waypoint/test/must"
 )
 

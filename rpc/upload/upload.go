@@ -14,8 +14,8 @@ import (
 	"waypoint/api/policypb"
 	"waypoint/api/uploadpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
-	"waypoint/state"
 	"waypoint/upload"
 	"waypoint/upload/store"
 )

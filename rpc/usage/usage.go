@@ -19,7 +19,7 @@ import (
 	"waypoint/internal/task"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/session/usage"
+	"waypoint/rpc/session/usage"
 )
 
 // nodeWait bounds how long a node may take to answer.

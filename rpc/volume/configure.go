@@ -15,9 +15,9 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 const (

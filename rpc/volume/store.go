@@ -10,8 +10,8 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
-	"waypoint/state"
 )
 
 // GetStore returns the store of a volume's backups, with its key, to a job that deploys the app which has them.

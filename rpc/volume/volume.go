@@ -20,9 +20,9 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/state"
 )
 
 // Keyring seals and opens keys and passwords; internal/seal's Keyring is one.

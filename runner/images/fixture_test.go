@@ -22,11 +22,11 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/imagepb"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/rpc/image"
 	"waypoint/rpc/rpctest"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

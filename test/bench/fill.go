@@ -20,8 +20,8 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/cluster/raftstore"
 	"waypoint/fsm"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
-	"waypoint/state"
 )
 
 // fillCommand makes this binary fill the data of stopped nodes with objects:

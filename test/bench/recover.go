@@ -16,7 +16,7 @@ import (
 
 	"waypoint/api/projectpb"
 	"waypoint/client"
-	"waypoint/state"
+	"waypoint/fsm/state"
 	"waypoint/test/harness"
 )
 

@@ -11,7 +11,7 @@ import (
 	"waypoint/cluster/datadir"
 	"waypoint/errs"
 	"waypoint/fsm"
-	"waypoint/state"
+	"waypoint/fsm/state"
 	"waypoint/version"
 )
 

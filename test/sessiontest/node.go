@@ -19,14 +19,14 @@ import (
 	"waypoint/api/configpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/rpc/entrypoint"
 	"waypoint/rpc/node"
 	"waypoint/rpc/rpctest"
-	"waypoint/session/attach"
-	"waypoint/session/exec"
-	"waypoint/session/instance"
-	"waypoint/state"
+	"waypoint/rpc/session/attach"
+	"waypoint/rpc/session/exec"
+	"waypoint/rpc/session/instance"
 )
 
 // Node is a node that instances can attach to. Several nodes of one fixture share

@@ -21,7 +21,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // Leader applies commands as the leader of one term.

@@ -11,8 +11,8 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
+	"waypoint/fsm/state"
 	"waypoint/internal/wait"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/api/hostnamepb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/hostnamepb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // fromCurrentServer reports whether a certificate's row names the ACME server of the settings.

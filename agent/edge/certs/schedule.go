@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"waypoint/api/hostnamepb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // Parts of a certificate's lifetime that are left, as divisors.

@@ -15,7 +15,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // Freshness says how far a node can rely on its state.

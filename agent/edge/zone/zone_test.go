@@ -18,7 +18,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 	"waypoint/test/must"
 )
 

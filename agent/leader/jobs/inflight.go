@@ -10,8 +10,8 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/token"
-	"waypoint/state"
 )
 
 // assignment is a job and the runner that it goes to.

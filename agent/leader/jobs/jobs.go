@@ -17,9 +17,9 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/nodepb"
+	"waypoint/fsm/state"
 	"waypoint/internal/task"
 	"waypoint/protocol"
-	"waypoint/state"
 )
 
 // Leader applies commands as the leader of one term.

@@ -13,9 +13,9 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/nodepb"
 	"waypoint/api/runnerpb"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

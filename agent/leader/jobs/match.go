@@ -5,7 +5,7 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 func inState(s jobpb.State) state.JobFilter { return state.JobFilter{States: []jobpb.State{s}} }

@@ -2,7 +2,7 @@ package jobs
 
 import (
 	"waypoint/api/jobpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // operations are the apps that jobs work on or wait for.

@@ -6,9 +6,9 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/rpc/rpctest"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

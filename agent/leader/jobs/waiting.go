@@ -9,7 +9,7 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // Waiting tells users what a queued job is waiting for. It is empty for a job that

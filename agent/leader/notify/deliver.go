@@ -16,9 +16,9 @@ import (
 	"waypoint/agent/leader/notify/send"
 	"waypoint/api/commandpb"
 	"waypoint/api/notifypb"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/task"
-	"waypoint/state"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/notifypb"
 	"waypoint/api/projectpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/nodepb"
 	"waypoint/api/notifypb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // expiryWarning is how long before its end a certificate or token is told.

@@ -21,9 +21,9 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/nodepb"
 	"waypoint/api/notifypb"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/rpc/rpctest"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

@@ -17,8 +17,8 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/nodepb"
 	"waypoint/api/notifypb"
+	"waypoint/fsm/state"
 	"waypoint/internal/task"
-	"waypoint/state"
 )
 
 // Notifier is what the task needs of its node.

@@ -3,7 +3,7 @@ package notify
 import (
 	"waypoint/api/hostnamepb"
 	"waypoint/api/notifypb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // checkOrders looks for hosts that wait in vain for their first certificate from the ACME server. Failed renewals

@@ -14,8 +14,8 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/notifypb"
 	"waypoint/backup"
+	"waypoint/fsm/state"
 	"waypoint/internal/shorten"
-	"waypoint/state"
 )
 
 const (

@@ -21,8 +21,8 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/api/schedulepb"
 	"waypoint/api/volumepb"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

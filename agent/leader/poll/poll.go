@@ -20,8 +20,8 @@ import (
 	"waypoint/api/gitpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/git/remote"
-	"waypoint/state"
 )
 
 // Leader applies commands as the leader of one term.

@@ -16,11 +16,11 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
+	"waypoint/fsm/state"
 	"waypoint/git/gittest"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

@@ -9,9 +9,9 @@ import (
 	"waypoint/api/gitpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/git/remote"
 	"waypoint/internal/ids"
-	"waypoint/state"
 )
 
 const maxProblem = 500 // bytes of an error that is recorded

@@ -18,7 +18,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // Leader applies commands as the leader of one term.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"waypoint/api/deploymentpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // status is how the instances of a deployment are at one moment. It follows only

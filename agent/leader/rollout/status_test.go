@@ -13,7 +13,7 @@ import (
 
 	"waypoint/api/configpb"
 	"waypoint/api/deploymentpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 const (

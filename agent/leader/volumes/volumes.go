@@ -19,8 +19,8 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/api/volumepb"
 	"waypoint/backup"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
-	"waypoint/state"
 )
 
 // Scheduler is the task. Every node has one, and the leader runs it.

@@ -17,9 +17,9 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/api/versionpb"
 	"waypoint/api/volumepb"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/rpc/rpctest"
-	"waypoint/state"
 	"waypoint/test/must"
 )
 

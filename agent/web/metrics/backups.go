@@ -6,7 +6,7 @@ import (
 	"waypoint/api/backuppb"
 	"waypoint/backup"
 	"waypoint/database/members"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // backedUp is something that has backups by a schedule.

@@ -20,10 +20,10 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/cluster"
 	"waypoint/errs"
-	"waypoint/session/exec"
-	"waypoint/session/instance"
-	"waypoint/session/runner"
-	"waypoint/state"
+	"waypoint/fsm/state"
+	"waypoint/rpc/session/exec"
+	"waypoint/rpc/session/instance"
+	"waypoint/rpc/session/runner"
 )
 
 // Config has the parts of a node that are measured.

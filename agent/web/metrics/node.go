@@ -7,7 +7,7 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/cluster/gossip"
-	"waypoint/state"
+	"waypoint/fsm/state"
 	"waypoint/version"
 )
 

@@ -2,7 +2,7 @@ package metrics
 
 import (
 	"waypoint/api/schedulepb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // schedules is about the schedules of apps. Only the leader shows them, like backups.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"waypoint/api/entrypointpb"
-	"waypoint/session/usage"
+	"waypoint/rpc/session/usage"
 )
 
 // maxApps bounds the apps with metrics of their own. All others share those without a name.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"waypoint/api/entrypointpb"
-	"waypoint/session/usage"
+	"waypoint/rpc/session/usage"
 )
 
 func TestUsageIsByAppForABoundedNumberOfApps(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 
 	"waypoint/agent/edge/zone"
 	"waypoint/api/hostnamepb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // hosts visits all hostnames that have a URL and are in DNS, but not their paths.

@@ -16,7 +16,7 @@ import (
 	"waypoint/agent/edge/zone"
 	"waypoint/agent/edge/zone/probe"
 	"waypoint/api/clusterpb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 // The ports that resolvers use, and browsers without TLS.

@@ -18,9 +18,9 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/task"
 	"waypoint/protocol"
-	"waypoint/state"
 )
 
 // A machine that loses power is out of the zone after at most interval, firstWait and Timeout.

@@ -19,7 +19,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/hostnamepb"
-	"waypoint/state"
+	"waypoint/fsm/state"
 )
 
 func TestOnlyTheNodeItselfAnswersAProbe(t *testing.T) {

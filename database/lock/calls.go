@@ -1,0 +1,115 @@
+package lock
+
+import (
+	"context"
+	"math"
+	"math/rand/v2"
+	"net/http"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/commandpb"
+	"waypoint/api/lockpb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/internal/ids"
+)
+
+func header(tx *state.Tx, from caller) *lockpb.Header {
+	return &lockpb.Header{Revision: tx.LockRevision(from.namespace)}
+}
+
+func (s *Server) readRange(ctx context.Context, from caller, req *lockpb.RangeRequest) (*lockpb.RangeResponse, error) {
+	if err := checkKey(req.GetKey(), req.GetRangeEnd(), nil); err != nil {
+		return nil, err
+	}
+	tx, err := s.current(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	answer := &lockpb.RangeResponse{Header: header(tx, from)}
+	for _, row := range tx.LockRange(from.namespace, req) {
+		key := proto.CloneOf(row)
+		key.Namespace = ""
+		answer.Kvs = append(answer.Kvs, key)
+	}
+	answer.Count = int64(len(answer.Kvs))
+	return answer, nil
+}
+
+func (s *Server) put(ctx context.Context, from caller, req *lockpb.PutRequest) (*lockpb.PutResponse, error) {
+	answer, err := s.single(ctx, from, &lockpb.RequestOp{Request: &lockpb.RequestOp_RequestPut{RequestPut: req}})
+	return answer.GetResponsePut(), err
+}
+
+func (s *Server) deleteRange(ctx context.Context, from caller, req *lockpb.DeleteRangeRequest) (*lockpb.DeleteRangeResponse, error) {
+	answer, err := s.single(ctx, from, &lockpb.RequestOp{Request: &lockpb.RequestOp_RequestDeleteRange{RequestDeleteRange: req}})
+	return answer.GetResponseDeleteRange(), err
+}
+
+// single runs an operation as a transaction without a comparison.
+func (s *Server) single(ctx context.Context, from caller, op *lockpb.RequestOp) (*lockpb.ResponseOp, error) {
+	answer, err := s.txn(ctx, from, &lockpb.TxnRequest{Success: []*lockpb.RequestOp{op}})
+	if err != nil {
+		return nil, err
+	}
+	return answer.GetResponses()[0], nil
+}
+
+func (s *Server) txn(ctx context.Context, from caller, req *lockpb.TxnRequest) (*lockpb.TxnResponse, error) {
+	if err := checkTxn(req, 1); err != nil {
+		return nil, err
+	}
+	return s.apply(ctx, from, &commandpb.Command_LockTxn{LockTxn: &commandpb.LockTxn{Txn: req}})
+}
+
+func (s *Server) grant(ctx context.Context, from caller, req *lockpb.GrantRequest) (*lockpb.LeaseResponse, error) {
+	if req.GetTTL() > maxTTL {
+		return nil, errLargeTTL
+	}
+	// Not a counter: after a restore from an archive, it would repeat IDs that members still renew.
+	lease := &commandpb.LockGrant{Id: 1 + rand.Int64N(math.MaxInt64), Ttl: max(req.GetTTL(), minTTL)}
+	answer, err := s.apply(ctx, from, &commandpb.Command_LockGrant{LockGrant: lease})
+	return &lockpb.LeaseResponse{Header: answer.GetHeader(), ID: lease.GetId(), TTL: lease.GetTtl()}, err
+}
+
+func (s *Server) revoke(ctx context.Context, from caller, req *lockpb.LeaseRequest) (*lockpb.LeaseResponse, error) {
+	answer, err := s.apply(ctx, from, &commandpb.Command_LockRevoke{LockRevoke: &commandpb.LockRevoke{Id: req.GetID()}})
+	return &lockpb.LeaseResponse{Header: answer.GetHeader()}, err
+}
+
+// keepAlive answers only if this node's own state is current too. So a member leaves a node that lags, and takes
+// its watch along.
+func (s *Server) keepAlive(ctx context.Context, w http.ResponseWriter, from caller, req *lockpb.LeaseRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, holdLimit)
+	defer cancel()
+	tx, err := s.current(ctx, from)
+	if err != nil {
+		return err
+	}
+	answer := &lockpb.LeaseResponse{Header: header(tx, from), ID: req.GetID()}
+	err = s.cfg.Consensus.CallLeader(ctx, holdLimit, func(ctx context.Context) (err error) {
+		answer.TTL, err = s.cfg.Renew(ctx, from.namespace, req.GetID())
+		return err
+	})
+	if err == nil {
+		writeJSON(w, http.StatusOK, streamed(answer))
+	}
+	return err
+}
+
+// apply applies a command with the caller's token, from which the state machine takes the namespace.
+func (s *Server) apply(ctx context.Context, from caller, kind commandpb.Kind) (*lockpb.TxnResponse, error) {
+	result, err := s.cfg.Consensus.Apply(ctx, &commandpb.Command{RequestId: ids.At(s.cfg.Now()), TokenId: from.tokenID, Kind: kind})
+	// Errors of these kinds without a result are about the cluster, such as a full queue.
+	switch result.GetError().GetKind() {
+	case errs.NotFound:
+		return nil, errNoLease
+	case errs.Unauthenticated:
+		return nil, errBadToken
+	case errs.Exhausted:
+		return nil, &refusal{codes.ResourceExhausted, result.GetError().GetMessage()}
+	}
+	return result.GetLock(), err
+}

@@ -1,0 +1,274 @@
+package instance
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/api/entrypointpb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/logs"
+	"waypoint/rpc/session/attach"
+	"waypoint/rpc/session/usage"
+)
+
+// Stream is the server's side of an entrypoint's Attach call.
+type Stream interface {
+	Send(*entrypointpb.Down) error
+	Recv() (*entrypointpb.Up, error)
+}
+
+// attachment is one attach stream of an instance.
+type attachment struct {
+	attach.Conn[entrypointpb.Up]
+	registry   *Registry
+	deployment string
+	out        outbox
+
+	// Set when the instance is admitted.
+	inst    *instance
+	network string                     // see entrypointpb.Hello
+	row     *deploymentpb.Instance     // how it is to be recorded; guarded by Registry.mu, never changed but replaced
+	grant   *deploymentpb.RestartGrant // the newest one that was sent; guarded by Registry.mu
+	left    bool                       // guarded by Registry.mu
+
+	stopping bool // its child is to be stopped; guarded by Registry.mu
+
+	checks checks
+	have   configVersion // that it has or was sent; guarded by the group's mutex
+}
+
+// Attach serves one attach stream of an entrypoint whose token is for the
+// deployment, until the stream ends, is replaced by a newer one, or the node
+// shuts down. End must end ctx, and each Recv and Send. There may be thousands of
+// these, so nothing runs beside Recv. The caller has to recover from panics.
+func (r *Registry) Attach(ctx context.Context, end context.CancelCauseFunc, stream Stream, deploymentID string) error {
+	leave, err := r.life.Join(end)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	a := &attachment{registry: r, Conn: attach.NewConn(stream, end), deployment: deploymentID}
+	a.out.Sender = attach.NewSender(r.life, stream.Send, end, a.out.next)
+	if err := a.serve(ctx); !errors.Is(err, attach.ErrGoodbye) && !errors.Is(err, io.EOF) {
+		return err
+	}
+	return nil
+}
+
+// Idle is how long ago the last message came or, if that is longer, how long the instance has not taken
+// what is sent to it.
+func (a *attachment) Idle() time.Duration { return max(a.Conn.Idle(), a.out.Blocked()) }
+
+// serve admits the instance, handles what it sends, and returns why the stream
+// ends.
+func (a *attachment) serve(ctx context.Context) error {
+	first, err := a.RecvFirst(ctx)
+	if err != nil {
+		return err
+	}
+	hello := first.GetHello()
+	if hello == nil {
+		return errs.New(errs.Invalid, "attach instance: the first message is not hello")
+	}
+	deployment, err := a.registry.deployment(ctx, a.deployment)
+	if err != nil {
+		return err
+	}
+	if err := a.registry.admit(a, hello, deployment); err != nil {
+		return err
+	}
+	err = attach.ErrPanic() // unless it returns
+	defer func() { a.registry.leave(a, err) }()
+	a.registry.subscribe(ctx, a, hello.GetHave(), deployment.GetApp())
+	defer a.registry.unsubscribe(a)
+	for {
+		var up *entrypointpb.Up
+		if up, err = a.Recv(ctx); err == nil {
+			err = a.handle(up)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// handle returns an error if the stream is to end.
+func (a *attachment) handle(up *entrypointpb.Up) error {
+	switch kind := up.GetKind().(type) {
+	case *entrypointpb.Up_Logs:
+		a.registry.addLogs(a.inst, kind.Logs)
+	case *entrypointpb.Up_Child:
+		a.registry.childChanged(a, kind.Child)
+	case *entrypointpb.Up_Usage:
+		a.addUsage(kind.Usage)
+	case *entrypointpb.Up_Ping:
+		a.out.setPong()
+	case *entrypointpb.Up_Goodbye:
+		a.registry.goodbye(a, kind.Goodbye)
+		return attach.ErrGoodbye
+	case *entrypointpb.Up_Hello:
+		return errs.New(errs.Invalid, "attach instance: a second hello")
+	}
+	return nil
+}
+
+// deployment returns the deployment's row. If this node lags behind, it waits a
+// moment for the row.
+func (r *Registry) deployment(ctx context.Context, id string) (*deploymentpb.Deployment, error) {
+	bounded, cancel := context.WithTimeout(ctx, deploymentTimeout)
+	defer cancel()
+	for {
+		watch := state.NewWatchSet()
+		row := r.cfg.Node.Store.Read().Watch(watch).Deployment(id)
+		switch {
+		case row.GetStatus() == deploymentpb.Status_STATUS_DESTROYED:
+			return nil, errs.New(errs.NotFound, "attach instance: deployment %s was destroyed", id)
+		case row != nil:
+			return row, nil
+		case watch.Wait(bounded) == nil:
+		case ctx.Err() != nil:
+			return nil, context.Cause(ctx)
+		default:
+			return nil, errs.New(errs.NotFound, "attach instance: there is no deployment %s", id)
+		}
+	}
+}
+
+// admit makes a the instance's stream, in place of an older one, and welcomes
+// the instance.
+func (r *Registry) admit(a *attachment, hello *entrypointpb.Hello, d *deploymentpb.Deployment) error {
+	id, generation := hello.GetInstanceId(), hello.GetGeneration()
+	if err := attach.CheckHello("instance", id, generation); err != nil {
+		return err
+	}
+	known := r.cfg.Node.Store.Read().Instance(id)
+	if known != nil && known.GetDeploymentId() != d.GetId() {
+		return errs.New(errs.PermissionDenied, "attach instance: %s belongs to another deployment", id)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	inst := r.byID[id]
+	switch {
+	case inst == nil:
+		inst = &instance{id: id, deployment: d.GetId()}
+	case inst.deployment != d.GetId():
+		return errs.New(errs.PermissionDenied, "attach instance: %s belongs to another deployment", id)
+	case generation <= inst.generation:
+		return errs.New(errs.StaleAttempt, "attach instance: generation %d of %s is not newer than %d, which this node has seen", generation, id, inst.generation)
+	}
+	older := r.streams.Get(id)
+	if err := r.countAttach(d, known != nil || inst.ring != nil, older != nil); err != nil {
+		return err
+	}
+	if err := r.streams.Put(id, a); err != nil {
+		return err
+	}
+	if older != nil {
+		known = older.row // it may not be recorded yet
+		older.checks.stop()
+		older.End(errs.New(errs.StaleAttempt, "attach instance: replaced by generation %d", generation))
+	}
+	inst.endMoved()
+	if inst.ring == nil {
+		inst.ring = logs.NewRing(r.cfg.RingBytes)
+		r.byID[id] = inst
+	}
+	inst.generation, inst.left = generation, time.Time{}
+	a.inst = inst
+	a.row = r.newRow(hello, d, known)
+	r.recordAttach(a.row)
+	a.network, a.checks.service, a.checks.listening = hello.GetNetwork(), d.GetService(), hello.GetChild().GetListening()
+	r.checker.follow(a)
+	a.out.push(&entrypointpb.Down{Kind: &entrypointpb.Down_Welcome{Welcome: &entrypointpb.Welcome{
+		NodeId:        r.cfg.Node.ID,
+		SendLogsAfter: inst.ring.Last(),
+		ServerAddrs:   r.cfg.Node.Servers(),
+		Drains:        true,
+	}}})
+	a.drainStopping(hello.GetChild())
+	return nil
+}
+
+// leave removes a from the registry, unless a newer stream has replaced it.
+func (r *Registry) leave(a *attachment, cause error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.streams.Remove(a.inst.id, a) {
+		return
+	}
+	a.checks.stop()
+	a.inst.left = time.Now()
+	r.Usage.Remove(a.inst.id)
+	r.quotas[a.deployment].attached--
+	if a.inst.exited {
+		a.inst.ring.Close()
+	}
+	if r.streams.Moving() || errs.Is(cause, errs.StaleAttempt) {
+		a.inst.endMoved()
+	}
+	r.cfg.Node.Logger.Debug("instance left", "instance", a.inst.id, "generation", a.inst.generation, "cause", cause)
+	if a.row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
+		r.updateRow(a, func(row *deploymentpb.Instance) {
+			row.State = deploymentpb.InstanceState_INSTANCE_STATE_DETACHED
+		})
+	}
+}
+
+// addUsage keeps the figures of an instance, unless a newer stream has replaced a: that one may have left already.
+func (a *attachment) addUsage(u *entrypointpb.Usage) {
+	r := a.registry
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.streams.Get(a.inst.id) == a {
+		r.Usage.Add(a.inst.id, usage.AppOf(a.row.GetApp()), u)
+	}
+}
+
+func (r *Registry) childChanged(a *attachment, child *entrypointpb.ChildState) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := a.row.GetRestartWanted()
+	a.checks.listening = child.GetListening()
+	started := child.GetPid() != a.row.GetChildPid() || child.GetStarts() != a.row.GetChildStarts()
+	r.updateRow(a, func(row *deploymentpb.Instance) { setChild(row, child, a.row) })
+	if started {
+		r.checker.follow(a)
+	}
+	if !bytes.Equal(before, a.row.GetRestartWanted()) {
+		a.resendGrant()
+	}
+	a.drainStopping(child)
+}
+
+// drainStopping tells an instance whose child is to be stopped when that has no more
+// requests. The caller holds Registry.mu.
+func (a *attachment) drainStopping(child *entrypointpb.ChildState) {
+	if !child.GetStopping() || a.stopping {
+		return
+	}
+	a.stopping = true
+	r, row := a.registry, a.row
+	r.life.Go(func() {
+		if !a.checks.service.GetWorker() {
+			r.cfg.Drain(r.life.Context(), row, true)
+		}
+		a.out.push(&entrypointpb.Down{Kind: &entrypointpb.Down_Drained{Drained: true}})
+	})
+}
+
+func (r *Registry) goodbye(a *attachment, bye *entrypointpb.Goodbye) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a.inst.exited = true
+	r.updateRow(a, func(row *deploymentpb.Instance) {
+		row.State = deploymentpb.InstanceState_INSTANCE_STATE_EXITED
+		row.ChildPid, row.RestartWanted = 0, nil
+		row.Phase, row.PhaseReason = deploymentpb.Phase_PHASE_UNSPECIFIED, ""
+		row.ExitCode, row.AskedToEnd = bye.GetExitCode(), bye.GetAsked()
+	})
+}

@@ -1,0 +1,266 @@
+package instance
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/apppb"
+	"waypoint/api/configpb"
+	"waypoint/api/entrypointpb"
+	"waypoint/fsm/state"
+	"waypoint/internal/signals"
+)
+
+// downConfigField is the number of Down's field config.
+const downConfigField = 2
+
+// group is the attached instances of one deployment. They all get the same
+// configuration, which is decrypted and encoded once.
+type group struct {
+	registry *Registry
+	id       string // deployment
+	app      *apppb.Ref
+	end      context.CancelFunc
+	ctx      context.Context // ends with the group
+
+	mu       sync.Mutex // taken after Instances.mu where both are
+	members  map[*attachment]struct{}
+	vars     []*configpb.Variable // current was made of these
+	policy   *configpb.Policy     // and of this
+	restarts uint64               // and of this: those that users have requested
+	current  *encodedConfig       // nil: there was none without an error
+	network  string               // of the members; empty: none
+	names    *entrypointpb.Down   // that were sent last; nil: no member has needed any
+}
+
+// encodedConfig is a configuration as it is sent.
+type encodedConfig struct {
+	configVersion
+	message *entrypointpb.Down
+}
+
+// configVersion says which configuration it is, and how current.
+type configVersion struct {
+	hash  string
+	epoch string
+	index uint64 // of the newest state that has this configuration
+}
+
+// subscribe sends a the deployment's configuration, unless it has that already,
+// and every newer one from then on. If this node lags behind the configuration
+// that the instance has, it waits rather than send an older one.
+func (r *Registry) subscribe(ctx context.Context, a *attachment, have *entrypointpb.HaveConfig, app *apppb.Ref) {
+	a.have = configVersion{hash: string(have.GetHash()), epoch: have.GetEpoch(), index: have.GetIndex()}
+	if have != nil {
+		a.out.setReady()
+	}
+	epoch, index := r.cfg.Node.Store.Index()
+	if have == nil || epoch > have.GetEpoch() || epoch == have.GetEpoch() && index >= have.GetIndex() {
+		r.join(a, app)
+		return
+	}
+	r.life.Go(func() {
+		if r.cfg.Node.Store.WaitIndex(ctx, have.GetEpoch(), have.GetIndex()) == nil {
+			r.join(a, app)
+		}
+	})
+}
+
+// join adds a to its deployment's group, and makes the group if there is none.
+func (r *Registry) join(a *attachment, app *apppb.Ref) {
+	r.mu.Lock()
+	if a.left {
+		r.mu.Unlock()
+		return
+	}
+	g := r.groups[a.deployment]
+	if g == nil {
+		ctx, end := context.WithCancel(r.life.Context())
+		g = &group{registry: r, id: a.deployment, app: app, ctx: ctx, end: end, members: map[*attachment]struct{}{}}
+		r.groups[a.deployment] = g
+		r.life.Go(func() { g.watch(ctx) })
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	r.mu.Unlock()
+	g.members[a] = struct{}{}
+	g.joinNames(a)
+	if g.current == nil || g.current.index < a.have.index {
+		g.refresh(r.cfg.Node.Store.Read())
+	}
+	if g.current != nil {
+		a.sendConfig(g.current)
+	}
+	a.out.setReady()
+}
+
+// unsubscribe takes a out of its group. The last one ends the group.
+func (r *Registry) unsubscribe(a *attachment) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a.left = true
+	g := r.groups[a.deployment]
+	if g == nil {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.members, a)
+	if len(g.members) == 0 {
+		g.end()
+		delete(r.groups, g.id)
+	}
+}
+
+// watch sends every change of the configuration to the members.
+func (g *group) watch(ctx context.Context) {
+	for {
+		changes := state.NewWatchSet()
+		tx := g.registry.cfg.Node.Store.Read().Watch(changes)
+		g.mu.Lock()
+		g.refresh(tx)
+		g.mu.Unlock()
+		if changes.Wait(ctx) != nil {
+			return
+		}
+	}
+}
+
+// refresh updates current to what tx says, and sends it to all members if it has
+// changed. The caller holds mu.
+//
+// If any part of it fails, the whole last good one stays: nobody has asked for
+// half a change. An instance that joins then gets the last good one too. If this
+// node has never had one for the deployment it sends none: the instance keeps what
+// it has, or starts without configuration after its timeout, as if no server
+// could be reached.
+func (g *group) refresh(tx *state.Tx) {
+	if tx.Deployment(g.id).GetDatabase() {
+		g.refreshMembers(tx)
+		return
+	}
+	vars, index := tx.EffectiveConfig(g.app, g.id)
+	policy, restarts := tx.ConfigPolicy(g.app.GetProject(), g.app.GetApp()), tx.Deployment(g.id).GetRestarts()
+	epoch := tx.Meta().Epoch
+	if c := g.current; c != nil && c.epoch == epoch {
+		if index < c.index {
+			return // another goroutine has read a newer state
+		}
+		if slices.Equal(vars, g.vars) && proto.Equal(policy, g.policy) && restarts == g.restarts {
+			c.index = index
+			return
+		}
+	}
+	content := &entrypointpb.Config{Restarts: restarts}
+	err := cmp.Or(g.addVariables(content, vars), addPolicy(content, policy))
+	if g.publish(content, err, epoch, index) {
+		g.vars, g.policy, g.restarts = vars, policy, restarts
+	}
+}
+
+// refreshMembers is refresh for the deployment of a database.
+func (g *group) refreshMembers(tx *state.Tx) {
+	content, err := g.registry.cfg.MemberConfig(tx, g.id)
+	if at, c := tx.Meta(), g.current; c == nil || c.epoch != at.Epoch || c.index <= at.Index {
+		g.publish(content, err, at.Epoch, at.Index)
+	}
+}
+
+// publish sends a configuration to all members, unless building it has failed with err. It reports whether it has.
+func (g *group) publish(content *entrypointpb.Config, err error, epoch string, index uint64) bool {
+	var next *encodedConfig
+	if err == nil {
+		next, err = encode(content, epoch, index)
+	}
+	if err != nil {
+		g.registry.cfg.Node.Logger.Error("cannot build the configuration: instances keep the last one",
+			"project", g.app.GetProject(), "app", g.app.GetApp(), "workspace", g.app.GetWorkspace(), "error", err)
+		return false
+	}
+	g.current = next
+	for a := range g.members {
+		a.sendConfig(next)
+	}
+	return true
+}
+
+// encode encodes the message once: each send only copies its bytes.
+func encode(content *entrypointpb.Config, epoch string, index uint64) (*encodedConfig, error) {
+	deterministic := proto.MarshalOptions{Deterministic: true}
+	encoded, err := deterministic.Marshal(content)
+	if err != nil {
+		return nil, fmt.Errorf("encode configuration: %w", err)
+	}
+	hash := sha256.Sum256(encoded)
+	content.Epoch, content.Index, content.Hash = epoch, index, hash[:]
+	if encoded, err = deterministic.Marshal(content); err != nil {
+		return nil, fmt.Errorf("encode configuration: %w", err)
+	}
+	if n := len(encoded); n > state.MaxConfig {
+		return nil, fmt.Errorf("the configuration has %d bytes and may have at most %d: make values smaller, or delete some", n, state.MaxConfig)
+	}
+	down := &entrypointpb.Down{}
+	field := protowire.AppendTag(nil, downConfigField, protowire.BytesType)
+	down.ProtoReflect().SetUnknown(protowire.AppendBytes(field, encoded))
+	return &encodedConfig{configVersion{hash: string(hash[:]), epoch: epoch, index: index}, down}, nil
+}
+
+// addVariables adds each variable to the environment or to the files.
+func (g *group) addVariables(content *entrypointpb.Config, vars []*configpb.Variable) error {
+	for _, v := range vars {
+		value, err := g.registry.cfg.Open(v.GetSealed(), state.ConfigAAD(v.GetScope(), v.GetName()))
+		if err != nil {
+			return fmt.Errorf("decrypt variable %s: %w", v.GetName(), err)
+		}
+		file := v.GetFile()
+		if file == nil {
+			content.Variables = append(content.Variables, &entrypointpb.EnvVar{Name: v.GetName(), Value: string(value)})
+			continue
+		}
+		content.Files = append(content.Files, &entrypointpb.ConfigFile{
+			Name: v.GetName(), Path: file.GetPath(), Mode: file.GetMode(), Owner: file.GetOwner(), Content: string(value),
+		})
+	}
+	slices.SortFunc(content.Files, func(a, b *entrypointpb.ConfigFile) int { return strings.Compare(a.GetPath(), b.GetPath()) })
+	return nil
+}
+
+// addPolicy adds what an instance needs to know of the policy.
+func addPolicy(content *entrypointpb.Config, policy *configpb.Policy) error {
+	switch reload := policy.GetReload(); reload {
+	case configpb.Reload_RELOAD_UNSPECIFIED, configpb.Reload_RELOAD_RESTART:
+		content.Reload = entrypointpb.Reload_RELOAD_RESTART
+	case configpb.Reload_RELOAD_SIGNAL:
+		number, known := signals.Number(policy.GetSignal())
+		if !known {
+			return fmt.Errorf("this node does not know the signal %q of the policy", policy.GetSignal())
+		}
+		content.Reload, content.Signal = entrypointpb.Reload_RELOAD_SIGNAL, int32(number)
+	case configpb.Reload_RELOAD_NEXT_START:
+		content.Reload = entrypointpb.Reload_RELOAD_NEXT_START
+	default:
+		return fmt.Errorf("this node does not know the reload %d of the policy", reload)
+	}
+	return nil
+}
+
+// sendConfig sends a configuration, unless the instance has it or a newer one.
+// The caller holds the group's mutex.
+func (a *attachment) sendConfig(c *encodedConfig) {
+	if c.epoch < a.have.epoch || c.epoch == a.have.epoch && c.index < a.have.index {
+		return
+	}
+	known := a.have.hash == c.hash
+	a.have = c.configVersion
+	if !known {
+		a.out.setConfig(c.message)
+	}
+}

@@ -1,0 +1,66 @@
+package instance
+
+import (
+	"waypoint/api/entrypointpb"
+	"waypoint/rpc/session/attach"
+)
+
+// maxQueued bounds the messages that wait for one instance. Each new connection for requests
+// is one.
+const maxQueued = 1024
+
+// outbox holds what waits to be sent to an instance. Only the newest
+// names, configuration and restart grant wait, and never more than one pong.
+type outbox struct {
+	attach.Sender[entrypointpb.Down]
+	queue   []*entrypointpb.Down // welcome, exec, move: in order
+	config  *entrypointpb.Down
+	names   *entrypointpb.Down
+	restart *entrypointpb.Down
+	pong    bool
+	ready   bool // it was offered its configuration, so commands may run in it
+}
+
+// push queues a message and returns false if too many are waiting.
+func (o *outbox) push(message *entrypointpb.Down) (ok bool) {
+	o.Update(func() {
+		if ok = len(o.queue) < maxQueued; ok {
+			o.queue = append(o.queue, message)
+		}
+	})
+	return ok
+}
+
+func (o *outbox) setConfig(message *entrypointpb.Down) { o.Update(func() { o.config = message }) }
+
+func (o *outbox) setNames(message *entrypointpb.Down) { o.Update(func() { o.names = message }) }
+
+func (o *outbox) setRestart(message *entrypointpb.Down) { o.Update(func() { o.restart = message }) }
+
+func (o *outbox) setReady() { o.Update(func() { o.ready = true }) }
+
+func (o *outbox) setPong() { o.Update(func() { o.pong = true }) }
+
+// next returns the next message to send. A command runs with the newest
+// configuration, and a restart is for it, so both come after it. The app starts with the
+// first one, so names come before it.
+func (o *outbox) next() (message *entrypointpb.Down) {
+	exec := len(o.queue) > 0 && o.queue[0].GetExec() != nil
+	switch {
+	case o.names != nil && (len(o.queue) == 0 || o.queue[0].GetWelcome() == nil):
+		message, o.names = o.names, nil
+	case o.config != nil && (len(o.queue) == 0 || exec):
+		message, o.config = o.config, nil
+	case len(o.queue) > 0 && (!exec || o.ready):
+		message, o.queue = o.queue[0], o.queue[1:]
+		if len(o.queue) == 0 {
+			o.queue = nil
+		}
+	case o.restart != nil:
+		message, o.restart = o.restart, nil
+	case o.pong:
+		o.pong = false
+		message = &entrypointpb.Down{Kind: &entrypointpb.Down_Pong{Pong: true}}
+	}
+	return message
+}

@@ -1,0 +1,95 @@
+package runner
+
+import (
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"waypoint/api/commandpb"
+	"waypoint/api/gitpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/runnerpb"
+	"waypoint/fsm/state"
+	"waypoint/internal/token"
+)
+
+// assignment returns what a runner gets of a job: with the values of the variables, which
+// nobody else gets.
+func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, error) {
+	assign := &runnerpb.Assign{Job: proto.CloneOf(job), Lease: durationpb.New(r.cfg.Lease), ProjectVariables: map[string]string{}}
+	assign.Job.Credential = nil
+	assign.Registration = registration(tx, job.GetSpec().GetProject())
+	assign.Registration.Deployed = deployed(tx, job.GetSpec())
+	if sealed := job.GetCredential().GetSealedSecret(); sealed != nil {
+		plain, err := r.cfg.Open(sealed, state.JobCredentialAAD(job.GetId()))
+		if err != nil {
+			return nil, fmt.Errorf("decrypt the job's credential: %w", err)
+		}
+		assign.Token = token.Secret(plain).Text(commandpb.JobTokenID(job.GetId(), job.GetAttempt()))
+	}
+	for _, v := range tx.Project(job.GetSpec().GetProject()).GetVariables() {
+		value, err := r.cfg.Open(v.GetSealed(), state.ProjectVariableAAD(job.GetSpec().GetProject(), v.GetName()))
+		if err != nil {
+			return nil, fmt.Errorf("decrypt the project's variable %s: %w", v.GetName(), err)
+		}
+		assign.ProjectVariables[v.GetName()] = string(value)
+	}
+	if err := r.addRepository(assign, tx); err != nil {
+		return nil, err
+	}
+	if len(job.GetSpec().GetSealedVariables()) == 0 {
+		return assign, nil
+	}
+	spec := assign.Job.GetSpec()
+	spec.Variables = make(map[string]string, len(spec.GetSealedVariables()))
+	for name, sealed := range spec.GetSealedVariables() {
+		value, err := r.cfg.Open(sealed, state.JobVariableAAD(job.GetId(), name))
+		if err != nil {
+			return nil, fmt.Errorf("decrypt the job's variable %s: %w", name, err)
+		}
+		spec.Variables[name] = string(value)
+	}
+	spec.SealedVariables = nil
+	return assign, nil
+}
+
+// registration saves the runner from applying a project whose apps are known.
+func registration(tx *state.Tx, name string) *runnerpb.Registration {
+	project := tx.Project(name)
+	known := &runnerpb.Registration{Volumes: project.GetVolumes(), RecordsVolumes: tx.Meta().NodeVersion >= 3, Predecessor: tx.Predecessor(name)}
+	known.RecordsVolumeIds = tx.Meta().NodeVersion >= 5
+	for _, app := range project.GetApps() {
+		known.Apps = append(known.Apps, app.GetName())
+	}
+	for _, b := range project.GetBackups() {
+		if b.On() {
+			known.BackedUp = append(known.BackedUp, b.GetApp())
+		}
+	}
+	return known
+}
+
+// addRepository adds the project's repository with its credentials if the job is built from that one.
+// For any other repository there are no credentials.
+func (r *Registry) addRepository(assign *runnerpb.Assign, tx *state.Tx) error {
+	spec := assign.GetJob().GetSpec()
+	source := tx.Project(spec.GetProject()).GetSource()
+	if spec.GetSource().GetUrl() == "" || spec.GetUploadId() != "" || spec.GetSource().GetUrl() != source.GetUrl() {
+		return nil
+	}
+	assign.Git = proto.CloneOf(source)
+	assign.Git.Sealed, assign.Git.SealedWebhook, assign.Git.Branches = nil, nil, nil
+	if len(source.GetSealed()) == 0 {
+		return nil
+	}
+	plain, err := r.cfg.Open(source.GetSealed(), state.SourceAAD(spec.GetProject()))
+	if err == nil {
+		assign.Git.Credentials = &gitpb.Credentials{}
+		err = proto.Unmarshal(plain, assign.Git.Credentials)
+	}
+	if err != nil {
+		return fmt.Errorf("decrypt the credentials of the project's repository: %w", err)
+	}
+	return nil
+}
