@@ -28,7 +28,7 @@ FAULTS ?=
 
 # The suites run whole servers, engines or browsers, most of them as root; the long ones come first.
 # All other packages have unit tests.
-suites := test/e2e plugin/docker test/machines test/data test/ui test/cluster test/hostile test/entrypoint test/lock test/dumps runner/images test/released plugin/pack test/dockerd test/install
+suites := test/e2e runner/plugin/docker test/machines test/data test/ui test/cluster test/hostile test/entrypoint test/lock test/dumps runner/images test/released runner/plugin/pack test/dockerd test/install
 suite_packages = $(shell go list $(addprefix ./,$(suites)))
 # These simulate network and disks in the process of the test, so a busy machine is one more fault.
 alone_packages := waypoint/test/faults waypoint/test/faults/network
@@ -101,11 +101,11 @@ e2e: setup-test ## only the end-to-end tests, with the built binaries
 ifdef TEST_KUBECONFIG
 test-kubernetes: export WAYPOINT_TEST_KUBECONFIG := $(abspath $(TEST_KUBECONFIG))
 test-kubernetes:
-	go test -count=1 -v -timeout=20m -run='^TestCluster' ./plugin/kubernetes
+	go test -count=1 -v -timeout=20m -run='^TestCluster' ./runner/plugin/kubernetes
 else
 test-kubernetes: export PATH := $(PATH):$(CURDIR)/bin/kubernetes/bin
 test-kubernetes: setup-kubernetes build ## as root: start a real Kubernetes cluster and test its plugins (TEST_KUBECONFIG=path: in yours)
-	go test -count=1 -v -timeout=30m -tags=kubernetes ./plugin/kubernetes
+	go test -count=1 -v -timeout=30m -tags=kubernetes ./runner/plugin/kubernetes
 endif
 
 .PHONY: test-current
@@ -148,7 +148,7 @@ alerts: setup-test ## check and test the alert rules in docs/alerts.yml
 generate: ## update generated code and documents
 	go run -C scripts/tools ./generate ../..
 	go test -count=1 ./version -update
-	go test -count=1 ./config -run=Reference -update
+	go test -count=1 ./runner/projectfile -run=Reference -update
 	go test -count=1 ./rpc/policy -run=Document -update
 
 # Fails if "make generate" would change the code in api.

@@ -6,26 +6,26 @@ import (
 	"strings"
 
 	"waypoint/command/output"
-	"waypoint/config"
-	"waypoint/config/compose"
+	"waypoint/runner/projectfile"
+	"waypoint/runner/projectfile/compose"
 )
 
 // composeOutline reads the nearest Compose files, for a directory without a project file.
-func (s *scope) composeOutline(env *Env, from string) (*config.Outline, error) {
+func (s *scope) composeOutline(env *Env, from string) (*projectfile.Outline, error) {
 	given, err := s.values(env, "")
 	if err != nil {
 		return nil, err
 	}
-	values := config.ShellValues(env.Environ, given)
-	dir, err := config.Locate(from, values)
+	values := projectfile.ShellValues(env.Environ, given)
+	dir, err := projectfile.Locate(from, values)
 	if err != nil {
 		return nil, err
 	}
-	return config.LoadComposeOutline(dir, values)
+	return projectfile.LoadComposeOutline(dir, values)
 }
 
 // composeValues is values for Compose files. A job gets only those variables of the shell that they use.
-func (s *scope) composeValues(env *Env, file *config.Outline) (map[string]string, error) {
+func (s *scope) composeValues(env *Env, file *projectfile.Outline) (map[string]string, error) {
 	values, err := s.values(env, "")
 	if err == nil {
 		maps.Copy(values, file.Shell)
@@ -35,19 +35,19 @@ func (s *scope) composeValues(env *Env, file *config.Outline) (map[string]string
 
 // composeTemplate is projectTemplate for the Compose files in the command's directory. The text is empty if there are none.
 func composeTemplate(env *Env, name string) (text, about string, err error) {
-	values := config.ShellValues(env.Environ, nil)
+	values := projectfile.ShellValues(env.Environ, nil)
 	if !compose.Exists(env.Dir, values) {
 		return "", "", nil
 	}
 	if name != "" {
 		values[compose.EnvName] = name
 	}
-	translated, files, warnings, err := config.FromCompose(env.Dir, values)
+	translated, files, warnings, err := projectfile.FromCompose(env.Dir, values)
 	if err != nil {
 		return "", "", fmt.Errorf("cannot translate the Compose files (see docs/compose.md):\n%w", err)
 	}
 	for _, warning := range warnings {
-		fmt.Fprintf(env.Stderr, "Warning: %s\n", output.Escape(config.Mistakes{warning}.Error()))
+		fmt.Fprintf(env.Stderr, "Warning: %s\n", output.Escape(projectfile.Mistakes{warning}.Error()))
 	}
 	return string(translated), "from " + output.Escape(strings.Join(files, " and ")) + ". From now on, only this file counts.", nil
 }

@@ -13,9 +13,9 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
 	"waypoint/command/output"
-	"waypoint/config"
 	"waypoint/errs"
 	"waypoint/internal/textfile"
+	"waypoint/runner/projectfile"
 )
 
 // configScope holds the flags that select the scope of a variable.
@@ -335,7 +335,7 @@ func variableTable(env *Env, variables []*configpb.Variable, show, withFiles boo
 	for _, v := range variables {
 		from := "set"
 		if v.GetScope().GetDeployment() != "" {
-			from = config.FileName
+			from = projectfile.FileName
 		}
 		value, fits := "(hidden)", true
 		if show {

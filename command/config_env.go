@@ -12,10 +12,10 @@ import (
 
 	"waypoint/api/configpb"
 	"waypoint/command/output"
-	"waypoint/config"
 	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/internal/envfile"
+	"waypoint/runner/projectfile"
 )
 
 const envFileHelp = `-env-file reads a .env file as Docker Compose does: with quotes, "export", comments and values of several lines. $NAME, ${NAME:-default} and a name without a value stand for a variable of this shell, or else of an earlier line; single quotes keep a "$". Later files override earlier ones, and arguments all of them. Variables that are not in the file stay.`
@@ -137,7 +137,7 @@ func skipReason(entry envfile.Entry) string {
 		return `the line has no "="`
 	case entry.NoValue:
 		return entry.Name + ` has no "=" and is not set in this shell`
-	case !config.ValidEnvName(entry.Name):
+	case !projectfile.ValidEnvName(entry.Name):
 		return fmt.Sprintf(`%q cannot be a name: use A-Z, a-z, digits and "_"`, entry.Name)
 	case isConnectionVariable(entry.Name):
 		return entry.Name + " is for the waypoint command, not for apps"

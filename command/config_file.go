@@ -9,8 +9,8 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/api/configpb"
-	"waypoint/config"
 	"waypoint/internal/amount"
+	"waypoint/runner/projectfile"
 )
 
 // configFile holds the flags that write a variable to a file.
@@ -41,12 +41,12 @@ func (c *configFile) resolve(args []string) (*configpb.File, error) {
 	if len(args) > 1 {
 		return nil, usagef("-file takes one variable at a time, got %d", len(args))
 	}
-	if !config.ValidFilePath(c.path) {
+	if !projectfile.ValidFilePath(c.path) {
 		return nil, usagef("-file=%s: use an absolute path without \"..\", \"//\" or a trailing \"/\"", c.path)
 	}
 	if c.flags.IsSet("mode") {
 		var ok bool
-		if file.Mode, ok = config.ParseFileMode(c.mode); !ok {
+		if file.Mode, ok = projectfile.ParseFileMode(c.mode); !ok {
 			return nil, usagef("-mode=%s: use octal permissions from 0001 to 0777, such as 0640", c.mode)
 		}
 	}

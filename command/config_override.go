@@ -7,7 +7,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
 	"waypoint/api/deploymentpb"
-	"waypoint/config"
+	"waypoint/runner/projectfile"
 )
 
 // warnOverridden says which apps do not use variables that were just set for their whole project, because their
@@ -39,7 +39,7 @@ func warnOverridden(ctx context.Context, env *Env, cc Conn, set []*configpb.Vari
 		}
 		for _, v := range used.GetVariables() {
 			if names[v.GetName()] && v.GetScope().GetDeployment() != "" {
-				fmt.Fprintf(env.Stderr, "%s keeps its own %s, from its %s. To replace that too, add -app=%s.\n", appPath(app), v.GetName(), config.FileName, app.GetApp())
+				fmt.Fprintf(env.Stderr, "%s keeps its own %s, from its %s. To replace that too, add -app=%s.\n", appPath(app), v.GetName(), projectfile.FileName, app.GetApp())
 			}
 		}
 	}

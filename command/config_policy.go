@@ -12,7 +12,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
 	"waypoint/command/output"
-	"waypoint/config"
+	"waypoint/runner/projectfile"
 )
 
 // policyFlags holds the flags that change a policy.
@@ -25,15 +25,15 @@ type policyFlags struct {
 
 func (f *flags) policy() *policyFlags {
 	p := &policyFlags{flags: f}
-	f.String(&p.reload, "reload", "", complete.PredictSet(config.ReloadNames()...), "the `action` when the configuration changes: restart, signal or next-start")
+	f.String(&p.reload, "reload", "", complete.PredictSet(projectfile.ReloadNames()...), "the `action` when the configuration changes: restart, signal or next-start")
 	f.String(&p.signal, "signal", "", complete.PredictSet("HUP", "USR1", "USR2"), "with -reload=signal: the `signal`, a name or number, that makes the app reload its files")
 	f.String(&p.maxUnavailable, "max-unavailable", "", complete.PredictAnything, "the `number` of instances of a deployment that may restart at a time: 2, or 25% (rounded down, at least 1)")
 	return p
 }
 
 func (p *policyFlags) check() error {
-	if p.flags.IsSet("reload") && !slices.Contains(config.ReloadNames(), p.reload) {
-		return usagef("-reload=%s: use one of %s", p.reload, strings.Join(config.ReloadNames(), ", "))
+	if p.flags.IsSet("reload") && !slices.Contains(projectfile.ReloadNames(), p.reload) {
+		return usagef("-reload=%s: use one of %s", p.reload, strings.Join(projectfile.ReloadNames(), ", "))
 	}
 	return nil
 }
@@ -45,7 +45,7 @@ func (p *policyFlags) any() bool {
 // apply applies the flags to a policy. Only -reload=signal keeps a signal.
 func (p *policyFlags) apply(policy *configpb.Policy) {
 	if p.flags.IsSet("reload") {
-		policy.Reload = config.ParseReload(p.reload)
+		policy.Reload = projectfile.ParseReload(p.reload)
 		if policy.GetReload() != configpb.Reload_RELOAD_SIGNAL {
 			policy.Signal = ""
 		}
@@ -128,7 +128,7 @@ func runPolicy(ctx context.Context, env *Env, api configpb.ConfigClient, conn *c
 func showPolicy(w io.Writer, ref *apppb.Ref, policy *configpb.Policy) error {
 	fields := &output.Fields{}
 	fields.Add("App", ref.GetProject()+"/"+ref.GetApp())
-	fields.Add("Reload", config.ReloadName(policy.GetReload()))
+	fields.Add("Reload", projectfile.ReloadName(policy.GetReload()))
 	fields.Add("Signal", policy.GetSignal())
 	fields.Add("Max unavailable", policy.GetMaxUnavailable())
 	return fields.Write(w, "")

@@ -11,7 +11,7 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
-	"waypoint/config"
+	"waypoint/runner/projectfile"
 )
 
 // databaseJob is flags.job for the commands that create, replace or remove a database. They need no project file.
@@ -68,8 +68,8 @@ Redis has only snapshots: -at goes to the newest backup before that time.
 		Signals:  true,
 		Complete: f.known(databaseNames),
 		Run: func(ctx context.Context, env *Env, args []string) error {
-			if !config.ValidDatabaseName(as) {
-				return usagef("-as names the new database, and %s", config.DatabaseNameRule)
+			if !projectfile.ValidDatabaseName(as) {
+				return usagef("-as names the new database, and %s", projectfile.DatabaseNameRule)
 			}
 			work := &jobpb.DatabaseWork{As: as, From: from, Image: image}
 			t, err := parseRestoreTime(at, env.Now())

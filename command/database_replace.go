@@ -9,7 +9,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
-	"waypoint/config"
+	"waypoint/runner/projectfile"
 )
 
 func switchDatabaseFlag(f *flags, p *bool) {
@@ -40,8 +40,8 @@ If the command is interrupted, repeat it: that never undoes it. ` + databaseHelp
 			if work.GetWith() == "" {
 				return usagef("-with names the database that takes the place: make one with \"waypoint database restore\"")
 			}
-			if work.GetAs() != "" && !config.ValidDatabaseName(work.GetAs()) {
-				return usagef("the name in -keep-as %s", config.DatabaseNameRule)
+			if work.GetAs() != "" && !projectfile.ValidDatabaseName(work.GetAs()) {
+				return usagef("the name in -keep-as %s", projectfile.DatabaseNameRule)
 			}
 			return o.conn.withDatabase(ctx, env, o.scope, args, func(ctx context.Context, cc Conn, sel *selection, status *databasepb.Status) error {
 				work.Name = status.GetDatabase().Name()
@@ -99,7 +99,7 @@ func scopeArguments(sel *selection) string {
 	if sel.file == nil {
 		text = " -project=" + sel.project
 	}
-	if sel.workspace != config.DefaultWorkspace {
+	if sel.workspace != projectfile.DefaultWorkspace {
 		text += " -workspace=" + sel.workspace
 	}
 	return text

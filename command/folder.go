@@ -11,12 +11,12 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/api/uploadpb"
 	"waypoint/command/output"
-	"waypoint/config"
 	"waypoint/errs"
 	"waypoint/git/remote"
 	"waypoint/internal/amount"
 	"waypoint/internal/resume"
 	"waypoint/runner"
+	"waypoint/runner/projectfile"
 	"waypoint/upload"
 	"waypoint/upload/folder"
 )
@@ -88,7 +88,7 @@ func (o *jobFlags) sendFolder(ctx context.Context, env *Env, cc Conn, sel *selec
 }
 
 // checkSendable refuses apps whose directories are not in the folder that is sent.
-func checkSendable(project *config.Project) error {
+func checkSendable(project *projectfile.Project) error {
 	for _, app := range project.Apps {
 		if below, err := filepath.Rel(project.Dir, app.Dir); err != nil || !filepath.IsLocal(below) {
 			return errs.New(errs.Invalid, "the path of app %s, %s, is outside of the project's folder, which -remote sends: move waypoint.hcl to a common folder, or use -folder", app.Name, app.Dir)

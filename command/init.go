@@ -14,8 +14,8 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/api/projectpb"
-	"waypoint/config"
 	"waypoint/errs"
+	"waypoint/runner/projectfile"
 )
 
 func initCommand() *Command {
@@ -38,8 +38,8 @@ Unless the file has a mistake, it then registers the project and its apps with t
 			if err := noArgs(args); err != nil {
 				return err
 			}
-			if name != "" && !config.ValidName(name) {
-				return usagef("-name=%s: a name %s", name, config.NameRule)
+			if name != "" && !projectfile.ValidName(name) {
+				return usagef("-name=%s: a name %s", name, projectfile.NameRule)
 			}
 			file, err := projectFile(env, name, workspace)
 			if err != nil {
@@ -60,15 +60,15 @@ Unless the file has a mistake, it then registers the project and its apps with t
 }
 
 // projectFile reads the project file. If there is none, it writes one first.
-func projectFile(env *Env, name, workspace string) (*config.Outline, error) {
-	path, err := config.FindProject(env.Dir)
-	if errs.Is(err, errs.NotFound) && config.Misnamed(env.Dir) == "" {
+func projectFile(env *Env, name, workspace string) (*projectfile.Outline, error) {
+	path, err := projectfile.FindProject(env.Dir)
+	if errs.Is(err, errs.NotFound) && projectfile.Misnamed(env.Dir) == "" {
 		path, err = writeTemplate(env, name)
 	}
 	if err != nil {
 		return nil, err
 	}
-	file, err := config.LoadOutline(path, workspace)
+	file, err := projectfile.LoadOutline(path, workspace)
 	if err != nil {
 		return nil, err
 	}
@@ -82,10 +82,10 @@ func projectFile(env *Env, name, workspace string) (*config.Outline, error) {
 func projectTemplate(dir, name string) (text, about string) {
 	for _, dockerfile := range []string{"Dockerfile", "dockerfile", "Containerfile"} {
 		if info, err := os.Stat(filepath.Join(dir, dockerfile)); err == nil && !info.IsDir() {
-			return config.DockerTemplate(name, name, dockerfile), "with an app that is built from the " + dockerfile + "."
+			return projectfile.DockerTemplate(name, name, dockerfile), "with an app that is built from the " + dockerfile + "."
 		}
 	}
-	return config.Template(name, name), "with a working example app. Edit it for your own."
+	return projectfile.Template(name, name), "with a working example app. Edit it for your own."
 }
 
 func writeTemplate(env *Env, name string) (string, error) {
@@ -96,7 +96,7 @@ func writeTemplate(env *Env, name string) (string, error) {
 	if text == "" {
 		text, about = projectTemplate(env.Dir, cmp.Or(name, projectName(filepath.Base(env.Dir))))
 	}
-	path := filepath.Join(env.Dir, config.FileName)
+	path := filepath.Join(env.Dir, projectfile.FileName)
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		if errors.Is(err, fs.ErrExist) {

@@ -9,10 +9,10 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/command/output"
-	"waypoint/config"
 	"waypoint/errs"
-	"waypoint/plugin"
 	"waypoint/runner"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
 )
 
 // originalPage is about project files of HashiCorp Waypoint.
@@ -20,16 +20,16 @@ const originalPage = "docs/from-waypoint.md"
 
 // findings is what may keep "waypoint up" from running a project file that has no mistakes.
 type findings struct {
-	file     *config.Outline
+	file     *projectfile.Outline
 	runnable []string // apps that need nothing that this version lacks
 	lacking  []error  // what the others need
 	values   []error  // caused by variables, files or the commit, which may be different for "waypoint up"
 	missing  []string // variables without a value
-	ignored  config.Mistakes
+	ignored  projectfile.Mistakes
 }
 
 // checkProject evaluates the file and checks its stages. Constants that are wrong are an error.
-func checkProject(env *Env, file *config.Outline, workspace string) (*findings, error) {
+func checkProject(env *Env, file *projectfile.Outline, workspace string) (*findings, error) {
 	vars, err := (&scope{}).values(env, file.Path)
 	if err == nil {
 		err = checkEnviron(env, file, vars)
@@ -37,7 +37,7 @@ func checkProject(env *Env, file *config.Outline, workspace string) (*findings, 
 	if err != nil {
 		return nil, err
 	}
-	project, err := config.LoadProject(file.Path, config.Options{Workspace: workspace, Given: vars, Environ: env.Environ, Placeholders: true})
+	project, err := projectfile.LoadProject(file.Path, projectfile.Options{Workspace: workspace, Given: vars, Environ: env.Environ, Placeholders: true})
 	if err != nil {
 		return nil, err
 	}
@@ -62,11 +62,11 @@ func (f *findings) blocked() error {
 }
 
 // check returns the mistakes of the project, and records all else.
-func (f *findings) check(project *config.Project, plugins *plugin.Table) error {
+func (f *findings) check(project *projectfile.Project, plugins *plugin.Table) error {
 	wrong := runner.CheckDatabases(project)
-	var apps []*config.App
+	var apps []*projectfile.App
 	for _, app := range project.Apps {
-		found := runner.Check([]*config.App{app}, plugins)
+		found := runner.Check([]*projectfile.App{app}, plugins)
 		if len(found) == 0 {
 			apps, f.runnable = append(apps, app), append(f.runnable, app.Name)
 		}
@@ -78,14 +78,14 @@ func (f *findings) check(project *config.Project, plugins *plugin.Table) error {
 			}
 		}
 	}
-	check := func(unknown config.Unknown) []error {
+	check := func(unknown projectfile.Unknown) []error {
 		return runner.CheckValues(project, apps, plugins, runner.CheckOptions{Operation: jobpb.Operation_OPERATION_UP, Unknown: unknown})
 	}
-	if wrong = append(wrong, check(config.Unknown{Variables: f.file.Variables, Files: true, Git: true})...); len(wrong) > 0 {
+	if wrong = append(wrong, check(projectfile.Unknown{Variables: f.file.Variables, Files: true, Git: true})...); len(wrong) > 0 {
 		return errors.Join(append(wrong, f.lacking...)...)
 	}
 	// Errors quote values, so secrets are left out too.
-	f.values = check(config.Unknown{Variables: slices.DeleteFunc(slices.Clone(f.file.Variables), func(name string) bool {
+	f.values = check(projectfile.Unknown{Variables: slices.DeleteFunc(slices.Clone(f.file.Variables), func(name string) bool {
 		return project.Secrets[name] == "" && !slices.Contains(project.Missing, name)
 	})})
 	return nil

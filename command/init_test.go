@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"waypoint/api/projectpb"
-	"waypoint/config"
+	"waypoint/runner/projectfile"
 	"waypoint/test/must"
 )
 
@@ -93,7 +93,7 @@ func TestInitWritesNothingBesideMisnamedFile(t *testing.T) {
 	} {
 		w := newInitEnv(t)
 		w.file(name, `project = "real"`)
-		if _, err := os.Stat(filepath.Join(w.Dir, config.FileName)); err == nil {
+		if _, err := os.Stat(filepath.Join(w.Dir, projectfile.FileName)); err == nil {
 			continue // the file system ignores case, so the file is read
 		}
 		w.fails(codeFailed, advice, "init")
@@ -108,10 +108,10 @@ func TestInitUsesTheDockerfile(t *testing.T) {
 	for name, want := range map[string]string{"Dockerfile": "", "Containerfile": "Containerfile"} {
 		w := newInitEnv(t)
 		w.file(name, "FROM scratch\n")
-		path := filepath.Join(w.Dir, config.FileName)
+		path := filepath.Join(w.Dir, projectfile.FileName)
 		w.prints("Wrote "+path+" with an app that is built from the "+name+".\n"+
 			path+" is valid: project shop with shop.\nRegistered project shop with app web. Next: waypoint up\n", "init", "-name=shop")
-		project, err := config.LoadProject(path, config.Options{})
+		project, err := projectfile.LoadProject(path, projectfile.Options{})
 		must.NoError(t, err)
 		var body struct {
 			Dockerfile string `hcl:"dockerfile,optional"`

@@ -13,11 +13,11 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/command/output"
-	"waypoint/config"
 	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/internal/ids"
 	"waypoint/runner"
+	"waypoint/runner/projectfile"
 )
 
 // jobFlags holds the flags of a command that submits a job and waits for it.
@@ -127,8 +127,8 @@ func (o *jobFlags) checkFile(ctx context.Context, env *Env, sel *selection, spec
 	if sel.file == nil {
 		return nil, usagef("the file of project %s is not in this directory or its parents: pass its path with -p, or use -remote and name its Git repository with \"waypoint project apply %s -git=URL\"", spec.GetProject(), spec.GetProject())
 	}
-	options := config.Options{Workspace: spec.GetWorkspace(), Given: spec.GetVariables(), Environ: env.Environ, Name: sel.project, Temporary: o.remote}
-	if missing, err = config.MissingVariables(sel.file.Path, options); err != nil {
+	options := projectfile.Options{Workspace: spec.GetWorkspace(), Given: spec.GetVariables(), Environ: env.Environ, Name: sel.project, Temporary: o.remote}
+	if missing, err = projectfile.MissingVariables(sel.file.Path, options); err != nil {
 		return nil, err
 	}
 	if !o.remote {
@@ -140,7 +140,7 @@ func (o *jobFlags) checkFile(ctx context.Context, env *Env, sel *selection, spec
 		return missing, err
 	}
 	options.Placeholders = len(missing) > 0
-	project, err := config.LoadProject(sel.file.Path, options)
+	project, err := projectfile.LoadProject(sel.file.Path, options)
 	if err != nil && len(missing) > 0 {
 		return missing, nil // a placeholder may be the reason
 	}

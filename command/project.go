@@ -8,8 +8,8 @@ import (
 
 	"waypoint/api/projectpb"
 	"waypoint/command/output"
-	"waypoint/config"
 	"waypoint/errs"
+	"waypoint/runner/projectfile"
 )
 
 func projectListCommand() *Command {
@@ -131,7 +131,7 @@ With -app, only that app is deleted, with its records, variables and hostnames; 
 			}
 			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
 				if f.IsSet("app") { // also if a script's variable is empty
-					return destroyApp(ctx, env, cc, conn, approve, &projectpb.DestroyAppRequest{Project: name, App: config.CanonicalName(app)})
+					return destroyApp(ctx, env, cc, conn, approve, &projectpb.DestroyAppRequest{Project: name, App: projectfile.CanonicalName(app)})
 				}
 				if err := approve.confirm(env, fmt.Sprintf("%sDelete project %s?", passwordWarning(ctx, cc, name), name)); err != nil {
 					return err

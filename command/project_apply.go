@@ -11,7 +11,7 @@ import (
 	"waypoint/api/gitpb"
 	"waypoint/api/projectpb"
 	"waypoint/command/output"
-	"waypoint/config"
+	"waypoint/runner/projectfile"
 )
 
 func projectApplyCommand() *Command {
@@ -48,7 +48,7 @@ The cluster keeps the values of -var and -var-file encrypted. Only runners get t
 			if err := askToInherit(request, inherit); err != nil {
 				return err
 			}
-			var file *config.Outline
+			var file *projectfile.Outline
 			if len(args) > 0 {
 				name, err := oneArg(args, "NAME")
 				if err != nil {
@@ -63,13 +63,13 @@ The cluster keeps the values of -var and -var-file encrypted. Only runners get t
 				file, request.Name, request.Apps = sel.file, sel.project, append(sel.file.Apps, apps...)
 			}
 			for _, file := range varFiles {
-				values, err := config.ReadVarFile(env.path(file))
+				values, err := projectfile.ReadVarFile(env.path(file))
 				if err != nil {
 					return err
 				}
 				maps.Copy(request.Variables, values)
 			}
-			values, err := config.ParseVariables(vars)
+			values, err := projectfile.ParseVariables(vars)
 			if err != nil {
 				return err
 			}

@@ -18,10 +18,10 @@ import (
 	"waypoint/api/gitpb"
 	"waypoint/api/projectpb"
 	"waypoint/command/output"
-	"waypoint/config"
 	"waypoint/errs"
 	"waypoint/git/remote"
 	"waypoint/internal/amount"
+	"waypoint/runner/projectfile"
 )
 
 // sourceFlags are the flags about the repository of a project.
@@ -72,15 +72,15 @@ func (s *sourceFlags) given() bool {
 
 // add adds the repository to a request: what the cluster has, changed by the project file (nil: there is
 // none) and then by the flags.
-func (s *sourceFlags) add(ctx context.Context, env *Env, cc Conn, request *projectpb.ApplyProjectRequest, file *config.Outline) error {
+func (s *sourceFlags) add(ctx context.Context, env *Env, cc Conn, request *projectpb.ApplyProjectRequest, file *projectfile.Outline) error {
 	if s.url == "off" {
 		request.DeleteSource = true
 		return nil
 	}
-	var from *config.Source
+	var from *projectfile.Source
 	if file != nil {
 		var err error
-		if from, err = config.LoadSource(file.Path, config.Options{Workspace: s.workspace, Stored: request.GetVariables(), Environ: env.Environ}); err != nil {
+		if from, err = projectfile.LoadSource(file.Path, projectfile.Options{Workspace: s.workspace, Stored: request.GetVariables(), Environ: env.Environ}); err != nil {
 			return err
 		}
 	}
@@ -115,7 +115,7 @@ func (s *sourceFlags) add(ctx context.Context, env *Env, cc Conn, request *proje
 }
 
 // fromFile takes what the runner block says.
-func (s *sourceFlags) fromFile(source *gitpb.Source, from *config.Source) (err error) {
+func (s *sourceFlags) fromFile(source *gitpb.Source, from *projectfile.Source) (err error) {
 	source.Url, source.Path, source.Username = from.URL, from.Path, cmp.Or(from.Username, source.GetUsername())
 	source.Submodules, source.OnlyPath = from.Submodules, from.OnlyPath
 	source.Credentials.Password = from.Password
@@ -132,7 +132,7 @@ func (s *sourceFlags) fromFile(source *gitpb.Source, from *config.Source) (err e
 
 // follow lets the workspace follow a branch. Others keep theirs.
 func (s *sourceFlags) follow(source *gitpb.Source, ref string) {
-	source.Branches = []*gitpb.Branch{{Workspace: cmp.Or(s.workspace, config.DefaultWorkspace), Ref: ref}}
+	source.Branches = []*gitpb.Branch{{Workspace: cmp.Or(s.workspace, projectfile.DefaultWorkspace), Ref: ref}}
 }
 
 // fromFlags takes what the flags say.

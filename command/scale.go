@@ -8,8 +8,8 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
-	"waypoint/config"
 	"waypoint/errs"
+	"waypoint/runner/projectfile"
 )
 
 func scaleCommand() *Command {
@@ -71,7 +71,7 @@ func parseScale(args []string) ([]scaleTarget, error) {
 		if app == "" || err != nil || n > deploymentpb.MaxInstances {
 			return nil, usagef("%q is not APP=NUMBER with a number up to %d", arg, deploymentpb.MaxInstances)
 		}
-		targets = append(targets, scaleTarget{config.CanonicalName(app), uint32(n)})
+		targets = append(targets, scaleTarget{projectfile.CanonicalName(app), uint32(n)})
 	}
 	return targets, nil
 }

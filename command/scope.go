@@ -9,8 +9,8 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/command/output"
-	"waypoint/config"
 	"waypoint/errs"
+	"waypoint/runner/projectfile"
 )
 
 // scope holds the flags that select a project, an app and a workspace.
@@ -29,8 +29,8 @@ type selection struct {
 	project   string
 	app       string
 	workspace string
-	file      *config.Outline // nil if the project was given by name and its file was not found
-	missing   []string        // variables that only the cluster may have a value for
+	file      *projectfile.Outline // nil if the project was given by name and its file was not found
+	missing   []string             // variables that only the cluster may have a value for
 }
 
 func (f *flags) scope(appUsage, workspaceUsage string) *scope {
@@ -66,7 +66,7 @@ func (s *scope) target(env *Env) (*selection, error) {
 		return nil, err
 	}
 	if sel.workspace == "" {
-		sel.workspace = config.DefaultWorkspace
+		sel.workspace = projectfile.DefaultWorkspace
 	}
 	if sel.notInFile() != nil && !(s.databases && len(sel.file.Databases) > 0) {
 		s.orphan = sel
@@ -84,7 +84,7 @@ func (s *scope) filter(env *Env) (*apppb.Ref, error) {
 	case s.project != "" || s.app != "":
 		return nil, err
 	case !errs.Is(err, errs.NotFound):
-		if _, other := config.FindProject(env.Dir); !errs.Is(other, errs.NotFound) {
+		if _, other := projectfile.FindProject(env.Dir); !errs.Is(other, errs.NotFound) {
 			return nil, err
 		}
 		// Compose files are in many directories that have nothing to do with a cluster.
@@ -105,7 +105,7 @@ func (s *scope) find(env *Env) (*selection, error) {
 		named = true
 	}
 	file, err := s.outline(env, from)
-	app := config.CanonicalName(s.app)
+	app := projectfile.CanonicalName(s.app)
 	if named {
 		// Compose files may only share the name of their directory with the project.
 		if err != nil || file.Name != s.project || file.Shell != nil && app != "" && !file.Has(app) {
@@ -124,7 +124,7 @@ func (s *scope) find(env *Env) (*selection, error) {
 
 // outline reads the project file at a path; for a directory, the nearest one in it
 // or its parents. The name of the project may depend on the workspace.
-func (s *scope) outline(env *Env, from string) (*config.Outline, error) {
+func (s *scope) outline(env *Env, from string) (*projectfile.Outline, error) {
 	info, err := os.Stat(from)
 	if err != nil {
 		return nil, errs.New(errs.NotFound, "find the project: %w", err)
@@ -133,16 +133,16 @@ func (s *scope) outline(env *Env, from string) (*config.Outline, error) {
 		if ext := filepath.Ext(from); ext == ".yml" || ext == ".yaml" {
 			return nil, usagef("%s is no project file: pass its directory, and select Compose files with COMPOSE_FILE", from)
 		}
-		return config.LoadOutline(from, s.workspace)
+		return projectfile.LoadOutline(from, s.workspace)
 	}
-	path, err := config.FindProject(from)
+	path, err := projectfile.FindProject(from)
 	if errs.Is(err, errs.NotFound) {
 		return s.composeOutline(env, from)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return config.LoadOutline(path, s.workspace)
+	return projectfile.LoadOutline(path, s.workspace)
 }
 
 // values returns the values of the project file's variables. Without a path, the file is elsewhere.
@@ -152,17 +152,17 @@ func (s *scope) values(env *Env, path string) (map[string]string, error) {
 		files[i] = env.path(file)
 	}
 	if path != "" {
-		return config.Variables(path, s.vars, files, env.Environ)
+		return projectfile.Variables(path, s.vars, files, env.Environ)
 	}
 	values := map[string]string{}
 	for _, file := range files {
-		more, err := config.ReadVarFile(file)
+		more, err := projectfile.ReadVarFile(file)
 		if err != nil {
 			return nil, err
 		}
 		maps.Copy(values, more)
 	}
-	given, err := config.ParseVariables(s.vars)
+	given, err := projectfile.ParseVariables(s.vars)
 	maps.Copy(values, given)
 	return values, err
 }

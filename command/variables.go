@@ -7,8 +7,8 @@ import (
 
 	"waypoint/api/projectpb"
 	"waypoint/command/output"
-	"waypoint/config"
 	"waypoint/errs"
+	"waypoint/runner/projectfile"
 )
 
 // withoutValue returns a message for each of the variables that has no value in the cluster either.
@@ -17,7 +17,7 @@ func withoutValue(missing []string, project *projectpb.Project) []string {
 	for _, name := range missing {
 		if !slices.ContainsFunc(project.GetVariables(), func(v *projectpb.Variable) bool { return v.GetName() == name }) {
 			messages = append(messages, fmt.Sprintf("variable %s has no value: set it with -var %s=..., -var-file, %s%s or \"waypoint project apply -var\"",
-				name, name, config.EnvPrefix, name))
+				name, name, projectfile.EnvPrefix, name))
 		}
 	}
 	return messages
@@ -34,28 +34,28 @@ func showMissing(env *Env, missing []string, project *projectpb.Project) bool {
 
 // checkEnviron warns of WP_VAR_ variables that have no effect: they may be for another project. It refuses one that differs only in
 // spelling from a variable for which no value is given. Without a file, the project file is elsewhere.
-func checkEnviron(env *Env, file *config.Outline, given map[string]string) error {
+func checkEnviron(env *Env, file *projectfile.Outline, given map[string]string) error {
 	spelling := func(name string) string { return strings.ToUpper(strings.ReplaceAll(name, "-", "_")) }
 	for _, entry := range slices.Sorted(slices.Values(env.Environ)) {
 		full, _, _ := strings.Cut(entry, "=")
-		if len(full) < len(config.EnvPrefix) || !strings.EqualFold(full[:len(config.EnvPrefix)], config.EnvPrefix) {
+		if len(full) < len(projectfile.EnvPrefix) || !strings.EqualFold(full[:len(projectfile.EnvPrefix)], projectfile.EnvPrefix) {
 			continue
 		}
-		name := full[len(config.EnvPrefix):]
+		name := full[len(projectfile.EnvPrefix):]
 		if file == nil {
 			fmt.Fprintf(env.Stderr, "Warning: %s is ignored, because the project file is not here: use -var\n", output.Escape(full))
 			continue
 		}
-		if full == config.EnvPrefix+name && slices.Contains(file.Variables, name) || slices.Contains(file.Environ, full) {
+		if full == projectfile.EnvPrefix+name && slices.Contains(file.Variables, name) || slices.Contains(file.Environ, full) {
 			continue
 		}
 		for _, declared := range file.Variables {
 			if _, has := given[declared]; !has && spelling(declared) == spelling(name) {
-				return errs.New(errs.Invalid, "%s sets no variable of %s: write %s%s, or unset it", full, config.FileName, config.EnvPrefix, declared)
+				return errs.New(errs.Invalid, "%s sets no variable of %s: write %s%s, or unset it", full, projectfile.FileName, projectfile.EnvPrefix, declared)
 			}
 		}
-		advice := didYouMean(config.EnvPrefix+"%s", nearest(name, file.Variables))
-		fmt.Fprintf(env.Stderr, "Warning: %s is ignored: %s has no such variable%s\n", output.Escape(full), config.FileName, output.Escape(advice))
+		advice := didYouMean(projectfile.EnvPrefix+"%s", nearest(name, file.Variables))
+		fmt.Fprintf(env.Stderr, "Warning: %s is ignored: %s has no such variable%s\n", output.Escape(full), projectfile.FileName, output.Escape(advice))
 	}
 	return nil
 }

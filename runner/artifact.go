@@ -8,8 +8,8 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/statedir"
-	"waypoint/plugin"
-	"waypoint/plugin/local"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/local"
 )
 
 // keptArtifacts is how many artifacts a host keeps of jobs whose folders are removed.

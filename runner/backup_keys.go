@@ -8,14 +8,14 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/backuppb"
 	"waypoint/api/volumepb"
-	"waypoint/config"
 	"waypoint/errs"
 	"waypoint/runner/bucket"
+	"waypoint/runner/projectfile"
 )
 
 // chooseBackupKeys decides the keys for the buckets of the apps' volumes, and tries what is new about these, before the job
 // changes anything. backupStage gives the results to the cluster.
-func chooseBackupKeys(ctx context.Context, p *pipeline, apps []*config.App) error {
+func chooseBackupKeys(ctx context.Context, p *pipeline, apps []*projectfile.App) error {
 	p.buckets = map[string]bucket.Decision{}
 	for _, app := range apps {
 		for _, b := range app.Backups {

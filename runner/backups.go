@@ -14,9 +14,9 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/volumepb"
 	"waypoint/backup"
-	"waypoint/config"
 	"waypoint/errs"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
 )
 
 // backupStage tells the cluster what the backup blocks of an app say, when the app is deployed.
@@ -83,7 +83,7 @@ func (s backupStage) run(ctx context.Context) error {
 func (s backupStage) advice(ctx context.Context) (text string) {
 	answer, _ := s.api().List(ctx, &volumepb.ListRequest{App: s.ref()}) // "waypoint status" says it too
 	for _, v := range answer.GetVolumes() {
-		at := slices.IndexFunc(s.app.Backups, func(b config.VolumeBackup) bool { return b.Volume == v.GetVolume().GetName() })
+		at := slices.IndexFunc(s.app.Backups, func(b projectfile.VolumeBackup) bool { return b.Volume == v.GetVolume().GetName() })
 		if at < 0 {
 			continue
 		}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"waypoint/api/deploymentpb"
-	"waypoint/config"
 	"waypoint/errs"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
 )
 
 const maxDescription = 1 << 10 // bytes
@@ -51,14 +51,14 @@ func (s buildStage) makeArtifact(ctx context.Context) (artifact *plugin.Artifact
 		if err != nil {
 			return "", err
 		}
-		if err := s.hooks(ctx, s.app.Build, config.Before); err != nil {
+		if err := s.hooks(ctx, s.app.Build, projectfile.Before); err != nil {
 			return "", err
 		}
 		artifact, err = builder.Build(ctx, &plugin.BuildRequest{App: s.pluginApp(), Body: body, Output: s.attempt})
 		if err != nil {
 			return "", err
 		}
-		return artifact.Description, s.hooks(ctx, s.app.Build, config.After)
+		return artifact.Description, s.hooks(ctx, s.app.Build, projectfile.After)
 	})
 	if err != nil || s.app.Registry == nil {
 		return artifact, err
@@ -68,7 +68,7 @@ func (s buildStage) makeArtifact(ctx context.Context) (artifact *plugin.Artifact
 		if err != nil {
 			return "", err
 		}
-		if err := s.hooks(ctx, s.app.Registry, config.Before); err != nil {
+		if err := s.hooks(ctx, s.app.Registry, projectfile.Before); err != nil {
 			return "", err
 		}
 		built := artifact.Image
@@ -81,7 +81,7 @@ func (s buildStage) makeArtifact(ctx context.Context) (artifact *plugin.Artifact
 		if built != nil && artifact.Image != nil {
 			artifact.Image.Built = built.Digest
 		}
-		return artifact.Description, s.hooks(ctx, s.app.Registry, config.After)
+		return artifact.Description, s.hooks(ctx, s.app.Registry, projectfile.After)
 	})
 	return artifact, err
 }

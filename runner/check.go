@@ -1,20 +1,20 @@
 package runner
 
 import (
-	"waypoint/config"
 	"waypoint/errs"
-	"waypoint/plugin"
 	"waypoint/runner/databases"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
 )
 
 // Check returns the mistakes in the stages of the apps that can be found before anything is
 // built, with their position in the file. What the apps need and this runner lacks is
 // errs.Unimplemented.
-func Check(apps []*config.App, table *plugin.Table) []error {
+func Check(apps []*projectfile.App, table *plugin.Table) []error {
 	var found []error
 	for _, app := range apps {
 		for _, lack := range app.Unsupported {
-			found = append(found, errs.New(errs.Unimplemented, "%w", config.Mistakes{lack}))
+			found = append(found, errs.New(errs.Unimplemented, "%w", projectfile.Mistakes{lack}))
 		}
 		for _, err := range []error{
 			checkStage(app.Build, table.Builder),
@@ -31,7 +31,7 @@ func Check(apps []*config.App, table *plugin.Table) []error {
 }
 
 // CheckDatabases is Check for the databases of a project.
-func CheckDatabases(project *config.Project) []error {
+func CheckDatabases(project *projectfile.Project) []error {
 	var found []error
 	for _, block := range project.Databases {
 		if _, _, err := databases.Describe(block); err != nil {
@@ -43,7 +43,7 @@ func CheckDatabases(project *config.Project) []error {
 
 // checkStage checks the plugin of a stage. later are the objects that its body can use
 // when the stage runs.
-func checkStage[P any](stage *config.Stage, find func(name string) (P, error), later ...string) error {
+func checkStage[P any](stage *projectfile.Stage, find func(name string) (P, error), later ...string) error {
 	if stage == nil || stage.Use == nil {
 		return nil
 	}

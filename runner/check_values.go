@@ -5,20 +5,20 @@ import (
 	"slices"
 
 	"waypoint/api/jobpb"
-	"waypoint/config"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
 )
 
 // CheckOptions say what CheckValues can rely on.
 type CheckOptions struct {
-	Operation jobpb.Operation // only its stages are checked
-	Unknown   config.Unknown  // without objects
-	Temporary bool            // the project's folder is removed when the job has ended
+	Operation jobpb.Operation     // only its stages are checked
+	Unknown   projectfile.Unknown // without objects
+	Temporary bool                // the project's folder is removed when the job has ended
 }
 
 // CheckValues returns the errors that the stages of apps would have because of values that are known before anything
 // is built. The apps must have passed Check.
-func CheckValues(project *config.Project, apps []*config.App, table *plugin.Table, options CheckOptions) []error {
+func CheckValues(project *projectfile.Project, apps []*projectfile.App, table *plugin.Table, options CheckOptions) []error {
 	options.Unknown.Files = options.Unknown.Files || slices.ContainsFunc(apps, writesFiles)
 	var found []error
 	for _, app := range apps {
@@ -34,20 +34,20 @@ func CheckValues(project *config.Project, apps []*config.App, table *plugin.Tabl
 }
 
 // writesFiles reports whether the stages of an app may make or change files that later ones read.
-func writesFiles(app *config.App) bool {
-	return slices.ContainsFunc([]*config.Stage{app.Build, app.Registry, app.Deploy, app.Release}, func(stage *config.Stage) bool {
+func writesFiles(app *projectfile.App) bool {
+	return slices.ContainsFunc([]*projectfile.Stage{app.Build, app.Registry, app.Deploy, app.Release}, func(stage *projectfile.Stage) bool {
 		return stage != nil && (len(stage.Hooks) > 0 || slices.Contains([]string{"exec", "external", "local"}, pluginName(stage)))
 	})
 }
 
 // valueCheck checks the stages of one app in their order, and passes on what each says about later ones.
 type valueCheck struct {
-	unknown config.Unknown
+	unknown projectfile.Unknown
 	req     plugin.CheckRequest
 	found   []error
 }
 
-func (c *valueCheck) app(app *config.App, table *plugin.Table, op jobpb.Operation) {
+func (c *valueCheck) app(app *projectfile.App, table *plugin.Table, op jobpb.Operation) {
 	up := op == jobpb.Operation_OPERATION_UP
 	if len(c.unknown.Variables) == 0 { // these may depend on any of them
 		c.req.Port, c.req.NoEntrypoint = int(app.Service.GetPort()), app.NoEntrypoint
@@ -78,7 +78,7 @@ func (c *valueCheck) app(app *config.App, table *plugin.Table, op jobpb.Operatio
 }
 
 // checkValues checks a stage, and returns its body if that can be decoded. Later are the objects that exist when the stage runs.
-func checkValues[P any](c *valueCheck, stage *config.Stage, find func(name string) (P, error), later ...string) any {
+func checkValues[P any](c *valueCheck, stage *projectfile.Stage, find func(name string) (P, error), later ...string) any {
 	found, _, _ := findPlugin(stage, find) // Check has reported the error
 	configurable, ok := any(found).(plugin.Configurable)
 	if !ok || stage == nil || stage.Use == nil {

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"waypoint/api/jobpb"
-	"waypoint/config"
-	"waypoint/plugin"
-	"waypoint/plugin/docker"
 	"waypoint/runner"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker"
+	"waypoint/runner/projectfile"
 	"waypoint/test/must"
 )
 
@@ -24,10 +24,10 @@ func stage(name, plugin, body string) string {
 // checkValues returns what is found in the body of an app.
 func checkValues(t *testing.T, app string, options runner.CheckOptions) error {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), config.FileName)
+	path := filepath.Join(t.TempDir(), projectfile.FileName)
 	must.NoError(t, os.WriteFile(path, []byte("project = \"shop\"\nvariable \"x\" { default = 0 }\napp \"web\" {\n"+app+"\n}\n"), 0o600))
 	must.NoError(t, os.WriteFile(filepath.Join(filepath.Dir(path), "Dockerfile"), nil, 0o600))
-	project, err := config.LoadProject(path, config.Options{})
+	project, err := projectfile.LoadProject(path, projectfile.Options{})
 	must.NoError(t, err)
 	defer project.Close()
 	table, err := runner.BuiltIn()
@@ -92,7 +92,7 @@ func TestValuesThatAreKnownLaterPass(t *testing.T) {
 	image := stage("build", "docker", "")
 	hook := "release {\nhook {\nwhen = \"before\"\ncommand = [\"make\"]\n}\n}\n"
 	up := runner.CheckOptions{Operation: jobpb.Operation_OPERATION_UP}
-	unknown := runner.CheckOptions{Operation: jobpb.Operation_OPERATION_UP, Unknown: config.Unknown{Variables: []string{"x"}, Git: true}}
+	unknown := runner.CheckOptions{Operation: jobpb.Operation_OPERATION_UP, Unknown: projectfile.Unknown{Variables: []string{"x"}, Git: true}}
 	for app, options := range map[string]runner.CheckOptions{
 		image + stage("deploy", "docker", `command = distinct(split(":", join(":", split("/", artifact.image))))`): up,
 		image + stage("deploy", "docker", `user = file("user")`) + hook:                                            up,

@@ -13,7 +13,7 @@ import (
 	"waypoint/git/checkout"
 	"waypoint/git/remote"
 	"waypoint/internal/statedir"
-	"waypoint/plugin/local"
+	"waypoint/runner/plugin/local"
 )
 
 // openCheckout checks the commit out that the job is to be built from.

@@ -6,7 +6,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
-	"waypoint/config"
+	"waypoint/runner/projectfile"
 )
 
 // configure gives a deployment whose instances have not started the configuration of the
@@ -31,7 +31,7 @@ func (s *deployStage) configure(ctx context.Context, deployment string) error {
 }
 
 // variables returns the app's variables for one deployment.
-func variables(app *config.App, ref *apppb.Ref, deployment string) []*configpb.Change {
+func variables(app *projectfile.App, ref *apppb.Ref, deployment string) []*configpb.Change {
 	scope := &configpb.Scope{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace(), Deployment: deployment}
 	var changes []*configpb.Change
 	for name, value := range app.Env {
@@ -46,9 +46,9 @@ func variables(app *config.App, ref *apppb.Ref, deployment string) []*configpb.C
 }
 
 // policyOf converts a policy for the cluster.
-func policyOf(p *config.Policy) *configpb.Policy {
+func policyOf(p *projectfile.Policy) *configpb.Policy {
 	return &configpb.Policy{
-		Reload:         config.ParseReload(p.Reload),
+		Reload:         projectfile.ParseReload(p.Reload),
 		Signal:         p.Signal,
 		MaxUnavailable: p.MaxUnavailable,
 	}

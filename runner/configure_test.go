@@ -13,7 +13,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
 	"waypoint/api/jobpb"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
 )
 
 const noopApp = "build {\n  use \"noop\" {}\n}\ndeploy {\n  use \"noop\" {}\n}\n"

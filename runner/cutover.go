@@ -8,7 +8,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
 )
 
 // releaseWait is how long a release waits for instances that are not ready.

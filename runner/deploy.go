@@ -8,10 +8,10 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/schedulepb"
-	"waypoint/config"
 	"waypoint/errs"
 	"waypoint/internal/token"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
 )
 
 // deployStage starts the instances of a new deployment and waits until they are ready.
@@ -36,13 +36,13 @@ func (s *deployStage) run(ctx context.Context, record *deploymentpb.Artifact) (d
 				return "", err
 			}
 		}
-		if err := s.hooks(ctx, s.app.Deploy, config.Before); err != nil {
+		if err := s.hooks(ctx, s.app.Deploy, projectfile.Before); err != nil {
 			return "", err
 		}
 		if d, err = s.deployArtifact(ctx, record); err != nil {
 			return "", err
 		}
-		return deployed(d), s.hooks(ctx, s.app.Deploy, config.After)
+		return deployed(d), s.hooks(ctx, s.app.Deploy, projectfile.After)
 	})
 	return d, err
 }

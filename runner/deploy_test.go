@@ -12,9 +12,9 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/internal/wait"
-	"waypoint/plugin"
 	"waypoint/protocol"
 	"waypoint/runner"
+	"waypoint/runner/plugin"
 )
 
 // failedUp runs "up", which must fail, and returns what the user sees.

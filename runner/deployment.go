@@ -11,8 +11,8 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/client"
 	"waypoint/errs"
-	"waypoint/plugin"
 	"waypoint/protocol"
+	"waypoint/runner/plugin"
 )
 
 // deployment acts on the instances of a recorded deployment, for any stage.

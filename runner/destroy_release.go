@@ -7,7 +7,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
 )
 
 // destroyReleases removes what the releases of an app have made before its last

@@ -17,8 +17,8 @@ import (
 	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
-	"waypoint/plugin"
 	"waypoint/runner"
+	"waypoint/runner/plugin"
 	"waypoint/test/must"
 )
 

@@ -6,13 +6,13 @@ import (
 	"path/filepath"
 	"runtime"
 
-	"waypoint/config"
 	"waypoint/errs"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
 )
 
 // entrypoint finds the entrypoint for an app. It is nil if the app runs without.
-func (c Config) entrypoint(app *config.App) plugin.Binary {
+func (c Config) entrypoint(app *projectfile.App) plugin.Binary {
 	if app.NoEntrypoint {
 		return nil
 	}

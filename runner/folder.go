@@ -9,12 +9,12 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/uploadpb"
-	"waypoint/config"
 	"waypoint/errs"
 	"waypoint/git/checkout"
 	"waypoint/internal/resume"
 	"waypoint/internal/statedir"
-	"waypoint/plugin/child"
+	"waypoint/internal/subprocess"
+	"waypoint/runner/projectfile"
 	"waypoint/upload"
 	"waypoint/upload/folder"
 )
@@ -33,11 +33,11 @@ type projectFolder struct {
 
 // localFolder returns the folder on this machine that a job names.
 func localFolder(ctx context.Context, spec *jobpb.Spec) (*projectFolder, error) {
-	path, err := config.Locate(spec.GetFolder(), spec.GetVariables())
+	path, err := projectfile.Locate(spec.GetFolder(), spec.GetVariables())
 	if err != nil {
 		return nil, err
 	}
-	if !config.IsCompose(path) {
+	if !projectfile.IsCompose(path) {
 		path = filepath.Dir(path)
 	}
 	f := &projectFolder{path: path}
@@ -53,16 +53,16 @@ func localFolder(ctx context.Context, spec *jobpb.Spec) (*projectFolder, error) 
 }
 
 // load evaluates the project file for a job, with the cluster's values for variables.
-func (f *projectFolder) load(spec *jobpb.Spec, stored map[string]string) (*config.Project, error) {
-	options := config.Options{Workspace: spec.GetWorkspace(), Stored: stored, Given: spec.GetVariables(), Environ: child.Environ(nil)}
+func (f *projectFolder) load(spec *jobpb.Spec, stored map[string]string) (*projectfile.Project, error) {
+	options := projectfile.Options{Workspace: spec.GetWorkspace(), Stored: stored, Given: spec.GetVariables(), Environ: subprocess.Environ(nil)}
 	options.Name, options.Temporary = spec.GetProject(), f.temp != nil
 	if s := f.source; s != nil {
-		options.Commit = &config.Commit{Hash: s.GetCommit(), Tag: s.GetRef(), URL: s.GetUrl(), Modified: s.GetModified()}
+		options.Commit = &projectfile.Commit{Hash: s.GetCommit(), Tag: s.GetRef(), URL: s.GetUrl(), Modified: s.GetModified()}
 		if f.checkout != nil { // the ref may be a branch
 			options.Commit.Tag = f.checkout.Tag
 		}
 	}
-	return config.LoadProject(config.In(f.path, options), options)
+	return projectfile.LoadProject(projectfile.In(f.path, options), options)
 }
 
 // fetchStage gets the folder of a job.

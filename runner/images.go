@@ -4,9 +4,9 @@ import (
 	"context"
 	"path/filepath"
 
-	"waypoint/plugin/docker"
-	"waypoint/plugin/local"
 	"waypoint/runner/images"
+	"waypoint/runner/plugin/docker"
+	"waypoint/runner/plugin/local"
 )
 
 // openImages opens the registry for the Docker engine of this machine, if there is to be one. Serve runs

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"waypoint/api/deploymentpb"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
 )
 
 // maxEnds is how often an instance may end before its deployment has failed.

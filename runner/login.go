@@ -1,8 +1,8 @@
 package runner
 
 import (
-	"waypoint/config"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
 )
 
 // setLogin gives an artifact the login to the registry of its image that the project file has. Records
@@ -24,7 +24,7 @@ func (s *deployStage) setLogin(artifact *plugin.Artifact) {
 }
 
 // findLogin returns the login in the body of a stage's plugin, if there is one.
-func findLogin[P any](stage *config.Stage, find func(name string) (P, error), artifact *plugin.Artifact) (string, error) {
+func findLogin[P any](stage *projectfile.Stage, find func(name string) (P, error), artifact *plugin.Artifact) (string, error) {
 	if stage == nil {
 		return "", nil
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"waypoint/api/jobpb"
-	"waypoint/plugin"
 	"waypoint/runner"
+	"waypoint/runner/plugin"
 )
 
 // puller is a builder of images in a registry that needs a login.

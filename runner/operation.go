@@ -15,7 +15,7 @@ import (
 	"waypoint/api/logspb"
 	"waypoint/api/projectpb"
 	"waypoint/internal/token"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
 )
 
 const (

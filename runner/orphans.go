@@ -8,8 +8,8 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
-	"waypoint/config"
 	"waypoint/errs"
+	"waypoint/runner/projectfile"
 )
 
 // OrphansStage is the name of the stage that every job with remove_orphans has, unless its runner is too old for that.
@@ -41,7 +41,7 @@ func findOrphans(p *pipeline) (*orphans, error) {
 		}
 	}
 	for _, name := range deployed.GetDatabases() {
-		if !slices.ContainsFunc(p.project.Databases, func(block *config.Database) bool { return block.Name == name }) {
+		if !slices.ContainsFunc(p.project.Databases, func(block *projectfile.Database) bool { return block.Name == name }) {
 			o.databases = append(o.databases, name)
 		}
 	}
@@ -77,7 +77,7 @@ func (o *orphans) warn() {
 	if o.spec.GetOperation() == jobpb.Operation_OPERATION_DEPLOY {
 		command = "deploy"
 	}
-	if o.project.Workspace != config.DefaultWorkspace {
+	if o.project.Workspace != projectfile.DefaultWorkspace {
 		workspace = " -workspace=" + o.project.Workspace
 	}
 	for _, app := range o.apps {

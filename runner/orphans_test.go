@@ -8,8 +8,8 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
-	"waypoint/config"
 	"waypoint/errs"
+	"waypoint/runner/projectfile"
 	"waypoint/test/must"
 )
 
@@ -17,7 +17,7 @@ import (
 func pipelineFor(t *testing.T, name, text string, deployed *runnerpb.Deployed) *pipeline {
 	dir := t.TempDir()
 	must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
-	project, err := config.LoadProject(config.In(dir, config.Options{}), config.Options{})
+	project, err := projectfile.LoadProject(projectfile.In(dir, projectfile.Options{}), projectfile.Options{})
 	must.NoError(t, err)
 	t.Cleanup(func() { project.Close() })
 	return &pipeline{project: project, operation: &operation{

@@ -10,18 +10,18 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
-	"waypoint/config"
 	"waypoint/errs"
-	"waypoint/plugin"
-	"waypoint/plugin/child"
+	"waypoint/internal/subprocess"
 	"waypoint/runner/bucket"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
 )
 
 // pipeline runs the operations that need the project file: build, deploy, release and up.
 type pipeline struct {
 	*operation
 	folder  *projectFolder
-	project *config.Project
+	project *projectfile.Project
 	known   plugin.KnownVolumes
 	hosts   map[string]string                 // addresses of the databases in a swarm, by their names
 	buckets map[string]bucket.Decision        // for the backups of volumes, by their names
@@ -46,7 +46,7 @@ func (p *pipeline) run(ctx context.Context) (err error) {
 	}
 	p.setSecrets(p.project.Secrets)
 	for _, warning := range p.project.Warnings {
-		p.printf("Warning: %s\n", config.Mistakes{warning})
+		p.printf("Warning: %s\n", projectfile.Mistakes{warning})
 	}
 	apps, err := p.apps()
 	if err != nil {
@@ -69,7 +69,7 @@ func (p *pipeline) run(ctx context.Context) (err error) {
 }
 
 // deployApps runs the operations that deploy. They are also about databases, and about what the project file no longer has.
-func deployApps(ctx context.Context, p *pipeline, apps []*config.App) error {
+func deployApps(ctx context.Context, p *pipeline, apps []*projectfile.App) error {
 	orphans, err := findOrphans(p)
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func deployApps(ctx context.Context, p *pipeline, apps []*config.App) error {
 }
 
 // buildAll builds the apps of an "up" ahead, so that a renamed app serves until its successor can start, or if a build fails.
-func buildAll(ctx context.Context, p *pipeline, apps []*config.App) error {
+func buildAll(ctx context.Context, p *pipeline, apps []*projectfile.App) error {
 	if p.spec.GetOperation() != jobpb.Operation_OPERATION_UP {
 		return nil
 	}
@@ -111,7 +111,7 @@ func buildAll(ctx context.Context, p *pipeline, apps []*config.App) error {
 	return nil
 }
 
-func runApps(ctx context.Context, p *pipeline, apps []*config.App) error {
+func runApps(ctx context.Context, p *pipeline, apps []*projectfile.App) error {
 	for _, app := range apps {
 		if err := (appPipeline{p, app}).run(ctx); err != nil {
 			return err
@@ -121,7 +121,7 @@ func runApps(ctx context.Context, p *pipeline, apps []*config.App) error {
 }
 
 // apps returns the apps of the job from the project file.
-func (p *pipeline) apps() ([]*config.App, error) {
+func (p *pipeline) apps() ([]*projectfile.App, error) {
 	if p.project.Name != p.spec.GetProject() {
 		return nil, errs.New(errs.Invalid, "%s belongs to project %q, but the job is for %q", p.project.Path, p.project.Name, p.spec.GetProject())
 	}
@@ -133,7 +133,7 @@ func (p *pipeline) apps() ([]*config.App, error) {
 	if app == nil {
 		return nil, errs.New(errs.Invalid, "%s has no app %q; its apps: %v", p.project.Path, name, p.project.Names())
 	}
-	return []*config.App{app}, nil
+	return []*projectfile.App{app}, nil
 }
 
 // register applies the project if its file has apps that the cluster does not know, as after a
@@ -173,7 +173,7 @@ func (p *pipeline) inWorkspace(volumes []*deploymentpb.Volume) []plugin.Volume {
 // appPipeline runs the stages of one app.
 type appPipeline struct {
 	*pipeline
-	app *config.App
+	app *projectfile.App
 }
 
 func (p appPipeline) run(ctx context.Context) error {
@@ -235,10 +235,10 @@ func (p appPipeline) skip(name, why string) error {
 }
 
 // hooks runs the hooks before or after a stage.
-func (p appPipeline) hooks(ctx context.Context, stage *config.Stage, when config.When) error {
+func (p appPipeline) hooks(ctx context.Context, stage *projectfile.Stage, when projectfile.When) error {
 	for _, hook := range stage.HooksAt(when) {
 		p.printf("hook %s: %q\n", when, hook.Command)
-		err := child.Run(ctx, child.Command{Args: hook.Command, Dir: p.app.Dir, Output: p.attempt})
+		err := subprocess.Run(ctx, subprocess.Command{Args: hook.Command, Dir: p.app.Dir, Output: p.attempt})
 		switch {
 		case err == nil:
 		case hook.Continue && ctx.Err() == nil:

@@ -4,17 +4,17 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"waypoint/config"
-	"waypoint/plugin"
-	"waypoint/plugin/docker"
-	"waypoint/plugin/execbuild"
-	"waypoint/plugin/external"
-	"waypoint/plugin/files"
-	"waypoint/plugin/kubernetes"
-	"waypoint/plugin/local"
-	"waypoint/plugin/noop"
-	"waypoint/plugin/pack"
-	"waypoint/plugin/registry"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker"
+	"waypoint/runner/plugin/execbuild"
+	"waypoint/runner/plugin/external"
+	"waypoint/runner/plugin/files"
+	"waypoint/runner/plugin/kubernetes"
+	"waypoint/runner/plugin/local"
+	"waypoint/runner/plugin/noop"
+	"waypoint/runner/plugin/pack"
+	"waypoint/runner/plugin/registry"
+	"waypoint/runner/projectfile"
 )
 
 // BuiltIn returns the plugins that every runner has.
@@ -39,7 +39,7 @@ func BuiltIn() (*plugin.Table, error) {
 }
 
 // pluginName returns the name of a stage's plugin. The default is noop.
-func pluginName(stage *config.Stage) string {
+func pluginName(stage *projectfile.Stage) string {
 	if stage == nil || stage.Use == nil {
 		return noopPlugin
 	}
@@ -47,7 +47,7 @@ func pluginName(stage *config.Stage) string {
 }
 
 // findPlugin returns a stage's plugin, using find, and the body for it.
-func findPlugin[P any](stage *config.Stage, find func(name string) (P, error)) (P, plugin.Body, error) {
+func findPlugin[P any](stage *projectfile.Stage, find func(name string) (P, error)) (P, plugin.Body, error) {
 	p, err := find(pluginName(stage))
 	if stage == nil || stage.Use == nil {
 		return p, nil, err

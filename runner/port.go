@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"waypoint/api/deploymentpb"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
 )
 
 // searchedLines is how many of an instance's last lines may name the cause of its end, before a stack trace.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"waypoint/api/jobpb"
-	"waypoint/config"
+	"waypoint/runner/projectfile"
 )
 
 // maxProjectAge is how long a Project stays valid. While a job waits for another one, its folder
@@ -16,7 +16,7 @@ const maxProjectAge = 2 * time.Second
 // need no job. See Config.Project.
 type Project struct {
 	folder  *projectFolder
-	project *config.Project
+	project *projectfile.Project
 	loaded  time.Time
 }
 

@@ -4,9 +4,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"waypoint/config"
 	"waypoint/errs"
 	"waypoint/runner"
+	"waypoint/runner/projectfile"
 	"waypoint/test/must"
 )
 
@@ -15,12 +15,12 @@ import (
 func TestPluginsAcceptWhatProjectFilesOfTheOriginalSay(t *testing.T) {
 	table, err := runner.BuiltIn()
 	must.NoError(t, err)
-	files, err := filepath.Glob("../config/testdata/projects/*.hcl")
+	files, err := filepath.Glob("projectfile/testdata/projects/*.hcl")
 	if err != nil || len(files) == 0 {
 		t.Fatal(len(files), err)
 	}
 	for _, path := range files {
-		project, err := config.LoadProject(path, config.Options{Placeholders: true})
+		project, err := projectfile.LoadProject(path, projectfile.Options{Placeholders: true})
 		must.NoError(t, err)
 		for _, err := range runner.Check(project.Apps, table) {
 			if !errs.Is(err, errs.Unimplemented) {

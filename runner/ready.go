@@ -9,7 +9,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
 )
 
 func TestPlatformSaysWhyInstancesDoNotConnect(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"waypoint/api/deploymentpb"
-	"waypoint/config"
 	"waypoint/errs"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
 )
 
 // releaseStage directs the app's traffic to a deployment and prunes old ones.
@@ -25,7 +25,7 @@ func (s releaseStage) run(ctx context.Context, d *deploymentpb.Deployment) error
 				return "", err
 			}
 		}
-		if err := s.hooks(ctx, s.app.Release, config.Before); err != nil {
+		if err := s.hooks(ctx, s.app.Release, projectfile.Before); err != nil {
 			return "", err
 		}
 		releaser, body, err := findPlugin(s.app.Release, s.config.Plugins.Releaser)
@@ -40,7 +40,7 @@ func (s releaseStage) run(ctx context.Context, d *deploymentpb.Deployment) error
 		if err := s.deployment(d).release(ctx, pluginName(s.app.Release), releaser, req); err != nil {
 			return "", err
 		}
-		return fmt.Sprintf("v%d", d.GetSequence()), s.hooks(ctx, s.app.Release, config.After)
+		return fmt.Sprintf("v%d", d.GetSequence()), s.hooks(ctx, s.app.Release, projectfile.After)
 	})
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/internal/backoff"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
 )
 
 // restoreLost queues a job for each app whose instances this host has lost, as after a

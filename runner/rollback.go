@@ -11,7 +11,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
 )
 
 // rollbackStage releases the deployment that the job names or, for each app of the job, the newest one

@@ -7,20 +7,20 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/hostnamepb"
-	"waypoint/config"
 	"waypoint/errs"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
 )
 
 // checkRules refuses a deployment that would be open although its url block says otherwise.
-func checkRules(app *config.App, plan *plugin.Plan) error {
+func checkRules(app *projectfile.App, plan *plugin.Plan) error {
 	if app.Rules.Restricts() && !plan.Entrypoint {
 		return errOpen(app)
 	}
 	return nil
 }
 
-func errOpen(app *config.App) error {
+func errOpen(app *projectfile.App) error {
 	return errs.New(errs.Invalid, "app %s runs without the entrypoint, so its requests do not pass the URL service: "+
 		"remove htpasswd and allow from its url block, or use the entrypoint", app.Name)
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"waypoint/api/apppb"
-	"waypoint/plugin"
 	"waypoint/runner"
+	"waypoint/runner/plugin"
 )
 
 // entering is a platform that plans with the entrypoint while its deployments fail, so that no instance has to attach.

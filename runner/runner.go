@@ -22,9 +22,9 @@ import (
 	"waypoint/client/attach"
 	"waypoint/errs"
 	"waypoint/internal/ids"
-	"waypoint/plugin"
-	"waypoint/plugin/docker"
 	"waypoint/runner/databases"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker"
 	"waypoint/runner/swarm"
 )
 

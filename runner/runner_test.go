@@ -17,8 +17,8 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
 	"waypoint/internal/wait"
-	"waypoint/plugin"
 	"waypoint/runner"
+	"waypoint/runner/plugin"
 	"waypoint/test/must"
 )
 

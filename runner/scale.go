@@ -6,7 +6,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
 )
 
 // scaleStage changes the number of instances of the job's deployment. It needs no project file.

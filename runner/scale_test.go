@@ -15,8 +15,8 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
 	"waypoint/internal/ids"
-	"waypoint/plugin"
 	"waypoint/runner"
+	"waypoint/runner/plugin"
 )
 
 // cloud is a platform whose instances run under the entrypoint. They are rows of the

@@ -15,9 +15,9 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
-	"waypoint/plugin"
-	"waypoint/plugin/noop"
 	"waypoint/runner"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/noop"
 	"waypoint/test/must"
 )
 

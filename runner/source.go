@@ -9,7 +9,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/git/lfs"
 	"waypoint/git/remote"
-	"waypoint/plugin/child"
+	"waypoint/internal/subprocess"
 )
 
 const gitTimeout = 10 * time.Second
@@ -48,7 +48,7 @@ func localGit(ctx context.Context) lfs.Git {
 		defer cancel()
 		cmd := exec.CommandContext(ctx, "git", args...)
 		cmd.Dir = dir
-		cmd.Env = child.Environ(map[string]string{"GIT_OPTIONAL_LOCKS": "0"})
+		cmd.Env = subprocess.Environ(map[string]string{"GIT_OPTIONAL_LOCKS": "0"})
 		out, err := cmd.Output()
 		return string(out), err
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"waypoint/api/jobpb"
-	"waypoint/plugin"
 	"waypoint/runner"
+	"waypoint/runner/plugin"
 )
 
 // single is a platform on which one deployment runs at a time.

@@ -14,8 +14,8 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/wait"
-	"waypoint/plugin/docker"
 	"waypoint/runner"
+	"waypoint/runner/plugin/docker"
 	"waypoint/runner/swarm"
 )
 

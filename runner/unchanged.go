@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/deploymentpb"
-	"waypoint/config"
-	"waypoint/plugin"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
 )
 
 // unchanged returns the serving deployment if it is healthy and the same as a new one of the artifact, for which its
@@ -64,7 +64,7 @@ func runs(ctx context.Context, platform plugin.Platform, d *plugin.Deployment) b
 }
 
 // settingsOf returns a digest of what the project file says about the instances of an app outside of its use block.
-func settingsOf(app *config.App) string {
+func settingsOf(app *projectfile.App) string {
 	text, err := json.Marshal([]any{app.Env, app.Files, app.Policy, app.BeforeRelease, app.Service})
 	if err != nil {
 		return err.Error()

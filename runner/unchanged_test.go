@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"waypoint/api/jobpb"
-	"waypoint/plugin"
 	"waypoint/runner"
+	"waypoint/runner/plugin"
 )
 
 // comparing is a platform that has to stop a deployment for the next one.

@@ -11,10 +11,10 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/volumepb"
-	"waypoint/plugin/docker"
-	"waypoint/plugin/local"
 	"waypoint/runner/bucket"
 	"waypoint/runner/keeper"
+	"waypoint/runner/plugin/docker"
+	"waypoint/runner/plugin/local"
 	"waypoint/runner/restic"
 )
 

@@ -13,8 +13,8 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/plugin/docker"
 	"waypoint/runner/keeper"
+	"waypoint/runner/plugin/docker"
 	"waypoint/runner/restic"
 )
 

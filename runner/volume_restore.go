@@ -13,7 +13,7 @@ import (
 	"waypoint/backup"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin/docker"
 	"waypoint/runner/restic"
 )
 

@@ -8,8 +8,8 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/volumepb"
-	"waypoint/plugin"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker"
 )
 
 const (

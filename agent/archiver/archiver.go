@@ -20,7 +20,7 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/internal/headtail"
-	"waypoint/plugin/child"
+	"waypoint/internal/subprocess"
 )
 
 const (
@@ -166,7 +166,7 @@ func (a *Archiver) runCommand(ctx context.Context, path string) error {
 		args = []string{"sh", "-c", a.cfg.Command, "sh", path}
 	}
 	output := headtail.New(maxOutput)
-	err := child.Run(ctx, child.Command{Args: args, Name: args[0], Env: map[string]string{"WAYPOINT_ARCHIVE": path}, Output: output})
+	err := subprocess.Run(ctx, subprocess.Command{Args: args, Name: args[0], Env: map[string]string{"WAYPOINT_ARCHIVE": path}, Output: output})
 	if text, _ := output.Bytes(maxOutput); len(text) > 0 {
 		a.cfg.Logger.Info("output of archive_command", "output", strings.TrimSpace(string(text)))
 	}

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/backuppb"
-	"waypoint/config"
 	"waypoint/runner/bucket"
+	"waypoint/runner/projectfile"
 	"waypoint/test/must"
 	"waypoint/test/s3"
 )
@@ -69,7 +69,7 @@ func unreachable(s *backuppb.Store) { s.Endpoint = "http://127.0.0.1:1" }
 
 func TestOnlyALastingKeyThatWorksIsKept(t *testing.T) {
 	f := startFake(t)
-	const block, shell, temporary = config.KeyInBlock, config.KeyInEnvironment, config.KeyIsTemporary
+	const block, shell, temporary = projectfile.KeyInBlock, projectfile.KeyInEnvironment, projectfile.KeyIsTemporary
 	old := f.store("old1")
 	for name, c := range map[string]struct {
 		update   bucket.Update

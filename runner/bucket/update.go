@@ -8,14 +8,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/backuppb"
-	"waypoint/config"
 	"waypoint/errs"
+	"waypoint/runner/projectfile"
 )
 
 // Update is what a deployment asks of the store of a backup block that has a bucket.
 type Update struct {
 	Wanted    *backuppb.Store // with the key from the block or the environment, if there is one
-	KeySource config.KeySource
+	KeySource projectfile.KeySource
 	// Stored is the store that the cluster has, or nil. It lacks its key if the cluster does not tell that.
 	Stored        *backuppb.Store
 	Folder        string // in the bucket, above the backups
@@ -41,7 +41,7 @@ func (u Update) Decide(ctx context.Context) (Decision, error) {
 	if !u.Wanted.HasKey() || sameKey(u.Wanted, u.Stored) {
 		return u.keepKey(ctx, "")
 	}
-	if u.KeySource == config.KeyIsTemporary {
+	if u.KeySource == projectfile.KeyIsTemporary {
 		return u.keepKey(ctx, "the stored key stays, because the one in the environment is temporary")
 	}
 	err := u.try(ctx, u.Wanted)
@@ -50,7 +50,7 @@ func (u Update) Decide(ctx context.Context) (Decision, error) {
 		return Decision{u.Wanted, fmt.Sprintf("the key changes: %s from %s replaces %s", describeKey(u.Wanted), u.origin(), describeKey(u.Stored))}, nil
 	case err == nil:
 		return Decision{u.Wanted, fmt.Sprintf("%s from %s replaces the stored one", describeKey(u.Wanted), u.origin())}, nil
-	case u.KeySource == config.KeyInBlock:
+	case u.KeySource == projectfile.KeyInBlock:
 		return Decision{}, u.refuse(err)
 	}
 	decision, storedErr := u.keepKey(ctx, "the stored key stays, because the one in the environment has failed: "+err.Error())
@@ -65,7 +65,7 @@ func (u Update) first(ctx context.Context) (Decision, error) {
 	if !u.Wanted.HasKey() {
 		return Decision{}, errs.New(errs.Invalid, "%w", backuppb.MissingKey(u.Wanted))
 	}
-	if u.KeySource == config.KeyIsTemporary {
+	if u.KeySource == projectfile.KeyIsTemporary {
 		return Decision{}, errs.New(errs.Invalid, "the key in the environment is temporary, so backups to %s would not work with it: "+
 			"set a lasting key and unset AWS_SESSION_TOKEN, or set access_key_id and secret_access_key in the backup block", u.Wanted.Location())
 	}
@@ -107,7 +107,7 @@ func (u Update) refuse(err error) error {
 }
 
 func (u Update) origin() string {
-	if u.KeySource == config.KeyInBlock {
+	if u.KeySource == projectfile.KeyInBlock {
 		return "the backup block"
 	}
 	return "AWS_ACCESS_KEY_ID"

@@ -11,18 +11,18 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"waypoint/api/databasepb"
-	"waypoint/config"
 	"waypoint/database"
 	"waypoint/database/engines"
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin/docker"
+	"waypoint/runner/projectfile"
 )
 
 // Describe returns the engine of a database block, and the part of the spec that the block says. It finds all mistakes
 // that need neither Docker nor the cluster.
-func Describe(block *config.Database) (database.Engine, *databasepb.Spec, error) {
+func Describe(block *projectfile.Database) (database.Engine, *databasepb.Spec, error) {
 	engine, err := engines.Find(block.Use.Plugin)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", block.Use.Position(), err)
@@ -47,7 +47,7 @@ func Describe(block *config.Database) (database.Engine, *databasepb.Spec, error)
 }
 
 // Variables returns the names of the variables in which apps get the URLs of a project's databases, by their names.
-func Variables(blocks []*config.Database) map[string]string {
+func Variables(blocks []*projectfile.Database) map[string]string {
 	names, taken := map[string]string{}, map[string]bool{}
 	for _, block := range blocks {
 		taken[block.Variable] = true
@@ -66,7 +66,7 @@ func Variables(blocks []*config.Database) map[string]string {
 
 // Apply makes a database what its block says. It waits for the members that it starts, and for no others. With rebuild it
 // makes their image again, as for a newer entrypoint.
-func (j *Job) Apply(ctx context.Context, block *config.Database, rebuild bool) (*databasepb.Status, error) {
+func (j *Job) Apply(ctx context.Context, block *projectfile.Database, rebuild bool) (*databasepb.Status, error) {
 	engine, spec, err := Describe(block)
 	if err != nil {
 		return nil, err
@@ -118,7 +118,7 @@ func (j *Job) create(ctx context.Context, name string, engine database.Engine) (
 
 // setStore gives the database a path of its own in its bucket, and sets the store's secrets. The keys stay if there are none
 // here, so that not everybody who deploys needs them.
-func setStore(ctx context.Context, t *target, block config.Backup, old *databasepb.Spec) error {
+func setStore(ctx context.Context, t *target, block projectfile.Backup, old *databasepb.Spec) error {
 	given, spec := block.Store, t.db.GetSpec()
 	if given.GetBucket() == "" {
 		t.secrets.Store = nil

@@ -7,17 +7,17 @@ import (
 	"strings"
 	"testing"
 
-	"waypoint/config"
 	"waypoint/runner/databases"
+	"waypoint/runner/projectfile"
 	"waypoint/test/must"
 )
 
 // load returns the databases of a file with these blocks, from line 2, or the first mistake.
-func load(t *testing.T, blocks string) ([]*config.Database, error) {
+func load(t *testing.T, blocks string) ([]*projectfile.Database, error) {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), config.FileName)
+	path := filepath.Join(t.TempDir(), projectfile.FileName)
 	must.NoError(t, os.WriteFile(path, []byte("project = \"p\"\n"+blocks+"\napp \"web\" {}\n"), 0o600))
-	project, err := config.LoadProject(path, config.Options{})
+	project, err := projectfile.LoadProject(path, projectfile.Options{})
 	if err != nil {
 		return nil, err
 	}

@@ -8,8 +8,8 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/database"
-	"waypoint/plugin"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker"
 )
 
 // converge makes the recorded database what its spec says. The summary of the status names the parameters that are not in effect.

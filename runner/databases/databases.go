@@ -20,8 +20,8 @@ import (
 	"waypoint/database"
 	"waypoint/database/engines"
 	"waypoint/errs"
-	"waypoint/plugin"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker"
 )
 
 // Job is an attempt of a job that works on the databases of a project in a workspace.

@@ -11,8 +11,8 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/errs"
-	"waypoint/plugin"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker"
 )
 
 // fullMembers is how many members a database needs to survive the loss of one.

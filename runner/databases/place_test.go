@@ -7,7 +7,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/databasepb"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin/docker"
 )
 
 // Machines are written as "host", "host:down" or "host:new", which has joined again with another ID.

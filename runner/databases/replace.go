@@ -11,8 +11,8 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
-	"waypoint/config"
 	"waypoint/errs"
+	"waypoint/runner/projectfile"
 )
 
 // Replace puts a database in the place of another one, and returns a message for users. The successor gets the name, the
@@ -121,8 +121,8 @@ func checkReplacement(ctx context.Context, t *target, successor *target, force b
 // chooseFormerName returns the name under which a replaced database is kept: the given one, or else a free one such as "db-old".
 func chooseFormerName(ctx context.Context, t *target, given string) (string, error) {
 	if given != "" {
-		if !config.ValidDatabaseName(given) {
-			return "", errs.New(errs.Invalid, "the name %q %s", given, config.DatabaseNameRule)
+		if !projectfile.ValidDatabaseName(given) {
+			return "", errs.New(errs.Invalid, "the name %q %s", given, projectfile.DatabaseNameRule)
 		}
 		return given, nil
 	}
@@ -137,7 +137,7 @@ func freeName(name string, list []*databasepb.Status) string {
 		if n > 1 {
 			suffix += strconv.Itoa(n)
 		}
-		free := name[:min(len(name), config.MaxDatabaseName-len(suffix))] + suffix
+		free := name[:min(len(name), projectfile.MaxDatabaseName-len(suffix))] + suffix
 		if !slices.ContainsFunc(list, func(s *databasepb.Status) bool { return s.GetDatabase().Name() == free }) {
 			return free
 		}

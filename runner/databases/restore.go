@@ -13,10 +13,10 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
-	"waypoint/config"
 	"waypoint/database"
 	"waypoint/errs"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin/docker"
+	"waypoint/runner/projectfile"
 )
 
 // cleanupTimeout is how long removing a restore that has failed may take, also in a job that was canceled.
@@ -25,8 +25,8 @@ const cleanupTimeout = 2 * time.Minute
 // Restore creates a database from the backups of another one, with the same settings and new passwords. If that fails,
 // nothing of it is left.
 func (j *Job) Restore(ctx context.Context, work *jobpb.DatabaseWork) (*databasepb.Status, error) {
-	if !config.ValidDatabaseName(work.GetAs()) {
-		return nil, errs.New(errs.Invalid, "the name %q %s", work.GetAs(), config.DatabaseNameRule)
+	if !projectfile.ValidDatabaseName(work.GetAs()) {
+		return nil, errs.New(errs.Invalid, "the name %q %s", work.GetAs(), projectfile.DatabaseNameRule)
 	}
 	if taken, err := j.Find(ctx, work.GetAs()); err != nil || taken != nil {
 		return nil, cmp.Or[error](err, errs.New(errs.AlreadyExists, "there is a database %s already, and a restore never replaces one: choose another name with -as", work.GetAs()))

@@ -13,7 +13,7 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/database"
 	"waypoint/errs"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin/docker"
 )
 
 // setup runs the steps of an engine for a database: see database.Step.

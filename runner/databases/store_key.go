@@ -8,13 +8,13 @@ import (
 
 	"waypoint/api/backuppb"
 	"waypoint/api/databasepb"
-	"waypoint/config"
 	"waypoint/runner/bucket"
+	"waypoint/runner/projectfile"
 )
 
 // chooseKey sets the secrets for the bucket of a backup block, after trying what is new about it. The spec must have its
 // path in the bucket already.
-func chooseKey(ctx context.Context, t *target, block config.Backup, old *databasepb.Spec) error {
+func chooseKey(ctx context.Context, t *target, block projectfile.Backup, old *databasepb.Spec) error {
 	stored := proto.CloneOf(old.GetStore())
 	if stored != nil {
 		stored.AccessKeyId, stored.SecretAccessKey = t.secrets.GetStore().GetAccessKeyId(), t.secrets.GetStore().GetSecretAccessKey()

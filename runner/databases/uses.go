@@ -8,9 +8,9 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
-	"waypoint/config"
 	"waypoint/database"
 	"waypoint/errs"
+	"waypoint/runner/projectfile"
 )
 
 // uses says where the variables of a deployment lead.
@@ -169,7 +169,7 @@ func moveBetween(from, to uses, all []*databasepb.Status) *move {
 
 // CheckBlocks refuses a project file with which one of these apps would leave its data for an empty database. It changes
 // nothing, so a refusal leaves no new database behind.
-func CheckBlocks(ctx context.Context, j *Job, blocks []*config.Database, apps []*config.App, allowed bool) error {
+func CheckBlocks(ctx context.Context, j *Job, blocks []*projectfile.Database, apps []*projectfile.App, allowed bool) error {
 	all, err := j.list(ctx)
 	if err != nil {
 		return err
@@ -203,7 +203,7 @@ func CheckBlocks(ctx context.Context, j *Job, blocks []*config.Database, apps []
 }
 
 // moveTo returns the move of an app that a block causes, or nil.
-func moveTo(block *config.Database, blocks []*config.Database, app *config.App, present uses, all []*databasepb.Status) *move {
+func moveTo(block *projectfile.Database, blocks []*projectfile.Database, app *projectfile.App, present uses, all []*databasepb.Status) *move {
 	m := &move{variable: Variables(blocks)[block.Name], to: withName(all, block.Name).GetDatabase()}
 	use := present.of(m.variable)
 	_, own := app.Env[m.variable]
@@ -221,7 +221,7 @@ func moveTo(block *config.Database, blocks []*config.Database, app *config.App, 
 	// The name of the variable can have changed with that of the block.
 	for _, s := range all {
 		db := s.GetDatabase()
-		hasBlock := slices.ContainsFunc(blocks, func(b *config.Database) bool { return b.Name == db.Name() })
+		hasBlock := slices.ContainsFunc(blocks, func(b *projectfile.Database) bool { return b.Name == db.Name() })
 		if present.has(db) && !hasBlock && db.GetSpec().GetEngine() == block.Use.Plugin {
 			m.from = db
 			return m

@@ -6,7 +6,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/databasepb"
-	"waypoint/config"
+	"waypoint/runner/projectfile"
 )
 
 // workspaceWith returns databases whose IDs are their names. Those that begin with "cache" are of Redis.
@@ -55,13 +55,13 @@ func TestBlocksThatMoveAnApp(t *testing.T) {
 		{"the config block sets the variable", "DATABASE_URL=", "new", "DATABASE_URL", ""},
 		{"config set overrides the variable", "DATABASE_URL=!", "new", "", ""},
 	} {
-		var blocks []*config.Database
+		var blocks []*projectfile.Database
 		for name := range strings.FieldsSeq(c.blocks) {
-			blocks = append(blocks, &config.Database{Name: name, Use: &config.Use{Plugin: engineOf(name)}})
+			blocks = append(blocks, &projectfile.Database{Name: name, Use: &projectfile.Use{Plugin: engineOf(name)}})
 		}
 		got := ""
 		for _, block := range blocks {
-			app := &config.App{Env: map[string]string{c.own: "a value"}}
+			app := &projectfile.App{Env: map[string]string{c.own: "a value"}}
 			got += describeMove(moveTo(block, blocks, app, parseUses(c.present), workspaceWith("db", "stats", "cache")))
 		}
 		if got != c.want {
@@ -88,12 +88,12 @@ func TestRollbacksThatMoveAnApp(t *testing.T) {
 }
 
 func TestAFormerDatabaseGetsAFreeAndValidName(t *testing.T) {
-	for length := 1; length <= config.MaxDatabaseName; length++ {
+	for length := 1; length <= projectfile.MaxDatabaseName; length++ {
 		name := strings.Repeat("a", length)
 		taken := workspaceWith(name)
 		for range 12 {
 			free := freeName(name, taken)
-			if !config.ValidDatabaseName(free) || withName(taken, free) != nil {
+			if !projectfile.ValidDatabaseName(free) || withName(taken, free) != nil {
 				t.Fatalf("the name %q for %s is invalid or taken", free, name)
 			}
 			taken = append(taken, workspaceWith(free)...)

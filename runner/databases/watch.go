@@ -9,7 +9,7 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/internal/backoff"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin/docker"
 )
 
 // reportTimeout is about how long a lock lasts by itself.

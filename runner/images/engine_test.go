@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"waypoint/internal/wait"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin/docker"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )

@@ -25,7 +25,7 @@ import (
 	"waypoint/internal/connlimit"
 	"waypoint/internal/ids"
 	"waypoint/internal/task"
-	"waypoint/plugin/registry"
+	"waypoint/runner/plugin/registry"
 )
 
 // Config configures a registry.

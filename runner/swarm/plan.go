@@ -7,7 +7,7 @@ import (
 
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin/docker"
 )
 
 // action is something that a job does about the swarm.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"waypoint/api/runnerpb"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin/docker"
 )
 
 // nodes makes a node of each word: "m" is a manager, "w" a worker; with a "-" it does not respond, with

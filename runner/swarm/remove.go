@@ -8,7 +8,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin/docker"
 )
 
 // Removal is what Remove has done.

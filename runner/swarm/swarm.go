@@ -20,7 +20,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
-	"waypoint/plugin/docker"
+	"waypoint/runner/plugin/docker"
 )
 
 // Config says how an engine becomes part of the swarm.

@@ -1,0 +1,63 @@
+package subprocess
+
+import (
+	"os"
+	"os/exec"
+	"syscall"
+
+	"waypoint/internal/procgroup"
+)
+
+// leaderScript waits until its input ends, which it does with the process that has started it, however that
+// ends. Then it ends all processes of its group.
+const leaderScript = `trap "" TERM; read -r _; kill -TERM 0; sleep 5; kill -KILL 0`
+
+// group is the process group of a command. Its leader is a shell, so that the group does not outlive this process if
+// that is killed, and its ID is not used again before end. Without a shell, the command leads its group.
+type group struct {
+	leader *exec.Cmd // nil: there is no shell
+	hold   *os.File  // the input of the leader ends when it is closed
+}
+
+func newGroup() (*group, error) {
+	input, hold, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer input.Close()
+	leader := exec.Command("/bin/sh", "-c", leaderScript)
+	leader.Env = Environ(nil)
+	leader.Stdin = input
+	leader.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := leader.Start(); err != nil {
+		return &group{}, hold.Close()
+	}
+	return &group{leader, hold}, nil
+}
+
+// attr makes a process that is started with it a member of the group.
+func (g *group) attr() *syscall.SysProcAttr {
+	attr := &syscall.SysProcAttr{Setpgid: true}
+	if g.leader != nil {
+		attr.Pgid = g.leader.Process.Pid
+	}
+	return attr
+}
+
+// of returns the group with the command that is in it.
+func (g *group) of(command *os.Process) *procgroup.Group {
+	if g.leader == nil {
+		return &procgroup.Group{ID: command.Pid}
+	}
+	return &procgroup.Group{ID: g.leader.Process.Pid, Command: command.Pid}
+}
+
+// end ends the leader.
+func (g *group) end() {
+	if g.leader == nil {
+		return
+	}
+	_ = g.leader.Process.Kill()
+	_ = g.leader.Wait() // it was killed
+	g.hold.Close()
+}

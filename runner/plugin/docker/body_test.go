@@ -1,0 +1,129 @@
+package docker
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/mount"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+	"waypoint/test/must"
+)
+
+func TestInvalidBodies(t *testing.T) {
+	zero := 0
+	for want, invalid := range map[string]Body{
+		"replicas":                 {Replicas: &zero},
+		"service_port":             {ServicePort: 70000},
+		"restart":                  {Restart: "sometimes"},
+		"move it to binds":         {Volumes: []string{"/srv:/data"}},
+		`not of the form "source:`: {Binds: []string{"/srv"}},
+		"absolute path":            {Binds: []string{"conf:/conf"}},
+		"scratch_path":             {ScratchPath: []string{"tmp"}},
+		"cpu must be":              {Resources: map[string]string{"cpu": "many"}},
+		"memory must be":           {Resources: map[string]string{"memory": "-1"}},
+		`not "disk"`:               {Resources: map[string]string{"disk": "1GB"}},
+		"PORT must be":             {StaticEnvironment: map[string]string{"PORT": "http"}},
+		"name of a variable":       {StaticEnvironment: map[string]string{"a=b": "c"}},
+	} {
+		req := &plugin.DeployRequest{Artifact: &plugin.Artifact{}, Body: body[Body](func(b *Body) { *b = invalid })}
+		req.App.Temporary = true
+		if _, err := decode(req); !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: error is %v, want %q", invalid, err, want)
+		}
+	}
+}
+
+func TestScratchPathIsInMemory(t *testing.T) {
+	mounts, err := (&Body{ScratchPath: []string{"/tmp"}}).mounts(plugin.App{})
+	if err != nil || len(mounts) != 1 || mounts[0].Type != mount.TypeTmpfs || mounts[0].Target != "/tmp" {
+		t.Errorf("mounts are %+v, %v", mounts, err)
+	}
+}
+
+func TestPort(t *testing.T) {
+	near, far := []string{"127.0.0.1:1", "[::1]:1", "localhost:1"}, []string{"127.0.0.1:1", "10.0.0.1:1"}
+	for name, test := range map[string]struct {
+		servers  []string
+		url      int
+		set      func(*Body)
+		want     string
+		refused  string
+		disabled bool
+		image    plugin.ImagePorts
+		taken    bool
+	}{
+		"default":                    {servers: far, want: "PORT=3000"},
+		"url":                        {servers: far, url: 80, want: "PORT=80"},
+		"service_port":               {servers: far, url: 80, set: func(b *Body) { b.ServicePort = 81 }, want: "PORT=81"},
+		"environment":                {servers: far, set: func(b *Body) { b.StaticEnvironment = map[string]string{"PORT": "82"} }, want: "PORT=82"},
+		"loopback":                   {servers: near, set: replicas(3), want: "PORT"},
+		"loopback, fixed":            {servers: near, url: 80, want: "PORT=80"},
+		"loopback, fixed, several":   {servers: near, url: 80, set: replicas(3), want: envRelay + "=" + relayDir},
+		"loopback, networks":         {servers: near, set: func(b *Body) { b.Networks = []string{"db"} }, want: envRelay + "=" + relayDir},
+		"loopback, fixed, taken":     {servers: near, url: 80, taken: true, want: envRelay + "=" + relayDir},
+		"loopback, exposed":          {servers: near, image: plugin.ImagePorts{Exposed: 80}, want: plugin.EnvOtherPorts + "=80,3000"},
+		"exposed":                    {servers: far, image: plugin.ImagePorts{Exposed: 80}, want: plugin.EnvOtherPorts + "=80"},
+		"PORT of the image":          {servers: far, image: plugin.ImagePorts{Env: 8080}, want: "PORT=8080"},
+		"3000 stays open":            {servers: far, image: plugin.ImagePorts{Env: 8080}, want: plugin.EnvForwardPort + "=3000"},
+		"loopback, no entrypoint":    {servers: near, disabled: true, set: replicas(3), want: "PORT=3000"},
+		"no command in image either": {servers: far, refused: "set command"},
+	} {
+		req := &plugin.DeployRequest{
+			Artifact: &plugin.Artifact{}, Port: test.url, Body: body[Body](test.set),
+			Entrypoint: plugin.Entrypoint{ServerAddrs: test.servers, Binary: func(string, string) (string, error) { return "", nil }},
+		}
+		if test.disabled {
+			req.Entrypoint.Binary = nil
+		}
+		decoded, err := decode(req)
+		must.NoError(t, err)
+		command := []string{"app"}
+		if test.refused == "set command" {
+			command = nil
+		}
+		l, err := newLaunch(req, decoded, imageSettings{command: command, ports: test.image}, test.taken)
+		switch {
+		case test.refused != "":
+			if err == nil || !strings.Contains(err.Error(), test.refused) {
+				t.Errorf("%s: error is %v, want %q", name, err, test.refused)
+			}
+		case err != nil:
+			t.Errorf("%s: %v", name, err)
+		case !slices.Contains(l.env, test.want):
+			t.Errorf("%s: environment is %q, want %q", name, l.env, test.want)
+		}
+	}
+}
+
+func TestEngineIsThatOfTheCLI(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("DOCKER_CONFIG", dir)
+	t.Setenv("DOCKER_HOST", "")
+	check := func(want string) {
+		t.Helper()
+		if at, err := findEndpoint(); err != nil || at.host != want {
+			t.Errorf("host is %q, %v; want %q", at.host, err, want)
+		}
+	}
+	check("unix:///var/run/docker.sock")
+	write := func(path, text string) {
+		t.Helper()
+		must.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		must.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+	}
+	write(filepath.Join(dir, "config.json"), `{"currentContext": "rootless"}`)
+	// The directory's name is the SHA-256 of the context's.
+	write(filepath.Join(dir, "contexts/meta/12b961af5feb3e9d39f93b2cefb9a1a944f18d02cca0cac2f04f5a982240605f/meta.json"),
+		`{"Name": "rootless", "Endpoints": {"docker": {"Host": "unix:///run/user/1000/docker.sock"}}}`)
+	check("unix:///run/user/1000/docker.sock")
+
+	t.Setenv("DOCKER_HOST", "unix://"+filepath.Join(dir, "nosuch"))
+	if _, err := connect(plugin.WithLocal(t.Context())); !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "add -remote to run the job on a runner of the cluster, or install Docker") {
+		t.Errorf("error is %v", err)
+	}
+}

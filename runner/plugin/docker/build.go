@@ -1,0 +1,181 @@
+package docker
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"waypoint/errs"
+	"waypoint/internal/ids"
+	"waypoint/internal/subprocess"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/image"
+)
+
+// Builder is the builder "docker": it builds a Dockerfile with the BuildKit of the Docker CLI.
+type Builder struct{}
+
+var (
+	_ plugin.Builder      = Builder{}
+	_ plugin.Configurable = Builder{}
+)
+
+// BuildBody is the body of use "docker" in a build block. Paths are relative to the app's directory.
+type BuildBody struct {
+	Dockerfile string            `hcl:"dockerfile,optional"`  // default: Dockerfile in the context
+	Context    string            `hcl:"context,optional"`     // directory with the files that the Dockerfile can copy; default: the app's directory
+	BuildArgs  map[string]string `hcl:"build_args,optional"`  // values for ARG; they can be read from the image
+	Secrets    map[string]string `hcl:"secrets,optional"`     // values by ID, for RUN --mount=type=secret,id=ID; they are not in the image
+	Target     string            `hcl:"target,optional"`      // stage of the Dockerfile; default: the last one
+	Platform   string            `hcl:"platform,optional"`    // such as "linux/arm64", or several with commas; default: that of the engine
+	SSH        []string          `hcl:"ssh,optional"`         // for RUN --mount=type=ssh: "default" is the runner's SSH agent, "ID=PATH" a key or a socket
+	Network    string            `hcl:"network,optional"`     // of RUN: "default", "host" or "none"
+	ExtraHosts []string          `hcl:"extra_hosts,optional"` // "name:address", for /etc/hosts during RUN
+	CacheFrom  []string          `hcl:"cache_from,optional"`  // images whose layers can be reused, or caches such as "type=local,src=DIR"
+	CacheTo    []string          `hcl:"cache_to,optional"`    // "type=inline" makes the pushed image a cache; others, such as "type=registry,ref=IMAGE", need containerd's image store
+	NoCache    bool              `hcl:"no_cache,optional"`    // build all steps again
+	BuildKit   bool              `hcl:"buildkit,optional"`    // has no effect: BuildKit is always used
+	Auth       *BuildAuth        `hcl:"auth,block"`           // for images in FROM, in addition to the logins of the Docker CLI
+}
+
+// NewBody implements plugin.Configurable.
+func (Builder) NewBody() any { return &BuildBody{} }
+
+// Build implements plugin.Builder. Each build has a tag of its own, so that deployments keep
+// their images.
+func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Artifact, error) {
+	var body BuildBody
+	if err := req.Body.Decode(&body, nil); err != nil {
+		return nil, err
+	}
+	if err := body.check(); err != nil {
+		return nil, err
+	}
+	e, err := connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer e.Close()
+	repository, tag := image.Repository(req.App), ids.New()
+	name := repository + ":" + tag
+	if err := body.run(ctx, req, e, name); err != nil {
+		return nil, err
+	}
+	built, err := e.ImageInspect(ctx, name)
+	if err != nil {
+		return nil, errs.New(errs.Invalid, "inspect the built image: %w", err)
+	}
+	e.images.pruneImages(ctx, req.App, req.Output)
+	return &plugin.Artifact{
+		Description: name, HostBound: true, Image: &plugin.Image{Name: name, Digest: built.ID},
+		Values: map[string]string{"image": repository, "tag": tag},
+	}, nil
+}
+
+const buildxRemedy = "install docker-buildx-plugin (docker-buildx on Debian), or put another docker first in PATH"
+
+// run runs "docker build".
+func (b *BuildBody) run(ctx context.Context, req *plugin.BuildRequest, e *engine, name string) error {
+	f, err := e.flavor(ctx)
+	if err != nil {
+		return err
+	}
+	if err := b.checkEngine(f); err != nil {
+		return err
+	}
+	command, err := buildCommand(ctx, f, e.at)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(b.cacheArguments(), needsBuildx) && !strings.Contains(buildHelp(ctx, command[0]), "--cache-to") {
+		return errs.New(errs.Invalid, "%s knows only images and %q as caches: %s", command[0], inlineCache, buildxRemedy)
+	}
+	b.warnOfOwnFolders(req.App.Dir, req.Output)
+	args, env := b.arguments()
+	args = slices.Concat(command, []string{"--tag=" + name, "--label=" + image.BuildLabel + "=" + image.BuildID(req.App)}, args)
+	maps.Copy(env, e.at.environment())
+	env["DOCKER_BUILDKIT"], env["BUILDKIT_PROGRESS"] = "1", "plain"
+	env["BUILDX_NO_DEFAULT_ATTESTATIONS"] = "1" // with containerd's image store, they give the same image another ID each time
+	if f.podman {
+		env["DOCKER_BUILDKIT"] = "0"
+	}
+	logOut, err := b.Auth.logIn(env, req.Output)
+	if err != nil {
+		return err
+	}
+	defer logOut()
+	err = subprocess.Run(ctx, subprocess.Command{Args: args, Name: "docker build", Dir: req.App.Dir, Env: env, Output: req.Output})
+	if err != nil && ctx.Err() == nil && !f.podman && buildHelp(ctx, command[0]) == "" {
+		return errs.New(errs.Invalid, "%s has no BuildKit: %s", command[0], plugin.Remedy(ctx, buildxRemedy))
+	}
+	return err
+}
+
+// buildCommand returns the program that builds images in an engine, and its first arguments.
+func buildCommand(ctx context.Context, f flavor, at endpoint) ([]string, error) {
+	program, err := exec.LookPath("docker")
+	if err == nil {
+		command := []string{program, "build"}
+		if at.context != "" { // some releases ignore DOCKER_CONTEXT if DOCKER_HOST is empty
+			command = slices.Insert(command, 1, "--context="+at.context)
+		}
+		if f.podman {
+			command = append(command, "--force-rm")
+		}
+		return command, nil
+	}
+	if program, missing := exec.LookPath("podman"); missing == nil && f.podman {
+		return []string{program, "--url=" + at.host, "build", "--format=docker"}, nil
+	}
+	return nil, errs.New(errs.Invalid, "find the Docker CLI, which builds images: %w; %s", err, plugin.Remedy(ctx, "install docker-ce-cli, or docker.io on Debian"))
+}
+
+// arguments returns the arguments of "docker build" after the name, and variables with the
+// values of the secrets: arguments are visible to other users of the machine.
+func (b *BuildBody) arguments() (args []string, env map[string]string) {
+	for _, option := range [][2]string{{"--file=", b.Dockerfile}, {"--target=", b.Target}, {"--platform=", b.Platform}, {"--network=", b.Network}} {
+		if option[1] != "" {
+			args = append(args, option[0]+option[1])
+		}
+	}
+	if b.NoCache {
+		args = append(args, "--no-cache")
+	}
+	for _, agent := range b.SSH {
+		args = append(args, "--ssh="+agent)
+	}
+	for _, entry := range b.ExtraHosts {
+		name, addr := splitHost(entry)
+		args = append(args, "--add-host="+name+":"+addr)
+	}
+	args = append(args, b.cacheArguments()...)
+	for _, name := range slices.Sorted(maps.Keys(b.BuildArgs)) {
+		args = append(args, "--build-arg="+name+"="+b.BuildArgs[name])
+	}
+	env = map[string]string{}
+	for i, id := range slices.Sorted(maps.Keys(b.Secrets)) {
+		variable := fmt.Sprintf("WAYPOINT_BUILD_SECRET_%d", i)
+		env[variable] = b.Secrets[id]
+		args = append(args, "--secret=id="+id+",env="+variable)
+	}
+	folder := b.Context
+	if folder == "" {
+		folder = "."
+	}
+	return append(args, folder), env
+}
+
+// buildHelp returns the help of a Docker CLI for builds with BuildKit. It is empty if the CLI lacks the plugin that newer
+// releases need for that.
+func buildHelp(ctx context.Context, program string) string {
+	cmd := exec.CommandContext(ctx, program, "build", "--help")
+	cmd.Env = subprocess.Environ(map[string]string{"DOCKER_BUILDKIT": "1"})
+	help, err := cmd.Output()
+	if err != nil {
+		return ""
+	}
+	return string(help)
+}

@@ -1,0 +1,73 @@
+package docker
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/image"
+	"waypoint/test/dockerd"
+	"waypoint/test/must"
+)
+
+func TestBuild(t *testing.T) {
+	b := newFixture(t)
+	artifact := b.build(`FROM busybox AS base
+ARG GREETING
+RUN --mount=type=secret,id=token echo $GREETING $(md5sum </run/secrets/token) >/greeting
+FROM base AS other
+RUN false
+`, func(body *BuildBody) {
+		body.Target, body.BuildArgs, body.Secrets = "base", map[string]string{"GREETING": "hello"}, map[string]string{"token": "hidden"}
+	})
+	if artifact.Image.Name != artifact.Values["image"]+":"+artifact.Values["tag"] || !strings.HasPrefix(artifact.Image.Digest, "sha256:") || !artifact.HostBound {
+		t.Errorf("artifact is %+v", artifact)
+	}
+	got := dockerd.Docker(t, "run", "--rm", artifact.Image.Name, "cat", "/greeting")
+	want := dockerd.Docker(t, "run", "--rm", "busybox", "sh", "-c", "echo hello $(printf hidden | md5sum)")
+	if got != want {
+		t.Errorf("the image says %q, not %q", got, want)
+	}
+	if strings.Contains(b.output.String(), "hidden") {
+		t.Errorf("the secret is in the output:\n%s", b.output.String())
+	}
+}
+
+func TestBuildFails(t *testing.T) {
+	b := newFixture(t)
+	build := func() error {
+		_, err := Builder{}.Build(t.Context(), &plugin.BuildRequest{App: b.app, Body: body[BuildBody](nil), Output: &b.output})
+		return err
+	}
+	must.NoError(t, os.WriteFile(filepath.Join(b.app.Dir, "Dockerfile"), []byte("FROM busybox\nRUN echo compiling; exit 4\n"), 0o600))
+	if err := build(); !errs.Is(err, errs.Invalid) || !strings.Contains(b.output.String(), "compiling") {
+		t.Errorf("error is %v, output:\n%s", err, b.output.String())
+	}
+	old := t.TempDir()
+	must.NoError(t, os.WriteFile(filepath.Join(old, "docker"), []byte("#!/bin/sh\nexit 1\n"), 0o700))
+	t.Setenv("PATH", old+":"+os.Getenv("PATH"))
+	if err := build(); err == nil || !strings.Contains(err.Error(), "has no BuildKit: install") {
+		t.Errorf("error is %v", err)
+	}
+	cached := &BuildBody{CacheFrom: []string{"type=local,src=cache"}} // which a CLI without the plugin takes for images
+	if err := cached.run(t.Context(), &plugin.BuildRequest{App: b.app}, b.engine(), "web"); err == nil || !strings.Contains(err.Error(), "knows only images") {
+		t.Errorf("error is %v", err)
+	}
+}
+
+func TestOldImagesArePruned(t *testing.T) {
+	b := newFixture(t)
+	dockerfile := func(n string) string { return forever + "LABEL n=" + n }
+	var built []string
+	b.deploy(b.request(b.build(dockerfile("0"), nil), nil))
+	for n := range keptBuilds + 2 {
+		built = append(built, b.build(dockerfile(string(rune('1'+n))), nil).Image.Name)
+	}
+	left := dockerd.Docker(t, "images", "--format={{.Repository}}:{{.Tag}}", image.Repository(b.app))
+	if len(strings.Fields(left)) != keptBuilds+1 || strings.Contains(left, built[0]) || !strings.Contains(left, built[len(built)-1]) {
+		t.Errorf("of the deployed image and %s are left:\n%s", built, left)
+	}
+}

@@ -1,0 +1,37 @@
+package docker
+
+import (
+	"slices"
+	"strings"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+)
+
+// Check implements plugin.Checker.
+func (b *Body) Check(req *plugin.CheckRequest) error {
+	if err := b.complete(req.App, req.Port); err != nil {
+		return err
+	}
+	if req.LacksImage() {
+		return errs.New(errs.Invalid, `use "docker": the build makes no container image: use "docker" in the build block too`)
+	}
+	for _, name := range req.BackedUp {
+		writes := func(text string) bool { return strings.HasPrefix(text, name+":") && !strings.HasSuffix(text, ":ro") }
+		if req.Knows("volumes") && !slices.ContainsFunc(b.Volumes, writes) {
+			return errs.New(errs.Invalid, `use "docker": app %s writes to no volume %q: name one of "volumes" in its backup block`, req.App.Name, name)
+		}
+	}
+	return nil
+}
+
+// Check implements plugin.Checker.
+func (b *BuildBody) Check(req *plugin.CheckRequest) error {
+	if err := b.check(); err != nil || !req.FinalFiles || !req.Knows("context", "dockerfile") {
+		return err
+	}
+	return b.checkFiles(req.App.Dir)
+}
+
+// Produces implements plugin.Producer.
+func (*BuildBody) Produces(*plugin.CheckRequest) plugin.ArtifactKind { return plugin.ImageArtifact }

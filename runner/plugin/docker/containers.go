@@ -1,0 +1,249 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+)
+
+// containerSet has the containers of a deployment, at least one, by their number.
+type containerSet struct {
+	engine *engine
+	list   []container.Summary
+}
+
+func (s containerSet) String() string { return fmt.Sprintf("%d containers", len(s.list)) }
+
+// findContainers returns the containers of a deployment. If it is in another engine, that is an error: it may be
+// running, although this one knows nothing of it.
+func (e *engine) findContainers(ctx context.Context, d *plugin.Deployment, known *data) (instances, error) {
+	if host := e.DaemonHost(); known.Engine != host {
+		return nil, errs.New(errs.Conflict, "v%d is in the Docker engine at %s, not in that at %s: set DOCKER_HOST=%s", d.Sequence, known.Engine, host, known.Engine)
+	}
+	list, err := e.containers(ctx, map[string]string{labelDeployment: d.ID})
+	if err != nil || len(list) == 0 {
+		return nil, err
+	}
+	return containerSet{e, list}, nil
+}
+
+// deployContainers runs a new deployment as containers.
+func (e *engine) deployContainers(ctx context.Context, req *plugin.DeployRequest, body *Body) (*plugin.Deployed, error) {
+	if req.Entrypoint.Binary != nil && req.Entrypoint.Loopback() {
+		if err := e.checkHostNetwork(ctx, req.Output); err != nil {
+			return nil, err
+		}
+	}
+	image, _, err := e.images.refreshImage(ctx, req.Artifact, req.Output)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkImageVolumes(req.App, body, image.Config.Volumes, req.Output); err != nil {
+		return nil, err
+	}
+	taken, err := makeRoom(ctx, e, req, body)
+	if err != nil {
+		return nil, err
+	}
+	config := image.Config
+	l, err := newLaunch(req, body, imageSettings{config.Entrypoint, config.Cmd, plugin.PortsOf(config.Env, config.ExposedPorts)}, taken)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkInit(ctx, e, req, body, l); err != nil {
+		return nil, err
+	}
+	if signal := image.Config.StopSignal; signal != "" && req.Entrypoint.Binary != nil {
+		l.env = slices.Insert(l.env, 0, plugin.EnvStopSignal+"="+signal) // first, so that the project file can replace it
+	}
+	l.labels[labelSettings] = e.settingsOf(ctx, req, body, req.ID)
+	settings, err := e.settings(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if req.Entrypoint.Binary != nil {
+		l.env = append(l.env, plugin.EnvMachine+"="+settings.Name)
+	}
+	t, err := newTemplate(req, body, l, image.name)
+	if err != nil {
+		return nil, err
+	}
+	t.host.LogConfig = logLimits(settings)
+	var program *entrypoint
+	if l.addEntrypoint {
+		if program, err = newEntrypoint(image, req.Entrypoint.Binary); err != nil {
+			return nil, err
+		}
+		t.host.Mounts = append(t.host.Mounts, program.mount)
+	}
+	if err := t.connect(ctx, e, req, body, l); err != nil {
+		return nil, err
+	}
+	if err := e.createAll(ctx, t, *body.Replicas, program); err != nil {
+		return nil, err
+	}
+	made := &plugin.Deployed{}
+	if l.hostNetwork {
+		made.OwnPorts = l.otherPorts
+	}
+	made.Replaced, err = e.run(ctx, l.labels, req.Output)
+	return made, err
+}
+
+// makeRoom removes the containers of an earlier attempt, see plugin.Deployed.OwnPorts. It reports whether the
+// port of the body is taken on this machine by something else than a version that is to be replaced.
+func makeRoom(ctx context.Context, e *engine, req *plugin.DeployRequest, body *Body) (taken bool, err error) {
+	if body.ServicePort == 0 || !req.Entrypoint.Loopback() {
+		return false, nil
+	}
+	earlier, err := e.containers(ctx, map[string]string{labelDeployment: req.ID})
+	if err == nil {
+		err = errors.Join(e.stop(ctx, earlier), e.remove(ctx, earlier))
+	}
+	port := strconv.Itoa(body.ServicePort)
+	if err != nil || plugin.CheckPort(port) == nil {
+		return false, err
+	}
+	versions, err := e.rivals(ctx, appLabels(req.App))
+	return !slices.ContainsFunc(versions, func(r rival) bool { return both(wanted(r.labels), "port "+port) != "" }), err
+}
+
+// connect provides the network of a deployment's containers, and their way to the servers.
+func (t *template) connect(ctx context.Context, e *engine, req *plugin.DeployRequest, body *Body, l *launch) error {
+	if l.hostNetwork {
+		fmt.Fprintln(req.Output, "the servers have only loopback addresses: the containers use the network of this machine")
+		return nil
+	}
+	for _, name := range body.ownNetworks(networkName(req.App)) {
+		if err := e.provideNetwork(ctx, name, client.NetworkCreateOptions{Driver: "bridge", Labels: networkLabels(req.App)}); err != nil {
+			return err
+		}
+	}
+	t.config.Env = append(t.config.Env, l.networkVariable(ctx, e, networkName(req.App))...)
+	if !l.relay {
+		return nil
+	}
+	if !body.ProjectNetwork {
+		fmt.Fprintln(req.Output, "the containers cannot share the network of this machine: they get their own, where localhost is not this machine")
+	}
+	return relay{e, req.ID}.create(ctx, req.Entrypoint.ServerAddrs, t)
+}
+
+// createAll creates the containers of a deployment. Program is nil if the image has what it needs.
+func (e *engine) createAll(ctx context.Context, t *template, replicas int, program *entrypoint) error {
+	for number := 1; number <= replicas; number++ {
+		id, err := t.create(ctx, e, number)
+		if err != nil {
+			return err
+		}
+		if number == 1 && program != nil {
+			if err := program.provide(ctx, e, id, t); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// run starts the containers of a deployment that do not run, instead of others that exclude them.
+// Labels are those of a container.
+func (e *engine) run(ctx context.Context, labels map[string]string, output io.Writer) (replaced bool, err error) {
+	list, err := e.containers(ctx, map[string]string{labelDeployment: labels[labelDeployment]})
+	if err != nil {
+		return false, err
+	}
+	list = slices.DeleteFunc(list, running)
+	if len(list) == 0 {
+		return false, nil
+	}
+	labels = exclusiveLabels(labels, mountsOf(list[0]))
+	replaced, err = e.replace(ctx, labels, output, func() error {
+		if err := checkPort(labels[labelExclusive]); err != nil {
+			return err
+		}
+		if err := (relay{e, labels[labelDeployment]}).do(ctx, e.start); err != nil {
+			return err
+		}
+		return e.start(ctx, list)
+	})
+	if err != nil {
+		return false, err
+	}
+	for _, c := range list {
+		fmt.Fprintf(output, "instance %d: container %s\n", number(c), nameOf(c))
+	}
+	return replaced, nil
+}
+
+func (s containerSet) start(ctx context.Context, output io.Writer) error {
+	_, err := s.engine.run(ctx, s.list[0].Labels, output)
+	return err
+}
+
+func (s containerSet) stop(ctx context.Context) error { return s.engine.stop(ctx, s.list) }
+
+func (s containerSet) remove(ctx context.Context) error { return s.engine.remove(ctx, s.list) }
+
+// scale removes the containers with the highest numbers. The first one always stays, stopped if need
+// be, because others are made after it.
+func (s containerSet) scale(ctx context.Context, replicas int, output io.Writer) error {
+	first := s.list[0]
+	if replicas > 1 && strings.Contains(first.Labels[labelExclusive], "port ") {
+		return errs.New(errs.Invalid, "v%s can have only one instance: it has a fixed port in the network of this machine; set replicas and run \"waypoint up\"", first.Labels[labelVersion])
+	}
+	if surplus := s.list[min(len(s.list), replicas):]; len(surplus) > 0 {
+		if err := s.engine.stop(ctx, surplus); err != nil {
+			return err
+		}
+		return s.engine.remove(ctx, surplus[max(0, 1-replicas):])
+	}
+	t, err := s.engine.templateOf(ctx, first)
+	if err != nil {
+		return err
+	}
+	for n := 1; n <= replicas; n++ {
+		if slices.ContainsFunc(s.list, func(c container.Summary) bool { return number(c) == n }) {
+			continue
+		}
+		if _, err := t.create(ctx, s.engine, n); err != nil {
+			return err
+		}
+	}
+	return s.start(ctx, output)
+}
+
+// templateOf returns the template after which a container was made.
+func (e *engine) templateOf(ctx context.Context, c container.Summary) (*template, error) {
+	found, err := e.ContainerInspect(ctx, c.ID, client.ContainerInspectOptions{})
+	if err != nil {
+		return nil, errs.New(errs.Unavailable, "inspect container %s: %w", nameOf(c), err)
+	}
+	i := found.Container
+	t := &template{name: strings.TrimSuffix(nameOf(c), "-"+c.Labels[labelInstance]), config: *i.Config, host: *i.HostConfig}
+	if now, err := e.images.inspectImage(ctx, t.config.Image); err != nil || now.ID != c.ImageID {
+		t.config.Image = c.ImageID // the tag has moved
+	}
+	t.host.Resources = container.Resources{NanoCPUs: t.host.NanoCPUs, Memory: t.host.Memory, Ulimits: t.host.Ulimits, PidsLimit: t.host.PidsLimit} // Podman reports others that it does not accept
+	for _, limit := range t.host.Ulimits {
+		limit.Name = strings.ToLower(strings.TrimPrefix(limit.Name, "RLIMIT_")) // and these by the names of the kernel
+	}
+	if !i.HostConfig.NetworkMode.IsHost() {
+		first := networkName(plugin.App{Project: c.Labels[labelProject], Workspace: c.Labels[labelWorkspace]}) // Podman's NetworkMode is "bridge"
+		others := slices.Sorted(maps.Keys(i.NetworkSettings.Networks))
+		if t.networks = others; c.Labels[labelSegments] == "" {
+			t.networks = append([]string{first}, slices.DeleteFunc(others, func(name string) bool { return name == first })...)
+		}
+	}
+	return t, nil
+}

@@ -1,0 +1,179 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/image"
+)
+
+const (
+	labelDatabase = "waypoint.database" // its ID; on its containers, services and volumes
+	labelMember   = "waypoint.member"   // its name
+)
+
+// Database is what a database has in an engine or its swarm: an image, members, and in a swarm a proxy.
+type Database struct {
+	App       plugin.App // its name stands for that of an app
+	FirstName string     // with which it was created, if it has been renamed since
+	ID        string
+	Swarm     bool // its members are services
+	Output    io.Writer
+}
+
+// name returns a name for one of its parts that no other database has had.
+func (d *Database) name(part string) string {
+	return swarmName(objectName(d.App.Project, part, strings.ToLower(d.ID[max(0, len(d.ID)-8):])))
+}
+
+// Volume returns the engine's name for one of its volumes. Each machine with a member has its own.
+func (d *Database) Volume(name string) string { return d.name(d.firstApp().Name + "-" + name) }
+
+// Host returns the name under which its proxies find a member.
+func (d *Database) Host(member string) string { return d.name(member) }
+
+func (d *Database) labels() map[string]string {
+	labels := networkLabels(d.App)
+	labels[labelDatabase] = d.ID
+	return labels
+}
+
+// provideNetwork creates the project's network, unless it exists, and returns its name.
+func (d *Database) provideNetwork(ctx context.Context, e *engine) (string, error) {
+	name, options := networkName(d.App), client.NetworkCreateOptions{Driver: "bridge", Labels: networkLabels(d.App)}
+	if d.Swarm {
+		name, options.Driver, options.Attachable = overlayName(d.App), "overlay", true
+	}
+	return name, e.provideNetwork(ctx, name, options)
+}
+
+// Remove stops and removes all of it that the engine reaches. Other machines of a swarm remove their volumes
+// themselves: see WatchDatabases.
+func (d *Database) Remove(ctx context.Context) error {
+	e, err := connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer e.Close()
+	if err := e.removeAll(ctx, d.labels()); err != nil {
+		return err
+	}
+	if err := e.removeDatabaseVolumes(ctx, d.ID); err != nil {
+		return err
+	}
+	built, err := e.ImageList(ctx, client.ImageListOptions{Filters: client.Filters{}.Add("reference", image.Repository(d.firstApp())+":"+d.ID+"-*")})
+	if err != nil {
+		return errs.New(errs.Unavailable, "list images: %w", err)
+	}
+	for _, i := range built.Items {
+		for _, name := range i.RepoTags {
+			if strings.Contains(name, ":"+d.ID+"-") {
+				_, _ = e.ImageRemove(ctx, name, client.ImageRemoveOptions{PruneChildren: true}) // unless something else uses it
+			}
+		}
+	}
+	return e.removeNetworks(ctx, d.App)
+}
+
+// removeAll stops and removes the containers and services with these labels.
+func (e *engine) removeAll(ctx context.Context, labels map[string]string) error {
+	services, err := e.services(ctx, labels)
+	if err != nil {
+		return err
+	}
+	err = each(services, func(s *service) error {
+		if s.replicas() > 0 {
+			if err := s.stop(ctx); err != nil {
+				return err
+			}
+		}
+		return s.remove(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	return e.removeContainers(ctx, labels)
+}
+
+func (e *engine) removeContainers(ctx context.Context, labels map[string]string) error {
+	list, err := e.containers(ctx, labels)
+	if err == nil {
+		err = e.stop(ctx, list)
+	}
+	if err != nil {
+		return err
+	}
+	return e.remove(ctx, list)
+}
+
+// removeDatabaseVolumes removes the volumes of a database that no container uses.
+func (e *engine) removeDatabaseVolumes(ctx context.Context, id string) error {
+	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: labeled(map[string]string{labelDatabase: id})})
+	if err != nil {
+		return errs.New(errs.Unavailable, "list volumes: %w", err)
+	}
+	var failed []error
+	for _, v := range found.Items {
+		if _, err := e.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{}); err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
+			failed = append(failed, fmt.Errorf("remove volume %s: %w", v.Name, err))
+		}
+	}
+	return errors.Join(failed...)
+}
+
+// Site is where databases can run.
+type Site struct {
+	Swarm    string    // its ID; empty: the engine is in none
+	Machines []Machine // the engine's own is the first
+}
+
+// Machine is an engine.
+type Machine struct {
+	ID, Host string
+	Ready    bool // it takes tasks
+}
+
+// FindSite returns the machines on which the engine can start containers.
+func FindSite(ctx context.Context) (*Site, error) {
+	e, err := connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer e.Close()
+	id, err := e.swarmID(ctx)
+	if err != nil {
+		return nil, err
+	}
+	settings, err := e.settings(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if id == "" {
+		return &Site{Machines: []Machine{{ID: settings.ID, Host: settings.Name, Ready: true}}}, nil
+	}
+	nodes, err := e.managers.NodeList(ctx, client.NodeListOptions{})
+	if err != nil {
+		return nil, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
+	}
+	slices.SortFunc(nodes.Items, func(a, b swarm.Node) int { return strings.Compare(a.Description.Hostname, b.Description.Hostname) })
+	site := &Site{Swarm: id}
+	for _, n := range nodes.Items {
+		m := Machine{ID: n.ID, Host: n.Description.Hostname, Ready: n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive}
+		if n.ID == settings.Swarm.NodeID {
+			site.Machines = slices.Insert(site.Machines, 0, m)
+		} else {
+			site.Machines = append(site.Machines, m)
+		}
+	}
+	return site, nil
+}

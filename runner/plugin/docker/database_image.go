@@ -1,0 +1,186 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/client"
+
+	"waypoint/errs"
+	"waypoint/internal/ids"
+	"waypoint/internal/statedir"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/image"
+	"waypoint/runner/plugin/registry"
+)
+
+// Recipe says how the image of a database is made.
+type Recipe struct {
+	Base       string            // an image with Debian or Ubuntu
+	Packages   map[string]string // by their programs; those that the base lacks are installed
+	User       string
+	Dirs       []string // that the user can write to
+	Entrypoint plugin.Binary
+	Install    string // a bash script that runs as root, after the packages were installed; optional
+	Check      string // a bash script that fails if the result is of no use, and prints why; optional
+	Proxy      string // a configuration that its HAProxy must accept; optional
+	Format     string // a shell command that describes the result
+}
+
+// packages has those for the proxy too, so that one image serves all.
+func (r *Recipe) packages() map[string]string {
+	packages := map[string]string{"haproxy": "haproxy", "ip": "iproute2", "arping": "iputils-arping"}
+	maps.Copy(packages, r.Packages)
+	return packages
+}
+
+// dockerfile goes on without apt-get, so that check can say what is wrong.
+func (r *Recipe) dockerfile() string {
+	packages := r.packages()
+	install := ""
+	if r.Install != "" {
+		install = "COPY install.sh /tmp/\nRUN bash /tmp/install.sh && rm /tmp/install.sh\n"
+	}
+	var missing strings.Builder
+	for _, program := range slices.Sorted(maps.Keys(packages)) {
+		fmt.Fprintf(&missing, `command -v %s >/dev/null || echo %s; `, program, packages[program])
+	}
+	return fmt.Sprintf(`ARG BASE
+FROM ${BASE}
+USER root
+RUN missing=$(%s) && if [ -n "$missing" ] && command -v apt-get >/dev/null; then \
+      apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $missing && rm -rf /var/lib/apt/lists/*; \
+    fi && install -d -m 1777 -o %s %s
+%sCOPY entrypoint %s
+USER %[2]s
+WORKDIR /tmp
+STOPSIGNAL SIGTERM
+HEALTHCHECK NONE
+ENTRYPOINT ["%[5]s"]
+`, missing.String(), r.User, strings.Join(r.Dirs, " "), install, image.EntrypointPath)
+}
+
+// Build builds an image in the engine, and checks it. It returns its name, and what the recipe's Format prints.
+func (d *Database) Build(ctx context.Context, r *Recipe) (name, format string, err error) {
+	e, err := connect(ctx)
+	if err != nil {
+		return "", "", err
+	}
+	defer e.Close()
+	temp, err := statedir.NewTemp("database")
+	if err != nil {
+		return "", "", err
+	}
+	defer temp.Remove()
+	if err := r.writeContext(ctx, e, temp.Path); err != nil {
+		return "", "", err
+	}
+	req := &plugin.BuildRequest{App: d.App, Output: d.Output}
+	req.App.Dir, name = temp.Path, d.newImageName()
+	if err := (&BuildBody{BuildArgs: map[string]string{"BASE": r.Base}}).run(ctx, req, e, name); err != nil {
+		return "", "", fmt.Errorf("make the image from %s: %w", r.Base, err)
+	}
+	if err := r.check(ctx, e, name); err != nil {
+		_, _ = e.ImageRemove(context.WithoutCancel(ctx), name, client.ImageRemoveOptions{}) // no record names it
+		return "", "", fmt.Errorf("image %s: %w", r.Base, err)
+	}
+	format, err = e.output(ctx, name, "sh", "-c", r.Format)
+	return name, format, err
+}
+
+// checkScript fails unless the image has the programs $3 and later, its HAProxy accepts the configuration $1, and the bash
+// script $2 succeeds.
+const checkScript = `proxy=$1 script=$2
+shift 2
+missing=$(for program; do command -v "$program" >/dev/null || printf ' %s,' "$program"; done)
+if [ -n "$missing" ]; then
+	system=$(sed -n 's/^PRETTY_NAME=//p' /etc/os-release 2>/dev/null | tr -d '"')
+	echo "it lacks${missing} which only apt-get can add, and its system is ${system:-unknown}: choose an image with Debian or Ubuntu"
+	exit 1
+fi
+if [ -n "$proxy" ] && ! answer=$(echo "$proxy" >/tmp/haproxy.cfg && haproxy -c -f /tmp/haproxy.cfg 2>&1); then
+	printf '%s\n' "its HAProxy refuses the configuration of the proxies: choose an image with Debian 11 or newer" "$answer"
+	exit 1
+fi
+exec bash -c "$script"`
+
+func (r *Recipe) check(ctx context.Context, e *engine, name string) error {
+	command := []string{"sh", "-c", checkScript, "check", r.Proxy, r.Check, "bash"}
+	_, err := e.output(ctx, name, append(command, slices.Sorted(maps.Keys(r.packages()))...)...)
+	return err
+}
+
+// newImageName returns a name that Remove finds.
+func (d *Database) newImageName() string {
+	return image.Repository(d.firstApp()) + ":" + d.ID + "-" + ids.New()
+}
+
+func (r *Recipe) writeContext(ctx context.Context, e *engine, dir string) error {
+	program, err := readEntrypoint(ctx, e, r.Entrypoint)
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(dir, "entrypoint"), program, 0o755); err != nil {
+		return err
+	}
+	if err := os.Chmod(filepath.Join(dir, "entrypoint"), 0o755); err != nil { // whatever the umask is
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(dir, "install.sh"), []byte(r.Install), 0o644); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte(r.dockerfile()), 0o644)
+}
+
+// output runs a command in a new container without a network, and returns what it prints. If it fails, that is the error.
+func (e *engine) output(ctx context.Context, image string, command ...string) (string, error) {
+	made, err := e.ContainerCreate(ctx, client.ContainerCreateOptions{
+		Config:     &container.Config{Image: image, Entrypoint: command},
+		HostConfig: &container.HostConfig{NetworkMode: network.NetworkNone, LogConfig: container.LogConfig{Type: "json-file"}},
+	})
+	if err != nil {
+		return "", errs.New(errs.Invalid, "create a container of %s: %w", image, err)
+	}
+	list := []container.Summary{{ID: made.ID}}
+	defer e.remove(context.WithoutCancel(ctx), list)
+	if err := e.start(ctx, list); err != nil {
+		return "", err
+	}
+	exit := e.ContainerWait(ctx, made.ID, client.ContainerWaitOptions{Condition: container.WaitConditionNotRunning})
+	select {
+	case err := <-exit.Error:
+		return "", errs.New(errs.Unavailable, "wait for a container of %s: %w", image, err)
+	case result := <-exit.Result:
+		text := strings.TrimSpace(tail(e.ContainerLogs(ctx, made.ID, client.ContainerLogsOptions{ShowStdout: true, ShowStderr: true})))
+		if result.StatusCode != 0 {
+			return "", errs.New(errs.Invalid, "%s", cmp.Or(text, fmt.Sprint("a check exited with code ", result.StatusCode)))
+		}
+		return text, nil
+	}
+}
+
+// Share returns a name by which the machines of all members get an image, for as long as the database exists. The image
+// is one that Build has made in this engine, or that Share has returned for another database.
+func (d *Database) Share(ctx context.Context, name string, entrypoint plugin.Binary) (string, error) {
+	if !d.Swarm {
+		own := d.newImageName()
+		return own, Images{}.Tag(ctx, name, own)
+	}
+	_, digest, pushed := strings.Cut(name, "@")
+	shared, err := registry.Push{Engine: Images{}}.Share(ctx, &plugin.PushRequest{
+		App: d.App, Artifact: &plugin.Artifact{Description: name, Image: &plugin.Image{Name: name, Digest: digest, Pushed: pushed}},
+		Entrypoint: entrypoint, Output: d.Output,
+	}, d.ID)
+	if err != nil {
+		return "", err
+	}
+	return imageName(shared.Artifact)
+}

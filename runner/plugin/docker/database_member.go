@@ -1,0 +1,230 @@
+package docker
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+)
+
+// memberTail is how many lines of a member that has ended are shown.
+const memberTail = "60"
+
+// Member is a member of a database: a container, or a service with one task that stays on its machine.
+type Member struct {
+	Name        string // also its host name, and in the variable MEMBER
+	Machine     string // ID in the swarm
+	Image       string
+	Command     []string
+	Volumes     map[string]string // the names of its own volumes, see Database.Volume, by their paths
+	ReadOnly    map[string]string // the engine's names of other volumes, by their paths
+	Memory      []string          // directories in memory
+	Resources   map[string]string // as in Body
+	HostNetwork bool
+	Settings    string            // all else whose change needs a restart
+	Env         map[string]string `json:"-"` // its change needs none
+}
+
+// CheckResources returns an error if a Member cannot have these resources.
+func CheckResources(resources map[string]string) error {
+	_, err := (&Body{Resources: resources}).resources()
+	return err
+}
+
+func digest(settings any) string {
+	text, _ := json.Marshal(settings) // they are strings and collections of them
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:])
+}
+
+func (d *Database) memberLabels(name string) map[string]string {
+	labels := d.labels()
+	labels[labelMember] = name
+	return labels
+}
+
+// Has reports whether a member exists, and whether it is as described.
+func (d *Database) Has(ctx context.Context, m *Member) (exists, same bool, err error) {
+	e, err := connect(ctx)
+	if err != nil {
+		return false, false, err
+	}
+	defer e.Close()
+	services, err := e.services(ctx, d.memberLabels(m.Name))
+	if err != nil || len(services) > 0 {
+		return err == nil, err == nil && services[0].Spec.Labels[labelSettings] == digest(m) && services[0].replicas() == 1, err
+	}
+	list, err := e.containers(ctx, d.memberLabels(m.Name))
+	return len(list) > 0, len(list) > 0 && !d.Swarm && list[0].Labels[labelSettings] == digest(m) && running(list[0]), err
+}
+
+// Start starts a member, after it has stopped the one that runs under its name. Its volumes stay.
+func (d *Database) Start(ctx context.Context, m *Member) error {
+	e, err := connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer e.Close()
+	settings, err := e.settings(ctx)
+	if err != nil {
+		return err
+	}
+	limits, err := (&Body{Resources: m.Resources}).resources()
+	if err != nil {
+		return err
+	}
+	net := network.NetworkHost
+	if m.HostNetwork {
+		err = e.checkHostNetwork(ctx, d.Output)
+	} else {
+		net, err = d.provideNetwork(ctx, e)
+	}
+	if err != nil {
+		return err
+	}
+	labels := d.memberLabels(m.Name)
+	if err := e.removeAll(ctx, labels); err != nil {
+		return err
+	}
+	labels[labelSettings] = digest(m)
+	timeout := stopTimeout
+	config := &container.Config{Image: m.Image, Cmd: m.Command, Hostname: m.Name, Labels: labels, StopTimeout: &timeout, Env: []string{"MEMBER=" + m.Name}}
+	for _, name := range slices.Sorted(maps.Keys(m.Env)) {
+		config.Env = append(config.Env, name+"="+m.Env[name])
+	}
+	host := &container.HostConfig{
+		Mounts: d.mounts(m), Resources: limits, NetworkMode: container.NetworkMode(net), LogConfig: logLimits(settings),
+		RestartPolicy: container.RestartPolicy{Name: container.RestartPolicyUnlessStopped},
+	}
+	if d.Swarm {
+		return d.startService(ctx, e, m, config, host)
+	}
+	options := client.ContainerCreateOptions{Name: d.name(m.Name), Config: config, HostConfig: host}
+	if m.HostNetwork {
+		host.ExtraHosts = []string{m.Name + ":127.0.0.1"}
+	} else {
+		options.NetworkingConfig = &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{net: {Aliases: []string{d.App.Name}}}}
+	}
+	made, err := createContainer(ctx, e, options)
+	if err != nil {
+		return errs.New(errs.Invalid, "create container %s: %w", options.Name, err)
+	}
+	return e.start(ctx, []container.Summary{{ID: made.ID, Names: []string{options.Name}}})
+}
+
+func (d *Database) mounts(m *Member) []mount.Mount {
+	var all []mount.Mount
+	for _, path := range slices.Sorted(maps.Keys(m.Volumes)) {
+		all = append(all, mount.Mount{Type: mount.TypeVolume, Source: d.Volume(m.Volumes[path]), Target: path, VolumeOptions: &mount.VolumeOptions{Labels: d.labels()}})
+	}
+	for _, path := range slices.Sorted(maps.Keys(m.ReadOnly)) {
+		all = append(all, mount.Mount{Type: mount.TypeVolume, Source: m.ReadOnly[path], Target: path, ReadOnly: true})
+	}
+	for _, path := range m.Memory {
+		all = append(all, mount.Mount{Type: mount.TypeTmpfs, Target: path})
+	}
+	return all
+}
+
+// startService runs a member as a service, with the settings that its container would have.
+func (d *Database) startService(ctx context.Context, e *engine, m *Member, config *container.Config, host *container.HostConfig) error {
+	one, grace := uint64(1), stopTimeout*time.Second
+	spec := d.serviceSpec(m.Name, config.Labels, host.LogConfig, &swarm.ContainerSpec{
+		Image: m.Image, Args: m.Command, Hostname: m.Name, Env: append(literal(config.Env), "TASK={{.Task.ID}}", machineTemplate), Mounts: host.Mounts, StopGracePeriod: &grace,
+	})
+	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &one}
+	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{pinned + m.Machine}}
+	spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Limits: &swarm.Limit{NanoCPUs: host.NanoCPUs, MemoryBytes: host.Memory}}
+	if _, err := e.managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec}); err != nil {
+		return errs.New(errs.Invalid, "create service %s: %w", spec.Name, err)
+	}
+	return nil
+}
+
+// serviceSpec returns what all services of a database have in common.
+func (d *Database) serviceSpec(part string, labels map[string]string, logs container.LogConfig, c *swarm.ContainerSpec) *swarm.ServiceSpec {
+	delay := restartDelay
+	c.Labels, c.Healthcheck = labels, noHealthcheck()
+	spec := &swarm.ServiceSpec{
+		Annotations:  swarm.Annotations{Name: d.name(part), Labels: labels},
+		EndpointSpec: &swarm.EndpointSpec{Mode: swarm.ResolutionModeDNSRR},
+		TaskTemplate: swarm.TaskSpec{
+			ContainerSpec: c,
+			RestartPolicy: &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny, Delay: &delay},
+			Networks:      []swarm.NetworkAttachmentConfig{{Target: overlayName(d.App)}},
+		},
+	}
+	if logs.Type != "" {
+		spec.TaskTemplate.LogDriver = &swarm.Driver{Name: logs.Type, Options: logs.Config}
+	}
+	return spec
+}
+
+// Failure returns why a member has ended since Start, with its last lines, or "". withOutput asks for these lines in any case.
+func (d *Database) Failure(ctx context.Context, name string, withOutput bool) (reason, output string, err error) {
+	e, err := connect(ctx)
+	if err != nil {
+		return "", "", err
+	}
+	defer e.Close()
+	if d.Swarm {
+		return d.serviceFailure(ctx, e, name, withOutput)
+	}
+	list, err := e.containers(ctx, d.memberLabels(name))
+	if err != nil || len(list) == 0 {
+		return "", "", err
+	}
+	found, err := e.ContainerInspect(ctx, list[0].ID, client.ContainerInspectOptions{})
+	if err != nil {
+		return "", "", errs.New(errs.Unavailable, "inspect container %s: %w", nameOf(list[0]), err)
+	}
+	if c := found.Container; c.RestartCount > 0 || !c.State.Running {
+		reason = "its container has ended"
+	}
+	if reason != "" || withOutput {
+		output = tail(e.ContainerLogs(ctx, list[0].ID, client.ContainerLogsOptions{ShowStdout: true, ShowStderr: true, Tail: memberTail}))
+	}
+	return reason, output, nil
+}
+
+func (d *Database) serviceFailure(ctx context.Context, e *engine, name string, withOutput bool) (reason, output string, err error) {
+	found, err := e.services(ctx, d.memberLabels(name))
+	if err != nil || len(found) == 0 {
+		return "", "", err
+	}
+	tasks, err := found[0].tasks(ctx)
+	if err != nil || len(tasks) == 0 {
+		return "", "", err
+	}
+	status, _ := slotStatus(tasks, time.Now())
+	last := tasks[0].ID
+	// A task that never ran, as when its machine's network was not ready, gets more attempts.
+	if at := slices.IndexFunc(tasks, exited); at >= 0 {
+		reason, last = fmt.Sprintf("its container has ended %s", ending(&tasks[at])), tasks[at].ID
+	} else if status.State == plugin.InstanceFailed {
+		reason = "it " + status.Reason
+	}
+	if reason != "" || withOutput {
+		output = e.taskTail(ctx, last, memberTail)
+	}
+	return reason, output, nil
+}
+
+// exited reports whether the program of a task has run and ended by itself.
+func exited(t swarm.Task) bool {
+	return t.Status.State == swarm.TaskStateComplete || t.Status.State == swarm.TaskStateFailed && strings.HasPrefix(t.Status.Err, "task: non-zero exit")
+}

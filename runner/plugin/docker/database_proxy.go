@@ -1,0 +1,176 @@
+package docker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"waypoint/errs"
+	"waypoint/internal/backoff"
+	"waypoint/runner/plugin"
+)
+
+// proxyTimeout is how long the proxies may take to start. A machine may have to pull the image.
+const proxyTimeout = 5 * time.Minute
+
+// proxyScript adds the address $1 to the container, tells the machine's other containers, which may remember the
+// last proxy, and runs HAProxy with the configuration $2.
+const proxyScript = `set -e
+device=$(ip -o route get "$1" | sed 's/.* dev \([^ ]*\).*/\1/')
+ip address add "$1/32" dev "$device"
+arping -q -U -c 1 -I "$device" "$1" &
+echo "$2" >/tmp/haproxy.cfg
+exec haproxy -db -f /tmp/haproxy.cfg`
+
+// StartProxy runs HAProxy with a configuration on each machine of the swarm, unless it runs so, and returns the one
+// address that all of these have.
+//
+// An app must use the proxy on its own machine: connections to one on a machine that has lost power would hang for a
+// quarter of an hour, whatever becomes of the database. Overlay networks keep broadcasts within a machine, so only the
+// nearest proxy answers for that address. It needs neither the swarm's names nor its virtual addresses to work.
+// Containers that do not know it find all proxies under the database's name.
+func (d *Database) StartProxy(ctx context.Context, image, config string) (addr string, err error) {
+	e, err := connect(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer e.Close()
+	settings, err := e.settings(ctx)
+	if err != nil {
+		return "", err
+	}
+	if _, err := d.provideNetwork(ctx, e); err != nil {
+		return "", err
+	}
+	if addr, err = d.reserveAddress(ctx, e, image); err != nil {
+		return "", err
+	}
+	labels := d.memberLabels("proxy")
+	found, err := e.services(ctx, labels)
+	if err != nil {
+		return "", err
+	}
+	command := []string{"sh", "-c", proxyScript, "proxy", addr, config}
+	labels[labelSettings] = digest([]any{image, command})
+	spec := d.serviceSpec(d.App.Name+"-proxy", labels, logLimits(settings), &swarm.ContainerSpec{
+		Image: image, Args: command, User: "root", CapabilityAdd: []string{"CAP_NET_ADMIN"},
+		Sysctls: map[string]string{"net.ipv4.tcp_keepalive_time": "60"}, // HAProxy has options for that only since 2.3
+	})
+	spec.Mode.Global = &swarm.GlobalService{}
+	spec.TaskTemplate.Networks[0].Aliases = []string{d.App.Name}
+	switch {
+	case len(found) == 0:
+		_, err = e.managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec})
+	case found[0].Spec.Labels[labelSettings] != labels[labelSettings]:
+		err = e.managers.changeService(ctx, found[0].ID, func(current *swarm.ServiceSpec) { *current = *spec })
+	}
+	if err != nil {
+		return "", errs.New(errs.Invalid, "start service %s: %w", spec.Name, err)
+	}
+	return addr, nil
+}
+
+// AwaitProxies waits until the proxy that StartProxy has asked for runs on each machine that takes tasks. It fails if one keeps
+// ending, and prints its last lines.
+func (d *Database) AwaitProxies(ctx context.Context) error {
+	e, err := connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer e.Close()
+	deadline := time.Now().Add(proxyTimeout)
+	for pause := backoff.New(roleInterval, time.Second); ; {
+		waiting, err := d.pendingProxies(ctx, e)
+		late := time.Now().After(deadline)
+		switch {
+		case errs.Is(err, errs.Unavailable) && !late: // the swarm elects a leader
+		case err != nil || len(waiting) == 0:
+			return err
+		case late:
+			return errs.New(errs.Deadline, "waited %s for its proxy on %s: %s", proxyTimeout, strings.Join(waiting, ", "), d.proxyRemedy())
+		}
+		if pause.Wait(ctx) != nil {
+			return errs.New(errs.Canceled, "wait for its proxies: %w", context.Cause(ctx))
+		}
+	}
+}
+
+// pendingProxies returns the host names of the machines whose proxies do not run yet.
+func (d *Database) pendingProxies(ctx context.Context, e *engine) (hosts []string, err error) {
+	found, err := e.services(ctx, d.memberLabels("proxy"))
+	if err != nil || len(found) == 0 {
+		return nil, err
+	}
+	tasks, err := found[0].tasks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	current := map[string][]swarm.Task{}
+	for _, t := range tasks {
+		if t.Spec.ContainerSpec.Labels[labelSettings] == found[0].Spec.Labels[labelSettings] {
+			current[t.NodeID] = append(current[t.NodeID], t)
+		}
+	}
+	site, err := FindSite(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, machine := range site.Machines {
+		if !machine.Ready {
+			continue
+		}
+		var status plugin.InstanceStatus
+		var last string
+		if own := current[machine.ID]; len(own) > 0 {
+			status, last = slotStatus(own, time.Now())
+			// Earlier ends may be days old, so a proxy that runs now gets its time.
+			if status.State == plugin.InstanceFailed && !slices.ContainsFunc(own, runs) {
+				fmt.Fprint(d.Output, e.taskTail(ctx, last, memberTail))
+				return nil, errs.New(errs.Conflict, "its proxy on %s %s: %s", machine.Host, status.Reason, d.proxyRemedy())
+			}
+		}
+		if status.State != plugin.InstanceReady {
+			hosts = append(hosts, machine.Host)
+		}
+	}
+	return hosts, nil
+}
+
+func runs(t swarm.Task) bool { return t.Status.State == swarm.TaskStateRunning }
+
+func (d *Database) proxyRemedy() string {
+	return fmt.Sprintf(`apps there cannot reach the database; see "docker service ps --no-trunc %s"`, d.name(d.App.Name+"-proxy"))
+}
+
+// reserveAddress returns an address of the project's network that the swarm gives to nothing else: the virtual one of a
+// service without tasks.
+func (d *Database) reserveAddress(ctx context.Context, e *engine, image string) (string, error) {
+	labels := d.memberLabels("address")
+	for pause := backoff.New(roleInterval/4, roleInterval); ; {
+		found, err := e.services(ctx, labels)
+		if err != nil {
+			return "", err
+		}
+		if len(found) == 0 {
+			none := uint64(0)
+			spec := d.serviceSpec(d.App.Name+"-address", labels, container.LogConfig{}, &swarm.ContainerSpec{Image: image})
+			spec.Mode.Replicated, spec.EndpointSpec.Mode = &swarm.ReplicatedService{Replicas: &none}, swarm.ResolutionModeVIP
+			if _, err := e.managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec}); err != nil {
+				return "", errs.New(errs.Invalid, "create service %s: %w", spec.Name, err)
+			}
+		} else if ips := found[0].Endpoint.VirtualIPs; len(ips) > 0 && ips[0].Addr.IsValid() {
+			return ips[0].Addr.Addr().String(), nil
+		} else if time.Since(found[0].CreatedAt) > roleTimeout {
+			return "", errs.New(errs.Exhausted, "the swarm has no free address in network %s: run fewer instances in it", overlayName(d.App))
+		}
+		if pause.Wait(ctx) != nil {
+			return "", errs.New(errs.Canceled, "wait for an address: %w", context.Cause(ctx))
+		}
+	}
+}

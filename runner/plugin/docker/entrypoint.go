@@ -1,0 +1,126 @@
+package docker
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"os"
+	"path"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/image"
+)
+
+// labelEntrypoint is the label of volumes with the entrypoint.
+const labelEntrypoint = "waypoint.entrypoint"
+
+// entrypoint is the program in a volume of its own, which all containers share. So it needs
+// neither a change of images nor a writable root file system.
+type entrypoint struct {
+	program []byte
+	mount   mount.Mount
+}
+
+// newEntrypoint reads the entrypoint for an image.
+func newEntrypoint(i *foundImage, find plugin.Binary) (*entrypoint, error) {
+	file, err := find(i.Os, i.Architecture)
+	if err != nil {
+		return nil, err
+	}
+	program, err := os.ReadFile(file)
+	if err != nil {
+		return nil, errs.New(errs.Invalid, "read the entrypoint: %w", err)
+	}
+	sum := sha256.Sum256(program)
+	return &entrypoint{program, mount.Mount{
+		Type: mount.TypeVolume, Source: "waypoint-entrypoint-" + hex.EncodeToString(sum[:8]), Target: path.Dir(image.EntrypointPath), ReadOnly: true,
+		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: map[string]string{labelEntrypoint: "true"}},
+	}}, nil
+}
+
+// readEntrypoint reads the entrypoint for the engine's own platform.
+func readEntrypoint(ctx context.Context, e *engine, find plugin.Binary) ([]byte, error) {
+	version, err := e.ServerVersion(ctx, client.ServerVersionOptions{})
+	if err != nil {
+		return nil, errs.New(errs.Unavailable, "ask the Docker engine for its architecture: %w", err)
+	}
+	file, err := find(version.Os, version.Arch)
+	if err != nil {
+		return nil, err
+	}
+	program, err := os.ReadFile(file)
+	if err != nil {
+		return nil, errs.New(errs.Invalid, "read the entrypoint: %w", err)
+	}
+	return program, nil
+}
+
+// provide writes the program to the volume, unless it is there. User is the ID of a container
+// that uses the volume, so that nobody removes it.
+func (p *entrypoint) provide(ctx context.Context, e *engine, user string, t *template) error {
+	found, err := e.ContainerStatPath(ctx, user, client.ContainerStatPathOptions{Path: image.EntrypointPath})
+	if err == nil && found.Stat.Size == int64(len(p.program)) {
+		return nil
+	}
+	if err != nil && !errdefs.IsNotFound(err) {
+		return errs.New(errs.Unavailable, "look for the entrypoint in the container: %w", err)
+	}
+	// Files can be copied only to a container that may write to the volume. This one never starts.
+	writable := p.mount
+	writable.ReadOnly = false
+	writer, err := e.ContainerCreate(ctx, client.ContainerCreateOptions{
+		Config:     &container.Config{Image: t.config.Image, Entrypoint: t.config.Entrypoint, Labels: t.config.Labels},
+		HostConfig: &container.HostConfig{Mounts: []mount.Mount{writable}},
+	})
+	if err != nil {
+		return errs.New(errs.Invalid, "create a container to copy the entrypoint: %w", err)
+	}
+	err = copyEntrypoint(ctx, e, writer.ID, p.mount.Target, p.program)
+	_, rerr := e.ContainerRemove(ctx, writer.ID, client.ContainerRemoveOptions{RemoveVolumes: true})
+	if err = errors.Join(err, rerr); err != nil {
+		return errs.New(errs.Invalid, "copy the entrypoint to volume %s: %w", p.mount.Source, err)
+	}
+	return nil
+}
+
+// copyEntrypoint writes the program to a directory of a container.
+func copyEntrypoint(ctx context.Context, e *engine, id, dir string, program []byte) error {
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	file := &tar.Header{Typeflag: tar.TypeReg, Name: path.Base(image.EntrypointPath), Mode: 0o755, Size: int64(len(program))}
+	if err := w.WriteHeader(file); err != nil {
+		return err
+	}
+	if _, err := w.Write(program); err != nil {
+		return err
+	}
+	if err := w.Close(); err != nil {
+		return err
+	}
+	_, err := e.CopyToContainer(ctx, id, client.CopyToContainerOptions{DestinationPath: dir, Content: &archive})
+	return err
+}
+
+// removeEntrypoints removes the volumes with entrypoints that no container uses.
+func (e *engine) removeEntrypoints(ctx context.Context) error {
+	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: labeled(map[string]string{labelEntrypoint: "true"})})
+	if err != nil {
+		return errs.New(errs.Unavailable, "list volumes: %w", err)
+	}
+	for _, v := range found.Items {
+		_, err := e.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{})
+		if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
+			return errs.New(errs.Unavailable, "remove volume %s: %w", v.Name, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,88 @@
+package docker
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/registry"
+)
+
+// This file finds out what containerd's image store does not tell about an image.
+
+// inRegistry reports whether the registry in an image's name is known to have that very image. The engine's list of
+// digests does not prove it: with containerd's image store and with Podman, images that were built here have one too.
+func (s imageStore) inRegistry(ctx context.Context, i *foundImage, a *plugin.Artifact) bool {
+	login, err := registry.EngineLogin(i.name, a)
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, registryPatience)
+	defer cancel()
+	return slices.ContainsFunc(i.RepoDigests, func(listed string) bool {
+		_, digest, _ := strings.Cut(listed, "@")
+		name, _, _ := strings.Cut(i.name, "@")
+		_, err := s.DistributionInspect(ctx, withoutTag(name)+"@"+digest, client.DistributionInspectOptions{EncodedRegistryAuth: login})
+		return err == nil
+	})
+}
+
+// readConfig sets the configuration and the platform of an incomplete image. A container inherits them, so one is created and never started.
+func (s imageStore) readConfig(ctx context.Context, i *foundImage) error {
+	config := &container.Config{Image: i.ID, NetworkDisabled: true}
+	created, err := s.ContainerCreate(ctx, client.ContainerCreateOptions{Config: config})
+	if errdefs.IsInvalidArgument(err) { // the image has no command
+		config.Entrypoint = []string{"none"}
+		created, err = s.ContainerCreate(ctx, client.ContainerCreateOptions{Config: config})
+	}
+	if err != nil {
+		return err
+	}
+	defer func() {
+		_, _ = s.ContainerRemove(context.WithoutCancel(ctx), created.ID, client.ContainerRemoveOptions{RemoveVolumes: true}) // it only takes space
+	}()
+	found, err := s.ContainerInspect(ctx, created.ID, client.ContainerInspectOptions{})
+	if err != nil {
+		return err
+	}
+	if err := s.readPlatform(ctx, i, found.Container); err != nil {
+		return err
+	}
+	inherited := found.Container.Config
+	if config.Entrypoint != nil {
+		inherited.Entrypoint = nil
+	}
+	text, err := json.Marshal(inherited) // both types have the same fields in JSON
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, &i.Config)
+}
+
+// readPlatform sets an image's platform to that of its container, or of the engine if containers do not tell theirs.
+func (s imageStore) readPlatform(ctx context.Context, i *foundImage, c container.InspectResponse) error {
+	if manifest := c.ImageManifestDescriptor; manifest != nil && manifest.Platform != nil {
+		i.Os, i.Architecture = manifest.Platform.OS, manifest.Platform.Architecture
+		return nil
+	}
+	version, err := s.ServerVersion(ctx, client.ServerVersionOptions{})
+	i.Os, i.Architecture = version.Os, version.Arch
+	return err
+}
+
+// checkComplete returns an error if the engine would leave layers out of an image's archive.
+func (s imageStore) checkComplete(ctx context.Context, name string) error {
+	found, err := s.inspectImage(ctx, name)
+	if err != nil || !found.incomplete {
+		return err
+	}
+	return errs.New(errs.Invalid, "the Docker engine can run image %s but not save it: it has skipped the download of a layer that another image has "+
+		"in another compression (https://github.com/moby/moby/issues/49784); upgrade Docker, or remove that image and the build cache; then pull or build again", name)
+}

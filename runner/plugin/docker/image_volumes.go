@@ -1,0 +1,152 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+)
+
+// An image declares with VOLUME where its program keeps data. Unless something is mounted at exactly that path, the engine gives
+// each new container an anonymous volume there, even below another mount. Docker Compose hands it on to the next container.
+// With Body.KeepImageVolumes, such a path gets a volume of the project instead.
+
+var (
+	anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
+	// notInName matches what package config/compose replaces in the name for a volume that has only a path.
+	notInName = regexp.MustCompile(`^\d|\W`)
+)
+
+// unmounted returns the paths that an image declares as volumes, and at which the body mounts nothing. Directories for
+// temporary files are not among them.
+func (b *Body) unmounted(app plugin.App, declared map[string]struct{}) ([]string, error) {
+	mounts, err := b.mounts(app)
+	if err != nil {
+		return nil, err
+	}
+	paths := map[string]bool{}
+	for dir := range declared {
+		paths[path.Join("/", dir)] = true
+	}
+	for _, m := range mounts {
+		delete(paths, path.Clean(m.Target))
+	}
+	maps.DeleteFunc(paths, func(dir string, _ bool) bool { return isTemporary(dir) })
+	return slices.Sorted(maps.Keys(paths)), nil
+}
+
+func isTemporary(dir string) bool {
+	return slices.ContainsFunc([]string{"/tmp", "/var/tmp", "/run", "/var/run"}, func(temporary string) bool {
+		return strings.HasPrefix(dir+"/", temporary+"/")
+	})
+}
+
+// keepsImageVolumes reports whether the volumes of the image are to last. Several instances would have to share them, whereas
+// the image expects each to have its own.
+func (b *Body) keepsImageVolumes() bool { return b.KeepImageVolumes && *b.Replicas == 1 }
+
+// planImageVolumes adds a volume to found for each path that the image declares and the project file does not mount. It returns
+// a copy of the request that also has records of the anonymous volumes that the deployment takes over from an earlier version.
+func planImageVolumes(ctx context.Context, e *engine, req *plugin.DeployRequest, body *Body, found *data) (*plugin.DeployRequest, error) {
+	if !body.keepsImageVolumes() {
+		return req, nil
+	}
+	image, err := e.images.provideImage(ctx, req.Artifact, req.Output)
+	if err != nil { // The deployment reports this error, or gets the image in another way and calls checkImageVolumes.
+		return req, context.Cause(ctx)
+	}
+	paths, err := body.unmounted(req.App, image.Config.Volumes)
+	if err != nil {
+		return nil, err
+	}
+	extended := *req
+	extended.Known.Volumes = slices.Clone(req.Known.Volumes)
+	for _, dir := range paths {
+		name := notInName.ReplaceAllString(req.App.Name+dir, "-")
+		found.ImageVolumes = append(found.ImageVolumes, name+":"+dir)
+		if slices.ContainsFunc(req.Known.Volumes, func(v plugin.Volume) bool { return v.Name == name }) {
+			continue
+		}
+		source, err := anonymousVolume(ctx, e, req.App, dir)
+		if err != nil {
+			return nil, err
+		}
+		if source != "" {
+			extended.Known.Volumes = append(extended.Known.Volumes, plugin.Volume{Name: name, Source: source, Host: machineName(ctx, e)})
+		}
+	}
+	return &extended, nil
+}
+
+// anonymousVolume returns the name of the anonymous volume that the running version of an app has at a path, or else that of its
+// newest version. It returns "" if there is none.
+func anonymousVolume(ctx context.Context, e *engine, app plugin.App, dir string) (string, error) {
+	list, err := e.containers(ctx, appLabels(app))
+	if err != nil {
+		return "", err
+	}
+	slices.SortStableFunc(list, func(a, b container.Summary) int { return cmp.Compare(recency(b), recency(a)) })
+	for _, c := range list {
+		for _, m := range anonymousMounts(c) {
+			if path.Clean(m.Target) == dir {
+				return m.Source, nil
+			}
+		}
+	}
+	return "", nil
+}
+
+// recency orders the containers of an app: one that runs comes after all others, and then the version decides.
+func recency(c container.Summary) uint64 {
+	version, _ := strconv.ParseUint(c.Labels[labelVersion], 10, 32) // Without the label it is the oldest.
+	if running(c) {
+		return version + 1<<32
+	}
+	return version
+}
+
+// anonymousMounts returns the mounts of a container's anonymous volumes, also of those that it has taken over.
+func anonymousMounts(c container.Summary) []mount.Mount {
+	return slices.DeleteFunc(mountsOf(c), func(m mount.Mount) bool {
+		return m.Type != mount.TypeVolume || !anonymousName.MatchString(m.Source)
+	})
+}
+
+// hasProjectVolume reports whether one of a container's anonymous volumes has become a volume of the project.
+func hasProjectVolume(ctx context.Context, e *engine, c container.Summary) bool {
+	return slices.ContainsFunc(anonymousMounts(c), func(m mount.Mount) bool {
+		_, err := e.VolumeInspect(ctx, m.Source+companionSuffix, client.VolumeInspectOptions{})
+		return !errdefs.IsNotFound(err) // In doubt the data stays.
+	})
+}
+
+// checkImageVolumes warns about each volume of a deployment's image whose files the next deployment will not have. It returns an
+// error if they were meant to last.
+func checkImageVolumes(app plugin.App, body *Body, declared map[string]struct{}, output io.Writer) error {
+	paths, err := body.unmounted(app, declared)
+	if err != nil || len(paths) == 0 {
+		return err
+	}
+	if body.keepsImageVolumes() {
+		return errs.New(errs.Conflict, `the image keeps data in VOLUME %s, which was not known when this deployment was planned, so that data would not last: `+
+			`run "waypoint up" again, or mount a volume there`, paths[0])
+	}
+	for _, dir := range paths {
+		fmt.Fprintf(output, "warning: the image keeps data in VOLUME %s, and each new instance starts without it: mount a volume at that path, or a tmpfs if it need not last\n", dir)
+	}
+	return nil
+}

@@ -1,0 +1,47 @@
+package docker
+
+import (
+	"slices"
+	"strconv"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+)
+
+// Volumes outlive their project. This file keeps a new project of the same name from getting them unasked.
+
+// checkLeft returns an error if a destroyed project has left data under the name of a volume that is new to the project.
+// Source is the name that the volume would have in the engine.
+func (l *locator) checkLeft(name, source string) error {
+	if err := l.checkOwner(source); err != nil || l.req.Known.Here {
+		return err
+	}
+	at := slices.IndexFunc(l.req.Known.Left, func(v plugin.Volume) bool { return v.Name == name })
+	if at < 0 {
+		return nil
+	}
+	left := l.req.Known.Left[at]
+	if left.Missing || l.expects(left) || l.contains(source) { // This machine knows that it is gone, or has the project's own.
+		return nil
+	}
+	return errs.New(errs.Conflict, "volume %s on %s has the data of a destroyed project %s. To use that data, %s; to start without it, add -volumes-here",
+		left.Source, left.Host, l.req.App.Project, l.req.Known.InheritRemedy)
+}
+
+// checkOwner returns an error if a volume on the engine's machine belongs to a destroyed project of the same name.
+func (l *locator) checkOwner(source string) error {
+	if !l.contains(source) || l.has(bySource(l.req.Known.Volumes, source)) {
+		return nil
+	}
+	labels := l.volumes[source].Labels
+	left := bySource(l.req.Known.Left, source).Name != "" // Volumes of release 0.1 have no labels.
+	if labels[labelProject] == l.req.App.Project {
+		generation, _ := strconv.ParseUint(labels[labelGeneration], 10, 32) // Without the label it is 0.
+		left = generation < uint64(l.req.Known.Since)
+	}
+	if !left {
+		return nil
+	}
+	return errs.New(errs.Conflict, `volume %s on %s has the data of a destroyed project %s. To use that data, %s; to start without it, `+
+		`give the volume another name, or delete the data with "docker volume rm %[1]s"`, source, l.settings.Name, l.req.App.Project, l.req.Known.InheritRemedy)
+}

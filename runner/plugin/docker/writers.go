@@ -1,0 +1,288 @@
+package docker
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+)
+
+// Two programs that write to the same files destroy most databases. The versions of one app take turns, see exclusive.go. This
+// file keeps an app from starting while anything else writes to its files, unless the user wants both.
+const (
+	// labelShares has writer.shares as JSON, for starts without the project file. Releases before 0.3 did not set it.
+	labelShares  = "waypoint.shares"
+	labelService = "com.docker.swarm.service.name" // of containers that belong to a service
+)
+
+// writer is a container or service with writable mounts, or a deployment that is about to start.
+type writer struct {
+	name      string // the same for all versions of an app: "app shop/default/db", "container x", "service y"
+	labels    map[string]string
+	runs      bool
+	locations []location
+	// shares has, by the name of another writer, the names of the own locations that the user wants both to write to.
+	// It is nil if the writer has no such record.
+	shares map[string][]string
+}
+
+// newWriter returns the writer for a container or service. Name is used unless it belongs to an app.
+func (i *inventory) newWriter(name string, labels map[string]string, mounts []mount.Mount, runs bool) writer {
+	w := writer{name: name, labels: labels, runs: runs, locations: i.locations(mounts, labels)}
+	if labels[labelService] != "" {
+		w.name = "service " + labels[labelService]
+	}
+	if w.isApp() {
+		w.name = "app " + labels[labelProject] + "/" + labels[labelWorkspace] + "/" + labels[labelApp]
+	}
+	_ = json.Unmarshal([]byte(labels[labelShares]), &w.shares) // Without the label it stays nil.
+	return w
+}
+
+func (w writer) isApp() bool { return w.labels[labelProject] != "" && w.labels[labelApp] != "" }
+
+// inWorkspaceOf reports whether both are apps of one project and workspace.
+func (w writer) inWorkspaceOf(other writer) bool {
+	return w.isApp() && w.labels[labelProject] == other.labels[labelProject] && w.labels[labelWorkspace] == other.labels[labelWorkspace]
+}
+
+func (w writer) writesTo(l location) bool { return slices.ContainsFunc(w.locations, l.overlaps) }
+
+// share records that the user wants w and another writer to write to a location of w.
+func (w writer) share(other string, l location) {
+	if !slices.Contains(w.shares[other], l.name) {
+		w.shares[other] = append(w.shares[other], l.name)
+	}
+}
+
+// writers returns those on a machine of the swarm, or on the engine's machine if node is empty. Of other machines, the
+// engine knows only the services.
+func (i *inventory) writers(ctx context.Context, node string) ([]writer, error) {
+	services, err := i.engine.services(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	if node == "" {
+		node = i.settings.Swarm.NodeID
+	}
+	var all []writer
+	for _, s := range services {
+		c := s.Spec.TaskTemplate.ContainerSpec
+		if c != nil && s.node() == node && s.Spec.Labels[labelProbe] == "" {
+			all = append(all, i.newWriter("service "+s.Spec.Name, s.Spec.Labels, c.Mounts, s.replicas() > 0))
+		}
+	}
+	if node != i.settings.Swarm.NodeID {
+		return all, nil
+	}
+	found, err := i.engine.ContainerList(ctx, client.ContainerListOptions{All: true})
+	if err != nil {
+		return nil, errs.New(errs.Unavailable, "list containers: %w", err)
+	}
+	for _, c := range found.Items {
+		all = append(all, i.newWriter("container "+nameOf(c), c.Labels, mountsOf(c), running(c)))
+	}
+	return all, nil
+}
+
+// clash is a location of a deployment that another program is writing to.
+type clash struct {
+	own, theirs location
+	other       writer
+}
+
+// clashes returns where other programs are writing to the files of w.
+func (w writer) clashes(all []writer) []clash {
+	var found []clash
+	for _, other := range all {
+		if !other.runs || other.name == w.name {
+			continue
+		}
+		for _, own := range w.locations {
+			for _, theirs := range other.locations {
+				// Of other containers, only the same directory counts: monitoring tools and file managers mount whole disks.
+				if own.same(theirs) || other.isApp() && own.overlaps(theirs) {
+					found = append(found, clash{own, theirs, other})
+				}
+			}
+		}
+	}
+	return found
+}
+
+// accepts reports whether w may start in spite of a clash.
+func (w writer) accepts(c clash, all []writer) bool {
+	if slices.Contains(w.shares[c.other.name], c.own.name) || slices.Contains(c.other.shares[w.name], c.theirs.name) {
+		return true
+	}
+	if w.shares == nil && c.other.shares == nil { // Neither has a record, and release 0.2 has let them run together.
+		return true
+	}
+	// To name a volume of another project in external_volumes is to share it, unless that is a copy of the same app.
+	isCopy := w.labels[labelApp] == c.other.labels[labelApp] && c.own.target == c.theirs.target
+	if c.other.isApp() && !c.other.inWorkspaceOf(w) && c.own.name == c.theirs.name && c.own.external != c.theirs.external && !isCopy {
+		return true
+	}
+	// Nothing changes for the data if a version of the app is writing to it already.
+	return slices.ContainsFunc(all, func(version writer) bool {
+		return version.name == w.name && version.runs && version.writesTo(c.theirs)
+	})
+}
+
+// checkDeploy returns an error if another program writes to the data of a new deployment. Otherwise it notes in the body with
+// whom the deployment shares data, and what the app's other versions call that data.
+func (i *inventory) checkDeploy(ctx context.Context, req *plugin.DeployRequest, body *Body) error {
+	mounts, err := body.mounts(req.App)
+	if err != nil || len(written(mounts)) == 0 {
+		return err
+	}
+	all, err := i.writers(ctx, body.node)
+	if err != nil {
+		return err
+	}
+	w := i.newWriter("", labels(req, body), mounts, false)
+	w.shares = map[string][]string{}
+	for _, sibling := range req.Siblings {
+		i.shareWithSibling(w, req, sibling)
+	}
+	for _, version := range all {
+		if version.name == w.name {
+			w.inheritShares(version)
+			body.otherNames = append(body.otherNames, w.otherNames(version)...)
+		}
+	}
+	for _, c := range w.clashes(all) {
+		if !req.ShareData && !w.accepts(c, all) {
+			return c.refusal(w, req.Siblings, true)
+		}
+		w.share(c.other.name, c.own)
+	}
+	body.shares, err = json.Marshal(w.shares)
+	return err
+}
+
+// shareWithSibling records the locations of w that the project file gives to another app too.
+func (i *inventory) shareWithSibling(w writer, req *plugin.DeployRequest, sibling plugin.Sibling) {
+	if sibling.Body == nil {
+		return
+	}
+	body := &Body{}
+	err := sibling.Body.Decode(body, map[string]map[string]string{"artifact": req.Artifact.Values})
+	mounts, mountsErr := body.mounts(sibling.App)
+	unknown := err != nil || mountsErr != nil // The body may need values of that app's own artifact.
+	for at, m := range mounts {
+		if m.Type == mount.TypeVolume && !isExternal(m) {
+			mounts[at].Source = sourceOf(req, w, m.Source)
+		}
+	}
+	other := i.newWriter("", appLabels(sibling.App), mounts, false)
+	for _, own := range w.locations {
+		if unknown || other.writesTo(own) {
+			w.share(other.name, own)
+		}
+	}
+}
+
+// sourceOf returns the name in the engine of a volume of the project file, as far as it concerns w.
+func sourceOf(req *plugin.DeployRequest, w writer, name string) string {
+	for _, v := range req.Known.Volumes {
+		if v.Name == name && w.writesTo(location{name: "volume " + v.Source}) {
+			return v.Source
+		}
+	}
+	if w.writesTo(location{name: "volume " + name}) { // It has its name from release 0.1.
+		return name
+	}
+	return ownName(req.App, name)
+}
+
+// inheritShares keeps what the user has said for another version of the app.
+func (w writer) inheritShares(version writer) {
+	for other, names := range version.shares {
+		for _, own := range w.locations {
+			if slices.Contains(names, own.name) {
+				w.share(other, own)
+			}
+		}
+	}
+}
+
+// otherNames returns the names under which another version of the app has the files of w for itself, unless w has the same.
+func (w writer) otherNames(version writer) []string {
+	var names []string
+	for _, theirs := range version.locations {
+		renamed := !slices.ContainsFunc(w.locations, func(own location) bool { return own.name == theirs.name })
+		if renamed && w.writesTo(theirs) && both(version.labels[labelExclusive], theirs.name) != "" {
+			names = append(names, theirs.name)
+		}
+	}
+	return names
+}
+
+func (s containerSet) checkStart(ctx context.Context, shareData bool) error {
+	if shareData {
+		return nil
+	}
+	return checkWriters(ctx, s.engine, s, "")
+}
+
+func (s *service) checkStart(ctx context.Context, shareData bool) error {
+	if s.node() == "" { // It has no volumes or directories.
+		return nil
+	}
+	if _, err := s.usableNode(ctx); err != nil || shareData {
+		return err
+	}
+	return checkWriters(ctx, s.engine, s, s.node())
+}
+
+// checkWriters returns an error if another program writes to the data of an existing deployment. Node is as for writers.
+func checkWriters(ctx context.Context, e *engine, found instances, node string) error {
+	mounts, err := found.mounts(ctx)
+	if err != nil || len(written(mounts)) == 0 {
+		return err
+	}
+	i, err := newInventory(ctx, e)
+	if err != nil {
+		return err
+	}
+	all, err := i.writers(ctx, node)
+	if err != nil {
+		return err
+	}
+	w := i.newWriter("", found.allLabels(), mounts, false)
+	for _, c := range w.clashes(all) {
+		if !w.accepts(c, all) {
+			return c.refusal(w, nil, false)
+		}
+	}
+	return nil
+}
+
+// refusal returns the error for a clash. Siblings are those of the project file, if the job has one.
+func (c clash) refusal(w writer, siblings []plugin.Sibling, hasFile bool) error {
+	project, workspace, app := c.other.labels[labelProject], c.other.labels[labelWorkspace], c.other.labels[labelApp]
+	inFile := slices.ContainsFunc(siblings, func(s plugin.Sibling) bool { return s.App.Name == app })
+	who, remedy := "app "+app, fmt.Sprintf(`Stop that one first with "waypoint scale %s=0"`, app)
+	switch {
+	case !c.other.isApp():
+		who, remedy = c.other.name, "Stop that "+strings.Fields(c.other.name)[0]+" first"
+	case !c.other.inWorkspaceOf(w):
+		who = fmt.Sprintf("app %s of project %s in workspace %s", app, project, workspace)
+		remedy = fmt.Sprintf(`Give each its own data, or stop that one first with "waypoint scale -project=%s -workspace=%s %s=0"`, project, workspace, app)
+	case hasFile && inFile:
+		remedy = fmt.Sprintf(`The project file has changed for that app: deploy it first with "waypoint up -app=%s"`, app)
+	case hasFile:
+		who += ", which is no longer in the project file,"
+		remedy = `If it was renamed, end it first with "waypoint up -remove-orphans"`
+	}
+	return errs.New(errs.Conflict, "%s is writing to %s, and %s would write to the same files, which destroys most databases. %s. "+
+		"If both are made for that, add -share-data", who, c.theirs.name, w.labels[labelApp], remedy)
+}

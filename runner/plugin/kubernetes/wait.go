@@ -1,0 +1,75 @@
+package kubernetes
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+)
+
+const pollInterval = 500 * time.Millisecond
+
+// awaitPods waits until a Service can switch to the pods of a deployment. It leads only to those that are
+// ready for Kubernetes, which probes them later than Waypoint does, and knows the sidecars. Pods that are stuck
+// or take longer than limit do not hold up the others.
+func (c *cluster) awaitPods(ctx context.Context, d *plugin.Deployment, limit time.Duration, output io.Writer) error {
+	name := objectName(d)
+	var serves, told bool
+	var obstacle string
+	err := poll(ctx, "the pods of "+name, limit, func() (bool, error) {
+		deployment, existing, err := c.look(ctx, d, "")
+		if err != nil {
+			return false, err
+		}
+		if deployment == nil {
+			return false, errs.New(errs.NotFound, `deployment %s was deleted from %s: run "waypoint up"`, name, c.target)
+		}
+		ready, stuck := 0, 0
+		obstacle = ""
+		for _, p := range existing {
+			switch s := p.status(); {
+			case s.State == plugin.InstanceReady:
+				ready++
+			case s.Reason != "":
+				stuck++
+				obstacle = s.Name + ": " + s.Reason
+			}
+		}
+		serves = ready > 0 || deployment.Spec.Replicas == 0
+		done := serves && ready+stuck >= deployment.Spec.Replicas
+		if !done && !told {
+			fmt.Fprintf(output, "wait until the pods of v%d are ready for Kubernetes\n", d.Sequence)
+			told = true
+		}
+		return done, nil
+	})
+	if err != nil || serves {
+		return err
+	}
+	hint := fmt.Sprintf(`check probe_path, and see "kubectl describe pods -n %s %s"`, c.Namespace, name)
+	return errs.New(errs.Deadline, "no pod of v%d is ready for Kubernetes after %s, so the Service stays as it is; %s", d.Sequence, limit, cmp.Or(obstacle, hint))
+}
+
+// poll calls done until it returns true or an error, or until limit has passed, which is no error.
+func poll(ctx context.Context, what string, limit time.Duration, done func() (bool, error)) error {
+	timeout := time.NewTimer(limit)
+	defer timeout.Stop()
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
+	for {
+		if ok, err := done(); ok || err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return errs.New(errs.Canceled, "wait for %s: %w", what, context.Cause(ctx))
+		case <-timeout.C:
+			return nil
+		case <-ticker.C:
+		}
+	}
+}

@@ -1,0 +1,213 @@
+// Package local is the platform "local": it runs instances as processes on the runner's
+// machine. Each runs under the entrypoint, in its own session, and outlives the runner.
+//
+// A file beside the directory of the deployment records how to start an instance, and each process
+// before it runs, by pid, start time and boot ID. Therefore destroying a deployment stops
+// all of its processes and never an unrelated one that has reused a pid, and instances
+// can be started again after a reboot.
+package local
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"waypoint/errs"
+	"waypoint/internal/signals"
+	"waypoint/internal/statedir"
+	"waypoint/runner/plugin"
+)
+
+// Config is the configuration of the platform.
+type Config struct {
+	StateDir string        // has a directory per deployment; see DefaultStateDir
+	Grace    time.Duration // between the stop signal and SIGKILL; 0: 30 s
+	Poll     time.Duration // polling interval; 0: 50 ms
+}
+
+// Platform is the platform "local".
+type Platform struct {
+	config Config
+
+	mu       sync.Mutex
+	children map[int]syscall.WaitStatus // of this process, by pid; see running
+	reaping  bool                       // reapLater has begun
+}
+
+var (
+	_ plugin.Platform       = (*Platform)(nil)
+	_ plugin.Configurable   = (*Platform)(nil)
+	_ plugin.StatusReporter = (*Platform)(nil)
+	_ plugin.Scaler         = (*Platform)(nil)
+	_ plugin.Suspender      = (*Platform)(nil)
+)
+
+// Body is the body of use "local". Its expressions can use artifact.path (the
+// deployment's copy of the built file or directory), deployment.id and deployment.dir.
+type Body struct {
+	Command    []string          `hcl:"command,optional"`   // default: the artifact itself
+	Instances  *int              `hcl:"instances,optional"` // default: 1
+	Env        map[string]string `hcl:"env,optional"`
+	Dir        string            `hcl:"dir,optional"`         // working directory, relative to the app's directory; default: deployment.dir
+	Restart    string            `hcl:"restart,optional"`     // when the command has exited: "always" (default), "on-failure" or "never"
+	StopSignal string            `hcl:"stop_signal,optional"` // asks the command to end, such as "INT"; default: "TERM"
+	Log        string            `hcl:"log,optional"`         // "file" (default): <instance>.log in deployment.dir, rotated; "none"
+}
+
+// maxInstances limits the damage of a typo.
+const maxInstances = 1000
+
+// New returns the platform.
+func New(config Config) *Platform {
+	if config.Grace == 0 {
+		config.Grace = 30 * time.Second
+	}
+	if config.Poll == 0 {
+		config.Poll = 50 * time.Millisecond
+	}
+	return &Platform{config: config, children: map[int]syscall.WaitStatus{}}
+}
+
+// DefaultStateDir is ${XDG_STATE_HOME:-~/.local/state}/waypoint/local.
+func DefaultStateDir() (string, error) {
+	dir, err := statedir.Path("local")
+	if err != nil {
+		return "", errs.New(errs.Invalid, "no state directory: set HOME or XDG_STATE_HOME: %w", err)
+	}
+	return dir, nil
+}
+
+// NewBody implements plugin.Configurable.
+func (p *Platform) NewBody() any { return &Body{} }
+
+// data is the data of a deployment: the parent of its directory.
+type data struct {
+	StateDir string `json:"state_dir"`
+}
+
+// Plan implements plugin.Platform.
+func (p *Platform) Plan(_ context.Context, req *plugin.DeployRequest) (*plugin.Plan, error) {
+	if req.Entrypoint.Binary == nil {
+		return nil, errNoEntrypoint()
+	}
+	body, err := p.decode(req, "DEPLOYMENT")
+	if err != nil {
+		return nil, err
+	}
+	encoded, err := json.Marshal(data{StateDir: p.config.StateDir})
+	if err != nil {
+		return nil, errs.New(errs.Internal, "encode the deployment's data: %w", err)
+	}
+	return &plugin.Plan{Instances: *body.Instances, Entrypoint: true, HostBound: true, Data: encoded}, nil
+}
+
+// decode decodes and checks the body for a deployment.
+func (p *Platform) decode(req *plugin.DeployRequest, id string) (*Body, error) {
+	dir := p.dir(id)
+	artifact := make(map[string]string)
+	for name, value := range req.Artifact.Values {
+		artifact[name] = value
+	}
+	if path := artifact["path"]; path != "" {
+		artifact["path"] = copyPath(dir, path)
+	}
+	body := Body{}
+	err := req.Body.Decode(&body, map[string]map[string]string{
+		"artifact": artifact, "deployment": {"id": id, "dir": dir},
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(body.Command) == 0 && artifact["path"] != "" {
+		body.Command = []string{artifact["path"]}
+	}
+	if body.Dir == "" {
+		body.Dir = dir
+	}
+	return &body, body.complete(req.App, req.Port)
+}
+
+// Check implements plugin.Checker.
+func (b *Body) Check(req *plugin.CheckRequest) error {
+	if req.NoEntrypoint {
+		return errNoEntrypoint()
+	}
+	if !req.Knows("command") || req.Artifact == plugin.PathArtifact || req.Artifact == plugin.AnyArtifact {
+		b.Command = []string{"known later"}
+	}
+	return b.complete(req.App, req.Port)
+}
+
+func errNoEntrypoint() error {
+	return errs.New(errs.Invalid, `use "local" needs the entrypoint, which restarts the app: remove disable_entrypoint`)
+}
+
+// complete sets the number of instances, makes Dir absolute, and checks the body. Port is that of the url block.
+func (b *Body) complete(app plugin.App, port int) error {
+	if b.Instances == nil {
+		one := 1
+		b.Instances = &one
+	}
+	if b.Dir != "" && !filepath.IsAbs(b.Dir) {
+		if app.Temporary {
+			return errs.New(errs.Invalid, `use "local": dir = %q would be removed when this job has ended: leave it out, so that instances start in deployment.dir, or use an absolute path`, b.Dir)
+		}
+		b.Dir = filepath.Join(app.Dir, b.Dir)
+	}
+	return b.check(port)
+}
+
+func (b *Body) check(port int) error {
+	n := *b.Instances
+	_, known := signals.Number(b.StopSignal)
+	switch {
+	case n < 1 || n > maxInstances:
+		return errs.New(errs.Invalid, `use "local": instances must be from 1 to %d, not %d`, maxInstances, n)
+	case n > 1 && port != 0:
+		return errs.New(errs.Invalid, `use "local": %d instances on one machine cannot share port %d: remove port from the url block, and each gets a free one in PORT`, n, port)
+	case len(b.Command) == 0:
+		return errs.New(errs.Invalid, `use "local": set command; the build has no file to run`)
+	case !slices.Contains([]string{"", "file", "none"}, b.Log):
+		return errs.New(errs.Invalid, `use "local": log must be "file" or "none", not %q`, b.Log)
+	case b.StopSignal != "" && !known:
+		return errs.New(errs.Invalid, `use "local": stop_signal must be a signal such as "INT", not %q`, b.StopSignal)
+	case !slices.Contains([]string{"", "always", "on-failure", "never"}, b.Restart):
+		return errs.New(errs.Invalid, `use "local": restart must be "always", "on-failure" or "never", not %q`, b.Restart)
+	}
+	return plugin.CheckVariables(`use "local": env`, b.Env)
+}
+
+// Deploy copies the artifact to the deployment's directory and starts the instances.
+func (p *Platform) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plugin.Deployed, error) {
+	body, err := p.decode(req, req.ID)
+	if err != nil {
+		return nil, err
+	}
+	launch, err := newLaunch(req, body)
+	if err != nil {
+		return nil, err
+	}
+	dir := p.dir(req.ID)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, errs.New(errs.Invalid, "create the deployment's directory: %w", err)
+	}
+	if path := req.Artifact.Values["path"]; path != "" {
+		if err := CopyArtifact(path, copyPath(dir, path)); err != nil {
+			return nil, errs.New(errs.Invalid, "copy the artifact: %w", err)
+		}
+	}
+	if err := p.adopt(req.App, req.Serving); err != nil {
+		return nil, err
+	}
+	rec := &record{App: appKey(req.App), Sequence: req.Sequence, Launch: launch, Processes: make([]process, *body.Instances)}
+	replaced, err := p.replace(ctx, req.ID, rec, req.Output)
+	return &plugin.Deployed{Replaced: replaced}, err
+}
+
+// dir returns the directory of a deployment.
+func (p *Platform) dir(id string) string { return filepath.Join(p.config.StateDir, id) }

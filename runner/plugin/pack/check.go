@@ -1,0 +1,34 @@
+package pack
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/registry"
+)
+
+// Check implements plugin.Checker.
+func (b *Body) Check(*plugin.CheckRequest) error {
+	for _, image := range []string{b.Builder, b.RunImage} {
+		if err := registry.CheckName("pack", image); image != "" && err != nil {
+			return err
+		}
+	}
+	return checkNames(b.StaticEnvironment)
+}
+
+// Produces implements plugin.Producer.
+func (*Body) Produces(*plugin.CheckRequest) plugin.ArtifactKind { return plugin.ImageArtifact }
+
+// checkNames checks the names of variables for buildpacks. Each becomes a file.
+func checkNames(env map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		if name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/=\x00") {
+			return errs.New(errs.Invalid, `use "pack": %q cannot be the name of a variable: correct static_environment or %s`, name, descriptorFile)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,238 @@
+package projectfile
+
+import (
+	"errors"
+	"flag"
+	"math/big"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/zclconf/go-cty/cty"
+
+	"waypoint/errs"
+	"waypoint/internal/textfile"
+)
+
+// Limits of an agent's configuration file.
+const (
+	maxAgentFile   = 64 << 10 // bytes
+	maxAgentTokens = 4096     // names, values and symbols
+	maxExponent    = 1024     // of a number, to the base 2
+)
+
+// Setting is an argument that an agent's configuration file may have.
+type Setting struct {
+	Name string
+	// Value receives the argument. The type that Get returns is the type of the argument:
+	// bool, uint, string, time.Duration (written as a string) or map[string]string.
+	Value  flag.Getter
+	IsSize bool // the uint may also be written as a string with a unit
+}
+
+// ReadAgent reads the configuration files of an agent, such as a server node, and sets
+// the values of settings. Later files override earlier ones; a directory stands for its
+// files that end in ".hcl", in alphabetical order. It returns where each argument was set.
+//
+// If a file is invalid, it still sets the valid arguments. The error is errs.Invalid and
+// wraps Mistakes.
+func ReadAgent(paths []string, settings []Setting) (map[string]Position, error) {
+	r := agentReader{settings: settings, from: map[string]Position{}}
+	for _, path := range paths {
+		files, err := agentFiles(path)
+		if err != nil {
+			r.fail(path, err)
+		}
+		for _, file := range files {
+			r.read(file)
+		}
+	}
+	if len(r.mistakes) > 0 {
+		return r.from, errs.New(errs.Invalid, "%w", r.mistakes)
+	}
+	return r.from, nil
+}
+
+// agentFiles returns the files that a path stands for.
+func agentFiles(path string) ([]string, error) {
+	if info, err := os.Stat(path); err != nil || !info.IsDir() {
+		return []string{path}, nil // reading the file reports the error
+	}
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return nil, err
+	}
+	var files []string
+	for _, entry := range entries {
+		if strings.HasSuffix(entry.Name(), ".hcl") && !entry.IsDir() {
+			files = append(files, filepath.Join(path, entry.Name()))
+		}
+	}
+	if len(files) == 0 {
+		return nil, errors.New("the directory has no file that ends in .hcl")
+	}
+	return files, nil
+}
+
+type agentReader struct {
+	settings []Setting
+	from     map[string]Position
+	mistakes Mistakes
+}
+
+// fail records an error that concerns a whole file.
+func (r *agentReader) fail(path string, err error) {
+	var at *os.PathError
+	if errors.As(err, &at) {
+		err = at.Err // the path is in the position
+	}
+	r.mistakes = append(r.mistakes, Mistake{Position: Position{File: path}, Message: err.Error()})
+}
+
+func (r *agentReader) read(path string) {
+	src, err := readAgentFile(path)
+	if err != nil {
+		r.fail(path, err)
+		return
+	}
+	file, diags := parseFile(src, path, maxAgentTokens)
+	if !diags.HasErrors() {
+		diags = r.decode(file.Body)
+	}
+	r.mistakes = append(r.mistakes, mistakes(diags, path, "")...)
+}
+
+func readAgentFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	raw, err := textfile.ReadRaw(f, maxAgentFile)
+	if err != nil {
+		return nil, err
+	}
+	return textfile.Normalize(raw)
+}
+
+func (r *agentReader) decode(body hcl.Body) hcl.Diagnostics {
+	schema := &hcl.BodySchema{}
+	for _, s := range r.settings {
+		schema.Attributes = append(schema.Attributes, hcl.AttributeSchema{Name: s.Name})
+	}
+	content, diags := body.Content(schema)
+	for _, s := range r.settings {
+		attr, ok := content.Attributes[s.Name]
+		if !ok {
+			continue
+		}
+		like := s.Value.Get()
+		if _, isText := attr.Expr.(*hclsyntax.TemplateExpr); isText && s.IsSize {
+			like = sizeText{}
+		}
+		texts, d := argument(attr, like)
+		for _, text := range texts {
+			if s.Value.Set(text) != nil {
+				d = append(d, wrongType(attr, like))
+			}
+		}
+		if diags = append(diags, d...); !d.HasErrors() {
+			r.from[s.Name] = position(attr.Expr.Range(), "")
+		}
+	}
+	return diags
+}
+
+// sizeText is the type of a size with a unit.
+type sizeText struct{}
+
+// argument returns the value of an argument as text: one per entry of a map, otherwise a
+// single one. Like is a value of the type that it must have.
+func argument(attr *hcl.Attribute, like any) ([]string, hcl.Diagnostics) {
+	if d := checkConstant(attr); d.HasErrors() {
+		return nil, d
+	}
+	value, diags := attr.Expr.Value(nil)
+	if diags.HasErrors() {
+		return nil, diags
+	}
+	var texts []string
+	ok := !value.IsNull()
+	switch like.(type) {
+	case bool:
+		if ok = ok && value.Type() == cty.Bool; ok {
+			texts = []string{strconv.FormatBool(value.True())}
+		}
+	case uint:
+		if ok = ok && value.Type() == cty.Number; ok {
+			// Not as decimal text, which could have a billion digits.
+			number := value.AsBigFloat()
+			n, accuracy := number.Uint64()
+			texts, ok = []string{strconv.FormatUint(n, 10)}, number.IsInt() && accuracy == big.Exact
+		}
+	case map[string]string:
+		texts, ok = entries(value)
+	default:
+		if ok = ok && value.Type() == cty.String; ok {
+			texts = []string{value.AsString()}
+		}
+	}
+	if !ok {
+		return nil, hcl.Diagnostics{wrongType(attr, like)}
+	}
+	return texts, nil
+}
+
+// entries returns the entries of an object whose values are strings, as "key=value".
+func entries(value cty.Value) ([]string, bool) {
+	if value.IsNull() || !value.Type().IsObjectType() {
+		return nil, false
+	}
+	var texts []string
+	for name, v := range value.AsValueMap() {
+		if v.IsNull() || v.Type() != cty.String {
+			return nil, false
+		}
+		texts = append(texts, name+"="+v.AsString())
+	}
+	slices.Sort(texts)
+	return texts, true
+}
+
+func wrongType(attr *hcl.Attribute, like any) *hcl.Diagnostic {
+	want := "a string"
+	switch like.(type) {
+	case bool:
+		want = "true or false"
+	case uint:
+		want = "a whole number from 0"
+	case sizeText:
+		want = `a size in whole MiB, such as 512, "512MB" or "2GB"`
+	case time.Duration:
+		want = `a duration, such as "90s" or "2m"`
+	case map[string]string:
+		want = `an object of strings, such as { zone = "a" }`
+	}
+	return invalid(attr.Expr.Range(), "Invalid value", quote(attr.Name)+" must be "+want+".")
+}
+
+// checkConstant rejects loops and extreme numbers, with which a small file could use any amount
+// of time and memory. Evaluation itself rejects functions and references.
+func checkConstant(attr *hcl.Attribute) hcl.Diagnostics {
+	return hclsyntax.VisitAll(attr.Expr.(hclsyntax.Node), func(node hclsyntax.Node) hcl.Diagnostics {
+		if loop, ok := node.(*hclsyntax.ForExpr); ok {
+			return hcl.Diagnostics{invalid(loop.Range(), "Invalid expression", "This file cannot use loops.")}
+		}
+		if literal, ok := node.(*hclsyntax.LiteralValueExpr); ok && literal.Val.Type() == cty.Number && literal.Val.IsKnown() && !literal.Val.IsNull() {
+			if exponent := literal.Val.AsBigFloat().MantExp(nil); exponent > maxExponent || exponent < -maxExponent {
+				return hcl.Diagnostics{invalid(literal.Range(), "Invalid number", "The number is too large or too small.")}
+			}
+		}
+		return nil
+	})
+}

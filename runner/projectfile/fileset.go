@@ -1,0 +1,71 @@
+package projectfile
+
+import (
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/function"
+
+	"waypoint/internal/ignore"
+)
+
+// fileSet returns the function "fileset".
+func (e *evaluator) fileSet() function.Function {
+	return function.New(&function.Spec{
+		Description: "Returns the paths of the files below a directory that match a pattern, relative to the directory. " +
+			"In patterns, * and ? stand for parts of a name, ** for any directories, [a-z] for a character, {a,b} for alternatives.",
+		Params: []function.Parameter{{Name: "path", Type: cty.String}, {Name: "pattern", Type: cty.String}},
+		Type:   function.StaticReturnType(cty.Set(cty.String)),
+		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
+			files := e.matchingFiles(e.path(args[0].AsString()), args[1].AsString())
+			if len(files) == 0 {
+				return cty.SetValEmpty(cty.String), nil
+			}
+			return cty.SetVal(files), nil
+		},
+	})
+}
+
+// matchingFiles returns the relative paths of the files below a directory that match a pattern.
+// What does not exist or cannot be read has no files.
+func (e *evaluator) matchingFiles(dir, pattern string) []cty.Value {
+	// Patterns of .gitignore that begin with a slash are those of fileset, but for the alternatives.
+	rules := ignore.ParseGit("/"+strings.Join(e.alternatives(pattern), "\n/"), false)
+	deepest := strings.Count(pattern, "/")
+	if strings.Contains(pattern, "**") {
+		deepest = maxFile
+	}
+	tree := os.DirFS(dir)
+	var files []cty.Value
+	_ = fs.WalkDir(tree, ".", func(path string, entry fs.DirEntry, err error) error { // it never returns another error
+		e.meter.spend(valueCost + int64(len(rules)) + matching(pattern, path))
+		switch {
+		case err != nil:
+		case entry.IsDir() && path != "." && strings.Count(path, "/") >= deepest:
+			return fs.SkipDir
+		case !entry.IsDir() && rules.Match(path, false) == ignore.Ignored:
+			if info, err := fs.Stat(tree, path); err == nil && info.Mode().IsRegular() {
+				files = append(files, cty.StringVal(path))
+			}
+		}
+		return nil
+	})
+	return files
+}
+
+// alternatives returns the patterns that one with parts such as "{a,b}" stands for.
+func (e *evaluator) alternatives(pattern string) []string {
+	e.meter.spend(valueCost + int64(len(pattern)))
+	before, rest, _ := strings.Cut(pattern, "{")
+	options, after, found := strings.Cut(rest, "}")
+	if !found {
+		return []string{pattern}
+	}
+	var all []string
+	for option := range strings.SplitSeq(options, ",") {
+		all = append(all, e.alternatives(before+option+after)...)
+	}
+	return all
+}

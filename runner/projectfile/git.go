@@ -1,0 +1,104 @@
+package projectfile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/zclconf/go-cty/cty/function"
+)
+
+const gitTimeout = 10 * time.Second
+
+// Commit is the commit that a project's directory was taken from.
+type Commit struct {
+	Hash     string // its full hash
+	Tag      string // its tag, if it has one
+	URL      string // of the repository, if it is known
+	Modified bool   // the directory has changes that are not in the commit
+}
+
+// addGitFunctions adds the functions that describe the commit. Without one in the options, they ask
+// the git program about the project's directory.
+func (e *evaluator) addGitFunctions(all map[string]function.Function) {
+	hash := func([]string) (string, error) {
+		if e.commit != nil {
+			return e.commit.Hash, nil
+		}
+		return e.git("rev-parse", "--verify", "HEAD")
+	}
+	all["gitrefhash"] = textFunction("Returns the full hash of the commit that is checked out.", hash)
+	all["gitreftag"] = textFunction("Returns the tag of the commit that is checked out, or raises an error if it has none.", func([]string) (string, error) {
+		tag := e.tag()
+		if tag == "" {
+			return "", errors.New("the commit has no tag")
+		}
+		return tag, nil
+	})
+	pretty := sync.OnceValues(func() (string, error) {
+		name := e.tag()
+		if name == "" {
+			full, err := hash(nil)
+			if err != nil {
+				return "", err
+			}
+			name = full[:min(len(full), 12)]
+		}
+		if e.modified() {
+			name += fmt.Sprintf("_CHANGES_%d", e.now.Unix())
+		}
+		return name, nil
+	})
+	all["gitrefpretty"] = textFunction("Returns the tag of the commit that is checked out, or else the first 12 characters of its hash. "+
+		"If files have changed since, it ends in _CHANGES_ and the time in seconds, so that each build gets its own name.",
+		func([]string) (string, error) { return pretty() })
+	all["gitremoteurl"] = textFunction("Returns the URL of a remote repository, such as \"origin\".", func(args []string) (string, error) {
+		if e.commit != nil && e.commit.URL != "" {
+			return e.commit.URL, nil
+		}
+		return e.git("remote", "get-url", "--", args[0])
+	}, "name")
+}
+
+// tag returns the tag of the commit, or "".
+func (e *evaluator) tag() string {
+	if e.commit != nil {
+		return e.commit.Tag
+	}
+	tags, err := e.git("tag", "--points-at", "HEAD", "--sort=-version:refname")
+	if err != nil {
+		return ""
+	}
+	first, _, _ := strings.Cut(tags, "\n")
+	return first
+}
+
+func (e *evaluator) modified() bool {
+	if e.commit != nil {
+		return e.commit.Modified
+	}
+	changes, err := e.git("status", "--porcelain")
+	return err == nil && changes != ""
+}
+
+// git runs the git program in the project's directory.
+func (e *evaluator) git(args ...string) (string, error) {
+	var stdout, stderr bytes.Buffer
+	cmd := exec.Command("git", args...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = e.dir, &stdout, &stderr
+	cmd.Env = append(os.Environ(), "GIT_OPTIONAL_LOCKS=0")
+	if err := cmd.Start(); err != nil {
+		return "", err
+	}
+	timeout := time.AfterFunc(gitTimeout, func() { _ = cmd.Process.Kill() })
+	defer timeout.Stop()
+	if err := cmd.Wait(); err != nil {
+		return "", fmt.Errorf("git %s: %w: %s", args[0], err, bytes.TrimSpace(stderr.Bytes()))
+	}
+	return strings.TrimSpace(stdout.String()), nil
+}

@@ -1,0 +1,81 @@
+package projectfile
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+
+	"waypoint/internal/signals"
+)
+
+// This file has rules of the servers, which would otherwise refuse an app only after its build.
+
+const (
+	maxConfigValue   = 64 << 10  // bytes of a variable or a file
+	maxConfigTotal   = 256 << 10 // bytes of all values and paths of an app
+	maxConfigEntries = 512
+	maxHealthPath    = 2048 // bytes
+	maxHealthCommand = 4096 // bytes, with one after each argument
+)
+
+// The signals that apps cannot handle, by their numbers on Linux.
+const sigKill, sigStop = 9, 19
+
+// fileOwner matches "user", "user:group" and ":group".
+var fileOwner = regexp.MustCompile(`^(\w[\w.-]*)?(:\w[\w.-]*)?$`)
+
+// checkSizes reports what is too large in the app's configuration and health check.
+func (a *App) checkSizes(at hcl.Range) hcl.Diagnostics {
+	var diags hcl.Diagnostics
+	limit := func(what string, size, most int, advice string) {
+		if size > most {
+			diags = append(diags, invalid(at, "Too large", fmt.Sprintf("%s has %d bytes and may have at most %d. %s", what, size, most, advice)))
+		}
+	}
+	const advice = "Put large files into the image."
+	total := 0
+	for _, name := range slices.Sorted(maps.Keys(a.Env)) {
+		limit("The variable "+quote(name), len(a.Env[name]), maxConfigValue, advice)
+		total += len(a.Env[name])
+	}
+	for _, file := range a.Files {
+		limit("The file "+quote(file.Path), len(file.Content), maxConfigValue, advice)
+		total += len(file.Content) + len(file.Path)
+	}
+	limit("The configuration of this app", total, maxConfigTotal, advice)
+	if n := len(a.Env) + len(a.Files); n > maxConfigEntries {
+		diags = append(diags, invalid(at, "Too large", fmt.Sprintf("This app has %d variables and files, and may have at most %d.", n, maxConfigEntries)))
+	}
+	health := a.Service.GetHealth()
+	limit("The path of the health check", len(health.GetHttp()), maxHealthPath, "Use a shorter one.")
+	limit("The command of the health check", len(strings.Join(health.GetCommand(), " "))+1, maxHealthCommand, "Move it to a script.")
+	return diags
+}
+
+// checkPolicy reports the mistakes in the block that has set an app's policy.
+func checkPolicy(block *configBlock) hcl.Diagnostics {
+	var diags hcl.Diagnostics
+	if text := block.MaxUnavailable; text != "" {
+		digits, share := strings.CutSuffix(text, "%")
+		if n, err := strconv.ParseUint(digits, 10, 31); err != nil || n == 0 || share && n > 100 {
+			diags = append(diags, invalid(block.MaxUnavailableRange, "Invalid max_unavailable",
+				`This must be a number of instances from 1 up, or a share from "1%" to "100%", not `+quote(text)+"."))
+		}
+	}
+	number, known := signals.Number(block.Signal)
+	switch {
+	case block.Reload != "signal" && block.Signal != "":
+		diags = append(diags, invalid(block.SignalRange, "Signal without effect", `Add reload = "signal", or remove the signal.`))
+	case block.Reload != "signal":
+	case block.Signal == "":
+		diags = append(diags, invalid(block.ReloadRange, "Missing signal", `Add the signal that makes the app read its files again, such as signal = "HUP".`))
+	case !known || number == sigKill || number == sigStop:
+		diags = append(diags, invalid(block.SignalRange, "Invalid signal", `This must be a signal that apps can handle, such as "HUP", not `+quote(block.Signal)+"."))
+	}
+	return diags
+}

@@ -1,0 +1,31 @@
+package projectfile
+
+import (
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+)
+
+// NameRule describes valid names in messages.
+const NameRule = `must begin with a letter or digit and contain at most 64 letters, digits, "_", "." and "-"`
+
+// ValidName reports whether the cluster accepts the name for a project or an app.
+func ValidName(name string) bool {
+	return name != "" && len(name) <= 64 && !strings.ContainsFunc(name, notNameRune) && !strings.ContainsAny(name[:1], "_.-")
+}
+
+// CanonicalName returns the name by which the cluster knows a project or an app. Names in
+// project files may have slashes, as in "shop/web". Names of URLs, containers and files cannot.
+func CanonicalName(name string) string { return strings.ReplaceAll(name, "/", "-") }
+
+// checkName applies the cluster's rule for names, to report errors with a position.
+func checkName(name, what string, at hcl.Range) hcl.Diagnostics {
+	if ValidName(name) {
+		return nil
+	}
+	return hcl.Diagnostics{invalid(at, "Invalid name", "The name "+quote(name)+" of this "+what+" "+NameRule+".")}
+}
+
+func notNameRune(r rune) bool {
+	return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_' || r == '.')
+}

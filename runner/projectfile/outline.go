@@ -1,0 +1,85 @@
+package projectfile
+
+import (
+	"path/filepath"
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+)
+
+// Outline is the part of a project file that can be read without evaluating it, and
+// therefore without values for its variables.
+type Outline struct {
+	Path      string // absolute path of the file, or of the directory with Compose files
+	Dir       string // directory of the file
+	Name      string
+	Apps      []string          // their names, in the file's order
+	Databases []string          // likewise
+	Variables []string          // likewise
+	Environ   []string          // names of the environment variables that these read
+	Shell     map[string]string // for Compose files: the values that they take from the command; otherwise nil
+}
+
+// Has reports whether the file has an app with this name.
+func (o *Outline) Has(app string) bool { return slices.Contains(o.Apps, app) }
+
+// LoadOutline reads the project file at path for a workspace (empty: DefaultWorkspace), on
+// which the name of the project may depend. It reports errors like LoadProject, but does not
+// check the bodies of the apps.
+func LoadOutline(path, workspace string) (*Outline, error) {
+	abs, src, err := readFile(path)
+	if err != nil {
+		return nil, err
+	}
+	if workspace == "" {
+		workspace = DefaultWorkspace
+	}
+	outline := &Outline{Path: abs, Dir: filepath.Dir(abs)}
+	e := newEvaluator(outline.Dir, nil)
+	diags := e.meter.run(func() hcl.Diagnostics {
+		root, diags := e.parse(src, abs)
+		if diags.HasErrors() {
+			return diags
+		}
+		return outline.read(root, e.root(workspace))
+	})
+	if diags.HasErrors() {
+		return nil, diagnosticsError(diags, outline.Dir)
+	}
+	return outline, nil
+}
+
+func (o *Outline) read(root *rootBlock, scope *hcl.EvalContext) hcl.Diagnostics {
+	name, diags := root.name(scope)
+	o.Name = name
+	for _, app := range root.Apps {
+		name := CanonicalName(app.Name)
+		d := checkName(name, "app", app.NameRange)
+		if o.Has(name) {
+			d = append(d, duplicateApp(app))
+		}
+		diags = append(diags, d...)
+		o.Apps = append(o.Apps, name)
+	}
+	for _, db := range root.Databases {
+		o.Databases = append(o.Databases, db.Name)
+	}
+	for _, v := range root.Variables {
+		o.Variables, o.Environ = append(o.Variables, v.Name), append(o.Environ, v.Env...)
+	}
+	return diags
+}
+
+// name evaluates the name of the project.
+func (r *rootBlock) name(scope *hcl.EvalContext) (string, hcl.Diagnostics) {
+	var name string
+	if diags := require(r.Project, "project", scope, &name); diags.HasErrors() {
+		return "", diags
+	}
+	name = CanonicalName(name)
+	return name, checkName(name, "project", r.Project.Range())
+}
+
+func duplicateApp(header appHeader) *hcl.Diagnostic {
+	return invalid(header.NameRange, "Duplicate app", "This file already has an app named "+quote(header.Name)+".")
+}

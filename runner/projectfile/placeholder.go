@@ -1,0 +1,93 @@
+package projectfile
+
+import (
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/gocty"
+)
+
+// maxPlaceholderIndex is the highest index for which a placeholder has an element.
+const maxPlaceholderIndex = 255
+
+// accesses are the attributes and elements of a value that a file names, each as the steps from that value.
+type accesses []hcl.Traversal
+
+// variableAccesses returns the accesses to "var".
+func variableAccesses(tree hclsyntax.Node) accesses {
+	var all accesses
+	hclsyntax.VisitAll(tree, func(node hclsyntax.Node) hcl.Diagnostics {
+		if n, ok := node.(*hclsyntax.ScopeTraversalExpr); ok && n.Traversal.RootName() == "var" && len(n.Traversal) > 1 {
+			all = append(all, n.Traversal[1:])
+		}
+		return nil
+	})
+	return all
+}
+
+// split returns the accesses to attributes by their names, those to all attributes and elements, and the length that a list needs.
+func (a accesses) split() (byName map[string]accesses, inner accesses, length int) {
+	byName = map[string]accesses{}
+	for _, steps := range a {
+		var rest accesses
+		if len(steps) > 1 {
+			rest = accesses{steps[1:]}
+		}
+		inner = append(inner, rest...)
+		switch step := steps[0].(type) {
+		case hcl.TraverseAttr:
+			byName[step.Name] = append(byName[step.Name], rest...)
+		case hcl.TraverseIndex:
+			var index int
+			if name := str(step.Key); name != "" {
+				byName[name] = append(byName[name], rest...)
+			} else if gocty.FromCtyValue(step.Key, &index) == nil && index <= maxPlaceholderIndex {
+				length = max(length, index+1)
+			}
+		}
+	}
+	return byName, inner, length
+}
+
+// placeholder returns some value of a type that has what the file accesses.
+func placeholder(want cty.Type, used accesses) cty.Value {
+	byName, inner, length := used.split()
+	attrs := map[string]cty.Value{}
+	switch free := want == cty.DynamicPseudoType; {
+	case want == cty.Number:
+		return cty.NumberIntVal(1)
+	case want == cty.Bool:
+		return cty.True
+	case want.IsListType():
+		return cty.ListVal(slices.Repeat([]cty.Value{placeholder(want.ElementType(), inner)}, max(length, 1)))
+	case free && length > 0:
+		return placeholder(cty.List(want), used)
+	case want.IsSetType():
+		return cty.SetVal([]cty.Value{placeholder(want.ElementType(), nil)})
+	case want.IsMapType():
+		attrs["1"] = placeholder(want.ElementType(), inner)
+		for name := range byName {
+			attrs[name] = attrs["1"]
+		}
+		return cty.MapVal(attrs)
+	case want.IsObjectType():
+		for name, attr := range want.AttributeTypes() {
+			attrs[name] = placeholder(attr, byName[name])
+		}
+		return cty.ObjectVal(attrs)
+	case free && len(byName) > 0:
+		for name, rest := range byName {
+			attrs[name] = placeholder(want, rest)
+		}
+		return cty.ObjectVal(attrs)
+	case want.IsTupleType():
+		var elements []cty.Value
+		for _, element := range want.TupleElementTypes() {
+			elements = append(elements, placeholder(element, inner))
+		}
+		return cty.TupleVal(elements)
+	}
+	return cty.StringVal("1")
+}

@@ -1,0 +1,65 @@
+package projectfile
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+
+	"waypoint/api/configpb"
+)
+
+// reloadPrefix is the prefix of the enum values in the API.
+const reloadPrefix = "RELOAD_"
+
+// ReloadNames returns the values of "reload", the default first.
+func ReloadNames() []string { return []string{"restart", "signal", "next-start"} }
+
+// ParseReload converts one of ReloadNames. An unknown or empty name is
+// RELOAD_UNSPECIFIED, which means the default.
+func ParseReload(name string) configpb.Reload {
+	value := reloadPrefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+	return configpb.Reload(configpb.Reload_value[value])
+}
+
+// ReloadName is the inverse of ParseReload.
+func ReloadName(reload configpb.Reload) string {
+	return strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(reload.String(), reloadPrefix), "_", "-"))
+}
+
+// applyPolicy sets the policy from the first of the config blocks that has one.
+func (a *App) applyPolicy(blocks ...*configBlock) hcl.Diagnostics {
+	for _, block := range blocks {
+		if block == nil {
+			continue
+		}
+		if block.FileChangeSignal != "" && block.Reload == "" {
+			block.Reload, block.Signal, block.SignalRange = "signal", block.FileChangeSignal, block.FileChangeSignalRange
+		}
+		if block.Reload == "" && block.Signal == "" && block.MaxUnavailable == "" {
+			continue
+		}
+		a.Policy = &Policy{Reload: block.Reload, Signal: block.Signal, MaxUnavailable: block.MaxUnavailable}
+		if block.Reload != "" && !slices.Contains(ReloadNames(), block.Reload) {
+			return hcl.Diagnostics{invalid(block.ReloadRange, "Unknown reload",
+				"\"reload\" must be one of "+strings.Join(ReloadNames(), ", ")+", not "+quote(block.Reload)+".")}
+		}
+		return checkPolicy(block)
+	}
+	return nil
+}
+
+// noPolicy rejects a policy in the config block of a workspace.
+func noPolicy(block *configBlock) hcl.Diagnostics {
+	if block == nil {
+		return nil
+	}
+	var diags hcl.Diagnostics
+	for _, at := range []hcl.Range{block.ReloadRange, block.SignalRange, block.MaxUnavailableRange} {
+		if !at.Empty() {
+			diags = append(diags, invalid(at, "Policy in a workspace",
+				"An app has the same policy in all workspaces. Move reload, signal and max_unavailable to the config block of the app."))
+		}
+	}
+	return diags
+}

@@ -1,0 +1,232 @@
+package projectfile_test
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"waypoint/database/engines"
+	"waypoint/runner"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
+	"waypoint/test/must"
+)
+
+var update = flag.Bool("update", false, "write the generated parts of the reference instead of checking them")
+
+// The reference has parts that are generated from the types and comments of the code.
+func TestReferenceDescribesTheCode(t *testing.T) {
+	checkPart(t, "../../docs/project-file.md", "blocks", blocksText(t))
+	checkPart(t, "../../docs/project-file.md", "functions", functionsText(t))
+	checkPart(t, "../../docs/plugins.md", "plugins", pluginsText(t))
+}
+
+// checkPart compares a generated part of a document with text, or with -update replaces it.
+func checkPart(t *testing.T, document, name, text string) {
+	src, err := os.ReadFile(document)
+	must.NoError(t, err)
+	begin, end := "<!-- begin "+name+": make generate -->\n", "<!-- end "+name+" -->"
+	before, rest, found := strings.Cut(string(src), begin)
+	_, after, ended := strings.Cut(rest, end)
+	if !found || !ended {
+		t.Fatalf("%s has no part between %s and %s", document, begin, end)
+	}
+	want := before + begin + "\n" + text + "\n" + end + after
+	if want == string(src) {
+		return
+	}
+	if !*update {
+		t.Fatalf("%s is out of date: run `make generate`", document)
+	}
+	must.NoError(t, os.WriteFile(document, []byte(want), 0o644))
+}
+
+// section is a block of the file or a plugin: types[body] has its attributes.
+type section struct {
+	title, about string
+	types        structs
+	body         string
+}
+
+func blocksText(t *testing.T) string {
+	var text strings.Builder
+	for _, s := range blockSections(t) {
+		fmt.Fprintf(&text, "### %s\n\n%s\n%s", s.title, s.about, s.types.table(s.body))
+	}
+	return strings.TrimSpace(text.String()) + "\n"
+}
+
+func pluginsText(t *testing.T) string {
+	var text strings.Builder
+	written := map[string]bool{}
+	for _, s := range pluginSections(t) {
+		fmt.Fprintf(&text, "## %s\n\n%s\n%s", s.title, s.about, s.types.table(s.body))
+		s.types.nested(&text, s.body, "", written)
+	}
+	return strings.TrimSpace(text.String()) + "\n"
+}
+
+// blockSections returns the blocks of the file, from the top level down.
+func blockSections(t *testing.T) []section {
+	types := structsIn(t, ".")
+	names := map[string][]string{"rootBlock": {""}, "appBlock": {"app"}, "databaseBlock": {"database"}, "runnerBlock": {"runner"}} // by type: the names of its blocks
+	order := []string{"rootBlock", "appBlock", "databaseBlock", "runnerBlock"}                                                     // the file refers to apps, databases and the runner by other types
+	for i := 0; i < len(order); i++ {
+		for _, f := range types.fields(order[i]) {
+			if f.kind != "block" || !types.documented(f.typ) {
+				continue
+			}
+			if !slices.Contains(order, f.typ) {
+				order = append(order, f.typ)
+			}
+			if !slices.Contains(names[f.typ], f.name) {
+				names[f.typ] = append(names[f.typ], f.name)
+			}
+		}
+	}
+	var sections []section
+	for _, typ := range order {
+		title := "Top level"
+		if names[typ][0] != "" {
+			title = codeList(names[typ])
+		}
+		sections = append(sections, section{title, types[typ].text(), types, typ})
+	}
+	return sections
+}
+
+// pluginSections returns the plugins of each stage.
+func pluginSections(t *testing.T) []section {
+	table, err := runner.BuiltIn()
+	must.NoError(t, err)
+	var sections []section
+	for _, stage := range []struct {
+		name    string
+		plugins map[string]any
+	}{
+		{"build", anyOf(table.Builders)}, {"registry", anyOf(table.Registries)}, {"deploy", anyOf(table.Platforms)}, {"release", anyOf(table.Releasers)},
+		{"database", anyOf(engines.All())},
+	} {
+		for _, name := range slices.Sorted(maps.Keys(stage.plugins)) {
+			if name != "noop" {
+				sections = append(sections, pluginSection(t, stage.name+": `"+name+"`", stage.plugins[name]))
+			}
+		}
+	}
+	return sections
+}
+
+func anyOf[P any](plugins map[string]P) map[string]any {
+	all := make(map[string]any, len(plugins))
+	for name, p := range plugins {
+		all[name] = p
+	}
+	return all
+}
+
+// pluginSection describes a plugin with the comment of its type, or if that says nothing, of its package,
+// and with that of its body.
+func pluginSection(t *testing.T, title string, p any) section {
+	typ := reflect.TypeOf(p)
+	if typ.Kind() == reflect.Pointer {
+		typ = typ.Elem()
+	}
+	types := structsIn(t, filepath.Join("../..", strings.TrimPrefix(typ.PkgPath(), "waypoint/")))
+	configurable, ok := p.(plugin.Configurable)
+	if !ok {
+		t.Fatalf("%s must implement plugin.Configurable", typ)
+	}
+	body := reflect.TypeOf(configurable.NewBody()).Elem().Name()
+	about := afterColon(types[typ.Name()].doc)
+	if about == "" {
+		about = afterColon(types["package"].doc)
+	}
+	if about == "" {
+		t.Errorf("the comment of %s must say what the plugin does after a colon", typ)
+	}
+	_, more, _ := strings.Cut(types[body].doc, ". ")
+	return section{title, wrap(about + " " + more), types, body}
+}
+
+// afterColon returns what the first paragraph of a comment says after its first colon.
+func afterColon(doc string) string {
+	paragraph, _, _ := strings.Cut(doc, "\n\n")
+	_, text, _ := strings.Cut(strings.ReplaceAll(paragraph, "\n", " "), ": ")
+	return sentence(strings.TrimSpace(text))
+}
+
+// functionsText describes our own functions, and only names those of HCL's standard library.
+func functionsText(t *testing.T) string {
+	src, err := os.ReadFile("functions.go")
+	must.NoError(t, err)
+	var standard []string
+	var text strings.Builder
+	text.WriteString("| function | meaning |\n|---|---|\n")
+	all := projectfile.Functions()
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if strings.Contains(string(src), `"`+name+`": stdlib.`) {
+			standard = append(standard, name)
+			continue
+		}
+		if strings.HasSuffix(name, "dynamic") {
+			continue // not supported: see docs/from-waypoint.md
+		}
+		f := all[name]
+		var params []string
+		for _, p := range f.Params() {
+			params = append(params, p.Name)
+		}
+		if p := f.VarParam(); p != nil {
+			params = append(params, p.Name+"...")
+		}
+		fmt.Fprintf(&text, "| `%s(%s)` | %s |\n", name, strings.Join(params, ", "), cell(f.Description()))
+	}
+	const library = "https://pkg.go.dev/github.com/zclconf/go-cty/cty/function/stdlib"
+	return text.String() + "\n" + wrap("HCL's [standard functions]("+library+") work too: "+codeList(standard)+".")
+}
+
+var example = regexp.MustCompile("(?s)```hcl\n(.*?)```")
+
+// Examples are whole files, or parts of the top level or of an app.
+func TestExamplesOfTheReferenceAreValid(t *testing.T) {
+	var src []byte
+	for _, name := range []string{"project-file", "deploying", "configuration", "images", "docker", "volumes", "data", "kubernetes", "sites"} {
+		page, err := os.ReadFile("../../docs/" + name + ".md")
+		must.NoError(t, err)
+		src = append(src, page...)
+	}
+	table, err := runner.BuiltIn()
+	must.NoError(t, err)
+	examples := example.FindAllStringSubmatch(string(src), -1)
+	if len(examples) < 5 {
+		t.Fatalf("found %d examples", len(examples))
+	}
+	for _, found := range examples {
+		text := found[1]
+		if !strings.Contains(text, "project =") {
+			if !regexp.MustCompile(`(?m)^(app|variable|database) `).MatchString(text) {
+				text = "app \"web\" {\n" + text + "}\n"
+			}
+			text = "project = \"p\"\n" + text
+		}
+		dir := t.TempDir()
+		for name, text := range map[string]string{projectfile.FileName: text, "app.conf.tpl": "level = ${level}\n", "50x.html": "<p>", "maintenance.html": "<p>"} {
+			must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		}
+		p, err := projectfile.LoadProject(filepath.Join(dir, projectfile.FileName), projectfile.Options{Placeholders: true})
+		if err == nil {
+			err = errors.Join(slices.Concat(runner.CheckDatabases(p), runner.Check(p.Apps, table), []error{p.Close()})...)
+		}
+		if err != nil {
+			t.Errorf("%v\n%s", err, text)
+		}
+	}
+}

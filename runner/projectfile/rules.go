@@ -1,0 +1,52 @@
+package projectfile
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+
+	"waypoint/api/hostnamepb"
+	"waypoint/internal/htpasswd"
+)
+
+// rules returns what the block says about requests. An empty htpasswd or allow is a mistake, since it would let everybody in.
+func (b *urlBlock) rules() (*hostnamepb.Rules, hcl.Diagnostics) {
+	rules := &hostnamepb.Rules{Allow: b.Allow, Compress: b.Compress, ErrorPage: b.ErrorPage, MaintenancePage: b.MaintenancePage}
+	diags := append(checkPage(b.ErrorPage, b.ErrorPageRange), checkPage(b.MaintenancePage, b.MaintenancePageRange)...)
+	if b.Htpasswd != nil {
+		rules.Htpasswd = *b.Htpasswd
+		if len(rules.Htpasswd) > hostnamepb.MaxHtpasswd {
+			diags = append(diags, invalid(b.HtpasswdRange, "Too many users", fmt.Sprintf("The lines may have at most %d KiB.", hostnamepb.MaxHtpasswd>>10)))
+		} else if _, err := htpasswd.Parse(rules.Htpasswd); err != nil {
+			diags = append(diags, invalid(b.HtpasswdRange, "Invalid htpasswd", htpasswdAdvice(rules.Htpasswd, err)))
+		}
+	}
+	if b.Allow != nil && (len(b.Allow) == 0 || len(b.Allow) > hostnamepb.MaxNetworks) {
+		return rules, append(diags, invalid(b.AllowRange, "Invalid networks", fmt.Sprintf("List from 1 to %d networks. To allow all, leave it out or use null.", hostnamepb.MaxNetworks)))
+	}
+	for _, text := range b.Allow {
+		if _, err := hostnamepb.ParseNetwork(text); err != nil {
+			diags = append(diags, invalid(b.AllowRange, "Invalid network", err.Error()+"."))
+		}
+	}
+	return rules, diags
+}
+
+func htpasswdAdvice(text string, err error) string {
+	if text != "" && !strings.ContainsAny(text, ":\n") {
+		return `This must be the content of the file, not its name: use file(".htpasswd").`
+	}
+	return strings.ToUpper(err.Error()[:1]) + err.Error()[1:] + "."
+}
+
+func checkPage(page string, at hcl.Range) hcl.Diagnostics {
+	switch {
+	case len(page) > hostnamepb.MaxPage:
+		return hcl.Diagnostics{invalid(at, "Page too large",
+			fmt.Sprintf("It has %d bytes and may have at most %d KiB. Load large images from another host.", len(page), hostnamepb.MaxPage>>10))}
+	case page != "" && !strings.Contains(page, "<"):
+		return hcl.Diagnostics{invalid(at, "Invalid page", `This must be HTML, not the name of a file: use file("page.html").`)}
+	}
+	return nil
+}

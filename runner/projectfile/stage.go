@@ -1,0 +1,93 @@
+package projectfile
+
+import (
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/gohcl"
+)
+
+// stage evaluates a stage. Its block for the selected workspace replaces the plugin, and if it has
+// hooks, also those.
+func (l *loader) stage(app *App, block *stageBlock, scope *hcl.EvalContext) (*Stage, hcl.Diagnostics) {
+	scope, diags := l.withLabels(block.Labels, scope)
+	without, d := boolValue(block.DisableEntrypoint, scope, false)
+	diags = append(diags, d...)
+	diags = append(diags, override(l, app, block.Workspaces, scope, func(target *App, other *stageBlock, inner *hcl.EvalContext) hcl.Diagnostics {
+		if target != app {
+			return nil
+		}
+		if other.Use != nil {
+			block.Use = other.Use
+		}
+		if len(other.Hooks) > 0 {
+			block.Hooks = other.Hooks
+		}
+		without, d = boolValue(other.DisableEntrypoint, inner, without)
+		return d
+	})...)
+	for _, selector := range block.Selectors {
+		app.lacks(selector.Range, l.dir, "Labels cannot select a plugin: use a workspace block.")
+	}
+	stage := &Stage{noEntrypoint: without}
+	if block.Use != nil {
+		diags = append(diags, l.use(stage, block.Use, scope)...)
+	}
+	for _, block := range block.Hooks {
+		hook, d := newHook(block, scope)
+		diags = append(diags, d...)
+		stage.Hooks = append(stage.Hooks, hook)
+	}
+	return stage, diags
+}
+
+// use sets the plugin of a stage. It separates the attributes that all plugins have from the
+// plugin's own.
+func (l *loader) use(stage *Stage, block *useBlock, scope *hcl.EvalContext) hcl.Diagnostics {
+	var common struct {
+		DisableEntrypoint boolExpr `hcl:"disable_entrypoint,optional"`
+		DisableCEB        boolExpr `hcl:"disable_ceb,optional"` // its older name
+		Rest              hcl.Body `hcl:",remain"`
+	}
+	diags := gohcl.DecodeBody(block.Body, scope, &common)
+	for _, expr := range []boolExpr{common.DisableEntrypoint, common.DisableCEB} {
+		without, d := boolValue(expr, scope, false)
+		stage.noEntrypoint, diags = stage.noEntrypoint || without, append(diags, d...)
+	}
+	stage.Use = &Use{Plugin: block.Plugin, Range: block.PluginRange, body: common.Rest, scope: scope, evaluator: l.evaluator}
+	return diags
+}
+
+func newHook(block hookBlock, scope *hcl.EvalContext) (Hook, hcl.Diagnostics) {
+	var (
+		when, onFailure string
+		command         []string
+	)
+	diags := require(block.When, "when", scope, &when)
+	diags = append(diags, require(block.Command, "command", scope, &command)...)
+	if v, d := block.OnFailure.Value(scope); d.HasErrors() || !v.IsNull() {
+		diags = append(diags, gohcl.DecodeExpression(block.OnFailure, scope, &onFailure)...)
+	}
+	if diags.HasErrors() {
+		return Hook{}, diags
+	}
+	if when != string(Before) && when != string(After) {
+		diags = append(diags, invalid(block.When.Range(), "Invalid hook time", `"when" must be "before" or "after".`))
+	}
+	if onFailure != "" && onFailure != "continue" && onFailure != "fail" {
+		diags = append(diags, invalid(block.OnFailure.Range(), "Invalid on_failure",
+			`"on_failure" must be "continue" or "fail".`))
+	}
+	if len(command) == 0 || command[0] == "" {
+		diags = append(diags, invalid(block.Command.Range(), "Empty command", "The command of a hook must not be empty."))
+	}
+	return Hook{When: When(when), Command: command, Continue: onFailure == "continue"}, diags
+}
+
+// require evaluates a required attribute that was decoded as an expression to keep its
+// position. gohcl treats such attributes as optional.
+func require(expr hcl.Expression, name string, scope *hcl.EvalContext, target any) hcl.Diagnostics {
+	if v, diags := expr.Value(scope); !diags.HasErrors() && v.IsNull() {
+		return hcl.Diagnostics{invalid(expr.Range(), "Missing required argument",
+			"The argument "+quote(name)+" is required, but no definition was found.")}
+	}
+	return gohcl.DecodeExpression(expr, scope, target)
+}
