@@ -25,6 +25,7 @@ import (
 	"waypoint/fsm"
 	"waypoint/fsm/state"
 	"waypoint/internal/task"
+	uploads "waypoint/internal/upload/store"
 	rpchostname "waypoint/rpc/hostname"
 	rpcimage "waypoint/rpc/image"
 	"waypoint/rpc/serve"
@@ -33,7 +34,6 @@ import (
 	"waypoint/rpc/session/instance"
 	"waypoint/rpc/session/runner"
 	"waypoint/rpc/session/tunnel"
-	uploads "waypoint/upload/store"
 	"waypoint/version"
 )
 

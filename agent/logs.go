@@ -9,9 +9,9 @@ import (
 	"waypoint/cluster"
 	"waypoint/fsm/state"
 	"waypoint/internal/logfile"
-	"waypoint/logs/collect"
-	"waypoint/logs/drain"
-	"waypoint/logs/history"
+	"waypoint/internal/logs/collect"
+	"waypoint/internal/logs/drain"
+	"waypoint/internal/logs/history"
 	rpclogs "waypoint/rpc/logs"
 )
 

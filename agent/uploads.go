@@ -7,7 +7,7 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/fsm/state"
-	uploads "waypoint/upload/store"
+	uploads "waypoint/internal/upload/store"
 )
 
 // openUploads opens the folders that users have sent to this node.

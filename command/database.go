@@ -10,11 +10,11 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/databasepb"
-	"waypoint/backup"
 	"waypoint/command/output"
 	"waypoint/database/engines"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/internal/backup"
 )
 
 // databaseHelp says which database a command is about.

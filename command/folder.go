@@ -12,13 +12,13 @@ import (
 	"waypoint/api/uploadpb"
 	"waypoint/command/output"
 	"waypoint/errs"
-	"waypoint/git/remote"
 	"waypoint/internal/amount"
+	"waypoint/internal/git/remote"
 	"waypoint/internal/resume"
+	"waypoint/internal/upload"
+	"waypoint/internal/upload/folder"
 	"waypoint/runner"
 	"waypoint/runner/projectfile"
-	"waypoint/upload"
-	"waypoint/upload/folder"
 )
 
 // sendTries is how often a folder is sent, each time to another node if one is lost.

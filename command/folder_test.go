@@ -13,8 +13,8 @@ import (
 
 	"waypoint/api/uploadpb"
 	"waypoint/errs"
+	"waypoint/internal/upload"
 	"waypoint/test/must"
-	"waypoint/upload"
 )
 
 // folderID is the ID of every folder that the fake cluster takes.

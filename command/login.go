@@ -9,12 +9,12 @@ import (
 
 	"github.com/posener/complete"
 
-	"waypoint/access"
 	"waypoint/api/authpb"
 	"waypoint/api/versionpb"
 	"waypoint/command/contexts"
 	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/internal/access"
 	"waypoint/internal/textfile"
 )
 

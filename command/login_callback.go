@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"waypoint/api/authpb"
-	"waypoint/sso"
+	"waypoint/internal/sso"
 )
 
 // callback answers the browser that the provider sends back to "waypoint login".

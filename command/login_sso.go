@@ -21,9 +21,9 @@ import (
 	"waypoint/client"
 	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/internal/sso"
 	"waypoint/internal/task"
 	"waypoint/internal/token"
-	"waypoint/sso"
 )
 
 // maxTypos is how often a terminal asks again for a login code.

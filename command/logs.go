@@ -15,8 +15,8 @@ import (
 	"waypoint/api/logspb"
 	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/internal/logs"
 	"waypoint/internal/resume"
-	"waypoint/logs"
 )
 
 func logsCommand() *Command {

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"waypoint/api/logspb"
-	"waypoint/logs"
+	"waypoint/internal/logs"
 )
 
 // logSources lists the values of -source.

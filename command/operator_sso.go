@@ -16,7 +16,7 @@ import (
 	"waypoint/api/ssopb"
 	"waypoint/client"
 	"waypoint/command/output"
-	"waypoint/sso"
+	"waypoint/internal/sso"
 )
 
 // ssoFlags are the settings that "operator sso" changes.

@@ -19,8 +19,8 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/command/output"
 	"waypoint/errs"
-	"waypoint/git/remote"
 	"waypoint/internal/amount"
+	"waypoint/internal/git/remote"
 	"waypoint/runner/projectfile"
 )
 

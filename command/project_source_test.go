@@ -12,7 +12,7 @@ import (
 	"waypoint/api/gitpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
-	"waypoint/git/gittest"
+	"waypoint/internal/git/gittest"
 )
 
 // applied runs "project apply" and returns the repository in the request.

@@ -10,8 +10,8 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/command/output"
 	"waypoint/internal/amount"
-	"waypoint/logs/drain"
-	"waypoint/logs/history"
+	"waypoint/internal/logs/drain"
+	"waypoint/internal/logs/history"
 )
 
 // appLogFlags adds the settings of a server's log history and drains. remembered introduces the first value of one

@@ -11,9 +11,9 @@ import (
 	"github.com/posener/complete"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"waypoint/access"
 	"waypoint/api/authpb"
 	"waypoint/command/output"
+	"waypoint/internal/access"
 	"waypoint/internal/token"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/volumepb"
-	"waypoint/backup"
 	"waypoint/command/output"
 	"waypoint/internal/amount"
+	"waypoint/internal/backup"
 )
 
 func volumeListCommand() *Command {

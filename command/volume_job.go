@@ -13,9 +13,9 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/volumepb"
-	"waypoint/backup"
 	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/internal/backup"
 	"waypoint/protocol"
 )
 

@@ -1,9 +1,9 @@
 package fsm
 
 import (
-	"waypoint/access"
 	"waypoint/api/actorpb"
 	"waypoint/api/authpb"
+	"waypoint/internal/access"
 )
 
 // maxIssuers bounds the search through tokens that have made each other.

@@ -3,12 +3,12 @@ package fsm
 import (
 	"time"
 
-	"waypoint/access"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/internal/access"
 )
 
 // caller is who sends a command: a node, the holder of a token, or the runner of a job. All

@@ -3,10 +3,10 @@ package fsm
 import (
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/access"
 	"waypoint/api/authpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/internal/access"
 )
 
 // grant returns the token that the caller gets when it asks for one. It allows no more than the

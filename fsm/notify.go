@@ -7,13 +7,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/access"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/notifypb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 )
 
 const (

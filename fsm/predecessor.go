@@ -5,7 +5,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/access"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
@@ -13,6 +12,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 )
 
 // This file keeps a new project from inheriting what outlives a destroyed project of its name: tokens, rules of single

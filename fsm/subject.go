@@ -5,13 +5,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/access"
 	"waypoint/api/commandpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 )
 
 // subject is what a command does to what. Every kind has a function in allKinds that finds out

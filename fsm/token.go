@@ -5,12 +5,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/access"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/notifypb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 )
 
 func tokenCreate(o *op, c *commandpb.TokenCreate) (*commandpb.Result, error) {

@@ -10,7 +10,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/access"
 	"waypoint/api/apppb"
 	"waypoint/api/backuppb"
 	"waypoint/api/commandpb"
@@ -19,6 +18,7 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 )
 
 const (

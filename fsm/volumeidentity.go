@@ -3,7 +3,6 @@ package fsm
 import (
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/access"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/policypb"
@@ -11,6 +10,7 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 )
 
 // A volume carries an ID on its machine, and the record of its project has the same. This file keeps the two in step.

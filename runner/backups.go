@@ -13,8 +13,8 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/volumepb"
-	"waypoint/backup"
 	"waypoint/errs"
+	"waypoint/internal/backup"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )

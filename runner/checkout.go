@@ -10,8 +10,8 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/gitpb"
 	"waypoint/errs"
-	"waypoint/git/checkout"
-	"waypoint/git/remote"
+	"waypoint/internal/git/checkout"
+	"waypoint/internal/git/remote"
 	"waypoint/internal/statedir"
 	"waypoint/runner/plugin/local"
 )

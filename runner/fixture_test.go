@@ -24,6 +24,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/ids"
+	"waypoint/internal/upload/store"
 	"waypoint/internal/wait"
 	"waypoint/protocol"
 	rpcconfig "waypoint/rpc/config"
@@ -43,7 +44,6 @@ import (
 	"waypoint/runner/plugin/execbuild"
 	"waypoint/runner/plugin/noop"
 	"waypoint/test/must"
-	"waypoint/upload/store"
 )
 
 const timeout = 20 * time.Second

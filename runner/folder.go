@@ -10,13 +10,13 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/uploadpb"
 	"waypoint/errs"
-	"waypoint/git/checkout"
+	"waypoint/internal/git/checkout"
 	"waypoint/internal/resume"
 	"waypoint/internal/statedir"
 	"waypoint/internal/subprocess"
+	"waypoint/internal/upload"
+	"waypoint/internal/upload/folder"
 	"waypoint/runner/projectfile"
-	"waypoint/upload"
-	"waypoint/upload/folder"
 )
 
 // downloadTimeout is how long a runner tries to get a folder from the cluster.

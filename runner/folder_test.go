@@ -11,9 +11,9 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/uploadpb"
+	"waypoint/internal/upload"
+	"waypoint/internal/upload/folder"
 	"waypoint/test/must"
-	"waypoint/upload"
-	"waypoint/upload/folder"
 )
 
 // send sends the project's folder to the first node and returns its ID.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"waypoint/api/deploymentpb"
-	"waypoint/git/lfs"
-	"waypoint/git/remote"
+	"waypoint/internal/git/lfs"
+	"waypoint/internal/git/remote"
 	"waypoint/internal/subprocess"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
-	"waypoint/git/gittest"
+	"waypoint/internal/git/gittest"
 	"waypoint/test/must"
 )
 

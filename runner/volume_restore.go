@@ -10,9 +10,9 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/volumepb"
-	"waypoint/backup"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/internal/backup"
 	"waypoint/runner/plugin/docker"
 	"waypoint/runner/restic"
 )

@@ -9,8 +9,8 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/execpb"
 	"waypoint/api/schedulepb"
-	"waypoint/backup"
 	"waypoint/errs"
+	"waypoint/internal/backup"
 	"waypoint/internal/task"
 	"waypoint/rpc/session/attach"
 )

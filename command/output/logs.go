@@ -11,7 +11,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/logspb"
 	"waypoint/internal/amount"
-	"waypoint/logs"
+	"waypoint/internal/logs"
 )
 
 // LogOptions change how lines are printed.

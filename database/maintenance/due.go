@@ -8,8 +8,8 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/api/databasepb"
-	"waypoint/backup"
 	"waypoint/database"
+	"waypoint/internal/backup"
 )
 
 const (

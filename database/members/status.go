@@ -9,9 +9,9 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
-	"waypoint/backup"
 	"waypoint/database/engines"
 	"waypoint/fsm/state"
+	"waypoint/internal/backup"
 )
 
 // Status returns how a database is.

@@ -6,8 +6,8 @@ import (
 
 	"waypoint/api/logspb"
 	"waypoint/internal/clock"
+	"waypoint/internal/logs"
 	"waypoint/internal/window"
-	"waypoint/logs"
 )
 
 // maxLine is the length in bytes above which a line is split. A line fits into one

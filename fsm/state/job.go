@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"waypoint/access"
 	"waypoint/api/apppb"
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
+	"waypoint/internal/access"
 )
 
 func jobTable() *table[*jobpb.Job] {

@@ -1,9 +1,9 @@
 package state
 
 import (
-	"waypoint/access"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
+	"waypoint/internal/access"
 )
 
 // maxCreators bounds how far QuotaOwner looks back.

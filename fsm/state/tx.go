@@ -1,6 +1,6 @@
 package state
 
-import "waypoint/access"
+import "waypoint/internal/access"
 
 // Tx reads the state as it was at one moment. Every kind of object adds its
 // queries. What they return is shared with other readers: clone a message

@@ -3,7 +3,6 @@ package state
 import (
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/access"
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
 	"waypoint/api/databasepb"
@@ -11,6 +10,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/notifypb"
 	"waypoint/api/projectpb"
+	"waypoint/internal/access"
 )
 
 // For returns the same view as a caller sees it: without the rows of objects that its scope

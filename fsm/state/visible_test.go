@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"waypoint/access"
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/configpb"
@@ -15,6 +14,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/notifypb"
 	"waypoint/api/projectpb"
+	"waypoint/internal/access"
 )
 
 func scopeFor(projects ...string) access.Scope {

@@ -13,7 +13,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/volumepb"
-	"waypoint/backup"
+	"waypoint/internal/backup"
 	"waypoint/protocol"
 )
 

@@ -13,11 +13,11 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"waypoint/access"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/internal/access"
 	"waypoint/internal/token"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"

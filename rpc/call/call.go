@@ -13,11 +13,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"waypoint/access"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/policypb"
 	"waypoint/api/versionpb"
 	"waypoint/errs"
+	"waypoint/internal/access"
 	"waypoint/internal/ids"
 )
 

@@ -10,11 +10,11 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
-	"waypoint/git/remote"
+	"waypoint/internal/git/remote"
 	"waypoint/internal/ids"
+	"waypoint/internal/upload"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/upload"
 )
 
 const (

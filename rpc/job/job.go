@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/access"
 	"waypoint/api/apppb"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
@@ -20,6 +19,7 @@ import (
 	"waypoint/api/policypb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/protocol"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"

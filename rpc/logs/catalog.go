@@ -8,7 +8,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/loghistorypb"
 	"waypoint/fsm/state"
-	"waypoint/logs/history"
+	"waypoint/internal/logs/history"
 )
 
 // Catalog tells the collector of a node what the state knows about its lines.

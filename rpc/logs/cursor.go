@@ -12,7 +12,7 @@ import (
 	"waypoint/api/loghistorypb"
 	"waypoint/api/logspb"
 	"waypoint/errs"
-	"waypoint/logs"
+	"waypoint/internal/logs"
 )
 
 const (

@@ -11,12 +11,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/access"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/loghistorypb"
 	"waypoint/api/logspb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/internal/task"
 	"waypoint/rpc/call"
 )

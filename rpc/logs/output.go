@@ -6,7 +6,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/logspb"
-	"waypoint/logs"
+	"waypoint/internal/logs"
 )
 
 const (

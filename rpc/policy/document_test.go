@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"waypoint/access"
 	_ "waypoint/api/clusterpb"
 	_ "waypoint/api/configpb"
 	_ "waypoint/api/deploymentpb"
@@ -26,6 +25,7 @@ import (
 	_ "waypoint/api/ssopb"
 	_ "waypoint/api/uploadpb"
 	_ "waypoint/api/usagepb"
+	"waypoint/internal/access"
 	"waypoint/rpc/policy"
 	"waypoint/test/must"
 )

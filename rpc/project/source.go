@@ -13,7 +13,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/git/remote"
+	"waypoint/internal/git/remote"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 )

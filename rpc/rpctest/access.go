@@ -12,11 +12,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"waypoint/access"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/internal/access"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/rpc/policy"

@@ -11,10 +11,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
-	"waypoint/access"
 	"waypoint/api/commandpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/internal/access"
 	"waypoint/protocol"
 	"waypoint/rpc/call"
 	"waypoint/rpc/policy"

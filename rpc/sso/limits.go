@@ -9,7 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"waypoint/errs"
-	"waypoint/sso"
+	"waypoint/internal/sso"
 )
 
 const (

@@ -14,17 +14,17 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"waypoint/access"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/policypb"
 	"waypoint/api/ssopb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/internal/ids"
+	"waypoint/internal/sso"
 	"waypoint/internal/token"
 	"waypoint/rpc/call"
-	"waypoint/sso"
 )
 
 const (

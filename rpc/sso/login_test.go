@@ -14,9 +14,9 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/ssopb"
 	"waypoint/errs"
+	"waypoint/internal/sso"
 	"waypoint/internal/task"
 	"waypoint/internal/token"
-	"waypoint/sso"
 	"waypoint/test/must"
 	"waypoint/test/ssoprovider"
 )

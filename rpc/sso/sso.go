@@ -16,9 +16,9 @@ import (
 	"waypoint/api/ssopb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/sso"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
-	"waypoint/sso"
 )
 
 // Keyring seals values with the cluster's root key.

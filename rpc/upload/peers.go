@@ -10,8 +10,8 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/uploadpb"
 	"waypoint/errs"
-	"waypoint/upload"
-	"waypoint/upload/store"
+	"waypoint/internal/upload"
+	"waypoint/internal/upload/store"
 )
 
 // others returns the other nodes, those that are drained last. A node prefers the same one

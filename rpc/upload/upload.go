@@ -15,9 +15,9 @@ import (
 	"waypoint/api/uploadpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/upload"
+	"waypoint/internal/upload/store"
 	"waypoint/rpc/call"
-	"waypoint/upload"
-	"waypoint/upload/store"
 )
 
 // The limits for callers that are not nodes. Each transfer holds a manifest in memory.

@@ -20,11 +20,11 @@ import (
 	"waypoint/api/uploadpb"
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/internal/upload"
+	"waypoint/internal/upload/store"
 	"waypoint/rpc/rpctest"
 	rpcupload "waypoint/rpc/upload"
 	"waypoint/test/must"
-	"waypoint/upload"
-	"waypoint/upload/store"
 )
 
 // node is one node of several that share a state.

@@ -12,7 +12,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"waypoint/access"
 	"waypoint/api/apppb"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
@@ -21,6 +20,7 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 
 	"waypoint/api/backuppb"
-	"waypoint/backup"
+	"waypoint/internal/backup"
 )
 
 const (

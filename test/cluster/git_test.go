@@ -13,7 +13,7 @@ import (
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
-	"waypoint/git/gittest"
+	"waypoint/internal/git/gittest"
 )
 
 // TestWebhookDeploysNewCommits sends messages about a repository to each node, of which only one

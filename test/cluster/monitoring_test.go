@@ -21,7 +21,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/entrypointpb"
 	"waypoint/cluster/pki"
-	"waypoint/logs/history"
+	"waypoint/internal/logs/history"
 	"waypoint/test/harness"
 	"waypoint/test/loopback"
 	"waypoint/test/sessiontest"

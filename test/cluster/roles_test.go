@@ -18,7 +18,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"waypoint/access"
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/configpb"
@@ -28,6 +27,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/internal/access"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/protocol"

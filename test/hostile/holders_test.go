@@ -15,7 +15,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"waypoint/access"
 	"waypoint/api/authpb"
 	"waypoint/api/configpb"
 	"waypoint/api/jobpb"
@@ -23,6 +22,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
+	"waypoint/internal/access"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
 	"waypoint/protocol"

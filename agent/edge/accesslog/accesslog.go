@@ -15,7 +15,7 @@ import (
 	"waypoint/api/logspb"
 	"waypoint/api/nodepb"
 	"waypoint/internal/clock"
-	"waypoint/logs"
+	"waypoint/internal/logs"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/notifypb"
-	"waypoint/backup"
 	"waypoint/internal/amount"
+	"waypoint/internal/backup"
 )
 
 // An app restarts again and again if that happens so often within a time, without anybody asking for it.

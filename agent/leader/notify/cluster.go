@@ -11,8 +11,8 @@ import (
 	"waypoint/api/nodepb"
 	"waypoint/api/notifypb"
 	"waypoint/api/runnerpb"
-	"waypoint/backup"
 	"waypoint/internal/amount"
+	"waypoint/internal/backup"
 	"waypoint/internal/task"
 )
 

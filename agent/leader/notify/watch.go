@@ -13,8 +13,8 @@ import (
 	"waypoint/agent/leader"
 	"waypoint/api/commandpb"
 	"waypoint/api/notifypb"
-	"waypoint/backup"
 	"waypoint/fsm/state"
+	"waypoint/internal/backup"
 	"waypoint/internal/shorten"
 )
 

@@ -21,7 +21,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/git/remote"
+	"waypoint/internal/git/remote"
 )
 
 // Leader applies commands as the leader of one term.

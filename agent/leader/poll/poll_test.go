@@ -17,7 +17,7 @@ import (
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/fsm/state"
-	"waypoint/git/gittest"
+	"waypoint/internal/git/gittest"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"

@@ -10,7 +10,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/git/remote"
+	"waypoint/internal/git/remote"
 	"waypoint/internal/ids"
 )
 

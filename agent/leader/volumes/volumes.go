@@ -18,8 +18,8 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/volumepb"
-	"waypoint/backup"
 	"waypoint/fsm/state"
+	"waypoint/internal/backup"
 	"waypoint/internal/ids"
 )
 

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"waypoint/api/backuppb"
-	"waypoint/backup"
 	"waypoint/database/members"
 	"waypoint/fsm/state"
+	"waypoint/internal/backup"
 )
 
 // backedUp is something that has backups by a schedule.

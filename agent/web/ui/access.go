@@ -9,11 +9,11 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"waypoint/access"
 	"waypoint/api/authpb"
 	"waypoint/api/clusterpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/internal/access"
 	"waypoint/internal/token"
 )
 

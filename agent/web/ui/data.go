@@ -6,9 +6,9 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/api/volumepb"
-	"waypoint/backup"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/internal/backup"
 )
 
 // dataPage is the page of what projects store, and its backups.

@@ -14,7 +14,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/logspb"
 	"waypoint/internal/amount"
-	"waypoint/logs"
+	"waypoint/internal/logs"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	"waypoint/api/ssopb"
 	"waypoint/client"
 	"waypoint/errs"
+	"waypoint/internal/sso"
 	"waypoint/internal/token"
-	"waypoint/sso"
 )
 
 // lifetime is how long a login is valid.

@@ -11,8 +11,8 @@ import (
 	"waypoint/api/ssopb"
 	"waypoint/client"
 	"waypoint/errs"
+	"waypoint/internal/sso"
 	"waypoint/internal/token"
-	"waypoint/sso"
 )
 
 const (

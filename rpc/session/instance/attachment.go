@@ -11,7 +11,7 @@ import (
 	"waypoint/api/entrypointpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/logs"
+	"waypoint/internal/logs"
 	"waypoint/rpc/session/attach"
 	"waypoint/rpc/session/usage"
 )

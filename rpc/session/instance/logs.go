@@ -10,7 +10,7 @@ import (
 	"waypoint/api/logspb"
 	"waypoint/api/nodepb"
 	"waypoint/errs"
-	"waypoint/logs"
+	"waypoint/internal/logs"
 )
 
 const (

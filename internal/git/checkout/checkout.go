@@ -1,0 +1,190 @@
+// Package checkout puts a commit of a Git repository into a directory, with the git program. Each
+// repository has a cache on this machine, so that only changes are fetched. The package must not
+// know what is built from the commit.
+package checkout
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+
+	"waypoint/errs"
+	"waypoint/internal/git/lfs"
+	"waypoint/internal/git/remote"
+)
+
+// largeRepository is the number of files from which on only the requested path is checked out.
+const largeRepository = 10_000
+
+// Request says what to check out.
+type Request struct {
+	URL         *remote.URL
+	Credentials remote.Credentials
+	Commit      string // full hash
+	Ref         string // the branch or tag that was asked for, if any
+	Path        string // of the project's folder in the repository, with slashes; empty: its root
+	Submodules  bool
+	// Previous is a commit to compare with; empty: none.
+	Previous string
+	Output   io.Writer // gets the messages of the git program
+}
+
+// folder returns the clean path, "" for the root.
+func (r *Request) folder() string { return path.Clean("/" + r.Path)[1:] }
+
+// Checkout is a commit in a directory.
+type Checkout struct {
+	Folder    string // of the request's path
+	Unchanged bool   // the path has the same content in the previous commit
+	// Tag is the request's ref if that is a tag of the commit, else its tag with the highest version,
+	// else empty.
+	Tag string
+
+	cache Cache
+	repos []*repository // of the commit and its submodules
+}
+
+// Open checks a commit out into an existing, empty directory, with the content of files in Git LFS.
+// That needs the cache: the caller closes the checkout when the directory is removed.
+func (c Cache) Open(ctx context.Context, req Request, dir string) (*Checkout, error) {
+	if err := remote.CheckCommit(req.Commit); err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
+		return nil, errs.New(errs.Internal, "make the directory of repositories: %w", err)
+	}
+	if err := c.prune(); err != nil {
+		return nil, errs.New(errs.Internal, "delete old repositories: %w", err)
+	}
+	out := &Checkout{Folder: filepath.Join(dir, filepath.FromSlash(req.folder())), cache: c}
+	if err := out.fill(ctx, &req, dir); err != nil {
+		out.Close()
+		return nil, err
+	}
+	return out, nil
+}
+
+// Close gives the cache free.
+func (c *Checkout) Close() {
+	for _, repo := range c.repos {
+		repo.close()
+	}
+}
+
+func (c *Checkout) fill(ctx context.Context, req *Request, dir string) error {
+	project := source{url: req.URL, credentials: req.Credentials}
+	program, err := newProgram(project, req.Output)
+	if err != nil {
+		return err
+	}
+	defer program.close()
+	err = c.withRepository(ctx, program, req.URL, req.Commit, dir, func(repo *repository) (err error) {
+		if err := repo.fetch(ctx, program, "latest", req.Commit, req.folder() != ""); err != nil {
+			return err
+		}
+		if req.Previous != "" {
+			if c.Unchanged, err = repo.same(ctx, program, req); err != nil || c.Unchanged {
+				return err
+			}
+		}
+		if c.Tag, err = repo.fetchTags(ctx, program, req); err != nil {
+			return err
+		}
+		return repo.checkOut(ctx, program, req.Commit, req.folder(), dir)
+	})
+	if err != nil || c.Unchanged {
+		return err
+	}
+	if req.Submodules {
+		if err := (submodules{c, project, program}).fill(ctx, req.URL, dir); err != nil {
+			return err
+		}
+	}
+	return checkLFS(ctx, program, dir)
+}
+
+// withRepository lets fill use the locked repository of a URL to put a commit into dir. If the server
+// sends no single commits or files, fill is called again with a repository that has all history.
+func (c *Checkout) withRepository(ctx context.Context, program *program, url *remote.URL, commit, dir string, fill func(*repository) error) error {
+	try := func(history bool) error {
+		repo, err := c.cache.open(ctx, program, url, layout{sha256: len(commit) == 2*sha256.Size, history: history})
+		if err != nil {
+			return err
+		}
+		c.repos = append(c.repos, repo)
+		unlock, err := repo.lock(ctx)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+		return fill(repo)
+	}
+	if err := try(false); !errors.Is(err, errUnadvertised) {
+		return err
+	}
+	if err := empty(dir); err != nil {
+		return err
+	}
+	return try(true)
+}
+
+// empty removes what a failed attempt has left in a directory.
+func empty(dir string) error {
+	entries, err := os.ReadDir(dir)
+	for _, entry := range entries {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, entry.Name())))
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return errs.New(errs.Internal, "remove an incomplete checkout: %w", err)
+	}
+	return nil
+}
+
+// checkOut puts a fetched commit into dir. Unless folder is empty, the rest may be missing.
+func (r *repository) checkOut(ctx context.Context, program *program, commit, folder, dir string) error {
+	if err := program.run(ctx, r.dir, nil, "worktree", "add", "--detach", "--no-checkout", dir, commit); err != nil {
+		return err
+	}
+	if folder != "" {
+		if err := narrow(ctx, program, dir, folder); err != nil {
+			return err
+		}
+	}
+	return program.run(ctx, dir, nil, "checkout", "--quiet", "--detach", commit)
+}
+
+// checkLFS refuses a checkout that has pointers of Git LFS instead of files.
+func checkLFS(ctx context.Context, program *program, dir string) error {
+	git := lfs.Git(func(dir string, args ...string) (string, error) { return program.read(ctx, dir, args...) })
+	pointers, err := git.Pointers(dir)
+	switch {
+	case err != nil || len(pointers) == 0:
+		return err
+	case hasLFS():
+		return pointers.Refuse(`check that "git lfs pull" works in a new clone`)
+	}
+	return pointers.Refuse("install git-lfs on this runner")
+}
+
+// narrow limits the checkout of a large repository to a folder, and the files above it.
+func narrow(ctx context.Context, program *program, dir, folder string) error {
+	var files nameCounter
+	if err := program.run(ctx, dir, &files, "ls-tree", "-r", "-z", "--name-only", "HEAD"); err != nil || files < largeRepository {
+		return err
+	}
+	return program.run(ctx, dir, nil, "sparse-checkout", "set", "--cone", "./"+folder)
+}
+
+// nameCounter counts names that end with a NUL.
+type nameCounter int
+
+// Write implements io.Writer.
+func (n *nameCounter) Write(p []byte) (int, error) {
+	*n += nameCounter(bytes.Count(p, []byte{0}))
+	return len(p), nil
+}

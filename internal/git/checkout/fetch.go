@@ -1,0 +1,122 @@
+package checkout
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"waypoint/internal/git/remote"
+)
+
+const (
+	tagPrefix = "refs/tags/"
+	maxTags   = 100 // of one commit that are fetched
+)
+
+// fetch gets a commit, unless the ref is at it already. With that ref, the server knows what need not
+// be sent the next time. Without blobs, they come when they are needed.
+func (r *repository) fetch(ctx context.Context, program *program, ref, commit string, withoutBlobs bool) error {
+	ref = "refs/waypoint/" + ref
+	at, err := program.read(ctx, r.dir, "for-each-ref", "--format=%(objectname)", ref)
+	if err != nil || strings.TrimSpace(at) == commit {
+		return err
+	}
+	if r.history { // after this, git need not ask for a commit of a branch or tag
+		err = r.fetchRefs(ctx, program, false, "+refs/heads/*:refs/waypoint/heads/*", "+refs/tags/*:refs/tags/*")
+	}
+	if err == nil {
+		err = r.fetchRefs(ctx, program, withoutBlobs, "+"+commit+":"+ref)
+	}
+	if err != nil {
+		return err
+	}
+	return program.run(ctx, r.dir, nil, "gc", "--auto", "--quiet")
+}
+
+func (r *repository) fetchRefs(ctx context.Context, program *program, withoutBlobs bool, refspecs ...string) error {
+	depth, filter := "--depth=1", "--no-filter"
+	if r.history {
+		depth = "--prune"
+	} else if withoutBlobs {
+		filter = "--filter=blob:none"
+	}
+	args := []string{"fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-recurse-submodules", depth, filter, "origin"}
+	return program.run(ctx, r.dir, nil, append(args, refspecs...)...)
+}
+
+// same reports whether the request's path has the same content in the previous commit. If that can
+// no longer be fetched, it has not.
+func (r *repository) same(ctx context.Context, program *program, req *Request) (bool, error) {
+	if err := remote.CheckCommit(req.Previous); err != nil {
+		return false, err
+	}
+	if err := r.fetch(ctx, program, "previous", req.Previous, true); errors.Is(err, errUnadvertised) && !r.history {
+		return false, err
+	} else if err != nil {
+		return false, ctx.Err()
+	}
+	var trees [2]string
+	for i, commit := range []string{req.Commit, req.Previous} {
+		var err error
+		if trees[i], err = program.read(ctx, r.dir, "rev-parse", "--verify", commit+":"+req.folder()); err != nil {
+			return false, ctx.Err()
+		}
+	}
+	return trees[0] == trees[1], nil
+}
+
+// fetchTags gives the request's commit the tags that it has on the server now, so that builds can
+// ask git for them, and returns the one for Checkout.Tag.
+func (r *repository) fetchTags(ctx context.Context, program *program, req *Request) (string, error) {
+	text, err := program.read(ctx, r.dir, "ls-remote", "--tags", "--sort=-version:refname", "origin")
+	if err != nil {
+		return "", err
+	}
+	names, theirs := parseTags(text)
+	if text, err = program.read(ctx, r.dir, "for-each-ref", "--format=%(objectname)%09%(refname)", tagPrefix); err != nil {
+		return "", err
+	}
+	_, ours := parseTags(text)
+	for name, object := range ours {
+		if theirs[name] == object {
+			continue
+		}
+		if err := program.run(ctx, r.dir, nil, "update-ref", "-d", tagPrefix+name); err != nil { // it was moved or deleted
+			return "", err
+		}
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return theirs[name] != req.Commit && theirs[name+"^{}"] != req.Commit })
+	if len(names) == 0 {
+		return "", nil
+	}
+	if i := slices.Index(names, strings.TrimPrefix(req.Ref, tagPrefix)); i > 0 {
+		names[0], names[i] = names[i], names[0]
+	}
+	var missing []string
+	for _, name := range names[:min(len(names), maxTags)] {
+		if ours[name] != theirs[name] {
+			missing = append(missing, "+"+tagPrefix+name+":"+tagPrefix+name)
+		}
+	}
+	if len(missing) > 0 {
+		err = r.fetchRefs(ctx, program, req.folder() != "", missing...)
+	}
+	return names[0], err
+}
+
+// parseTags reads lines with an object and a ref. It returns the names of the tags in their order, and
+// their objects. The commit of an annotated tag has its name and "^{}".
+func parseTags(text string) (names []string, objects map[string]string) {
+	objects = map[string]string{}
+	for line := range strings.Lines(text) {
+		object, name, ok := strings.Cut(strings.TrimSuffix(line, "\n"), "\t"+tagPrefix)
+		if !ok {
+			continue
+		}
+		if objects[name] = object; remote.CheckRef(name) == nil {
+			names = append(names, name)
+		}
+	}
+	return names, objects
+}

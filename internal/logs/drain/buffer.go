@@ -1,0 +1,224 @@
+package drain
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"waypoint/api/loghistorypb"
+	"waypoint/internal/logs/block"
+)
+
+const (
+	fileSize = 1 << 20 // bytes after which the next file is begun, or a small part of the limit
+	// keepFree is how many bytes of the disk a buffer leaves to the cluster. With fewer it has two files.
+	keepFree = 1 << 30
+	// A batch ends with the block that reaches so many lines or bytes of text. Loki takes bursts of 6 MB.
+	batchLines = 2000
+	batchBytes = 512 << 10
+)
+
+// buffer has the lines that a drain has not sent yet, in numbered files of blocks. One goroutine puts lines in,
+// and one takes them out. It never waits for the disk to have them.
+type buffer struct {
+	dir   string
+	limit int64 // bytes
+	free  func() (int64, error)
+	added chan struct{}
+
+	waiting, lost atomic.Uint64 // lines
+
+	mu     sync.Mutex
+	files  []*bufferFile // oldest first
+	offset int64         // in the first, of what is not sent
+	tail   *bufferFile   // that is appended to; nil: none
+	number uint64        // of the newest file that there ever was
+}
+
+type bufferFile struct {
+	number uint64
+	size   int64
+	lines  uint64 // that are not sent
+}
+
+func (b *buffer) path(f *bufferFile) string {
+	return filepath.Join(b.dir, fmt.Sprintf("%019d", f.number))
+}
+
+func (b *buffer) positionPath() string { return filepath.Join(b.dir, "position") }
+
+// load finds what the last run has left. If its position is lost, lines are sent again.
+func (b *buffer) load() error {
+	var sent uint64 // number of the file
+	var offset int64
+	if text, err := os.ReadFile(b.positionPath()); err == nil {
+		_, _ = fmt.Sscanf(string(text), "%d %d\n", &sent, &offset)
+	}
+	b.number = sent
+	if err := os.MkdirAll(b.dir, 0o700); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(b.dir)
+	for _, entry := range entries {
+		number, invalid := strconv.ParseUint(entry.Name(), 10, 64)
+		info, gone := entry.Info()
+		if invalid != nil || gone != nil {
+			continue
+		}
+		f := &bufferFile{number: number, size: info.Size()}
+		var from int64
+		if number == sent && len(b.files) == 0 {
+			from, b.offset = offset, offset
+		}
+		if file, err := os.Open(b.path(f)); err == nil {
+			block.Walk(file, from, f.size, func(h *loghistorypb.Header, _ int64) bool { f.lines += block.Lines(h); return true })
+			_ = file.Close() // it was only read
+		}
+		b.files, b.number = append(b.files, f), max(b.number, number)
+		b.waiting.Add(f.lines)
+	}
+	return err
+}
+
+// put adds blocks, and drops the oldest lines that no longer fit.
+func (b *buffer) put(blocks []*loghistorypb.Block) error {
+	if len(blocks) == 0 {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	err := b.append(blocks)
+	if err != nil {
+		b.lost.Add(block.Count(blocks))
+	}
+	var size int64
+	for _, f := range b.files {
+		size += f.size
+	}
+	limit := b.limit
+	if free, err := b.free(); err == nil {
+		limit = min(limit, size+free-keepFree)
+	}
+	for size > limit && len(b.files) > 2 {
+		size -= b.files[1].size
+		b.remove(1) // lines of the first may be on their way
+	}
+	select {
+	case b.added <- struct{}{}:
+	default:
+	}
+	return err
+}
+
+func (b *buffer) append(blocks []*loghistorypb.Block) (err error) {
+	var frames []byte
+	for i := range blocks { // a frame each, so that a batch can end after any
+		if frames, err = block.AppendFrame(frames, blocks[i:i+1]); err != nil {
+			return err
+		}
+	}
+	f := b.tail
+	if f == nil || f.size >= min(fileSize, b.limit/8) {
+		b.number++
+		f = &bufferFile{number: b.number}
+	}
+	if err := errors.Join(os.MkdirAll(b.dir, 0o700), block.AppendFile(b.path(f), frames)); err != nil {
+		if f.size == 0 {
+			_ = os.Remove(b.path(f))
+		}
+		b.tail = nil
+		return err
+	}
+	if f != b.tail {
+		b.tail, b.files = f, append(b.files, f)
+	}
+	f.size, f.lines = f.size+int64(len(frames)), f.lines+block.Count(blocks)
+	b.waiting.Add(block.Count(blocks))
+	return nil
+}
+
+// remove removes the i-th file. The lines in it that were not sent are lost.
+func (b *buffer) remove(i int) {
+	f := b.files[i]
+	_ = os.Remove(b.path(f)) // else the next run finds it
+	b.lost.Add(f.lines)
+	b.waiting.Add(-f.lines)
+	if b.files = slices.Delete(b.files, i, i+1); i == 0 {
+		b.offset = 0
+	}
+	if f == b.tail {
+		b.tail = nil
+	}
+}
+
+// batch is the next lines of the first file.
+type batch struct {
+	lines   []record
+	damaged uint64 // lines between them that cannot be read
+	end     int64  // offset
+	more    bool   // others wait
+}
+
+// next returns the oldest lines, again until done is called; nil if there are none.
+func (b *buffer) next(scanner *block.Scanner) (*batch, error) {
+	b.mu.Lock()
+	for len(b.files) > 0 && b.files[0] != b.tail && b.offset >= b.files[0].size {
+		b.remove(0)
+	}
+	if len(b.files) == 0 || b.offset >= b.files[0].size {
+		b.mu.Unlock()
+		return nil, nil
+	}
+	f, from, others := *b.files[0], b.offset, len(b.files) > 1
+	b.mu.Unlock()
+	out := &batch{end: f.size, more: others}
+	file, err := os.Open(b.path(&f))
+	if errors.Is(err, os.ErrNotExist) {
+		return out, nil
+	} else if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	size := 0
+	block.Walk(file, from, f.size, func(h *loghistorypb.Header, offset int64) bool {
+		if stored, err := block.Read(file, h, offset); err != nil || scanner.Open(stored) != nil {
+			out.damaged += block.Lines(h)
+			return true
+		}
+		for size += len(scanner.Texts()); scanner.Next(); {
+			if scanner.Seq-h.GetFirst() >= h.GetSkip() {
+				out.lines = append(out.lines, record{h.GetSequence(), scanner.Line(), strings.ToValidUTF8(string(scanner.Text), "\uFFFD")})
+			}
+		}
+		if size < batchBytes && len(out.lines) < batchLines {
+			return true
+		}
+		out.end, out.more = offset+int64(h.GetSize()), true
+		return false
+	})
+	return out, nil
+}
+
+// done takes the lines of a batch out, of which so many are lost.
+func (b *buffer) done(sent *batch, lost uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	f := b.files[0]
+	lines := min(uint64(len(sent.lines))+sent.damaged, f.lines)
+	b.offset, f.lines = sent.end, f.lines-lines
+	if b.offset >= f.size { // those after a damaged frame
+		lost, lines, f.lines = lost+f.lines, lines+f.lines, 0
+	}
+	b.lost.Add(lost + sent.damaged)
+	b.waiting.Add(-lines)
+	if file, err := os.OpenFile(b.positionPath(), os.O_WRONLY|os.O_CREATE, 0o600); err == nil {
+		_, _ = fmt.Fprintf(file, "%19d %19d\n", f.number, b.offset) // else the next run sends lines again
+		_ = file.Close()
+	}
+}

@@ -1,0 +1,319 @@
+// Package history keeps blocks of log lines on a node's disk for a time and within a size, finds lines in them, and
+// copies blocks to another node. It must not know where lines come from or who reads them.
+//
+// Each app has a folder of segments. Blocks are appended to an open segment as they come, without waiting for the
+// disk. When that is full or old, it is sealed: rewritten with its small blocks joined and compressed.
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/clusterpb"
+	"waypoint/api/loghistorypb"
+	"waypoint/errs"
+	"waypoint/internal/logs/block"
+)
+
+const (
+	// keepFree is how many bytes of the disk the history never uses. It is more than anything else leaves for Raft,
+	// so that the history is the first to give up room.
+	keepFree = 2 << 30
+	// A segment is sealed at this size in bytes or age, or at a small part of the limits.
+	segmentSize = 4 << 20
+	segmentSpan = time.Hour
+	diskBlock   = 4 << 10 // bytes that the smallest file takes
+	maxReads    = 2       // at a time, so that searches leave CPU time for the rest
+)
+
+// Config holds the settings of a store.
+type Config struct {
+	Dir   string
+	Age   time.Duration // lines are kept for so long
+	Size  int64         // bytes of all files
+	Codec *block.Codec
+	Now   func() time.Time
+	Free  func() (int64, error) // bytes that are left on the disk
+}
+
+// Project names a project, and tells it from former ones of that name.
+type Project struct {
+	Name    string
+	Created int64 // Unix nanoseconds
+}
+
+// folder identifies the folder of an app.
+type folder struct {
+	Project
+	app, workspace string
+}
+
+func folderOf(s *loghistorypb.Sequence) folder {
+	ref := s.GetApp()
+	return folder{Project{ref.GetProject(), s.GetProjectCreated()}, ref.GetApp(), ref.GetWorkspace()}
+}
+
+// path is like "shop@1700000000000000000/web@default".
+func (f folder) path() string {
+	return filepath.Join(url.QueryEscape(f.Name)+"@"+strconv.FormatInt(f.Created, 10), url.QueryEscape(f.app)+"@"+url.QueryEscape(f.workspace))
+}
+
+// Store is the history of one node. Its methods may be called from several goroutines at once.
+type Store struct {
+	cfg     Config
+	writing chan struct{} // holds a value while files are changed
+	reading chan struct{}
+
+	// These change only while both writing and mu are held, so that either allows reading them.
+	mu       sync.Mutex
+	segments map[folder][]*segment // oldest first; the lists are replaced, not changed
+	sizes    map[Project]int64
+	size     int64
+
+	current map[folder]*segment // that is appended to; guarded by writing
+}
+
+// Open returns the store with the files that are there. Those that it cannot list are named by the error and
+// left alone; the store works all the same.
+func Open(cfg Config) (*Store, error) {
+	s := &Store{
+		cfg: cfg, writing: make(chan struct{}, 1), reading: make(chan struct{}, maxReads),
+		segments: map[folder][]*segment{}, sizes: map[Project]int64{}, current: map[folder]*segment{},
+	}
+	dirs, failures := fs.Glob(os.DirFS(cfg.Dir), "*@*/*@*")
+	for _, dir := range dirs {
+		names := strings.Split(strings.Replace(dir, "/", "@", 1), "@")
+		for i := range names {
+			names[i], _ = url.QueryUnescape(names[i]) // checked below
+		}
+		created, _ := strconv.ParseInt(names[1], 10, 64)
+		if f := (folder{Project{names[0], created}, names[2], names[3]}); f.path() == dir {
+			failures = errors.Join(failures, s.load(f))
+		}
+	}
+	return s, failures
+}
+
+// load adds the segments in a folder. None is appended to again, since its end may be torn.
+func (s *Store) load(f folder) error {
+	dir := filepath.Join(s.cfg.Dir, f.path())
+	entries, err := os.ReadDir(dir)
+	var list []*segment
+	for _, entry := range entries {
+		name, kind, _ := strings.Cut(entry.Name(), ".")
+		begun, invalid := strconv.ParseInt(name, 10, 64)
+		info, gone := entry.Info()
+		g := &segment{dir: dir, begun: begun, sealed: kind == sealedKind}
+		switch {
+		case strings.HasSuffix(kind, ".tmp"), len(list) > 0 && list[len(list)-1].begun == begun: // sealing was interrupted
+			err = errors.Join(err, os.Remove(filepath.Join(dir, entry.Name())))
+		case invalid == nil && gone == nil && filepath.Base(g.path()) == entry.Name():
+			g.size.Store(info.Size())
+			s.count(f, g.onDisk())
+			list = append(list, g)
+		}
+	}
+	if len(list) > 0 {
+		s.segments[f] = list
+	}
+	return err
+}
+
+// lock waits until no other goroutine changes files, which takes forever on a disk that hangs.
+func (s *Store) lock(ctx context.Context) error {
+	select {
+	case s.writing <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (s *Store) unlock() { <-s.writing }
+
+// Append stores blocks, and removes the oldest lines if it needs room. After an error, lost says how many
+// lines it has not stored.
+func (s *Store) Append(ctx context.Context, blocks []*loghistorypb.Block) (lost uint64, err error) {
+	if err := s.lock(ctx); err != nil {
+		return block.Count(blocks), err
+	}
+	defer s.unlock()
+	byFolder, size := map[folder][]*loghistorypb.Block{}, 0
+	for _, b := range blocks {
+		f := folderOf(b.GetHeader().GetSequence())
+		byFolder[f], size = append(byFolder[f], b), size+block.Cost(b)
+	}
+	if err := s.makeRoom(int64(size)); err != nil {
+		return block.Count(blocks), err
+	}
+	for f, blocks := range byFolder {
+		if failed := s.append(f, blocks); failed != nil {
+			lost, err = lost+block.Count(blocks), failed
+		}
+	}
+	return lost, err
+}
+
+func (s *Store) append(f folder, blocks []*loghistorypb.Block) error {
+	frame, err := block.AppendFrame(nil, blocks)
+	if err != nil {
+		return err
+	}
+	if g := s.current[f]; g != nil && s.due(g) {
+		_ = s.seal(f, g) // Maintain tries again
+	}
+	g := s.current[f]
+	if g == nil {
+		g = &segment{dir: filepath.Join(s.cfg.Dir, f.path()), begun: s.cfg.Now().UnixNano()}
+		if list := s.segments[f]; len(list) > 0 {
+			g.begun = max(g.begun, list[len(list)-1].begun+1)
+		}
+		if err := os.MkdirAll(g.dir, 0o700); err != nil {
+			return err
+		}
+	}
+	if err := block.AppendFile(g.path(), frame); err != nil {
+		if s.current[f] == nil {
+			_ = os.Remove(g.path())
+		}
+		delete(s.current, f)
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current[f] == nil {
+		s.current[f], s.segments[f] = g, append(slices.Clip(s.segments[f]), g)
+	}
+	before := g.onDisk()
+	g.size.Add(int64(len(frame)))
+	s.count(f, g.onDisk()-before)
+	return nil
+}
+
+// span is for how long a segment is appended to.
+func (s *Store) span() time.Duration { return min(segmentSpan, s.cfg.Age/10) }
+
+// due reports whether an open segment is to be sealed.
+func (s *Store) due(g *segment) bool {
+	return g.size.Load() >= min(segmentSize, s.cfg.Size/16) || s.cfg.Now().Sub(time.Unix(0, g.begun)) >= s.span()
+}
+
+// count adds bytes to the size of a folder's project. The caller holds mu.
+func (s *Store) count(f folder, bytes int64) {
+	s.size += bytes
+	if s.sizes[f.Project] += bytes; s.sizes[f.Project] == 0 {
+		delete(s.sizes, f.Project)
+	}
+}
+
+// replace puts a segment in the place of an old one, whose file it removes; nil only removes.
+func (s *Store) replace(f folder, old, with *segment) error {
+	s.mu.Lock()
+	list := slices.Clone(s.segments[f])
+	i := slices.Index(list, old)
+	s.count(f, with.onDisk()-old.onDisk())
+	if list[i] = with; with == nil {
+		list = slices.Delete(list, i, i+1)
+	}
+	if s.segments[f] = list; len(list) == 0 {
+		delete(s.segments, f)
+	}
+	s.mu.Unlock()
+	if s.current[f] == old {
+		delete(s.current, f)
+	}
+	if err := os.Remove(old.path()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if len(list) == 0 && os.Remove(old.dir) == nil {
+		_ = os.Remove(filepath.Dir(old.dir)) // unless the project has other apps
+	}
+	return nil
+}
+
+// makeRoom removes segments until so many more bytes fit into the size and onto the disk. It takes the oldest of
+// the largest project, so that no project displaces the lines of a smaller one.
+func (s *Store) makeRoom(bytes int64) error {
+	free, err := s.cfg.Free()
+	if err != nil {
+		return fmt.Errorf("find the free space of the disk: %w", err)
+	}
+	room := s.size + free - keepFree
+	for s.size > 0 && s.size+bytes > min(s.cfg.Size, room) {
+		var from folder
+		var oldest *segment
+		for f, list := range s.segments {
+			if more := s.sizes[f.Project] - s.sizes[from.Project]; oldest == nil || more > 0 || more == 0 && list[0].begun < oldest.begun {
+				from, oldest = f, list[0]
+			}
+		}
+		if err := s.replace(from, oldest, nil); err != nil {
+			return err
+		}
+	}
+	if bytes > max(room, 0) {
+		return errs.New(errs.Exhausted, "the disk has less than %d GiB left, which the history leaves to the cluster: free some space", keepFree>>30)
+	}
+	return nil
+}
+
+// Maintain seals segments, and removes those that are too old, that the disk has no more room for, or whose
+// project is among those destroyed. It also frees the memory of indexes that were not used since the last call.
+func (s *Store) Maintain(ctx context.Context, destroyed []Project) error {
+	if err := s.lock(ctx); err != nil {
+		return err
+	}
+	defer s.unlock()
+	err := s.makeRoom(0)
+	expired := s.cfg.Now().Add(-s.cfg.Age).Add(-s.span())
+	for f, list := range s.segments {
+		for _, g := range list {
+			switch {
+			case ctx.Err() != nil:
+				return err
+			case time.Unix(0, g.begun).Before(expired) || slices.Contains(destroyed, f.Project):
+				err = errors.Join(err, s.replace(f, g, nil))
+			case !g.sealed && (s.current[f] != g || s.due(g)):
+				err = errors.Join(err, s.seal(f, g))
+			case !g.used.Swap(false):
+				g.dropIndex()
+			}
+		}
+	}
+	return err
+}
+
+// Projects lists those that have lines.
+func (s *Store) Projects() (list []Project) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for p := range s.sizes {
+		list = append(list, p)
+	}
+	return list
+}
+
+// Status returns the size of the history and how far back it goes.
+func (s *Store) Status() *clusterpb.LogHistoryStatus {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	status := &clusterpb.LogHistoryStatus{Bytes: uint64(s.size)}
+	for _, list := range s.segments {
+		if begun := time.Unix(0, list[0].begun); status.GetOldest() == nil || begun.Before(status.GetOldest().AsTime()) {
+			status.Oldest = timestamppb.New(begun)
+		}
+	}
+	return status
+}
