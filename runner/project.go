@@ -21,7 +21,7 @@ type Project struct {
 }
 
 // LoadProject evaluates the project file in the folder of a job on this machine. Its errors are
-// those of config.LoadProject. Call Close when the runner has stopped.
+// those of projectfile.LoadProject. Call Close when the runner has stopped.
 func LoadProject(ctx context.Context, spec *jobpb.Spec) (*Project, error) {
 	folder, err := localFolder(ctx, spec)
 	if err != nil {

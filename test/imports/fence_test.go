@@ -16,6 +16,10 @@ func TestEntrypointDependencies(t *testing.T) {
 			if why, ok := entrypointNever()[name]; ok {
 				t.Errorf("the entrypoint depends on %s: %s", name, why)
 			}
+		case below(name, "internal"):
+			if !slices.Contains(entrypointLibraries(), strings.TrimPrefix(name, "internal/")) {
+				t.Errorf("the entrypoint depends on %s: allow it in test/imports/table_test.go if it has to", name)
+			}
 		case strings.HasPrefix(p.ImportPath, module+"/"):
 			if !slices.ContainsFunc(entrypointPackages(), func(folder string) bool { return below(name, folder) }) {
 				t.Errorf("the entrypoint depends on %s: allow it in test/imports/table_test.go if it has to", name)

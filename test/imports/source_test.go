@@ -175,9 +175,8 @@ func bannedCall(s source, sel *ast.SelectorExpr) string {
 
 // servesClients tells whether s answers anybody who can reach a node.
 func servesClients(s source) bool {
-	return !s.test && slices.ContainsFunc([]string{"edge", "rpc", "session", "ui", "upload", "web"}, func(dir string) bool {
-		return below(short(s.pkg.ImportPath), dir)
-	})
+	const folders = "agent/edge -agent/edge/certs -agent/edge/zone agent/web internal/upload rpc"
+	return !s.test && matches(s.pkg.ImportPath, folders)
 }
 
 const stampWhy = " as a time that others see: use the cluster's time, or clock.Now, which tests can set wrong"
@@ -197,7 +196,7 @@ func stamps(s source) bool {
 	return !s.test && !below(pkg, "test") && !below(pkg, "scripts") && !below(pkg, "rpc/rpctest")
 }
 
-func deterministic(pkg string) bool { return below(pkg, "state") || below(pkg, "fsm") }
+func deterministic(pkg string) bool { return below(pkg, "fsm") }
 
 func lengths(t *testing.T, all []source) {
 	t.Helper()

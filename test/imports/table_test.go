@@ -66,38 +66,72 @@ func libraries() []library {
 
 // bans are the boundaries of the design that the compiler does not know.
 func bans() []ban {
-	// allBut is the module without what every layer may use.
-	const allBut = "* -access -api -backup -errs -internal -logs -protocol -version "
-	const declare = ": declare the few methods that it needs as an interface"
+	const (
+		// features are the packages of internal that do I/O for one feature. The lowest layers may not use them.
+		features    = " internal/git internal/sso internal/subprocess internal/upload "
+		notFeatures = " -internal/git -internal/sso -internal/subprocess -internal/upload "
+		// aboveBase is the module without the packages that every layer may use.
+		aboveBase = "* -api -errs -internal -protocol -version" + features
+		// serverParts are the packages that package agent assembles, except for those that serve operators.
+		serverParts    = " agent/archiver agent/edge agent/leader agent/schedules "
+		notServerParts = " -agent/archiver -agent/edge -agent/leader -agent/schedules "
+		declare        = ": declare the few methods that it needs as an interface"
+	)
 	return []ban{
 		{"api", "* -api", "messages know no code"},
-		{"access backup errs internal logs protocol version", allBut, "what every layer uses knows none of them"},
-		{"internal -internal/bulk -internal/sockopt -internal/token", "* -internal", "the small tools know nothing of Waypoint"},
+		{"errs internal protocol version" + notFeatures, aboveBase, "a package that every layer uses knows no layer"},
+		{
+			"internal -internal/access -internal/backup -internal/bulk -internal/logs -internal/sockopt -internal/token" + notFeatures,
+			"* -internal internal/access internal/backup internal/logs" + features,
+			"the small tools know nothing of Waypoint",
+		},
+		{"internal", "* -api -errs -internal -protocol -version", "shared libraries do not know who uses them"},
+		{"internal/sso", aboveBase, "it knows providers and rules, not the cluster"},
 
-		{"state fsm", allBut + "-state google.golang.org/grpc net os", "the state machine does no I/O"},
-		{"state fsm", "crypto/rand math/rand", "nodes would differ: callers make ids before the command is sent"},
-		{"cluster", allBut + "-cluster -state", "the cluster does not know what commands mean, nor who serves it"},
-		{"archiver certs edge git jobs leaderloop lock notify rollout schedules session upload volumes zone", "client cluster fsm rpc", "it does not know how commands reach the cluster" + declare},
-		{"rpc", "archiver certs cluster edge jobs leaderloop lock rollout schedules volumes zone", "a service can be tested and read alone" + declare},
-		{"* -cluster -fsm -rpc/rpctest -test -web/metrics", "github.com/hashicorp/raft github.com/hashicorp/memberlist", "Raft and gossip stay behind package cluster"},
+		{"fsm", aboveBase + "-fsm/state google.golang.org/grpc net os", "the state machine does no I/O"},
+		{"fsm", "crypto/rand math/rand", "nodes would differ: callers make ids before the command is sent"},
+		{"cluster", aboveBase + "-cluster -fsm/state", "the cluster does not know what commands mean, nor who serves it"},
+		{
+			serverParts + "database/lock rpc/session",
+			"client cluster fsm -fsm/state rpc -rpc/session",
+			"it does not know how commands reach the cluster" + declare,
+		},
+		{"rpc -rpc/session", "agent cluster database/lock", "a service can be tested and read alone" + declare},
+		{
+			"* -agent/web/metrics -cluster -fsm fsm/state -rpc/rpctest -test",
+			"github.com/hashicorp/raft github.com/hashicorp/memberlist",
+			"Raft and gossip stay behind package cluster",
+		},
 
-		{"database", "client cluster config fsm plugin rpc", "engines only configure their tools, and servers run the rest" + declare},
-		{"sso", allBut, "it knows providers and rules, not the cluster"},
-		{"client", allBut + "-client", "a client knows only the API"},
-		{"config", allBut + "-config google.golang.org/grpc", "project files know neither the cluster nor plugins"},
-		{"plugin", "* -errs -internal -plugin", "all that a plugin needs is in its request"},
-		{"runner ui", "cluster fsm jobs rpc session state", "it is a client, with the rights of its token"},
+		{"database", "client cluster fsm -fsm/state rpc runner", "engines only configure their tools, and servers run the rest" + declare},
+		{"client", aboveBase + "-client", "a client knows only the API"},
+		{"runner/projectfile", aboveBase + "-runner/projectfile google.golang.org/grpc", "project files know neither the cluster nor plugins"},
+		{
+			"runner/plugin",
+			"* -errs -internal internal/access internal/backup internal/logs" + features + "-internal/subprocess -runner/plugin",
+			"all that a plugin needs is in its request",
+		},
+		{"runner agent/web/ui", "agent/leader cluster fsm rpc", "it is a client, with the rights of its token"},
 
-		{"* -agent -cmd -command -runner -test -ui -web", "agent command runner ui web", "processes and their servers use the parts, not the other way around"},
+		{"* -agent -cmd -command -runner -test", "agent command runner", "processes use the parts, not the other way around"},
+		{serverParts, "agent" + notServerParts + "command runner", "a server uses its parts, not the other way around"},
+		{"runner", "agent command", "a runner is a process of its own"},
 		{"* -cmd -entrypoint -test", "entrypoint", "the entrypoint is a program of its own"},
-		{"* -rpc/rpctest -scripts -test", "git/gittest internal/protofuzz internal/wait rpc/rpctest test", "it is for tests"},
+		{"* -rpc/rpctest -scripts -test", "internal/git/gittest internal/protofuzz internal/wait rpc/rpctest test", "it is for tests"},
 	}
 }
 
-// entrypointPackages are the folders of this module that waypoint-entrypoint
-// may reach.
+// entrypointPackages are the folders of this module that waypoint-entrypoint may reach.
 func entrypointPackages() []string {
-	return []string{"api", "client", "cmd/waypoint-entrypoint", "entrypoint", "errs", "internal", "logs", "protocol", "version"}
+	return []string{"api", "client", "cmd/waypoint-entrypoint", "entrypoint", "errs", "protocol", "version"}
+}
+
+// entrypointLibraries are the packages of internal that waypoint-entrypoint may reach, without those below them.
+func entrypointLibraries() []string {
+	return []string{
+		"amount", "backoff", "clock", "environ", "ids", "logonce", "logs", "loopback", "pid1", "procgroup",
+		"resume", "signals", "sockopt", "splice", "task", "terminal", "window",
+	}
 }
 
 // entrypointModules are the modules that waypoint-entrypoint may reach: its
@@ -131,8 +165,8 @@ func entrypointNever() map[string]string {
 // manyMethods are types that may have more methods than others, and why.
 func manyMethods() map[string]string {
 	return map[string]string{
-		"state.Tx":              "one place to read all tables; each table's queries are a type of their own",
-		"state.WriteTx":         "state.Tx, and its changes",
+		"fsm/state.Tx":          "one place to read all tables; each table's queries are a type of their own",
+		"fsm/state.WriteTx":     "state.Tx, and its changes",
 		"fsm.op":                "state.WriteTx, and the command that it applies",
 		"rpc/node.Service":      "a method for each call that nodes make to each other",
 		"rpc/rpctest.Fixture":   "what the tests of all services need of a node",
@@ -143,5 +177,5 @@ func manyMethods() map[string]string {
 // rootContexts are the constructors that may call context.Background. What they return
 // cancels that context in its method Close or Stop. compose-go wants one only for values.
 func rootContexts() []string {
-	return []string{"client.New", "config/compose.loadProject", "session/attach.NewLifetime", "ui.New"}
+	return []string{"client.New", "runner/projectfile/compose.loadProject", "rpc/session/attach.NewLifetime", "agent/web/ui.New"}
 }
