@@ -44,7 +44,7 @@ func composeTemplate(env *Env, name string) (text, about string, err error) {
 	}
 	translated, files, warnings, err := projectfile.FromCompose(env.Dir, values)
 	if err != nil {
-		return "", "", fmt.Errorf("cannot translate the Compose files (see docs/compose.md):\n%w", err)
+		return "", "", fmt.Errorf("cannot translate the Compose files (see docs/guides/compose.md):\n%w", err)
 	}
 	for _, warning := range warnings {
 		fmt.Fprintf(env.Stderr, "Warning: %s\n", output.Escape(projectfile.Mistakes{warning}.Error()))

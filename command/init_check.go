@@ -16,7 +16,7 @@ import (
 )
 
 // originalPage is about project files of HashiCorp Waypoint.
-const originalPage = "docs/from-waypoint.md"
+const originalPage = "docs/guides/from-waypoint.md"
 
 // findings is what may keep "waypoint up" from running a project file that has no mistakes.
 type findings struct {

@@ -12,7 +12,7 @@ import (
 )
 
 func TestReferenceHasAllServerSettingsWithTheirDefaults(t *testing.T) {
-	const document = "../docs/server-config.md"
+	const document = "../docs/reference/server-config.md"
 	page, err := os.ReadFile(document)
 	must.NoError(t, err)
 	defaults := map[string]string{}

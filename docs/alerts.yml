@@ -1,4 +1,4 @@
-# Alert rules for Prometheus, for what needs somebody. docs/monitoring.md describes the
+# Alert rules for Prometheus, for what needs somebody. docs/operations/monitoring.md describes the
 # metrics and a scrape configuration; the rules expect its job name, "waypoint".
 groups:
   - name: waypoint

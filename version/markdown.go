@@ -15,7 +15,7 @@ Waypoint's programs talk through three protocols. Command lines and runners use 
 Each release speaks a range of versions of each protocol, and two programs use the highest version that they share.
 For example, servers of 0.1 and 0.2 use node version 2, so what version 3 adds is available once all run 0.2. If two
 programs share no version, the error says which one is too old. Consecutive releases always share one, so everything
-can be [upgraded](upgrade.md) step by step.
+can be [upgraded](../operations/upgrade.md) step by step.
 
 | release | api | entrypoint | node | what is new |
 |---|---|---|---|---|

@@ -14,7 +14,7 @@ import (
 )
 
 // document is the page that shows the table to people.
-const document = "../docs/protocol-versions.md"
+const document = "../docs/reference/protocol-versions.md"
 
 func TestConsecutiveReleasesOverlapInEveryProtocol(t *testing.T) {
 	table := version.Releases()
@@ -89,7 +89,7 @@ func TestTheDocumentShowsTheTable(t *testing.T) {
 	got, err := os.ReadFile(document)
 	must.NoError(t, err)
 	if string(got) != want {
-		t.Errorf("docs/protocol-versions.md does not show the table: run `make generate`")
+		t.Errorf("docs/reference/protocol-versions.md does not show the table: run `make generate`")
 	}
 }
 

@@ -31,7 +31,7 @@ import (
 )
 
 // document is the page that shows people who may call what.
-const document = "../../docs/access.md"
+const document = "../../docs/operations/access.md"
 
 var update = flag.Bool("update", false, "write the table in "+document+" instead of checking it")
 

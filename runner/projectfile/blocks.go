@@ -5,7 +5,7 @@ import (
 )
 
 // The types of attributes that are evaluated later than their block, with more variables. Their
-// comments are the types in docs/project-file.md.
+// comments are the types in docs/reference/project-file.md.
 type (
 	anyExpr  = hcl.Expression // any type
 	boolExpr = hcl.Expression // bool
@@ -14,7 +14,7 @@ type (
 	typeExpr = hcl.Expression // type
 )
 
-// The blocks of a project file. docs/project-file.md is generated from them: the comment of a type
+// The blocks of a project file. docs/reference/project-file.md is generated from them: the comment of a type
 // documents its block, and the comment of a field the attribute. Attributes that a struct does not
 // name are errors, unless it has a remain field.
 type (

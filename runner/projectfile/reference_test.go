@@ -24,9 +24,9 @@ var update = flag.Bool("update", false, "write the generated parts of the refere
 
 // The reference has parts that are generated from the types and comments of the code.
 func TestReferenceDescribesTheCode(t *testing.T) {
-	checkPart(t, "../../docs/project-file.md", "blocks", blocksText(t))
-	checkPart(t, "../../docs/project-file.md", "functions", functionsText(t))
-	checkPart(t, "../../docs/plugins.md", "plugins", pluginsText(t))
+	checkPart(t, "../../docs/reference/project-file.md", "blocks", blocksText(t))
+	checkPart(t, "../../docs/reference/project-file.md", "functions", functionsText(t))
+	checkPart(t, "../../docs/reference/plugins.md", "plugins", pluginsText(t))
 }
 
 // checkPart compares a generated part of a document with text, or with -update replaces it.
@@ -177,7 +177,7 @@ func functionsText(t *testing.T) string {
 			continue
 		}
 		if strings.HasSuffix(name, "dynamic") {
-			continue // not supported: see docs/from-waypoint.md
+			continue // not supported: see docs/guides/from-waypoint.md
 		}
 		f := all[name]
 		var params []string
@@ -198,7 +198,11 @@ var example = regexp.MustCompile("(?s)```hcl\n(.*?)```")
 // Examples are whole files, or parts of the top level or of an app.
 func TestExamplesOfTheReferenceAreValid(t *testing.T) {
 	var src []byte
-	for _, name := range []string{"project-file", "deploying", "configuration", "images", "docker", "volumes", "data", "kubernetes", "sites"} {
+	pages := []string{
+		"reference/project-file", "guides/deploying", "guides/configuration", "guides/images", "guides/docker",
+		"guides/volumes", "guides/data", "guides/kubernetes", "guides/sites",
+	}
+	for _, name := range pages {
 		page, err := os.ReadFile("../../docs/" + name + ".md")
 		must.NoError(t, err)
 		src = append(src, page...)

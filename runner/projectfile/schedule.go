@@ -19,7 +19,7 @@ import (
 // maxScheduleArgs is how many words the API takes for a command.
 const maxScheduleArgs = 256
 
-// scheduleBlock runs a command at set times in an instance of the version that serves. See [schedules](schedules.md).
+// scheduleBlock runs a command at set times in an instance of the version that serves. See [schedules](../guides/schedules.md).
 type scheduleBlock struct {
 	Name             string    `hcl:"name,label"`
 	NameRange        hcl.Range `hcl:"name,label_range"`

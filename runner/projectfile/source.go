@@ -33,7 +33,7 @@ const defaultPoll = 30 * time.Second
 
 type (
 	// runnerBlock says from where runners take the project when nobody sends it. It has an effect once
-	// `waypoint project apply` has sent it to the cluster; see [remote.md](remote.md#deploying-from-git).
+	// `waypoint project apply` has sent it to the cluster; see [remote.md](../guides/remote.md#deploying-from-git).
 	runnerBlock struct {
 		Enabled boolExpr         `hcl:"enabled,optional"` // false: the block has no effect
 		Profile textExpr         `hcl:"profile,optional"` // has no effect: select runners with -runner-label

@@ -145,7 +145,7 @@ func (all structs) documented(name string) bool {
 }
 
 // table describes the attributes and blocks of a type. Neighbors with the same description share a
-// row. What is only accepted for files of HashiCorp Waypoint is left to docs/from-waypoint.md.
+// row. What is only accepted for files of HashiCorp Waypoint is left to docs/guides/from-waypoint.md.
 func (all structs) table(name string) string {
 	type row struct {
 		names    []string

@@ -139,7 +139,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	g.check(harness.RecordSchedule(t.Context(), g.dial(0, g.Token).Conn(), &apppb.Ref{Project: "news", App: "web", Workspace: "default"}))
 	recordDatabase(g, g.dial(0, g.Token).Conn(), "blog")
 	g.reportUsage(1)
-	document, err := os.ReadFile("../../docs/monitoring.md")
+	document, err := os.ReadFile("../../docs/operations/monitoring.md")
 	g.check(err)
 	var documented []string
 	for line := range strings.Lines(string(document)) {
@@ -162,7 +162,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 			rows = append(rows, exposed[name])
 		}
 		if !slices.Equal(rows, documented) {
-			return fmt.Errorf("docs/monitoring.md must have these rows:\n%s", strings.Join(rows, "\n"))
+			return fmt.Errorf("docs/operations/monitoring.md must have these rows:\n%s", strings.Join(rows, "\n"))
 		}
 		return nil
 	})

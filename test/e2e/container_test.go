@@ -80,7 +80,7 @@ func TestVolumeOfContainers(t *testing.T) {
 	}
 }
 
-// TestContainerHidesItsToken starts a container by hand, as docs/entrypoint.md does.
+// TestContainerHidesItsToken starts a container by hand, as docs/reference/entrypoint.md does.
 func TestContainerHidesItsToken(t *testing.T) {
 	dockerd.Need(t)
 	const secret = "wp1_this-is-the-secret"

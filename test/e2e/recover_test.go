@@ -101,7 +101,7 @@ func (g *guided) join(ctx context.Context, n *harness.Node) {
 // TestLostNodesAreReplaced loses one node of three, and then two.
 func TestLostNodesAreReplaced(t *testing.T) {
 	ctx := testContext(t)
-	g := newGuided(t, "recovery.md", startCluster(t, 3))
+	g := newGuided(t, "operations/recovery.md", startCluster(t, 3))
 	startSleeper(t, g.Cluster, ctx)
 	left, lost := g.Nodes[0], g.Nodes[1:]
 
@@ -143,7 +143,7 @@ func (g *guided) stillKnows(ctx context.Context, name string) {
 // TestClusterIsRestoredFromASnapshot deletes a project by mistake, and then loses all nodes.
 func TestClusterIsRestoredFromASnapshot(t *testing.T) {
 	ctx := testContext(t)
-	g := newGuided(t, "backups.md", startCluster(t, 1))
+	g := newGuided(t, "operations/backups.md", startCluster(t, 1))
 	startSleeper(t, g.Cluster, ctx)
 	each := func(commands ...string) {
 		t.Helper()

@@ -18,7 +18,7 @@ import (
 	"waypoint/version"
 )
 
-// releases holds folders with the programs of the worked example in docs/upgrade.md.
+// releases holds folders with the programs of the worked example in docs/operations/upgrade.md.
 type releases struct {
 	server    string // waypoint 5.1.0
 	newServer string // waypoint 6.0.0
@@ -47,7 +47,7 @@ func buildReleases(t *testing.T) releases {
 	return r
 }
 
-// TestUpgrade upgrades a cluster from release 5.1 to 6.0 while it is used, as docs/upgrade.md
+// TestUpgrade upgrades a cluster from release 5.1 to 6.0 while it is used, as docs/operations/upgrade.md
 // describes it, but leaves an old entrypoint behind.
 func TestUpgrade(t *testing.T) {
 	r := buildReleases(t)
@@ -99,7 +99,7 @@ func rollingUpgrade(t *testing.T, r releases) {
 // ages are the only part of the check's output that differs between runs.
 var ages = regexp.MustCompile(`\d+[smh] ago`)
 
-// checksAsDocumented compares the check before an upgrade with docs/upgrade.md.
+// checksAsDocumented compares the check before an upgrade with docs/operations/upgrade.md.
 func checksAsDocumented(t *testing.T, ctx context.Context, c *harness.Cluster, target string) {
 	t.Helper()
 	out, err := c.Run(ctx, "operator", "upgrade", "check", "-target="+filepath.Join(target, "waypoint"))
@@ -107,10 +107,10 @@ func checksAsDocumented(t *testing.T, ctx context.Context, c *harness.Cluster, t
 	if !errors.As(err, &failed) || failed.Code != 1 {
 		t.Errorf("the check of an upgrade that leaves an entrypoint behind: %v", err)
 	}
-	guide, err := os.ReadFile("../../docs/upgrade.md")
+	guide, err := os.ReadFile("../../docs/operations/upgrade.md")
 	must.NoError(t, err)
 	if !strings.Contains(ages.ReplaceAllString(string(guide), "ago"), ages.ReplaceAllString(out, "ago")) {
-		t.Errorf("docs/upgrade.md does not show what the check prints:\n%s", out)
+		t.Errorf("docs/operations/upgrade.md does not show what the check prints:\n%s", out)
 	}
 }
 

@@ -6,7 +6,7 @@
 // is what a container would. They need Linux, root, and the commands that
 // scripts/setup installs.
 //
-// The promises are in docs/entrypoint.md; with -v a test prints a line for each case.
+// The promises are in docs/reference/entrypoint.md; with -v a test prints a line for each case.
 // TestFailOpen covers the start, TestSignals and TestExitStatuses the end, the TestInit tests
 // orphans, surroundings and blocked output, and TestSecretsAreHidden the token. Configuration,
 // restarts, logs, terminals and exec are tested in waypoint/entrypoint, and workers behind

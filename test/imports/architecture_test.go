@@ -23,7 +23,7 @@ func architectureNames(t *testing.T, all []source) {
 			}
 		}
 	}
-	for _, page := range []string{"docs/architecture.md", "CONTRIBUTING.md"} {
+	for _, page := range []string{"docs/contributing/architecture.md", "CONTRIBUTING.md"} {
 		found := declaration.FindAllStringSubmatch(readPage(t, "../../"+page), -1)
 		if len(found) == 0 {
 			t.Fatalf("found no names in %s", page)

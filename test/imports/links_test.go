@@ -17,7 +17,7 @@ var (
 )
 
 func TestLinksInDocumentsResolve(t *testing.T) {
-	for _, pattern := range []string{"*.md", "docs/*.md", "examples/*/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "examples/*/*.md"} {
 		pages, err := filepath.Glob("../../" + pattern)
 		if err != nil || len(pages) == 0 {
 			t.Fatalf("found no %s: %v", pattern, err)

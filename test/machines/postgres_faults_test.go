@@ -86,7 +86,7 @@ func TestPostgresGrowsWithItsMachines(t *testing.T) {
 
 // showsStatus returns an error unless the guide has the first line of the status, with any machine as the primary's.
 func showsStatus(ctx context.Context, s *machines.Swarm) error {
-	guide, err := harness.ReadGuide("data.md")
+	guide, err := harness.ReadGuide("guides/data.md")
 	if err != nil {
 		return err
 	}

@@ -139,7 +139,7 @@ func (u *upgradedSite) nextSecond() string {
 	return next.UTC().Format(time.RFC3339)
 }
 
-// upgradeMachines follows docs/upgrade.md.
+// upgradeMachines follows docs/operations/upgrade.md.
 func (u *upgradedSite) upgradeMachines() {
 	u.t.Helper()
 	c := u.swarm.Cluster

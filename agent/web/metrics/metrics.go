@@ -1,6 +1,6 @@
 // Package metrics shows what a node knows about itself to Prometheus. Nearly all values are
 // read from the parts of the node when somebody asks, so that they cost nothing otherwise.
-// docs/monitoring.md has the table of all metrics. The package must not change anything.
+// docs/operations/monitoring.md has the table of all metrics. The package must not change anything.
 package metrics
 
 import (

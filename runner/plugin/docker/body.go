@@ -18,7 +18,7 @@ import (
 // artifact.tag and the other values of the artifact.
 type Body struct {
 	Replicas          *int              `hcl:"replicas,optional"`           // number of instances; default: 1
-	ServicePort       int               `hcl:"service_port,optional"`       // that the app listens on; it gets it in PORT; default: port of the url block, or [that of the image](docker.md#ports)
+	ServicePort       int               `hcl:"service_port,optional"`       // that the app listens on; it gets it in PORT; default: port of the url block, or [that of the image](../guides/docker.md#ports)
 	StaticEnvironment map[string]string `hcl:"static_environment,optional"` // variables, in addition to those of the image; the app's configuration overrides them
 	Command           []string          `hcl:"command,optional"`            // instead of the image's CMD
 	Entrypoint        []string          `hcl:"entrypoint,optional"`         // instead of the image's ENTRYPOINT and CMD
@@ -33,8 +33,8 @@ type Body struct {
 	ReadOnly          bool              `hcl:"read_only,optional"`          // makes the root file system read-only
 	Labels            map[string]string `hcl:"labels,optional"`             // labels of the containers
 
-	KeepImageVolumes bool    `hcl:"keep_image_volumes,optional" json:",omitempty"` // gives each [VOLUME of the image](docker.md#volumes-of-the-image) a volume that lasts, as Docker Compose does
-	ProjectNetwork   bool    `hcl:"project_network,optional" json:",omitempty"`    // never use the host's network, so that [names](docker.md#names) resolve even if the servers have loopback addresses
+	KeepImageVolumes bool    `hcl:"keep_image_volumes,optional" json:",omitempty"` // gives each [VOLUME of the image](../guides/docker.md#volumes-of-the-image) a volume that lasts, as Docker Compose does
+	ProjectNetwork   bool    `hcl:"project_network,optional" json:",omitempty"`    // never use the host's network, so that [names](../guides/docker.md#names) resolve even if the servers have loopback addresses
 	NoPort           bool    `hcl:"no_port,optional" json:",omitempty"`            // for an app without URL: leave PORT as the image and static_environment have it
 	Container        *Tuning `hcl:"container,block" json:",omitempty"`             // settings that few apps need
 

@@ -27,7 +27,7 @@ type Tuning struct {
 	WorkingDir      string            `hcl:"working_dir,optional"`       // default: that of the image
 	Hostname        string            `hcl:"hostname,optional"`          // default: the app's name and the instance's number
 	Aliases         []string          `hcl:"aliases,optional"`           // more names by which other apps find this one
-	Segments        []string          `hcl:"segments,optional"`          // [parts of the project's network](docker.md#names) to join instead of the common one
+	Segments        []string          `hcl:"segments,optional"`          // [parts of the project's network](../guides/docker.md#names) to join instead of the common one
 	ExtraHosts      []string          `hcl:"extra_hosts,optional"`       // "name:address", for /etc/hosts; the address "host-gateway" is the machine
 	CreateBinds     bool              `hcl:"create_binds,optional"`      // create missing directories of binds on the runner's machine
 	StopSignal      string            `hcl:"stop_signal,optional"`       // default: that of the image

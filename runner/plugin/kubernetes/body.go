@@ -17,7 +17,7 @@ type Body struct {
 	Context           string            `hcl:"context,optional"`            // of the kubeconfig; default: its current one
 	Namespace         string            `hcl:"namespace,optional"`          // default: that of the context
 	Replicas          *int              `hcl:"replicas,optional"`           // number of pods; default: 1
-	ServicePort       int               `hcl:"service_port,optional"`       // the app's PORT; default: the first port of the container, port of the url block, or [that of the image](docker.md#ports)
+	ServicePort       int               `hcl:"service_port,optional"`       // the app's PORT; default: the first port of the container, port of the url block, or [that of the image](../guides/docker.md#ports)
 	ProbePath         string            `hcl:"probe_path,optional"`         // Kubernetes checks the app with GET requests to this path
 	Probe             *Probe            `hcl:"probe,block"`                 // how patient these checks are
 	StaticEnvironment map[string]string `hcl:"static_environment,optional"` // variables of the app

@@ -21,7 +21,7 @@ trap '[[ $? -eq 0 ]] || tail -n 20 /run/units/*.log' EXIT
 # refute succeeds if its command fails. With "!" a script would go on.
 refute() { if "$@"; then return 1; fi; }
 
-# main_job follows docs/operating.md on one machine, and deploys an app, without the checkout.
+# main_job follows docs/operations/operating.md on one machine, and deploys an app, without the checkout.
 main_job() {
 	mount -t tmpfs tmpfs "$checkout"
 	refute systemctl is-active waypoint-server
@@ -33,7 +33,7 @@ main_job() {
 	waypoint token create -kind=runner -subject=n1 -format=env | install -m 600 /dev/stdin /etc/waypoint/runner.env
 	systemctl enable --now waypoint-runner
 
-	# As docs/ci.md: only the variables, and a token for one project.
+	# As docs/guides/ci.md: only the variables, and a token for one project.
 	read -rd '' -a variables < <(waypoint token create -subject=ci -project=hello -format=env) || true
 	(cd hello && env HOME=/run/nobody "${variables[@]}" waypoint up -remote -var=instances=1)
 	refute env "${variables[@]}" waypoint project apply other

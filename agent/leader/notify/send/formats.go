@@ -91,7 +91,7 @@ func teamsMessage(title, body string) object {
 	}}}
 }
 
-// webhookMessage is described in docs/notifications.md.
+// webhookMessage is described in docs/operations/notifications.md.
 func (s Sender) webhookMessage(m *notifypb.Message) object {
 	var events []object
 	for _, e := range m.GetEvents() {
