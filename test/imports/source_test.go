@@ -15,15 +15,6 @@ import (
 	"waypoint/test/must"
 )
 
-// The limits for files and functions, in lines, and for types, in fields and methods.
-const (
-	maxFile     = 500
-	maxFunction = 80
-	maxFields   = 20
-	maxMethods  = 15 // exported
-	maxAll      = 40 // methods, exported or not
-)
-
 // source is one parsed Go file of this module.
 type source struct {
 	pkg       goPackage
@@ -39,7 +30,7 @@ func TestSource(t *testing.T) {
 	t.Run("packages have comments", func(t *testing.T) { packageComments(t, all) })
 	t.Run("exported names have comments", func(t *testing.T) { nameComments(t, all) })
 	t.Run("banned calls", func(t *testing.T) { bannedCalls(t, all) })
-	t.Run("size limits", func(t *testing.T) { lengths(t, all) })
+	t.Run("size limits", func(t *testing.T) { sizeLimits(t, all) })
 	t.Run("documents name what exists", func(t *testing.T) { architectureNames(t, all) })
 }
 
@@ -197,47 +188,6 @@ func stamps(s source) bool {
 }
 
 func deterministic(pkg string) bool { return below(pkg, "fsm") }
-
-func lengths(t *testing.T, all []source) {
-	t.Helper()
-	for _, s := range all {
-		if s.generated {
-			continue
-		}
-		if n := s.files.File(s.tree.Pos()).LineCount(); n > maxFile {
-			t.Errorf("%s has %d lines, at most %d: split it by what its parts are about", s.name, n, maxFile)
-		}
-		ast.Inspect(s.tree, func(n ast.Node) bool {
-			switch n := n.(type) {
-			case *ast.FuncDecl:
-				if lines := s.lines(n); lines > maxFunction && !s.test {
-					t.Errorf("%s: %s has %d lines, at most %d", s.at(n), n.Name.Name, lines, maxFunction)
-				}
-			case *ast.TypeSpec:
-				if st, ok := n.Type.(*ast.StructType); ok && st.Fields.NumFields() > maxFields && !s.test {
-					t.Errorf("%s: %s has %d fields, at most %d", s.at(n), n.Name.Name, st.Fields.NumFields(), maxFields)
-				}
-			}
-			return true
-		})
-	}
-	counts := countMethods(all)
-	for name, n := range counts {
-		_, excepted := manyMethods()[name]
-		switch tooMany := n.exported > maxMethods || n.all > maxAll; {
-		case tooMany && !excepted:
-			t.Errorf("%s has %d methods, %d of them exported, at most %d and %d (promoted ones count): split it by what they are about",
-				name, n.all, n.exported, maxAll, maxMethods)
-		case !tooMany && excepted:
-			t.Errorf("%s has no more methods than other types: remove it from manyMethods in test/imports/table_test.go", name)
-		}
-	}
-	for name := range manyMethods() {
-		if _, exists := counts[name]; !exists {
-			t.Errorf("%s does not exist: remove it from manyMethods in test/imports/table_test.go", name)
-		}
-	}
-}
 
 // receiver is the name of the type whose method f is.
 func receiver(f *ast.FuncDecl) string {

@@ -162,6 +162,22 @@ func entrypointNever() map[string]string {
 	}
 }
 
+// longFiles are files that may have more lines than others, and why.
+func longFiles() map[string]string {
+	return map[string]string{}
+}
+
+// longFunctions are functions that may have more lines than others, and why.
+// They are named folder.Function or folder.Type.Method.
+func longFunctions() map[string]string {
+	return map[string]string{}
+}
+
+// manyFields are types that may have more fields than others, and why.
+func manyFields() map[string]string {
+	return map[string]string{}
+}
+
 // manyMethods are types that may have more methods than others, and why.
 func manyMethods() map[string]string {
 	return map[string]string{
