@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"waypoint/command/output"
+	"waypoint/internal/hclfile"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/projectfile/compose"
 )
@@ -47,7 +48,7 @@ func composeTemplate(env *Env, name string) (text, about string, err error) {
 		return "", "", fmt.Errorf("cannot translate the Compose files (see docs/guides/compose.md):\n%w", err)
 	}
 	for _, warning := range warnings {
-		fmt.Fprintf(env.Stderr, "Warning: %s\n", output.Escape(projectfile.Mistakes{warning}.Error()))
+		fmt.Fprintf(env.Stderr, "Warning: %s\n", output.Escape(hclfile.Mistakes{warning}.Error()))
 	}
 	return string(translated), "from " + output.Escape(strings.Join(files, " and ")) + ". From now on, only this file counts.", nil
 }

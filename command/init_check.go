@@ -10,6 +10,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/internal/hclfile"
 	"waypoint/runner"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
@@ -25,7 +26,7 @@ type findings struct {
 	lacking  []error  // what the others need
 	values   []error  // caused by variables, files or the commit, which may be different for "waypoint up"
 	missing  []string // variables without a value
-	ignored  projectfile.Mistakes
+	ignored  hclfile.Mistakes
 }
 
 // checkProject evaluates the file and checks its stages. Constants that are wrong are an error.

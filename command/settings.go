@@ -11,7 +11,8 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/agent"
-	"waypoint/runner/projectfile"
+	"waypoint/command/agentfile"
+	"waypoint/internal/hclfile"
 )
 
 const settingsHelp = `Flags such as -log-level=debug can also be set in the environment (WAYPOINT_LOG_LEVEL=debug) and in configuration files (log_level = "debug"). Flags override the environment, which overrides files. SIGHUP reloads the files.`
@@ -22,7 +23,7 @@ const settingsHelp = `Flags such as -log-level=debug can also be set in the envi
 type settings struct {
 	*flags
 	files []string
-	from  map[string]projectfile.Position // where files have set arguments that are in use
+	from  map[string]hclfile.Position // where files have set arguments that are in use
 	check func() []*agent.SettingError
 	// isStored says that some are in files or the environment, from where the next start takes
 	// them again.
@@ -98,10 +99,10 @@ func (s *settings) verify() error {
 }
 
 // validate returns the mistakes in files and all others.
-func (s *settings) validate() (inFiles projectfile.Mistakes, others error) {
+func (s *settings) validate() (inFiles hclfile.Mistakes, others error) {
 	for _, err := range s.check() {
 		if at, ok := s.from[argumentName(err.Flag)]; ok {
-			inFiles = append(inFiles, projectfile.Mistake{Position: at, Message: "Invalid value: " + err.Problem})
+			inFiles = append(inFiles, hclfile.Mistake{Position: at, Message: "Invalid value: " + err.Problem})
 		} else {
 			others = errors.Join(others, err)
 		}
@@ -110,17 +111,17 @@ func (s *settings) validate() (inFiles projectfile.Mistakes, others error) {
 }
 
 func (s *settings) readFiles(env *Env, files []string) (err error) {
-	var arguments []projectfile.Setting
+	var arguments []agentfile.Setting
 	s.each(func(fl *flag.Flag) {
 		_, isSize := fl.Value.(*sizeValue)
-		arguments = append(arguments, projectfile.Setting{Name: argumentName(fl.Name), Value: fl.Value.(flag.Getter), IsSize: isSize})
+		arguments = append(arguments, agentfile.Setting{Name: argumentName(fl.Name), Value: fl.Value.(flag.Getter), IsSize: isSize})
 	})
 	s.isStored = len(files) > 0
 	paths := make([]string, len(files))
 	for i, file := range files {
 		paths[i] = env.path(file)
 	}
-	s.from, err = projectfile.ReadAgent(paths, arguments)
+	s.from, err = agentfile.Read(paths, arguments)
 	return err
 }
 

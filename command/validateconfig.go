@@ -8,7 +8,7 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/command/output"
-	"waypoint/runner/projectfile"
+	"waypoint/internal/hclfile"
 )
 
 // validateConfigCommand returns a command that checks the configuration files of an agent.
@@ -38,30 +38,30 @@ It also fails if a required setting is neither in the files nor in the environme
 
 // validation is the output of "validate-config -json".
 type validation struct {
-	Valid    bool                 `json:"valid"`
-	Mistakes projectfile.Mistakes `json:"mistakes"`
-	Missing  projectfile.Mistakes `json:"missing"` // a start needs flags for these
+	Valid    bool             `json:"valid"`
+	Mistakes hclfile.Mistakes `json:"mistakes"`
+	Missing  hclfile.Mistakes `json:"missing"` // a start needs flags for these
 }
 
 func validateConfig(env *Env, s *settings, files []string, asJSON bool) error {
-	var mistakes projectfile.Mistakes
+	var mistakes hclfile.Mistakes
 	if err := s.readFiles(env, files); err != nil && !errors.As(err, &mistakes) {
 		return err
 	}
 	wrong, _ := s.validate()
 	mistakes = append(mistakes, wrong...)
-	missing := projectfile.Mistakes{}
+	missing := hclfile.Mistakes{}
 	if len(mistakes) == 0 { // otherwise a setting may only be misspelled
 		if err := s.readEnvironment(env); err != nil {
 			return err
 		}
 		for _, m := range s.check() {
-			missing = append(missing, projectfile.Mistake{Position: projectfile.Position{File: files[0]},
+			missing = append(missing, hclfile.Mistake{Position: hclfile.Position{File: files[0]},
 				Message: fmt.Sprintf("Missing setting: %s; set %s, or %s", m.Problem, argumentName(m.Flag), s.variableName(m.Flag))})
 		}
 	}
 	if asJSON {
-		if err := output.Value(env.Stdout, validation{len(mistakes) == 0, append(projectfile.Mistakes{}, mistakes...), missing}); err != nil {
+		if err := output.Value(env.Stdout, validation{len(mistakes) == 0, append(hclfile.Mistakes{}, mistakes...), missing}); err != nil {
 			return err
 		}
 	} else if mistakes = append(mistakes, missing...); len(mistakes) > 0 {

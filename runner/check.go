@@ -2,6 +2,7 @@ package runner
 
 import (
 	"waypoint/errs"
+	"waypoint/internal/hclfile"
 	"waypoint/runner/databases"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
@@ -14,7 +15,7 @@ func Check(apps []*projectfile.App, table *plugin.Table) []error {
 	var found []error
 	for _, app := range apps {
 		for _, lack := range app.Unsupported {
-			found = append(found, errs.New(errs.Unimplemented, "%w", projectfile.Mistakes{lack}))
+			found = append(found, errs.New(errs.Unimplemented, "%w", hclfile.Mistakes{lack}))
 		}
 		for _, err := range []error{
 			checkStage(app.Build, table.Builder),

@@ -11,6 +11,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
+	"waypoint/internal/hclfile"
 	"waypoint/internal/subprocess"
 	"waypoint/runner/bucket"
 	"waypoint/runner/plugin"
@@ -46,7 +47,7 @@ func (p *pipeline) run(ctx context.Context) (err error) {
 	}
 	p.setSecrets(p.project.Secrets)
 	for _, warning := range p.project.Warnings {
-		p.printf("Warning: %s\n", projectfile.Mistakes{warning})
+		p.printf("Warning: %s\n", hclfile.Mistakes{warning})
 	}
 	apps, err := p.apps()
 	if err != nil {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/zclconf/go-cty/cty"
+
+	"waypoint/internal/hclfile"
 )
 
 type (
@@ -118,11 +120,11 @@ func checkEnv(env stringMap) hcl.Diagnostics {
 	var diags hcl.Diagnostics
 	for _, name := range slices.Sorted(maps.Keys(env.texts)) {
 		if !envName.MatchString(name) {
-			diags = append(diags, invalid(env.at[name], "Invalid name", "The variable name "+quote(name)+
+			diags = append(diags, hclfile.Invalid(env.at[name], "Invalid name", "The variable name "+strconv.Quote(name)+
 				` must begin with a letter, a digit or "_", and may also contain ".", ":" and "-".`))
 		}
 		if strings.ContainsRune(env.texts[name], 0) {
-			diags = append(diags, invalid(env.at[name], "Invalid value", "The value of "+quote(name)+" has a NUL byte, which variables cannot have: use base64encode, or a file."))
+			diags = append(diags, hclfile.Invalid(env.at[name], "Invalid value", "The value of "+strconv.Quote(name)+" has a NUL byte, which variables cannot have: use base64encode, or a file."))
 		}
 	}
 	return diags
@@ -151,16 +153,16 @@ func (l *loader) files(app *App, block *configBlock, env map[string]string, scop
 	var files []File
 	add := func(file File, at hcl.Range) {
 		if _, inEnv := env[file.Name]; inEnv {
-			diags = append(diags, invalid(at, "Duplicate variable",
-				"The variable "+quote(file.Name)+" is already in env. Set another name for this file."))
+			diags = append(diags, hclfile.Invalid(at, "Duplicate variable",
+				"The variable "+strconv.Quote(file.Name)+" is already in env. Set another name for this file."))
 		}
 		for _, other := range files {
 			switch {
 			case other.Path == file.Path:
-				diags = append(diags, invalid(at, "Duplicate file", "This block already has a file "+quote(file.Path)+"."))
+				diags = append(diags, hclfile.Invalid(at, "Duplicate file", "This block already has a file "+strconv.Quote(file.Path)+"."))
 			case other.Name == file.Name:
-				diags = append(diags, invalid(at, "Duplicate variable", "The file "+quote(other.Path)+" in this block already uses the variable "+
-					quote(file.Name)+". Set another name for this file."))
+				diags = append(diags, hclfile.Invalid(at, "Duplicate variable", "The file "+strconv.Quote(other.Path)+" in this block already uses the variable "+
+					strconv.Quote(file.Name)+". Set another name for this file."))
 			}
 		}
 		files = append(files, file)
@@ -169,7 +171,7 @@ func (l *loader) files(app *App, block *configBlock, env map[string]string, scop
 		if at := byPath.at[name]; path.IsAbs(name) {
 			add(File{Name: FileVariable(name), Path: path.Clean(name), Content: byPath.texts[name]}, at)
 		} else {
-			app.lacks(at, l.dir, "The file "+quote(name)+" needs an absolute path: files cannot be relative to the app's working directory.")
+			app.lacks(at, l.dir, "The file "+strconv.Quote(name)+" needs an absolute path: files cannot be relative to the app's working directory.")
 		}
 	}
 	for _, b := range block.Files {
@@ -189,23 +191,23 @@ func (l *loader) file(app *App, b fileBlock, scope *hcl.EvalContext) (File, hcl.
 		diags = append(diags, require(b.Content, "content", scope, &file.Content)...)
 	}
 	if !ValidFilePath(b.Path) {
-		diags = append(diags, invalid(b.PathRange, "Invalid path",
-			"The path "+quote(b.Path)+" must be absolute, without \"..\", \".\", \"//\" or a trailing \"/\"."))
+		diags = append(diags, hclfile.Invalid(b.PathRange, "Invalid path",
+			"The path "+strconv.Quote(b.Path)+" must be absolute, without \"..\", \".\", \"//\" or a trailing \"/\"."))
 	}
 	if file.Name == "" {
 		file.Name = FileVariable(b.Path)
 	}
 	if !variableName.MatchString(file.Name) {
-		diags = append(diags, invalid(b.PathRange, "Invalid name", "The variable name "+quote(file.Name)+
+		diags = append(diags, hclfile.Invalid(b.PathRange, "Invalid name", "The variable name "+strconv.Quote(file.Name)+
 			" must begin with a letter or \"_\" and contain only letters, digits and \"_\"."))
 	}
 	if !fileOwner.MatchString(b.Owner) {
-		diags = append(diags, invalid(b.OwnerRange, "Invalid owner", "The owner "+quote(b.Owner)+` must be "user", "user:group" or ":group", with names or numbers.`))
+		diags = append(diags, hclfile.Invalid(b.OwnerRange, "Invalid owner", "The owner "+strconv.Quote(b.Owner)+` must be "user", "user:group" or ":group", with names or numbers.`))
 	}
 	if b.Mode != "" {
 		mode, ok := ParseFileMode(b.Mode)
 		if !ok {
-			diags = append(diags, invalid(b.ModeRange, "Invalid mode", "The mode "+quote(b.Mode)+" must be octal permissions such as \"0640\"."))
+			diags = append(diags, hclfile.Invalid(b.ModeRange, "Invalid mode", "The mode "+strconv.Quote(b.Mode)+" must be octal permissions such as \"0640\"."))
 		}
 		file.Mode = mode
 	}

@@ -8,12 +8,14 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
 	"waypoint/errs"
+	"waypoint/internal/hclfile"
 	"waypoint/runner/projectfile/compose"
 )
 
@@ -78,13 +80,13 @@ func ShellValues(environ []string, given map[string]string) map[string]string {
 func translate(dir string, options compose.Options) (*compose.Translation, error) {
 	t, err := compose.Translate(dir, options)
 	if problem := (*compose.Problem)(nil); errors.As(err, &problem) {
-		return nil, errs.New(errs.Invalid, "%w", Mistakes{mistakeOf(*problem, dir)})
+		return nil, errs.New(errs.Invalid, "%w", hclfile.Mistakes{mistakeOf(*problem, dir)})
 	}
 	return t, err
 }
 
-func mistakeOf(p compose.Problem, dir string) Mistake {
-	return Mistake{position(rangeAt(p.Position, hcl.Range{}), dir), p.Message}
+func mistakeOf(p compose.Problem, dir string) hclfile.Mistake {
+	return hclfile.Mistake{Position: hclfile.PositionOf(rangeAt(p.Position, hcl.Range{}), dir), Message: p.Message}
 }
 
 // rangeAt returns a range that is reported at another position.
@@ -124,12 +126,12 @@ func withAutoValues(dir string, stored, given map[string]string) map[string]stri
 
 // FromCompose returns the project file for the Compose files in a directory, the names of these, and the warnings about
 // them. If a part is refused, the error lists all such parts.
-func FromCompose(dir string, values map[string]string) (text []byte, files []string, warnings Mistakes, err error) {
+func FromCompose(dir string, values map[string]string) (text []byte, files []string, warnings hclfile.Mistakes, err error) {
 	t, err := translate(dir, compose.Options{Values: withAutoValues(dir, nil, values)})
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	var refused Mistakes
+	var refused hclfile.Mistakes
 	for _, p := range t.Problems {
 		if p.Refused {
 			refused = append(refused, mistakeOf(p, dir))
@@ -160,7 +162,7 @@ func readCompose(l *loader) ([]byte, error) {
 	l.needs = slices.Clone(t.Needs)
 	for _, name := range slices.Sorted(maps.Keys(o.Given)) {
 		if !slices.Contains(t.Used, name) {
-			l.project.Warnings = append(l.project.Warnings, Mistake{Position{File: t.Files[0]}, "variable " + quote(name) + " is not used"})
+			l.project.Warnings = append(l.project.Warnings, hclfile.Mistake{Position: hclfile.Position{File: t.Files[0]}, Message: "variable " + strconv.Quote(name) + " is not used"})
 		}
 	}
 	return t.Text, nil
@@ -171,7 +173,7 @@ func addProblems(l *loader) error {
 	if l.translation == nil {
 		return nil
 	}
-	var general Mistakes
+	var general hclfile.Mistakes
 	for _, p := range l.translation.Problems {
 		switch app, m := l.project.App(p.Service), mistakeOf(p, l.dir); {
 		case !p.Refused:

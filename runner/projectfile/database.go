@@ -2,9 +2,12 @@ package projectfile
 
 import (
 	"regexp"
+	"strconv"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/gohcl"
+
+	"waypoint/internal/hclfile"
 )
 
 // DatabaseNameRule describes valid names of databases in messages. They are host names.
@@ -57,14 +60,14 @@ type Database struct {
 // add evaluates the block and adds it to the project, which has its apps already.
 func (h databaseHeader) add(l *loader, scope *hcl.EvalContext) hcl.Diagnostics {
 	if !ValidDatabaseName(h.Name) {
-		return hcl.Diagnostics{invalid(h.NameRange, "Invalid name", "The name "+quote(h.Name)+" of this database "+DatabaseNameRule+".")}
+		return hcl.Diagnostics{hclfile.Invalid(h.NameRange, "Invalid name", "The name "+strconv.Quote(h.Name)+" of this database "+DatabaseNameRule+".")}
 	}
 	taken := l.project.App(h.Name) != nil
 	for _, other := range l.project.Databases {
 		taken = taken || other.Name == h.Name
 	}
 	if taken {
-		return hcl.Diagnostics{invalid(h.NameRange, "Duplicate name", "This file already has an app or a database named "+quote(h.Name)+".")}
+		return hcl.Diagnostics{hclfile.Invalid(h.NameRange, "Duplicate name", "This file already has an app or a database named "+strconv.Quote(h.Name)+".")}
 	}
 	var block databaseBlock
 	if diags := gohcl.DecodeBody(h.Body, scope, &block); diags.HasErrors() {
@@ -75,13 +78,13 @@ func (h databaseHeader) add(l *loader, scope *hcl.EvalContext) hcl.Diagnostics {
 	}
 	backup, diags := block.Backup.Store.evaluate(l, block.Backup.Range)
 	if block.Backup.Store.To == "" && block.Backup.Store.Password != "" {
-		diags = append(diags, invalid(block.Backup.Store.PasswordRange, "Missing bucket", `Only backups in a bucket are encrypted: set "to", or remove the password.`))
+		diags = append(diags, hclfile.Invalid(block.Backup.Store.PasswordRange, "Missing bucket", `Only backups in a bucket are encrypted: set "to", or remove the password.`))
 	}
 	if block.Variable != "" && !variableName.MatchString(block.Variable) {
-		diags = append(diags, invalid(block.VariableRange, "Invalid name", "This must be the name of an environment variable, such as \"DATABASE_URL\"."))
+		diags = append(diags, hclfile.Invalid(block.VariableRange, "Invalid name", "This must be the name of an environment variable, such as \"DATABASE_URL\"."))
 	}
 	if n := block.Members; n != 0 && n != 1 && n != 3 {
-		diags = append(diags, invalid(block.MembersRange, "Invalid number", "A database has 1 or 3 members: of two, neither could go on alone without risking writes."))
+		diags = append(diags, hclfile.Invalid(block.MembersRange, "Invalid number", "A database has 1 or 3 members: of two, neither could go on alone without risking writes."))
 	}
 	l.project.Databases = append(l.project.Databases, &Database{
 		Name: h.Name, Variable: block.Variable, Members: block.Members, Resources: block.Resources, Backup: backup,

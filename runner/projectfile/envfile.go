@@ -10,6 +10,7 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 
 	"waypoint/internal/envfile"
+	"waypoint/internal/hclfile"
 )
 
 // readEnvFile returns the variables of a .env file, whose references may mean outer ones.
@@ -78,7 +79,7 @@ func fromEnvFile(l *loader, block variableBlock) (text string, ok bool, diags hc
 		var err error
 		values, err = readEnvFile(l.evaluator, block.EnvFile, func(name string) (string, bool) { return lookupEnv(l.options.Environ, []string{name}) })
 		if l.envFiles[block.EnvFile] = values; err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", false, hcl.Diagnostics{invalid(block.Range, "Unreadable file", err.Error()+".")}
+			return "", false, hcl.Diagnostics{hclfile.Invalid(block.Range, "Unreadable file", err.Error()+".")}
 		}
 	}
 	for _, name := range append(block.Env, block.Name) {

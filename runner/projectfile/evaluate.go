@@ -3,6 +3,7 @@ package projectfile
 import (
 	"maps"
 	"path/filepath"
+	"strconv"
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
@@ -10,6 +11,7 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 	"github.com/zclconf/go-cty/cty/function"
 
+	"waypoint/internal/hclfile"
 	"waypoint/runner/projectfile/compose"
 )
 
@@ -85,7 +87,7 @@ func (e *evaluator) stringMap(expr hcl.Expression, scope *hcl.EvalContext) (stri
 		return m, diags
 	}
 	if !value.IsWhollyKnown() && !value.CanIterateElements() || !value.Type().IsObjectType() && !value.Type().IsMapType() {
-		return m, hcl.Diagnostics{invalid(expr.Range(), "Invalid value", "This must be a map of strings, such as { NAME = \"value\" }.")}
+		return m, hcl.Diagnostics{hclfile.Invalid(expr.Range(), "Invalid value", "This must be a map of strings, such as { NAME = \"value\" }.")}
 	}
 	pairs, _ := hcl.ExprMap(expr) // none if it is no literal map
 	for _, pair := range pairs {
@@ -102,7 +104,7 @@ func (e *evaluator) stringMap(expr hcl.Expression, scope *hcl.EvalContext) (stri
 		text, err := convert.Convert(element, cty.String)
 		switch {
 		case err != nil:
-			diags = append(diags, invalid(m.at[name], "Invalid value", "The value of "+quote(name)+" must be a string, a number or a boolean."))
+			diags = append(diags, hclfile.Invalid(m.at[name], "Invalid value", "The value of "+strconv.Quote(name)+" must be a string, a number or a boolean."))
 		case !text.IsKnown():
 			m.unknown[name] = true
 		case !text.IsNull():
@@ -120,7 +122,7 @@ func boolValue(expr hcl.Expression, scope *hcl.EvalContext, otherwise bool) (boo
 	}
 	value, err := convert.Convert(value, cty.Bool)
 	if err != nil || !value.IsKnown() {
-		return otherwise, hcl.Diagnostics{invalid(expr.Range(), "Invalid value", "This must be true or false.")}
+		return otherwise, hcl.Diagnostics{hclfile.Invalid(expr.Range(), "Invalid value", "This must be true or false.")}
 	}
 	return value.True(), nil
 }

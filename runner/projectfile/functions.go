@@ -7,6 +7,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
 	"github.com/zclconf/go-cty/cty/function/stdlib"
+
+	"waypoint/internal/hclfile"
 )
 
 // functions returns the functions for all expressions. Those that render templates need
@@ -172,7 +174,7 @@ func nesting(json string) int64 {
 // nestingCost returns the cost of decoding a document, which copies each level of it: too much if
 // there are too many for the stack.
 func nestingCost(depth int64, size int) int64 {
-	if depth > maxNesting {
+	if depth > hclfile.MaxNesting {
 		return maxWork + 1
 	}
 	return depth * int64(size) / 16

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
@@ -12,6 +13,8 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 	"github.com/zclconf/go-cty/cty/function"
 	"github.com/zclconf/go-cty/cty/gocty"
+
+	"waypoint/internal/hclfile"
 )
 
 // Unknown is what may be different when a stage runs.
@@ -97,7 +100,7 @@ func (d *knownDecoder) body(body hcl.Body, target reflect.Value) hcl.Diagnostics
 // blocks decodes the blocks of one type, without their labels, into a struct, a pointer or a slice.
 func (d *knownDecoder) blocks(blocks hcl.Blocks, field reflect.Value) hcl.Diagnostics {
 	if len(blocks) > 1 && field.Kind() != reflect.Slice {
-		return hcl.Diagnostics{invalid(blocks[1].DefRange, "Duplicate "+blocks[1].Type+" block", "Only one "+blocks[1].Type+" block is allowed.")}
+		return hcl.Diagnostics{hclfile.Invalid(blocks[1].DefRange, "Duplicate "+blocks[1].Type+" block", "Only one "+blocks[1].Type+" block is allowed.")}
 	}
 	var diags hcl.Diagnostics
 	for i, block := range blocks {
@@ -127,11 +130,11 @@ func (d *knownDecoder) attribute(attr *hcl.Attribute, target any) hcl.Diagnostic
 	}
 	converted, err := convert.Convert(value, want)
 	if err != nil {
-		detail := quote(attr.Name) + " has the wrong type: " + err.Error() + "."
+		detail := strconv.Quote(attr.Name) + " has the wrong type: " + err.Error() + "."
 		if want.Equals(cty.List(cty.String)) && value.Type() == cty.String {
 			detail += ` Write a list, such as ["first", "second"].`
 		}
-		return hcl.Diagnostics{invalid(attr.Expr.Range(), "Unsuitable value type", detail)}
+		return hcl.Diagnostics{hclfile.Invalid(attr.Expr.Range(), "Unsuitable value type", detail)}
 	}
 	if !converted.IsWhollyKnown() {
 		d.incomplete = append(d.incomplete, attr.Name)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 
+	"waypoint/internal/hclfile"
 	"waypoint/internal/signals"
 )
 
@@ -34,22 +35,22 @@ func (a *App) checkSizes(at hcl.Range) hcl.Diagnostics {
 	var diags hcl.Diagnostics
 	limit := func(what string, size, most int, advice string) {
 		if size > most {
-			diags = append(diags, invalid(at, "Too large", fmt.Sprintf("%s has %d bytes and may have at most %d. %s", what, size, most, advice)))
+			diags = append(diags, hclfile.Invalid(at, "Too large", fmt.Sprintf("%s has %d bytes and may have at most %d. %s", what, size, most, advice)))
 		}
 	}
 	const advice = "Put large files into the image."
 	total := 0
 	for _, name := range slices.Sorted(maps.Keys(a.Env)) {
-		limit("The variable "+quote(name), len(a.Env[name]), maxConfigValue, advice)
+		limit("The variable "+strconv.Quote(name), len(a.Env[name]), maxConfigValue, advice)
 		total += len(a.Env[name])
 	}
 	for _, file := range a.Files {
-		limit("The file "+quote(file.Path), len(file.Content), maxConfigValue, advice)
+		limit("The file "+strconv.Quote(file.Path), len(file.Content), maxConfigValue, advice)
 		total += len(file.Content) + len(file.Path)
 	}
 	limit("The configuration of this app", total, maxConfigTotal, advice)
 	if n := len(a.Env) + len(a.Files); n > maxConfigEntries {
-		diags = append(diags, invalid(at, "Too large", fmt.Sprintf("This app has %d variables and files, and may have at most %d.", n, maxConfigEntries)))
+		diags = append(diags, hclfile.Invalid(at, "Too large", fmt.Sprintf("This app has %d variables and files, and may have at most %d.", n, maxConfigEntries)))
 	}
 	health := a.Service.GetHealth()
 	limit("The path of the health check", len(health.GetHttp()), maxHealthPath, "Use a shorter one.")
@@ -63,19 +64,19 @@ func checkPolicy(block *configBlock) hcl.Diagnostics {
 	if text := block.MaxUnavailable; text != "" {
 		digits, share := strings.CutSuffix(text, "%")
 		if n, err := strconv.ParseUint(digits, 10, 31); err != nil || n == 0 || share && n > 100 {
-			diags = append(diags, invalid(block.MaxUnavailableRange, "Invalid max_unavailable",
-				`This must be a number of instances from 1 up, or a share from "1%" to "100%", not `+quote(text)+"."))
+			diags = append(diags, hclfile.Invalid(block.MaxUnavailableRange, "Invalid max_unavailable",
+				`This must be a number of instances from 1 up, or a share from "1%" to "100%", not `+strconv.Quote(text)+"."))
 		}
 	}
 	number, known := signals.Number(block.Signal)
 	switch {
 	case block.Reload != "signal" && block.Signal != "":
-		diags = append(diags, invalid(block.SignalRange, "Signal without effect", `Add reload = "signal", or remove the signal.`))
+		diags = append(diags, hclfile.Invalid(block.SignalRange, "Signal without effect", `Add reload = "signal", or remove the signal.`))
 	case block.Reload != "signal":
 	case block.Signal == "":
-		diags = append(diags, invalid(block.ReloadRange, "Missing signal", `Add the signal that makes the app read its files again, such as signal = "HUP".`))
+		diags = append(diags, hclfile.Invalid(block.ReloadRange, "Missing signal", `Add the signal that makes the app read its files again, such as signal = "HUP".`))
 	case !known || number == sigKill || number == sigStop:
-		diags = append(diags, invalid(block.SignalRange, "Invalid signal", `This must be a signal that apps can handle, such as "HUP", not `+quote(block.Signal)+"."))
+		diags = append(diags, hclfile.Invalid(block.SignalRange, "Invalid signal", `This must be a signal that apps can handle, such as "HUP", not `+strconv.Quote(block.Signal)+"."))
 	}
 	return diags
 }

@@ -11,7 +11,17 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"waypoint/api/deploymentpb"
+	"waypoint/errs"
+	"waypoint/internal/hclfile"
 )
+
+// maxTokens is how many names, values and symbols a project file or a template may have.
+const maxTokens = 16 << 10
+
+// diagnosticsError returns the errors of a project file. Their paths are relative to dir.
+func diagnosticsError(diags hcl.Diagnostics, dir string) error {
+	return errs.New(errs.Invalid, "%w", hclfile.MistakesOf(diags, FileName, dir))
+}
 
 // loader evaluates a file for one workspace.
 type loader struct {
@@ -78,7 +88,7 @@ func (l *loader) load(src []byte) hcl.Diagnostics {
 
 // parse decodes the top level of the file, without the bodies of the apps.
 func (e *evaluator) parse(src []byte, path string) (*rootBlock, hcl.Diagnostics) {
-	file, diags := parseFile(src, path, maxTokens)
+	file, diags := hclfile.Parse(src, path, maxTokens)
 	if diags.HasErrors() {
 		return nil, diags
 	}
@@ -141,7 +151,7 @@ func (l *loader) app(root *rootBlock, header appHeader, scope *hcl.EvalContext) 
 	})...)
 	diags = append(diags, app.checkSizes(header.NameRange)...)
 	app.Unsupported = append(app.Unsupported, slices.Collect(maps.Values(app.dynamic))...)
-	app.Unsupported.sort()
+	app.Unsupported.Sort()
 	for _, stage := range []*Stage{app.Build, app.Registry, app.Deploy, app.Release} {
 		app.NoEntrypoint = app.NoEntrypoint || stage != nil && stage.noEntrypoint
 	}
@@ -150,7 +160,7 @@ func (l *loader) app(root *rootBlock, header appHeader, scope *hcl.EvalContext) 
 }
 
 func newApp(name, dir string) *App {
-	return &App{Name: name, Dir: dir, Env: map[string]string{}, Service: &deploymentpb.Service{}, dynamic: map[string]Mistake{}}
+	return &App{Name: name, Dir: dir, Env: map[string]string{}, Service: &deploymentpb.Service{}, dynamic: map[string]hclfile.Mistake{}}
 }
 
 // appDir evaluates the app's path before the rest, which may refer to it.
@@ -233,13 +243,13 @@ func (l *loader) in(block scopedBlock, scope *hcl.EvalContext, evaluate func(*hc
 }
 
 // unsupportedBlocks names the blocks of the top level that have no effect.
-func unsupportedBlocks(root *rootBlock, dir string) Mistakes {
-	var list Mistakes
+func unsupportedBlocks(root *rootBlock, dir string) hclfile.Mistakes {
+	var list hclfile.Mistakes
 	for _, block := range root.Pipelines {
-		list = append(list, Mistake{position(block.Range, dir), "Pipelines are not supported: run \"waypoint build\", \"waypoint deploy\" and \"waypoint release\" one after the other."})
+		list = append(list, hclfile.Mistake{Position: hclfile.PositionOf(block.Range, dir), Message: "Pipelines are not supported: run \"waypoint build\", \"waypoint deploy\" and \"waypoint release\" one after the other."})
 	}
 	for _, block := range root.Plugins {
-		list = append(list, Mistake{position(block.Range, dir), "Plugins are part of this program: the plugin block has no effect."})
+		list = append(list, hclfile.Mistake{Position: hclfile.PositionOf(block.Range, dir), Message: "Plugins are part of this program: the plugin block has no effect."})
 	}
 	return list
 }

@@ -3,6 +3,7 @@ package projectfile
 import (
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -16,7 +17,7 @@ func Misnamed(dir string) string {
 		case lower == FileName+".json":
 			return name + " is not read: write it in HCL's own syntax, as " + FileName
 		case slices.Contains([]string{FileName, FileName + ".txt", FileName + ".hcl", FileName + ".", "waypoint.hlc", "waypoints.hcl"}, lower):
-			return quote(name) + " is not read: rename it to " + FileName
+			return strconv.Quote(name) + " is not read: rename it to " + FileName
 		}
 	}
 	return ""

@@ -1,9 +1,12 @@
 package projectfile
 
 import (
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
+
+	"waypoint/internal/hclfile"
 )
 
 // NameRule describes valid names in messages.
@@ -23,7 +26,7 @@ func checkName(name, what string, at hcl.Range) hcl.Diagnostics {
 	if ValidName(name) {
 		return nil
 	}
-	return hcl.Diagnostics{invalid(at, "Invalid name", "The name "+quote(name)+" of this "+what+" "+NameRule+".")}
+	return hcl.Diagnostics{hclfile.Invalid(at, "Invalid name", "The name "+strconv.Quote(name)+" of this "+what+" "+NameRule+".")}
 }
 
 func notNameRune(r rune) bool {

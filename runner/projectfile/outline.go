@@ -3,8 +3,11 @@ package projectfile
 import (
 	"path/filepath"
 	"slices"
+	"strconv"
 
 	"github.com/hashicorp/hcl/v2"
+
+	"waypoint/internal/hclfile"
 )
 
 // Outline is the part of a project file that can be read without evaluating it, and
@@ -81,5 +84,5 @@ func (r *rootBlock) name(scope *hcl.EvalContext) (string, hcl.Diagnostics) {
 }
 
 func duplicateApp(header appHeader) *hcl.Diagnostic {
-	return invalid(header.NameRange, "Duplicate app", "This file already has an app named "+quote(header.Name)+".")
+	return hclfile.Invalid(header.NameRange, "Duplicate app", "This file already has an app named "+strconv.Quote(header.Name)+".")
 }

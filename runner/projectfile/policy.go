@@ -2,11 +2,13 @@ package projectfile
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 
 	"waypoint/api/configpb"
+	"waypoint/internal/hclfile"
 )
 
 // reloadPrefix is the prefix of the enum values in the API.
@@ -41,8 +43,8 @@ func (a *App) applyPolicy(blocks ...*configBlock) hcl.Diagnostics {
 		}
 		a.Policy = &Policy{Reload: block.Reload, Signal: block.Signal, MaxUnavailable: block.MaxUnavailable}
 		if block.Reload != "" && !slices.Contains(ReloadNames(), block.Reload) {
-			return hcl.Diagnostics{invalid(block.ReloadRange, "Unknown reload",
-				"\"reload\" must be one of "+strings.Join(ReloadNames(), ", ")+", not "+quote(block.Reload)+".")}
+			return hcl.Diagnostics{hclfile.Invalid(block.ReloadRange, "Unknown reload",
+				"\"reload\" must be one of "+strings.Join(ReloadNames(), ", ")+", not "+strconv.Quote(block.Reload)+".")}
 		}
 		return checkPolicy(block)
 	}
@@ -57,7 +59,7 @@ func noPolicy(block *configBlock) hcl.Diagnostics {
 	var diags hcl.Diagnostics
 	for _, at := range []hcl.Range{block.ReloadRange, block.SignalRange, block.MaxUnavailableRange} {
 		if !at.Empty() {
-			diags = append(diags, invalid(at, "Policy in a workspace",
+			diags = append(diags, hclfile.Invalid(at, "Policy in a workspace",
 				"An app has the same policy in all workspaces. Move reload, signal and max_unavailable to the config block of the app."))
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
+	"waypoint/internal/hclfile"
 	"waypoint/internal/textfile"
 )
 
@@ -34,9 +35,9 @@ type Project struct {
 	// of their own, such as "login.password".
 	Secrets map[string]string
 	// Unsupported are parts of the file that have no effect.
-	Unsupported Mistakes
-	Missing     []string // variables that have a placeholder; see Options
-	Warnings    Mistakes // about what Compose files mean here
+	Unsupported hclfile.Mistakes
+	Missing     []string         // variables that have a placeholder; see Options
+	Warnings    hclfile.Mistakes // about what Compose files mean here
 	// Needs are the absolute paths that a runner must get even if they are ignored: .env files, and what Compose files name.
 	Needs []string
 
@@ -65,8 +66,8 @@ type App struct {
 	// NoEntrypoint says that the app runs without the entrypoint.
 	NoEntrypoint bool
 	// Unsupported are parts of the file that the app needs and this version does not have.
-	Unsupported Mistakes
-	dynamic     map[string]Mistake // for Unsupported, by variable or file
+	Unsupported hclfile.Mistakes
+	dynamic     map[string]hclfile.Mistake // for Unsupported, by variable or file
 
 	// Stages that the file omits are nil.
 	Build    *Stage

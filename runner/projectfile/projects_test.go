@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"waypoint/internal/hclfile"
 	"waypoint/test/must"
 )
 
@@ -35,7 +36,7 @@ func TestProjectFilesOfTheOriginalAreValid(t *testing.T) {
 			if got := strings.Join(p.Names(), " "); got != expected("apps") || got != strings.Join(outline.Apps, " ") || p.Name != outline.Name {
 				t.Errorf("apps are %s, %s", got, outline.Apps)
 			}
-			var unsupported Mistakes
+			var unsupported hclfile.Mistakes
 			for _, app := range p.Apps {
 				unsupported = append(unsupported, app.Unsupported...)
 			}
@@ -49,7 +50,7 @@ func TestProjectFilesOfTheOriginalAreValid(t *testing.T) {
 	}
 }
 
-func lines(list Mistakes) string {
+func lines(list hclfile.Mistakes) string {
 	var numbers []string
 	for _, m := range list {
 		numbers = append(numbers, fmt.Sprint(m.Line))

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 
 	"waypoint/api/hostnamepb"
+	"waypoint/internal/hclfile"
 	"waypoint/internal/htpasswd"
 )
 
@@ -17,17 +18,17 @@ func (b *urlBlock) rules() (*hostnamepb.Rules, hcl.Diagnostics) {
 	if b.Htpasswd != nil {
 		rules.Htpasswd = *b.Htpasswd
 		if len(rules.Htpasswd) > hostnamepb.MaxHtpasswd {
-			diags = append(diags, invalid(b.HtpasswdRange, "Too many users", fmt.Sprintf("The lines may have at most %d KiB.", hostnamepb.MaxHtpasswd>>10)))
+			diags = append(diags, hclfile.Invalid(b.HtpasswdRange, "Too many users", fmt.Sprintf("The lines may have at most %d KiB.", hostnamepb.MaxHtpasswd>>10)))
 		} else if _, err := htpasswd.Parse(rules.Htpasswd); err != nil {
-			diags = append(diags, invalid(b.HtpasswdRange, "Invalid htpasswd", htpasswdAdvice(rules.Htpasswd, err)))
+			diags = append(diags, hclfile.Invalid(b.HtpasswdRange, "Invalid htpasswd", htpasswdAdvice(rules.Htpasswd, err)))
 		}
 	}
 	if b.Allow != nil && (len(b.Allow) == 0 || len(b.Allow) > hostnamepb.MaxNetworks) {
-		return rules, append(diags, invalid(b.AllowRange, "Invalid networks", fmt.Sprintf("List from 1 to %d networks. To allow all, leave it out or use null.", hostnamepb.MaxNetworks)))
+		return rules, append(diags, hclfile.Invalid(b.AllowRange, "Invalid networks", fmt.Sprintf("List from 1 to %d networks. To allow all, leave it out or use null.", hostnamepb.MaxNetworks)))
 	}
 	for _, text := range b.Allow {
 		if _, err := hostnamepb.ParseNetwork(text); err != nil {
-			diags = append(diags, invalid(b.AllowRange, "Invalid network", err.Error()+"."))
+			diags = append(diags, hclfile.Invalid(b.AllowRange, "Invalid network", err.Error()+"."))
 		}
 	}
 	return rules, diags
@@ -43,10 +44,10 @@ func htpasswdAdvice(text string, err error) string {
 func checkPage(page string, at hcl.Range) hcl.Diagnostics {
 	switch {
 	case len(page) > hostnamepb.MaxPage:
-		return hcl.Diagnostics{invalid(at, "Page too large",
+		return hcl.Diagnostics{hclfile.Invalid(at, "Page too large",
 			fmt.Sprintf("It has %d bytes and may have at most %d KiB. Load large images from another host.", len(page), hostnamepb.MaxPage>>10))}
 	case page != "" && !strings.Contains(page, "<"):
-		return hcl.Diagnostics{invalid(at, "Invalid page", `This must be HTML, not the name of a file: use file("page.html").`)}
+		return hcl.Diagnostics{hclfile.Invalid(at, "Invalid page", `This must be HTML, not the name of a file: use file("page.html").`)}
 	}
 	return nil
 }

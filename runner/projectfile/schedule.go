@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/internal/cron"
+	"waypoint/internal/hclfile"
 	"waypoint/internal/redact"
 )
 
@@ -42,11 +44,11 @@ func (a *App) applySchedules(blocks []scheduleBlock, secrets map[string]string) 
 	var diags hcl.Diagnostics
 	for i, block := range blocks {
 		if slices.ContainsFunc(blocks[:i], func(other scheduleBlock) bool { return other.Name == block.Name }) {
-			diags = append(diags, invalid(block.NameRange, "Duplicate schedule", "The app already has a schedule "+quote(block.Name)+"."))
+			diags = append(diags, hclfile.Invalid(block.NameRange, "Duplicate schedule", "The app already has a schedule "+strconv.Quote(block.Name)+"."))
 		}
 		a.Schedules = slices.DeleteFunc(a.Schedules, func(old *deploymentpb.ScheduleSpec) bool { return old.GetName() == block.Name })
 		if len(a.Schedules) == deploymentpb.MaxSchedules {
-			return append(diags, invalid(block.NameRange, "Too many schedules", fmt.Sprintf("An app can have at most %d.", deploymentpb.MaxSchedules)))
+			return append(diags, hclfile.Invalid(block.NameRange, "Too many schedules", fmt.Sprintf("An app can have at most %d.", deploymentpb.MaxSchedules)))
 		}
 		spec, d := block.spec()
 		diags = slices.Concat(diags, d, block.checkCommand(spec, secrets))
@@ -60,17 +62,17 @@ func (a *App) checkSchedules(at hcl.Range) hcl.Diagnostics {
 	if !a.NoEntrypoint || len(a.Schedules) == 0 {
 		return nil
 	}
-	return hcl.Diagnostics{invalid(at, "Schedule without the entrypoint", "The entrypoint starts scheduled commands. Remove disable_entrypoint, or the app's schedule blocks.")}
+	return hcl.Diagnostics{hclfile.Invalid(at, "Schedule without the entrypoint", "The entrypoint starts scheduled commands. Remove disable_entrypoint, or the app's schedule blocks.")}
 }
 
 func (b *scheduleBlock) spec() (*deploymentpb.ScheduleSpec, hcl.Diagnostics) {
 	diags := checkName(b.Name, "schedule", b.NameRange)
 	spec := &deploymentpb.ScheduleSpec{Name: b.Name, Cron: strings.Join(strings.Fields(b.Cron), " "), TimeZone: cmp.Or(b.TimeZone, "UTC"), Command: b.Command}
 	if _, err := cron.Zone(spec.GetTimeZone()); err != nil {
-		diags = append(diags, invalid(b.TimeZoneRange, "Unknown time zone", "There is no zone "+quote(b.TimeZone)+`. Use a name like "Europe/Berlin" or "UTC".`))
+		diags = append(diags, hclfile.Invalid(b.TimeZoneRange, "Unknown time zone", "There is no zone "+strconv.Quote(b.TimeZone)+`. Use a name like "Europe/Berlin" or "UTC".`))
 	}
 	if _, err := cron.Parse(spec.GetCron(), "UTC"); err != nil {
-		diags = append(diags, invalid(b.CronRange, "Invalid cron expression", quote(b.Cron)+": "+err.Error()+"."))
+		diags = append(diags, hclfile.Invalid(b.CronRange, "Invalid cron expression", strconv.Quote(b.Cron)+": "+err.Error()+"."))
 	}
 	switch b.Overlap {
 	case "", "skip":
@@ -80,12 +82,12 @@ func (b *scheduleBlock) spec() (*deploymentpb.ScheduleSpec, hcl.Diagnostics) {
 	case "allow":
 		spec.Overlap = deploymentpb.Overlap_OVERLAP_ALLOW
 	default:
-		diags = append(diags, invalid(b.OverlapRange, "Invalid overlap", `This must be "skip", "queue" or "allow".`))
+		diags = append(diags, hclfile.Invalid(b.OverlapRange, "Invalid overlap", `This must be "skip", "queue" or "allow".`))
 	}
 	limit := func(name, text string, at hcl.Range) *durationpb.Duration {
 		value, d := duration(name, text, at)
 		if diags = append(diags, d...); value.AsDuration() > deploymentpb.MaxScheduleTime {
-			diags = append(diags, invalid(at, "Invalid duration", quote(name)+` can be at most a week, "168h".`))
+			diags = append(diags, hclfile.Invalid(at, "Invalid duration", strconv.Quote(name)+` can be at most a week, "168h".`))
 		}
 		return cmp.Or(value, durationpb.New(time.Hour))
 	}
@@ -95,7 +97,7 @@ func (b *scheduleBlock) spec() (*deploymentpb.ScheduleSpec, hcl.Diagnostics) {
 
 func (b *scheduleBlock) checkCommand(spec *deploymentpb.ScheduleSpec, secrets map[string]string) hcl.Diagnostics {
 	refuse := func(detail string) hcl.Diagnostics {
-		return hcl.Diagnostics{invalid(b.CommandRange, "Invalid command", detail)}
+		return hcl.Diagnostics{hclfile.Invalid(b.CommandRange, "Invalid command", detail)}
 	}
 	switch {
 	case len(b.Command) == 0 || b.Command[0] == "":
@@ -111,7 +113,7 @@ func (b *scheduleBlock) checkCommand(spec *deploymentpb.ScheduleSpec, secrets ma
 		}
 	}
 	if len(found) > 0 {
-		return refuse("It has the value of the sensitive variable " + quote(slices.Min(found)) + ", and viewers can read commands. " +
+		return refuse("It has the value of the sensitive variable " + strconv.Quote(slices.Min(found)) + ", and viewers can read commands. " +
 			"Pass it in env of the config block, or give the variable sensitive = false.")
 	}
 	return nil

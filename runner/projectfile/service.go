@@ -1,6 +1,7 @@
 package projectfile
 
 import (
+	"strconv"
 	"strings"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/internal/amount"
+	"waypoint/internal/hclfile"
 )
 
 type (
@@ -64,7 +66,7 @@ func (a *App) applyService(url *urlBlock, health *healthBlock) hcl.Diagnostics {
 		s.Private, s.Port = url.Private, 0
 		if url.Port != nil {
 			if *url.Port < 1 || *url.Port > 65535 {
-				diags = append(diags, invalid(url.PortRange, "Invalid port", "The port must be from 1 to 65535."))
+				diags = append(diags, hclfile.Invalid(url.PortRange, "Invalid port", "The port must be from 1 to 65535."))
 			}
 			s.Port = uint32(*url.Port)
 		}
@@ -78,7 +80,7 @@ func (a *App) applyService(url *urlBlock, health *healthBlock) hcl.Diagnostics {
 		s.Health, s.StartTimeout = check, start
 	}
 	if !at.Empty() && s.Worker && (s.Health.GetHttp() != "" || s.Health.GetTcp()) {
-		diags = append(diags, invalid(at, "Health check without a port",
+		diags = append(diags, hclfile.Invalid(at, "Health check without a port",
 			"The app has no port, because its url block says enabled = false. Use a command to check it."))
 	}
 	return diags
@@ -95,18 +97,18 @@ func (b *healthBlock) check() (*deploymentpb.HealthCheck, hcl.Diagnostics) {
 	}
 	switch {
 	case b.Host != "" && b.HTTP == "":
-		return nil, hcl.Diagnostics{invalid(b.HostRange, "Host without a request", `Only a check with http has a host. Add a path, such as http = "/healthz".`)}
+		return nil, hcl.Diagnostics{hclfile.Invalid(b.HostRange, "Host without a request", `Only a check with http has a host. Add a path, such as http = "/healthz".`)}
 	case !deploymentpb.ValidHost(b.Host):
-		return nil, hcl.Diagnostics{invalid(b.HostRange, "Invalid host", `The host must be a name or an address, with or without a port, such as "shop.example.com".`)}
+		return nil, hcl.Diagnostics{hclfile.Invalid(b.HostRange, "Invalid host", `The host must be a name or an address, with or without a port, such as "shop.example.com".`)}
 	case kinds > 1 || kinds == 0 && b.Interval+b.Timeout != "":
-		return nil, hcl.Diagnostics{invalid(b.Range, "Invalid health check", "Set exactly one of http, tcp and command.")}
+		return nil, hcl.Diagnostics{hclfile.Invalid(b.Range, "Invalid health check", "Set exactly one of http, tcp and command.")}
 	case kinds == 0:
 		return nil, nil
 	}
 	check := &deploymentpb.HealthCheck{Http: b.HTTP, Host: b.Host, Tcp: b.TCP, Command: b.Command}
 	var diags, d hcl.Diagnostics
 	if b.HTTP != "" && !strings.HasPrefix(b.HTTP, "/") {
-		diags = append(diags, invalid(b.HTTPRange, "Invalid path", `The path must begin with "/", such as "/healthz".`))
+		diags = append(diags, hclfile.Invalid(b.HTTPRange, "Invalid path", `The path must begin with "/", such as "/healthz".`))
 	}
 	check.Interval, d = duration("interval", b.Interval, b.IntervalRange)
 	diags = append(diags, d...)
@@ -121,8 +123,8 @@ func duration(name, text string, at hcl.Range) (*durationpb.Duration, hcl.Diagno
 	}
 	d, err := amount.ParseDuration(text)
 	if err != nil || d < time.Second {
-		return nil, hcl.Diagnostics{invalid(at, "Invalid duration",
-			quote(name)+" must be a duration of at least a second, such as \"10s\" or \"2m\", not "+quote(text)+".")}
+		return nil, hcl.Diagnostics{hclfile.Invalid(at, "Invalid duration",
+			strconv.Quote(name)+" must be a duration of at least a second, such as \"10s\" or \"2m\", not "+strconv.Quote(text)+".")}
 	}
 	return durationpb.New(d), nil
 }

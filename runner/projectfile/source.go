@@ -11,6 +11,7 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 
 	"waypoint/internal/amount"
+	"waypoint/internal/hclfile"
 )
 
 // Source is the Git repository from which runners build the project, as the runner block of the file
@@ -93,7 +94,7 @@ func LoadSource(path string, options Options) (*Source, error) {
 
 func (l *loader) source(root *rootBlock) (*Source, hcl.Diagnostics) {
 	if len(root.Runner) > 1 {
-		return nil, hcl.Diagnostics{invalid(root.Runner[1].Body.MissingItemRange(), "Duplicate runner", "This file already has a runner block.")}
+		return nil, hcl.Diagnostics{hclfile.Invalid(root.Runner[1].Body.MissingItemRange(), "Duplicate runner", "This file already has a runner block.")}
 	}
 	scope := l.root(l.options.Workspace)
 	name, diags := root.name(scope)
@@ -113,7 +114,7 @@ func (l *loader) source(root *rootBlock) (*Source, hcl.Diagnostics) {
 		return nil, t.diags
 	}
 	if block.Source.Kind != "git" {
-		return nil, hcl.Diagnostics{invalid(block.Source.Range, "Unknown data source", `The only kind of data_source is "git".`)}
+		return nil, hcl.Diagnostics{hclfile.Invalid(block.Source.Range, "Unknown data source", `The only kind of data_source is "git".`)}
 	}
 	s := block.Source.read(t)
 	s.Poll = block.Poll.read(t)
@@ -149,7 +150,7 @@ func (b *pollBlock) read(t *texts) time.Duration {
 	}
 	interval, err := amount.ParseDuration(text)
 	if err != nil || interval <= 0 {
-		t.fail(b.Interval.Range(), "Invalid interval", "The interval "+quote(text)+` must be a duration, such as "60s".`)
+		t.fail(b.Interval.Range(), "Invalid interval", "The interval "+strconv.Quote(text)+` must be a duration, such as "60s".`)
 	}
 	return interval
 }
@@ -161,7 +162,7 @@ type texts struct {
 }
 
 func (t *texts) fail(at hcl.Range, summary, detail string) {
-	t.diags = append(t.diags, invalid(at, summary, detail))
+	t.diags = append(t.diags, hclfile.Invalid(at, summary, detail))
 }
 
 // text returns the text of an attribute, "" if it is not set or not known.

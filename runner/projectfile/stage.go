@@ -1,8 +1,12 @@
 package projectfile
 
 import (
+	"strconv"
+
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/gohcl"
+
+	"waypoint/internal/hclfile"
 )
 
 // stage evaluates a stage. Its block for the selected workspace replaces the plugin, and if it has
@@ -70,14 +74,14 @@ func newHook(block hookBlock, scope *hcl.EvalContext) (Hook, hcl.Diagnostics) {
 		return Hook{}, diags
 	}
 	if when != string(Before) && when != string(After) {
-		diags = append(diags, invalid(block.When.Range(), "Invalid hook time", `"when" must be "before" or "after".`))
+		diags = append(diags, hclfile.Invalid(block.When.Range(), "Invalid hook time", `"when" must be "before" or "after".`))
 	}
 	if onFailure != "" && onFailure != "continue" && onFailure != "fail" {
-		diags = append(diags, invalid(block.OnFailure.Range(), "Invalid on_failure",
+		diags = append(diags, hclfile.Invalid(block.OnFailure.Range(), "Invalid on_failure",
 			`"on_failure" must be "continue" or "fail".`))
 	}
 	if len(command) == 0 || command[0] == "" {
-		diags = append(diags, invalid(block.Command.Range(), "Empty command", "The command of a hook must not be empty."))
+		diags = append(diags, hclfile.Invalid(block.Command.Range(), "Empty command", "The command of a hook must not be empty."))
 	}
 	return Hook{When: When(when), Command: command, Continue: onFailure == "continue"}, diags
 }
@@ -86,8 +90,8 @@ func newHook(block hookBlock, scope *hcl.EvalContext) (Hook, hcl.Diagnostics) {
 // position. gohcl treats such attributes as optional.
 func require(expr hcl.Expression, name string, scope *hcl.EvalContext, target any) hcl.Diagnostics {
 	if v, diags := expr.Value(scope); !diags.HasErrors() && v.IsNull() {
-		return hcl.Diagnostics{invalid(expr.Range(), "Missing required argument",
-			"The argument "+quote(name)+" is required, but no definition was found.")}
+		return hcl.Diagnostics{hclfile.Invalid(expr.Range(), "Missing required argument",
+			"The argument "+strconv.Quote(name)+" is required, but no definition was found.")}
 	}
 	return gohcl.DecodeExpression(expr, scope, target)
 }

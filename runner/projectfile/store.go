@@ -15,6 +15,7 @@ import (
 
 	"waypoint/api/backuppb"
 	"waypoint/internal/backup"
+	"waypoint/internal/hclfile"
 )
 
 const (
@@ -80,16 +81,16 @@ func (b *storeBlock) evaluate(l *loader, at hcl.Range) (Backup, hcl.Diagnostics)
 	every, diags := longDuration("every", b.Every, day, b.EveryRange)
 	keep, d := longDuration("keep", b.Keep, max(defaultKeep, every), b.KeepRange)
 	if diags = append(diags, d...); !diags.HasErrors() && keep < every {
-		diags = append(diags, invalid(b.KeepRange, "Invalid duration", `"keep" must be at least as long as "every".`))
+		diags = append(diags, hclfile.Invalid(b.KeepRange, "Invalid duration", `"keep" must be at least as long as "every".`))
 	}
 	store := &backuppb.Store{Password: b.Password}
 	if b.Password != "" && len(b.Password) < minPassword && !l.project.isPlaceholder(b.Password) {
-		diags = append(diags, invalid(b.PasswordRange, "Password too short", "Use at least "+strconv.Itoa(minPassword)+" characters, or leave it to the cluster."))
+		diags = append(diags, hclfile.Invalid(b.PasswordRange, "Password too short", "Use at least "+strconv.Itoa(minPassword)+" characters, or leave it to the cluster."))
 	}
 	if b.To != "" {
 		diags = append(diags, b.bucket(l, store, at)...)
 	} else if b.Endpoint+b.Region+b.CA+b.AccessKeyID+b.SecretAccessKey != "" {
-		diags = append(diags, invalid(at, "Missing bucket", `The block describes a store: name the bucket too, as in to = "s3://BUCKET/PATH".`))
+		diags = append(diags, hclfile.Invalid(at, "Missing bucket", `The block describes a store: name the bucket too, as in to = "s3://BUCKET/PATH".`))
 	}
 	for _, secret := range []string{store.GetSecretAccessKey(), store.GetPassword()} {
 		if secret != "" {
@@ -109,14 +110,14 @@ func (b *storeBlock) bucket(l *loader, store *backuppb.Store, at hcl.Range) hcl.
 	var diags hcl.Diagnostics
 	check := func(ok bool, value string, at hcl.Range, summary, detail string) {
 		if !ok && !l.project.isPlaceholder(value) {
-			diags = append(diags, invalid(at, summary, detail))
+			diags = append(diags, hclfile.Invalid(at, summary, detail))
 		}
 	}
 	rest, isS3 := strings.CutPrefix(b.To, "s3://")
 	store.Bucket, store.Path, _ = strings.Cut(strings.TrimRight(rest, "/"), "/")
 	clean := store.Path == "" || path.Clean("/"+store.Path) == "/"+store.Path
 	check(isS3 && bucketName.MatchString(store.Bucket) && bucketPath.MatchString(store.Path) && clean, b.To, b.ToRange, "Invalid store",
-		`"to" must be like "s3://BUCKET/PATH", not `+quote(b.To)+`. The URL of a store other than Amazon S3 belongs in "endpoint".`)
+		`"to" must be like "s3://BUCKET/PATH", not `+strconv.Quote(b.To)+`. The URL of a store other than Amazon S3 belongs in "endpoint".`)
 
 	store.Region = cmp.Or(b.Region, "us-east-1")
 	store.Endpoint = strings.TrimSuffix(cmp.Or(b.Endpoint, "https://s3."+store.Region+".amazonaws.com"), "/")
@@ -132,7 +133,7 @@ func (b *storeBlock) bucket(l *loader, store *backuppb.Store, at hcl.Range) hcl.
 	if b.AccessKeyID+b.SecretAccessKey == "" {
 		store.AccessKeyId, store.SecretAccessKey = l.options.getenv("AWS_ACCESS_KEY_ID"), l.options.getenv("AWS_SECRET_ACCESS_KEY")
 	} else if b.AccessKeyID == "" || b.SecretAccessKey == "" {
-		diags = append(diags, invalid(at, "Incomplete key", `Set both "access_key_id" and "secret_access_key", or neither.`))
+		diags = append(diags, hclfile.Invalid(at, "Incomplete key", `Set both "access_key_id" and "secret_access_key", or neither.`))
 	}
 	return diags
 }
@@ -157,6 +158,6 @@ func longDuration(name, text string, otherwise time.Duration, at hcl.Range) (tim
 	if d, err := backup.ParseSpan(text); err == nil && d >= time.Minute {
 		return d, nil
 	}
-	return otherwise, hcl.Diagnostics{invalid(at, "Invalid duration",
-		quote(name)+` must be a duration of at least a minute, such as "30m", "12h" or "14d", not `+quote(text)+".")}
+	return otherwise, hcl.Diagnostics{hclfile.Invalid(at, "Invalid duration",
+		strconv.Quote(name)+` must be a duration of at least a minute, such as "30m", "12h" or "14d", not `+strconv.Quote(text)+".")}
 }

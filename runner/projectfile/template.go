@@ -1,6 +1,9 @@
 package projectfile
 
-import "strings"
+import (
+	"strconv"
+	"strings"
+)
 
 // Template returns the project file that "waypoint init" writes.
 func Template(project, app string) string {
@@ -11,7 +14,7 @@ func Template(project, app string) string {
 func DockerTemplate(project, app, dockerfile string) string {
 	body := "{}"
 	if dockerfile != "Dockerfile" {
-		body = "{\n      dockerfile = " + quote(dockerfile) + "\n    }"
+		body = "{\n      dockerfile = " + strconv.Quote(dockerfile) + "\n    }"
 	}
 	return strings.NewReplacer("PROJECT", project, "APP", app, "BODY", body).Replace(dockerTemplate)
 }

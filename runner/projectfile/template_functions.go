@@ -17,6 +17,7 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 	"github.com/zclconf/go-cty/cty/function"
 
+	"waypoint/internal/hclfile"
 	"waypoint/internal/statedir"
 	"waypoint/internal/textfile"
 )
@@ -87,17 +88,17 @@ func templateVariables(args []cty.Value) (map[string]cty.Value, error) {
 func (e *evaluator) render(src []byte, name string, scope *hcl.EvalContext) (cty.Value, error) {
 	e.meter.spend(int64(len(src)))
 	tokens, _ := hclsyntax.LexTemplate(src, name, hcl.InitialPos)
-	if _, problem := tooComplex(tokens, maxTokens); problem != "" {
+	if _, problem := hclfile.TooComplex(tokens, maxTokens); problem != "" {
 		return cty.NilVal, fmt.Errorf("%s %s", name, problem)
 	}
 	expr, diags := hclsyntax.ParseTemplate(src, name, hcl.InitialPos)
 	if diags.HasErrors() {
-		return cty.NilVal, mistakes(diags, name, e.dir)
+		return cty.NilVal, hclfile.MistakesOf(diags, name, e.dir)
 	}
 	prepare(e, expr, src)
 	value, diags := e.meter.wrap(expr).Value(scope)
 	if diags.HasErrors() {
-		return cty.NilVal, mistakes(diags, name, e.dir)
+		return cty.NilVal, hclfile.MistakesOf(diags, name, e.dir)
 	}
 	text, err := convert.Convert(value, cty.String)
 	if err != nil || text.IsNull() {

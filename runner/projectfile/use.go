@@ -2,12 +2,15 @@ package projectfile
 
 import (
 	"reflect"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/gohcl"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
+
+	"waypoint/internal/hclfile"
 )
 
 // Use is a "use" block: the name of a plugin and the undecoded body.
@@ -99,9 +102,9 @@ func checkReferences(expr hcl.Expression, scope *hcl.EvalContext) hcl.Diagnostic
 				return nil
 			}
 		}
-		return hcl.Diagnostics{invalid(call.NameRange, "Unknown function", "There is no function "+quote(call.Name)+".")}
+		return hcl.Diagnostics{hclfile.Invalid(call.NameRange, "Unknown function", "There is no function "+strconv.Quote(call.Name)+".")}
 	})...)
 }
 
 // Position returns the position of the block in the file, for messages.
-func (u *Use) Position() string { return position(u.Range, u.evaluator.dir).String() }
+func (u *Use) Position() string { return hclfile.PositionOf(u.Range, u.evaluator.dir).String() }

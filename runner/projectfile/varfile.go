@@ -10,6 +10,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -20,6 +21,7 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 
 	"waypoint/errs"
+	"waypoint/internal/hclfile"
 	"waypoint/internal/textfile"
 )
 
@@ -117,7 +119,7 @@ func (e *evaluator) varFile(src []byte, path string) (map[string]string, hcl.Dia
 	if strings.EqualFold(filepath.Ext(path), ".json") {
 		return jsonVarFile(src, path)
 	}
-	file, diags := parseFile(src, path, maxTokens)
+	file, diags := hclfile.Parse(src, path, maxTokens)
 	if diags.HasErrors() {
 		return nil, diags
 	}
@@ -131,7 +133,7 @@ func (e *evaluator) varFile(src []byte, path string) (map[string]string, hcl.Dia
 		}
 		text, err := valueText(value)
 		if err != nil {
-			diags = append(diags, invalid(attr.Expr.Range(), "Invalid value", "The value of variable "+quote(name)+" is invalid: "+err.Error()+"."))
+			diags = append(diags, hclfile.Invalid(attr.Expr.Range(), "Invalid value", "The value of variable "+strconv.Quote(name)+" is invalid: "+err.Error()+"."))
 			continue
 		}
 		if source := string(attr.Expr.Range().SliceBytes(src)); count(value) > 0 && utf8.ValidString(source) && hasTextNumbers(source) {
@@ -144,7 +146,7 @@ func (e *evaluator) varFile(src []byte, path string) (map[string]string, hcl.Dia
 
 func jsonVarFile(src []byte, path string) (map[string]string, hcl.Diagnostics) {
 	fail := func(detail string) (map[string]string, hcl.Diagnostics) {
-		return nil, hcl.Diagnostics{invalid(hcl.Range{Filename: path}, "Invalid JSON", detail+".")}
+		return nil, hcl.Diagnostics{hclfile.Invalid(hcl.Range{Filename: path}, "Invalid JSON", detail+".")}
 	}
 	if err := textfile.Check(src); err != nil {
 		return fail("Its " + err.Error())
@@ -164,7 +166,7 @@ func jsonVarFile(src []byte, path string) (map[string]string, hcl.Diagnostics) {
 		}
 		text, err := jsonText(raw)
 		if err != nil {
-			return fail("The value of " + quote(name) + " is invalid: " + err.Error())
+			return fail("The value of " + strconv.Quote(name) + " is invalid: " + err.Error())
 		}
 		values[name] = text
 	}
@@ -205,14 +207,14 @@ func (l *loader) autoValues(declared map[string]cty.Value) (map[string]string, h
 		at := hcl.Range{Filename: file}
 		src, err := readText(file, textfile.Normalize)
 		if err != nil {
-			diags = append(diags, invalid(at, "Unreadable file", err.Error()+"."))
+			diags = append(diags, hclfile.Invalid(at, "Unreadable file", err.Error()+"."))
 			continue
 		}
 		values, d := l.varFile(src, file)
 		diags = append(diags, d...)
 		for name, value := range values {
 			if _, ok := declared[name]; !ok {
-				diags = append(diags, invalid(at, "Undeclared variable", "The project file has no variable "+quote(name)+"."))
+				diags = append(diags, hclfile.Invalid(at, "Undeclared variable", "The project file has no variable "+strconv.Quote(name)+"."))
 			}
 			all[name] = value
 		}
@@ -250,7 +252,7 @@ func escapeTemplates(json string) string {
 // literal evaluates an expression without references and functions.
 func (e *evaluator) literal(text string) (cty.Value, error) {
 	tokens, _ := hclsyntax.LexExpression([]byte(text), "", hcl.InitialPos)
-	if _, problem := tooComplex(tokens, maxTokens); problem != "" {
+	if _, problem := hclfile.TooComplex(tokens, maxTokens); problem != "" {
 		return cty.NilVal, errors.New("it " + problem)
 	}
 	expr, diags := hclsyntax.ParseExpression([]byte(text), "", hcl.InitialPos)

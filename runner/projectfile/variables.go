@@ -3,12 +3,15 @@ package projectfile
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/ext/typeexpr"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
+
+	"waypoint/internal/hclfile"
 )
 
 // variables returns the value of every declared variable. Of several, the last one counts: the
@@ -23,7 +26,7 @@ func (l *loader) variables(blocks []variableBlock) (map[string]cty.Value, hcl.Di
 	for _, name := range slices.Sorted(maps.Keys(l.options.Given)) {
 		if _, ok := values[name]; !ok {
 			diags = append(diags, &hcl.Diagnostic{Severity: hcl.DiagError, Summary: "Undeclared variable",
-				Detail: "The file has no variable " + quote(name) + "."})
+				Detail: "The file has no variable " + strconv.Quote(name) + "."})
 		}
 	}
 	for name, value := range l.options.Stored {
@@ -34,7 +37,7 @@ func (l *loader) variables(blocks []variableBlock) (map[string]cty.Value, hcl.Di
 	var secret []string
 	for _, block := range blocks {
 		if values[block.Name] != cty.NilVal {
-			diags = append(diags, invalid(block.Range, "Duplicate variable", "This file already has a variable named "+quote(block.Name)+"."))
+			diags = append(diags, hclfile.Invalid(block.Range, "Duplicate variable", "This file already has a variable named "+strconv.Quote(block.Name)+"."))
 			continue
 		}
 		stored, isStored := l.options.Stored[block.Name]
@@ -122,7 +125,7 @@ func (l *loader) variable(block variableBlock, text string, given bool) (cty.Val
 		return value, nil
 	}
 	if missing != "" {
-		return cty.DynamicVal, hcl.Diagnostics{invalid(block.Range, "Missing value", "Variable "+quote(block.Name)+" "+missing+". Set it with -var "+
+		return cty.DynamicVal, hcl.Diagnostics{hclfile.Invalid(block.Range, "Missing value", "Variable "+strconv.Quote(block.Name)+" "+missing+". Set it with -var "+
 			block.Name+"=..., -var-file, "+EnvPrefix+block.Name+" or \"waypoint project apply -var\".")}
 	}
 	like := value.Type()
@@ -131,8 +134,8 @@ func (l *loader) variable(block variableBlock, text string, given bool) (cty.Val
 	}
 	converted, err := l.parseValue(text, like, want)
 	if err != nil {
-		return cty.DynamicVal, hcl.Diagnostics{invalid(block.Range, "Invalid value", "The value given for variable "+
-			quote(block.Name)+" does not match its type: "+err.Error()+".")}
+		return cty.DynamicVal, hcl.Diagnostics{hclfile.Invalid(block.Range, "Invalid value", "The value given for variable "+
+			strconv.Quote(block.Name)+" does not match its type: "+err.Error()+".")}
 	}
 	return converted, nil
 }
@@ -156,8 +159,8 @@ func (b *variableBlock) declared(scope *hcl.EvalContext) (def cty.Value, want ct
 	}
 	converted, err := convert.Convert(def, want)
 	if err != nil {
-		return def, want, hcl.Diagnostics{invalid(b.Default.Expr.Range(), "Invalid default",
-			"The default of variable "+quote(b.Name)+" does not match its type: "+err.Error()+".")}
+		return def, want, hcl.Diagnostics{hclfile.Invalid(b.Default.Expr.Range(), "Invalid default",
+			"The default of variable "+strconv.Quote(b.Name)+" does not match its type: "+err.Error()+".")}
 	}
 	if want == cty.DynamicPseudoType && def.Type().IsPrimitiveType() {
 		want = def.Type()

@@ -3,8 +3,11 @@ package projectfile
 import (
 	"cmp"
 	"slices"
+	"strconv"
 
 	"github.com/hashicorp/hcl/v2"
+
+	"waypoint/internal/hclfile"
 )
 
 // defaultResticImage is the official image of restic.
@@ -24,7 +27,7 @@ type VolumeBackup struct {
 	Backup
 	Volume   string
 	Image    string
-	Position Position // of the volume's name
+	Position hclfile.Position // of the volume's name
 }
 
 // applyBackups sets the backups of an app. The blocks of a workspace replace those for the same volumes.
@@ -32,15 +35,15 @@ func (a *App) applyBackups(l *loader, blocks []volumeBackupBlock) hcl.Diagnostic
 	var diags hcl.Diagnostics
 	for i, block := range blocks {
 		if slices.ContainsFunc(blocks[:i], func(other volumeBackupBlock) bool { return other.Volume == block.Volume }) {
-			diags = append(diags, invalid(block.VolumeRange, "Duplicate backup", "The volume "+quote(block.Volume)+" already has a backup block."))
+			diags = append(diags, hclfile.Invalid(block.VolumeRange, "Duplicate backup", "The volume "+strconv.Quote(block.Volume)+" already has a backup block."))
 		}
 		if other := l.project.backingUp(block.Volume); other != nil && a.Name != "" {
-			diags = append(diags, invalid(block.VolumeRange, "Duplicate backup", "Apps share their volumes, and "+quote(other.Name)+" already has a backup block for this one."))
+			diags = append(diags, hclfile.Invalid(block.VolumeRange, "Duplicate backup", "Apps share their volumes, and "+strconv.Quote(other.Name)+" already has a backup block for this one."))
 		}
 		common, d := block.Store.evaluate(l, block.Range)
 		diags = append(diags, d...)
 		a.Backups = append(slices.DeleteFunc(a.Backups, func(old VolumeBackup) bool { return old.Volume == block.Volume }),
-			VolumeBackup{Backup: common, Volume: block.Volume, Image: cmp.Or(block.Image, defaultResticImage), Position: position(block.VolumeRange, l.dir)})
+			VolumeBackup{Backup: common, Volume: block.Volume, Image: cmp.Or(block.Image, defaultResticImage), Position: hclfile.PositionOf(block.VolumeRange, l.dir)})
 	}
 	return diags
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"waypoint/internal/hclfile"
 	"waypoint/runner/plugin/docker"
 	"waypoint/runner/projectfile"
 	"waypoint/test/must"
@@ -69,11 +70,11 @@ func said(t *testing.T, dir string, options projectfile.Options) string {
 	var lines []string
 	for _, app := range project.Apps {
 		for _, m := range app.Unsupported {
-			lines = append(lines, "refused "+projectfile.Mistakes{m}.Error())
+			lines = append(lines, "refused "+hclfile.Mistakes{m}.Error())
 		}
 	}
 	for _, m := range project.Warnings {
-		lines = append(lines, "warning "+projectfile.Mistakes{m}.Error())
+		lines = append(lines, "warning "+hclfile.Mistakes{m}.Error())
 	}
 	return strings.Join(lines, "\n")
 }

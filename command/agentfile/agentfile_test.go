@@ -1,9 +1,10 @@
-package projectfile
+package agentfile
 
 import (
 	"errors"
 	"flag"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"waypoint/errs"
+	"waypoint/internal/hclfile"
+	"waypoint/test/must"
 )
 
 // agentValues has one setting of each type.
@@ -36,7 +39,7 @@ func (l labels) Set(text string) error {
 	return nil
 }
 
-func readAgent(paths ...string) (*agentValues, map[string]Position, error) {
+func readAgent(paths ...string) (*agentValues, map[string]hclfile.Position, error) {
 	v := &agentValues{Labels: labels{}}
 	set := flag.NewFlagSet("", flag.ContinueOnError)
 	set.StringVar(&v.Name, "name", "", "")
@@ -46,8 +49,24 @@ func readAgent(paths ...string) (*agentValues, map[string]Position, error) {
 	set.Var(v.Labels, "label", "")
 	var settings []Setting
 	set.VisitAll(func(f *flag.Flag) { settings = append(settings, Setting{Name: f.Name, Value: f.Value.(flag.Getter)}) })
-	from, err := ReadAgent(paths, settings)
+	from, err := Read(paths, settings)
 	return v, from, err
+}
+
+// write writes a configuration file to a new directory and returns its path.
+func write(t *testing.T, text string) string {
+	t.Helper()
+	dir := t.TempDir()
+	put(t, dir, map[string]string{"server.hcl": text})
+	return filepath.Join(dir, "server.hcl")
+}
+
+// put writes files, which are given by their names, to a directory.
+func put(t *testing.T, dir string, files map[string]string) {
+	t.Helper()
+	for name, text := range files {
+		must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
 }
 
 func TestAgentFileSetsValuesOfAllTypes(t *testing.T) {
@@ -112,7 +131,7 @@ func TestAgentFileMistakesHavePosition(t *testing.T) {
 		{"name = ", `:1,8: `},
 		{"\x7fELF\x02\x01\x01\x00\x00", `: line 1 has NUL bytes`},
 		{"\xff\xfen\x00a\x00", `:1,1: `},
-		{strings.Repeat("#", maxAgentFile+1), `waypoint.hcl: the file is larger than 64 KiB`},
+		{strings.Repeat("#", maxAgentFile+1), `server.hcl: the file is larger than 64 KiB`},
 	}
 	for _, c := range cases {
 		_, _, err := readAgent(write(t, c.text))
@@ -125,15 +144,21 @@ func TestAgentFileMistakesHavePosition(t *testing.T) {
 func TestAllAgentFileMistakesAreReported(t *testing.T) {
 	bad, missing, empty := write(t, "count = -1\nx = 1\non = 1\nname = \"valid\""), filepath.Join(t.TempDir(), "missing.hcl"), t.TempDir()
 	v, _, err := readAgent(bad, missing, empty)
-	var mistakes Mistakes
+	var mistakes hclfile.Mistakes
 	if !errors.As(err, &mistakes) {
 		t.Fatal(err)
 	}
-	var got []Position
+	var got []hclfile.Position
 	for _, m := range mistakes {
 		got = append(got, m.Position)
 	}
-	want := []Position{{bad, 1, 9}, {bad, 2, 1}, {bad, 3, 6}, {File: missing}, {File: empty}}
+	want := []hclfile.Position{
+		{File: bad, Line: 1, Column: 9},
+		{File: bad, Line: 2, Column: 1},
+		{File: bad, Line: 3, Column: 6},
+		{File: missing},
+		{File: empty},
+	}
 	if !slices.Equal(got, want) || v.Name != "valid" {
 		t.Errorf("mistakes:\n%v\nwant %v", err, want)
 	}

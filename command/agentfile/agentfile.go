@@ -1,4 +1,7 @@
-package projectfile
+// Package agentfile reads the configuration files of servers and runners, such as server.hcl, into the values of flags.
+//
+// It must not know which settings there are or what they mean: the caller lists them.
+package agentfile
 
 import (
 	"errors"
@@ -16,6 +19,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"waypoint/errs"
+	"waypoint/internal/hclfile"
 	"waypoint/internal/textfile"
 )
 
@@ -35,14 +39,14 @@ type Setting struct {
 	IsSize bool // the uint may also be written as a string with a unit
 }
 
-// ReadAgent reads the configuration files of an agent, such as a server node, and sets
+// Read reads the configuration files of an agent, such as a server node, and sets
 // the values of settings. Later files override earlier ones; a directory stands for its
 // files that end in ".hcl", in alphabetical order. It returns where each argument was set.
 //
 // If a file is invalid, it still sets the valid arguments. The error is errs.Invalid and
 // wraps Mistakes.
-func ReadAgent(paths []string, settings []Setting) (map[string]Position, error) {
-	r := agentReader{settings: settings, from: map[string]Position{}}
+func Read(paths []string, settings []Setting) (map[string]hclfile.Position, error) {
+	r := agentReader{settings: settings, from: map[string]hclfile.Position{}}
 	for _, path := range paths {
 		files, err := agentFiles(path)
 		if err != nil {
@@ -81,8 +85,8 @@ func agentFiles(path string) ([]string, error) {
 
 type agentReader struct {
 	settings []Setting
-	from     map[string]Position
-	mistakes Mistakes
+	from     map[string]hclfile.Position
+	mistakes hclfile.Mistakes
 }
 
 // fail records an error that concerns a whole file.
@@ -91,7 +95,7 @@ func (r *agentReader) fail(path string, err error) {
 	if errors.As(err, &at) {
 		err = at.Err // the path is in the position
 	}
-	r.mistakes = append(r.mistakes, Mistake{Position: Position{File: path}, Message: err.Error()})
+	r.mistakes = append(r.mistakes, hclfile.Mistake{Position: hclfile.Position{File: path}, Message: err.Error()})
 }
 
 func (r *agentReader) read(path string) {
@@ -100,11 +104,11 @@ func (r *agentReader) read(path string) {
 		r.fail(path, err)
 		return
 	}
-	file, diags := parseFile(src, path, maxAgentTokens)
+	file, diags := hclfile.Parse(src, path, maxAgentTokens)
 	if !diags.HasErrors() {
 		diags = r.decode(file.Body)
 	}
-	r.mistakes = append(r.mistakes, mistakes(diags, path, "")...)
+	r.mistakes = append(r.mistakes, hclfile.MistakesOf(diags, path, "")...)
 }
 
 func readAgentFile(path string) ([]byte, error) {
@@ -142,7 +146,7 @@ func (r *agentReader) decode(body hcl.Body) hcl.Diagnostics {
 			}
 		}
 		if diags = append(diags, d...); !d.HasErrors() {
-			r.from[s.Name] = position(attr.Expr.Range(), "")
+			r.from[s.Name] = hclfile.PositionOf(attr.Expr.Range(), "")
 		}
 	}
 	return diags
@@ -218,7 +222,7 @@ func wrongType(attr *hcl.Attribute, like any) *hcl.Diagnostic {
 	case map[string]string:
 		want = `an object of strings, such as { zone = "a" }`
 	}
-	return invalid(attr.Expr.Range(), "Invalid value", quote(attr.Name)+" must be "+want+".")
+	return hclfile.Invalid(attr.Expr.Range(), "Invalid value", strconv.Quote(attr.Name)+" must be "+want+".")
 }
 
 // checkConstant rejects loops and extreme numbers, with which a small file could use any amount
@@ -226,11 +230,11 @@ func wrongType(attr *hcl.Attribute, like any) *hcl.Diagnostic {
 func checkConstant(attr *hcl.Attribute) hcl.Diagnostics {
 	return hclsyntax.VisitAll(attr.Expr.(hclsyntax.Node), func(node hclsyntax.Node) hcl.Diagnostics {
 		if loop, ok := node.(*hclsyntax.ForExpr); ok {
-			return hcl.Diagnostics{invalid(loop.Range(), "Invalid expression", "This file cannot use loops.")}
+			return hcl.Diagnostics{hclfile.Invalid(loop.Range(), "Invalid expression", "This file cannot use loops.")}
 		}
 		if literal, ok := node.(*hclsyntax.LiteralValueExpr); ok && literal.Val.Type() == cty.Number && literal.Val.IsKnown() && !literal.Val.IsNull() {
 			if exponent := literal.Val.AsBigFloat().MantExp(nil); exponent > maxExponent || exponent < -maxExponent {
-				return hcl.Diagnostics{invalid(literal.Range(), "Invalid number", "The number is too large or too small.")}
+				return hcl.Diagnostics{hclfile.Invalid(literal.Range(), "Invalid number", "The number is too large or too small.")}
 			}
 		}
 		return nil
