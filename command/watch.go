@@ -226,7 +226,13 @@ func (w *jobView) joinRune(u *jobpb.WatchResponse) {
 
 // jobError returns an error if the job did not succeed.
 func jobError(j *jobpb.Job) error {
-	what := fmt.Sprintf("%s %s", j.GetSpec().Verb(), j.GetSpec().GetProject())
+	what := j.GetSpec().Verb()
+	if project := j.GetSpec().GetProject(); project != "" {
+		what += " " + project
+	}
+	if host := j.GetSpec().GetLostMachine(); host != "" {
+		what = "remove " + host
+	}
 	switch j.GetState() {
 	case jobpb.State_STATE_SUCCEEDED:
 		return nil

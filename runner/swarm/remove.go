@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
@@ -23,6 +24,9 @@ func (r Removal) Lost(machine string) bool { return !r.Replaced || slices.Contai
 // Remove removes a lost machine from the swarm. It may be there more than once, if it was replaced by another one of that name.
 // The engine of this machine must be a manager.
 func (m *Member) Remove(ctx context.Context, fence *deploymentpb.Fence, host string, output io.Writer) (Removal, error) {
+	if err := awaitKnown(ctx, m.config.Engine, host, output); err != nil {
+		return Removal{}, err
+	}
 	v, err := m.view(ctx, fence)
 	if err != nil {
 		return Removal{}, err
@@ -45,6 +49,29 @@ func (m *Member) Remove(ctx context.Context, fence *deploymentpb.Fence, host str
 		}
 	}
 	return removal, nil
+}
+
+// awaitKnown waits until the leader of the swarm knows whether a machine is up or down. If the lost machine
+// was the leader, the next leader takes half a minute to declare it down.
+func awaitKnown(ctx context.Context, engine Engine, host string, output io.Writer) error {
+	unknown := func(n docker.SwarmNode) bool { return n.Host == host && n.Unknown }
+	deadline := time.Now().Add(electionTime)
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for first := true; ; first = false {
+		state, err := engine.State(ctx)
+		if err != nil || !slices.ContainsFunc(state.Nodes, unknown) || time.Now().After(deadline) {
+			return err
+		}
+		if first {
+			fmt.Fprintf(output, "waiting until the swarm knows whether %s is down\n", host)
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return errs.New(errs.Canceled, "wait for the state of %s: %w", host, context.Cause(ctx))
+		}
+	}
 }
 
 // lostNodes returns the nodes of a machine that are down.

@@ -40,6 +40,7 @@ type SwarmNode struct {
 	Manager bool // or becomes one
 	Ready   bool // the other managers reach this one, or the worker takes tasks
 	Down    bool // the managers have lost contact with it
+	Unknown bool // a new leader of the swarm has not heard from the node yet, and has not given up on it either
 }
 
 const (
@@ -102,8 +103,9 @@ func (e *engine) addSwarm(ctx context.Context, s *SwarmState) error {
 	for _, n := range nodes.Items {
 		node := SwarmNode{
 			ID: n.ID, Host: n.Description.Hostname, Manager: n.Spec.Role == swarm.NodeRoleManager,
-			Ready: n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive,
-			Down:  n.Status.State == swarm.NodeStateDown,
+			Ready:   n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive,
+			Down:    n.Status.State == swarm.NodeStateDown,
+			Unknown: n.Status.State == swarm.NodeStateUnknown,
 		}
 		if node.Manager {
 			node.Ready = isManager(n)

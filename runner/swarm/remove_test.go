@@ -1,0 +1,56 @@
+package swarm
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin/docker"
+	"waypoint/test/must"
+)
+
+// afterElection is a manager whose swarm has lost its leader n1, which was replaced by another machine of that name.
+type afterElection struct {
+	Engine
+	declaredDownAt time.Time
+}
+
+func (e afterElection) State(context.Context) (*docker.SwarmState, error) {
+	down := !time.Now().Before(e.declaredDownAt)
+	return &docker.SwarmState{Manager: true, Nodes: []docker.SwarmNode{
+		{ID: "former", Host: "n1", Down: down, Unknown: !down},
+		{ID: "new", Host: "n1", Ready: true},
+	}}, nil
+}
+
+func TestRemovalWaitsForANewLeaderToDeclareTheMachineDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var output strings.Builder
+		engine := afterElection{declaredDownAt: time.Now().Add(33 * time.Second)}
+		must.NoError(t, awaitKnown(t.Context(), engine, "n1", &output))
+		state, err := engine.State(t.Context())
+		must.NoError(t, err)
+		lost, err := lostNodes(state, "n1")
+		if err != nil || len(lost) != 1 || lost[0].ID != "former" {
+			t.Errorf("the lost nodes are %+v, %v", lost, err)
+		}
+		if want := "waiting until the swarm knows whether n1 is down\n"; output.String() != want {
+			t.Errorf("the output is %q, want %q", &output, want)
+		}
+	})
+}
+
+func TestRemovalRefusesAMachineThatStaysUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		engine := afterElection{declaredDownAt: time.Now().Add(time.Hour)}
+		must.NoError(t, awaitKnown(t.Context(), engine, "n1", &strings.Builder{}))
+		state, err := engine.State(t.Context())
+		must.NoError(t, err)
+		if lost, err := lostNodes(state, "n1"); !errs.Is(err, errs.Conflict) {
+			t.Errorf("the lost nodes are %+v, %v", lost, err)
+		}
+	})
+}
