@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -22,16 +21,13 @@ func TestRedis(t *testing.T) {
 	ctx, c := testContext(t), startForContainers(t)
 	store := s3.Start(t, net.JoinHostPort(dockerd.Addr(t), "0"))
 	must.NoError(t, harness.WriteRedisProject(c, 1, "backup {\n"+store.Attributes("shop")+"}"))
-	sees := func(want string, args ...string) string {
+	sees := func(want string, args ...string) {
 		t.Helper()
-		out, err := c.Run(ctx, args...)
-		if err != nil {
-			out += err.Error()
-		}
-		if t.Logf("$ waypoint %s\n%s", strings.Join(args, " "), out); !strings.Contains(out, want) {
-			t.Fatalf("%q is missing", want)
-		}
-		return out
+		harness.Prints(t, c.Command(ctx, args...), 0, want)
+	}
+	refuses := func(want string, args ...string) {
+		t.Helper()
+		harness.Prints(t, c.Command(ctx, args...), 1, want)
 	}
 	asApp := func(want, command string) {
 		t.Helper()
@@ -45,7 +41,7 @@ func TestRedis(t *testing.T) {
 	asApp("OK", "SET color red")
 	must.NoError(t, harness.Until(ctx, 2*time.Minute, func() error { return restoreIsTested(t, c) }))
 	sees("the last writes before a failure can be lost", "database", "status")
-	sees("has no replica", "database", "switchover")
+	refuses("has no replica", "database", "switchover")
 
 	sees("the newest before", "database", "restore", "-at="+between, "-as=old")
 	sees("green", "database", "connect", "old", "--", "GET", "color")
@@ -57,9 +53,9 @@ func TestRedis(t *testing.T) {
 	sees("red", "database", "connect", "old", "-admin", "--", "GET", "color")
 
 	sees("its backups stay", "database", "destroy", "old", "-confirm=old")
-	sees("in use by client v1", "database", "destroy", "cache", "-confirm=cache")
+	refuses("in use by client v1", "database", "destroy", "cache", "-confirm=cache")
 	sees("its backups stay", "database", "destroy", "cache", "-confirm=cache", "-force")
-	sees("which would be created empty", "up")
+	refuses("which would be created empty", "up")
 	mustRun(t, c, ctx, "destroy", "-auto-approve")
 	if left := dockerd.Docker(t, "volume", "ls", "--quiet", "--filter=label=waypoint.database"); left != "" {
 		t.Errorf("volumes are left: %s", left)
@@ -91,18 +87,17 @@ func importsDump(t *testing.T, c *harness.Cluster) {
 	for _, try := range []struct {
 		flag string
 		dump []byte
+		code int
 		want string
 	}{
-		{"-replace=false", whole, "has keys already"},
-		{"-replace", whole[:len(whole)/2], "nothing was imported"},
-		{"-replace", nil, "the dump is empty"},
-		{"-replace", []byte(withoutKeys), "all keys of this database (1) would be lost"},
-		{"-replace", whole, "Imported into old"},
+		{"-replace=false", whole, 1, "has keys already"},
+		{"-replace", whole[:len(whole)/2], 1, "nothing was imported"},
+		{"-replace", nil, 1, "the dump is empty"},
+		{"-replace", []byte(withoutKeys), 1, "all keys of this database (1) would be lost"},
+		{"-replace", whole, 0, "Imported into old"},
 	} {
 		cmd := c.Command(t.Context(), "database", "import", "old", try.flag)
 		cmd.Stdin = bytes.NewReader(try.dump)
-		if out, _ := cmd.CombinedOutput(); !strings.Contains(string(out), try.want) {
-			t.Fatalf("import %s: %q is missing in\n%s", try.flag, try.want, out)
-		}
+		harness.Prints(t, cmd, try.code, try.want)
 	}
 }

@@ -27,13 +27,7 @@ func TestVolumeSurvivesItsMachine(t *testing.T) {
 	}
 	sees := func(want string, args ...string) {
 		t.Helper()
-		out, err := s.Cluster.Run(ctx, args...)
-		if err != nil {
-			out += err.Error()
-		}
-		if t.Logf("$ waypoint %s\n%s", strings.Join(args, " "), out); !strings.Contains(out, want) {
-			t.Fatalf("%q is missing", want)
-		}
+		harness.Prints(t, s.Cluster.Command(ctx, args...), 0, want)
 	}
 	shell := func(script string) string {
 		t.Helper()
@@ -61,7 +55,7 @@ func TestVolumeSurvivesItsMachine(t *testing.T) {
 	lost := s.Cluster.Nodes[0]
 	must.NoError(t, s.Kill(lost))
 	await(func(v *volumepb.Volume) bool { return strings.Contains(v.GetProblem(), "cannot run") })
-	sees("-host=n2 or -host=n3", "volume", "restore", "-auto-approve", "uploads")
+	harness.Prints(t, s.Cluster.Command(ctx, "volume", "restore", "-auto-approve", "uploads"), 1, "-host=n2 or -host=n3")
 	sees("newer files stay on n1", "volume", "restore", "-auto-approve", "-host=n3", "uploads")
 	if got := shell("sha256sum big"); got != sum {
 		t.Errorf("the file has the hash %s, want %s", got, sum)
@@ -157,10 +151,8 @@ func deleteBehindTheSwarm(t *testing.T, ctx context.Context, m *machines.Machine
 // refusesUp runs "waypoint up", which must fail before it stops anything, and advise a restore.
 func refusesUp(t *testing.T, ctx context.Context, s *machines.Swarm, want string) {
 	t.Helper()
-	printed, err := s.Cluster.Command(ctx, "up", "-force").CombinedOutput()
-	out := string(printed)
-	t.Logf("$ waypoint up\n%s", out)
-	if err == nil || !strings.Contains(out, want) || !strings.Contains(out, "volume restore -host") || strings.Contains(out, "stop v") {
-		t.Fatalf("%v; want a refusal with %q", err, want)
+	out := harness.Prints(t, s.Cluster.Command(ctx, "up", "-force"), 1, want)
+	if !strings.Contains(out, "volume restore -host") || strings.Contains(out, "stop v") {
+		t.Fatal("the refusal does not advise a restore, or has stopped the version that serves")
 	}
 }
