@@ -14,6 +14,7 @@ import (
 	"waypoint/runner"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
+	"waypoint/runner/projectfile/eval"
 )
 
 // originalPage is about project files of HashiCorp Waypoint.
@@ -79,14 +80,14 @@ func (f *findings) check(project *projectfile.Project, plugins *plugin.Table) er
 			}
 		}
 	}
-	check := func(unknown projectfile.Unknown) []error {
+	check := func(unknown eval.Unknown) []error {
 		return runner.CheckValues(project, apps, plugins, runner.CheckOptions{Operation: jobpb.Operation_OPERATION_UP, Unknown: unknown})
 	}
-	if wrong = append(wrong, check(projectfile.Unknown{Variables: f.file.Variables, Files: true, Git: true})...); len(wrong) > 0 {
+	if wrong = append(wrong, check(eval.Unknown{Variables: f.file.Variables, Files: true, Git: true})...); len(wrong) > 0 {
 		return errors.Join(append(wrong, f.lacking...)...)
 	}
 	// Errors quote values, so secrets are left out too.
-	f.values = check(projectfile.Unknown{Variables: slices.DeleteFunc(slices.Clone(f.file.Variables), func(name string) bool {
+	f.values = check(eval.Unknown{Variables: slices.DeleteFunc(slices.Clone(f.file.Variables), func(name string) bool {
 		return project.Secrets[name] == "" && !slices.Contains(project.Missing, name)
 	})})
 	return nil

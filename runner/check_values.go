@@ -7,13 +7,14 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
+	"waypoint/runner/projectfile/eval"
 )
 
 // CheckOptions say what CheckValues can rely on.
 type CheckOptions struct {
-	Operation jobpb.Operation     // only its stages are checked
-	Unknown   projectfile.Unknown // without objects
-	Temporary bool                // the project's folder is removed when the job has ended
+	Operation jobpb.Operation // only its stages are checked
+	Unknown   eval.Unknown    // without objects
+	Temporary bool            // the project's folder is removed when the job has ended
 }
 
 // CheckValues returns the errors that the stages of apps would have because of values that are known before anything
@@ -42,7 +43,7 @@ func writesFiles(app *projectfile.App) bool {
 
 // valueCheck checks the stages of one app in their order, and passes on what each says about later ones.
 type valueCheck struct {
-	unknown projectfile.Unknown
+	unknown eval.Unknown
 	req     plugin.CheckRequest
 	found   []error
 }

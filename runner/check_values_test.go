@@ -13,6 +13,7 @@ import (
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker"
 	"waypoint/runner/projectfile"
+	"waypoint/runner/projectfile/eval"
 	"waypoint/test/must"
 )
 
@@ -92,7 +93,7 @@ func TestValuesThatAreKnownLaterPass(t *testing.T) {
 	image := stage("build", "docker", "")
 	hook := "release {\nhook {\nwhen = \"before\"\ncommand = [\"make\"]\n}\n}\n"
 	up := runner.CheckOptions{Operation: jobpb.Operation_OPERATION_UP}
-	unknown := runner.CheckOptions{Operation: jobpb.Operation_OPERATION_UP, Unknown: projectfile.Unknown{Variables: []string{"x"}, Git: true}}
+	unknown := runner.CheckOptions{Operation: jobpb.Operation_OPERATION_UP, Unknown: eval.Unknown{Variables: []string{"x"}, Git: true}}
 	for app, options := range map[string]runner.CheckOptions{
 		image + stage("deploy", "docker", `command = distinct(split(":", join(":", split("/", artifact.image))))`): up,
 		image + stage("deploy", "docker", `user = file("user")`) + hook:                                            up,

@@ -17,6 +17,7 @@ import (
 	"waypoint/internal/upload"
 	"waypoint/internal/upload/folder"
 	"waypoint/runner/projectfile"
+	"waypoint/runner/projectfile/eval"
 )
 
 // downloadTimeout is how long a runner tries to get a folder from the cluster.
@@ -57,7 +58,7 @@ func (f *projectFolder) load(spec *jobpb.Spec, stored map[string]string) (*proje
 	options := projectfile.Options{Workspace: spec.GetWorkspace(), Stored: stored, Given: spec.GetVariables(), Environ: subprocess.Environ(nil)}
 	options.Name, options.Temporary = spec.GetProject(), f.temp != nil
 	if s := f.source; s != nil {
-		options.Commit = &projectfile.Commit{Hash: s.GetCommit(), Tag: s.GetRef(), URL: s.GetUrl(), Modified: s.GetModified()}
+		options.Commit = &eval.Commit{Hash: s.GetCommit(), Tag: s.GetRef(), URL: s.GetUrl(), Modified: s.GetModified()}
 		if f.checkout != nil { // the ref may be a branch
 			options.Commit.Tag = f.checkout.Tag
 		}

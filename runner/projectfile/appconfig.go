@@ -12,6 +12,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"waypoint/internal/hclfile"
+	"waypoint/runner/projectfile/eval"
 )
 
 type (
@@ -92,7 +93,7 @@ func (l *loader) config(app *App, block *configBlock, scope *hcl.EvalContext) hc
 		return nil
 	}
 	inner, diags := l.withInternal(app, block, scope)
-	env, d := l.stringMap(block.Env, inner)
+	env, d := evaluateMap(block.Env, inner)
 	diags = append(append(diags, d...), checkEnv(env)...)
 	files, d := l.files(app, block, env.texts, inner)
 	diags = append(diags, d...)
@@ -132,9 +133,9 @@ func checkEnv(env stringMap) hcl.Diagnostics {
 
 // withInternal returns the scope for the values of a config block.
 func (l *loader) withInternal(app *App, block *configBlock, scope *hcl.EvalContext) (*hcl.EvalContext, hcl.Diagnostics) {
-	scope = l.scope(scope, nil)
-	maps.Copy(scope.Functions, dynamicFunctions(cty.String))
-	internal, diags := l.stringMap(block.Internal, scope)
+	scope = l.evaluator.Scope(scope, nil)
+	maps.Copy(scope.Functions, eval.DynamicFunctions(cty.String))
+	internal, diags := evaluateMap(block.Internal, scope)
 	values := make(map[string]cty.Value, len(internal.texts))
 	for name, value := range internal.texts {
 		values[name] = cty.StringVal(value)
@@ -148,7 +149,7 @@ func (l *loader) withInternal(app *App, block *configBlock, scope *hcl.EvalConte
 
 // files evaluates a block's files. Names and paths must be unique.
 func (l *loader) files(app *App, block *configBlock, env map[string]string, scope *hcl.EvalContext) ([]File, hcl.Diagnostics) {
-	byPath, diags := l.stringMap(block.FileMap, scope)
+	byPath, diags := evaluateMap(block.FileMap, scope)
 	app.keepDynamic(byPath, l.dir)
 	var files []File
 	add := func(file File, at hcl.Range) {

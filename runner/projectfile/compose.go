@@ -17,6 +17,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/hclfile"
 	"waypoint/runner/projectfile/compose"
+	"waypoint/runner/projectfile/eval"
 )
 
 // A directory with the files of Docker Compose stands for a project file: LoadProject and its like take its path, and
@@ -115,9 +116,9 @@ func LoadComposeOutline(dir string, values map[string]string) (*Outline, error) 
 
 // withAutoValues merges values in the order of a project file. Evaluating the translation reports the mistakes of *.auto.wpvars.
 func withAutoValues(dir string, stored, given map[string]string) map[string]string {
-	l := &loader{evaluator: newEvaluator(dir, nil)}
+	l := &loader{evaluator: eval.New(dir, nil), dir: dir}
 	var auto map[string]string
-	l.meter.run(func() hcl.Diagnostics {
+	l.evaluator.Run(func() hcl.Diagnostics {
 		auto, _ = l.autoValues(nil)
 		return nil
 	})
@@ -159,7 +160,7 @@ func readCompose(l *loader) ([]byte, error) {
 	for _, service := range t.Disabled {
 		l.project.Disabled = append(l.project.Disabled, CanonicalName(service))
 	}
-	l.needs = slices.Clone(t.Needs)
+	l.project.Needs = slices.Clone(t.Needs)
 	for _, name := range slices.Sorted(maps.Keys(o.Given)) {
 		if !slices.Contains(t.Used, name) {
 			l.project.Warnings = append(l.project.Warnings, hclfile.Mistake{Position: hclfile.Position{File: t.Files[0]}, Message: "variable " + strconv.Quote(name) + " is not used"})

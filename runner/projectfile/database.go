@@ -88,7 +88,7 @@ func (h databaseHeader) add(l *loader, scope *hcl.EvalContext) hcl.Diagnostics {
 	}
 	l.project.Databases = append(l.project.Databases, &Database{
 		Name: h.Name, Variable: block.Variable, Members: block.Members, Resources: block.Resources, Backup: backup,
-		Use: &Use{Plugin: block.Use.Plugin, Range: block.Use.PluginRange, body: block.Use.Body, scope: scope, evaluator: l.evaluator},
+		Use: &Use{Plugin: block.Use.Plugin, Range: block.Use.PluginRange, body: block.Use.Body, scope: scope, dir: l.dir, evaluator: l.evaluator},
 	})
 	return diags
 }

@@ -5,13 +5,16 @@ import (
 
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
+
+	"waypoint/runner/projectfile/eval"
 )
 
 // Functions returns the functions that expressions can use.
 func Functions() map[string]function.Function {
-	e := newEvaluator("/", nil)
-	all := maps.Clone(e.common)
-	maps.Copy(all, e.scope(e.root(""), nil).Functions)
-	maps.Copy(all, dynamicFunctions(cty.String))
+	e := eval.New("/", nil)
+	root := e.Root("")
+	all := maps.Clone(root.Functions)
+	maps.Copy(all, e.Scope(root, nil).Functions)
+	maps.Copy(all, eval.DynamicFunctions(cty.String))
 	return all
 }

@@ -11,69 +11,20 @@ import (
 	"github.com/hashicorp/hcl/v2/gohcl"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
-	"github.com/zclconf/go-cty/cty/function"
 	"github.com/zclconf/go-cty/cty/gocty"
 
 	"waypoint/internal/hclfile"
+	"waypoint/runner/projectfile/eval"
 )
-
-// Unknown is what may be different when a stage runs.
-type Unknown struct {
-	Objects   []string // that exist only then, such as "artifact"
-	Variables []string // names
-	Files     bool     // what functions read from files
-	Git       bool     // what they say about the commit
-}
 
 // DecodeKnown is Decode before the stage runs. It leaves out attributes, and elements of lists and maps, whose
 // values are unknown, and returns the names of these attributes, without those of their blocks. Call Check first.
-func (u *Use) DecodeKnown(target any, unknown Unknown) (incomplete []string, err error) {
-	if numbers := &u.evaluator.numbers.asNumbers; *numbers != cty.NilVal { // operators have variables of their own
-		defer func(all cty.Value) { *numbers = all }(*numbers)
-		*numbers = hide(*numbers, unknown.Variables)
-	}
-	d := &knownDecoder{scope: u.scopeWithout(unknown)}
+func (u *Use) DecodeKnown(target any, unknown eval.Unknown) (incomplete []string, err error) {
+	scope, restore := u.evaluator.ScopeWithout(u.scope, unknown)
+	defer restore()
+	d := &knownDecoder{scope: scope}
 	err = u.run(func() hcl.Diagnostics { return d.body(u.body, reflect.ValueOf(target).Elem()) })
 	return d.incomplete, err
-}
-
-// scopeWithout returns the scope of the body, with unknown values.
-func (u *Use) scopeWithout(unknown Unknown) *hcl.EvalContext {
-	variables := map[string]cty.Value{}
-	for _, name := range unknown.Objects {
-		variables[name] = cty.UnknownVal(cty.Map(cty.String))
-	}
-	if len(unknown.Variables) > 0 {
-		all, _ := hcl.Traversal{hcl.TraverseRoot{Name: "var"}}.TraverseAbs(u.scope)
-		variables["var"] = hide(all, unknown.Variables)
-		variables["labels"] = cty.UnknownVal(cty.Map(cty.String)) // they may be made of variables
-	}
-	var functions []string
-	if unknown.Files {
-		functions = []string{"envfile", "file", "filebase64", "fileexists", "fileset", "templatedir", "templatefile", "templatestring"}
-	}
-	if unknown.Git {
-		functions = append(functions, "gitrefhash", "gitrefpretty", "gitreftag", "gitremoteurl")
-	}
-	scope := u.evaluator.scope(u.scope, variables)
-	for _, name := range functions {
-		scope.Functions[name] = function.New(&function.Spec{
-			VarParam: &function.Parameter{Name: "args", Type: cty.DynamicPseudoType},
-			Type:     function.StaticReturnType(cty.DynamicPseudoType),
-			Impl:     func([]cty.Value, cty.Type) (cty.Value, error) { return cty.DynamicVal, nil },
-		})
-	}
-	return scope
-}
-
-// hide returns an object in which these attributes are unknown.
-func hide(object cty.Value, names []string) cty.Value {
-	attrs := map[string]cty.Value{}
-	maps.Copy(attrs, object.AsValueMap())
-	for _, name := range names {
-		attrs[name] = cty.DynamicVal
-	}
-	return cty.ObjectVal(attrs)
 }
 
 // knownDecoder decodes what is known of bodies into structs with gohcl tags.

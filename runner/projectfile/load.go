@@ -13,23 +13,27 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
 	"waypoint/internal/hclfile"
+	"waypoint/runner/projectfile/compose"
+	"waypoint/runner/projectfile/eval"
 )
-
-// maxTokens is how many names, values and symbols a project file or a template may have.
-const maxTokens = 16 << 10
 
 // diagnosticsError returns the errors of a project file. Their paths are relative to dir.
 func diagnosticsError(diags hcl.Diagnostics, dir string) error {
 	return errs.New(errs.Invalid, "%w", hclfile.MistakesOf(diags, FileName, dir))
 }
 
-// loader evaluates a file for one workspace.
+// loader evaluates a project file for one workspace.
 type loader struct {
-	*evaluator
-	path     string
-	options  Options
-	project  *Project
-	envFiles map[string]map[string]string // of variables, by name
+	evaluator *eval.Evaluator
+	dir       string // the absolute path of the project's directory
+	path      string // the name of the file in positions
+	options   Options
+	project   *Project
+
+	// translation is evaluated in place of a project file. It is nil unless the project consists of Compose files.
+	translation *compose.Translation
+	// envFiles has the variables of each env_file that has been read, by the name of the file.
+	envFiles map[string]map[string]string
 }
 
 // newLoader returns a loader for the file at path, and its content.
@@ -38,9 +42,22 @@ func newLoader(path string, options Options) (*loader, []byte, error) {
 		options.Workspace = DefaultWorkspace
 	}
 	start := func(dir, path string) *loader {
-		l := &loader{evaluator: newEvaluator(dir, options.Commit), path: path, options: options, envFiles: map[string]map[string]string{}}
-		l.project = &Project{Path: path, Dir: dir, Workspace: options.Workspace, Secrets: map[string]string{}, rendered: l.rendered}
-		return l
+		evaluator := eval.New(dir, options.Commit)
+		project := &Project{
+			Path:      path,
+			Dir:       dir,
+			Workspace: options.Workspace,
+			Secrets:   map[string]string{},
+			evaluator: evaluator,
+		}
+		return &loader{
+			evaluator: evaluator,
+			dir:       dir,
+			path:      path,
+			options:   options,
+			project:   project,
+			envFiles:  map[string]map[string]string{},
+		}
 	}
 	if dir, err := filepath.Abs(path); err == nil && IsCompose(dir) {
 		l := start(dir, FileName)
@@ -55,18 +72,18 @@ func newLoader(path string, options Options) (*loader, []byte, error) {
 }
 
 func (l *loader) load(src []byte) hcl.Diagnostics {
-	root, diags := l.parse(src, l.path)
+	root, diags := parse(l.evaluator, src, l.path, l.translation)
 	if diags.HasErrors() {
 		return diags
 	}
-	scope := l.root(l.options.Workspace)
+	scope := l.evaluator.Root(l.options.Workspace)
 	name, diags := root.name(scope)
 	values, d := l.variables(root.Variables)
 	if diags = append(diags, d...); diags.HasErrors() {
 		return diags
 	}
 	l.project.Name = name
-	scope = l.scope(scope, map[string]cty.Value{"var": cty.ObjectVal(values), "project": object("name", name)})
+	scope = l.evaluator.Scope(scope, map[string]cty.Value{"var": cty.ObjectVal(values), "project": eval.Strings("name", name)})
 	scope, diags = l.withLabels(root.Labels, scope)
 	for _, header := range root.Apps {
 		app, d := l.app(root, header, scope)
@@ -86,26 +103,26 @@ func (l *loader) load(src []byte) hcl.Diagnostics {
 	return diags
 }
 
-// parse decodes the top level of the file, without the bodies of the apps.
-func (e *evaluator) parse(src []byte, path string) (*rootBlock, hcl.Diagnostics) {
-	file, diags := hclfile.Parse(src, path, maxTokens)
+// parse decodes the top level of a project file, without the bodies of the apps, and prepares its expressions for
+// the evaluator. If src is the translation of Compose files, positions refer to those files.
+func parse(e *eval.Evaluator, src []byte, path string, translation *compose.Translation) (*rootBlock, hcl.Diagnostics) {
+	file, diags := hclfile.Parse(src, path, eval.MaxTokens)
 	if diags.HasErrors() {
 		return nil, diags
 	}
-	if e.translation != nil {
-		relocate(file.Body.(*hclsyntax.Body), e.translation.Origins)
+	body := file.Body.(*hclsyntax.Body)
+	if translation != nil {
+		relocate(body, translation.Origins)
 	}
-	e.accessed, _, _ = variableAccesses(file.Body.(*hclsyntax.Body)).split()
-	keepDelivered(e, file.Body.(*hclsyntax.Body))
-	prepare(e, file.Body.(*hclsyntax.Body), src)
+	e.Prepare(body, src)
 	var root rootBlock
-	diags = gohcl.DecodeBody(file.Body, nil, &root)
+	diags = gohcl.DecodeBody(body, nil, &root)
 	return &root, diags
 }
 
 // withLabels returns a scope in which labels has more entries.
 func (l *loader) withLabels(expr mapExpr, scope *hcl.EvalContext) (*hcl.EvalContext, hcl.Diagnostics) {
-	added, diags := l.stringMap(expr, scope)
+	added, diags := evaluateMap(expr, scope)
 	labels := map[string]cty.Value{"waypoint/workspace": cty.StringVal(l.options.Workspace)}
 	for outer := scope; outer != nil; outer = outer.Parent() {
 		if all, ok := outer.Variables["labels"]; ok {
@@ -116,7 +133,7 @@ func (l *loader) withLabels(expr mapExpr, scope *hcl.EvalContext) (*hcl.EvalCont
 	for name, text := range added.texts {
 		labels[name] = cty.StringVal(text)
 	}
-	return l.scope(scope, map[string]cty.Value{"labels": cty.MapVal(labels)}), diags
+	return l.evaluator.Scope(scope, map[string]cty.Value{"labels": cty.MapVal(labels)}), diags
 }
 
 func (l *loader) app(root *rootBlock, header appHeader, scope *hcl.EvalContext) (*App, hcl.Diagnostics) {
@@ -124,12 +141,12 @@ func (l *loader) app(root *rootBlock, header appHeader, scope *hcl.EvalContext) 
 	if diags := checkName(name, "app", header.NameRange); diags.HasErrors() {
 		return nil, diags
 	}
-	scope = l.scope(scope, map[string]cty.Value{"app": object("name", name)})
+	scope = l.evaluator.Scope(scope, map[string]cty.Value{"app": eval.Strings("name", name)})
 	dir, diags := l.appDir(header, scope)
 	if diags.HasErrors() {
 		return nil, diags
 	}
-	scope = l.scope(scope, map[string]cty.Value{"path": object("project", l.dir, "pwd", l.dir, "app", dir)})
+	scope = l.evaluator.Scope(scope, map[string]cty.Value{"path": eval.Strings("project", l.dir, "pwd", l.dir, "app", dir)})
 	var block appBlock
 	if diags = gohcl.DecodeBody(header.Body, scope, &block); diags.HasErrors() {
 		return nil, diags
@@ -170,7 +187,7 @@ func (l *loader) appDir(header appHeader, scope *hcl.EvalContext) (string, hcl.D
 		Rest hcl.Body `hcl:",remain"`
 	}
 	diags := gohcl.DecodeBody(header.Body, scope, &head)
-	return l.evaluator.path(head.Path), diags
+	return l.evaluator.Path(head.Path), diags
 }
 
 // apply sets what a block of an app, or of a workspace in it, says.
@@ -231,7 +248,7 @@ func (l *loader) in(block scopedBlock, scope *hcl.EvalContext, evaluate func(*hc
 	if block.Name == l.options.Workspace {
 		return evaluate(scope)
 	}
-	diags := evaluate(l.scope(scope, map[string]cty.Value{"workspace": object("name", block.Name)}))
+	diags := evaluate(l.evaluator.Scope(scope, map[string]cty.Value{"workspace": eval.Strings("name", block.Name)}))
 	failed := func(d *hcl.Diagnostic) bool {
 		call, ok := hcl.DiagnosticExtra[hclsyntax.FunctionCallDiagExtra](d)
 		return ok && call.FunctionCallError() != nil

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 
 	"waypoint/internal/hclfile"
+	"waypoint/runner/projectfile/eval"
 )
 
 // Outline is the part of a project file that can be read without evaluating it, and
@@ -38,13 +39,13 @@ func LoadOutline(path, workspace string) (*Outline, error) {
 		workspace = DefaultWorkspace
 	}
 	outline := &Outline{Path: abs, Dir: filepath.Dir(abs)}
-	e := newEvaluator(outline.Dir, nil)
-	diags := e.meter.run(func() hcl.Diagnostics {
-		root, diags := e.parse(src, abs)
+	evaluator := eval.New(outline.Dir, nil)
+	diags := evaluator.Run(func() hcl.Diagnostics {
+		root, diags := parse(evaluator, src, abs, nil)
 		if diags.HasErrors() {
 			return diags
 		}
-		return outline.read(root, e.root(workspace))
+		return outline.read(root, evaluator.Root(workspace))
 	})
 	if diags.HasErrors() {
 		return nil, diagnosticsError(diags, outline.Dir)

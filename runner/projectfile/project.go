@@ -14,6 +14,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/hclfile"
 	"waypoint/internal/textfile"
+	"waypoint/runner/projectfile/eval"
 )
 
 // FileName is the name of a project file.
@@ -41,7 +42,7 @@ type Project struct {
 	// Needs are the absolute paths that a runner must get even if they are ignored: .env files, and what Compose files name.
 	Needs []string
 
-	rendered *renderedFiles
+	evaluator *eval.Evaluator
 }
 
 // App is one app of a project, with the overrides of the workspace applied.
@@ -174,7 +175,7 @@ type Options struct {
 	Stored    map[string]string // values of variables that the cluster keeps; files named *.auto.wpvars override them
 	Given     map[string]string // values from Variables, which override all others
 	Environ   []string          // "NAME=value", for variables with env
-	Commit    *Commit           // that the directory was taken from; nil: ask git
+	Commit    *eval.Commit      // that the directory was taken from; nil: ask git
 	// Placeholders gives variables without a value one that fits their type, to check the
 	// rest of the file: "1", 1 or true, and collections of them.
 	Placeholders bool
@@ -191,13 +192,13 @@ func LoadProject(path string, options Options) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	if diags := l.meter.run(func() hcl.Diagnostics { return l.load(src) }); diags.HasErrors() {
+	if diags := l.evaluator.Run(func() hcl.Diagnostics { return l.load(src) }); diags.HasErrors() {
 		return nil, errors.Join(diagnosticsError(diags, l.dir), l.project.Close())
 	}
 	if err := addProblems(l); err != nil {
 		return nil, errors.Join(err, l.project.Close())
 	}
-	l.project.Needs = l.needs
+	l.project.Needs = append(l.project.Needs, l.evaluator.EnvFiles()...)
 	return l.project, nil
 }
 
@@ -209,8 +210,8 @@ func MissingVariables(path string, options Options) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	diags := l.meter.run(func() hcl.Diagnostics {
-		root, diags := l.parse(src, l.path)
+	diags := l.evaluator.Run(func() hcl.Diagnostics {
+		root, diags := parse(l.evaluator, src, l.path, l.translation)
 		if !diags.HasErrors() {
 			_, diags = l.variables(root.Variables)
 		}
@@ -223,14 +224,14 @@ func MissingVariables(path string, options Options) ([]string, error) {
 }
 
 // Close deletes the results of templates.
-func (p *Project) Close() error { return p.rendered.remove() }
+func (p *Project) Close() error { return p.evaluator.Close() }
 
 // readFile returns the absolute path and the content of the project file at path.
 func readFile(path string) (abs string, src []byte, err error) {
 	if abs, err = filepath.Abs(path); err != nil {
 		return "", nil, errs.New(errs.Invalid, "read project file: %w", err)
 	}
-	if src, err = readText(abs, textfile.Normalize); errors.Is(err, fs.ErrNotExist) {
+	if src, err = eval.ReadText(abs, textfile.Normalize); errors.Is(err, fs.ErrNotExist) {
 		return "", nil, errs.New(errs.NotFound, "read project file: %w", err)
 	} else if err != nil {
 		return "", nil, errs.New(errs.Invalid, "read project file: %w", err)

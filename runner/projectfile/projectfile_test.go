@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/runner/projectfile/eval"
 	"waypoint/test/must"
 )
 
@@ -64,6 +65,16 @@ func write(t *testing.T, text string) string {
 	dir := t.TempDir()
 	put(t, dir, map[string]string{FileName: text})
 	return filepath.Join(dir, FileName)
+}
+
+// put writes files, which are given by their relative paths, below a directory.
+func put(t *testing.T, dir string, files map[string]string) {
+	t.Helper()
+	for name, text := range files {
+		path := filepath.Join(dir, name)
+		must.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		must.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+	}
 }
 
 func load(t *testing.T, text string, vars map[string]string, workspace string) *Project {
@@ -212,5 +223,17 @@ func TestExampleIsValid(t *testing.T) {
 	err := p.App("web").Deploy.Use.Decode(&body, map[string]map[string]string{"artifact": {"path": "/x"}})
 	if err != nil || body.Instances != 2 {
 		t.Errorf("deploy is %+v, %v", body, err)
+	}
+}
+
+func TestCommitOfTheOptionsNeedsNoRepository(t *testing.T) {
+	path := write(t, "project = \"p\"\napp \"x\" {\n  config {\n    env = { V = \"${gitrefhash()} ${gitrefpretty()}\" }\n  }\n}\n")
+	p := loadFile(t, path, Options{Commit: &eval.Commit{Hash: "0123456789abcdef"}})
+	if got := p.App("x").Env["V"]; got != "0123456789abcdef 0123456789ab" {
+		t.Error(got)
+	}
+	p = loadFile(t, path, Options{Commit: &eval.Commit{Hash: "0123456789abcdef", Tag: "v1"}})
+	if got := p.App("x").Env["V"]; got != "0123456789abcdef v1" {
+		t.Error(got)
 	}
 }

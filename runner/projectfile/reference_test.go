@@ -165,7 +165,7 @@ func afterColon(doc string) string {
 
 // functionsText describes our own functions, and only names those of HCL's standard library.
 func functionsText(t *testing.T) string {
-	src, err := os.ReadFile("functions.go")
+	src, err := os.ReadFile("eval/functions.go")
 	must.NoError(t, err)
 	var standard []string
 	var text strings.Builder

@@ -12,6 +12,7 @@ import (
 
 	"waypoint/internal/amount"
 	"waypoint/internal/hclfile"
+	"waypoint/runner/projectfile/eval"
 )
 
 // Source is the Git repository from which runners build the project, as the runner block of the file
@@ -78,8 +79,8 @@ func LoadSource(path string, options Options) (*Source, error) {
 	}
 	l.options.Placeholders = true // they are replaced
 	var source *Source
-	diags := l.meter.run(func() (diags hcl.Diagnostics) {
-		root, diags := l.parse(src, l.path)
+	diags := l.evaluator.Run(func() (diags hcl.Diagnostics) {
+		root, diags := parse(l.evaluator, src, l.path, l.translation)
 		if diags.HasErrors() || len(root.Runner) == 0 {
 			return diags
 		}
@@ -96,7 +97,7 @@ func (l *loader) source(root *rootBlock) (*Source, hcl.Diagnostics) {
 	if len(root.Runner) > 1 {
 		return nil, hcl.Diagnostics{hclfile.Invalid(root.Runner[1].Body.MissingItemRange(), "Duplicate runner", "This file already has a runner block.")}
 	}
-	scope := l.root(l.options.Workspace)
+	scope := l.evaluator.Root(l.options.Workspace)
 	name, diags := root.name(scope)
 	values, d := l.variables(root.Variables)
 	if diags = append(diags, d...); diags.HasErrors() {
@@ -105,7 +106,7 @@ func (l *loader) source(root *rootBlock) (*Source, hcl.Diagnostics) {
 	for _, missing := range l.project.Missing {
 		values[missing] = cty.DynamicVal
 	}
-	t := &texts{scope: l.scope(scope, map[string]cty.Value{"var": cty.ObjectVal(values), "project": object("name", name)})}
+	t := &texts{scope: l.evaluator.Scope(scope, map[string]cty.Value{"var": cty.ObjectVal(values), "project": eval.Strings("name", name)})}
 	var block runnerBlock
 	if diags := gohcl.DecodeBody(root.Runner[0].Body, t.scope, &block); diags.HasErrors() {
 		return nil, diags

@@ -56,7 +56,7 @@ func (l *loader) use(stage *Stage, block *useBlock, scope *hcl.EvalContext) hcl.
 		without, d := boolValue(expr, scope, false)
 		stage.noEntrypoint, diags = stage.noEntrypoint || without, append(diags, d...)
 	}
-	stage.Use = &Use{Plugin: block.Plugin, Range: block.PluginRange, body: common.Rest, scope: scope, evaluator: l.evaluator}
+	stage.Use = &Use{Plugin: block.Plugin, Range: block.PluginRange, body: common.Rest, scope: scope, dir: l.dir, evaluator: l.evaluator}
 	return diags
 }
 

@@ -2,8 +2,6 @@ package projectfile
 
 import (
 	"github.com/hashicorp/hcl/v2"
-	"github.com/zclconf/go-cty/cty"
-	"github.com/zclconf/go-cty/cty/function"
 
 	"waypoint/internal/hclfile"
 )
@@ -25,18 +23,4 @@ func (a *App) keepDynamic(m stringMap, dir string) {
 		a.dynamic[name] = hclfile.Mistake{Position: hclfile.PositionOf(m.at[name], dir), Message: dynamicValue}
 		delete(a.Env, name)
 	}
-}
-
-// dynamicFunctions returns the functions that stand for a value of another system. It is
-// unknown, and so is all that is made of it.
-func dynamicFunctions(result cty.Type) map[string]function.Function {
-	f := function.New(&function.Spec{
-		Description: "Stands for a value from another system. Files that use it are valid, but this version cannot read it.",
-		Params:      []function.Parameter{{Name: "source", Type: cty.String}, {Name: "params", Type: cty.DynamicPseudoType}},
-		Type:        function.StaticReturnType(result),
-		Impl: func([]cty.Value, cty.Type) (cty.Value, error) {
-			return cty.UnknownVal(result), nil
-		},
-	})
-	return map[string]function.Function{"dynamic": f, "configdynamic": f}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"waypoint/internal/hclfile"
+	"waypoint/runner/projectfile/eval"
 )
 
 // Use is a "use" block: the name of a plugin and the undecoded body.
@@ -19,8 +20,9 @@ type Use struct {
 	Range  hcl.Range // position of the name
 
 	body      hcl.Body
+	dir       string // the project's directory, to which positions are relative
 	scope     *hcl.EvalContext
-	evaluator *evaluator
+	evaluator *eval.Evaluator
 }
 
 // Decode decodes the body into target, a pointer to a struct with gohcl tags. Unknown
@@ -36,12 +38,12 @@ func (u *Use) Decode(target any, objects map[string]map[string]string) error {
 		}
 		variables[name] = cty.ObjectVal(values)
 	}
-	return u.run(func() hcl.Diagnostics { return gohcl.DecodeBody(u.body, u.evaluator.scope(u.scope, variables), target) })
+	return u.run(func() hcl.Diagnostics { return gohcl.DecodeBody(u.body, u.evaluator.Scope(u.scope, variables), target) })
 }
 
 func (u *Use) run(fn func() hcl.Diagnostics) error {
-	if diags := u.evaluator.meter.run(fn); diags.HasErrors() {
-		return diagnosticsError(diags, u.evaluator.dir)
+	if diags := u.evaluator.Run(fn); diags.HasErrors() {
+		return diagnosticsError(diags, u.dir)
 	}
 	return nil
 }
@@ -55,7 +57,7 @@ func (u *Use) Check(target any, later ...string) error {
 		variables[name] = cty.DynamicVal
 	}
 	return u.run(func() hcl.Diagnostics {
-		return checkBody(u.body, reflect.TypeOf(target).Elem(), u.evaluator.scope(u.scope, variables))
+		return checkBody(u.body, reflect.TypeOf(target).Elem(), u.evaluator.Scope(u.scope, variables))
 	})
 }
 
@@ -107,4 +109,4 @@ func checkReferences(expr hcl.Expression, scope *hcl.EvalContext) hcl.Diagnostic
 }
 
 // Position returns the position of the block in the file, for messages.
-func (u *Use) Position() string { return hclfile.PositionOf(u.Range, u.evaluator.dir).String() }
+func (u *Use) Position() string { return hclfile.PositionOf(u.Range, u.dir).String() }

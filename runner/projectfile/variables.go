@@ -1,6 +1,8 @@
 package projectfile
 
 import (
+	"errors"
+	"io/fs"
 	"maps"
 	"slices"
 	"strconv"
@@ -12,6 +14,7 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 
 	"waypoint/internal/hclfile"
+	"waypoint/runner/projectfile/eval"
 )
 
 // variables returns the value of every declared variable. Of several, the last one counts: the
@@ -35,6 +38,7 @@ func (l *loader) variables(blocks []variableBlock) (map[string]cty.Value, hcl.Di
 		}
 	}
 	var secret []string
+	var variables []eval.Variable
 	for _, block := range blocks {
 		if values[block.Name] != cty.NilVal {
 			diags = append(diags, hclfile.Invalid(block.Range, "Duplicate variable", "This file already has a variable named "+strconv.Quote(block.Name)+"."))
@@ -53,18 +57,16 @@ func (l *loader) variables(blocks []variableBlock) (map[string]cty.Value, hcl.Di
 			text, ok, d = fromEnvFile(l, block)
 			diags = append(diags, d...)
 		}
-		if ok {
-			given[block.Name] = text
-		}
-		value, d := l.variable(block, text, ok)
-		l.meter.spend(costOf(value)) // text may have become a number with many digits
-		values[block.Name] = value
+		variable, d := l.variable(block, text, ok)
+		l.evaluator.Charge(variable.Value) // text may have become a number with many digits
+		values[block.Name] = variable.Value
+		variables = append(variables, variable)
 		diags = append(diags, d...)
 		if sensitive := block.Sensitive; sensitive != nil && *sensitive || sensitive == nil && isStored {
 			secret = append(secret, block.Name)
 		}
 	}
-	values = withText(l, blocks, values, given)
+	values = l.evaluator.KeepNumberTexts(variables, l.evaluator.Root(l.options.Workspace))
 	for _, name := range secret {
 		addSecrets(l.project.Secrets, name, values[name])
 	}
@@ -85,7 +87,7 @@ func lookupEnv(environ, names []string) (value string, ok bool) {
 
 // addSecrets adds a value, and the strings in it, to secrets.
 func addSecrets(secrets map[string]string, name string, value cty.Value) {
-	text, err := valueText(value)
+	text, err := eval.Text(value)
 	if err != nil || text == "" {
 		return
 	}
@@ -101,43 +103,43 @@ func addSecrets(secrets map[string]string, name string, value cty.Value) {
 	}
 }
 
-// variable returns the value of a variable: the given text converted to its type, or the
-// default.
-func (l *loader) variable(block variableBlock, text string, given bool) (cty.Value, hcl.Diagnostics) {
-	value, want, diags := block.declared(l.root(l.options.Workspace))
+// variable evaluates a variable. If it is given a text, its value is that text converted to the variable's type.
+// Otherwise its value is the default or, failing that, a placeholder if the options allow one.
+func (l *loader) variable(block variableBlock, text string, isGiven bool) (eval.Variable, hcl.Diagnostics) {
+	variable := eval.Variable{Name: block.Name, Value: cty.DynamicVal, Text: text, IsGiven: isGiven}
+	defaultValue, want, diags := block.declared(l.evaluator.Root(l.options.Workspace))
 	if diags.HasErrors() {
-		return cty.DynamicVal, diags
+		return variable, diags
 	}
-	missing := ""
-	switch {
-	case given:
-	case block.Default == nil:
-		missing = "has no default"
-	case !value.IsWhollyKnown():
-		missing = "has a default in another system, which this version cannot read"
-	default:
-		return value, nil
+	variable.Type = want
+
+	if isGiven {
+		value, err := l.evaluator.ParseValue(block.Name, text, defaultValue.Type(), want)
+		if err != nil {
+			return variable, hcl.Diagnostics{hclfile.Invalid(block.Range, "Invalid value",
+				"The value given for variable "+strconv.Quote(block.Name)+" does not match its type: "+err.Error()+".")}
+		}
+		variable.Value = value
+		return variable, nil
 	}
-	if missing != "" && l.options.Placeholders {
+	if block.Default != nil && defaultValue.IsWhollyKnown() {
+		variable.Value = defaultValue
+		return variable, nil
+	}
+	if l.options.Placeholders {
 		l.project.Missing = append(l.project.Missing, block.Name)
-		value = placeholder(want, l.accessed[block.Name])
-		l.meter.spend(costOf(value)) // lists in lists share their elements, so it can be huge
-		return value, nil
+		variable.Value = l.evaluator.Placeholder(block.Name, want)
+		return variable, nil
 	}
-	if missing != "" {
-		return cty.DynamicVal, hcl.Diagnostics{hclfile.Invalid(block.Range, "Missing value", "Variable "+strconv.Quote(block.Name)+" "+missing+". Set it with -var "+
-			block.Name+"=..., -var-file, "+EnvPrefix+block.Name+" or \"waypoint project apply -var\".")}
+
+	problem := "has no default"
+	if block.Default != nil {
+		problem = "has a default in another system, which this version cannot read"
 	}
-	like := value.Type()
-	if like == cty.DynamicPseudoType && len(l.accessed[block.Name]) > 0 {
-		like = cty.EmptyObject // a string has neither attributes nor elements
-	}
-	converted, err := l.parseValue(text, like, want)
-	if err != nil {
-		return cty.DynamicVal, hcl.Diagnostics{hclfile.Invalid(block.Range, "Invalid value", "The value given for variable "+
-			strconv.Quote(block.Name)+" does not match its type: "+err.Error()+".")}
-	}
-	return converted, nil
+	advice := "Set it with -var " + block.Name + "=..., -var-file, " + EnvPrefix + block.Name +
+		` or "waypoint project apply -var".`
+	return variable, hcl.Diagnostics{hclfile.Invalid(block.Range, "Missing value",
+		"Variable "+strconv.Quote(block.Name)+" "+problem+". "+advice)}
 }
 
 // declared returns the default of a variable (null without one) and the type of its values.
@@ -152,7 +154,7 @@ func (b *variableBlock) declared(scope *hcl.EvalContext) (def cty.Value, want ct
 		return def, want, diags
 	}
 	scope = scope.NewChild()
-	scope.Functions = dynamicFunctions(cty.DynamicPseudoType)
+	scope.Functions = eval.DynamicFunctions(cty.DynamicPseudoType)
 	def, diags = b.Default.Expr.Value(scope)
 	if diags.HasErrors() {
 		return def, want, diags
@@ -168,15 +170,23 @@ func (b *variableBlock) declared(scope *hcl.EvalContext) (def cty.Value, want ct
 	return converted, want, nil
 }
 
-// parseValue converts text to a type: as it is to a string, a number or a boolean, otherwise as an
-// expression. Without a type, that of the default decides.
-func (e *evaluator) parseValue(text string, def, want cty.Type) (cty.Value, error) {
-	value := cty.StringVal(text)
-	if literal := want; !literal.IsPrimitiveType() && (literal != cty.DynamicPseudoType || !def.IsPrimitiveType() && def != cty.DynamicPseudoType) {
+// fromEnvFile returns the value that a variable has in its env_file, which need not exist.
+func fromEnvFile(l *loader, block variableBlock) (text string, ok bool, diags hcl.Diagnostics) {
+	if block.EnvFile == "" {
+		return "", false, nil
+	}
+	values, known := l.envFiles[block.EnvFile]
+	if !known {
 		var err error
-		if value, err = e.literal(text); err != nil {
-			return value, err
+		values, err = l.evaluator.ReadEnvFile(block.EnvFile, func(name string) (string, bool) { return lookupEnv(l.options.Environ, []string{name}) })
+		if l.envFiles[block.EnvFile] = values; err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return "", false, hcl.Diagnostics{hclfile.Invalid(block.Range, "Unreadable file", err.Error()+".")}
 		}
 	}
-	return convert.Convert(value, want)
+	for _, name := range append(block.Env, block.Name) {
+		if text, ok = values[name]; ok {
+			break
+		}
+	}
+	return text, ok, nil
 }

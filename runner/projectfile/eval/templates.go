@@ -1,4 +1,4 @@
-package projectfile
+package eval
 
 import (
 	"crypto/sha256"
@@ -29,7 +29,7 @@ const (
 
 // templateFunctions returns the functions that render templates. A template can use the variables
 // and functions of the scope of the call. Depth counts the templates around it.
-func (e *evaluator) templateFunctions(scope *hcl.EvalContext, depth int) map[string]function.Function {
+func (e *Evaluator) templateFunctions(scope *hcl.EvalContext, depth int) map[string]function.Function {
 	define := func(param, description string, impl func(arg string, inner *hcl.EvalContext) (cty.Value, error)) function.Function {
 		return function.New(&function.Spec{
 			Description: description,
@@ -57,15 +57,15 @@ func (e *evaluator) templateFunctions(scope *hcl.EvalContext, depth int) map[str
 		}),
 		"templatefile": define("path", "Renders a file as a template and returns the path of the result, a temporary file with the same name.",
 			func(path string, inner *hcl.EvalContext) (cty.Value, error) {
-				return e.renderFiles([]string{e.path(path)}, filepath.Dir(e.path(path)), inner, filepath.Base(path))
+				return e.renderFiles([]string{e.Path(path)}, filepath.Dir(e.Path(path)), inner, filepath.Base(path))
 			}),
 		"templatedir": define("path", "Renders all files in a directory as templates and returns the path of the result, a temporary directory.",
 			func(path string, inner *hcl.EvalContext) (cty.Value, error) {
-				files, err := filesIn(e.path(path))
+				files, err := filesIn(e.Path(path))
 				if err != nil {
 					return cty.NilVal, err
 				}
-				return e.renderFiles(files, e.path(path), inner, "")
+				return e.renderFiles(files, e.Path(path), inner, "")
 			}),
 	}
 }
@@ -85,10 +85,10 @@ func templateVariables(args []cty.Value) (map[string]cty.Value, error) {
 }
 
 // render evaluates a template. The result is unknown if it depends on an unknown value.
-func (e *evaluator) render(src []byte, name string, scope *hcl.EvalContext) (cty.Value, error) {
+func (e *Evaluator) render(src []byte, name string, scope *hcl.EvalContext) (cty.Value, error) {
 	e.meter.spend(int64(len(src)))
 	tokens, _ := hclsyntax.LexTemplate(src, name, hcl.InitialPos)
-	if _, problem := hclfile.TooComplex(tokens, maxTokens); problem != "" {
+	if _, problem := hclfile.TooComplex(tokens, MaxTokens); problem != "" {
 		return cty.NilVal, fmt.Errorf("%s %s", name, problem)
 	}
 	expr, diags := hclsyntax.ParseTemplate(src, name, hcl.InitialPos)
@@ -108,10 +108,10 @@ func (e *evaluator) render(src []byte, name string, scope *hcl.EvalContext) (cty
 }
 
 // renderFiles renders the files below dir and returns the path of name among the results.
-func (e *evaluator) renderFiles(files []string, dir string, scope *hcl.EvalContext, name string) (cty.Value, error) {
+func (e *Evaluator) renderFiles(files []string, dir string, scope *hcl.EvalContext, name string) (cty.Value, error) {
 	results := make(map[string]string, len(files))
 	for _, file := range files {
-		src, err := readText(file, textfile.Decode)
+		src, err := ReadText(file, textfile.Decode)
 		if err != nil {
 			return cty.NilVal, err
 		}

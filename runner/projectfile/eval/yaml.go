@@ -1,4 +1,4 @@
-package projectfile
+package eval
 
 import (
 	"strings"
@@ -17,7 +17,7 @@ func yamlEncode() function.Function {
 // yamlDecode returns the function "yamldecode". Its library limits neither the depth of a document nor
 // what aliases of aliases result in, so that another parser, which does, reads the document first.
 // The time for a value grows with its depth.
-func (e *evaluator) yamlDecode() function.Function {
+func (e *Evaluator) yamlDecode() function.Function {
 	decode := ctyyaml.YAMLDecodeFunc
 	return function.New(&function.Spec{
 		Description: "Returns the value that a YAML document describes.",

@@ -1,4 +1,4 @@
-package projectfile
+package eval
 
 import (
 	"errors"
@@ -18,7 +18,7 @@ const maxSelector = 4 << 10
 var selectorToken = regexp.MustCompile("\"[^\"]*\"|`[^`]*`|[=!]=|[()]|[^\\s()=!\"`]+|\\S")
 
 // addSelectorFunctions adds the functions that compare labels with selectors.
-func (e *evaluator) addSelectorFunctions(all map[string]function.Function) {
+func (e *Evaluator) addSelectorFunctions(all map[string]function.Function) {
 	labels := function.Parameter{Name: "labels", Type: cty.Map(cty.String)}
 	all["selectormatch"] = function.New(&function.Spec{
 		Description: "Returns true if labels match a selector, such as \"env == production and team != web\". " +
@@ -47,7 +47,7 @@ func (e *evaluator) addSelectorFunctions(all map[string]function.Function) {
 }
 
 // selects reports whether labels match a selector.
-func (e *evaluator) selects(text string, labels map[string]cty.Value) (bool, error) {
+func (e *Evaluator) selects(text string, labels map[string]cty.Value) (bool, error) {
 	if len(text) > maxSelector {
 		return false, fmt.Errorf("a selector is longer than %d KiB", maxSelector>>10)
 	}

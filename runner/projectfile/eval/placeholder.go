@@ -1,4 +1,4 @@
-package projectfile
+package eval
 
 import (
 	"slices"
@@ -49,6 +49,14 @@ func (a accesses) split() (byName map[string]accesses, inner accesses, length in
 		}
 	}
 	return byName, inner, length
+}
+
+// Placeholder returns a value of the type want for the variable with this name, which has no value of its own.
+// The value has all attributes and elements that the project file reads from the variable.
+func (e *Evaluator) Placeholder(name string, want cty.Type) cty.Value {
+	value := placeholder(want, e.accessed[name])
+	e.Charge(value) // Lists in lists share their elements, so the value can be huge although it was cheap to make.
+	return value
 }
 
 // placeholder returns some value of a type that has what the file accesses.

@@ -1,25 +1,21 @@
-package projectfile
+package eval
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 
-	"github.com/hashicorp/hcl/v2"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
 
 	"waypoint/internal/envfile"
-	"waypoint/internal/hclfile"
 )
 
-// readEnvFile returns the variables of a .env file, whose references may mean outer ones.
-func readEnvFile(e *evaluator, name string, outer func(string) (string, bool)) (map[string]string, error) {
-	raw, err := readRegular(e.path(name))
+// ReadEnvFile returns the variables of a .env file, whose references may mean outer ones.
+func (e *Evaluator) ReadEnvFile(name string, outer func(string) (string, bool)) (map[string]string, error) {
+	raw, err := readRegular(e.Path(name))
 	if err != nil {
 		return nil, err
 	}
-	e.needs = append(e.needs, e.path(name))
+	e.envFiles = append(e.envFiles, e.Path(name))
 	entries, err := envfile.Parse(raw, outer)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
@@ -34,8 +30,11 @@ func readEnvFile(e *evaluator, name string, outer func(string) (string, bool)) (
 	return values, nil
 }
 
+// EnvFiles returns the absolute paths of the .env files that have been read so far.
+func (e *Evaluator) EnvFiles() []string { return e.envFiles }
+
 // envFileFunction returns the function "envfile".
-func envFileFunction(e *evaluator) function.Function {
+func envFileFunction(e *Evaluator) function.Function {
 	return function.New(&function.Spec{
 		Description: "Returns the variables of a .env file as a map. References in it mean those in vars, or earlier lines.",
 		Params:      []function.Parameter{{Name: "path", Type: cty.String}},
@@ -53,7 +52,7 @@ func envFileFunction(e *evaluator) function.Function {
 					}
 				}
 			}
-			texts, err := readEnvFile(e, args[0].AsString(), func(name string) (string, bool) {
+			texts, err := e.ReadEnvFile(args[0].AsString(), func(name string) (string, bool) {
 				value, ok := outer[name]
 				return value, ok
 			})
@@ -67,25 +66,4 @@ func envFileFunction(e *evaluator) function.Function {
 			return cty.MapVal(values), nil
 		},
 	})
-}
-
-// fromEnvFile returns the value that a variable has in its env_file, which need not exist.
-func fromEnvFile(l *loader, block variableBlock) (text string, ok bool, diags hcl.Diagnostics) {
-	if block.EnvFile == "" {
-		return "", false, nil
-	}
-	values, known := l.envFiles[block.EnvFile]
-	if !known {
-		var err error
-		values, err = readEnvFile(l.evaluator, block.EnvFile, func(name string) (string, bool) { return lookupEnv(l.options.Environ, []string{name}) })
-		if l.envFiles[block.EnvFile] = values; err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", false, hcl.Diagnostics{hclfile.Invalid(block.Range, "Unreadable file", err.Error()+".")}
-		}
-	}
-	for _, name := range append(block.Env, block.Name) {
-		if text, ok = values[name]; ok {
-			break
-		}
-	}
-	return text, ok, nil
 }

@@ -1,4 +1,4 @@
-package projectfile
+package eval
 
 import (
 	"bytes"
@@ -25,7 +25,7 @@ type Commit struct {
 
 // addGitFunctions adds the functions that describe the commit. Without one in the options, they ask
 // the git program about the project's directory.
-func (e *evaluator) addGitFunctions(all map[string]function.Function) {
+func (e *Evaluator) addGitFunctions(all map[string]function.Function) {
 	hash := func([]string) (string, error) {
 		if e.commit != nil {
 			return e.commit.Hash, nil
@@ -66,7 +66,7 @@ func (e *evaluator) addGitFunctions(all map[string]function.Function) {
 }
 
 // tag returns the tag of the commit, or "".
-func (e *evaluator) tag() string {
+func (e *Evaluator) tag() string {
 	if e.commit != nil {
 		return e.commit.Tag
 	}
@@ -78,7 +78,7 @@ func (e *evaluator) tag() string {
 	return first
 }
 
-func (e *evaluator) modified() bool {
+func (e *Evaluator) modified() bool {
 	if e.commit != nil {
 		return e.commit.Modified
 	}
@@ -87,7 +87,7 @@ func (e *evaluator) modified() bool {
 }
 
 // git runs the git program in the project's directory.
-func (e *evaluator) git(args ...string) (string, error) {
+func (e *Evaluator) git(args ...string) (string, error) {
 	var stdout, stderr bytes.Buffer
 	cmd := exec.Command("git", args...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = e.dir, &stdout, &stderr

@@ -1,4 +1,4 @@
-package projectfile
+package eval_test
 
 import (
 	"encoding/json"
@@ -11,16 +11,17 @@ import (
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/runner/projectfile"
 	"waypoint/test/must"
 )
 
 // evaluate returns the value of an expression in a project with some files.
 func evaluate(t *testing.T, dir, expr string) (string, error) {
 	t.Helper()
-	path := filepath.Join(dir, FileName)
+	path := filepath.Join(dir, projectfile.FileName)
 	text := "project = \"p\"\napp \"x\" {\n  path = \"sub\"\n  config {\n    env = { V = " + expr + " }\n  }\n}\n"
-	put(t, dir, map[string]string{FileName: text})
-	p, err := LoadProject(path, Options{})
+	put(t, dir, map[string]string{projectfile.FileName: text})
+	p, err := projectfile.LoadProject(path, projectfile.Options{})
 	if err != nil {
 		return "", err
 	}
@@ -112,61 +113,6 @@ func TestFilesMatchPatterns(t *testing.T) {
 	}
 }
 
-func TestTemplatesSeeTheArtifactAndAreDeleted(t *testing.T) {
-	path := write(t, "project = \"p\"\napp \"x\" {\n  deploy {\n    use \"nomad\" {\n      job = templatefile(\"job.tpl\")\n    }\n  }\n}\n")
-	put(t, filepath.Dir(path), map[string]string{"job.tpl": "image = ${artifact.image}, ${workspace.name}"})
-	p, err := LoadProject(path, Options{})
-	must.NoError(t, err)
-	var body struct {
-		Job string `hcl:"job"`
-	}
-	use := p.App("x").Deploy.Use
-	if err := use.Check(&body, "artifact"); err != nil {
-		t.Error(err)
-	}
-	made := ""
-	for range 2 {
-		must.NoError(t, use.Decode(&body, map[string]map[string]string{"artifact": {"image": "web:1"}}))
-		if made != "" && made != body.Job {
-			t.Errorf("the second decoding made %s, the first %s", body.Job, made)
-		}
-		made = body.Job
-	}
-	if text, err := os.ReadFile(made); err != nil || string(text) != "image = web:1, default" {
-		t.Errorf("rendered %q, %v", text, err)
-	}
-	if err := p.Close(); err != nil {
-		t.Error(err)
-	}
-	if _, err := os.Stat(made); !os.IsNotExist(err) {
-		t.Errorf("after Close: %v", err)
-	}
-}
-
-func TestCheckFindsMistakesInNestedBlocks(t *testing.T) {
-	type port struct {
-		Number int `hcl:"number"`
-	}
-	type pod struct {
-		Ports []port            `hcl:"port,block"`
-		Env   map[string]string `hcl:"env,optional"`
-	}
-	var body struct {
-		Pod *pod `hcl:"pod,block"`
-	}
-	for text, want := range map[string]string{
-		"pod {\n port {\n number = artifact.port \n}\n env = { A = 1 }\n}": "",
-		"pod {\n port {\n numbre = 1 \n}\n}":                               "waypoint.hcl:7,2: Unsupported argument",
-		"pod {\n port {\n number = var.x \n}\n}":                           "waypoint.hcl:7,14: Unsupported attribute",
-		"pod {\n port {\n number = numbre(1) \n}\n}":                       `waypoint.hcl:7,11: Unknown function: There is no function "numbre"`,
-	} {
-		err := load(t, "project = \"p\"\napp \"x\" {\ndeploy {\nuse \"k\" {\n"+text+"\n}\n}\n}", nil, "").App("x").Deploy.Use.Check(&body, "artifact")
-		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
-			t.Errorf("%s\n%v, want %q", text, err, want)
-		}
-	}
-}
-
 func TestGitFunctions(t *testing.T) {
 	dir := t.TempDir()
 	git := func(args ...string) string {
@@ -186,7 +132,7 @@ func TestGitFunctions(t *testing.T) {
 		}
 	}
 	git("init", "-q")
-	put(t, dir, map[string]string{".gitignore": FileName, "a": "1"})
+	put(t, dir, map[string]string{".gitignore": projectfile.FileName, "a": "1"})
 	git("add", ".")
 	git("commit", "-q", "-m", "first")
 	hash := git("rev-parse", "HEAD")
@@ -199,18 +145,6 @@ func TestGitFunctions(t *testing.T) {
 	is(`gitremoteurl("origin")`, "https://git.example.com/a.git")
 	put(t, dir, map[string]string{"a": "2"})
 	is(`gitrefpretty()`, "v1_CHANGES_")
-}
-
-func TestCommitOfTheOptionsNeedsNoRepository(t *testing.T) {
-	path := write(t, "project = \"p\"\napp \"x\" {\n  config {\n    env = { V = \"${gitrefhash()} ${gitrefpretty()}\" }\n  }\n}\n")
-	p := loadFile(t, path, Options{Commit: &Commit{Hash: "0123456789abcdef"}})
-	if got := p.App("x").Env["V"]; got != "0123456789abcdef 0123456789ab" {
-		t.Error(got)
-	}
-	p = loadFile(t, path, Options{Commit: &Commit{Hash: "0123456789abcdef", Tag: "v1"}})
-	if got := p.App("x").Env["V"]; got != "0123456789abcdef v1" {
-		t.Error(got)
-	}
 }
 
 // Small files that would take hours or all memory.

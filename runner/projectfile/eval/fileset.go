@@ -1,4 +1,4 @@
-package projectfile
+package eval
 
 import (
 	"io/fs"
@@ -12,14 +12,14 @@ import (
 )
 
 // fileSet returns the function "fileset".
-func (e *evaluator) fileSet() function.Function {
+func (e *Evaluator) fileSet() function.Function {
 	return function.New(&function.Spec{
 		Description: "Returns the paths of the files below a directory that match a pattern, relative to the directory. " +
 			"In patterns, * and ? stand for parts of a name, ** for any directories, [a-z] for a character, {a,b} for alternatives.",
 		Params: []function.Parameter{{Name: "path", Type: cty.String}, {Name: "pattern", Type: cty.String}},
 		Type:   function.StaticReturnType(cty.Set(cty.String)),
 		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
-			files := e.matchingFiles(e.path(args[0].AsString()), args[1].AsString())
+			files := e.matchingFiles(e.Path(args[0].AsString()), args[1].AsString())
 			if len(files) == 0 {
 				return cty.SetValEmpty(cty.String), nil
 			}
@@ -30,7 +30,7 @@ func (e *evaluator) fileSet() function.Function {
 
 // matchingFiles returns the relative paths of the files below a directory that match a pattern.
 // What does not exist or cannot be read has no files.
-func (e *evaluator) matchingFiles(dir, pattern string) []cty.Value {
+func (e *Evaluator) matchingFiles(dir, pattern string) []cty.Value {
 	// Patterns of .gitignore that begin with a slash are those of fileset, but for the alternatives.
 	rules := ignore.ParseGit("/"+strings.Join(e.alternatives(pattern), "\n/"), false)
 	deepest := strings.Count(pattern, "/")
@@ -56,7 +56,7 @@ func (e *evaluator) matchingFiles(dir, pattern string) []cty.Value {
 }
 
 // alternatives returns the patterns that one with parts such as "{a,b}" stands for.
-func (e *evaluator) alternatives(pattern string) []string {
+func (e *Evaluator) alternatives(pattern string) []string {
 	e.meter.spend(valueCost + int64(len(pattern)))
 	before, rest, _ := strings.Cut(pattern, "{")
 	options, after, found := strings.Cut(rest, "}")

@@ -1,4 +1,4 @@
-package projectfile
+package eval
 
 import (
 	"strings"
@@ -13,7 +13,7 @@ import (
 
 // functions returns the functions for all expressions. Those that render templates need
 // the scope of the call: see templateFunctions.
-func (e *evaluator) functions() map[string]function.Function {
+func (e *Evaluator) functions() map[string]function.Function {
 	all := map[string]function.Function{
 		"abs": stdlib.AbsoluteFunc, "ceil": stdlib.CeilFunc, "floor": stdlib.FloorFunc, "log": stdlib.LogFunc, "max": stdlib.MaxFunc,
 		"min": stdlib.MinFunc, "parseint": stdlib.ParseIntFunc, "pow": stdlib.PowFunc, "signum": stdlib.SignumFunc,
@@ -70,7 +70,7 @@ func textFunction(description string, impl func(args []string) (string, error), 
 }
 
 // charge makes a function cost more than its arguments and its result.
-func (e *evaluator) charge(f function.Function, cost func(args []cty.Value) int64) function.Function {
+func (e *Evaluator) charge(f function.Function, cost func(args []cty.Value) int64) function.Function {
 	return function.New(&function.Spec{
 		Description: f.Description(), Params: f.Params(), VarParam: f.VarParam(),
 		Type: func(args []cty.Value) (cty.Type, error) { // called before Impl

@@ -1,4 +1,4 @@
-package projectfile
+package eval
 
 import (
 	"sync/atomic"

@@ -1,7 +1,6 @@
-package projectfile
+package eval
 
 import (
-	"maps"
 	"regexp"
 	"slices"
 
@@ -27,7 +26,7 @@ type numberTexts struct {
 }
 
 // prepare makes a tree that was parsed from src ready for evaluation.
-func prepare(e *evaluator, tree hclsyntax.Node, src []byte) {
+func prepare(e *Evaluator, tree hclsyntax.Node, src []byte) {
 	hclsyntax.Walk(tree, &numberWalker{numberTexts: &e.numbers, src: src, exempt: map[hclsyntax.Node]bool{}})
 	e.meter.install(tree)
 }
@@ -134,45 +133,64 @@ func (w *numberWalker) needNumbers(list ...*hclsyntax.Expression) {
 	}
 }
 
-// withText returns the values of variables for expressions, and keeps those for operators. Variables that are
-// numbers only because their default is one keep their text, and so do numbers in lists and maps without a type.
-func withText(l *loader, blocks []variableBlock, values map[string]cty.Value, given map[string]string) map[string]cty.Value {
-	texts, numbers, differ := maps.Clone(values), maps.Clone(values), false
-	for _, block := range blocks {
-		text, isNumber := l.numbers.defaults[block.Name]
-		if other, ok := given[block.Name]; ok {
-			text = other
+// Variable is a variable of the project file with its value.
+type Variable struct {
+	Name  string
+	Type  cty.Type
+	Value cty.Value
+	// IsGiven says that Value was parsed from Text. Otherwise Value is the default or a placeholder.
+	IsGiven bool
+	Text    string
+}
+
+// KeepNumberTexts returns the attributes of "var", in which numbers such as 1.10 are strings with the text that was
+// typed. This concerns variables that are numbers only because their default is a number, and numbers in lists and maps
+// without a type. The evaluator remembers the real numbers for operators. Root is the result of Root.
+func (e *Evaluator) KeepNumberTexts(variables []Variable, root *hcl.EvalContext) map[string]cty.Value {
+	asTexts := make(map[string]cty.Value, len(variables))
+	asNumbers := make(map[string]cty.Value, len(variables))
+	differ := false
+	for _, v := range variables {
+		asTexts[v.Name] = v.Value
+		asNumbers[v.Name] = v.Value
+
+		text, isNumber := e.numbers.defaults[v.Name]
+		if v.IsGiven {
+			text = v.Text
 		} else if !isNumber {
-			text = l.numbers.sources[block.Name]
+			text = e.numbers.sources[v.Name]
 		}
 		if isNumber && !plainNumber.MatchString(text) {
-			texts[block.Name], differ = cty.StringVal(text), true
-		} else if value, ok := withNumbers(l, block, values[block.Name], text); ok {
-			numbers[block.Name], differ = value, true
+			asTexts[v.Name] = cty.StringVal(text)
+			differ = true
+		} else if value, ok := e.withNumbers(v, text, root); ok {
+			asNumbers[v.Name] = value
+			differ = true
 		}
 	}
 	if differ {
-		l.numbers.asNumbers = cty.ObjectVal(numbers)
+		e.numbers.asNumbers = cty.ObjectVal(asNumbers)
 	}
-	return texts
+	return asTexts
 }
 
-// withNumbers evaluates the text of a variable's list or map again, as HCL does. It returns false unless that has
-// numbers where the value has strings.
-func withNumbers(l *loader, block variableBlock, value cty.Value, text string) (cty.Value, bool) {
-	if count(value) == 0 || !hasTextNumbers(text) {
-		return value, false
+// withNumbers evaluates the text of a variable's list or map again, this time with numbers as HCL has them. It returns
+// false unless the result has numbers where the variable's value has strings.
+func (e *Evaluator) withNumbers(v Variable, text string, root *hcl.EvalContext) (cty.Value, bool) {
+	if count(v.Value) == 0 || !hasTextNumbers(text) {
+		return cty.NilVal, false
 	}
 	expr, diags := hclsyntax.ParseExpression([]byte(text), "", hcl.InitialPos)
 	if diags.HasErrors() {
-		return value, false
+		return cty.NilVal, false
 	}
-	scope := l.root(l.options.Workspace)
-	_, want, _ := block.declared(scope) // the value has had its errors
-	l.meter.install(expr)
-	plain, diags := l.meter.wrap(expr).Value(scope)
-	plain, err := convert.Convert(plain, want)
-	return plain, !diags.HasErrors() && err == nil && !plain.Type().Equals(value.Type())
+	e.meter.install(expr)
+	value, diags := e.meter.wrap(expr).Value(root)
+	value, err := convert.Convert(value, v.Type)
+	if diags.HasErrors() || err != nil {
+		return cty.NilVal, false
+	}
+	return value, !value.Type().Equals(v.Value.Type())
 }
 
 // hasTextNumbers reports whether an expression has numbers that keep their text, and all of them can be numbers too.

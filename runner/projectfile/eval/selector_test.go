@@ -1,4 +1,4 @@
-package projectfile
+package eval_test
 
 import (
 	"strings"

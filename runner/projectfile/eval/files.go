@@ -1,4 +1,4 @@
-package projectfile
+package eval
 
 import (
 	"bytes"
@@ -46,8 +46,8 @@ func readRegular(path string) ([]byte, error) {
 	return src, err
 }
 
-// readText is readRegular with a decoder of package textfile.
-func readText(path string, decode func([]byte) ([]byte, error)) ([]byte, error) {
+// ReadText is readRegular with a decoder of package textfile.
+func ReadText(path string, decode func([]byte) ([]byte, error)) ([]byte, error) {
 	src, err := readRegular(path)
 	if err != nil {
 		return nil, err
@@ -66,9 +66,9 @@ func decodeUnlessUTF8(raw []byte) ([]byte, error) {
 }
 
 // fileFunction returns the function "file".
-func fileFunction(e *evaluator, decode func([]byte) ([]byte, error)) function.Function {
+func fileFunction(e *Evaluator, decode func([]byte) ([]byte, error)) function.Function {
 	return textFunction("Returns the [text](#text) of a file of at most 1 MiB.", func(args []string) (string, error) {
-		src, err := readText(e.path(args[0]), decode)
+		src, err := ReadText(e.Path(args[0]), decode)
 		e.meter.spend(int64(len(src)))
 		if problem := (*textfile.Error)(nil); errors.As(err, &problem) {
 			err = fmt.Errorf("%s: %w, or use filebase64", args[0], problem)
@@ -79,7 +79,7 @@ func fileFunction(e *evaluator, decode func([]byte) ([]byte, error)) function.Fu
 
 // keepDelivered makes file(...) return the bytes of a file if they are the whole content of a file for
 // instances, whose app may need its line ends and byte order mark.
-func keepDelivered(e *evaluator, body *hclsyntax.Body) {
+func keepDelivered(e *Evaluator, body *hclsyntax.Body) {
 	keep := func(expr *hclsyntax.Expression) {
 		if call, ok := (*expr).(*hclsyntax.FunctionCallExpr); ok && call.Name == "file" {
 			*expr = rescope(call, func(inner *hcl.EvalContext) {
@@ -104,10 +104,10 @@ func keepDelivered(e *evaluator, body *hclsyntax.Body) {
 
 // addFileFunctions adds the functions that read files. Their paths are relative to the
 // project's directory.
-func (e *evaluator) addFileFunctions(all map[string]function.Function) {
+func (e *Evaluator) addFileFunctions(all map[string]function.Function) {
 	all["file"] = fileFunction(e, textfile.Decode)
 	all["filebase64"] = textFunction("Returns the content of a file of at most 1 MiB, in base64.", func(args []string) (string, error) {
-		src, err := readRegular(e.path(args[0]))
+		src, err := readRegular(e.Path(args[0]))
 		e.meter.spend(int64(len(src)))
 		return base64.StdEncoding.EncodeToString(src), err
 	}, "path")
@@ -116,7 +116,7 @@ func (e *evaluator) addFileFunctions(all map[string]function.Function) {
 		Params:      []function.Parameter{{Name: "path", Type: cty.String}},
 		Type:        function.StaticReturnType(cty.Bool),
 		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
-			info, err := os.Stat(e.path(args[0].AsString()))
+			info, err := os.Stat(e.Path(args[0].AsString()))
 			return cty.BoolVal(err == nil && info.Mode().IsRegular()), nil
 		},
 	})
@@ -142,7 +142,7 @@ func (e *evaluator) addFileFunctions(all map[string]function.Function) {
 	all["urlencode"] = textFunction("Encodes text for the query of a URL.", func(args []string) (string, error) {
 		return url.QueryEscape(args[0]), nil
 	}, "str")
-	addPathFunctions(all, e.path)
+	addPathFunctions(all, e.Path)
 }
 
 func addPathFunctions(all map[string]function.Function, absolute func(path string) string) {

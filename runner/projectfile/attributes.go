@@ -1,0 +1,66 @@
+package projectfile
+
+import (
+	"strconv"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/convert"
+
+	"waypoint/internal/hclfile"
+)
+
+// stringMap is the value of an attribute that is a map of strings.
+type stringMap struct {
+	texts   map[string]string
+	at      map[string]hcl.Range // positions of the values
+	unknown map[string]bool      // values that are known only while an app runs
+}
+
+// evaluateMap evaluates a map of strings. It leaves out null values.
+func evaluateMap(expr hcl.Expression, scope *hcl.EvalContext) (stringMap, hcl.Diagnostics) {
+	m := stringMap{texts: map[string]string{}, at: map[string]hcl.Range{}, unknown: map[string]bool{}}
+	value, diags := expr.Value(scope)
+	if diags.HasErrors() || value.IsNull() {
+		return m, diags
+	}
+	if !value.IsWhollyKnown() && !value.CanIterateElements() || !value.Type().IsObjectType() && !value.Type().IsMapType() {
+		return m, hcl.Diagnostics{hclfile.Invalid(expr.Range(), "Invalid value", "This must be a map of strings, such as { NAME = \"value\" }.")}
+	}
+	pairs, _ := hcl.ExprMap(expr) // none if it is no literal map
+	for _, pair := range pairs {
+		if key, d := pair.Key.Value(scope); !d.HasErrors() && key.Type() == cty.String && key.IsKnown() && !key.IsNull() {
+			m.at[key.AsString()] = pair.Value.Range()
+		}
+	}
+	for it := value.ElementIterator(); it.Next(); {
+		key, element := it.Element()
+		name := key.AsString()
+		if _, ok := m.at[name]; !ok {
+			m.at[name] = expr.Range()
+		}
+		text, err := convert.Convert(element, cty.String)
+		switch {
+		case err != nil:
+			diags = append(diags, hclfile.Invalid(m.at[name], "Invalid value", "The value of "+strconv.Quote(name)+" must be a string, a number or a boolean."))
+		case !text.IsKnown():
+			m.unknown[name] = true
+		case !text.IsNull():
+			m.texts[name] = text.AsString()
+		}
+	}
+	return m, diags
+}
+
+// boolValue evaluates an attribute that is true or false. It returns otherwise if it is not set.
+func boolValue(expr hcl.Expression, scope *hcl.EvalContext, otherwise bool) (bool, hcl.Diagnostics) {
+	value, diags := expr.Value(scope)
+	if diags.HasErrors() || value.IsNull() {
+		return otherwise, diags
+	}
+	value, err := convert.Convert(value, cty.Bool)
+	if err != nil || !value.IsKnown() {
+		return otherwise, hcl.Diagnostics{hclfile.Invalid(expr.Range(), "Invalid value", "This must be true or false.")}
+	}
+	return value.True(), nil
+}
