@@ -103,7 +103,7 @@ func (b *Body) check(app plugin.App) error {
 	if _, err := b.mounts(app); err != nil {
 		return err
 	}
-	_, err := b.resources()
+	_, err := ParseResources(b.Resources)
 	return err
 }
 
@@ -131,7 +131,7 @@ func (b *Body) mounts(app plugin.App) ([]mount.Mount, error) {
 		}
 		m.Type = mount.TypeVolume
 		if i < len(b.Volumes) { // The labels are for a volume that another machine of the swarm creates.
-			m.VolumeOptions = &mount.VolumeOptions{Labels: volumeLabels(app)}
+			m.VolumeOptions = &mount.VolumeOptions{Labels: VolumeLabels(app)}
 		}
 		all = append(all, m)
 	}
@@ -173,10 +173,10 @@ func parseMount(attribute, text string) (mount.Mount, error) {
 	return mount.Mount{Source: parts[0], Target: parts[1], ReadOnly: parts[2] == "ro"}, nil
 }
 
-// resources returns the limits for each instance.
-func (b *Body) resources() (container.Resources, error) {
+// ParseResources returns the limits for a container, from the attribute "resources" of a project file.
+func ParseResources(resources map[string]string) (container.Resources, error) {
 	var limits container.Resources
-	for name, text := range b.Resources {
+	for name, text := range resources {
 		switch name {
 		case "cpu":
 			cores, err := strconv.ParseFloat(text, 64)

@@ -106,8 +106,8 @@ func TestEngineIsThatOfTheCLI(t *testing.T) {
 	t.Setenv("DOCKER_HOST", "")
 	check := func(want string) {
 		t.Helper()
-		if at, err := findEndpoint(); err != nil || at.host != want {
-			t.Errorf("host is %q, %v; want %q", at.host, err, want)
+		if at, err := findEndpoint(); err != nil || at.Host != want {
+			t.Errorf("host is %q, %v; want %q", at.Host, err, want)
 		}
 	}
 	check("unix:///var/run/docker.sock")
@@ -123,7 +123,7 @@ func TestEngineIsThatOfTheCLI(t *testing.T) {
 	check("unix:///run/user/1000/docker.sock")
 
 	t.Setenv("DOCKER_HOST", "unix://"+filepath.Join(dir, "nosuch"))
-	if _, err := connect(plugin.WithLocal(t.Context())); !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "add -remote to run the job on a runner of the cluster, or install Docker") {
+	if _, err := Connect(plugin.WithLocal(t.Context())); !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "add -remote to run the job on a runner of the cluster, or install Docker") {
 		t.Errorf("error is %v", err)
 	}
 }

@@ -54,21 +54,21 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 	if err := body.check(); err != nil {
 		return nil, err
 	}
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer e.Close()
 	repository, tag := image.Repository(req.App), ids.New()
 	name := repository + ":" + tag
-	if err := body.run(ctx, req, e, name); err != nil {
+	if err := body.Run(ctx, req, e, name); err != nil {
 		return nil, err
 	}
 	built, err := e.ImageInspect(ctx, name)
 	if err != nil {
 		return nil, errs.New(errs.Invalid, "inspect the built image: %w", err)
 	}
-	e.images.pruneImages(ctx, req.App, req.Output)
+	e.Images.Prune(ctx, req.App, req.Output)
 	return &plugin.Artifact{
 		Description: name, HostBound: true, Image: &plugin.Image{Name: name, Digest: built.ID},
 		Values: map[string]string{"image": repository, "tag": tag},
@@ -77,16 +77,16 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 
 const buildxRemedy = "install docker-buildx-plugin (docker-buildx on Debian), or put another docker first in PATH"
 
-// run runs "docker build".
-func (b *BuildBody) run(ctx context.Context, req *plugin.BuildRequest, e *engine, name string) error {
-	f, err := e.flavor(ctx)
+// Run runs "docker build".
+func (b *BuildBody) Run(ctx context.Context, req *plugin.BuildRequest, e *Engine, name string) error {
+	f, err := e.Flavor(ctx)
 	if err != nil {
 		return err
 	}
 	if err := b.checkEngine(f); err != nil {
 		return err
 	}
-	command, err := buildCommand(ctx, f, e.at)
+	command, err := buildCommand(ctx, f, e.Endpoint)
 	if err != nil {
 		return err
 	}
@@ -96,10 +96,10 @@ func (b *BuildBody) run(ctx context.Context, req *plugin.BuildRequest, e *engine
 	b.warnOfOwnFolders(req.App.Dir, req.Output)
 	args, env := b.arguments()
 	args = slices.Concat(command, []string{"--tag=" + name, "--label=" + image.BuildLabel + "=" + image.BuildID(req.App)}, args)
-	maps.Copy(env, e.at.environment())
+	maps.Copy(env, builderVariables(e.Endpoint))
 	env["DOCKER_BUILDKIT"], env["BUILDKIT_PROGRESS"] = "1", "plain"
 	env["BUILDX_NO_DEFAULT_ATTESTATIONS"] = "1" // with containerd's image store, they give the same image another ID each time
-	if f.podman {
+	if f.Podman {
 		env["DOCKER_BUILDKIT"] = "0"
 	}
 	logOut, err := b.Auth.logIn(env, req.Output)
@@ -108,27 +108,27 @@ func (b *BuildBody) run(ctx context.Context, req *plugin.BuildRequest, e *engine
 	}
 	defer logOut()
 	err = subprocess.Run(ctx, subprocess.Command{Args: args, Name: "docker build", Dir: req.App.Dir, Env: env, Output: req.Output})
-	if err != nil && ctx.Err() == nil && !f.podman && buildHelp(ctx, command[0]) == "" {
+	if err != nil && ctx.Err() == nil && !f.Podman && buildHelp(ctx, command[0]) == "" {
 		return errs.New(errs.Invalid, "%s has no BuildKit: %s", command[0], plugin.Remedy(ctx, buildxRemedy))
 	}
 	return err
 }
 
 // buildCommand returns the program that builds images in an engine, and its first arguments.
-func buildCommand(ctx context.Context, f flavor, at endpoint) ([]string, error) {
+func buildCommand(ctx context.Context, f Flavor, at Endpoint) ([]string, error) {
 	program, err := exec.LookPath("docker")
 	if err == nil {
 		command := []string{program, "build"}
-		if at.context != "" { // some releases ignore DOCKER_CONTEXT if DOCKER_HOST is empty
-			command = slices.Insert(command, 1, "--context="+at.context)
+		if at.Context != "" { // some releases ignore DOCKER_CONTEXT if DOCKER_HOST is empty
+			command = slices.Insert(command, 1, "--context="+at.Context)
 		}
-		if f.podman {
+		if f.Podman {
 			command = append(command, "--force-rm")
 		}
 		return command, nil
 	}
-	if program, missing := exec.LookPath("podman"); missing == nil && f.podman {
-		return []string{program, "--url=" + at.host, "build", "--format=docker"}, nil
+	if program, missing := exec.LookPath("podman"); missing == nil && f.Podman {
+		return []string{program, "--url=" + at.Host, "build", "--format=docker"}, nil
 	}
 	return nil, errs.New(errs.Invalid, "find the Docker CLI, which builds images: %w; %s", err, plugin.Remedy(ctx, "install docker-ce-cli, or docker.io on Debian"))
 }
@@ -148,7 +148,7 @@ func (b *BuildBody) arguments() (args []string, env map[string]string) {
 		args = append(args, "--ssh="+agent)
 	}
 	for _, entry := range b.ExtraHosts {
-		name, addr := splitHost(entry)
+		name, addr := SplitHost(entry)
 		args = append(args, "--add-host="+name+":"+addr)
 	}
 	args = append(args, b.cacheArguments()...)

@@ -51,7 +51,7 @@ func (a *BuildAuth) logIn(env map[string]string, output io.Writer) (remove func(
 	if err != nil {
 		return nil, err
 	}
-	if err := a.writeConfig(configDir(), temp.Path); err != nil {
+	if err := a.writeConfig(ConfigDir(), temp.Path); err != nil {
 		return nil, errors.Join(errs.New(errs.Invalid, "give the login to the Docker CLI: %w", err), temp.Remove())
 	}
 	env["DOCKER_CONFIG"] = temp.Path
@@ -70,7 +70,7 @@ func (a *BuildAuth) writeConfig(from, to string) error {
 		entries, _ := os.ReadDir(from) // the CLI works without it
 		for _, entry := range entries {
 			if entry.Name() == name {
-				err = readJSON(filepath.Join(from, name), &config)
+				config, err = readConfig(filepath.Join(from, name))
 			} else {
 				err = os.Symlink(filepath.Join(from, entry.Name()), filepath.Join(to, entry.Name()))
 			}
@@ -98,4 +98,15 @@ func (a *BuildAuth) writeConfig(from, to string) error {
 		return err
 	}
 	return os.WriteFile(filepath.Join(to, name), text, 0o600)
+}
+
+// readConfig reads the configuration file of the Docker CLI.
+func readConfig(path string) (map[string]any, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	var config map[string]any
+	err = json.Unmarshal(text, &config)
+	return config, err
 }

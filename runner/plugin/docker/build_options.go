@@ -17,7 +17,7 @@ func (b *BuildBody) check() error {
 		return errs.New(errs.Invalid, `use "docker": network must be "default", "host" or "none", not %q`, b.Network)
 	}
 	for _, entry := range b.ExtraHosts {
-		name, addr := splitHost(entry)
+		name, addr := SplitHost(entry)
 		if _, err := netip.ParseAddr(addr); name == "" || err != nil && addr != "host-gateway" {
 			return errs.New(errs.Invalid, `use "docker": extra_hosts: %q is not of the form "db.internal:10.0.0.5"`, entry)
 		}
@@ -29,22 +29,22 @@ func (b *BuildBody) check() error {
 }
 
 // checkEngine returns an error for what an engine cannot do.
-func (b *BuildBody) checkEngine(f flavor) error {
-	if f.podman && len(b.Secrets)+len(b.SSH)+len(b.CacheFrom)+len(b.CacheTo) > 0 {
+func (b *BuildBody) checkEngine(f Flavor) error {
+	if f.Podman && len(b.Secrets)+len(b.SSH)+len(b.CacheFrom)+len(b.CacheTo) > 0 {
 		return errs.New(errs.Invalid, `use "docker": secrets, ssh, cache_from and cache_to need BuildKit, which Podman lacks: remove them, or run "podman build" with use "exec"`)
 	}
 	const remedy = `needs containerd's image store: set "features": {"containerd-snapshotter": true} in the engine's daemon.json`
-	if !f.containerd && slices.ContainsFunc(b.CacheTo, func(cache string) bool { return !isInline(cache) }) {
+	if !f.Containerd && slices.ContainsFunc(b.CacheTo, func(cache string) bool { return !isInline(cache) }) {
 		return errs.New(errs.Invalid, `use "docker": this cache_to %s, or use %q`, remedy, inlineCache)
 	}
-	if !f.containerd && !f.podman && strings.Contains(b.Platform, ",") {
+	if !f.Containerd && !f.Podman && strings.Contains(b.Platform, ",") {
 		return errs.New(errs.Invalid, `use "docker": more than one platform %s`, remedy)
 	}
 	return nil
 }
 
-// splitHost splits "name:address" or "name=address". An IPv6 address may be in brackets.
-func splitHost(entry string) (name, addr string) {
+// SplitHost splits "name:address" or "name=address". An IPv6 address may be in brackets.
+func SplitHost(entry string) (name, addr string) {
 	at := strings.IndexAny(entry, ":=")
 	if at < 0 {
 		return entry, ""

@@ -52,15 +52,15 @@ func TestBuildOptionsThatCannotWork(t *testing.T) {
 	cache := BuildBody{CacheTo: []string{"type=registry,ref=registry.example.com/cache,mode=max"}}
 	for _, c := range []struct {
 		body   BuildBody
-		engine flavor
+		engine Flavor
 		want   string
 	}{
-		{BuildBody{Network: "mine"}, flavor{}, "network must be"},
-		{BuildBody{ExtraHosts: []string{"db"}}, flavor{}, "extra_hosts"},
-		{BuildBody{SSH: []string{""}}, flavor{}, "empty"},
-		{cache, flavor{}, "containerd-snapshotter"},
-		{BuildBody{Platform: "linux/amd64,linux/arm64"}, flavor{}, "containerd-snapshotter"},
-		{BuildBody{Secrets: map[string]string{"a": "b"}}, flavor{podman: true}, "Podman lacks"},
+		{BuildBody{Network: "mine"}, Flavor{}, "network must be"},
+		{BuildBody{ExtraHosts: []string{"db"}}, Flavor{}, "extra_hosts"},
+		{BuildBody{SSH: []string{""}}, Flavor{}, "empty"},
+		{cache, Flavor{}, "containerd-snapshotter"},
+		{BuildBody{Platform: "linux/amd64,linux/arm64"}, Flavor{}, "containerd-snapshotter"},
+		{BuildBody{Secrets: map[string]string{"a": "b"}}, Flavor{Podman: true}, "Podman lacks"},
 	} {
 		err := c.body.check()
 		if err == nil {
@@ -70,7 +70,7 @@ func TestBuildOptionsThatCannotWork(t *testing.T) {
 			t.Errorf("%+v: %v", c.body, err)
 		}
 	}
-	must.NoError(t, cache.checkEngine(flavor{containerd: true}))
+	must.NoError(t, cache.checkEngine(Flavor{Containerd: true}))
 	if args, _ := cache.arguments(); !slices.Contains(args, "--cache-to="+cache.CacheTo[0]) {
 		t.Errorf("arguments are %q", args)
 	}

@@ -53,7 +53,7 @@ func TestBuildFails(t *testing.T) {
 		t.Errorf("error is %v", err)
 	}
 	cached := &BuildBody{CacheFrom: []string{"type=local,src=cache"}} // which a CLI without the plugin takes for images
-	if err := cached.run(t.Context(), &plugin.BuildRequest{App: b.app}, b.engine(), "web"); err == nil || !strings.Contains(err.Error(), "knows only images") {
+	if err := cached.Run(t.Context(), &plugin.BuildRequest{App: b.app}, b.engine(), "web"); err == nil || !strings.Contains(err.Error(), "knows only images") {
 		t.Errorf("error is %v", err)
 	}
 }
@@ -63,11 +63,11 @@ func TestOldImagesArePruned(t *testing.T) {
 	dockerfile := func(n string) string { return forever + "LABEL n=" + n }
 	var built []string
 	b.deploy(b.request(b.build(dockerfile("0"), nil), nil))
-	for n := range keptBuilds + 2 {
+	for n := range KeptBuilds + 2 {
 		built = append(built, b.build(dockerfile(string(rune('1'+n))), nil).Image.Name)
 	}
 	left := dockerd.Docker(t, "images", "--format={{.Repository}}:{{.Tag}}", image.Repository(b.app))
-	if len(strings.Fields(left)) != keptBuilds+1 || strings.Contains(left, built[0]) || !strings.Contains(left, built[len(built)-1]) {
+	if len(strings.Fields(left)) != KeptBuilds+1 || strings.Contains(left, built[0]) || !strings.Contains(left, built[len(built)-1]) {
 		t.Errorf("of the deployed image and %s are left:\n%s", built, left)
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 // containerSet has the containers of a deployment, at least one, by their number.
 type containerSet struct {
-	engine *engine
+	engine *Engine
 	list   []container.Summary
 }
 
@@ -27,11 +27,11 @@ func (s containerSet) String() string { return fmt.Sprintf("%d containers", len(
 
 // findContainers returns the containers of a deployment. If it is in another engine, that is an error: it may be
 // running, although this one knows nothing of it.
-func (e *engine) findContainers(ctx context.Context, d *plugin.Deployment, known *data) (instances, error) {
+func findContainers(ctx context.Context, e *Engine, d *plugin.Deployment, known *data) (instances, error) {
 	if host := e.DaemonHost(); known.Engine != host {
 		return nil, errs.New(errs.Conflict, "v%d is in the Docker engine at %s, not in that at %s: set DOCKER_HOST=%s", d.Sequence, known.Engine, host, known.Engine)
 	}
-	list, err := e.containers(ctx, map[string]string{labelDeployment: d.ID})
+	list, err := e.Containers(ctx, map[string]string{LabelDeployment: d.ID})
 	if err != nil || len(list) == 0 {
 		return nil, err
 	}
@@ -39,13 +39,13 @@ func (e *engine) findContainers(ctx context.Context, d *plugin.Deployment, known
 }
 
 // deployContainers runs a new deployment as containers.
-func (e *engine) deployContainers(ctx context.Context, req *plugin.DeployRequest, body *Body) (*plugin.Deployed, error) {
+func deployContainers(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *Body) (*plugin.Deployed, error) {
 	if req.Entrypoint.Binary != nil && req.Entrypoint.Loopback() {
-		if err := e.checkHostNetwork(ctx, req.Output); err != nil {
+		if err := e.CheckHostNetwork(ctx, req.Output); err != nil {
 			return nil, err
 		}
 	}
-	image, _, err := e.images.refreshImage(ctx, req.Artifact, req.Output)
+	image, _, err := e.Images.Refresh(ctx, req.Artifact, req.Output)
 	if err != nil {
 		return nil, err
 	}
@@ -67,19 +67,19 @@ func (e *engine) deployContainers(ctx context.Context, req *plugin.DeployRequest
 	if signal := image.Config.StopSignal; signal != "" && req.Entrypoint.Binary != nil {
 		l.env = slices.Insert(l.env, 0, plugin.EnvStopSignal+"="+signal) // first, so that the project file can replace it
 	}
-	l.labels[labelSettings] = e.settingsOf(ctx, req, body, req.ID)
-	settings, err := e.settings(ctx)
+	l.labels[LabelSettings] = settingsOf(ctx, e, req, body, req.ID)
+	settings, err := e.Settings(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if req.Entrypoint.Binary != nil {
 		l.env = append(l.env, plugin.EnvMachine+"="+settings.Name)
 	}
-	t, err := newTemplate(req, body, l, image.name)
+	t, err := newTemplate(req, body, l, image.Name)
 	if err != nil {
 		return nil, err
 	}
-	t.host.LogConfig = logLimits(settings)
+	t.host.LogConfig = LogLimits(settings)
 	var program *entrypoint
 	if l.addEntrypoint {
 		if program, err = newEntrypoint(image, req.Entrypoint.Binary); err != nil {
@@ -90,47 +90,47 @@ func (e *engine) deployContainers(ctx context.Context, req *plugin.DeployRequest
 	if err := t.connect(ctx, e, req, body, l); err != nil {
 		return nil, err
 	}
-	if err := e.createAll(ctx, t, *body.Replicas, program); err != nil {
+	if err := createContainers(ctx, e, t, *body.Replicas, program); err != nil {
 		return nil, err
 	}
 	made := &plugin.Deployed{}
 	if l.hostNetwork {
 		made.OwnPorts = l.otherPorts
 	}
-	made.Replaced, err = e.run(ctx, l.labels, req.Output)
+	made.Replaced, err = runContainers(ctx, e, l.labels, req.Output)
 	return made, err
 }
 
 // makeRoom removes the containers of an earlier attempt, see plugin.Deployed.OwnPorts. It reports whether the
 // port of the body is taken on this machine by something else than a version that is to be replaced.
-func makeRoom(ctx context.Context, e *engine, req *plugin.DeployRequest, body *Body) (taken bool, err error) {
+func makeRoom(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *Body) (taken bool, err error) {
 	if body.ServicePort == 0 || !req.Entrypoint.Loopback() {
 		return false, nil
 	}
-	earlier, err := e.containers(ctx, map[string]string{labelDeployment: req.ID})
+	earlier, err := e.Containers(ctx, map[string]string{LabelDeployment: req.ID})
 	if err == nil {
-		err = errors.Join(e.stop(ctx, earlier), e.remove(ctx, earlier))
+		err = errors.Join(e.StopContainers(ctx, earlier), e.RemoveContainers(ctx, earlier))
 	}
 	port := strconv.Itoa(body.ServicePort)
 	if err != nil || plugin.CheckPort(port) == nil {
 		return false, err
 	}
-	versions, err := e.rivals(ctx, appLabels(req.App))
+	versions, err := findRivals(ctx, e, appLabels(req.App))
 	return !slices.ContainsFunc(versions, func(r rival) bool { return both(wanted(r.labels), "port "+port) != "" }), err
 }
 
 // connect provides the network of a deployment's containers, and their way to the servers.
-func (t *template) connect(ctx context.Context, e *engine, req *plugin.DeployRequest, body *Body, l *launch) error {
+func (t *template) connect(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *Body, l *launch) error {
 	if l.hostNetwork {
 		fmt.Fprintln(req.Output, "the servers have only loopback addresses: the containers use the network of this machine")
 		return nil
 	}
-	for _, name := range body.ownNetworks(networkName(req.App)) {
-		if err := e.provideNetwork(ctx, name, client.NetworkCreateOptions{Driver: "bridge", Labels: networkLabels(req.App)}); err != nil {
+	for _, name := range body.ownNetworks(NetworkName(req.App)) {
+		if err := e.ProvideNetwork(ctx, name, client.NetworkCreateOptions{Driver: "bridge", Labels: WorkspaceLabels(req.App)}); err != nil {
 			return err
 		}
 	}
-	t.config.Env = append(t.config.Env, l.networkVariable(ctx, e, networkName(req.App))...)
+	t.config.Env = append(t.config.Env, l.networkVariable(ctx, e, NetworkName(req.App))...)
 	if !l.relay {
 		return nil
 	}
@@ -140,8 +140,8 @@ func (t *template) connect(ctx context.Context, e *engine, req *plugin.DeployReq
 	return relay{e, req.ID}.create(ctx, req.Entrypoint.ServerAddrs, t)
 }
 
-// createAll creates the containers of a deployment. Program is nil if the image has what it needs.
-func (e *engine) createAll(ctx context.Context, t *template, replicas int, program *entrypoint) error {
+// createContainers creates the containers of a deployment. Program is nil if the image has what it needs.
+func createContainers(ctx context.Context, e *Engine, t *template, replicas int, program *entrypoint) error {
 	for number := 1; number <= replicas; number++ {
 		id, err := t.create(ctx, e, number)
 		if err != nil {
@@ -156,64 +156,66 @@ func (e *engine) createAll(ctx context.Context, t *template, replicas int, progr
 	return nil
 }
 
-// run starts the containers of a deployment that do not run, instead of others that exclude them.
+// runContainers starts the containers of a deployment that do not run, instead of others that exclude them.
 // Labels are those of a container.
-func (e *engine) run(ctx context.Context, labels map[string]string, output io.Writer) (replaced bool, err error) {
-	list, err := e.containers(ctx, map[string]string{labelDeployment: labels[labelDeployment]})
+func runContainers(ctx context.Context, e *Engine, labels map[string]string, output io.Writer) (replaced bool, err error) {
+	list, err := e.Containers(ctx, map[string]string{LabelDeployment: labels[LabelDeployment]})
 	if err != nil {
 		return false, err
 	}
-	list = slices.DeleteFunc(list, running)
+	list = slices.DeleteFunc(list, IsRunning)
 	if len(list) == 0 {
 		return false, nil
 	}
-	labels = exclusiveLabels(labels, mountsOf(list[0]))
-	replaced, err = e.replace(ctx, labels, output, func() error {
+	labels = exclusiveLabels(labels, MountsOf(list[0]))
+	replaced, err = replaceRivals(ctx, e, labels, output, func() error {
 		if err := checkPort(labels[labelExclusive]); err != nil {
 			return err
 		}
-		if err := (relay{e, labels[labelDeployment]}).do(ctx, e.start); err != nil {
+		if err := (relay{e, labels[LabelDeployment]}).do(ctx, e.StartContainers); err != nil {
 			return err
 		}
-		return e.start(ctx, list)
+		return e.StartContainers(ctx, list)
 	})
 	if err != nil {
 		return false, err
 	}
 	for _, c := range list {
-		fmt.Fprintf(output, "instance %d: container %s\n", number(c), nameOf(c))
+		fmt.Fprintf(output, "instance %d: container %s\n", InstanceNumber(c), ContainerName(c))
 	}
 	return replaced, nil
 }
 
 func (s containerSet) start(ctx context.Context, output io.Writer) error {
-	_, err := s.engine.run(ctx, s.list[0].Labels, output)
+	_, err := runContainers(ctx, s.engine, s.list[0].Labels, output)
 	return err
 }
 
-func (s containerSet) stop(ctx context.Context) error { return s.engine.stop(ctx, s.list) }
+func (s containerSet) Stop(ctx context.Context) error { return s.engine.StopContainers(ctx, s.list) }
 
-func (s containerSet) remove(ctx context.Context) error { return s.engine.remove(ctx, s.list) }
+func (s containerSet) Remove(ctx context.Context) error {
+	return s.engine.RemoveContainers(ctx, s.list)
+}
 
 // scale removes the containers with the highest numbers. The first one always stays, stopped if need
 // be, because others are made after it.
 func (s containerSet) scale(ctx context.Context, replicas int, output io.Writer) error {
 	first := s.list[0]
 	if replicas > 1 && strings.Contains(first.Labels[labelExclusive], "port ") {
-		return errs.New(errs.Invalid, "v%s can have only one instance: it has a fixed port in the network of this machine; set replicas and run \"waypoint up\"", first.Labels[labelVersion])
+		return errs.New(errs.Invalid, "v%s can have only one instance: it has a fixed port in the network of this machine; set replicas and run \"waypoint up\"", first.Labels[LabelVersion])
 	}
 	if surplus := s.list[min(len(s.list), replicas):]; len(surplus) > 0 {
-		if err := s.engine.stop(ctx, surplus); err != nil {
+		if err := s.engine.StopContainers(ctx, surplus); err != nil {
 			return err
 		}
-		return s.engine.remove(ctx, surplus[max(0, 1-replicas):])
+		return s.engine.RemoveContainers(ctx, surplus[max(0, 1-replicas):])
 	}
-	t, err := s.engine.templateOf(ctx, first)
+	t, err := templateOf(ctx, s.engine, first)
 	if err != nil {
 		return err
 	}
 	for n := 1; n <= replicas; n++ {
-		if slices.ContainsFunc(s.list, func(c container.Summary) bool { return number(c) == n }) {
+		if slices.ContainsFunc(s.list, func(c container.Summary) bool { return InstanceNumber(c) == n }) {
 			continue
 		}
 		if _, err := t.create(ctx, s.engine, n); err != nil {
@@ -224,14 +226,14 @@ func (s containerSet) scale(ctx context.Context, replicas int, output io.Writer)
 }
 
 // templateOf returns the template after which a container was made.
-func (e *engine) templateOf(ctx context.Context, c container.Summary) (*template, error) {
+func templateOf(ctx context.Context, e *Engine, c container.Summary) (*template, error) {
 	found, err := e.ContainerInspect(ctx, c.ID, client.ContainerInspectOptions{})
 	if err != nil {
-		return nil, errs.New(errs.Unavailable, "inspect container %s: %w", nameOf(c), err)
+		return nil, errs.New(errs.Unavailable, "inspect container %s: %w", ContainerName(c), err)
 	}
 	i := found.Container
-	t := &template{name: strings.TrimSuffix(nameOf(c), "-"+c.Labels[labelInstance]), config: *i.Config, host: *i.HostConfig}
-	if now, err := e.images.inspectImage(ctx, t.config.Image); err != nil || now.ID != c.ImageID {
+	t := &template{name: strings.TrimSuffix(ContainerName(c), "-"+c.Labels[LabelInstance]), config: *i.Config, host: *i.HostConfig}
+	if now, err := e.Images.Inspect(ctx, t.config.Image); err != nil || now.ID != c.ImageID {
 		t.config.Image = c.ImageID // the tag has moved
 	}
 	t.host.Resources = container.Resources{NanoCPUs: t.host.NanoCPUs, Memory: t.host.Memory, Ulimits: t.host.Ulimits, PidsLimit: t.host.PidsLimit} // Podman reports others that it does not accept
@@ -239,7 +241,7 @@ func (e *engine) templateOf(ctx context.Context, c container.Summary) (*template
 		limit.Name = strings.ToLower(strings.TrimPrefix(limit.Name, "RLIMIT_")) // and these by the names of the kernel
 	}
 	if !i.HostConfig.NetworkMode.IsHost() {
-		first := networkName(plugin.App{Project: c.Labels[labelProject], Workspace: c.Labels[labelWorkspace]}) // Podman's NetworkMode is "bridge"
+		first := NetworkName(plugin.App{Project: c.Labels[LabelProject], Workspace: c.Labels[LabelWorkspace]}) // Podman's NetworkMode is "bridge"
 		others := slices.Sorted(maps.Keys(i.NetworkSettings.Networks))
 		if t.networks = others; c.Labels[labelSegments] == "" {
 			t.networks = append([]string{first}, slices.DeleteFunc(others, func(name string) bool { return name == first })...)

@@ -33,7 +33,7 @@ type Database struct {
 
 // name returns a name for one of its parts that no other database has had.
 func (d *Database) name(part string) string {
-	return swarmName(objectName(d.App.Project, part, strings.ToLower(d.ID[max(0, len(d.ID)-8):])))
+	return SwarmName(ObjectName(d.App.Project, part, strings.ToLower(d.ID[max(0, len(d.ID)-8):])))
 }
 
 // Volume returns the engine's name for one of its volumes. Each machine with a member has its own.
@@ -43,32 +43,32 @@ func (d *Database) Volume(name string) string { return d.name(d.firstApp().Name 
 func (d *Database) Host(member string) string { return d.name(member) }
 
 func (d *Database) labels() map[string]string {
-	labels := networkLabels(d.App)
+	labels := WorkspaceLabels(d.App)
 	labels[labelDatabase] = d.ID
 	return labels
 }
 
 // provideNetwork creates the project's network, unless it exists, and returns its name.
-func (d *Database) provideNetwork(ctx context.Context, e *engine) (string, error) {
-	name, options := networkName(d.App), client.NetworkCreateOptions{Driver: "bridge", Labels: networkLabels(d.App)}
+func (d *Database) provideNetwork(ctx context.Context, e *Engine) (string, error) {
+	name, options := NetworkName(d.App), client.NetworkCreateOptions{Driver: "bridge", Labels: WorkspaceLabels(d.App)}
 	if d.Swarm {
-		name, options.Driver, options.Attachable = overlayName(d.App), "overlay", true
+		name, options.Driver, options.Attachable = OverlayName(d.App), "overlay", true
 	}
-	return name, e.provideNetwork(ctx, name, options)
+	return name, e.ProvideNetwork(ctx, name, options)
 }
 
 // Remove stops and removes all of it that the engine reaches. Other machines of a swarm remove their volumes
 // themselves: see WatchDatabases.
 func (d *Database) Remove(ctx context.Context) error {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
-	if err := e.removeAll(ctx, d.labels()); err != nil {
+	if err := removeAll(ctx, e, d.labels()); err != nil {
 		return err
 	}
-	if err := e.removeDatabaseVolumes(ctx, d.ID); err != nil {
+	if err := removeDatabaseVolumes(ctx, e, d.ID); err != nil {
 		return err
 	}
 	built, err := e.ImageList(ctx, client.ImageListOptions{Filters: client.Filters{}.Add("reference", image.Repository(d.firstApp())+":"+d.ID+"-*")})
@@ -82,43 +82,43 @@ func (d *Database) Remove(ctx context.Context) error {
 			}
 		}
 	}
-	return e.removeNetworks(ctx, d.App)
+	return e.RemoveNetworks(ctx, d.App)
 }
 
 // removeAll stops and removes the containers and services with these labels.
-func (e *engine) removeAll(ctx context.Context, labels map[string]string) error {
-	services, err := e.services(ctx, labels)
+func removeAll(ctx context.Context, e *Engine, labels map[string]string) error {
+	services, err := e.Services(ctx, labels)
 	if err != nil {
 		return err
 	}
-	err = each(services, func(s *service) error {
-		if s.replicas() > 0 {
-			if err := s.stop(ctx); err != nil {
+	err = Each(services, func(s *Service) error {
+		if s.Replicas() > 0 {
+			if err := s.Stop(ctx); err != nil {
 				return err
 			}
 		}
-		return s.remove(ctx)
+		return s.Remove(ctx)
 	})
 	if err != nil {
 		return err
 	}
-	return e.removeContainers(ctx, labels)
+	return removeLabeledContainers(ctx, e, labels)
 }
 
-func (e *engine) removeContainers(ctx context.Context, labels map[string]string) error {
-	list, err := e.containers(ctx, labels)
+func removeLabeledContainers(ctx context.Context, e *Engine, labels map[string]string) error {
+	list, err := e.Containers(ctx, labels)
 	if err == nil {
-		err = e.stop(ctx, list)
+		err = e.StopContainers(ctx, list)
 	}
 	if err != nil {
 		return err
 	}
-	return e.remove(ctx, list)
+	return e.RemoveContainers(ctx, list)
 }
 
 // removeDatabaseVolumes removes the volumes of a database that no container uses.
-func (e *engine) removeDatabaseVolumes(ctx context.Context, id string) error {
-	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: labeled(map[string]string{labelDatabase: id})})
+func removeDatabaseVolumes(ctx context.Context, e *Engine, id string) error {
+	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: WithLabels(map[string]string{labelDatabase: id})})
 	if err != nil {
 		return errs.New(errs.Unavailable, "list volumes: %w", err)
 	}
@@ -145,23 +145,23 @@ type Machine struct {
 
 // FindSite returns the machines on which the engine can start containers.
 func FindSite(ctx context.Context) (*Site, error) {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer e.Close()
-	id, err := e.swarmID(ctx)
+	id, err := e.SwarmID(ctx)
 	if err != nil {
 		return nil, err
 	}
-	settings, err := e.settings(ctx)
+	settings, err := e.Settings(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if id == "" {
 		return &Site{Machines: []Machine{{ID: settings.ID, Host: settings.Name, Ready: true}}}, nil
 	}
-	nodes, err := e.managers.NodeList(ctx, client.NodeListOptions{})
+	nodes, err := e.Managers.NodeList(ctx, client.NodeListOptions{})
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
 	}

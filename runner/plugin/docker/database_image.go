@@ -70,7 +70,7 @@ ENTRYPOINT ["%[5]s"]
 
 // Build builds an image in the engine, and checks it. It returns its name, and what the recipe's Format prints.
 func (d *Database) Build(ctx context.Context, r *Recipe) (name, format string, err error) {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return "", "", err
 	}
@@ -85,14 +85,14 @@ func (d *Database) Build(ctx context.Context, r *Recipe) (name, format string, e
 	}
 	req := &plugin.BuildRequest{App: d.App, Output: d.Output}
 	req.App.Dir, name = temp.Path, d.newImageName()
-	if err := (&BuildBody{BuildArgs: map[string]string{"BASE": r.Base}}).run(ctx, req, e, name); err != nil {
+	if err := (&BuildBody{BuildArgs: map[string]string{"BASE": r.Base}}).Run(ctx, req, e, name); err != nil {
 		return "", "", fmt.Errorf("make the image from %s: %w", r.Base, err)
 	}
 	if err := r.check(ctx, e, name); err != nil {
 		_, _ = e.ImageRemove(context.WithoutCancel(ctx), name, client.ImageRemoveOptions{}) // no record names it
 		return "", "", fmt.Errorf("image %s: %w", r.Base, err)
 	}
-	format, err = e.output(ctx, name, "sh", "-c", r.Format)
+	format, err = runInImage(ctx, e, name, "sh", "-c", r.Format)
 	return name, format, err
 }
 
@@ -112,9 +112,9 @@ if [ -n "$proxy" ] && ! answer=$(echo "$proxy" >/tmp/haproxy.cfg && haproxy -c -
 fi
 exec bash -c "$script"`
 
-func (r *Recipe) check(ctx context.Context, e *engine, name string) error {
+func (r *Recipe) check(ctx context.Context, e *Engine, name string) error {
 	command := []string{"sh", "-c", checkScript, "check", r.Proxy, r.Check, "bash"}
-	_, err := e.output(ctx, name, append(command, slices.Sorted(maps.Keys(r.packages()))...)...)
+	_, err := runInImage(ctx, e, name, append(command, slices.Sorted(maps.Keys(r.packages()))...)...)
 	return err
 }
 
@@ -123,8 +123,8 @@ func (d *Database) newImageName() string {
 	return image.Repository(d.firstApp()) + ":" + d.ID + "-" + ids.New()
 }
 
-func (r *Recipe) writeContext(ctx context.Context, e *engine, dir string) error {
-	program, err := readEntrypoint(ctx, e, r.Entrypoint)
+func (r *Recipe) writeContext(ctx context.Context, e *Engine, dir string) error {
+	program, err := e.ReadEntrypoint(ctx, r.Entrypoint)
 	if err != nil {
 		return err
 	}
@@ -140,8 +140,8 @@ func (r *Recipe) writeContext(ctx context.Context, e *engine, dir string) error 
 	return os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte(r.dockerfile()), 0o644)
 }
 
-// output runs a command in a new container without a network, and returns what it prints. If it fails, that is the error.
-func (e *engine) output(ctx context.Context, image string, command ...string) (string, error) {
+// runInImage runs a command in a new container without a network, and returns what it prints. If it fails, that is the error.
+func runInImage(ctx context.Context, e *Engine, image string, command ...string) (string, error) {
 	made, err := e.ContainerCreate(ctx, client.ContainerCreateOptions{
 		Config:     &container.Config{Image: image, Entrypoint: command},
 		HostConfig: &container.HostConfig{NetworkMode: network.NetworkNone, LogConfig: container.LogConfig{Type: "json-file"}},
@@ -150,8 +150,8 @@ func (e *engine) output(ctx context.Context, image string, command ...string) (s
 		return "", errs.New(errs.Invalid, "create a container of %s: %w", image, err)
 	}
 	list := []container.Summary{{ID: made.ID}}
-	defer e.remove(context.WithoutCancel(ctx), list)
-	if err := e.start(ctx, list); err != nil {
+	defer e.RemoveContainers(context.WithoutCancel(ctx), list)
+	if err := e.StartContainers(ctx, list); err != nil {
 		return "", err
 	}
 	exit := e.ContainerWait(ctx, made.ID, client.ContainerWaitOptions{Condition: container.WaitConditionNotRunning})
@@ -159,7 +159,7 @@ func (e *engine) output(ctx context.Context, image string, command ...string) (s
 	case err := <-exit.Error:
 		return "", errs.New(errs.Unavailable, "wait for a container of %s: %w", image, err)
 	case result := <-exit.Result:
-		text := strings.TrimSpace(tail(e.ContainerLogs(ctx, made.ID, client.ContainerLogsOptions{ShowStdout: true, ShowStderr: true})))
+		text := strings.TrimSpace(e.ContainerTail(ctx, made.ID, ""))
 		if result.StatusCode != 0 {
 			return "", errs.New(errs.Invalid, "%s", cmp.Or(text, fmt.Sprint("a check exited with code ", result.StatusCode)))
 		}
@@ -182,5 +182,5 @@ func (d *Database) Share(ctx context.Context, name string, entrypoint plugin.Bin
 	if err != nil {
 		return "", err
 	}
-	return imageName(shared.Artifact)
+	return ImageName(shared.Artifact)
 }

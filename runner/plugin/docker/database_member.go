@@ -41,7 +41,7 @@ type Member struct {
 
 // CheckResources returns an error if a Member cannot have these resources.
 func CheckResources(resources map[string]string) error {
-	_, err := (&Body{Resources: resources}).resources()
+	_, err := ParseResources(resources)
 	return err
 }
 
@@ -59,37 +59,37 @@ func (d *Database) memberLabels(name string) map[string]string {
 
 // Has reports whether a member exists, and whether it is as described.
 func (d *Database) Has(ctx context.Context, m *Member) (exists, same bool, err error) {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return false, false, err
 	}
 	defer e.Close()
-	services, err := e.services(ctx, d.memberLabels(m.Name))
+	services, err := e.Services(ctx, d.memberLabels(m.Name))
 	if err != nil || len(services) > 0 {
-		return err == nil, err == nil && services[0].Spec.Labels[labelSettings] == digest(m) && services[0].replicas() == 1, err
+		return err == nil, err == nil && services[0].Spec.Labels[LabelSettings] == digest(m) && services[0].Replicas() == 1, err
 	}
-	list, err := e.containers(ctx, d.memberLabels(m.Name))
-	return len(list) > 0, len(list) > 0 && !d.Swarm && list[0].Labels[labelSettings] == digest(m) && running(list[0]), err
+	list, err := e.Containers(ctx, d.memberLabels(m.Name))
+	return len(list) > 0, len(list) > 0 && !d.Swarm && list[0].Labels[LabelSettings] == digest(m) && IsRunning(list[0]), err
 }
 
 // Start starts a member, after it has stopped the one that runs under its name. Its volumes stay.
 func (d *Database) Start(ctx context.Context, m *Member) error {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
-	settings, err := e.settings(ctx)
+	settings, err := e.Settings(ctx)
 	if err != nil {
 		return err
 	}
-	limits, err := (&Body{Resources: m.Resources}).resources()
+	limits, err := ParseResources(m.Resources)
 	if err != nil {
 		return err
 	}
 	net := network.NetworkHost
 	if m.HostNetwork {
-		err = e.checkHostNetwork(ctx, d.Output)
+		err = e.CheckHostNetwork(ctx, d.Output)
 	} else {
 		net, err = d.provideNetwork(ctx, e)
 	}
@@ -97,17 +97,17 @@ func (d *Database) Start(ctx context.Context, m *Member) error {
 		return err
 	}
 	labels := d.memberLabels(m.Name)
-	if err := e.removeAll(ctx, labels); err != nil {
+	if err := removeAll(ctx, e, labels); err != nil {
 		return err
 	}
-	labels[labelSettings] = digest(m)
-	timeout := stopTimeout
+	labels[LabelSettings] = digest(m)
+	timeout := StopSeconds
 	config := &container.Config{Image: m.Image, Cmd: m.Command, Hostname: m.Name, Labels: labels, StopTimeout: &timeout, Env: []string{"MEMBER=" + m.Name}}
 	for _, name := range slices.Sorted(maps.Keys(m.Env)) {
 		config.Env = append(config.Env, name+"="+m.Env[name])
 	}
 	host := &container.HostConfig{
-		Mounts: d.mounts(m), Resources: limits, NetworkMode: container.NetworkMode(net), LogConfig: logLimits(settings),
+		Mounts: d.mounts(m), Resources: limits, NetworkMode: container.NetworkMode(net), LogConfig: LogLimits(settings),
 		RestartPolicy: container.RestartPolicy{Name: container.RestartPolicyUnlessStopped},
 	}
 	if d.Swarm {
@@ -119,11 +119,11 @@ func (d *Database) Start(ctx context.Context, m *Member) error {
 	} else {
 		options.NetworkingConfig = &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{net: {Aliases: []string{d.App.Name}}}}
 	}
-	made, err := createContainer(ctx, e, options)
+	made, err := e.CreateContainer(ctx, options)
 	if err != nil {
 		return errs.New(errs.Invalid, "create container %s: %w", options.Name, err)
 	}
-	return e.start(ctx, []container.Summary{{ID: made.ID, Names: []string{options.Name}}})
+	return e.StartContainers(ctx, []container.Summary{{ID: made.ID, Names: []string{options.Name}}})
 }
 
 func (d *Database) mounts(m *Member) []mount.Mount {
@@ -141,15 +141,15 @@ func (d *Database) mounts(m *Member) []mount.Mount {
 }
 
 // startService runs a member as a service, with the settings that its container would have.
-func (d *Database) startService(ctx context.Context, e *engine, m *Member, config *container.Config, host *container.HostConfig) error {
-	one, grace := uint64(1), stopTimeout*time.Second
+func (d *Database) startService(ctx context.Context, e *Engine, m *Member, config *container.Config, host *container.HostConfig) error {
+	one, grace := uint64(1), StopSeconds*time.Second
 	spec := d.serviceSpec(m.Name, config.Labels, host.LogConfig, &swarm.ContainerSpec{
-		Image: m.Image, Args: m.Command, Hostname: m.Name, Env: append(literal(config.Env), "TASK={{.Task.ID}}", machineTemplate), Mounts: host.Mounts, StopGracePeriod: &grace,
+		Image: m.Image, Args: m.Command, Hostname: m.Name, Env: append(EscapeTemplates(config.Env), "TASK={{.Task.ID}}", MachineVariable), Mounts: host.Mounts, StopGracePeriod: &grace,
 	})
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &one}
-	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{pinned + m.Machine}}
+	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: PinnedTo(m.Machine)}
 	spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Limits: &swarm.Limit{NanoCPUs: host.NanoCPUs, MemoryBytes: host.Memory}}
-	if _, err := e.managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec}); err != nil {
+	if _, err := e.Managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec}); err != nil {
 		return errs.New(errs.Invalid, "create service %s: %w", spec.Name, err)
 	}
 	return nil
@@ -157,15 +157,15 @@ func (d *Database) startService(ctx context.Context, e *engine, m *Member, confi
 
 // serviceSpec returns what all services of a database have in common.
 func (d *Database) serviceSpec(part string, labels map[string]string, logs container.LogConfig, c *swarm.ContainerSpec) *swarm.ServiceSpec {
-	delay := restartDelay
-	c.Labels, c.Healthcheck = labels, noHealthcheck()
+	delay := RestartDelay
+	c.Labels, c.Healthcheck = labels, NoHealthcheck()
 	spec := &swarm.ServiceSpec{
 		Annotations:  swarm.Annotations{Name: d.name(part), Labels: labels},
 		EndpointSpec: &swarm.EndpointSpec{Mode: swarm.ResolutionModeDNSRR},
 		TaskTemplate: swarm.TaskSpec{
 			ContainerSpec: c,
 			RestartPolicy: &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny, Delay: &delay},
-			Networks:      []swarm.NetworkAttachmentConfig{{Target: overlayName(d.App)}},
+			Networks:      []swarm.NetworkAttachmentConfig{{Target: OverlayName(d.App)}},
 		},
 	}
 	if logs.Type != "" {
@@ -176,7 +176,7 @@ func (d *Database) serviceSpec(part string, labels map[string]string, logs conta
 
 // Failure returns why a member has ended since Start, with its last lines, or "". withOutput asks for these lines in any case.
 func (d *Database) Failure(ctx context.Context, name string, withOutput bool) (reason, output string, err error) {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return "", "", err
 	}
@@ -184,42 +184,42 @@ func (d *Database) Failure(ctx context.Context, name string, withOutput bool) (r
 	if d.Swarm {
 		return d.serviceFailure(ctx, e, name, withOutput)
 	}
-	list, err := e.containers(ctx, d.memberLabels(name))
+	list, err := e.Containers(ctx, d.memberLabels(name))
 	if err != nil || len(list) == 0 {
 		return "", "", err
 	}
 	found, err := e.ContainerInspect(ctx, list[0].ID, client.ContainerInspectOptions{})
 	if err != nil {
-		return "", "", errs.New(errs.Unavailable, "inspect container %s: %w", nameOf(list[0]), err)
+		return "", "", errs.New(errs.Unavailable, "inspect container %s: %w", ContainerName(list[0]), err)
 	}
 	if c := found.Container; c.RestartCount > 0 || !c.State.Running {
 		reason = "its container has ended"
 	}
 	if reason != "" || withOutput {
-		output = tail(e.ContainerLogs(ctx, list[0].ID, client.ContainerLogsOptions{ShowStdout: true, ShowStderr: true, Tail: memberTail}))
+		output = e.ContainerTail(ctx, list[0].ID, memberTail)
 	}
 	return reason, output, nil
 }
 
-func (d *Database) serviceFailure(ctx context.Context, e *engine, name string, withOutput bool) (reason, output string, err error) {
-	found, err := e.services(ctx, d.memberLabels(name))
+func (d *Database) serviceFailure(ctx context.Context, e *Engine, name string, withOutput bool) (reason, output string, err error) {
+	found, err := e.Services(ctx, d.memberLabels(name))
 	if err != nil || len(found) == 0 {
 		return "", "", err
 	}
-	tasks, err := found[0].tasks(ctx)
+	tasks, err := found[0].Tasks(ctx)
 	if err != nil || len(tasks) == 0 {
 		return "", "", err
 	}
-	status, _ := slotStatus(tasks, time.Now())
+	status, _ := SlotStatus(tasks, time.Now())
 	last := tasks[0].ID
 	// A task that never ran, as when its machine's network was not ready, gets more attempts.
 	if at := slices.IndexFunc(tasks, exited); at >= 0 {
-		reason, last = fmt.Sprintf("its container has ended %s", ending(&tasks[at])), tasks[at].ID
+		reason, last = fmt.Sprintf("its container has ended %s", DescribeTaskEnd(&tasks[at])), tasks[at].ID
 	} else if status.State == plugin.InstanceFailed {
 		reason = "it " + status.Reason
 	}
 	if reason != "" || withOutput {
-		output = e.taskTail(ctx, last, memberTail)
+		output = e.TaskTail(ctx, last, memberTail)
 	}
 	return reason, output, nil
 }

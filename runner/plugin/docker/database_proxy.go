@@ -19,6 +19,9 @@ import (
 // proxyTimeout is how long the proxies may take to start. A machine may have to pull the image.
 const proxyTimeout = 5 * time.Minute
 
+// addressTimeout is how long the swarm may take to give a service its virtual address.
+const addressTimeout = time.Minute
+
 // proxyScript adds the address $1 to the container, tells the machine's other containers, which may remember the
 // last proxy, and runs HAProxy with the configuration $2.
 const proxyScript = `set -e
@@ -36,12 +39,12 @@ exec haproxy -db -f /tmp/haproxy.cfg`
 // nearest proxy answers for that address. It needs neither the swarm's names nor its virtual addresses to work.
 // Containers that do not know it find all proxies under the database's name.
 func (d *Database) StartProxy(ctx context.Context, image, config string) (addr string, err error) {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return "", err
 	}
 	defer e.Close()
-	settings, err := e.settings(ctx)
+	settings, err := e.Settings(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -52,13 +55,13 @@ func (d *Database) StartProxy(ctx context.Context, image, config string) (addr s
 		return "", err
 	}
 	labels := d.memberLabels("proxy")
-	found, err := e.services(ctx, labels)
+	found, err := e.Services(ctx, labels)
 	if err != nil {
 		return "", err
 	}
 	command := []string{"sh", "-c", proxyScript, "proxy", addr, config}
-	labels[labelSettings] = digest([]any{image, command})
-	spec := d.serviceSpec(d.App.Name+"-proxy", labels, logLimits(settings), &swarm.ContainerSpec{
+	labels[LabelSettings] = digest([]any{image, command})
+	spec := d.serviceSpec(d.App.Name+"-proxy", labels, LogLimits(settings), &swarm.ContainerSpec{
 		Image: image, Args: command, User: "root", CapabilityAdd: []string{"CAP_NET_ADMIN"},
 		Sysctls: map[string]string{"net.ipv4.tcp_keepalive_time": "60"}, // HAProxy has options for that only since 2.3
 	})
@@ -66,9 +69,9 @@ func (d *Database) StartProxy(ctx context.Context, image, config string) (addr s
 	spec.TaskTemplate.Networks[0].Aliases = []string{d.App.Name}
 	switch {
 	case len(found) == 0:
-		_, err = e.managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec})
-	case found[0].Spec.Labels[labelSettings] != labels[labelSettings]:
-		err = e.managers.changeService(ctx, found[0].ID, func(current *swarm.ServiceSpec) { *current = *spec })
+		_, err = e.Managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec})
+	case found[0].Spec.Labels[LabelSettings] != labels[LabelSettings]:
+		err = e.Managers.ChangeService(ctx, found[0].ID, func(current *swarm.ServiceSpec) { *current = *spec })
 	}
 	if err != nil {
 		return "", errs.New(errs.Invalid, "start service %s: %w", spec.Name, err)
@@ -79,13 +82,13 @@ func (d *Database) StartProxy(ctx context.Context, image, config string) (addr s
 // AwaitProxies waits until the proxy that StartProxy has asked for runs on each machine that takes tasks. It fails if one keeps
 // ending, and prints its last lines.
 func (d *Database) AwaitProxies(ctx context.Context) error {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
 	deadline := time.Now().Add(proxyTimeout)
-	for pause := backoff.New(roleInterval, time.Second); ; {
+	for pause := backoff.New(200*time.Millisecond, time.Second); ; {
 		waiting, err := d.pendingProxies(ctx, e)
 		late := time.Now().After(deadline)
 		switch {
@@ -102,18 +105,18 @@ func (d *Database) AwaitProxies(ctx context.Context) error {
 }
 
 // pendingProxies returns the host names of the machines whose proxies do not run yet.
-func (d *Database) pendingProxies(ctx context.Context, e *engine) (hosts []string, err error) {
-	found, err := e.services(ctx, d.memberLabels("proxy"))
+func (d *Database) pendingProxies(ctx context.Context, e *Engine) (hosts []string, err error) {
+	found, err := e.Services(ctx, d.memberLabels("proxy"))
 	if err != nil || len(found) == 0 {
 		return nil, err
 	}
-	tasks, err := found[0].tasks(ctx)
+	tasks, err := found[0].Tasks(ctx)
 	if err != nil {
 		return nil, err
 	}
 	current := map[string][]swarm.Task{}
 	for _, t := range tasks {
-		if t.Spec.ContainerSpec.Labels[labelSettings] == found[0].Spec.Labels[labelSettings] {
+		if t.Spec.ContainerSpec.Labels[LabelSettings] == found[0].Spec.Labels[LabelSettings] {
 			current[t.NodeID] = append(current[t.NodeID], t)
 		}
 	}
@@ -128,10 +131,10 @@ func (d *Database) pendingProxies(ctx context.Context, e *engine) (hosts []strin
 		var status plugin.InstanceStatus
 		var last string
 		if own := current[machine.ID]; len(own) > 0 {
-			status, last = slotStatus(own, time.Now())
+			status, last = SlotStatus(own, time.Now())
 			// Earlier ends may be days old, so a proxy that runs now gets its time.
 			if status.State == plugin.InstanceFailed && !slices.ContainsFunc(own, runs) {
-				fmt.Fprint(d.Output, e.taskTail(ctx, last, memberTail))
+				fmt.Fprint(d.Output, e.TaskTail(ctx, last, memberTail))
 				return nil, errs.New(errs.Conflict, "its proxy on %s %s: %s", machine.Host, status.Reason, d.proxyRemedy())
 			}
 		}
@@ -150,10 +153,10 @@ func (d *Database) proxyRemedy() string {
 
 // reserveAddress returns an address of the project's network that the swarm gives to nothing else: the virtual one of a
 // service without tasks.
-func (d *Database) reserveAddress(ctx context.Context, e *engine, image string) (string, error) {
+func (d *Database) reserveAddress(ctx context.Context, e *Engine, image string) (string, error) {
 	labels := d.memberLabels("address")
-	for pause := backoff.New(roleInterval/4, roleInterval); ; {
-		found, err := e.services(ctx, labels)
+	for pause := backoff.New(50*time.Millisecond, 200*time.Millisecond); ; {
+		found, err := e.Services(ctx, labels)
 		if err != nil {
 			return "", err
 		}
@@ -161,13 +164,13 @@ func (d *Database) reserveAddress(ctx context.Context, e *engine, image string) 
 			none := uint64(0)
 			spec := d.serviceSpec(d.App.Name+"-address", labels, container.LogConfig{}, &swarm.ContainerSpec{Image: image})
 			spec.Mode.Replicated, spec.EndpointSpec.Mode = &swarm.ReplicatedService{Replicas: &none}, swarm.ResolutionModeVIP
-			if _, err := e.managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec}); err != nil {
+			if _, err := e.Managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec}); err != nil {
 				return "", errs.New(errs.Invalid, "create service %s: %w", spec.Name, err)
 			}
 		} else if ips := found[0].Endpoint.VirtualIPs; len(ips) > 0 && ips[0].Addr.IsValid() {
 			return ips[0].Addr.Addr().String(), nil
-		} else if time.Since(found[0].CreatedAt) > roleTimeout {
-			return "", errs.New(errs.Exhausted, "the swarm has no free address in network %s: run fewer instances in it", overlayName(d.App))
+		} else if time.Since(found[0].CreatedAt) > addressTimeout {
+			return "", errs.New(errs.Exhausted, "the swarm has no free address in network %s: run fewer instances in it", OverlayName(d.App))
 		}
 		if pause.Wait(ctx) != nil {
 			return "", errs.New(errs.Canceled, "wait for an address: %w", context.Cause(ctx))

@@ -21,21 +21,21 @@ func (d *Database) firstApp() plugin.App {
 // Stop removes the proxies, which cuts the connections of apps, and then the members with these names. The volumes and
 // the address stay.
 func (d *Database) Stop(ctx context.Context, members []string) error {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
-	if err := e.removeAll(ctx, d.memberLabels("proxy")); err != nil {
+	if err := removeAll(ctx, e, d.memberLabels("proxy")); err != nil {
 		return err
 	}
-	return each(members, func(name string) error { return e.removeAll(ctx, d.memberLabels(name)) })
+	return Each(members, func(name string) error { return removeAll(ctx, e, d.memberLabels(name)) })
 }
 
 // ClaimAddress makes an address that StartProxy has reserved for any database of the workspace belong to this one. Apps
 // have the address in their /etc/hosts, and a swarm keeps it only while the same service exists, so only labels change.
 func (d *Database) ClaimAddress(ctx context.Context, addr string) error {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (d *Database) ClaimAddress(ctx context.Context, addr string) error {
 	own := d.memberLabels("address")
 	ofAny := maps.Clone(own)
 	delete(ofAny, labelDatabase)
-	found, err := e.services(ctx, ofAny)
+	found, err := e.Services(ctx, ofAny)
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (d *Database) ClaimAddress(ctx context.Context, addr string) error {
 		if len(ips) == 0 || ips[0].Addr.Addr().String() != addr || s.Spec.Labels[labelDatabase] == d.ID {
 			continue
 		}
-		if err := e.managers.changeService(ctx, s.ID, func(spec *swarm.ServiceSpec) { spec.Labels = own }); err != nil {
+		if err := e.Managers.ChangeService(ctx, s.ID, func(spec *swarm.ServiceSpec) { spec.Labels = own }); err != nil {
 			return errs.New(errs.Unavailable, "give the address %s to database %s: %w", addr, d.App.Name, err)
 		}
 	}

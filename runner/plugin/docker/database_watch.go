@@ -13,7 +13,7 @@ import (
 // also asks, without a task, about each database that has volumes here, and removes those of a destroyed one. It returns when
 // ctx ends or something fails.
 func WatchDatabases(ctx context.Context, report func(ctx context.Context, database, task string) (destroyed bool, err error)) error {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -25,7 +25,7 @@ func WatchDatabases(ctx context.Context, report func(ctx context.Context, databa
 		if err != nil || !destroyed {
 			return err
 		}
-		return e.removeDatabaseVolumes(ctx, database)
+		return removeDatabaseVolumes(ctx, e, database)
 	}
 	ofDatabases := client.Filters{}.Add("label", labelDatabase)
 	stream := e.Events(ctx, client.EventsListOptions{
@@ -43,7 +43,7 @@ func WatchDatabases(ctx context.Context, report func(ctx context.Context, databa
 	for {
 		select {
 		case event := <-stream.Messages:
-			if err := tell(event.Actor.Attributes[labelDatabase], event.Actor.Attributes[labelTask]); err != nil {
+			if err := tell(event.Actor.Attributes[labelDatabase], event.Actor.Attributes[LabelTask]); err != nil {
 				return err
 			}
 		case err := <-stream.Err:

@@ -65,25 +65,25 @@ type instances interface {
 	checkStart(ctx context.Context, shareData bool) error // says why they cannot have their data now
 	scale(ctx context.Context, replicas int, output io.Writer) error
 	start(ctx context.Context, output io.Writer) error // those that do not run
-	stop(ctx context.Context) error                    // and wait until they have ended
-	remove(ctx context.Context) error                  // after stop
+	Stop(ctx context.Context) error                    // and wait until they have ended
+	Remove(ctx context.Context) error                  // after stop
 }
 
 // open connects to the engine of a deployment and returns what it has there: nil if there is nothing.
-func open(ctx context.Context, d *plugin.Deployment) (*engine, instances, error) {
+func open(ctx context.Context, d *plugin.Deployment) (*Engine, instances, error) {
 	known, err := decodeData(d.Data)
 	if err != nil {
 		return nil, nil, err
 	}
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	find := e.findContainers
+	find := findContainers
 	if known.Swarm != "" {
-		find = e.findService
+		find = findService
 	}
-	found, err := find(ctx, d, known)
+	found, err := find(ctx, e, d, known)
 	if err != nil {
 		e.Close()
 		return nil, nil, err
@@ -97,16 +97,16 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 	if err != nil {
 		return nil, err
 	}
-	if _, err := imageName(req.Artifact); err != nil {
+	if _, err := ImageName(req.Artifact); err != nil {
 		return nil, err
 	}
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer e.Close()
 	known := data{}
-	if known.Swarm, err = e.swarmID(ctx); err != nil {
+	if known.Swarm, err = e.SwarmID(ctx); err != nil {
 		return nil, err
 	}
 	if known.Swarm == "" {
@@ -116,7 +116,7 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 	if err != nil {
 		return nil, err
 	}
-	l, err := e.newLocator(ctx, req, known.Swarm != "")
+	l, err := newLocator(ctx, e, req, known.Swarm != "")
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 	if err != nil {
 		return nil, err
 	}
-	if err := l.checkDeploy(ctx, req, body); err != nil {
+	if err := checkDeploy(ctx, l.Inventory, req, body); err != nil {
 		return nil, err
 	}
 	mounts, err := body.mounts(req.App)
@@ -152,26 +152,26 @@ func (Platform) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plugin.
 		return nil, err
 	}
 	body.use(known)
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer e.Close()
-	volumes, err := newInventory(ctx, e)
+	volumes, err := NewInventory(ctx, e)
 	if err != nil {
 		return nil, err
 	}
-	if err := volumes.provideVolumes(ctx, req, body); err != nil {
+	if err := provideVolumes(ctx, volumes, req, body); err != nil {
 		return nil, err
 	}
-	if err := volumes.checkDeploy(ctx, req, body); err != nil {
+	if err := checkDeploy(ctx, volumes, req, body); err != nil {
 		return nil, err
 	}
 	body.createBinds(e, req.App)
 	if known.Swarm == "" {
-		return e.deployContainers(ctx, req, body)
+		return deployContainers(ctx, e, req, body)
 	}
-	replaced, err := e.deployService(ctx, req, body)
+	replaced, err := deployService(ctx, e, req, body)
 	return &plugin.Deployed{Replaced: replaced}, err
 }
 
@@ -184,10 +184,10 @@ func (Platform) Destroy(ctx context.Context, req *plugin.DestroyRequest) error {
 	defer e.Close()
 	if found != nil {
 		fmt.Fprintf(req.Output, "remove %s\n", found)
-		if err := found.stop(ctx); err != nil {
+		if err := found.Stop(ctx); err != nil {
 			return err
 		}
-		if err := found.remove(ctx); err != nil {
+		if err := found.Remove(ctx); err != nil {
 			return err
 		}
 	}
@@ -197,11 +197,11 @@ func (Platform) Destroy(ctx context.Context, req *plugin.DestroyRequest) error {
 	if err := (probe{e, req.ID}).remove(ctx); err != nil {
 		return err
 	}
-	if err := e.removeEntrypoints(ctx); err != nil {
+	if err := removeEntrypoints(ctx, e); err != nil {
 		return err
 	}
-	e.images.pruneImages(ctx, req.App, req.Output, imagesOf(found)...)
-	return e.removeNetworks(ctx, req.App)
+	e.Images.Prune(ctx, req.App, req.Output, imagesOf(found)...)
+	return e.RemoveNetworks(ctx, req.App)
 }
 
 // Status implements plugin.StatusReporter.
@@ -275,8 +275,8 @@ func (Platform) Suspend(ctx context.Context, req *plugin.SuspendRequest) error {
 	if err := awaitNames(ctx, e, req); err != nil {
 		return err
 	}
-	if err := found.stop(ctx); err != nil {
+	if err := found.Stop(ctx); err != nil {
 		return err
 	}
-	return relay{e, req.ID}.do(ctx, e.stop)
+	return relay{e, req.ID}.do(ctx, e.StopContainers)
 }

@@ -58,7 +58,7 @@ func TestDeployAndDestroy(t *testing.T) {
 func (b *fixture) nothingLeft() {
 	b.Helper()
 	for _, kind := range []string{"container", "volume", "network"} {
-		args := []string{kind, "ls", "--quiet", "--filter=label=" + labelProject + "=" + b.app.Project}
+		args := []string{kind, "ls", "--quiet", "--filter=label=" + LabelProject + "=" + b.app.Project}
 		if kind == "container" {
 			args = append(args, "--all")
 		}

@@ -41,38 +41,38 @@ func withLeader[T any](ctx context.Context, call func() (T, error)) (T, error) {
 	}
 }
 
-// managers has the calls of the client that go to the leader of a swarm, and makes them outlast an election.
-type managers struct{ api *client.Client }
+// Managers has the calls of the client that go to the leader of a swarm, and makes them outlast an election.
+type Managers struct{ api *client.Client }
 
-func (m managers) NodeList(ctx context.Context, options client.NodeListOptions) (client.NodeListResult, error) {
+func (m Managers) NodeList(ctx context.Context, options client.NodeListOptions) (client.NodeListResult, error) {
 	return withLeader(ctx, func() (client.NodeListResult, error) { return m.api.NodeList(ctx, options) })
 }
 
-func (m managers) NodeInspect(ctx context.Context, id string, options client.NodeInspectOptions) (client.NodeInspectResult, error) {
+func (m Managers) NodeInspect(ctx context.Context, id string, options client.NodeInspectOptions) (client.NodeInspectResult, error) {
 	return withLeader(ctx, func() (client.NodeInspectResult, error) { return m.api.NodeInspect(ctx, id, options) })
 }
 
-func (m managers) TaskList(ctx context.Context, options client.TaskListOptions) (client.TaskListResult, error) {
+func (m Managers) TaskList(ctx context.Context, options client.TaskListOptions) (client.TaskListResult, error) {
 	return withLeader(ctx, func() (client.TaskListResult, error) { return m.api.TaskList(ctx, options) })
 }
 
-func (m managers) ServiceList(ctx context.Context, options client.ServiceListOptions) (client.ServiceListResult, error) {
+func (m Managers) ServiceList(ctx context.Context, options client.ServiceListOptions) (client.ServiceListResult, error) {
 	return withLeader(ctx, func() (client.ServiceListResult, error) { return m.api.ServiceList(ctx, options) })
 }
 
-func (m managers) ServiceRemove(ctx context.Context, id string, options client.ServiceRemoveOptions) (client.ServiceRemoveResult, error) {
+func (m Managers) ServiceRemove(ctx context.Context, id string, options client.ServiceRemoveOptions) (client.ServiceRemoveResult, error) {
 	return withLeader(ctx, func() (client.ServiceRemoveResult, error) { return m.api.ServiceRemove(ctx, id, options) })
 }
 
-func (m managers) NetworkCreate(ctx context.Context, name string, options client.NetworkCreateOptions) (client.NetworkCreateResult, error) {
+func (m Managers) NetworkCreate(ctx context.Context, name string, options client.NetworkCreateOptions) (client.NetworkCreateResult, error) {
 	return withLeader(ctx, func() (client.NetworkCreateResult, error) { return m.api.NetworkCreate(ctx, name, options) })
 }
 
-func (m managers) NetworkRemove(ctx context.Context, id string, options client.NetworkRemoveOptions) (client.NetworkRemoveResult, error) {
+func (m Managers) NetworkRemove(ctx context.Context, id string, options client.NetworkRemoveOptions) (client.NetworkRemoveResult, error) {
 	return withLeader(ctx, func() (client.NetworkRemoveResult, error) { return m.api.NetworkRemove(ctx, id, options) })
 }
 
-func (m managers) ServiceCreate(ctx context.Context, options client.ServiceCreateOptions) (client.ServiceCreateResult, error) {
+func (m Managers) ServiceCreate(ctx context.Context, options client.ServiceCreateOptions) (client.ServiceCreateResult, error) {
 	attempts := 0
 	return withLeader(ctx, func() (client.ServiceCreateResult, error) {
 		attempts++
@@ -85,8 +85,8 @@ func (m managers) ServiceCreate(ctx context.Context, options client.ServiceCreat
 	})
 }
 
-// changeService applies a change, which must do no harm twice, to the current specification of a service.
-func (m managers) changeService(ctx context.Context, id string, change func(*swarm.ServiceSpec)) error {
+// ChangeService applies a change, which must do no harm twice, to the current specification of a service.
+func (m Managers) ChangeService(ctx context.Context, id string, change func(*swarm.ServiceSpec)) error {
 	_, err := withLeader(ctx, func() (none client.ServiceUpdateResult, _ error) {
 		current, err := m.api.ServiceInspect(ctx, id, client.ServiceInspectOptions{})
 		if err != nil {

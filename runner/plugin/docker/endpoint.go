@@ -20,16 +20,16 @@ import (
 	"waypoint/errs"
 )
 
-// endpoint is how the Docker CLI reaches its engine.
-type endpoint struct {
-	host       string // such as "unix:///var/run/docker.sock"
-	context    string // name of the CLI's context; empty: the default one
+// Endpoint is how the Docker CLI reaches its engine.
+type Endpoint struct {
+	Host       string // such as "unix:///var/run/docker.sock"
+	Context    string // name of the CLI's context; empty: the default one
 	certs      string // directory that may have ca.pem, cert.pem and key.pem; empty: no TLS
 	skipVerify bool
 }
 
-// configDir returns the directory of the Docker CLI's configuration, or "".
-func configDir() string {
+// ConfigDir returns the directory of the Docker CLI's configuration, or "".
+func ConfigDir() string {
 	dir := os.Getenv("DOCKER_CONFIG")
 	if home, err := os.UserHomeDir(); dir == "" && err == nil {
 		return filepath.Join(home, ".docker")
@@ -38,41 +38,41 @@ func configDir() string {
 }
 
 // findEndpoint finds the engine as the Docker CLI does: in DOCKER_HOST or in the selected context.
-func findEndpoint() (endpoint, error) {
-	at := endpoint{host: os.Getenv(client.EnvOverrideHost)}
-	dir := configDir()
-	if at.host == "" && dir != "" {
+func findEndpoint() (Endpoint, error) {
+	at := Endpoint{Host: os.Getenv(client.EnvOverrideHost)}
+	dir := ConfigDir()
+	if at.Host == "" && dir != "" {
 		var err error
 		if at, err = contextEndpoint(dir); err != nil {
 			return at, errs.New(errs.Invalid, "read the Docker CLI's context: %w; set DOCKER_HOST instead", err)
 		}
 	}
-	if at.context == "" {
+	if at.Context == "" {
 		at.certs, at.skipVerify = os.Getenv(client.EnvOverrideCertPath), os.Getenv(client.EnvTLSVerify) == ""
 		if !at.skipVerify || os.Getenv("DOCKER_TLS") != "" {
 			at.certs = cmp.Or(at.certs, dir, "/")
 		}
 	}
-	if strings.HasPrefix(at.host, "ssh://") {
-		return at, errs.New(errs.Invalid, "cannot use the Docker engine at %s through SSH: start \"waypoint runner agent\" on that machine and add -remote", at.host)
+	if strings.HasPrefix(at.Host, "ssh://") {
+		return at, errs.New(errs.Invalid, "cannot use the Docker engine at %s through SSH: start \"waypoint runner agent\" on that machine and add -remote", at.Host)
 	}
-	at.host = cmp.Or(at.host, client.DefaultDockerHost)
+	at.Host = cmp.Or(at.Host, client.DefaultDockerHost)
 	return at, nil
 }
 
 // contextEndpoint returns the endpoint of the context that is selected in the CLI's directory. It is empty for the
 // default one.
-func contextEndpoint(dir string) (endpoint, error) {
+func contextEndpoint(dir string) (Endpoint, error) {
 	name := os.Getenv("DOCKER_CONTEXT")
 	if name == "" {
 		var config struct{ CurrentContext string }
 		if err := readJSON(filepath.Join(dir, "config.json"), &config); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return endpoint{}, err
+			return Endpoint{}, err
 		}
 		name = config.CurrentContext
 	}
 	if name == "" || name == "default" {
-		return endpoint{}, nil
+		return Endpoint{}, nil
 	}
 	var meta struct {
 		Endpoints map[string]struct {
@@ -83,9 +83,9 @@ func contextEndpoint(dir string) (endpoint, error) {
 	sum := sha256.Sum256([]byte(name))
 	id := hex.EncodeToString(sum[:])
 	if err := readJSON(filepath.Join(dir, "contexts", "meta", id, "meta.json"), &meta); err != nil {
-		return endpoint{}, err
+		return Endpoint{}, err
 	}
-	at := endpoint{host: meta.Endpoints["docker"].Host, context: name, skipVerify: meta.Endpoints["docker"].SkipTLSVerify}
+	at := Endpoint{Host: meta.Endpoints["docker"].Host, Context: name, skipVerify: meta.Endpoints["docker"].SkipTLSVerify}
 	certs := filepath.Join(dir, "contexts", "tls", id, "docker")
 	if _, err := os.Stat(certs); at.skipVerify || !errors.Is(err, fs.ErrNotExist) {
 		at.certs = certs
@@ -102,20 +102,20 @@ func readJSON(path string, target any) error {
 }
 
 // client returns a client that has not connected yet.
-func (at endpoint) client() (*client.Client, error) {
+func (at Endpoint) client() (*client.Client, error) {
 	var options []client.Opt
-	if at.certs != "" && strings.HasPrefix(at.host, "tcp://") {
+	if at.certs != "" && strings.HasPrefix(at.Host, "tcp://") {
 		config, err := at.tlsConfig()
 		if err != nil {
 			return nil, fmt.Errorf("read the certificates in %s: %w", at.certs, err)
 		}
 		options = append(options, client.WithHTTPClient(&http.Client{Transport: &http.Transport{TLSClientConfig: config}, CheckRedirect: client.CheckRedirect}))
 	}
-	return client.New(append(options, client.WithHost(at.host), client.WithAPIVersionFromEnv())...)
+	return client.New(append(options, client.WithHost(at.Host), client.WithAPIVersionFromEnv())...)
 }
 
 // tlsConfig reads the certificates. Without ca.pem, those of the operating system count.
-func (at endpoint) tlsConfig() (*tls.Config, error) {
+func (at Endpoint) tlsConfig() (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: at.skipVerify}
 	switch ca, err := os.ReadFile(filepath.Join(at.certs, "ca.pem")); {
 	case err == nil:
@@ -134,13 +134,13 @@ func (at endpoint) tlsConfig() (*tls.Config, error) {
 	return config, nil
 }
 
-// environment returns the variables with which "docker build" uses the BuildKit inside this engine: other builders keep
+// builderVariables returns the variables with which "docker build" uses the BuildKit inside this engine: other builders keep
 // the image to themselves. That builder has the name of the context, which the CLI gets as an argument.
-func (at endpoint) environment() map[string]string {
-	if at.context != "" {
-		return map[string]string{"BUILDX_BUILDER": at.context}
+func builderVariables(at Endpoint) map[string]string {
+	if at.Context != "" {
+		return map[string]string{"BUILDX_BUILDER": at.Context}
 	}
-	return map[string]string{client.EnvOverrideHost: at.host, "BUILDX_BUILDER": "default"}
+	return map[string]string{client.EnvOverrideHost: at.Host, "BUILDX_BUILDER": "default"}
 }
 
 // otherSocket returns the socket of rootless Docker, Docker Desktop or Podman, if this user has one.

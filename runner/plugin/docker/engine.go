@@ -16,36 +16,36 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// engine is a connection to a Docker engine.
-type engine struct {
+// Engine is a connection to a Docker engine.
+type Engine struct {
 	*client.Client
-	at       endpoint
-	images   imageStore
-	managers managers
+	Endpoint Endpoint
+	Images   ImageStore
+	Managers Managers
 }
 
-// connect connects to the engine that the Docker CLI would use.
-func connect(ctx context.Context) (*engine, error) {
+// Connect connects to the engine that the Docker CLI would use.
+func Connect(ctx context.Context) (*Engine, error) {
 	at, err := findEndpoint()
 	if err != nil {
 		return nil, err
 	}
 	c, err := at.client()
 	if err != nil {
-		return nil, errs.New(errs.Invalid, "use the Docker engine at %s: %w", at.host, err)
+		return nil, errs.New(errs.Invalid, "use the Docker engine at %s: %w", at.Host, err)
 	}
 	if _, err := c.Ping(ctx, client.PingOptions{NegotiateAPIVersion: true}); err != nil {
 		c.Close()
 		if ctx.Err() != nil {
 			return nil, errs.New(errs.Canceled, "connect to the Docker engine: %w", context.Cause(ctx))
 		}
-		return nil, unreachable(ctx, at.host, err)
+		return nil, unreachable(ctx, at.Host, err)
 	}
-	return &engine{c, at, imageStore{c}, managers{c}}, nil
+	return &Engine{c, at, ImageStore{c}, Managers{c}}, nil
 }
 
-// settings returns the settings and the state of the engine.
-func (e *engine) settings(ctx context.Context) (*system.Info, error) {
+// Settings returns the settings and the state of the engine.
+func (e *Engine) Settings(ctx context.Context) (*system.Info, error) {
 	found, err := e.Info(ctx, client.InfoOptions{})
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "ask the Docker engine for its settings: %w", err)
@@ -77,8 +77,8 @@ func unreachable(ctx context.Context, host string, err error) error {
 	return errs.New(errs.Unavailable, "cannot connect to the Docker engine at %s: %w; %s", host, err, plugin.Remedy(ctx, remedy))
 }
 
-// each calls fn for all items at a time and returns all errors.
-func each[T any](items []T, fn func(T) error) error {
+// Each calls fn for all items at a time and returns all errors.
+func Each[T any](items []T, fn func(T) error) error {
 	failures := make([]error, len(items))
 	var calls sync.WaitGroup
 	for i, item := range items {

@@ -31,7 +31,7 @@ type entrypoint struct {
 }
 
 // newEntrypoint reads the entrypoint for an image.
-func newEntrypoint(i *foundImage, find plugin.Binary) (*entrypoint, error) {
+func newEntrypoint(i *Image, find plugin.Binary) (*entrypoint, error) {
 	file, err := find(i.Os, i.Architecture)
 	if err != nil {
 		return nil, err
@@ -47,8 +47,8 @@ func newEntrypoint(i *foundImage, find plugin.Binary) (*entrypoint, error) {
 	}}, nil
 }
 
-// readEntrypoint reads the entrypoint for the engine's own platform.
-func readEntrypoint(ctx context.Context, e *engine, find plugin.Binary) ([]byte, error) {
+// ReadEntrypoint reads the entrypoint for the engine's own platform.
+func (e *Engine) ReadEntrypoint(ctx context.Context, find plugin.Binary) ([]byte, error) {
 	version, err := e.ServerVersion(ctx, client.ServerVersionOptions{})
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "ask the Docker engine for its architecture: %w", err)
@@ -66,7 +66,7 @@ func readEntrypoint(ctx context.Context, e *engine, find plugin.Binary) ([]byte,
 
 // provide writes the program to the volume, unless it is there. User is the ID of a container
 // that uses the volume, so that nobody removes it.
-func (p *entrypoint) provide(ctx context.Context, e *engine, user string, t *template) error {
+func (p *entrypoint) provide(ctx context.Context, e *Engine, user string, t *template) error {
 	found, err := e.ContainerStatPath(ctx, user, client.ContainerStatPathOptions{Path: image.EntrypointPath})
 	if err == nil && found.Stat.Size == int64(len(p.program)) {
 		return nil
@@ -84,7 +84,7 @@ func (p *entrypoint) provide(ctx context.Context, e *engine, user string, t *tem
 	if err != nil {
 		return errs.New(errs.Invalid, "create a container to copy the entrypoint: %w", err)
 	}
-	err = copyEntrypoint(ctx, e, writer.ID, p.mount.Target, p.program)
+	err = e.CopyEntrypoint(ctx, writer.ID, p.mount.Target, p.program)
 	_, rerr := e.ContainerRemove(ctx, writer.ID, client.ContainerRemoveOptions{RemoveVolumes: true})
 	if err = errors.Join(err, rerr); err != nil {
 		return errs.New(errs.Invalid, "copy the entrypoint to volume %s: %w", p.mount.Source, err)
@@ -92,8 +92,8 @@ func (p *entrypoint) provide(ctx context.Context, e *engine, user string, t *tem
 	return nil
 }
 
-// copyEntrypoint writes the program to a directory of a container.
-func copyEntrypoint(ctx context.Context, e *engine, id, dir string, program []byte) error {
+// CopyEntrypoint writes the program to a directory of a container.
+func (e *Engine) CopyEntrypoint(ctx context.Context, id, dir string, program []byte) error {
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
 	file := &tar.Header{Typeflag: tar.TypeReg, Name: path.Base(image.EntrypointPath), Mode: 0o755, Size: int64(len(program))}
@@ -111,8 +111,8 @@ func copyEntrypoint(ctx context.Context, e *engine, id, dir string, program []by
 }
 
 // removeEntrypoints removes the volumes with entrypoints that no container uses.
-func (e *engine) removeEntrypoints(ctx context.Context) error {
-	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: labeled(map[string]string{labelEntrypoint: "true"})})
+func removeEntrypoints(ctx context.Context, e *Engine) error {
+	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: WithLabels(map[string]string{labelEntrypoint: "true"})})
 	if err != nil {
 		return errs.New(errs.Unavailable, "list volumes: %w", err)
 	}

@@ -19,32 +19,32 @@ type rival struct {
 	stop, start func(context.Context) error
 }
 
-// replace stops the app's other deployments that exclude one with these labels, and calls start. It
+// replaceRivals stops the app's other deployments that exclude one with these labels, and calls start. It
 // reports whether there were any. If start fails, they run again.
-func (e *engine) replace(ctx context.Context, labels map[string]string, output io.Writer, start func() error) (replaced bool, err error) {
-	others, err := e.excluded(ctx, labels, output)
+func replaceRivals(ctx context.Context, e *Engine, labels map[string]string, output io.Writer, start func() error) (replaced bool, err error) {
+	others, err := excludedRivals(ctx, e, labels, output)
 	if err != nil {
 		return false, err
 	}
-	err = each(others, func(r rival) error { return r.stop(ctx) })
+	err = Each(others, func(r rival) error { return r.stop(ctx) })
 	if err == nil {
 		err = start()
 	}
 	if err != nil {
 		again := context.WithoutCancel(ctx)
-		return false, errors.Join(err, each(others, func(r rival) error { return r.start(again) }))
+		return false, errors.Join(err, Each(others, func(r rival) error { return r.start(again) }))
 	}
 	return len(others) > 0, nil
 }
 
-// excluded returns what runs of the app's other deployments and uses something that only one can
+// excludedRivals returns what runs of the app's other deployments and uses something that only one can
 // use. Labels are those of the deployment that is to start.
-func (e *engine) excluded(ctx context.Context, labels map[string]string, output io.Writer) ([]rival, error) {
+func excludedRivals(ctx context.Context, e *Engine, labels map[string]string, output io.Writer) ([]rival, error) {
 	if wanted(labels) == "" {
 		return nil, nil
 	}
-	all, err := e.rivals(ctx, map[string]string{
-		labelProject: labels[labelProject], labelApp: labels[labelApp], labelWorkspace: labels[labelWorkspace],
+	all, err := findRivals(ctx, e, map[string]string{
+		LabelProject: labels[LabelProject], LabelApp: labels[LabelApp], LabelWorkspace: labels[LabelWorkspace],
 	})
 	if err != nil {
 		return nil, err
@@ -52,41 +52,37 @@ func (e *engine) excluded(ctx context.Context, labels map[string]string, output 
 	told := map[string]bool{}
 	return slices.DeleteFunc(all, func(r rival) bool {
 		shared := conflict(r.labels, labels)
-		if r.labels[labelDeployment] == labels[labelDeployment] || shared == "" {
+		if r.labels[LabelDeployment] == labels[LabelDeployment] || shared == "" {
 			return true
 		}
-		if version := r.labels[labelVersion]; !told[version] {
+		if version := r.labels[LabelVersion]; !told[version] {
 			told[version] = true
-			fmt.Fprintf(output, "stop v%s before v%s starts: both use %s\n", version, labels[labelVersion], shared)
+			fmt.Fprintf(output, "stop v%s before v%s starts: both use %s\n", version, labels[LabelVersion], shared)
 		}
 		return false
 	}), nil
 }
 
-// rivals returns what runs of an app. It may have been deployed before the engine joined a swarm.
-func (e *engine) rivals(ctx context.Context, app map[string]string) ([]rival, error) {
-	containers, err := e.containers(ctx, app)
+// findRivals returns what runs of an app. It may have been deployed before the engine joined a swarm.
+func findRivals(ctx context.Context, e *Engine, app map[string]string) ([]rival, error) {
+	containers, err := e.Containers(ctx, app)
 	if err != nil {
 		return nil, err
 	}
-	services, err := e.services(ctx, app)
+	services, err := e.Services(ctx, app)
 	if err != nil {
 		return nil, err
 	}
 	var all []rival
 	for _, c := range containers {
-		if running(c) {
+		if IsRunning(c) {
 			one := containerSet{e, []container.Summary{c}}
-			all = append(all, rival{exclusiveLabels(c.Labels, mountsOf(c)), one.stop, func(ctx context.Context) error { return e.start(ctx, one.list) }})
+			all = append(all, rival{exclusiveLabels(c.Labels, MountsOf(c)), one.Stop, func(ctx context.Context) error { return e.StartContainers(ctx, one.list) }})
 		}
 	}
 	for _, s := range services {
-		if n := s.replicas(); n > 0 {
-			mounts, err := s.mounts(ctx)
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, rival{exclusiveLabels(s.Spec.Labels, mounts), s.stop, func(ctx context.Context) error { return s.resize(ctx, n) }})
+		if n := s.Replicas(); n > 0 {
+			all = append(all, rival{exclusiveLabels(s.Spec.Labels, s.Mounts()), s.Stop, func(ctx context.Context) error { return s.Resize(ctx, n) }})
 		}
 	}
 	return all, nil

@@ -157,9 +157,9 @@ type inspected struct {
 // containers returns the containers of a deployment, or of the fixture's app.
 func (b *fixture) containers(deployment string) []inspected {
 	b.Helper()
-	filter := "label=" + labelProject + "=" + b.app.Project
+	filter := "label=" + LabelProject + "=" + b.app.Project
 	if deployment != "" {
-		filter = "label=" + labelDeployment + "=" + deployment
+		filter = "label=" + LabelDeployment + "=" + deployment
 	}
 	var list []inspected
 	for id := range bytes.FieldsSeq([]byte(dockerd.Docker(b, "ps", "--all", "--quiet", "--filter="+filter))) {

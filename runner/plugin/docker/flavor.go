@@ -15,64 +15,64 @@ import (
 	"waypoint/errs"
 )
 
-// flavor is how an engine differs from a Docker engine that root runs on this machine.
-type flavor struct {
+// Flavor is how an engine differs from a Docker engine that root runs on this machine.
+type Flavor struct {
 	version    string
-	podman     bool
-	rootless   bool
-	desktop    bool // in a virtual machine of Docker Desktop
+	Podman     bool
+	Rootless   bool
+	Desktop    bool // in a virtual machine of Docker Desktop
 	remote     bool // it is reached at another machine's address
-	containerd bool // it has containerd's image store, the default since Docker 29
+	Containerd bool // it has containerd's image store, the default since Docker 29
 }
 
-// flavor asks the engine what it is.
-func (e *engine) flavor(ctx context.Context) (flavor, error) {
-	settings, err := e.settings(ctx)
+// Flavor asks the engine what it is.
+func (e *Engine) Flavor(ctx context.Context) (Flavor, error) {
+	settings, err := e.Settings(ctx)
 	if err != nil {
-		return flavor{}, err
+		return Flavor{}, err
 	}
 	version, err := e.ServerVersion(ctx, client.ServerVersionOptions{})
 	if err != nil {
-		return flavor{}, errs.New(errs.Unavailable, "ask the Docker engine for its version: %w", err)
+		return Flavor{}, errs.New(errs.Unavailable, "ask the Docker engine for its version: %w", err)
 	}
-	at, err := url.Parse(e.at.host)
-	return flavor{
+	at, err := url.Parse(e.Endpoint.Host)
+	return Flavor{
 		version:    settings.ServerVersion,
-		podman:     slices.ContainsFunc(version.Components, func(c system.ComponentVersion) bool { return c.Name == "Podman Engine" }),
-		rootless:   slices.Contains(settings.SecurityOptions, "name=rootless"),
-		desktop:    strings.HasPrefix(settings.OperatingSystem, "Docker Desktop"),
+		Podman:     slices.ContainsFunc(version.Components, func(c system.ComponentVersion) bool { return c.Name == "Podman Engine" }),
+		Rootless:   slices.Contains(settings.SecurityOptions, "name=rootless"),
+		Desktop:    strings.HasPrefix(settings.OperatingSystem, "Docker Desktop"),
 		remote:     err == nil && at.Scheme == "tcp" && !slices.Contains([]string{"localhost", "127.0.0.1", "::1"}, at.Hostname()),
-		containerd: slices.Contains(settings.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"}),
+		Containerd: slices.Contains(settings.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"}),
 	}, nil
 }
 
-// noSwarm says why the engine cannot be a machine of a swarm; "" if it can.
-func (f flavor) noSwarm() string {
+// whyUnfit says why the engine cannot be a machine of a swarm; "" if it can.
+func whyUnfit(f Flavor) string {
 	switch {
-	case f.podman:
+	case f.Podman:
 		return "Podman has no swarm mode"
-	case f.rootless:
+	case f.Rootless:
 		return "rootless Docker has no overlay networks"
-	case f.desktop:
+	case f.Desktop:
 		return "other machines cannot reach Docker Desktop"
 	}
 	return ""
 }
 
-// checkHostNetwork returns an error if containers in the engine's host network cannot reach servers at loopback addresses.
+// CheckHostNetwork returns an error if containers in the engine's host network cannot reach servers at loopback addresses.
 // Where that depends on what the engine does not tell, it says what to set.
-func (e *engine) checkHostNetwork(ctx context.Context, output io.Writer) error {
-	f, err := e.flavor(ctx)
+func (e *Engine) CheckHostNetwork(ctx context.Context, output io.Writer) error {
+	f, err := e.Flavor(ctx)
 	switch {
 	case err != nil:
 		return err
-	case f.rootless && !f.podman && versions.LessThan(f.version, "29.5"): // since then it shares the user's network
+	case f.Rootless && !f.Podman && versions.LessThan(f.version, "29.5"): // since then it shares the user's network
 		return errs.New(errs.Invalid, "the servers have only loopback addresses, which containers of rootless Docker %s cannot reach: %s, or upgrade to Docker 29.5",
-			f.version, addrRemedy)
-	case f.desktop:
-		fmt.Fprintf(output, "Docker Desktop must have host networking enabled (Settings > Resources > Network); otherwise %s\n", addrRemedy)
+			f.version, AddrRemedy)
+	case f.Desktop:
+		fmt.Fprintf(output, "Docker Desktop must have host networking enabled (Settings > Resources > Network); otherwise %s\n", AddrRemedy)
 	case f.remote:
-		fmt.Fprintf(output, "the servers must run on the machine of the engine at %s; otherwise %s\n", e.at.host, addrRemedy)
+		fmt.Fprintf(output, "the servers must run on the machine of the engine at %s; otherwise %s\n", e.Endpoint.Host, AddrRemedy)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func TestEnginesWithoutTheMachinesNetwork(t *testing.T) {
 				req.Entrypoint.ServerAddrs = []string{"127.0.0.1:9701"}
 				checkRefused(t, req, c.refusal)
 			} else {
-				must.NoError(t, b.engine().checkHostNetwork(t.Context(), &b.output))
+				must.NoError(t, b.engine().CheckHostNetwork(t.Context(), &b.output))
 			}
 			if said := b.output.String(); !strings.Contains(said, c.note) || c.note == "" && said != "" {
 				t.Errorf("output is %q", said)

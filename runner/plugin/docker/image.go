@@ -21,20 +21,20 @@ import (
 // registryPatience is how long a deployment waits for a registry if the engine has an image that it can use instead.
 const registryPatience = 10 * time.Second
 
-// imageStore has the images of an engine.
-type imageStore struct{ *client.Client }
+// ImageStore has the images of an engine.
+type ImageStore struct{ *client.Client }
 
-// foundImage is an image in the engine.
-type foundImage struct {
+// Image is an image in the engine.
+type Image struct {
 	image.InspectResponse
-	name string // by which it was found
-	// incomplete says that the engine can run the image, but neither describe nor save it. Containerd's image store does not
+	Name string // by which it was found
+	// Incomplete says that the engine can run the image, but neither describe nor save it. Containerd's image store does not
 	// download a layer that it has unpacked before, also if that one was compressed differently (moby issue 49784).
-	incomplete bool
+	Incomplete bool
 }
 
-// imageName returns the name by which the engine knows an artifact's image or can get it.
-func imageName(a *plugin.Artifact) (string, error) {
+// ImageName returns the name by which the engine knows an artifact's image or can get it.
+func ImageName(a *plugin.Artifact) (string, error) {
 	switch i := a.Image; {
 	case i == nil && a.Values["name"] != "": // of use "exec"
 		return a.Values["name"], nil
@@ -55,24 +55,24 @@ func withoutTag(name string) string {
 	return name
 }
 
-// provideImage returns an artifact's image. If the engine lacks it, it is loaded from the
+// Provide returns an artifact's image. If the engine lacks it, it is loaded from the
 // artifact's archive or pulled from the registry.
-func (s imageStore) provideImage(ctx context.Context, a *plugin.Artifact, output io.Writer) (*foundImage, error) {
-	name, err := imageName(a)
+func (s ImageStore) Provide(ctx context.Context, a *plugin.Artifact, output io.Writer) (*Image, error) {
+	name, err := ImageName(a)
 	if err != nil {
 		return nil, err
 	}
-	found, err := s.inspectImage(ctx, name)
+	found, err := s.Inspect(ctx, name)
 	if !errs.Is(err, errs.NotFound) {
 		return found, err
 	}
 	if err := s.fetch(ctx, name, a, output); err != nil {
 		return nil, err
 	}
-	return s.inspectImage(ctx, name)
+	return s.Inspect(ctx, name)
 }
 
-func (s imageStore) inspectImage(ctx context.Context, name string) (*foundImage, error) {
+func (s ImageStore) Inspect(ctx context.Context, name string) (*Image, error) {
 	found, err := s.ImageInspect(ctx, name)
 	if errdefs.IsNotFound(err) {
 		return nil, errs.New(errs.NotFound, "inspect image %s: %w", name, err)
@@ -80,8 +80,8 @@ func (s imageStore) inspectImage(ctx context.Context, name string) (*foundImage,
 	if err != nil {
 		return nil, errs.New(errs.Invalid, "inspect image %s: %w", name, err)
 	}
-	described := &foundImage{InspectResponse: found.InspectResponse, name: name, incomplete: found.Os == ""}
-	if described.incomplete {
+	described := &Image{InspectResponse: found.InspectResponse, Name: name, Incomplete: found.Os == ""}
+	if described.Incomplete {
 		if err := s.readConfig(ctx, described); err != nil {
 			return nil, errs.New(errs.Invalid, "read the configuration of image %s, which the engine has only in part: %w", name, err)
 		}
@@ -89,32 +89,32 @@ func (s imageStore) inspectImage(ctx context.Context, name string) (*foundImage,
 	return described, nil
 }
 
-// namesTag reports whether an artifact has only the tag of an image in a registry, as those of "docker-ref" do.
-func namesTag(a *plugin.Artifact) bool {
+// HasOnlyTag reports whether an artifact has only the tag of an image in a registry, as those of "docker-ref" do.
+func HasOnlyTag(a *plugin.Artifact) bool {
 	return a.Image != nil && a.Image.Pushed && a.Image.Digest == ""
 }
 
-// refreshImage is provideImage, but pulls a tag again, because it may have moved. If that fails, it returns the image that the
+// Refresh is provideImage, but pulls a tag again, because it may have moved. If that fails, it returns the image that the
 // engine has, and says so.
-func (s imageStore) refreshImage(ctx context.Context, a *plugin.Artifact, output io.Writer) (found *foundImage, pulled bool, err error) {
-	if !namesTag(a) {
-		found, err = s.provideImage(ctx, a, output)
+func (s ImageStore) Refresh(ctx context.Context, a *plugin.Artifact, output io.Writer) (found *Image, pulled bool, err error) {
+	if !HasOnlyTag(a) {
+		found, err = s.Provide(ctx, a, output)
 		return found, false, err
 	}
 	name := a.Image.Name
-	own, _ := s.inspectImage(ctx, name) // what matters of an error, the pull meets too
+	own, _ := s.Inspect(ctx, name) // what matters of an error, the pull meets too
 	patience := time.Duration(0)
 	if own != nil {
 		patience = registryPatience
 	}
-	if err = s.pull(ctx, name, a, patience, output); err != nil {
+	if err = s.Pull(ctx, name, a, patience, output); err != nil {
 		if own == nil || ctx.Err() != nil {
 			return nil, false, err
 		}
-		reportOwn(output, own, err)
+		ReportFallback(output, own, err)
 		return own, false, nil
 	}
-	if found, err = s.inspectImage(ctx, name); err != nil {
+	if found, err = s.Inspect(ctx, name); err != nil {
 		return nil, false, err
 	}
 	switch {
@@ -128,17 +128,17 @@ func (s imageStore) refreshImage(ctx context.Context, a *plugin.Artifact, output
 	return found, true, nil
 }
 
-func reportOwn(output io.Writer, own *foundImage, why error) {
-	fmt.Fprintf(output, "use the engine's own %s (image %s): %v\n", own.name, own.shortID(), why)
+func ReportFallback(output io.Writer, own *Image, why error) {
+	fmt.Fprintf(output, "use the engine's own %s (image %s): %v\n", own.Name, own.shortID(), why)
 }
 
 // shortID returns the ID as "docker images" shows it.
-func (i *foundImage) shortID() string {
+func (i *Image) shortID() string {
 	id := strings.TrimPrefix(i.ID, "sha256:")
 	return id[:min(len(id), 12)]
 }
 
-func (s imageStore) fetch(ctx context.Context, name string, a *plugin.Artifact, output io.Writer) error {
+func (s ImageStore) fetch(ctx context.Context, name string, a *plugin.Artifact, output io.Writer) error {
 	if path := a.Values["archive"]; path != "" {
 		archive, err := os.Open(path)
 		if err != nil {
@@ -150,11 +150,11 @@ func (s imageStore) fetch(ctx context.Context, name string, a *plugin.Artifact, 
 	if a.Image != nil && !a.Image.Pushed {
 		return errs.New(errs.NotFound, "image %s is no longer in the Docker engine: build it again with \"waypoint up\"", name)
 	}
-	return s.pull(ctx, name, a, 0, output)
+	return s.Pull(ctx, name, a, 0, output)
 }
 
-// pull pulls an artifact's image by a name. Unless patience is 0, it gives up if the registry has not found the image by then.
-func (s imageStore) pull(ctx context.Context, name string, a *plugin.Artifact, patience time.Duration, output io.Writer) error {
+// Pull pulls an artifact's image by a name. Unless patience is 0, it gives up if the registry has not found the image by then.
+func (s ImageStore) Pull(ctx context.Context, name string, a *plugin.Artifact, patience time.Duration, output io.Writer) error {
 	login, err := registry.EngineLogin(name, a)
 	if err != nil {
 		return err

@@ -19,8 +19,8 @@ import (
 
 // inRegistry reports whether the registry in an image's name is known to have that very image. The engine's list of
 // digests does not prove it: with containerd's image store and with Podman, images that were built here have one too.
-func (s imageStore) inRegistry(ctx context.Context, i *foundImage, a *plugin.Artifact) bool {
-	login, err := registry.EngineLogin(i.name, a)
+func (s ImageStore) inRegistry(ctx context.Context, i *Image, a *plugin.Artifact) bool {
+	login, err := registry.EngineLogin(i.Name, a)
 	if err != nil {
 		return false
 	}
@@ -28,14 +28,14 @@ func (s imageStore) inRegistry(ctx context.Context, i *foundImage, a *plugin.Art
 	defer cancel()
 	return slices.ContainsFunc(i.RepoDigests, func(listed string) bool {
 		_, digest, _ := strings.Cut(listed, "@")
-		name, _, _ := strings.Cut(i.name, "@")
+		name, _, _ := strings.Cut(i.Name, "@")
 		_, err := s.DistributionInspect(ctx, withoutTag(name)+"@"+digest, client.DistributionInspectOptions{EncodedRegistryAuth: login})
 		return err == nil
 	})
 }
 
 // readConfig sets the configuration and the platform of an incomplete image. A container inherits them, so one is created and never started.
-func (s imageStore) readConfig(ctx context.Context, i *foundImage) error {
+func (s ImageStore) readConfig(ctx context.Context, i *Image) error {
 	config := &container.Config{Image: i.ID, NetworkDisabled: true}
 	created, err := s.ContainerCreate(ctx, client.ContainerCreateOptions{Config: config})
 	if errdefs.IsInvalidArgument(err) { // the image has no command
@@ -67,7 +67,7 @@ func (s imageStore) readConfig(ctx context.Context, i *foundImage) error {
 }
 
 // readPlatform sets an image's platform to that of its container, or of the engine if containers do not tell theirs.
-func (s imageStore) readPlatform(ctx context.Context, i *foundImage, c container.InspectResponse) error {
+func (s ImageStore) readPlatform(ctx context.Context, i *Image, c container.InspectResponse) error {
 	if manifest := c.ImageManifestDescriptor; manifest != nil && manifest.Platform != nil {
 		i.Os, i.Architecture = manifest.Platform.OS, manifest.Platform.Architecture
 		return nil
@@ -78,9 +78,9 @@ func (s imageStore) readPlatform(ctx context.Context, i *foundImage, c container
 }
 
 // checkComplete returns an error if the engine would leave layers out of an image's archive.
-func (s imageStore) checkComplete(ctx context.Context, name string) error {
-	found, err := s.inspectImage(ctx, name)
-	if err != nil || !found.incomplete {
+func (s ImageStore) checkComplete(ctx context.Context, name string) error {
+	found, err := s.Inspect(ctx, name)
+	if err != nil || !found.Incomplete {
 		return err
 	}
 	return errs.New(errs.Invalid, "the Docker engine can run image %s but not save it: it has skipped the download of a layer that another image has "+

@@ -40,7 +40,7 @@ func TestImageWithALayerInAnotherCompressionRuns(t *testing.T) {
 	dockerd.NeedContainerdStore(t, full.Image.Name, bare.Image.Name)
 	volumes := dockerd.Docker(t, "volume", "ls", "--quiet")
 
-	found, _, err := b.engine().images.refreshImage(t.Context(), full, &b.output)
+	found, _, err := b.engine().Images.Refresh(t.Context(), full, &b.output)
 	must.NoError(t, err)
 	if c := found.Config; c == nil || len(c.Cmd) == 0 || len(c.ExposedPorts) != 1 || c.StopSignal != "SIGINT" {
 		t.Fatalf("its configuration is %+v", c)
@@ -55,7 +55,7 @@ func TestImageWithALayerInAnotherCompressionRuns(t *testing.T) {
 	if _, err := (Platform{}).Deploy(t.Context(), req); err == nil || !strings.Contains(err.Error(), "neither ENTRYPOINT nor CMD") {
 		t.Errorf("without a command: %v", err)
 	}
-	if !found.incomplete {
+	if !found.Incomplete {
 		return // this release of Docker downloads all layers
 	}
 	if _, err := (Images{}).Save(t.Context(), full.Image.Name); err == nil || !strings.Contains(err.Error(), "another compression") {

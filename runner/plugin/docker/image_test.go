@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -125,7 +126,7 @@ func TestPullKeepsAnImageThatWasBuiltHere(t *testing.T) {
 	built := b.build(forever+"ENV VERSION=local\n", nil).Image
 	dockerd.Docker(t, "tag", built.Name, repository)
 	dockerd.Docker(t, "rmi", built.Name)
-	_, _, err := b.engine().images.refreshImage(t.Context(), reference(b, repository), &b.output)
+	_, _, err := b.engine().Images.Refresh(t.Context(), reference(b, repository), &b.output)
 	must.NoError(t, err)
 	b.checkSaid("has lost its tag")
 	dockerd.Docker(t, "rmi", built.Digest, repository) // fails if one is gone
@@ -150,7 +151,7 @@ func TestSilentRegistryIsGivenUp(t *testing.T) {
 	must.NoError(t, err)
 	defer silent.Close()
 	ref := reference(b, fmt.Sprint(silent.Addr(), "/web"))
-	if err := b.engine().images.pull(t.Context(), ref.Image.Name, ref, 50*time.Millisecond, io.Discard); err == nil || !strings.Contains(err.Error(), "not answered within") {
+	if err := b.engine().Images.Pull(t.Context(), ref.Image.Name, ref, 50*time.Millisecond, io.Discard); err == nil || !strings.Contains(err.Error(), "not answered within") {
 		t.Errorf("error is %v", err)
 	}
 }
@@ -158,10 +159,13 @@ func TestSilentRegistryIsGivenUp(t *testing.T) {
 // imitateContainerd makes the engine list images as Docker 29 does (daemon/containerd/image_list.go of moby): RepoTags has all
 // names, also those with a digest, and RepoDigests one of them.
 func imitateContainerd(b *fixture) {
+	isPlaceholder := func(name string) bool { return strings.HasPrefix(name, "<none>") }
+	notATag := func(name string) bool { return isPlaceholder(name) || strings.Contains(name, "@") }
 	imitate(b, "/images/json", func(list *[]imagetypes.Summary) {
 		for i := range *list {
 			found := &(*list)[i]
-			tags, digests := namesOf(*found)
+			tags := slices.DeleteFunc(found.RepoTags, notATag)
+			digests := slices.DeleteFunc(found.RepoDigests, isPlaceholder)
 			found.RepoTags, found.RepoDigests = append(tags, digests...), digests[:min(1, len(digests))]
 		}
 	})
@@ -174,7 +178,7 @@ func testServiceOfATag(b *fixture) {
 	publish(b, repository, "1")
 	dockerd.Docker(b, "pull", repository)
 	publish(b, repository, "2")
-	_, err := b.engine().shareImage(b.Context(), b.request(ref, nil))
+	_, err := shareImage(b.Context(), b.engine(), b.request(ref, nil))
 	must.NoError(b, err)
 	if b.checkSaid("as its registry has it now"); b.othersImages() != 1 {
 		b.Errorf("the engine has %d images after the tag has moved", b.othersImages())
@@ -193,11 +197,11 @@ func testLoginThatExpires(b *fixture) {
 	pushed.Image.Login = base64.StdEncoding.EncodeToString([]byte(`{"username":"AWS","password":"for 12 hours"}`))
 	req := b.request(pushed, nil)
 	req.Entrypoint.Binary = nil // which would be another reason for a copy
-	shared, err := b.engine().shareImage(b.Context(), req)
+	shared, err := shareImage(b.Context(), b.engine(), req)
 	must.NoError(b, err)
 	b.checkSaid("expires: the machines get the image from each other")
 	stop()
-	name, err := imageName(shared.Artifact)
+	name, err := ImageName(shared.Artifact)
 	must.NoError(b, err)
 	dockerd.Docker(b, "pull", name)
 }

@@ -25,11 +25,11 @@ import (
 // each new container an anonymous volume there, even below another mount. Docker Compose hands it on to the next container.
 // With Body.KeepImageVolumes, such a path gets a volume of the project instead.
 
-var (
-	anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
-	// notInName matches what package config/compose replaces in the name for a volume that has only a path.
-	notInName = regexp.MustCompile(`^\d|\W`)
-)
+// anonymousName matches the names that an engine gives to anonymous volumes.
+var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// notInName matches what package projectfile/compose replaces in the name for a volume that has only a path.
+var notInName = regexp.MustCompile(`^\d|\W`)
 
 // unmounted returns the paths that an image declares as volumes, and at which the body mounts nothing. Directories for
 // temporary files are not among them.
@@ -61,11 +61,11 @@ func (b *Body) keepsImageVolumes() bool { return b.KeepImageVolumes && *b.Replic
 
 // planImageVolumes adds a volume to found for each path that the image declares and the project file does not mount. It returns
 // a copy of the request that also has records of the anonymous volumes that the deployment takes over from an earlier version.
-func planImageVolumes(ctx context.Context, e *engine, req *plugin.DeployRequest, body *Body, found *data) (*plugin.DeployRequest, error) {
+func planImageVolumes(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *Body, found *data) (*plugin.DeployRequest, error) {
 	if !body.keepsImageVolumes() {
 		return req, nil
 	}
-	image, err := e.images.provideImage(ctx, req.Artifact, req.Output)
+	image, err := e.Images.Provide(ctx, req.Artifact, req.Output)
 	if err != nil { // The deployment reports this error, or gets the image in another way and calls checkImageVolumes.
 		return req, context.Cause(ctx)
 	}
@@ -94,14 +94,14 @@ func planImageVolumes(ctx context.Context, e *engine, req *plugin.DeployRequest,
 
 // anonymousVolume returns the name of the anonymous volume that the running version of an app has at a path, or else that of its
 // newest version. It returns "" if there is none.
-func anonymousVolume(ctx context.Context, e *engine, app plugin.App, dir string) (string, error) {
-	list, err := e.containers(ctx, appLabels(app))
+func anonymousVolume(ctx context.Context, e *Engine, app plugin.App, dir string) (string, error) {
+	list, err := e.Containers(ctx, appLabels(app))
 	if err != nil {
 		return "", err
 	}
 	slices.SortStableFunc(list, func(a, b container.Summary) int { return cmp.Compare(recency(b), recency(a)) })
 	for _, c := range list {
-		for _, m := range anonymousMounts(c) {
+		for _, m := range AnonymousMounts(c) {
 			if path.Clean(m.Target) == dir {
 				return m.Source, nil
 			}
@@ -112,23 +112,23 @@ func anonymousVolume(ctx context.Context, e *engine, app plugin.App, dir string)
 
 // recency orders the containers of an app: one that runs comes after all others, and then the version decides.
 func recency(c container.Summary) uint64 {
-	version, _ := strconv.ParseUint(c.Labels[labelVersion], 10, 32) // Without the label it is the oldest.
-	if running(c) {
+	version, _ := strconv.ParseUint(c.Labels[LabelVersion], 10, 32) // Without the label it is the oldest.
+	if IsRunning(c) {
 		return version + 1<<32
 	}
 	return version
 }
 
-// anonymousMounts returns the mounts of a container's anonymous volumes, also of those that it has taken over.
-func anonymousMounts(c container.Summary) []mount.Mount {
-	return slices.DeleteFunc(mountsOf(c), func(m mount.Mount) bool {
+// AnonymousMounts returns the mounts of a container's anonymous volumes, also of those that it has taken over.
+func AnonymousMounts(c container.Summary) []mount.Mount {
+	return slices.DeleteFunc(MountsOf(c), func(m mount.Mount) bool {
 		return m.Type != mount.TypeVolume || !anonymousName.MatchString(m.Source)
 	})
 }
 
 // hasProjectVolume reports whether one of a container's anonymous volumes has become a volume of the project.
-func hasProjectVolume(ctx context.Context, e *engine, c container.Summary) bool {
-	return slices.ContainsFunc(anonymousMounts(c), func(m mount.Mount) bool {
+func hasProjectVolume(ctx context.Context, e *Engine, c container.Summary) bool {
+	return slices.ContainsFunc(AnonymousMounts(c), func(m mount.Mount) bool {
 		_, err := e.VolumeInspect(ctx, m.Source+companionSuffix, client.VolumeInspectOptions{})
 		return !errdefs.IsNotFound(err) // In doubt the data stays.
 	})

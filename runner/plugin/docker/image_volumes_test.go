@@ -25,7 +25,7 @@ func TestVolumesOfTheImageLast(t *testing.T) {
 		return d, dockerd.Docker(t, "exec", b.containers(d.ID)[0].ID, "sh", "-c", "echo "+row+" >>/store/rows/all; xargs </store/rows/all")
 	}
 	store := ownName(b.app, "store")
-	dockerd.Docker(t, "volume", "create", "--label="+labelProject+"="+b.app.Project, "--label="+labelWorkspace+"=default", store)
+	dockerd.Docker(t, "volume", "create", "--label="+LabelProject+"="+b.app.Project, "--label="+LabelWorkspace+"=default", store)
 	dockerd.Docker(t, "run", "--rm", "--volume="+store+":/store", "busybox", "mkdir", "/store/rows")
 	t.Cleanup(func() {
 		dockerd.Docker(t, "volume", "rm", store, known.Volumes[0].Source, known.Volumes[0].Source+companionSuffix)

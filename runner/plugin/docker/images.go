@@ -17,11 +17,11 @@ type Images struct{}
 
 // Save returns an archive with an image.
 func (Images) Save(ctx context.Context, name string) (io.ReadCloser, error) {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := e.images.checkComplete(ctx, name); err != nil {
+	if err := e.Images.checkComplete(ctx, name); err != nil {
 		e.Close()
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (Images) Save(ctx context.Context, name string) (io.ReadCloser, error) {
 // savedImage is an archive that the engine sends.
 type savedImage struct {
 	io.ReadCloser
-	engine *engine
+	engine *Engine
 }
 
 func (s *savedImage) Close() error {
@@ -46,17 +46,17 @@ func (s *savedImage) Close() error {
 
 // Load adds the image in an archive to the engine.
 func (Images) Load(ctx context.Context, archive io.Reader) error {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
-	return e.images.load(ctx, archive)
+	return e.Images.load(ctx, archive)
 }
 
 // Tag gives an image an additional name.
 func (Images) Tag(ctx context.Context, name, additional string) error {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (Images) Tag(ctx context.Context, name, additional string) error {
 const unpackFailure = "Error unpacking image"
 
 // load loads an image from an archive in the format of "docker save".
-func (s imageStore) load(ctx context.Context, archive io.Reader) error {
+func (s ImageStore) load(ctx context.Context, archive io.Reader) error {
 	loaded, err := s.ImageLoad(ctx, archive, client.ImageLoadWithQuiet(true))
 	if err != nil {
 		return errs.New(errs.Invalid, "load the image: %w", err)

@@ -11,26 +11,34 @@ import (
 	"waypoint/runner/plugin/image"
 )
 
-// The labels of everything that a deployment has in an engine, and of images. Containers are
-// found by them, whoever has created them.
+// These labels say what a container, service, network or volume belongs to. Objects are found by their labels,
+// whichever runner has created them.
 const (
-	labelProject    = "waypoint.project"
-	labelApp        = "waypoint.app"
-	labelWorkspace  = "waypoint.workspace"
-	labelDeployment = "waypoint.deployment"
-	labelVersion    = "waypoint.version"
-	labelExclusive  = "waypoint.exclusive"   // what only one deployment can use: "volume data,port 8080"
-	labelSettings   = "waypoint.settings"    // see engine.settingsOf
-	labelInstance   = "waypoint.instance"    // from 1
-	labelOtherPorts = "waypoint.other-ports" // of the machine, which the app may have opened instead of PORT: "80,3000"
-	labelNames      = "waypoint.names"       // "true": its entrypoint corrects the names of other apps
-	labelAliases    = "waypoint.aliases"     // of a container: "db,mysql"
-	labelHostname   = "waypoint.hostname"    // of a container, if the project file sets it
-	labelSegments   = "waypoint.segments"    // "back,front": it is not in the project's common network
+	LabelProject    = "waypoint.project"
+	LabelApp        = "waypoint.app"
+	LabelWorkspace  = "waypoint.workspace"
+	LabelDeployment = "waypoint.deployment" // the ID of the deployment
+	LabelVersion    = "waypoint.version"    // the sequence number of the deployment
+	LabelInstance   = "waypoint.instance"   // the number of a container in its deployment, from 1
+	LabelReplicas   = "waypoint.replicas"   // how many instances a service has while it is not stopped
+	LabelSettings   = "waypoint.settings"   // a digest of the settings, which shows whether they have changed
+	LabelNames      = "waypoint.names"      // "true" if the entrypoint corrects the names of other apps in /etc/hosts
+
+	// LabelTask is set by the swarm on the containers of its services.
+	LabelTask = "com.docker.swarm.task.id"
 )
 
-// addrRemedy says what to do about servers with loopback addresses.
-const addrRemedy = "start the servers with an address that containers can reach (waypoint server run -addr=ADDRESS:9701)"
+// These labels are on the containers and services of deployments, besides those of package engine.
+const (
+	labelExclusive  = "waypoint.exclusive"   // what only one deployment can use at a time: "volume data,port 8080"
+	labelOtherPorts = "waypoint.other-ports" // the machine's ports that the app may open instead of PORT: "80,3000"
+	labelAliases    = "waypoint.aliases"     // more names of a container in its networks: "db,mysql"
+	labelHostname   = "waypoint.hostname"    // the hostname of a container, if the project file sets one
+	labelSegments   = "waypoint.segments"    // what the app joins instead of the project's common network: "back,front"
+)
+
+// AddrRemedy says what to do about servers with loopback addresses.
+const AddrRemedy = "start the servers with an address that containers can reach (waypoint server run -addr=ADDRESS:9701)"
 
 // launch is what the instances of a deployment start, as containers or otherwise.
 type launch struct {
@@ -79,7 +87,7 @@ func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, taken
 	if segments := body.tuning().Segments; len(segments) > 0 {
 		l.labels[labelSegments] = strings.Join(segments, ",")
 	} else if under && !l.hostNetwork {
-		l.labels[labelNames] = "true"
+		l.labels[LabelNames] = "true"
 	}
 	l.env = environment(req, body, port, variables)
 	exclusive, err := l.exclusive(req.App, body, port)
@@ -167,7 +175,7 @@ func environment(req *plugin.DeployRequest, body *Body, port int, defaults map[s
 
 // appLabels returns the labels of everything that belongs to an app in a workspace.
 func appLabels(app plugin.App) map[string]string {
-	return map[string]string{labelProject: app.Project, labelApp: app.Name, labelWorkspace: app.Workspace}
+	return map[string]string{LabelProject: app.Project, LabelApp: app.Name, LabelWorkspace: app.Workspace}
 }
 
 // labels returns the labels of all instances: those of the body and ours.
@@ -177,7 +185,7 @@ func labels(req *plugin.DeployRequest, body *Body) map[string]string {
 		all = map[string]string{}
 	}
 	maps.Copy(all, appLabels(req.App))
-	all[labelDeployment], all[labelVersion] = req.ID, strconv.FormatUint(req.Sequence, 10)
+	all[LabelDeployment], all[LabelVersion] = req.ID, strconv.FormatUint(req.Sequence, 10)
 	var external []string
 	for _, text := range body.ExternalVolumes {
 		name, _, _ := strings.Cut(text, ":")

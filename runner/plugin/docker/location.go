@@ -19,8 +19,8 @@ type location struct {
 	external bool   // it is the volume of somebody else
 }
 
-// locations returns where a program with these mounts writes. Labels are those of the program.
-func (i *inventory) locations(mounts []mount.Mount, labels map[string]string) []location {
+// writtenLocations returns where a program with these mounts writes. Labels are those of the program.
+func writtenLocations(i *Inventory, mounts []mount.Mount, labels map[string]string) []location {
 	var all []location
 	for _, m := range mounts {
 		names := written([]mount.Mount{m})
@@ -29,7 +29,7 @@ func (i *inventory) locations(mounts []mount.Mount, labels map[string]string) []
 		}
 		l := location{name: names[0], path: m.Source, byUser: true, target: m.Target}
 		if m.Type == mount.TypeVolume {
-			v := i.volumes[m.Source]
+			v := i.Volumes[m.Source]
 			l.path, l.byUser = v.Mountpoint, false
 			if strings.Contains(v.Options["o"], "bind") {
 				l.path, l.byUser = v.Options["device"], true
@@ -68,8 +68,8 @@ func (l location) overlaps(other location) bool {
 	return l.same(other) || l.byUser && other.byUser && (within(l.path, other.path) || within(other.path, l.path))
 }
 
-// mountsOf returns the mounts of a container.
-func mountsOf(c container.Summary) []mount.Mount {
+// MountsOf returns the mounts of a container.
+func MountsOf(c container.Summary) []mount.Mount {
 	var all []mount.Mount
 	for _, point := range c.Mounts {
 		m := mount.Mount{Type: point.Type, Source: point.Source, Target: point.Destination, ReadOnly: !point.RW}

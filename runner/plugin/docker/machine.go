@@ -24,8 +24,8 @@ func onMachine(reason, host string) string {
 }
 
 // machineName returns the name of the engine's machine, "" if the engine does not answer.
-func machineName(ctx context.Context, e *engine) string {
-	settings, err := e.settings(ctx)
+func machineName(ctx context.Context, e *Engine) string {
+	settings, err := e.Settings(ctx)
 	if err != nil {
 		return ""
 	}
@@ -34,12 +34,12 @@ func machineName(ctx context.Context, e *engine) string {
 
 // failedOn returns the name of the machine on which the last of these tasks has failed, "" if it is not known.
 // The newest is first.
-func (s *service) failedOn(ctx context.Context, tasks []swarm.Task) string {
-	at := slices.IndexFunc(tasks, func(t swarm.Task) bool { return ended(&t) && t.Status.State != swarm.TaskStateShutdown })
+func failedOn(ctx context.Context, s *Service, tasks []swarm.Task) string {
+	at := slices.IndexFunc(tasks, func(t swarm.Task) bool { return TaskEnded(&t) && t.Status.State != swarm.TaskStateShutdown })
 	if at < 0 || tasks[at].NodeID == "" {
 		return ""
 	}
-	found, err := s.engine.managers.NodeInspect(ctx, tasks[at].NodeID, client.NodeInspectOptions{})
+	found, err := s.Engine.Managers.NodeInspect(ctx, tasks[at].NodeID, client.NodeInspectOptions{})
 	if err != nil {
 		return ""
 	}

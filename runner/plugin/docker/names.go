@@ -30,8 +30,8 @@ const (
 )
 
 // networkVariable returns the variable that tells the entrypoint about the project's network. Without one, names are left to the engine.
-func (l *launch) networkVariable(ctx context.Context, e *engine, name string) []string {
-	if l.labels[labelNames] == "" {
+func (l *launch) networkVariable(ctx context.Context, e *Engine, name string) []string {
+	if l.labels[LabelNames] == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, subnetTimeout)
@@ -50,24 +50,24 @@ func (l *launch) networkVariable(ctx context.Context, e *engine, name string) []
 }
 
 // awaitNames waits until other apps no longer lead the app's name to a deployment that runs and has been replaced.
-func awaitNames(ctx context.Context, e *engine, req *plugin.SuspendRequest) error {
-	labels := networkLabels(req.App)
-	labels[labelNames] = "true"
-	all, err := e.rivals(ctx, labels)
-	if err != nil || !slices.ContainsFunc(all, func(r rival) bool { return r.labels[labelDeployment] == req.ID }) {
+func awaitNames(ctx context.Context, e *Engine, req *plugin.SuspendRequest) error {
+	labels := WorkspaceLabels(req.App)
+	labels[LabelNames] = "true"
+	all, err := findRivals(ctx, e, labels)
+	if err != nil || !slices.ContainsFunc(all, func(r rival) bool { return r.labels[LabelDeployment] == req.ID }) {
 		return err
 	}
 	callers := map[string]bool{}
 	for _, r := range all {
-		if r.labels[labelApp] != req.App.Name {
-			callers[r.labels[labelDeployment]] = true
+		if r.labels[LabelApp] != req.App.Name {
+			callers[r.labels[LabelDeployment]] = true
 		}
 	}
 	if len(callers) == 0 {
 		return nil
 	}
 	written, reread := time.After(namesWritten), time.After(namesReread)
-	if each(slices.Collect(maps.Keys(callers)), func(id string) error { return checkFreshHosts(ctx, e, id) }) != nil {
+	if Each(slices.Collect(maps.Keys(callers)), func(id string) error { return checkFreshHosts(ctx, e, id) }) != nil {
 		fmt.Fprintf(req.Output, "wait %s: Go programs in other apps may still use the address of v%d\n", namesReread, req.Sequence)
 		written = reread
 	}
@@ -81,26 +81,26 @@ func awaitNames(ctx context.Context, e *engine, req *plugin.SuspendRequest) erro
 
 // checkFreshHosts returns an error unless the programs of a deployment read /etc/hosts for each lookup. One container on this
 // machine speaks for all.
-func checkFreshHosts(ctx context.Context, e *engine, deployment string) error {
+func checkFreshHosts(ctx context.Context, e *Engine, deployment string) error {
 	ctx, cancel := context.WithTimeout(ctx, namesReread)
 	defer cancel()
-	found, err := e.ContainerList(ctx, client.ContainerListOptions{Filters: labeled(map[string]string{labelDeployment: deployment})})
+	found, err := e.ContainerList(ctx, client.ContainerListOptions{Filters: WithLabels(map[string]string{LabelDeployment: deployment})})
 	if err != nil {
 		return err
 	}
 	if len(found.Items) == 0 {
 		return errors.New("no container runs on this machine")
 	}
-	code, err := execIn(ctx, e, found.Items[0].ID, helper("--fresh-hosts"), io.Discard, io.Discard)
+	code, err := e.Exec(ctx, found.Items[0].ID, EntrypointCommand("--fresh-hosts"), io.Discard, io.Discard)
 	if err == nil && code != 0 {
 		err = fmt.Errorf("exit code %d", code)
 	}
 	return err
 }
 
-// helper runs the entrypoint of a container with an option. One of release 0.1, which a pushed image may have, takes that for a
+// EntrypointCommand runs the entrypoint of a container with an option. One of release 0.1, which a pushed image may have, takes that for a
 // command: it must not attach as another instance, nor try again.
-func helper(option string) client.ExecCreateOptions {
+func EntrypointCommand(option string) client.ExecCreateOptions {
 	return client.ExecCreateOptions{
 		Cmd: []string{image.EntrypointPath, option}, WorkingDir: "/",
 		Env: []string{"WAYPOINT_ENTRYPOINT_DISABLE=1", "WAYPOINT_ENTRYPOINT_RESTART=never"},
@@ -109,13 +109,13 @@ func helper(option string) client.ExecCreateOptions {
 
 // ownHosts lets a container that runs as another user than root write its /etc/hosts, which lasts over restarts. If that fails, its
 // entrypoint says so when it matters. An entrypoint that the image has elsewhere is not run as root: the app may have replaced it.
-func ownHosts(ctx context.Context, e *engine, id string) {
+func ownHosts(ctx context.Context, e *Engine, id string) {
 	found, err := e.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
 	c := found.Container
 	if err != nil || slices.Contains([]string{"", "0", "root"}, c.Config.User) || c.HostConfig.ReadonlyRootfs || c.Path != image.EntrypointPath {
 		return
 	}
-	options := helper("--own-hosts")
+	options := EntrypointCommand("--own-hosts")
 	options.User = "0"
 	made, err := e.ExecCreate(ctx, id, options)
 	if err == nil {
@@ -127,7 +127,7 @@ func ownHosts(ctx context.Context, e *engine, id string) {
 // their user. It returns when ctx ends, and outlasts restarts of the engine.
 func PrepareTasks(ctx context.Context) {
 	for pause := backoff.New(time.Second, 15*time.Second); ; {
-		if e, err := connect(ctx); err == nil {
+		if e, err := Connect(ctx); err == nil {
 			prepareTasks(ctx, e)
 			e.Close()
 		}
@@ -138,10 +138,10 @@ func PrepareTasks(ctx context.Context) {
 }
 
 // prepareTasks is PrepareTasks until the engine fails.
-func prepareTasks(ctx context.Context, e *engine) {
+func prepareTasks(ctx context.Context, e *Engine) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	tasks := func() client.Filters { return client.Filters{}.Add("label", labelNames, labelTask) }
+	tasks := func() client.Filters { return client.Filters{}.Add("label", LabelNames, LabelTask) }
 	stream := e.Events(ctx, client.EventsListOptions{Filters: tasks().Add("type", string(events.ContainerEventType)).Add("event", string(events.ActionStart))})
 	found, err := e.ContainerList(ctx, client.ContainerListOptions{Filters: tasks()})
 	if err != nil {

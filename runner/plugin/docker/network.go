@@ -13,15 +13,15 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// networkName returns the name of the network that the apps of a project share in a workspace.
-func networkName(app plugin.App) string { return objectName("waypoint", app.Project, app.Workspace) }
+// NetworkName returns the name of the network that the apps of a project share in a workspace.
+func NetworkName(app plugin.App) string { return ObjectName("waypoint", app.Project, app.Workspace) }
 
-// overlayName is networkName for services. It is another name, because containers from before the swarm
+// OverlayName is networkName for services. It is another name, because containers from before the swarm
 // may have a network on some of the machines: they could not join one with the same name.
-func overlayName(app plugin.App) string { return swarmName(networkName(app) + "-swarm") }
+func OverlayName(app plugin.App) string { return SwarmName(NetworkName(app) + "-swarm") }
 
-// provideNetwork creates a network, unless it exists.
-func (e *engine) provideNetwork(ctx context.Context, name string, options client.NetworkCreateOptions) error {
+// ProvideNetwork creates a network, unless it exists.
+func (e *Engine) ProvideNetwork(ctx context.Context, name string, options client.NetworkCreateOptions) error {
 	_, err := e.NetworkInspect(ctx, name, client.NetworkInspectOptions{})
 	if errdefs.IsNotFound(err) {
 		err = e.createNetwork(ctx, name, options)
@@ -32,13 +32,13 @@ func (e *engine) provideNetwork(ctx context.Context, name string, options client
 	return nil
 }
 
-func (e *engine) createNetwork(ctx context.Context, name string, options client.NetworkCreateOptions) error {
+func (e *Engine) createNetwork(ctx context.Context, name string, options client.NetworkCreateOptions) error {
 	var created client.NetworkCreateResult
 	var err error
 	if options.Driver == "bridge" {
-		created.ID, err = subnets{e.Client, strings.HasPrefix(e.at.host, "unix://")}.createBridge(ctx, name, options)
+		created.ID, err = subnets{e.Client, strings.HasPrefix(e.Endpoint.Host, "unix://")}.createBridge(ctx, name, options)
 	} else {
-		created, err = e.managers.NetworkCreate(ctx, name, options)
+		created, err = e.Managers.NetworkCreate(ctx, name, options)
 	}
 	if errdefs.IsConflict(err) {
 		return nil // another app has created it in the meantime
@@ -48,25 +48,25 @@ func (e *engine) createNetwork(ctx context.Context, name string, options client.
 	}
 	// Engines before release 25 allow several networks with the same name, which cannot be used
 	// then. The one that was created first stays.
-	found, err := e.NetworkList(ctx, client.NetworkListOptions{Filters: labeled(options.Labels)})
+	found, err := e.NetworkList(ctx, client.NetworkListOptions{Filters: WithLabels(options.Labels)})
 	if err != nil {
 		return err
 	}
 	same := slices.DeleteFunc(found.Items, func(n network.Summary) bool { return n.Name != name })
 	if len(same) > 0 && slices.MinFunc(same, func(a, b network.Summary) int { return a.Created.Compare(b.Created) }).ID != created.ID {
-		_, err = e.managers.NetworkRemove(ctx, created.ID, client.NetworkRemoveOptions{})
+		_, err = e.Managers.NetworkRemove(ctx, created.ID, client.NetworkRemoveOptions{})
 	}
 	return err
 }
 
-// removeNetworks removes the networks of a project that neither containers nor services need.
-func (e *engine) removeNetworks(ctx context.Context, app plugin.App) error {
-	labels := networkLabels(app)
-	left, err := e.containers(ctx, labels)
+// RemoveNetworks removes the networks of a project that neither containers nor services need.
+func (e *Engine) RemoveNetworks(ctx context.Context, app plugin.App) error {
+	labels := WorkspaceLabels(app)
+	left, err := e.Containers(ctx, labels)
 	if err != nil {
 		return err
 	}
-	found, err := e.NetworkList(ctx, client.NetworkListOptions{Filters: labeled(labels)})
+	found, err := e.NetworkList(ctx, client.NetworkListOptions{Filters: WithLabels(labels)})
 	if err != nil {
 		return errs.New(errs.Unavailable, "list networks: %w", err)
 	}
@@ -74,7 +74,7 @@ func (e *engine) removeNetworks(ctx context.Context, app plugin.App) error {
 		if n.Scope == "local" && len(left) > 0 {
 			continue // the engine would remove it under containers that are stopped
 		}
-		_, err := e.managers.NetworkRemove(ctx, n.ID, client.NetworkRemoveOptions{})
+		_, err := e.Managers.NetworkRemove(ctx, n.ID, client.NetworkRemoveOptions{})
 		if err != nil && !errdefs.IsNotFound(err) && !inUse(err) {
 			return errs.New(errs.Unavailable, "remove network %s: %w", n.Name, err)
 		}
@@ -88,6 +88,6 @@ func inUse(err error) bool {
 	return errdefs.IsConflict(err) || errdefs.IsPermissionDenied(err) || errdefs.IsInvalidArgument(err)
 }
 
-func networkLabels(app plugin.App) map[string]string {
-	return map[string]string{labelProject: app.Project, labelWorkspace: app.Workspace}
+func WorkspaceLabels(app plugin.App) map[string]string {
+	return map[string]string{LabelProject: app.Project, LabelWorkspace: app.Workspace}
 }

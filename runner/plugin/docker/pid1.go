@@ -20,7 +20,7 @@ import (
 
 // checkInit returns an error if the entrypoint would start an init system that must be PID 1 itself. If the
 // engine cannot show the image's files, there is none: the entrypoint looks again, and warns.
-func checkInit(ctx context.Context, e *engine, req *plugin.DeployRequest, body *Body, l *launch) error {
+func checkInit(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *Body, l *launch) error {
 	argv := slices.Concat(l.entrypoint, l.command)
 	if req.Entrypoint.Binary == nil || !image.StartsEntrypoint(argv) || !pid1.Suspect(argv) {
 		return nil
@@ -38,17 +38,17 @@ func checkInit(ctx context.Context, e *engine, req *plugin.DeployRequest, body *
 }
 
 // initOf returns the init system that a command starts in the artifact's image, or "".
-func initOf(ctx context.Context, e *engine, req *plugin.DeployRequest, body *Body, l *launch, argv []string) string {
+func initOf(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *Body, l *launch, argv []string) string {
 	mounts, err := body.mounts(req.App)
 	if err != nil {
 		return ""
 	}
-	found, err := e.images.provideImage(ctx, req.Artifact, req.Output)
+	found, err := e.Images.Provide(ctx, req.Artifact, req.Output)
 	if err != nil {
 		return ""
 	}
 	// Files can be read only from a container. This one never starts.
-	reader, err := e.ContainerCreate(ctx, client.ContainerCreateOptions{Config: &container.Config{Image: found.name, Entrypoint: argv, Labels: l.labels}})
+	reader, err := e.ContainerCreate(ctx, client.ContainerCreateOptions{Config: &container.Config{Image: found.Name, Entrypoint: argv, Labels: l.labels}})
 	if err != nil {
 		return ""
 	}
@@ -72,7 +72,7 @@ func initOf(ctx context.Context, e *engine, req *plugin.DeployRequest, body *Bod
 }
 
 // readHead is pid1.Command.Read for the files of a container.
-func readHead(ctx context.Context, e *engine, id, name string) *pid1.File {
+func readHead(ctx context.Context, e *Engine, id, name string) *pid1.File {
 	found, err := e.ContainerStatPath(ctx, id, client.ContainerStatPathOptions{Path: name})
 	if err != nil {
 		return nil

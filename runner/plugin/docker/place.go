@@ -44,12 +44,12 @@ func (l *locator) place(mounts []mount.Mount, recorded []plugin.Volume) (*swarm.
 		return slices.ContainsFunc(recorded, func(v plugin.Volume) bool { return v.Source == m.Source }) || m.Type == mount.TypeBind && node != nil
 	})
 	for _, s := range l.services {
-		storage := s.has(l.req.App, mounts)
-		if storage == "" || s.node() == "" || l.req.Known.Here {
+		storage := commonMount(s, l.req.App, mounts)
+		if storage == "" || s.PinnedNode() == "" || l.req.Known.Here {
 			continue
 		}
-		found := l.node(s.node())
-		if found == nil && l.req.Known.Recorded && (!strings.HasPrefix(storage, "/") || s.has(l.req.App, writable(mounts)) != "") {
+		found := l.node(s.PinnedNode())
+		if found == nil && l.req.Known.Recorded && (!strings.HasPrefix(storage, "/") || commonMount(s, l.req.App, writable(mounts)) != "") {
 			return nil, errs.New(errs.Conflict, "%s is on a machine that has left the swarm: let it join again, %s", storage, hereRemedy("VOLUME"))
 		}
 		if found == nil {
@@ -60,7 +60,7 @@ func (l *locator) place(mounts []mount.Mount, recorded []plugin.Volume) (*swarm.
 		}
 	}
 	if node == nil {
-		node = l.node(l.settings.Swarm.NodeID)
+		node = l.node(l.Settings.Swarm.NodeID)
 	}
 	return node, nil
 }
@@ -84,8 +84,8 @@ func checkNode(node *swarm.Node, storage, name string) error {
 }
 
 // usableNode returns the machine that a service must run on, or an error if that cannot start tasks.
-func (s *service) usableNode(ctx context.Context) (*swarm.Node, error) {
-	found, err := s.engine.managers.NodeInspect(ctx, s.node(), client.NodeInspectOptions{})
+func usableNode(ctx context.Context, s *Service) (*swarm.Node, error) {
+	found, err := s.Engine.Managers.NodeInspect(ctx, s.PinnedNode(), client.NodeInspectOptions{})
 	if errdefs.IsNotFound(err) {
 		return nil, errs.New(errs.Conflict, `the app's data is on a machine that has left the swarm: run "waypoint up", or restore a backup with "waypoint volume restore -host=HOST VOLUME"`)
 	}
@@ -107,7 +107,7 @@ func (l *locator) node(id string) *swarm.Node {
 // its runner records when it finds the volume. Only volumes without an ID are looked for on a machine of the same name.
 func (l *locator) nodeOf(v plugin.Volume) *swarm.Node {
 	if l.here(v) {
-		return l.node(l.settings.Swarm.NodeID)
+		return l.node(l.Settings.Swarm.NodeID)
 	}
 	if found := l.node(v.Machine); found != nil || v.ID != "" {
 		return found

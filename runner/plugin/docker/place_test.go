@@ -47,16 +47,16 @@ func TestDeploymentsFollowTheirVolumes(t *testing.T) {
 			test.known.Recorded = true
 			l := &locator{
 				req: &plugin.DeployRequest{Known: test.known},
-				inventory: &inventory{
-					settings: &system.Info{ID: "ENGINE", Name: "a", Swarm: swarm.Info{NodeID: "1"}},
-					volumes:  map[string]volume.Volume{"shop_data": {}},
+				Inventory: &Inventory{
+					Settings: &system.Info{ID: "ENGINE", Name: "a", Swarm: swarm.Info{NodeID: "1"}},
+					Volumes:  map[string]volume.Volume{"shop_data": {}},
 				},
 				nodes: []swarm.Node{machine("1", "a", swarm.NodeStateReady), machine("2", "b", swarm.NodeStateReady), machine("3", "c", swarm.NodeStateDown), justOff},
 			}
 			mounts := []mount.Mount{{Type: mount.TypeVolume, Source: "shop_data"}}
 			if test.other != "" {
-				l.services = []*service{{Service: swarm.Service{Spec: swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{
-					ContainerSpec: &swarm.ContainerSpec{Mounts: mounts}, Placement: &swarm.Placement{Constraints: []string{pinned + test.other}},
+				l.services = []*Service{{Service: swarm.Service{Spec: swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{
+					ContainerSpec: &swarm.ContainerSpec{Mounts: mounts}, Placement: &swarm.Placement{Constraints: PinnedTo(test.other)},
 				}}}}}
 			}
 			node, err := l.place(mounts, test.known.Volumes)

@@ -71,6 +71,6 @@ func TestPodman(t *testing.T) {
 	}
 	b.destroy(first)
 	b.destroy(second)
-	dockerd.Docker(t, "volume", "rm", dockerd.Docker(t, "volume", "ls", "--quiet", "--filter=label="+labelProject))
+	dockerd.Docker(t, "volume", "rm", dockerd.Docker(t, "volume", "ls", "--quiet", "--filter=label="+LabelProject))
 	b.nothingLeft()
 }

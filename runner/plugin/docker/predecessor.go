@@ -21,7 +21,7 @@ func (l *locator) checkLeft(name, source string) error {
 		return nil
 	}
 	left := l.req.Known.Left[at]
-	if left.Missing || l.expects(left) || l.contains(source) { // This machine knows that it is gone, or has the project's own.
+	if left.Missing || l.Expects(left) || l.Contains(source) { // This machine knows that it is gone, or has the project's own.
 		return nil
 	}
 	return errs.New(errs.Conflict, "volume %s on %s has the data of a destroyed project %s. To use that data, %s; to start without it, add -volumes-here",
@@ -30,18 +30,18 @@ func (l *locator) checkLeft(name, source string) error {
 
 // checkOwner returns an error if a volume on the engine's machine belongs to a destroyed project of the same name.
 func (l *locator) checkOwner(source string) error {
-	if !l.contains(source) || l.has(bySource(l.req.Known.Volumes, source)) {
+	if !l.Contains(source) || l.Has(bySource(l.req.Known.Volumes, source)) {
 		return nil
 	}
-	labels := l.volumes[source].Labels
+	labels := l.Volumes[source].Labels
 	left := bySource(l.req.Known.Left, source).Name != "" // Volumes of release 0.1 have no labels.
-	if labels[labelProject] == l.req.App.Project {
-		generation, _ := strconv.ParseUint(labels[labelGeneration], 10, 32) // Without the label it is 0.
+	if labels[LabelProject] == l.req.App.Project {
+		generation, _ := strconv.ParseUint(labels[LabelGeneration], 10, 32) // Without the label it is 0.
 		left = generation < uint64(l.req.Known.Since)
 	}
 	if !left {
 		return nil
 	}
 	return errs.New(errs.Conflict, `volume %s on %s has the data of a destroyed project %s. To use that data, %s; to start without it, `+
-		`give the volume another name, or delete the data with "docker volume rm %[1]s"`, source, l.settings.Name, l.req.App.Project, l.req.Known.InheritRemedy)
+		`give the volume another name, or delete the data with "docker volume rm %[1]s"`, source, l.Settings.Name, l.req.App.Project, l.req.Known.InheritRemedy)
 }

@@ -18,14 +18,14 @@ import (
 	"waypoint/runner/plugin/image"
 )
 
-// keptBuilds is how many builds of an app are kept that no deployment uses, to deploy them
+// KeptBuilds is how many builds of an app are kept that no deployment uses, to deploy them
 // later.
-const keptBuilds = 3
+const KeptBuilds = 3
 
-// pruneImages removes images of an app that no container uses: all but the newest builds, and those that were pulled for
+// Prune removes images of an app that no container uses: all but the newest builds, and those that were pulled for
 // deployments. Former are the IDs of images that its containers had. What fails is tried again next time.
-func (s imageStore) pruneImages(ctx context.Context, app plugin.App, output io.Writer, former ...string) {
-	images, containers, err := s.inventory(ctx)
+func (s ImageStore) Prune(ctx context.Context, app plugin.App, output io.Writer, former ...string) {
+	images, containers, err := s.listAll(ctx)
 	if err != nil {
 		fmt.Fprintf(output, "old images stay: %v\n", err)
 		return
@@ -60,15 +60,15 @@ func unusedImages(app plugin.App, images []imagetypes.Summary, used map[string]b
 		}
 	}
 	slices.Sort(builds) // tags begin with the time of the build
-	for _, name := range builds[:max(0, len(builds)-keptBuilds)] {
+	for _, name := range builds[:max(0, len(builds)-KeptBuilds)] {
 		unused = append(unused, []string{name})
 	}
 	return unused
 }
 
 // removeUntagged removes an image that has lost its tag to a newer one, unless it has another or a container.
-func (s imageStore) removeUntagged(ctx context.Context, id string) {
-	found, err := s.inspectImage(ctx, id)
+func (s ImageStore) removeUntagged(ctx context.Context, id string) {
+	found, err := s.Inspect(ctx, id)
 	if err == nil && len(found.RepoTags) == 0 {
 		_, _ = s.removeImage(ctx, []string{id}) // it only takes space
 	}
@@ -78,18 +78,18 @@ func (s imageStore) removeUntagged(ctx context.Context, id string) {
 // from a registry, such as "127.0.0.1:9705", those that were built for an app, and other versions of what instances
 // run here. An image stays if it has a tag or a container, or if keep returns true for one of its digests.
 func (Images) RemovePulled(ctx context.Context, from string, keep func(digest string) bool) error {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
-	images, containers, err := e.images.inventory(ctx)
+	images, containers, err := e.Images.listAll(ctx)
 	if err != nil {
 		return err
 	}
 	used, deployed := usedImages(containers), map[string]bool{}
 	for _, c := range containers {
-		if c.Labels[labelDeployment] != "" {
+		if c.Labels[LabelDeployment] != "" {
 			deployed[repository(c.Image)] = true
 		}
 	}
@@ -107,15 +107,15 @@ func (Images) RemovePulled(ctx context.Context, from string, keep func(digest st
 			kept = keep(digest) || kept
 		}
 		if !kept {
-			_, err := e.images.removeImage(ctx, digests)
+			_, err := e.Images.removeImage(ctx, digests)
 			failed = append(failed, err)
 		}
 	}
 	return errors.Join(failed...)
 }
 
-// inventory returns all images and containers, also those of services.
-func (s imageStore) inventory(ctx context.Context) ([]imagetypes.Summary, []container.Summary, error) {
+// listAll returns all images and containers, also those of services.
+func (s ImageStore) listAll(ctx context.Context) ([]imagetypes.Summary, []container.Summary, error) {
 	images, err := s.ImageList(ctx, client.ImageListOptions{})
 	if err != nil {
 		return nil, nil, errs.New(errs.Unavailable, "list images: %w", err)
@@ -177,7 +177,7 @@ func repository(name string) string {
 
 // removeImage removes these names of an image, and with its last one the image. It is no error if a container or another
 // image needs it.
-func (s imageStore) removeImage(ctx context.Context, names []string) (removed bool, err error) {
+func (s ImageStore) removeImage(ctx context.Context, names []string) (removed bool, err error) {
 	for _, name := range names {
 		_, err := s.ImageRemove(ctx, name, client.ImageRemoveOptions{PruneChildren: true})
 		switch {

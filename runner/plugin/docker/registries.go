@@ -8,12 +8,12 @@ import (
 
 // RegistrySettings returns the engine's registry-mirrors and insecure-registries.
 func (Images) RegistrySettings(ctx context.Context) (registry.Settings, error) {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return registry.Settings{}, err
 	}
 	defer e.Close()
-	info, err := e.settings(ctx)
+	info, err := e.Settings(ctx)
 	if err != nil || info.RegistryConfig == nil {
 		return registry.Settings{}, err
 	}

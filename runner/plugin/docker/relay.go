@@ -18,7 +18,7 @@ import (
 // relay is a container in the machine's network through which the instances of one deployment reach servers with loopback
 // addresses, by Unix sockets in a volume. It runs only the entrypoint, and opens no port. Most deployments have none.
 type relay struct {
-	engine     *engine
+	engine     *Engine
 	deployment string
 }
 
@@ -34,7 +34,7 @@ func (r relay) create(ctx context.Context, servers []string, t *template) error 
 	sockets := mount.Mount{Type: mount.TypeVolume, Source: name, Target: relayDir, VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: labels}}
 	mounts := slices.DeleteFunc(slices.Clone(t.host.Mounts), func(m mount.Mount) bool { return m.Target != path.Dir(image.EntrypointPath) })
 	program := slices.Concat(t.config.Entrypoint, t.config.Cmd)[0]
-	_, err := createContainer(ctx, r.engine, client.ContainerCreateOptions{
+	_, err := r.engine.CreateContainer(ctx, client.ContainerCreateOptions{
 		Name: name,
 		Config: &container.Config{
 			Image: t.config.Image, Entrypoint: append([]string{program, "--relay", relayDir}, servers...), Labels: labels,
@@ -55,7 +55,7 @@ func (r relay) create(ctx context.Context, servers []string, t *template) error 
 
 // do calls fn with the container of the relay, or an empty list.
 func (r relay) do(ctx context.Context, fn func(context.Context, []container.Summary) error) error {
-	list, err := r.engine.containers(ctx, map[string]string{labelRelay: r.deployment})
+	list, err := r.engine.Containers(ctx, map[string]string{labelRelay: r.deployment})
 	if err != nil {
 		return err
 	}
@@ -64,10 +64,10 @@ func (r relay) do(ctx context.Context, fn func(context.Context, []container.Summ
 
 // remove removes the relay and its volume, after the instances.
 func (r relay) remove(ctx context.Context) error {
-	if err := r.do(ctx, r.engine.remove); err != nil {
+	if err := r.do(ctx, r.engine.RemoveContainers); err != nil {
 		return err
 	}
-	found, err := r.engine.VolumeList(ctx, client.VolumeListOptions{Filters: labeled(map[string]string{labelRelay: r.deployment})})
+	found, err := r.engine.VolumeList(ctx, client.VolumeListOptions{Filters: WithLabels(map[string]string{labelRelay: r.deployment})})
 	if err != nil {
 		return errs.New(errs.Unavailable, "list volumes: %w", err)
 	}

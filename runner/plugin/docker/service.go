@@ -21,15 +21,18 @@ import (
 
 // service is a deployment that the swarm runs. While it is stopped it has no replicas; its label
 // says how many it gets when it starts.
-type service struct {
-	engine *engine
+type service struct{ *Service }
+
+// Service is a service of the swarm, as it was when it was listed or created.
+type Service struct {
+	Engine *Engine
 	swarm.Service
 }
 
-func (s *service) String() string { return "service " + s.Spec.Name }
+func (s service) String() string { return "service " + s.Spec.Name }
 
-// replicas returns how many instances the service is to have now.
-func (s *service) replicas() int { return replicasOf(&s.Spec) }
+// Replicas returns how many instances the service is to have now.
+func (s *Service) Replicas() int { return replicasOf(&s.Spec) }
 
 func replicasOf(spec *swarm.ServiceSpec) int {
 	if r := spec.Mode.Replicated; r != nil && r.Replicas != nil {
@@ -38,12 +41,12 @@ func replicasOf(spec *swarm.ServiceSpec) int {
 	return 0
 }
 
-// swarmID returns the ID of the engine's swarm, "" if it is in none. It is an error if the engine cannot
+// SwarmID returns the ID of the engine's swarm, "" if it is in none. It is an error if the engine cannot
 // change that swarm.
-func (e *engine) swarmID(ctx context.Context) (string, error) {
+func (e *Engine) SwarmID(ctx context.Context) (string, error) {
 	pause := backoff.New(250*time.Millisecond, 2*time.Second)
 	for begun := time.Now(); ; {
-		settings, err := e.settings(ctx)
+		settings, err := e.Settings(ctx)
 		if err != nil {
 			return "", err
 		}
@@ -56,7 +59,7 @@ func (e *engine) swarmID(ctx context.Context) (string, error) {
 }
 
 // swarmOf is swarmID for the settings of the engine. The error has the kind Unavailable if the swarm has no leader now.
-func (e *engine) swarmOf(settings *system.Info) (string, error) {
+func (e *Engine) swarmOf(settings *system.Info) (string, error) {
 	switch s := settings.Swarm; {
 	case s.LocalNodeState == "" || s.LocalNodeState == swarm.LocalNodeStateInactive:
 		return "", nil
@@ -69,33 +72,33 @@ func (e *engine) swarmOf(settings *system.Info) (string, error) {
 	}
 }
 
-// services returns the services with these labels. An engine that is not a manager has none.
-func (e *engine) services(ctx context.Context, labels map[string]string) ([]*service, error) {
-	found, err := e.managers.ServiceList(ctx, client.ServiceListOptions{Filters: labeled(labels)})
+// Services returns the services with these labels. An engine that is not a manager has none.
+func (e *Engine) Services(ctx context.Context, labels map[string]string) ([]*Service, error) {
+	found, err := e.Managers.ServiceList(ctx, client.ServiceListOptions{Filters: WithLabels(labels)})
 	if errdefs.IsUnavailable(err) || errdefs.IsNotFound(err) { // Podman does not know the call
 		return nil, nil
 	}
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "list services: %w", err)
 	}
-	all := make([]*service, len(found.Items))
+	all := make([]*Service, len(found.Items))
 	for i, s := range found.Items {
-		all[i] = &service{e, s}
+		all[i] = &Service{e, s}
 	}
 	return all, nil
 }
 
 // findService returns the service of a deployment. If that is in another swarm, it is an error: it may be
 // running, although this engine knows nothing of it.
-func (e *engine) findService(ctx context.Context, d *plugin.Deployment, known *data) (instances, error) {
-	found, err := e.services(ctx, map[string]string{labelDeployment: d.ID})
+func findService(ctx context.Context, e *Engine, d *plugin.Deployment, known *data) (instances, error) {
+	found, err := e.Services(ctx, map[string]string{LabelDeployment: d.ID})
 	if err != nil {
 		return nil, err
 	}
 	if len(found) > 0 {
-		return found[0], nil
+		return service{found[0]}, nil
 	}
-	id, err := e.swarmID(ctx)
+	id, err := e.SwarmID(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("find the service of v%d: %w", d.Sequence, err)
 	}
@@ -107,11 +110,11 @@ func (e *engine) findService(ctx context.Context, d *plugin.Deployment, known *d
 }
 
 // deployService runs a new deployment as a service. It reports whether it has stopped others for it.
-func (e *engine) deployService(ctx context.Context, req *plugin.DeployRequest, body *Body) (replaced bool, err error) {
+func deployService(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *Body) (replaced bool, err error) {
 	if req.Entrypoint.Binary != nil && req.Entrypoint.Loopback() {
-		return false, errs.New(errs.Invalid, `use "docker": the servers have only loopback addresses, which the other machines of the swarm cannot reach: %s`, addrRemedy)
+		return false, errs.New(errs.Invalid, `use "docker": the servers have only loopback addresses, which the other machines of the swarm cannot reach: %s`, AddrRemedy)
 	}
-	image, err := e.shareImage(ctx, req)
+	image, err := shareImage(ctx, e, req)
 	if err != nil {
 		return false, err
 	}
@@ -125,8 +128,8 @@ func (e *engine) deployService(ctx context.Context, req *plugin.DeployRequest, b
 	if err := checkInit(ctx, e, req, body, l); err != nil {
 		return false, err
 	}
-	l.labels[labelSettings] = e.settingsOf(ctx, req, body, req.ID)
-	name, err := imageName(image.Artifact)
+	l.labels[LabelSettings] = settingsOf(ctx, e, req, body, req.ID)
+	name, err := ImageName(image.Artifact)
 	if err != nil {
 		return false, err
 	}
@@ -134,60 +137,60 @@ func (e *engine) deployService(ctx context.Context, req *plugin.DeployRequest, b
 	if err != nil {
 		return false, err
 	}
-	spec, err := e.newService(ctx, req, body, l, name)
+	spec, err := newServiceSpec(ctx, e, req, body, l, name)
 	if err != nil {
 		return false, err
 	}
-	for _, name := range body.ownNetworks(overlayName(req.App)) {
-		if err := e.provideNetwork(ctx, name, client.NetworkCreateOptions{Driver: "overlay", Attachable: true, Labels: networkLabels(req.App)}); err != nil {
+	for _, name := range body.ownNetworks(OverlayName(req.App)) {
+		if err := e.ProvideNetwork(ctx, name, client.NetworkCreateOptions{Driver: "overlay", Attachable: true, Labels: WorkspaceLabels(req.App)}); err != nil {
 			return false, err
 		}
 	}
 	c := spec.TaskTemplate.ContainerSpec
-	c.Env = append(c.Env, l.networkVariable(ctx, e, overlayName(req.App))...)
+	c.Env = append(c.Env, l.networkVariable(ctx, e, OverlayName(req.App))...)
 	// The registry says for which machines the image is.
-	made, err := e.managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec, EncodedRegistryAuth: login, QueryRegistry: !image.offline})
+	made, err := e.Managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec, EncodedRegistryAuth: login, QueryRegistry: !image.offline})
 	if err != nil {
 		return false, errs.New(errs.Invalid, "create service %s: %w", spec.Name, err)
 	}
-	return (&service{e, swarm.Service{ID: made.ID, Spec: *spec}}).run(ctx, req.Output)
+	return service{&Service{Engine: e, Service: swarm.Service{ID: made.ID, Spec: *spec}}}.run(ctx, req.Output)
 }
 
 // run gives the service as many instances as its label says, instead of others that exclude them.
-func (s *service) run(ctx context.Context, output io.Writer) (replaced bool, err error) {
-	wanted, err := strconv.Atoi(s.Spec.Labels[labelReplicas])
+func (s service) run(ctx context.Context, output io.Writer) (replaced bool, err error) {
+	wanted, err := strconv.Atoi(s.Spec.Labels[LabelReplicas])
 	if err != nil {
-		return false, errs.New(errs.Invalid, "service %s has lost its label %s: deploy it again with \"waypoint up\"", s.Spec.Name, labelReplicas)
+		return false, errs.New(errs.Invalid, "service %s has lost its label %s: deploy it again with \"waypoint up\"", s.Spec.Name, LabelReplicas)
 	}
 	if wanted == 0 {
-		return false, s.resize(ctx, 0)
+		return false, s.Resize(ctx, 0)
 	}
 	mounts, err := s.mounts(ctx)
 	if err != nil {
 		return false, err
 	}
-	replaced, err = s.engine.replace(ctx, exclusiveLabels(s.Spec.Labels, mounts), output, func() error { return s.resize(ctx, wanted) })
+	replaced, err = replaceRivals(ctx, s.Engine, exclusiveLabels(s.Spec.Labels, mounts), output, func() error { return s.Resize(ctx, wanted) })
 	if err == nil {
 		fmt.Fprintf(output, "service %s: %d instances in the swarm\n", s.Spec.Name, wanted)
 	}
 	return replaced, err
 }
 
-func (s *service) start(ctx context.Context, output io.Writer) error {
+func (s service) start(ctx context.Context, output io.Writer) error {
 	_, err := s.run(ctx, output)
 	return err
 }
 
-func (s *service) stop(ctx context.Context) error { return s.resize(ctx, 0) }
+func (s *Service) Stop(ctx context.Context) error { return s.Resize(ctx, 0) }
 
-func (s *service) scale(ctx context.Context, replicas int, output io.Writer) error {
-	s.Spec.Labels[labelReplicas] = strconv.Itoa(replicas)
+func (s service) scale(ctx context.Context, replicas int, output io.Writer) error {
+	s.Spec.Labels[LabelReplicas] = strconv.Itoa(replicas)
 	return s.start(ctx, output)
 }
 
-func (s *service) remove(ctx context.Context) error {
+func (s *Service) Remove(ctx context.Context) error {
 	s.awaitReaper(ctx)
-	if _, err := s.engine.managers.ServiceRemove(ctx, s.ID, client.ServiceRemoveOptions{}); err != nil && !errdefs.IsNotFound(err) {
+	if _, err := s.Engine.Managers.ServiceRemove(ctx, s.ID, client.ServiceRemoveOptions{}); err != nil && !errdefs.IsNotFound(err) {
 		return errs.New(errs.Unavailable, "remove service %s: %w", s.Spec.Name, err)
 	}
 	return nil
@@ -195,14 +198,14 @@ func (s *service) remove(ctx context.Context) error {
 
 // awaitReaper gives the swarm some time to delete the tasks that it has just ended, which it does after a quarter of a second.
 // The daemon, at least that of Docker 20.10, panics if a task is deleted while it removes the task's service.
-func (s *service) awaitReaper(ctx context.Context) {
+func (s *Service) awaitReaper(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	isDue := func(t swarm.Task) bool {
-		return t.DesiredState == swarm.TaskStateRemove && (ended(&t) || t.NodeID == "")
+		return t.DesiredState == swarm.TaskStateRemove && (TaskEnded(&t) || t.NodeID == "")
 	}
 	for pause := backoff.New(50*time.Millisecond, 200*time.Millisecond); ; {
-		tasks, err := s.tasks(ctx)
+		tasks, err := s.Tasks(ctx)
 		if err != nil || !slices.ContainsFunc(tasks, isDue) || pause.Wait(ctx) != nil {
 			return
 		}
@@ -213,17 +216,17 @@ func (s *service) awaitReaper(ctx context.Context) {
 // the service, and fails if a task changes at that moment, as one does that is just starting.
 const askAgainAfter = 2 * time.Second
 
-// resize changes the number of instances, and waits until those that are too many have ended.
-func (s *service) resize(ctx context.Context, replicas int) error {
+// Resize changes the number of instances, and waits until those that are too many have ended.
+func (s *Service) Resize(ctx context.Context, replicas int) error {
 	var asked time.Time
 	pause := backoff.New(50*time.Millisecond, 500*time.Millisecond)
 	for ask := true; ; {
 		if ask {
-			err := s.engine.managers.changeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
+			err := s.Engine.Managers.ChangeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
 				n, stopped := uint64(replicas), replicasOf(spec) == 0
 				spec.Labels, spec.Mode = s.Spec.Labels, swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &n}}
 				if stopped && replicas > 0 { // Release 0.2 has made services without this. A change would restart running tasks.
-					requireVolumes(spec)
+					RequireVolumes(spec)
 				}
 			})
 			if errdefs.IsNotFound(err) && replicas == 0 {
@@ -247,18 +250,18 @@ func (s *service) resize(ctx context.Context, replicas int) error {
 
 // unfinished returns the number of tasks that have not ended, and how many of them were not told to. Those on machines
 // that are down do not count: nobody knows when they end.
-func (s *service) unfinished(ctx context.Context) (left, staying int, err error) {
-	tasks, err := s.tasks(ctx)
+func (s *Service) unfinished(ctx context.Context) (left, staying int, err error) {
+	tasks, err := s.Tasks(ctx)
 	if err != nil {
 		return 0, 0, err
 	}
-	nodes, err := s.engine.managers.NodeList(ctx, client.NodeListOptions{})
+	nodes, err := s.Engine.Managers.NodeList(ctx, client.NodeListOptions{})
 	if err != nil {
 		return 0, 0, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
 	}
 	for _, t := range tasks {
 		lost := slices.ContainsFunc(nodes.Items, func(n swarm.Node) bool { return n.ID == t.NodeID && n.Status.State == swarm.NodeStateDown })
-		if ended(&t) || lost {
+		if TaskEnded(&t) || lost {
 			continue
 		}
 		if left++; t.DesiredState == swarm.TaskStateRunning || t.DesiredState == swarm.TaskStateReady {
@@ -268,9 +271,9 @@ func (s *service) unfinished(ctx context.Context) (left, staying int, err error)
 	return left, staying, nil
 }
 
-// tasks returns the containers that the swarm runs, is to run or has run for the service.
-func (s *service) tasks(ctx context.Context) ([]swarm.Task, error) {
-	found, err := s.engine.managers.TaskList(ctx, client.TaskListOptions{Filters: client.Filters{}.Add("service", s.ID)})
+// Tasks returns the containers that the swarm runs, is to run or has run for the service.
+func (s *Service) Tasks(ctx context.Context) ([]swarm.Task, error) {
+	found, err := s.Engine.Managers.TaskList(ctx, client.TaskListOptions{Filters: client.Filters{}.Add("service", s.ID)})
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "list the instances of service %s: %w", s.Spec.Name, err)
 	}

@@ -40,7 +40,7 @@ func TestASwarmThatOverlooksAStopIsAskedAgain(t *testing.T) {
 	defer api.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*askAgainAfter)
 	defer cancel()
-	must.NoError(t, (&service{&engine{managers: managers{api}}, swarm.Service{ID: "web"}}).stop(ctx))
+	must.NoError(t, (&Service{&Engine{Managers: Managers{api}}, swarm.Service{ID: "web"}}).Stop(ctx))
 	if n := updates.Load(); n != 2 {
 		t.Errorf("the service was changed %d times", n)
 	}

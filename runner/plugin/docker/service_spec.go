@@ -19,43 +19,49 @@ import (
 )
 
 const (
-	labelReplicas = "waypoint.replicas" // of a service: the number of its instances when it runs
-	restartDelay  = 2 * time.Second     // the swarm has the same one for all restarts
-	maxSwarmName  = 63
-	pinned        = "node.id==" // begins the placement constraint of a service with volumes
+	// RestartDelay is how long the swarm waits before it replaces a task that has ended. A swarm has no backoff.
+	RestartDelay = 2 * time.Second
+	// MachineVariable gives a task the name of its machine. The swarm fills in the template for each task.
+	MachineVariable = plugin.EnvMachine + "={{.Node.Hostname}}"
 
-	machineTemplate = plugin.EnvMachine + "={{.Node.Hostname}}" // a variable that the swarm fills in for each task
+	// pinned begins the placement constraint of a service that must run on one node.
+	pinned = "node.id=="
 )
 
-// newService returns the service for a new deployment. It has no replicas yet, so that a
+// PinnedTo returns the placement constraints with which a service runs only on the node with this ID.
+func PinnedTo(node string) []string { return []string{pinned + node} }
+
+const maxSwarmName = 63
+
+// newServiceSpec returns the service for a new deployment. It has no replicas yet, so that a
 // version that excludes it can be stopped first.
-func (e *engine) newService(ctx context.Context, req *plugin.DeployRequest, body *Body, l *launch, image string) (*swarm.ServiceSpec, error) {
+func newServiceSpec(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *Body, l *launch, image string) (*swarm.ServiceSpec, error) {
 	mounts, err := body.mounts(req.App)
 	if err != nil {
 		return nil, err
 	}
-	limits, err := body.resources()
+	limits, err := ParseResources(body.Resources)
 	if err != nil {
 		return nil, err
 	}
-	settings, err := e.settings(ctx)
+	settings, err := e.Settings(ctx)
 	if err != nil {
 		return nil, err
 	}
 	placement := &swarm.Placement{}
 	if body.node != "" {
-		placement.Constraints = []string{pinned + body.node}
+		placement.Constraints = PinnedTo(body.node)
 	}
-	grace, delay, none := stopTimeout*time.Second, restartDelay, uint64(0)
+	grace, delay, none := StopSeconds*time.Second, RestartDelay, uint64(0)
 	own := maps.Clone(l.labels)
-	own[labelReplicas] = strconv.Itoa(*body.Replicas)
+	own[LabelReplicas] = strconv.Itoa(*body.Replicas)
 	spec := &swarm.ServiceSpec{
-		Annotations:  swarm.Annotations{Name: swarmName(containerName(req)), Labels: own},
+		Annotations:  swarm.Annotations{Name: SwarmName(containerName(req)), Labels: own},
 		Mode:         swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &none}},
 		EndpointSpec: &swarm.EndpointSpec{Mode: swarm.ResolutionModeDNSRR},
 		TaskTemplate: swarm.TaskSpec{
 			ContainerSpec: &swarm.ContainerSpec{
-				Image: image, Command: l.entrypoint, Args: l.command, Env: literal(l.env), Labels: l.labels, User: body.User, ReadOnly: body.ReadOnly,
+				Image: image, Command: l.entrypoint, Args: l.command, Env: EscapeTemplates(l.env), Labels: l.labels, User: body.User, ReadOnly: body.ReadOnly,
 				Hostname: hostname(req.App.Name, "{{.Task.Slot}}"), Mounts: mounts, StopGracePeriod: &grace,
 			},
 			Resources:     &swarm.ResourceRequirements{Limits: &swarm.Limit{NanoCPUs: limits.NanoCPUs, MemoryBytes: limits.Memory}},
@@ -64,27 +70,27 @@ func (e *engine) newService(ctx context.Context, req *plugin.DeployRequest, body
 		},
 	}
 	if c := spec.TaskTemplate.ContainerSpec; req.Entrypoint.Binary != nil {
-		c.Env, c.Healthcheck = append(c.Env, machineTemplate), noHealthcheck()
+		c.Env, c.Healthcheck = append(c.Env, MachineVariable), NoHealthcheck()
 	} else {
 		c.Healthcheck = startupHealthcheck()
 	}
 	for _, name := range slices.Sorted(maps.Keys(req.Hosts)) {
 		spec.TaskTemplate.ContainerSpec.Hosts = append(spec.TaskTemplate.ContainerSpec.Hosts, req.Hosts[name]+" "+name)
 	}
-	if limits := logLimits(settings); limits.Type != "" {
+	if limits := LogLimits(settings); limits.Type != "" {
 		spec.TaskTemplate.LogDriver = &swarm.Driver{Name: limits.Type, Options: limits.Config}
 	}
-	requireVolumes(spec)
-	aliases := append([]string{objectName(req.App.Name)}, body.tuning().Aliases...)
-	for _, name := range append(body.ownNetworks(overlayName(req.App)), body.Networks...) {
+	RequireVolumes(spec)
+	aliases := append([]string{ObjectName(req.App.Name)}, body.tuning().Aliases...)
+	for _, name := range append(body.ownNetworks(OverlayName(req.App)), body.Networks...) {
 		spec.TaskTemplate.Networks = append(spec.TaskTemplate.Networks, swarm.NetworkAttachmentConfig{Target: name, Aliases: aliases})
 	}
 	return spec, body.tuning().applyToTask(&spec.TaskTemplate, e.ClientVersion())
 }
 
-// noHealthcheck switches off an image's HEALTHCHECK where the cluster checks the instances itself. The swarm
+// NoHealthcheck switches off an image's HEALTHCHECK where the cluster checks the instances itself. The swarm
 // would kill those that fail it, and keep their names from resolving until they pass.
-func noHealthcheck() *container.HealthConfig { return &container.HealthConfig{Test: []string{"NONE"}} }
+func NoHealthcheck() *container.HealthConfig { return &container.HealthConfig{Test: []string{"NONE"}} }
 
 // startupHealthcheck lets an image's HEALTHCHECK, if it has one, say when an instance is ready, but never that it is
 // unhealthy. The engine takes the other fields from the image.
@@ -103,8 +109,8 @@ func (b *Body) restartCondition() swarm.RestartPolicyCondition {
 	return swarm.RestartPolicyConditionAny
 }
 
-// literal escapes what the swarm would take for templates in the values of variables.
-func literal(env []string) []string {
+// EscapeTemplates escapes what the swarm would take for templates in the values of variables.
+func EscapeTemplates(env []string) []string {
 	escaped := slices.Clone(env)
 	for i, entry := range escaped {
 		escaped[i] = strings.ReplaceAll(entry, "{{", `{{"{{"}}`)
@@ -112,8 +118,8 @@ func literal(env []string) []string {
 	return escaped
 }
 
-// swarmName makes a name of objectName one that swarms accept, too.
-func swarmName(name string) string {
+// SwarmName makes a name of objectName one that swarms accept, too.
+func SwarmName(name string) string {
 	name = strings.ReplaceAll(name, ".", "-")
 	if len(name) <= maxSwarmName {
 		return name
@@ -123,9 +129,9 @@ func swarmName(name string) string {
 	return name[:maxSwarmName-len(end)] + end
 }
 
-// has returns the source of a mount that the service has too, or "". All apps share volumes, but
+// commonMount returns the source of a mount that the service has too, or "". All apps share volumes, but
 // the same directory of another app may well be on another machine.
-func (s *service) has(app plugin.App, mounts []mount.Mount) string {
+func commonMount(s *Service, app plugin.App, mounts []mount.Mount) string {
 	c := s.Spec.TaskTemplate.ContainerSpec
 	if c == nil {
 		return ""
@@ -142,13 +148,15 @@ func (s *service) has(app plugin.App, mounts []mount.Mount) string {
 	return ""
 }
 
-// uses reports whether the service has a volume.
-func (s *service) uses(volume string) bool {
-	return s.has(plugin.App{}, []mount.Mount{{Type: mount.TypeVolume, Source: volume}}) != ""
+// UsesVolume reports whether the service has a volume.
+func (s *Service) UsesVolume(volume string) bool {
+	return volume != "" && slices.ContainsFunc(s.Mounts(), func(m mount.Mount) bool {
+		return m.Type == mount.TypeVolume && m.Source == volume
+	})
 }
 
-// node returns the ID of the node that the service must run on, or "".
-func (s *service) node() string {
+// PinnedNode returns the ID of the node that the service must run on, or "".
+func (s *Service) PinnedNode() string {
 	if s.Spec.TaskTemplate.Placement != nil {
 		for _, constraint := range s.Spec.TaskTemplate.Placement.Constraints {
 			if id, ok := strings.CutPrefix(constraint, pinned); ok {

@@ -27,7 +27,7 @@ func TestStatusOfTasks(t *testing.T) {
 	moved := task(swarm.TaskStateShutdown, 0, "")
 	checked := task(swarm.TaskStateStarting, 0, "")
 	unchecked := checked
-	unchecked.Spec.ContainerSpec = &swarm.ContainerSpec{Healthcheck: noHealthcheck()}
+	unchecked.Spec.ContainerSpec = &swarm.ContainerSpec{Healthcheck: NoHealthcheck()}
 	for name, test := range map[string]struct {
 		tasks  []swarm.Task // newest first
 		state  plugin.InstanceState
@@ -47,7 +47,7 @@ func TestStatusOfTasks(t *testing.T) {
 		for i := range test.tasks {
 			test.tasks[i].CreatedAt = now.Add(-time.Duration(i) * time.Second)
 		}
-		if got, _ := slotStatus(test.tasks, now); got.State != test.state || got.Reason != test.reason {
+		if got, _ := SlotStatus(test.tasks, now); got.State != test.state || got.Reason != test.reason {
 			t.Errorf("%s: status is %+v", name, got)
 		}
 	}
@@ -56,12 +56,12 @@ func TestStatusOfTasks(t *testing.T) {
 func TestNamesInSwarms(t *testing.T) {
 	long := "waypoint-the.quick.brown.fox-jumps-over-the-lazy-dog-and-runs-away-"
 	for name, want := range map[string]string{"shop-web.v2-v1": "shop-web-v2-v1", long + "1": "", long + "2": ""} {
-		got := swarmName(name)
+		got := SwarmName(name)
 		if want != "" && got != want || len(got) > maxSwarmName {
 			t.Errorf("name of %s is %s", name, got)
 		}
 	}
-	if swarmName(long+"1") == swarmName(long+"2") {
+	if SwarmName(long+"1") == SwarmName(long+"2") {
 		t.Error("different names became the same")
 	}
 }

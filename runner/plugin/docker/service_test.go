@@ -112,9 +112,9 @@ func checkRefused(t *testing.T, req *plugin.DeployRequest, want string) {
 
 func volumeOf(b *fixture) string { return strings.ToLower(b.app.Project) }
 
-func (b *fixture) engine() *engine {
+func (b *fixture) engine() *Engine {
 	b.Helper()
-	e, err := connect(b.Context())
+	e, err := Connect(b.Context())
 	must.NoError(b, err)
 	b.Cleanup(func() { e.Close() })
 	return e
@@ -124,7 +124,7 @@ func (b *fixture) engine() *engine {
 // service; a service would keep its network.
 func (b *fixture) gone() {
 	b.Helper()
-	e, filters := b.engine(), labeled(map[string]string{labelProject: b.app.Project})
+	e, filters := b.engine(), WithLabels(map[string]string{LabelProject: b.app.Project})
 	wait.For(b.T, timeout, "the removal of everything", func() bool {
 		containers, err := e.ContainerList(b.Context(), client.ContainerListOptions{All: true, Filters: filters})
 		networks, nerr := e.NetworkList(b.Context(), client.NetworkListOptions{Filters: filters})
@@ -135,7 +135,7 @@ func (b *fixture) gone() {
 // awaitRunning waits until a deployment has n containers that run.
 func (b *fixture) awaitRunning(d plugin.Deployment, n int) {
 	b.Helper()
-	e, filters := b.engine(), labeled(map[string]string{labelDeployment: d.ID})
+	e, filters := b.engine(), WithLabels(map[string]string{LabelDeployment: d.ID})
 	wait.For(b.T, timeout, fmt.Sprintf("%d running containers", n), func() bool {
 		found, err := e.ContainerList(b.Context(), client.ContainerListOptions{Filters: filters})
 		return err == nil && len(found.Items) == n
@@ -144,7 +144,7 @@ func (b *fixture) awaitRunning(d plugin.Deployment, n int) {
 
 // checkCanCorrectNames checks that the entrypoint of a task knows its network, can ask the engine past /etc/hosts, and gets to write that.
 func checkCanCorrectNames(b *fixture, c inspected) {
-	network := overlayName(b.app)
+	network := OverlayName(b.app)
 	subnet := dockerd.Docker(b, "network", "inspect", "--format={{(index .IPAM.Config 0).Subnet}}", network)
 	if !slices.Contains(c.Config.Env, envNetwork+"="+network+","+subnet) {
 		b.Errorf("environment is %q", c.Config.Env)
@@ -163,7 +163,7 @@ func checkGoIsNoticed(b *fixture, d plugin.Deployment, list []inspected) {
 	e := b.engine()
 	wait.For(b.T, timeout, "no Go program", func() bool { return checkFreshHosts(b.Context(), e, d.ID) == nil })
 	for _, c := range list {
-		dockerd.Docker(b, "exec", "--detach", "--env=WAYPOINT_ENTRYPOINT_DISABLE=1", c.ID, helper("").Cmd[0], "sleep", "600")
+		dockerd.Docker(b, "exec", "--detach", "--env=WAYPOINT_ENTRYPOINT_DISABLE=1", c.ID, EntrypointCommand("").Cmd[0], "sleep", "600")
 	}
 	wait.For(b.T, timeout, "a Go program", func() bool { return checkFreshHosts(b.Context(), e, d.ID) != nil })
 	if checkFreshHosts(b.Context(), e, "elsewhere") == nil {
@@ -299,7 +299,7 @@ func testServiceAfterContainers(b *fixture, older plugin.Deployment, req *plugin
 	}
 	b.awaitRunning(newer, 1)
 	b.awaitRunning(older, 0)
-	if spec := dockerd.Docker(b, "service", "inspect", swarmName(containerName(req))); !strings.Contains(spec, mustExist) {
+	if spec := dockerd.Docker(b, "service", "inspect", SwarmName(containerName(req))); !strings.Contains(spec, VolumeMissing) {
 		b.Errorf("the swarm would make an empty volume for the service:\n%s", spec)
 	}
 	must.NoError(b, (Platform{}).Restore(b.Context(), &plugin.RestoreRequest{Deployment: older, Output: &b.output}))
@@ -307,9 +307,9 @@ func testServiceAfterContainers(b *fixture, older plugin.Deployment, req *plugin
 	b.awaitRunning(newer, 0)
 
 	// Later versions follow the volume, whichever machine deploys them.
-	l, err := b.engine().newLocator(b.Context(), req, true)
+	l, err := newLocator(b.Context(), b.engine(), req, true)
 	must.NoError(b, err)
-	l.settings.Swarm.NodeID = "other"
+	l.Settings.Swarm.NodeID = "other"
 	node, err := l.place([]mount.Mount{{Type: mount.TypeVolume, Source: volumeOf(b)}}, nil)
 	if want := dockerd.Docker(b, "info", "--format={{.Swarm.NodeID}}"); err != nil || node == nil || node.ID != want {
 		b.Errorf("the volume's machine is %+v, %v; want %s", node, err, want)

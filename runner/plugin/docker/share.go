@@ -19,26 +19,26 @@ type swarmImage struct {
 }
 
 // shareImage returns the image of a deployment under a name by which all machines of the swarm get it.
-func (e *engine) shareImage(ctx context.Context, req *plugin.DeployRequest) (swarmImage, error) {
-	if namesTag(req.Artifact) {
-		return e.shareTag(ctx, req)
+func shareImage(ctx context.Context, e *Engine, req *plugin.DeployRequest) (swarmImage, error) {
+	if HasOnlyTag(req.Artifact) {
+		return shareTag(ctx, e, req)
 	}
 	shared, err := share(ctx, req, req.Artifact)
 	if i := req.Artifact.Image; err == nil || ctx.Err() != nil || i == nil || !i.Pushed {
 		return shared, err
 	}
-	name, _ := imageName(req.Artifact) // Plan has checked it
-	own, missing := e.images.inspectImage(ctx, name)
+	name, _ := ImageName(req.Artifact) // Plan has checked it
+	own, missing := e.Images.Inspect(ctx, name)
 	if missing != nil || !registry.ServesLoopback(ctx) {
 		return shared, err
 	}
-	reportOwn(req.Output, own, err)
+	ReportFallback(req.Output, own, err)
 	return shareOwn(ctx, req, own)
 }
 
 // shareTag is shareImage for an image that is only known by its tag. This engine decides which one that is.
-func (e *engine) shareTag(ctx context.Context, req *plugin.DeployRequest) (swarmImage, error) {
-	own, pulled, err := e.images.refreshImage(ctx, req.Artifact, req.Output)
+func shareTag(ctx context.Context, e *Engine, req *plugin.DeployRequest) (swarmImage, error) {
+	own, pulled, err := e.Images.Refresh(ctx, req.Artifact, req.Output)
 	if err != nil {
 		// The runner may reach the registry, and the image may be for other machines.
 		if shared, other := share(ctx, req, req.Artifact); other == nil {
@@ -47,12 +47,12 @@ func (e *engine) shareTag(ctx context.Context, req *plugin.DeployRequest) (swarm
 		}
 		return swarmImage{}, err
 	}
-	if pulled && e.mixedSwarm(ctx) { // an engine has pulled only its own architecture
+	if pulled && mixedSwarm(ctx, e) { // an engine has pulled only its own architecture
 		return share(ctx, req, req.Artifact)
 	}
 	fromRegistry := pulled && !registry.LoginExpires(req.Artifact)
 	if req.Entrypoint.Binary != nil || !fromRegistry && registry.ServesLoopback(ctx) {
-		if pulled && own.incomplete {
+		if pulled && own.Incomplete {
 			return share(ctx, req, req.Artifact)
 		}
 		return shareOwn(ctx, req, own)
@@ -69,13 +69,13 @@ func share(ctx context.Context, req *plugin.DeployRequest, a *plugin.Artifact) (
 }
 
 // shareOwn gives the other machines the image that this engine has.
-func shareOwn(ctx context.Context, req *plugin.DeployRequest, own *foundImage) (swarmImage, error) {
-	return share(ctx, req, &plugin.Artifact{Description: req.Artifact.Description, Image: &plugin.Image{Name: own.name}})
+func shareOwn(ctx context.Context, req *plugin.DeployRequest, own *Image) (swarmImage, error) {
+	return share(ctx, req, &plugin.Artifact{Description: req.Artifact.Description, Image: &plugin.Image{Name: own.Name}})
 }
 
 // mixedSwarm reports whether the machines have different architectures, or may have.
-func (e *engine) mixedSwarm(ctx context.Context) bool {
-	nodes, err := e.managers.NodeList(ctx, client.NodeListOptions{})
+func mixedSwarm(ctx context.Context, e *Engine) bool {
+	nodes, err := e.Managers.NodeList(ctx, client.NodeListOptions{})
 	return err != nil || slices.ContainsFunc(nodes.Items, func(n swarm.Node) bool {
 		return n.Description.Platform != nodes.Items[0].Description.Platform
 	})

@@ -16,30 +16,34 @@ import (
 )
 
 const (
-	maxEnds   = 3               // how often a container may end before it has failed
-	settled   = 5 * time.Second // how long one without a health check runs until it is ready
-	lastLines = "20"
-	maxTail   = 8 << 10 // bytes of them
+	maxEnds = 3               // how often a container may end before it has failed
+	settled = 5 * time.Second // how long a container without a health check runs until it is ready
 )
+
+// lastLines is how many lines of a failed instance are shown.
+const lastLines = "20"
+
+// maxTail limits the last lines of a container or task, in bytes.
+const maxTail = 8 << 10
 
 func (s containerSet) status(ctx context.Context) ([]plugin.InstanceStatus, error) {
 	all := make([]plugin.InstanceStatus, len(s.list))
 	for i, c := range s.list {
 		found, err := s.engine.ContainerInspect(ctx, c.ID, client.ContainerInspectOptions{})
 		if err != nil {
-			return nil, errs.New(errs.Unavailable, "inspect container %s: %w", nameOf(c), err)
+			return nil, errs.New(errs.Unavailable, "inspect container %s: %w", ContainerName(c), err)
 		}
-		all[i] = statusOf(found.Container, time.Now())
-		all[i].Name = nameOf(c)
+		all[i] = ContainerStatus(found.Container, time.Now())
+		all[i].Name = ContainerName(c)
 		if all[i].State == plugin.InstanceFailed {
-			all[i].Output = tail(s.engine.ContainerLogs(ctx, c.ID, client.ContainerLogsOptions{ShowStdout: true, ShowStderr: true, Tail: lastLines}))
+			all[i].Output = s.engine.ContainerTail(ctx, c.ID, lastLines)
 		}
 	}
 	return all, nil
 }
 
-// statusOf returns the status of a container.
-func statusOf(c container.InspectResponse, now time.Time) plugin.InstanceStatus {
+// ContainerStatus returns the status of a container.
+func ContainerStatus(c container.InspectResponse, now time.Time) plugin.InstanceStatus {
 	s := c.State
 	started, err := time.Parse(time.RFC3339Nano, s.StartedAt)
 	young := err != nil || now.Sub(started) < settled
@@ -50,9 +54,9 @@ func statusOf(c container.InspectResponse, now time.Time) plugin.InstanceStatus 
 		}
 		return plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: fmt.Sprintf("ended %d times", c.RestartCount)}
 	case c.RestartCount >= maxEnds:
-		return plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: fmt.Sprintf("ended %d times, the last time %s", c.RestartCount, end(c))}
+		return plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: fmt.Sprintf("ended %d times, the last time %s", c.RestartCount, describeContainerEnd(c))}
 	case s.Status == container.StateExited || s.Status == container.StateDead:
-		return plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: "ended " + end(c)}
+		return plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: "ended " + describeContainerEnd(c)}
 	case s.Status != container.StateRunning:
 		return plugin.InstanceStatus{State: plugin.InstanceStarting}
 	case s.Health != nil && s.Health.Status != container.NoHealthcheck:
@@ -66,8 +70,8 @@ func statusOf(c container.InspectResponse, now time.Time) plugin.InstanceStatus 
 	return plugin.InstanceStatus{State: plugin.InstanceReady}
 }
 
-// end describes how a container has ended.
-func end(c container.InspectResponse) string {
+// describeContainerEnd describes how a container has ended.
+func describeContainerEnd(c container.InspectResponse) string {
 	text := fmt.Sprintf("with exit code %d", c.State.ExitCode)
 	if c.State.OOMKilled {
 		text += ", because it was out of memory"
@@ -76,6 +80,12 @@ func end(c container.InspectResponse) string {
 		text += ": " + c.State.Error
 	}
 	return text
+}
+
+// ContainerTail returns the last lines of a container's output, or "" if the engine cannot read its logs. Lines is their
+// number, or "" for all.
+func (e *Engine) ContainerTail(ctx context.Context, id, lines string) string {
+	return tail(e.ContainerLogs(ctx, id, client.ContainerLogsOptions{ShowStdout: true, ShowStderr: true, Tail: lines}))
 }
 
 // tail returns the last lines of an instance, "" if the engine cannot read its logs.

@@ -46,18 +46,21 @@ func (Platform) Shared(ctx context.Context, d *plugin.Deployment) ([]string, err
 }
 
 func (s containerSet) mounts(ctx context.Context) ([]mount.Mount, error) {
-	t, err := s.engine.templateOf(ctx, s.list[0])
+	t, err := templateOf(ctx, s.engine, s.list[0])
 	if err != nil {
 		return nil, err
 	}
 	return t.host.Mounts, nil
 }
 
-func (s *service) mounts(context.Context) ([]mount.Mount, error) {
+func (s service) mounts(context.Context) ([]mount.Mount, error) { return s.Mounts(), nil }
+
+// Mounts returns the mounts that each task of the service has.
+func (s *Service) Mounts() []mount.Mount {
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
-		return c.Mounts, nil
+		return c.Mounts
 	}
-	return nil, nil
+	return nil
 }
 
 // exclusiveLabels returns the labels of a container or service with what only one deployment can use. They lack the volumes

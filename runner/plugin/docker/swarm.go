@@ -53,7 +53,7 @@ const (
 
 // State returns what the engine knows.
 func (Swarm) State(ctx context.Context) (*SwarmState, error) {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -77,20 +77,20 @@ func (Swarm) State(ctx context.Context) (*SwarmState, error) {
 	case swarm.LocalNodeStateError:
 		s.Problem = cmp.Or(info.Error, "it cannot take part")
 	default:
-		f, err := e.flavor(ctx)
+		f, err := e.Flavor(ctx)
 		if err != nil {
 			return nil, err
 		}
-		s.Inactive, s.Unfit = true, f.noSwarm()
+		s.Inactive, s.Unfit = true, whyUnfit(f)
 	}
 	if !s.Manager || s.Problem != "" {
 		return s, nil
 	}
-	return s, e.addSwarm(ctx, s)
+	return s, addSwarm(ctx, e, s)
 }
 
 // addSwarm adds what only managers know.
-func (e *engine) addSwarm(ctx context.Context, s *SwarmState) error {
+func addSwarm(ctx context.Context, e *Engine, s *SwarmState) error {
 	found, err := e.SwarmInspect(ctx, client.SwarmInspectOptions{})
 	if err != nil {
 		return errs.New(errs.Unavailable, "inspect the swarm: %w", err)
@@ -126,7 +126,7 @@ func isManager(n swarm.Node) bool {
 
 // Init makes a swarm with this engine as its manager. The other engines reach it at the IP address.
 func (Swarm) Init(ctx context.Context, addr string) error {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (Swarm) Init(ctx context.Context, addr string) error {
 // Join makes the engine a worker of the swarm that has these managers. If that fails, the engine is in
 // no swarm.
 func (Swarm) Join(ctx context.Context, addr string, managers []string, token string) error {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -163,7 +163,7 @@ func (Swarm) Join(ctx context.Context, addr string, managers []string, token str
 // SetManager makes a node of the swarm a manager or a worker, and waits until it is one. Only
 // managers can do this.
 func (Swarm) SetManager(ctx context.Context, node string, manager bool) error {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -202,7 +202,7 @@ func (Swarm) SetManager(ctx context.Context, node string, manager bool) error {
 
 // Remove removes a node that is down from the swarm. It must not be a manager.
 func (Swarm) Remove(ctx context.Context, node string) error {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return err
 	}

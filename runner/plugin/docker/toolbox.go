@@ -29,18 +29,18 @@ const (
 // Toolbox is a container that runs commands for a job, as root in the network of the machine. Their variables are
 // not part of the container, so "docker inspect" does not show them.
 type Toolbox struct {
-	engine *engine
+	engine *Engine
 	id     string
 	input  client.ContainerAttachResult
 }
 
 // toolbox starts a toolbox for a volume. Unnamed volumes are removed with it.
 func (v *Volume) toolbox(ctx context.Context, image string, host container.HostConfig) (*Toolbox, error) {
-	if _, err := v.engine.images.provideImage(ctx, &plugin.Artifact{Image: &plugin.Image{Name: image, Pushed: true}}, v.output); err != nil {
+	if _, err := v.engine.Images.Provide(ctx, &plugin.Artifact{Image: &plugin.Image{Name: image, Pushed: true}}, v.output); err != nil {
 		return nil, errs.New(errs.Invalid, `%w; load it into the Docker engine, or set "image" in the backup block`, err)
 	}
 	host.NetworkMode, host.AutoRemove, host.LogConfig = network.NetworkHost, true, container.LogConfig{Type: "none"}
-	created, err := createContainer(ctx, v.engine, client.ContainerCreateOptions{HostConfig: &host, Config: &container.Config{
+	created, err := v.engine.CreateContainer(ctx, client.ContainerCreateOptions{HostConfig: &host, Config: &container.Config{
 		Image: image, Entrypoint: []string{"sh", "-c", toolboxMain}, User: "0", Labels: map[string]string{labelToolbox: v.name},
 		OpenStdin: true, StdinOnce: true, AttachStdin: true,
 		Hostname: "waypoint", // restic removes the locks of ended processes only on the host that has made them
@@ -55,7 +55,7 @@ func (v *Volume) toolbox(ctx context.Context, image string, host container.HostC
 		}
 		t.input.Close()
 	}
-	_ = v.engine.remove(context.WithoutCancel(ctx), []container.Summary{{ID: t.id}}) // the first error says more
+	_ = v.engine.RemoveContainers(context.WithoutCancel(ctx), []container.Summary{{ID: t.id}}) // the first error says more
 	return nil, errs.New(errs.Invalid, "start a shell in image %s: %w", image, err)
 }
 
@@ -70,11 +70,11 @@ func (t *Toolbox) Run(ctx context.Context, command, env []string, stdout, stderr
 }
 
 func (t *Toolbox) exec(ctx context.Context, command, env []string, stdout, stderr io.Writer) (int, error) {
-	return execIn(ctx, t.engine, t.id, client.ExecCreateOptions{Cmd: command, Env: env}, stdout, stderr)
+	return t.engine.Exec(ctx, t.id, client.ExecCreateOptions{Cmd: command, Env: env}, stdout, stderr)
 }
 
-// execIn runs a command in a container, and returns its exit code.
-func execIn(ctx context.Context, e *engine, id string, options client.ExecCreateOptions, stdout, stderr io.Writer) (code int, err error) {
+// Exec runs a command in a container, and returns its exit code.
+func (e *Engine) Exec(ctx context.Context, id string, options client.ExecCreateOptions, stdout, stderr io.Writer) (code int, err error) {
 	defer func() {
 		if err != nil && ctx.Err() != nil {
 			err = context.Cause(ctx)

@@ -68,7 +68,7 @@ func (t *Tuning) check() error {
 		}
 	}
 	for _, entry := range t.ExtraHosts {
-		name, addr := splitHost(entry)
+		name, addr := SplitHost(entry)
 		if _, err := netip.ParseAddr(addr); name == "" || err != nil && addr != "host-gateway" {
 			return invalid("extra_hosts", entry, `of the form "db.internal:10.0.0.5"`)
 		}
@@ -141,7 +141,7 @@ func (t *Tuning) applyToContainer(config *container.Config, host *container.Host
 		host.SecurityOpt = []string{"no-new-privileges"}
 	}
 	for _, entry := range t.ExtraHosts {
-		name, addr := splitHost(entry)
+		name, addr := SplitHost(entry)
 		host.ExtraHosts = append(host.ExtraHosts, name+":"+addr)
 	}
 }
@@ -161,7 +161,7 @@ func (t *Tuning) applyToTask(task *swarm.TaskSpec, apiVersion string) error {
 		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeTmpfs, Target: "/dev/shm", TmpfsOptions: &mount.TmpfsOptions{SizeBytes: size}})
 	}
 	for _, entry := range t.ExtraHosts {
-		name, addr := splitHost(entry)
+		name, addr := SplitHost(entry)
 		c.Hosts = append(c.Hosts, addr+" "+name)
 	}
 	if t.NoNewPrivileges {
@@ -175,8 +175,8 @@ func (t *Tuning) applyToTask(task *swarm.TaskSpec, apiVersion string) error {
 
 // createBinds creates the missing directories of binds, if the body asks for that. One that only root can create is
 // left to the engine: newer ones create it, and others report it.
-func (b *Body) createBinds(e *engine, app plugin.App) {
-	if !b.tuning().CreateBinds || !strings.HasPrefix(e.at.host, "unix://") {
+func (b *Body) createBinds(e *Engine, app plugin.App) {
+	if !b.tuning().CreateBinds || !strings.HasPrefix(e.Endpoint.Host, "unix://") {
 		return
 	}
 	mounts, _ := b.mounts(app) // decode has checked them
@@ -194,7 +194,7 @@ func (b *Body) ownNetworks(common string) []string {
 	}
 	var names []string
 	for _, segment := range b.Container.Segments {
-		names = append(names, swarmName(common+"_"+segment))
+		names = append(names, SwarmName(common+"_"+segment))
 	}
 	return names
 }

@@ -39,12 +39,12 @@ func (Platform) Unchanged(ctx context.Context, current *plugin.Deployment, req *
 		return false, nil
 	}
 	var said strings.Builder // a deployment says it again
-	if namesTag(req.Artifact) {
-		if _, _, err := e.images.refreshImage(ctx, req.Artifact, &said); err != nil {
+	if HasOnlyTag(req.Artifact) {
+		if _, _, err := e.Images.Refresh(ctx, req.Artifact, &said); err != nil {
 			return false, err
 		}
 	}
-	if settings := e.settingsOf(ctx, req, body, current.ID); settings == "" || settings != labels[labelSettings] {
+	if settings := settingsOf(ctx, e, req, body, current.ID); settings == "" || settings != labels[LabelSettings] {
 		return false, nil
 	}
 	fmt.Fprint(req.Output, said.String())
@@ -53,12 +53,12 @@ func (Platform) Unchanged(ctx context.Context, current *plugin.Deployment, req *
 
 func (s containerSet) allLabels() map[string]string { return s.list[0].Labels }
 
-func (s *service) allLabels() map[string]string { return s.Spec.Labels }
+func (s service) allLabels() map[string]string { return s.Spec.Labels }
 
 // settingsOf returns a digest of the image and all settings of a deployment. It is empty if they can change without a
 // change in the project file. The deployment's ID makes it useless for guessing the settings of others.
-func (e *engine) settingsOf(ctx context.Context, req *plugin.DeployRequest, body *Body, id string) string {
-	image := e.identity(ctx, req.Artifact)
+func settingsOf(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *Body, id string) string {
+	image := imageIdentity(ctx, e, req.Artifact)
 	mounts, err := body.mounts(req.App)
 	if image == "" || err != nil {
 		return ""
@@ -77,12 +77,12 @@ func (e *engine) settingsOf(ctx context.Context, req *plugin.DeployRequest, body
 	return hex.EncodeToString(sum[:])
 }
 
-// identity returns the digest of an artifact's image, or "" if the engine does not have it yet.
-func (e *engine) identity(ctx context.Context, a *plugin.Artifact) string {
+// imageIdentity returns the digest of an artifact's image, or "" if the engine does not have it yet.
+func imageIdentity(ctx context.Context, e *Engine, a *plugin.Artifact) string {
 	if i := a.Image; i != nil && i.Digest != "" {
 		return cmp.Or(i.Built, i.Digest)
 	}
-	name, err := imageName(a)
+	name, err := ImageName(a)
 	if err != nil {
 		return ""
 	}

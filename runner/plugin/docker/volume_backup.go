@@ -29,9 +29,9 @@ type Volume struct {
 	Host, Machine string // of the engine, as in plugin.Volume
 	Exists        bool
 
-	engine   *engine
+	engine   *Engine
 	settings *system.Info
-	volumes  *inventory // when the volume was opened
+	volumes  *Inventory // when the volume was opened
 	app      plugin.App
 	name     string
 	output   io.Writer
@@ -39,22 +39,22 @@ type Volume struct {
 
 // OpenVolume connects to the engine. Name is that in the engine. Call Close afterward.
 func OpenVolume(ctx context.Context, app plugin.App, name string, output io.Writer) (*Volume, error) {
-	e, err := connect(ctx)
+	e, err := Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	i, err := newInventory(ctx, e)
+	i, err := NewInventory(ctx, e)
 	if err != nil {
 		e.Close()
 		return nil, err
 	}
 	return &Volume{
-		Host: i.settings.Name, Machine: i.machine(), Exists: i.contains(name),
-		engine: e, settings: i.settings, volumes: i, app: app, name: name, output: output,
+		Host: i.Settings.Name, Machine: i.Machine(), Exists: i.Contains(name),
+		engine: e, settings: i.Settings, volumes: i, app: app, name: name, output: output,
 	}, nil
 }
 
-func (e *engine) hasVolume(ctx context.Context, name string) (bool, error) {
+func hasVolume(ctx context.Context, e *Engine, name string) (bool, error) {
 	_, err := e.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
 	if err != nil && !errdefs.IsNotFound(err) {
 		return false, errs.New(errs.Unavailable, "inspect volume %s: %w", name, err)
@@ -66,15 +66,15 @@ func (e *engine) hasVolume(ctx context.Context, name string) (bool, error) {
 func (v *Volume) Close() { v.engine.Close() }
 
 // Is reports whether this is the recorded volume, and not just one of its name.
-func (v *Volume) Is(recorded plugin.Volume) bool { return v.volumes.has(recorded) }
+func (v *Volume) Is(recorded plugin.Volume) bool { return v.volumes.Has(recorded) }
 
 // Identify returns the ID that the volume carries now, and gives it one if it has none. The volume must exist.
 func (v *Volume) Identify(ctx context.Context) (string, error) {
-	now, err := newInventory(ctx, v.engine)
+	now, err := NewInventory(ctx, v.engine)
 	if err != nil {
 		return "", err
 	}
-	return now.identify(ctx, v.name, ids.New())
+	return now.Identify(ctx, v.name, ids.New())
 }
 
 // Reader starts a toolbox with DataDir, which it cannot change, and CacheDir. The volume must exist: the engine would make it.

@@ -27,12 +27,12 @@ func (t *Toolbox) installCopier(ctx context.Context, find plugin.Binary) (string
 	if find == nil {
 		return "", errors.New("there is no entrypoint")
 	}
-	program, err := readEntrypoint(ctx, t.engine, find)
+	program, err := t.engine.ReadEntrypoint(ctx, find)
 	if err != nil {
 		return "", err
 	}
 	const dir = "/tmp"
-	if err := copyEntrypoint(ctx, t.engine, t.id, dir, program); err != nil {
+	if err := t.engine.CopyEntrypoint(ctx, t.id, dir, program); err != nil {
 		return "", fmt.Errorf("copy the entrypoint into a container: %w", err)
 	}
 	command := path.Join(dir, path.Base(image.EntrypointPath)) + " --copy"

@@ -46,12 +46,13 @@ type Replacement struct {
 
 // volumeUser is a container or a service that has a volume.
 type volumeUser struct {
-	rival
-	runs bool
+	labels      map[string]string
+	stop, start func(context.Context) error
+	runs        bool
 }
 
 func (u volumeUser) String() string {
-	return fmt.Sprintf("%s v%s", u.labels[labelApp], u.labels[labelVersion])
+	return fmt.Sprintf("%s v%s", u.labels[LabelApp], u.labels[LabelVersion])
 }
 
 // CheckReplace returns an error if Replace could not stop all that uses the volume.
@@ -72,11 +73,11 @@ func (v *Volume) Replace(ctx context.Context, r Replacement) (started []string, 
 		return nil, err
 	}
 	for _, s := range services {
-		users = append(users, s.user())
+		users = append(users, serviceUser(s))
 	}
 	stopped := slices.DeleteFunc(slices.Clone(users), func(u volumeUser) bool { return !u.runs })
 	v.announce("stop", stopped)
-	err = each(stopped, func(u volumeUser) error { return u.stop(ctx) })
+	err = Each(stopped, func(u volumeUser) error { return u.stop(ctx) })
 	ctx = context.WithoutCancel(ctx) // half of this is worse than all
 	intact := true
 	if err == nil {
@@ -89,16 +90,16 @@ func (v *Volume) Replace(ctx context.Context, r Replacement) (started []string, 
 		err = r.Done()
 	}
 	if err == nil {
-		err = each(services, func(s *service) error { return s.pin(ctx, v.Machine) })
+		err = Each(services, func(s *Service) error { return s.Pin(ctx, v.Machine) })
 		if len(stopped) == 0 {
-			stopped = slices.DeleteFunc(users, func(u volumeUser) bool { return !slices.Contains(r.Serving, u.labels[labelDeployment]) })
+			stopped = slices.DeleteFunc(users, func(u volumeUser) bool { return !slices.Contains(r.Serving, u.labels[LabelDeployment]) })
 		}
 	}
 	v.announce("start", stopped)
 	for _, u := range stopped {
-		started = append(started, u.labels[labelDeployment])
+		started = append(started, u.labels[LabelDeployment])
 	}
-	return started, errors.Join(err, each(stopped, func(u volumeUser) error { return u.start(ctx) }))
+	return started, errors.Join(err, Each(stopped, func(u volumeUser) error { return u.start(ctx) }))
 }
 
 func (v *Volume) announce(verb string, users []volumeUser) {
@@ -118,64 +119,74 @@ func (v *Volume) containers(ctx context.Context, serving []string) (users []volu
 		return nil, errs.New(errs.Unavailable, "list the containers of volume %s: %w", v.name, err)
 	}
 	for _, c := range found.Items {
-		switch id, one := c.Labels[labelDeployment], []container.Summary{c}; {
-		case id == "" && running(c):
-			return nil, errs.New(errs.Conflict, "container %s uses volume %s and is not of a deployment: stop it, or wait until it has ended", nameOf(c), v.name)
-		case c.Labels[labelTask] != "" && !v.settings.Swarm.ControlAvailable && (running(c) || slices.Contains(serving, id)):
+		switch id, one := c.Labels[LabelDeployment], []container.Summary{c}; {
+		case id == "" && IsRunning(c):
+			return nil, errs.New(errs.Conflict, "container %s uses volume %s and is not of a deployment: stop it, or wait until it has ended", ContainerName(c), v.name)
+		case c.Labels[LabelTask] != "" && !v.settings.Swarm.ControlAvailable && (IsRunning(c) || slices.Contains(serving, id)):
 			return nil, errs.New(errs.Conflict, "%s is a worker of the swarm and cannot stop %s: run \"waypoint scale %[2]s=0\" before the restore, and scale it up after it",
-				v.Host, c.Labels[labelApp])
-		case id != "" && c.Labels[labelTask] == "":
-			users = append(users, volumeUser{rival{c.Labels, containerSet{v.engine, one}.stop, func(ctx context.Context) error { return v.engine.start(ctx, one) }}, running(c)})
+				v.Host, c.Labels[LabelApp])
+		case id != "" && c.Labels[LabelTask] == "":
+			users = append(users, volumeUser{
+				labels: c.Labels,
+				stop:   func(ctx context.Context) error { return v.engine.StopContainers(ctx, one) },
+				start:  func(ctx context.Context) error { return v.engine.StartContainers(ctx, one) },
+				runs:   IsRunning(c),
+			})
 		}
 	}
 	return users, nil
 }
 
 // services returns the services with the volume that are on this machine, or of the project and can move here.
-func (v *Volume) services(ctx context.Context, elsewhere []string) (found []*service, err error) {
-	all, err := v.engine.services(ctx, nil)
+func (v *Volume) services(ctx context.Context, elsewhere []string) (found []*Service, err error) {
+	all, err := v.engine.Services(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	for _, s := range slices.DeleteFunc(all, func(s *service) bool { return !s.uses(v.name) }) {
-		movable := s.Spec.Labels[labelProject] == v.app.Project && s.Spec.Labels[labelWorkspace] == v.app.Workspace
+	for _, s := range slices.DeleteFunc(all, func(s *Service) bool { return !s.UsesVolume(v.name) }) {
+		movable := s.Spec.Labels[LabelProject] == v.app.Project && s.Spec.Labels[LabelWorkspace] == v.app.Workspace
 		for _, m := range s.Spec.TaskTemplate.ContainerSpec.Mounts {
 			if m.Type == mount.TypeTmpfs || m.Source == v.name {
 				continue
 			}
 			here := m.Type == mount.TypeVolume && !slices.Contains(elsewhere, m.Source)
 			if here {
-				if here, err = v.engine.hasVolume(ctx, m.Source); err != nil {
+				if here, err = hasVolume(ctx, v.engine, m.Source); err != nil {
 					return nil, err
 				}
 			}
 			movable = movable && here
 		}
-		if s.Spec.Labels[labelDeployment] != "" && (movable || s.node() == v.Machine) {
+		if s.Spec.Labels[LabelDeployment] != "" && (movable || s.PinnedNode() == v.Machine) {
 			found = append(found, s)
 		}
 	}
 	return found, nil
 }
 
-func (s *service) user() volumeUser {
-	replicas := s.replicas()
+func serviceUser(s *Service) volumeUser {
+	replicas := s.Replicas()
 	if replicas == 0 {
-		replicas, _ = strconv.Atoi(s.Spec.Labels[labelReplicas]) // without it, it stays stopped
+		replicas, _ = strconv.Atoi(s.Spec.Labels[LabelReplicas]) // without it, it stays stopped
 	}
-	return volumeUser{rival{s.Spec.Labels, s.stop, func(ctx context.Context) error { return s.resize(ctx, replicas) }}, s.replicas() > 0}
+	return volumeUser{
+		labels: s.Spec.Labels,
+		stop:   s.Stop,
+		start:  func(ctx context.Context) error { return s.Resize(ctx, replicas) },
+		runs:   s.Replicas() > 0,
+	}
 }
 
-// pin makes a stopped service run on a machine from now on.
-func (s *service) pin(ctx context.Context, node string) error {
-	if s.node() == node {
+// Pin makes a stopped service run on a machine from now on.
+func (s *Service) Pin(ctx context.Context, node string) error {
+	if s.PinnedNode() == node {
 		return nil
 	}
-	err := s.engine.managers.changeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
+	err := s.Engine.Managers.ChangeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
 		if spec.TaskTemplate.Placement == nil {
 			spec.TaskTemplate.Placement = &swarm.Placement{}
 		}
-		spec.TaskTemplate.Placement.Constraints = []string{pinned + node}
+		spec.TaskTemplate.Placement.Constraints = PinnedTo(node)
 	})
 	if err != nil {
 		return errs.New(errs.Unavailable, "move service %s to this machine: %w; run \"waypoint up\"", s.Spec.Name, err)
@@ -189,8 +200,8 @@ func (v *Volume) swap(ctx context.Context, r Replacement) (intact bool, err erro
 	if !v.Exists {
 		before = "" // there is nothing to keep
 	}
-	labels := volumeLabels(v.app) // for a new volume
-	labels[labelVolumeID] = ids.New()
+	labels := VolumeLabels(v.app) // for a new volume
+	labels[LabelVolumeID] = ids.New()
 	t, err := v.toolbox(ctx, r.Image, container.HostConfig{VolumesFrom: []string{r.From.id}, Mounts: []mount.Mount{
 		volumeAt(v.name, DataDir, labels), volumeAt(before, "/before", nil),
 	}})

@@ -36,25 +36,25 @@ func errNoExternal(name, host string) error {
 
 // locator finds out which volumes a deployment gets, and where it can run with them.
 type locator struct {
-	*inventory
+	*Inventory
 	req      *plugin.DeployRequest
-	services []*service   // of the swarm, if the engine is in one
+	services []*Service   // of the swarm, if the engine is in one
 	nodes    []swarm.Node // likewise
 }
 
-func (e *engine) newLocator(ctx context.Context, req *plugin.DeployRequest, inSwarm bool) (*locator, error) {
-	volumes, err := newInventory(ctx, e)
+func newLocator(ctx context.Context, e *Engine, req *plugin.DeployRequest, inSwarm bool) (*locator, error) {
+	volumes, err := NewInventory(ctx, e)
 	if err != nil {
 		return nil, err
 	}
-	l := &locator{inventory: volumes, req: req}
+	l := &locator{Inventory: volumes, req: req}
 	if !inSwarm {
 		return l, nil
 	}
-	if l.services, err = e.services(ctx, nil); err != nil {
+	if l.services, err = e.Services(ctx, nil); err != nil {
 		return l, err
 	}
-	nodes, err := e.managers.NodeList(ctx, client.NodeListOptions{})
+	nodes, err := e.Managers.NodeList(ctx, client.NodeListOptions{})
 	if err != nil {
 		return l, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
 	}
@@ -90,7 +90,7 @@ func (l *locator) locate(ctx context.Context, body *Body, found *data) ([]plugin
 			return nil, err
 		}
 		if !l.exists(m.Source) {
-			return nil, errNoExternal(m.Source, l.settings.Name)
+			return nil, errNoExternal(m.Source, l.Settings.Name)
 		}
 		if err := l.checkOwner(m.Source); err != nil {
 			return nil, err
@@ -109,7 +109,7 @@ func (l *locator) locate(ctx context.Context, body *Body, found *data) ([]plugin
 	found.Node = node.ID
 	for i := range written {
 		written[i].Host, written[i].Machine = node.Description.Hostname, node.ID
-		if node.ID != l.machine() { // The ID of a volume there is only known from its record.
+		if node.ID != l.Machine() { // The ID of a volume there is only known from its record.
 			written[i].ID = bySource(recorded, written[i].Source).ID
 		}
 	}
@@ -123,15 +123,15 @@ func (l *locator) find(ctx context.Context, m mount.Mount) (v plugin.Volume, rec
 		v = l.req.Known.Volumes[at]
 		switch {
 		case l.here(v):
-			return l.describe(v.Name, v.Source), true, nil
+			return l.Describe(v.Name, v.Source), true, nil
 		case l.req.Known.Here:
-		case v.Missing || l.expects(v) && !l.onOtherNode(v):
+		case v.Missing || l.Expects(v) && !l.onOtherNode(v):
 			return v, true, errMissing(v)
 		case len(l.nodes) > 0:
 			return v, true, nil
 		default:
 			return v, true, errs.New(errs.Conflict, `volume %q is on %s, not on %s: deploy there ("waypoint up -remote -host=%s"), %s`,
-				v.Name, v.Host, l.settings.Name, v.Host, hereRemedy(v.Name))
+				v.Name, v.Host, l.Settings.Name, v.Host, hereRemedy(v.Name))
 		}
 	}
 	source, err := l.choose(ctx, m)
@@ -141,19 +141,19 @@ func (l *locator) find(ctx context.Context, m mount.Mount) (v plugin.Volume, rec
 	if err := l.checkLeft(m.Source, source); err != nil {
 		return v, false, err
 	}
-	if !l.contains(source) && source != m.Source {
+	if !l.Contains(source) && source != m.Source {
 		fmt.Fprintf(l.req.Output, "volume %s is new: %s\n", m.Source, source)
 	}
-	return l.describe(m.Source, source), false, nil
+	return l.Describe(m.Source, source), false, nil
 }
 
 // here reports whether a recorded volume is on the engine's machine, which may have another ID since.
-func (l *locator) here(v plugin.Volume) bool { return l.has(v) && !l.onOtherNode(v) }
+func (l *locator) here(v plugin.Volume) bool { return l.Has(v) && !l.onOtherNode(v) }
 
 // onOtherNode reports whether the machine of a record is another one of the swarm, and is up.
 func (l *locator) onOtherNode(v plugin.Volume) bool {
 	node := l.node(v.Machine)
-	return node != nil && node.ID != l.machine() && node.Status.State == swarm.NodeStateReady
+	return node != nil && node.ID != l.Machine() && node.Status.State == swarm.NodeStateReady
 }
 
 // ownName returns the name in the engine for a new volume of the project.
@@ -162,7 +162,7 @@ func ownName(app plugin.App, name string) string {
 	if app.Workspace != "default" {
 		project += "-" + app.Workspace
 	}
-	return objectName(project) + "_" + name
+	return ObjectName(project) + "_" + name
 }
 
 // choose returns the name in the engine for a volume that the cluster does not know. It is that of a new volume, unless
@@ -172,8 +172,8 @@ func (l *locator) choose(ctx context.Context, m mount.Mount) (string, error) {
 		return m.Source, nil
 	}
 	own := ownName(l.req.App, m.Source)
-	there, exists := l.volumes[own]
-	if exists && there.Labels[labelProject] == l.req.App.Project && there.Labels[labelWorkspace] == l.req.App.Workspace {
+	there, exists := l.Volumes[own]
+	if exists && there.Labels[LabelProject] == l.req.App.Project && there.Labels[LabelWorkspace] == l.req.App.Workspace {
 		return own, nil
 	}
 	user := ""
@@ -195,7 +195,7 @@ func (l *locator) choose(ctx context.Context, m mount.Mount) (string, error) {
 
 // exists reports whether a machine has a volume, as far as the engine knows.
 func (l *locator) exists(name string) bool {
-	return l.contains(name) || !l.req.Known.Here && slices.ContainsFunc(l.services, func(s *service) bool { return s.uses(name) })
+	return l.Contains(name) || !l.req.Known.Here && slices.ContainsFunc(l.services, func(s *Service) bool { return s.UsesVolume(name) })
 }
 
 // otherUser returns who else writes to a volume of release 0.1, for messages. Newer deployments are in the cluster's records.
@@ -203,7 +203,7 @@ func (l *locator) otherUser(ctx context.Context, m mount.Mount) (string, error) 
 	if m.ReadOnly {
 		return "", nil
 	}
-	found, err := l.engine.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("volume", m.Source)})
+	found, err := l.Engine.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("volume", m.Source)})
 	if err != nil {
 		return "", errs.New(errs.Unavailable, "list the containers of volume %s: %w", m.Source, err)
 	}
@@ -212,12 +212,12 @@ func (l *locator) otherUser(ctx context.Context, m mount.Mount) (string, error) 
 		if user := l.stranger(c.Labels, m.Source); writes && user != "" {
 			return user, nil
 		}
-		if writes && c.Labels[labelProject] == "" && running(c) {
-			return "container " + nameOf(c), nil
+		if writes && c.Labels[LabelProject] == "" && IsRunning(c) {
+			return "container " + ContainerName(c), nil
 		}
 	}
 	for _, s := range l.services {
-		if user := l.stranger(s.Spec.Labels, m.Source); user != "" && s.uses(m.Source) {
+		if user := l.stranger(s.Spec.Labels, m.Source); user != "" && s.UsesVolume(m.Source) {
 			return user, nil
 		}
 	}
@@ -227,7 +227,7 @@ func (l *locator) otherUser(ctx context.Context, m mount.Mount) (string, error) 
 // stranger returns the project of a container or service with these labels, unless it is the own one, or has the volume
 // from somebody else.
 func (l *locator) stranger(labels map[string]string, volume string) string {
-	project, workspace := labels[labelProject], labels[labelWorkspace]
+	project, workspace := labels[LabelProject], labels[LabelWorkspace]
 	if project == "" || project == l.req.App.Project && workspace == l.req.App.Workspace ||
 		slices.Contains(strings.Split(labels[labelExternal], ","), volume) {
 		return ""
@@ -235,8 +235,8 @@ func (l *locator) stranger(labels map[string]string, volume string) string {
 	return fmt.Sprintf("project %s in workspace %s", project, workspace)
 }
 
-// createContainer creates a container, and first those of its volumes that are missing: Podman would make them without their labels.
-func createContainer(ctx context.Context, e *engine, options client.ContainerCreateOptions) (client.ContainerCreateResult, error) {
+// CreateContainer creates a container, and first those of its volumes that are missing: Podman would make them without their labels.
+func (e *Engine) CreateContainer(ctx context.Context, options client.ContainerCreateOptions) (client.ContainerCreateResult, error) {
 	for _, m := range options.HostConfig.Mounts {
 		if m.Source == "" || m.VolumeOptions == nil || len(m.VolumeOptions.Labels) == 0 {
 			continue

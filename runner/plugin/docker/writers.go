@@ -34,23 +34,23 @@ type writer struct {
 }
 
 // newWriter returns the writer for a container or service. Name is used unless it belongs to an app.
-func (i *inventory) newWriter(name string, labels map[string]string, mounts []mount.Mount, runs bool) writer {
-	w := writer{name: name, labels: labels, runs: runs, locations: i.locations(mounts, labels)}
+func newWriter(i *Inventory, name string, labels map[string]string, mounts []mount.Mount, runs bool) writer {
+	w := writer{name: name, labels: labels, runs: runs, locations: writtenLocations(i, mounts, labels)}
 	if labels[labelService] != "" {
 		w.name = "service " + labels[labelService]
 	}
 	if w.isApp() {
-		w.name = "app " + labels[labelProject] + "/" + labels[labelWorkspace] + "/" + labels[labelApp]
+		w.name = "app " + labels[LabelProject] + "/" + labels[LabelWorkspace] + "/" + labels[LabelApp]
 	}
 	_ = json.Unmarshal([]byte(labels[labelShares]), &w.shares) // Without the label it stays nil.
 	return w
 }
 
-func (w writer) isApp() bool { return w.labels[labelProject] != "" && w.labels[labelApp] != "" }
+func (w writer) isApp() bool { return w.labels[LabelProject] != "" && w.labels[LabelApp] != "" }
 
 // inWorkspaceOf reports whether both are apps of one project and workspace.
 func (w writer) inWorkspaceOf(other writer) bool {
-	return w.isApp() && w.labels[labelProject] == other.labels[labelProject] && w.labels[labelWorkspace] == other.labels[labelWorkspace]
+	return w.isApp() && w.labels[LabelProject] == other.labels[LabelProject] && w.labels[LabelWorkspace] == other.labels[LabelWorkspace]
 }
 
 func (w writer) writesTo(l location) bool { return slices.ContainsFunc(w.locations, l.overlaps) }
@@ -62,32 +62,32 @@ func (w writer) share(other string, l location) {
 	}
 }
 
-// writers returns those on a machine of the swarm, or on the engine's machine if node is empty. Of other machines, the
+// findWriters returns those on a machine of the swarm, or on the engine's machine if node is empty. Of other machines, the
 // engine knows only the services.
-func (i *inventory) writers(ctx context.Context, node string) ([]writer, error) {
-	services, err := i.engine.services(ctx, nil)
+func findWriters(ctx context.Context, i *Inventory, node string) ([]writer, error) {
+	services, err := i.Engine.Services(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
 	if node == "" {
-		node = i.settings.Swarm.NodeID
+		node = i.Settings.Swarm.NodeID
 	}
 	var all []writer
 	for _, s := range services {
 		c := s.Spec.TaskTemplate.ContainerSpec
-		if c != nil && s.node() == node && s.Spec.Labels[labelProbe] == "" {
-			all = append(all, i.newWriter("service "+s.Spec.Name, s.Spec.Labels, c.Mounts, s.replicas() > 0))
+		if c != nil && s.PinnedNode() == node && s.Spec.Labels[labelProbe] == "" {
+			all = append(all, newWriter(i, "service "+s.Spec.Name, s.Spec.Labels, c.Mounts, s.Replicas() > 0))
 		}
 	}
-	if node != i.settings.Swarm.NodeID {
+	if node != i.Settings.Swarm.NodeID {
 		return all, nil
 	}
-	found, err := i.engine.ContainerList(ctx, client.ContainerListOptions{All: true})
+	found, err := i.Engine.ContainerList(ctx, client.ContainerListOptions{All: true})
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "list containers: %w", err)
 	}
 	for _, c := range found.Items {
-		all = append(all, i.newWriter("container "+nameOf(c), c.Labels, mountsOf(c), running(c)))
+		all = append(all, newWriter(i, "container "+ContainerName(c), c.Labels, MountsOf(c), IsRunning(c)))
 	}
 	return all, nil
 }
@@ -126,7 +126,7 @@ func (w writer) accepts(c clash, all []writer) bool {
 		return true
 	}
 	// To name a volume of another project in external_volumes is to share it, unless that is a copy of the same app.
-	isCopy := w.labels[labelApp] == c.other.labels[labelApp] && c.own.target == c.theirs.target
+	isCopy := w.labels[LabelApp] == c.other.labels[LabelApp] && c.own.target == c.theirs.target
 	if c.other.isApp() && !c.other.inWorkspaceOf(w) && c.own.name == c.theirs.name && c.own.external != c.theirs.external && !isCopy {
 		return true
 	}
@@ -138,19 +138,19 @@ func (w writer) accepts(c clash, all []writer) bool {
 
 // checkDeploy returns an error if another program writes to the data of a new deployment. Otherwise it notes in the body with
 // whom the deployment shares data, and what the app's other versions call that data.
-func (i *inventory) checkDeploy(ctx context.Context, req *plugin.DeployRequest, body *Body) error {
+func checkDeploy(ctx context.Context, i *Inventory, req *plugin.DeployRequest, body *Body) error {
 	mounts, err := body.mounts(req.App)
 	if err != nil || len(written(mounts)) == 0 {
 		return err
 	}
-	all, err := i.writers(ctx, body.node)
+	all, err := findWriters(ctx, i, body.node)
 	if err != nil {
 		return err
 	}
-	w := i.newWriter("", labels(req, body), mounts, false)
+	w := newWriter(i, "", labels(req, body), mounts, false)
 	w.shares = map[string][]string{}
 	for _, sibling := range req.Siblings {
-		i.shareWithSibling(w, req, sibling)
+		shareWithSibling(i, w, req, sibling)
 	}
 	for _, version := range all {
 		if version.name == w.name {
@@ -169,7 +169,7 @@ func (i *inventory) checkDeploy(ctx context.Context, req *plugin.DeployRequest, 
 }
 
 // shareWithSibling records the locations of w that the project file gives to another app too.
-func (i *inventory) shareWithSibling(w writer, req *plugin.DeployRequest, sibling plugin.Sibling) {
+func shareWithSibling(i *Inventory, w writer, req *plugin.DeployRequest, sibling plugin.Sibling) {
 	if sibling.Body == nil {
 		return
 	}
@@ -182,7 +182,7 @@ func (i *inventory) shareWithSibling(w writer, req *plugin.DeployRequest, siblin
 			mounts[at].Source = sourceOf(req, w, m.Source)
 		}
 	}
-	other := i.newWriter("", appLabels(sibling.App), mounts, false)
+	other := newWriter(i, "", appLabels(sibling.App), mounts, false)
 	for _, own := range w.locations {
 		if unknown || other.writesTo(own) {
 			w.share(other.name, own)
@@ -233,31 +233,31 @@ func (s containerSet) checkStart(ctx context.Context, shareData bool) error {
 	return checkWriters(ctx, s.engine, s, "")
 }
 
-func (s *service) checkStart(ctx context.Context, shareData bool) error {
-	if s.node() == "" { // It has no volumes or directories.
+func (s service) checkStart(ctx context.Context, shareData bool) error {
+	if s.PinnedNode() == "" { // It has no volumes or directories.
 		return nil
 	}
-	if _, err := s.usableNode(ctx); err != nil || shareData {
+	if _, err := usableNode(ctx, s.Service); err != nil || shareData {
 		return err
 	}
-	return checkWriters(ctx, s.engine, s, s.node())
+	return checkWriters(ctx, s.Engine, s, s.PinnedNode())
 }
 
 // checkWriters returns an error if another program writes to the data of an existing deployment. Node is as for writers.
-func checkWriters(ctx context.Context, e *engine, found instances, node string) error {
+func checkWriters(ctx context.Context, e *Engine, found instances, node string) error {
 	mounts, err := found.mounts(ctx)
 	if err != nil || len(written(mounts)) == 0 {
 		return err
 	}
-	i, err := newInventory(ctx, e)
+	i, err := NewInventory(ctx, e)
 	if err != nil {
 		return err
 	}
-	all, err := i.writers(ctx, node)
+	all, err := findWriters(ctx, i, node)
 	if err != nil {
 		return err
 	}
-	w := i.newWriter("", found.allLabels(), mounts, false)
+	w := newWriter(i, "", found.allLabels(), mounts, false)
 	for _, c := range w.clashes(all) {
 		if !w.accepts(c, all) {
 			return c.refusal(w, nil, false)
@@ -268,7 +268,7 @@ func checkWriters(ctx context.Context, e *engine, found instances, node string) 
 
 // refusal returns the error for a clash. Siblings are those of the project file, if the job has one.
 func (c clash) refusal(w writer, siblings []plugin.Sibling, hasFile bool) error {
-	project, workspace, app := c.other.labels[labelProject], c.other.labels[labelWorkspace], c.other.labels[labelApp]
+	project, workspace, app := c.other.labels[LabelProject], c.other.labels[LabelWorkspace], c.other.labels[LabelApp]
 	inFile := slices.ContainsFunc(siblings, func(s plugin.Sibling) bool { return s.App.Name == app })
 	who, remedy := "app "+app, fmt.Sprintf(`Stop that one first with "waypoint scale %s=0"`, app)
 	switch {
@@ -284,5 +284,5 @@ func (c clash) refusal(w writer, siblings []plugin.Sibling, hasFile bool) error 
 		remedy = `If it was renamed, end it first with "waypoint up -remove-orphans"`
 	}
 	return errs.New(errs.Conflict, "%s is writing to %s, and %s would write to the same files, which destroys most databases. %s. "+
-		"If both are made for that, add -share-data", who, c.theirs.name, w.labels[labelApp], remedy)
+		"If both are made for that, add -share-data", who, c.theirs.name, w.labels[LabelApp], remedy)
 }
