@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"waypoint/runner/images"
-	"waypoint/runner/plugin/docker"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/local"
 )
 
@@ -21,7 +21,7 @@ func (r *Runner) openImages() (serve func(context.Context) error, err error) {
 	}
 	registry, err := images.New(images.Config{
 		Dir: filepath.Join(filepath.Dir(state), "registry"), Conn: r.config.Client.Conn(), Logger: r.config.Logger.Named("images"),
-		Engine: docker.Images{},
+		Engine: engine.Images{},
 	})
 	if err != nil {
 		return nil, err

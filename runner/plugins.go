@@ -6,6 +6,7 @@ import (
 
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/execbuild"
 	"waypoint/runner/plugin/external"
 	"waypoint/runner/plugin/files"
@@ -25,11 +26,11 @@ func BuiltIn() (*plugin.Table, error) {
 	}
 	return &plugin.Table{
 		Builders: map[string]plugin.Builder{
-			"docker": docker.Builder{}, "docker-pull": registry.Pull{Engine: docker.Images{}}, "docker-ref": registry.Ref{}, "exec": execbuild.Builder{},
-			"files": files.Builder{StateDir: filepath.Join(filepath.Dir(state), "images"), Engine: docker.Images{}},
-			"pack":  pack.Builder{Engine: docker.Images{}}, noopPlugin: noop.Noop{},
+			"docker": docker.Builder{}, "docker-pull": registry.Pull{Engine: engine.Images{}}, "docker-ref": registry.Ref{}, "exec": execbuild.Builder{},
+			"files": files.Builder{StateDir: filepath.Join(filepath.Dir(state), "images"), Engine: engine.Images{}},
+			"pack":  pack.Builder{Engine: engine.Images{}}, noopPlugin: noop.Noop{},
 		},
-		Registries: map[string]plugin.Registry{"docker": registry.Push{Engine: docker.Images{}}, noopPlugin: noop.Noop{}},
+		Registries: map[string]plugin.Registry{"docker": registry.Push{Engine: engine.Images{}}, noopPlugin: noop.Noop{}},
 		Platforms: map[string]plugin.Platform{
 			"docker": docker.Platform{}, "external": external.Platform{}, "kubernetes": kubernetes.Platform{},
 			"local": local.New(local.Config{StateDir: state}), noopPlugin: noop.Noop{},

@@ -24,7 +24,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/runner/databases"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/swarm"
 )
 
@@ -170,7 +170,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		if r.swarm != nil {
 			background.Go(func() { r.swarm.run(running) })
 			if r.config.Swarm.Engine == nil { // the real one
-				background.Go(func() { docker.PrepareTasks(running) })
+				background.Go(func() { engine.PrepareTasks(running) })
 			}
 			background.Go(func() { databases.Watch(running, r.config.Client.Conn(), r.config.Logger) })
 		}

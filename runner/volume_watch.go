@@ -9,7 +9,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/volumepb"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 const (
@@ -74,7 +74,7 @@ func observe(ctx context.Context, api volumepb.VolumeServiceClient, host string,
 	for _, record := range records {
 		recorded = append(recorded, pluginVolume(record.GetVolume()))
 	}
-	found, err := docker.FindVolumes(ctx, recorded)
+	found, err := engine.FindVolumes(ctx, recorded)
 	if err != nil {
 		return err
 	}

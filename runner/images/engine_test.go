@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"waypoint/internal/wait"
-	"waypoint/runner/plugin/docker"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
@@ -39,7 +39,7 @@ func TestDockerEnginePushesAndPulls(t *testing.T) {
 	}
 	wait.For(t, patience, "all blobs on the second machine", func() bool { return to.blobs() == from.blobs() })
 
-	to.cfg.Engine = docker.Images{}
+	to.cfg.Engine = engine.Images{}
 	var idle map[string]bool
 	for i, used := range []bool{false, true, false, false} { // it goes when it is found unused twice in a row
 		var err error

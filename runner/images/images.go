@@ -39,7 +39,7 @@ type Config struct {
 	Unused time.Duration
 }
 
-// Engine is a Docker engine. docker.Images is one.
+// Engine is a Docker engine. engine.Images is one.
 type Engine interface {
 	RemovePulled(ctx context.Context, from string, keep func(digest string) bool) error
 }

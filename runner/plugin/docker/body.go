@@ -6,12 +6,12 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // Body is the body of use "docker" in a deploy block. Its expressions can use artifact.image,
@@ -103,7 +103,7 @@ func (b *Body) check(app plugin.App) error {
 	if _, err := b.mounts(app); err != nil {
 		return err
 	}
-	_, err := ParseResources(b.Resources)
+	_, err := engine.ParseResources(b.Resources)
 	return err
 }
 
@@ -131,7 +131,7 @@ func (b *Body) mounts(app plugin.App) ([]mount.Mount, error) {
 		}
 		m.Type = mount.TypeVolume
 		if i < len(b.Volumes) { // The labels are for a volume that another machine of the swarm creates.
-			m.VolumeOptions = &mount.VolumeOptions{Labels: VolumeLabels(app)}
+			m.VolumeOptions = &mount.VolumeOptions{Labels: engine.VolumeLabels(app)}
 		}
 		all = append(all, m)
 	}
@@ -171,30 +171,6 @@ func parseMount(attribute, text string) (mount.Mount, error) {
 		return mount.Mount{}, errs.New(errs.Invalid, `use "docker": %s: %q is not of the form "source:/path" or "source:/path:ro"`, attribute, text)
 	}
 	return mount.Mount{Source: parts[0], Target: parts[1], ReadOnly: parts[2] == "ro"}, nil
-}
-
-// ParseResources returns the limits for a container, from the attribute "resources" of a project file.
-func ParseResources(resources map[string]string) (container.Resources, error) {
-	var limits container.Resources
-	for name, text := range resources {
-		switch name {
-		case "cpu":
-			cores, err := strconv.ParseFloat(text, 64)
-			if err != nil || !(cores > 0 && cores <= 4096) {
-				return limits, errs.New(errs.Invalid, `use "docker": resources: cpu must be a number of cores such as "0.5", not %q`, text)
-			}
-			limits.NanoCPUs = int64(cores * 1e9)
-		case "memory":
-			size, err := units.RAMInBytes(text)
-			if err != nil || size <= 0 {
-				return limits, errs.New(errs.Invalid, `use "docker": resources: memory must be a size such as "256MB", not %q`, text)
-			}
-			limits.Memory = size
-		default:
-			return limits, errs.New(errs.Invalid, `use "docker": resources has cpu and memory, not %q`, name)
-		}
-	}
-	return limits, nil
 }
 
 // restartPolicy returns what the engine does when an instance has ended. "Always" does not

@@ -1,8 +1,6 @@
 package docker
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -97,33 +95,5 @@ func TestPort(t *testing.T) {
 		case !slices.Contains(l.env, test.want):
 			t.Errorf("%s: environment is %q, want %q", name, l.env, test.want)
 		}
-	}
-}
-
-func TestEngineIsThatOfTheCLI(t *testing.T) {
-	dir := t.TempDir()
-	t.Setenv("DOCKER_CONFIG", dir)
-	t.Setenv("DOCKER_HOST", "")
-	check := func(want string) {
-		t.Helper()
-		if at, err := findEndpoint(); err != nil || at.Host != want {
-			t.Errorf("host is %q, %v; want %q", at.Host, err, want)
-		}
-	}
-	check("unix:///var/run/docker.sock")
-	write := func(path, text string) {
-		t.Helper()
-		must.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
-		must.NoError(t, os.WriteFile(path, []byte(text), 0o600))
-	}
-	write(filepath.Join(dir, "config.json"), `{"currentContext": "rootless"}`)
-	// The directory's name is the SHA-256 of the context's.
-	write(filepath.Join(dir, "contexts/meta/12b961af5feb3e9d39f93b2cefb9a1a944f18d02cca0cac2f04f5a982240605f/meta.json"),
-		`{"Name": "rootless", "Endpoints": {"docker": {"Host": "unix:///run/user/1000/docker.sock"}}}`)
-	check("unix:///run/user/1000/docker.sock")
-
-	t.Setenv("DOCKER_HOST", "unix://"+filepath.Join(dir, "nosuch"))
-	if _, err := Connect(plugin.WithLocal(t.Context())); !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "add -remote to run the job on a runner of the cluster, or install Docker") {
-		t.Errorf("error is %v", err)
 	}
 }

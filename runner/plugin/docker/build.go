@@ -8,10 +8,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/client"
+
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/subprocess"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 )
 
@@ -54,7 +57,7 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 	if err := body.check(); err != nil {
 		return nil, err
 	}
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +81,7 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 const buildxRemedy = "install docker-buildx-plugin (docker-buildx on Debian), or put another docker first in PATH"
 
 // Run runs "docker build".
-func (b *BuildBody) Run(ctx context.Context, req *plugin.BuildRequest, e *Engine, name string) error {
+func (b *BuildBody) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engine, name string) error {
 	f, err := e.Flavor(ctx)
 	if err != nil {
 		return err
@@ -115,7 +118,7 @@ func (b *BuildBody) Run(ctx context.Context, req *plugin.BuildRequest, e *Engine
 }
 
 // buildCommand returns the program that builds images in an engine, and its first arguments.
-func buildCommand(ctx context.Context, f Flavor, at Endpoint) ([]string, error) {
+func buildCommand(ctx context.Context, f engine.Flavor, at engine.Endpoint) ([]string, error) {
 	program, err := exec.LookPath("docker")
 	if err == nil {
 		command := []string{program, "build"}
@@ -148,7 +151,7 @@ func (b *BuildBody) arguments() (args []string, env map[string]string) {
 		args = append(args, "--ssh="+agent)
 	}
 	for _, entry := range b.ExtraHosts {
-		name, addr := SplitHost(entry)
+		name, addr := engine.SplitHost(entry)
 		args = append(args, "--add-host="+name+":"+addr)
 	}
 	args = append(args, b.cacheArguments()...)
@@ -178,4 +181,13 @@ func buildHelp(ctx context.Context, program string) string {
 		return ""
 	}
 	return string(help)
+}
+
+// builderVariables returns the variables with which "docker build" uses the BuildKit inside this engine: other builders keep
+// the image to themselves. That builder has the name of the context, which the CLI gets as an argument.
+func builderVariables(at engine.Endpoint) map[string]string {
+	if at.Context != "" {
+		return map[string]string{"BUILDX_BUILDER": at.Context}
+	}
+	return map[string]string{client.EnvOverrideHost: at.Host, "BUILDX_BUILDER": "default"}
 }

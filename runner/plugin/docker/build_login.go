@@ -15,6 +15,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/statedir"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // BuildAuth is the login to the registry of images in FROM. Email is accepted, but not needed.
@@ -51,7 +52,7 @@ func (a *BuildAuth) logIn(env map[string]string, output io.Writer) (remove func(
 	if err != nil {
 		return nil, err
 	}
-	if err := a.writeConfig(ConfigDir(), temp.Path); err != nil {
+	if err := a.writeConfig(engine.ConfigDir(), temp.Path); err != nil {
 		return nil, errors.Join(errs.New(errs.Invalid, "give the login to the Docker CLI: %w", err), temp.Remove())
 	}
 	env["DOCKER_CONFIG"] = temp.Path

@@ -13,6 +13,7 @@ import (
 	web "github.com/google/go-containerregistry/pkg/registry"
 
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
 	"waypoint/test/must"
 )
@@ -30,7 +31,7 @@ func TestBuildLogsInForItsBaseImage(t *testing.T) {
 	}))
 	defer server.Close()
 	host := server.Listener.Addr().String()
-	_, err := registry.Push{Engine: Images{}}.Push(t.Context(), &plugin.PushRequest{
+	_, err := registry.Push{Engine: engine.Images{}}.Push(t.Context(), &plugin.PushRequest{
 		Artifact: b.another().build("FROM busybox\n", nil), Output: io.Discard,
 		Body: body[registry.PushBody](func(p *registry.PushBody) { p.Image, p.Username, p.Password = host+"/base", "shop", "hunter2" }),
 	})

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"waypoint/errs"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // inlineCache is the cache that is part of the image. Every engine with BuildKit can write it.
@@ -17,7 +18,7 @@ func (b *BuildBody) check() error {
 		return errs.New(errs.Invalid, `use "docker": network must be "default", "host" or "none", not %q`, b.Network)
 	}
 	for _, entry := range b.ExtraHosts {
-		name, addr := SplitHost(entry)
+		name, addr := engine.SplitHost(entry)
 		if _, err := netip.ParseAddr(addr); name == "" || err != nil && addr != "host-gateway" {
 			return errs.New(errs.Invalid, `use "docker": extra_hosts: %q is not of the form "db.internal:10.0.0.5"`, entry)
 		}
@@ -29,7 +30,7 @@ func (b *BuildBody) check() error {
 }
 
 // checkEngine returns an error for what an engine cannot do.
-func (b *BuildBody) checkEngine(f Flavor) error {
+func (b *BuildBody) checkEngine(f engine.Flavor) error {
 	if f.Podman && len(b.Secrets)+len(b.SSH)+len(b.CacheFrom)+len(b.CacheTo) > 0 {
 		return errs.New(errs.Invalid, `use "docker": secrets, ssh, cache_from and cache_to need BuildKit, which Podman lacks: remove them, or run "podman build" with use "exec"`)
 	}
@@ -41,15 +42,6 @@ func (b *BuildBody) checkEngine(f Flavor) error {
 		return errs.New(errs.Invalid, `use "docker": more than one platform %s`, remedy)
 	}
 	return nil
-}
-
-// SplitHost splits "name:address" or "name=address". An IPv6 address may be in brackets.
-func SplitHost(entry string) (name, addr string) {
-	at := strings.IndexAny(entry, ":=")
-	if at < 0 {
-		return entry, ""
-	}
-	return entry[:at], strings.Trim(entry[at+1:], "[]")
 }
 
 func isInline(cache string) bool { return slices.Contains(strings.Split(cache, ","), inlineCache) }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
@@ -36,7 +37,7 @@ RUN --mount=type=ssh,id=git test -S $SSH_AUTH_SOCK && grep "10.0.0.5.db" /etc/ho
 	}
 	first := b.build(dockerfile, options)
 	want := dockerd.Docker(t, "run", "--rm", "--network=none", first.Image.Name, "cat", "/made")
-	_, err = registry.Push{Engine: Images{}}.Push(t.Context(), &plugin.PushRequest{
+	_, err = registry.Push{Engine: engine.Images{}}.Push(t.Context(), &plugin.PushRequest{
 		Artifact: first, Entrypoint: func(string, string) (string, error) { return path, nil }, Output: &b.output,
 		Body: body[registry.PushBody](func(p *registry.PushBody) { p.Image = repository }),
 	})
@@ -52,15 +53,15 @@ func TestBuildOptionsThatCannotWork(t *testing.T) {
 	cache := BuildBody{CacheTo: []string{"type=registry,ref=registry.example.com/cache,mode=max"}}
 	for _, c := range []struct {
 		body   BuildBody
-		engine Flavor
+		engine engine.Flavor
 		want   string
 	}{
-		{BuildBody{Network: "mine"}, Flavor{}, "network must be"},
-		{BuildBody{ExtraHosts: []string{"db"}}, Flavor{}, "extra_hosts"},
-		{BuildBody{SSH: []string{""}}, Flavor{}, "empty"},
-		{cache, Flavor{}, "containerd-snapshotter"},
-		{BuildBody{Platform: "linux/amd64,linux/arm64"}, Flavor{}, "containerd-snapshotter"},
-		{BuildBody{Secrets: map[string]string{"a": "b"}}, Flavor{Podman: true}, "Podman lacks"},
+		{BuildBody{Network: "mine"}, engine.Flavor{}, "network must be"},
+		{BuildBody{ExtraHosts: []string{"db"}}, engine.Flavor{}, "extra_hosts"},
+		{BuildBody{SSH: []string{""}}, engine.Flavor{}, "empty"},
+		{cache, engine.Flavor{}, "containerd-snapshotter"},
+		{BuildBody{Platform: "linux/amd64,linux/arm64"}, engine.Flavor{}, "containerd-snapshotter"},
+		{BuildBody{Secrets: map[string]string{"a": "b"}}, engine.Flavor{Podman: true}, "Podman lacks"},
 	} {
 		err := c.body.check()
 		if err == nil {
@@ -70,7 +71,7 @@ func TestBuildOptionsThatCannotWork(t *testing.T) {
 			t.Errorf("%+v: %v", c.body, err)
 		}
 	}
-	must.NoError(t, cache.checkEngine(Flavor{Containerd: true}))
+	must.NoError(t, cache.checkEngine(engine.Flavor{Containerd: true}))
 	if args, _ := cache.arguments(); !slices.Contains(args, "--cache-to="+cache.CacheTo[0]) {
 		t.Errorf("arguments are %q", args)
 	}

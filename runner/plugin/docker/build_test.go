@@ -8,6 +8,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
@@ -63,11 +64,11 @@ func TestOldImagesArePruned(t *testing.T) {
 	dockerfile := func(n string) string { return forever + "LABEL n=" + n }
 	var built []string
 	b.deploy(b.request(b.build(dockerfile("0"), nil), nil))
-	for n := range KeptBuilds + 2 {
+	for n := range engine.KeptBuilds + 2 {
 		built = append(built, b.build(dockerfile(string(rune('1'+n))), nil).Image.Name)
 	}
 	left := dockerd.Docker(t, "images", "--format={{.Repository}}:{{.Tag}}", image.Repository(b.app))
-	if len(strings.Fields(left)) != KeptBuilds+1 || strings.Contains(left, built[0]) || !strings.Contains(left, built[len(built)-1]) {
+	if len(strings.Fields(left)) != engine.KeptBuilds+1 || strings.Contains(left, built[0]) || !strings.Contains(left, built[len(built)-1]) {
 		t.Errorf("of the deployed image and %s are left:\n%s", built, left)
 	}
 }

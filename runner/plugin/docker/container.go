@@ -9,18 +9,14 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
-	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
-
-// StopSeconds is the time between SIGTERM and SIGKILL. The entrypoint kills its command after 25 seconds.
-const StopSeconds = 30
 
 const maxHostname = 63
 
@@ -39,11 +35,11 @@ func newTemplate(req *plugin.DeployRequest, body *Body, l *launch, image string)
 	if err != nil {
 		return nil, err
 	}
-	limits, err := ParseResources(body.Resources)
+	limits, err := engine.ParseResources(body.Resources)
 	if err != nil {
 		return nil, err
 	}
-	timeout := StopSeconds
+	timeout := engine.StopSeconds
 	t := &template{
 		name: containerName(req),
 		config: container.Config{
@@ -55,7 +51,7 @@ func newTemplate(req *plugin.DeployRequest, body *Body, l *launch, image string)
 	}
 	body.tuning().applyToContainer(&t.config, &t.host)
 	if !l.hostNetwork {
-		t.networks = append(body.ownNetworks(NetworkName(req.App)), body.Networks...)
+		t.networks = append(body.ownNetworks(engine.NetworkName(req.App)), body.Networks...)
 	}
 	return t, nil
 }
@@ -64,33 +60,22 @@ func newTemplate(req *plugin.DeployRequest, body *Body, l *launch, image string)
 // anew count from v1 again.
 func containerName(req *plugin.DeployRequest) string {
 	id := strings.ToLower(req.ID[max(0, len(req.ID)-6):])
-	return ObjectName(req.App.Project, req.App.Name, fmt.Sprintf("v%d", req.Sequence), id)
-}
-
-// ObjectName joins names to one that engines accept.
-func ObjectName(parts ...string) string {
-	return strings.Map(func(r rune) rune {
-		switch {
-		case 'a' <= r && r <= 'z', 'A' <= r && r <= 'Z', '0' <= r && r <= '9', strings.ContainsRune("_.-", r):
-			return r
-		}
-		return '-'
-	}, strings.Join(parts, "-"))
+	return engine.ObjectName(req.App.Project, req.App.Name, fmt.Sprintf("v%d", req.Sequence), id)
 }
 
 // hostname returns the hostname of an instance. It stays the same in all versions: some databases name
 // their files after it.
 func hostname(app, number string) string {
-	app = ObjectName(app)
+	app = engine.ObjectName(app)
 	return app[:min(len(app), maxHostname-len("-")-len(strconv.Itoa(maxReplicas)))] + "-" + number
 }
 
 // create creates the container with a number, from 1, and returns its ID.
-func (t *template) create(ctx context.Context, e *Engine, number int) (string, error) {
+func (t *template) create(ctx context.Context, e *engine.Engine, number int) (string, error) {
 	config, host := t.config, t.host
 	config.Labels = maps.Clone(config.Labels)
-	config.Labels[LabelInstance] = strconv.Itoa(number)
-	app := ObjectName(config.Labels[LabelApp])
+	config.Labels[engine.LabelInstance] = strconv.Itoa(number)
+	app := engine.ObjectName(config.Labels[engine.LabelApp])
 	config.Hostname = cmp.Or(config.Labels[labelHostname], hostname(app, strconv.Itoa(number)))
 	aliases := strings.Fields(app + " " + strings.ReplaceAll(config.Labels[labelAliases], ",", " "))
 	options := client.ContainerCreateOptions{Name: t.name + "-" + strconv.Itoa(number), Config: &config, HostConfig: &host}
@@ -113,93 +98,4 @@ func (t *template) create(ctx context.Context, e *Engine, number int) (string, e
 		}
 	}
 	return created.ID, nil
-}
-
-// WithLabels returns the filter for objects with these labels.
-func WithLabels(labels map[string]string) client.Filters {
-	filters := client.Filters{}
-	for name, value := range labels {
-		filters.Add("label", name+"="+value)
-	}
-	return filters
-}
-
-// Containers returns the containers with these labels, running or not, by their number. Those of services
-// are not among them: the swarm looks after them.
-func (e *Engine) Containers(ctx context.Context, labels map[string]string) ([]container.Summary, error) {
-	found, err := e.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: WithLabels(labels)})
-	if err != nil {
-		return nil, errs.New(errs.Unavailable, "list containers: %w", err)
-	}
-	list := slices.DeleteFunc(found.Items, func(c container.Summary) bool { return c.Labels[LabelTask] != "" })
-	slices.SortFunc(list, func(a, b container.Summary) int { return InstanceNumber(a) - InstanceNumber(b) })
-	return list, nil
-}
-
-// InstanceNumber returns the number of a container in its deployment, from 1.
-func InstanceNumber(c container.Summary) int {
-	n, err := strconv.Atoi(c.Labels[LabelInstance])
-	if err != nil {
-		return 0
-	}
-	return n
-}
-
-// ContainerName returns the name of a container for messages.
-func ContainerName(c container.Summary) string {
-	if len(c.Names) == 0 {
-		return c.ID
-	}
-	return strings.TrimPrefix(c.Names[0], "/")
-}
-
-// IsRunning reports whether a container runs, or the engine is about to start it again.
-func IsRunning(c container.Summary) bool {
-	return c.State == container.StateRunning || c.State == container.StateRestarting || c.State == container.StatePaused
-}
-
-// StartContainers starts containers that do not run.
-func (e *Engine) StartContainers(ctx context.Context, list []container.Summary) error {
-	return Each(list, func(c container.Summary) error {
-		if _, err := e.ContainerStart(ctx, c.ID, client.ContainerStartOptions{}); err != nil {
-			return errs.New(errs.Invalid, "start container %s: %w", ContainerName(c), err)
-		}
-		if c.Labels[LabelNames] != "" {
-			ownHosts(ctx, e, c.ID)
-		}
-		return nil
-	})
-}
-
-// StopContainers stops containers and waits until they have ended. It ignores those that are gone.
-func (e *Engine) StopContainers(ctx context.Context, list []container.Summary) error {
-	return Each(list, func(c container.Summary) error {
-		if _, err := e.ContainerStop(ctx, c.ID, client.ContainerStopOptions{}); err != nil && !errdefs.IsNotFound(err) {
-			return errs.New(errs.Unavailable, "stop container %s: %w", ContainerName(c), err)
-		}
-		return nil
-	})
-}
-
-// RemoveContainers removes containers and the volumes without a name that they have made, unless the project has taken one over.
-func (e *Engine) RemoveContainers(ctx context.Context, list []container.Summary) error {
-	return Each(list, func(c container.Summary) error {
-		_, err := e.ContainerRemove(ctx, c.ID, client.ContainerRemoveOptions{RemoveVolumes: !hasProjectVolume(ctx, e, c), Force: true})
-		if err != nil && !errdefs.IsNotFound(err) {
-			return errs.New(errs.Unavailable, "remove container %s: %w", ContainerName(c), err)
-		}
-		return nil
-	})
-}
-
-// LogLimits returns the configuration that limits the size of an instance's logs. It is empty if the engine
-// does so by itself.
-func LogLimits(settings *system.Info) container.LogConfig {
-	if settings.LoggingDriver == "" { // Podman, which has one file
-		return container.LogConfig{Config: map[string]string{"max-size": "20m"}}
-	}
-	if settings.LoggingDriver != "json-file" {
-		return container.LogConfig{}
-	}
-	return container.LogConfig{Type: settings.LoggingDriver, Config: map[string]string{"max-size": "10m", "max-file": "2"}}
 }

@@ -14,6 +14,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 )
 
@@ -33,7 +34,7 @@ type Database struct {
 
 // name returns a name for one of its parts that no other database has had.
 func (d *Database) name(part string) string {
-	return SwarmName(ObjectName(d.App.Project, part, strings.ToLower(d.ID[max(0, len(d.ID)-8):])))
+	return engine.SwarmName(engine.ObjectName(d.App.Project, part, strings.ToLower(d.ID[max(0, len(d.ID)-8):])))
 }
 
 // Volume returns the engine's name for one of its volumes. Each machine with a member has its own.
@@ -43,16 +44,16 @@ func (d *Database) Volume(name string) string { return d.name(d.firstApp().Name 
 func (d *Database) Host(member string) string { return d.name(member) }
 
 func (d *Database) labels() map[string]string {
-	labels := WorkspaceLabels(d.App)
+	labels := engine.WorkspaceLabels(d.App)
 	labels[labelDatabase] = d.ID
 	return labels
 }
 
 // provideNetwork creates the project's network, unless it exists, and returns its name.
-func (d *Database) provideNetwork(ctx context.Context, e *Engine) (string, error) {
-	name, options := NetworkName(d.App), client.NetworkCreateOptions{Driver: "bridge", Labels: WorkspaceLabels(d.App)}
+func (d *Database) provideNetwork(ctx context.Context, e *engine.Engine) (string, error) {
+	name, options := engine.NetworkName(d.App), client.NetworkCreateOptions{Driver: "bridge", Labels: engine.WorkspaceLabels(d.App)}
 	if d.Swarm {
-		name, options.Driver, options.Attachable = OverlayName(d.App), "overlay", true
+		name, options.Driver, options.Attachable = engine.OverlayName(d.App), "overlay", true
 	}
 	return name, e.ProvideNetwork(ctx, name, options)
 }
@@ -60,7 +61,7 @@ func (d *Database) provideNetwork(ctx context.Context, e *Engine) (string, error
 // Remove stops and removes all of it that the engine reaches. Other machines of a swarm remove their volumes
 // themselves: see WatchDatabases.
 func (d *Database) Remove(ctx context.Context) error {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -86,12 +87,12 @@ func (d *Database) Remove(ctx context.Context) error {
 }
 
 // removeAll stops and removes the containers and services with these labels.
-func removeAll(ctx context.Context, e *Engine, labels map[string]string) error {
+func removeAll(ctx context.Context, e *engine.Engine, labels map[string]string) error {
 	services, err := e.Services(ctx, labels)
 	if err != nil {
 		return err
 	}
-	err = Each(services, func(s *Service) error {
+	err = engine.Each(services, func(s *engine.Service) error {
 		if s.Replicas() > 0 {
 			if err := s.Stop(ctx); err != nil {
 				return err
@@ -105,7 +106,7 @@ func removeAll(ctx context.Context, e *Engine, labels map[string]string) error {
 	return removeLabeledContainers(ctx, e, labels)
 }
 
-func removeLabeledContainers(ctx context.Context, e *Engine, labels map[string]string) error {
+func removeLabeledContainers(ctx context.Context, e *engine.Engine, labels map[string]string) error {
 	list, err := e.Containers(ctx, labels)
 	if err == nil {
 		err = e.StopContainers(ctx, list)
@@ -117,8 +118,8 @@ func removeLabeledContainers(ctx context.Context, e *Engine, labels map[string]s
 }
 
 // removeDatabaseVolumes removes the volumes of a database that no container uses.
-func removeDatabaseVolumes(ctx context.Context, e *Engine, id string) error {
-	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: WithLabels(map[string]string{labelDatabase: id})})
+func removeDatabaseVolumes(ctx context.Context, e *engine.Engine, id string) error {
+	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: engine.WithLabels(map[string]string{labelDatabase: id})})
 	if err != nil {
 		return errs.New(errs.Unavailable, "list volumes: %w", err)
 	}
@@ -145,7 +146,7 @@ type Machine struct {
 
 // FindSite returns the machines on which the engine can start containers.
 func FindSite(ctx context.Context) (*Site, error) {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/statedir"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 	"waypoint/runner/plugin/registry"
 )
@@ -70,7 +71,7 @@ ENTRYPOINT ["%[5]s"]
 
 // Build builds an image in the engine, and checks it. It returns its name, and what the recipe's Format prints.
 func (d *Database) Build(ctx context.Context, r *Recipe) (name, format string, err error) {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return "", "", err
 	}
@@ -112,7 +113,7 @@ if [ -n "$proxy" ] && ! answer=$(echo "$proxy" >/tmp/haproxy.cfg && haproxy -c -
 fi
 exec bash -c "$script"`
 
-func (r *Recipe) check(ctx context.Context, e *Engine, name string) error {
+func (r *Recipe) check(ctx context.Context, e *engine.Engine, name string) error {
 	command := []string{"sh", "-c", checkScript, "check", r.Proxy, r.Check, "bash"}
 	_, err := runInImage(ctx, e, name, append(command, slices.Sorted(maps.Keys(r.packages()))...)...)
 	return err
@@ -123,7 +124,7 @@ func (d *Database) newImageName() string {
 	return image.Repository(d.firstApp()) + ":" + d.ID + "-" + ids.New()
 }
 
-func (r *Recipe) writeContext(ctx context.Context, e *Engine, dir string) error {
+func (r *Recipe) writeContext(ctx context.Context, e *engine.Engine, dir string) error {
 	program, err := e.ReadEntrypoint(ctx, r.Entrypoint)
 	if err != nil {
 		return err
@@ -141,7 +142,7 @@ func (r *Recipe) writeContext(ctx context.Context, e *Engine, dir string) error 
 }
 
 // runInImage runs a command in a new container without a network, and returns what it prints. If it fails, that is the error.
-func runInImage(ctx context.Context, e *Engine, image string, command ...string) (string, error) {
+func runInImage(ctx context.Context, e *engine.Engine, image string, command ...string) (string, error) {
 	made, err := e.ContainerCreate(ctx, client.ContainerCreateOptions{
 		Config:     &container.Config{Image: image, Entrypoint: command},
 		HostConfig: &container.HostConfig{NetworkMode: network.NetworkNone, LogConfig: container.LogConfig{Type: "json-file"}},
@@ -172,15 +173,15 @@ func runInImage(ctx context.Context, e *Engine, image string, command ...string)
 func (d *Database) Share(ctx context.Context, name string, entrypoint plugin.Binary) (string, error) {
 	if !d.Swarm {
 		own := d.newImageName()
-		return own, Images{}.Tag(ctx, name, own)
+		return own, engine.Images{}.Tag(ctx, name, own)
 	}
 	_, digest, pushed := strings.Cut(name, "@")
-	shared, err := registry.Push{Engine: Images{}}.Share(ctx, &plugin.PushRequest{
+	shared, err := registry.Push{Engine: engine.Images{}}.Share(ctx, &plugin.PushRequest{
 		App: d.App, Artifact: &plugin.Artifact{Description: name, Image: &plugin.Image{Name: name, Digest: digest, Pushed: pushed}},
 		Entrypoint: entrypoint, Output: d.Output,
 	}, d.ID)
 	if err != nil {
 		return "", err
 	}
-	return ImageName(shared.Artifact)
+	return engine.ImageName(shared.Artifact)
 }

@@ -19,6 +19,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // memberTail is how many lines of a member that has ended are shown.
@@ -41,7 +42,7 @@ type Member struct {
 
 // CheckResources returns an error if a Member cannot have these resources.
 func CheckResources(resources map[string]string) error {
-	_, err := ParseResources(resources)
+	_, err := engine.ParseResources(resources)
 	return err
 }
 
@@ -59,22 +60,22 @@ func (d *Database) memberLabels(name string) map[string]string {
 
 // Has reports whether a member exists, and whether it is as described.
 func (d *Database) Has(ctx context.Context, m *Member) (exists, same bool, err error) {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return false, false, err
 	}
 	defer e.Close()
 	services, err := e.Services(ctx, d.memberLabels(m.Name))
 	if err != nil || len(services) > 0 {
-		return err == nil, err == nil && services[0].Spec.Labels[LabelSettings] == digest(m) && services[0].Replicas() == 1, err
+		return err == nil, err == nil && services[0].Spec.Labels[engine.LabelSettings] == digest(m) && services[0].Replicas() == 1, err
 	}
 	list, err := e.Containers(ctx, d.memberLabels(m.Name))
-	return len(list) > 0, len(list) > 0 && !d.Swarm && list[0].Labels[LabelSettings] == digest(m) && IsRunning(list[0]), err
+	return len(list) > 0, len(list) > 0 && !d.Swarm && list[0].Labels[engine.LabelSettings] == digest(m) && engine.IsRunning(list[0]), err
 }
 
 // Start starts a member, after it has stopped the one that runs under its name. Its volumes stay.
 func (d *Database) Start(ctx context.Context, m *Member) error {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -83,7 +84,7 @@ func (d *Database) Start(ctx context.Context, m *Member) error {
 	if err != nil {
 		return err
 	}
-	limits, err := ParseResources(m.Resources)
+	limits, err := engine.ParseResources(m.Resources)
 	if err != nil {
 		return err
 	}
@@ -100,14 +101,14 @@ func (d *Database) Start(ctx context.Context, m *Member) error {
 	if err := removeAll(ctx, e, labels); err != nil {
 		return err
 	}
-	labels[LabelSettings] = digest(m)
-	timeout := StopSeconds
+	labels[engine.LabelSettings] = digest(m)
+	timeout := engine.StopSeconds
 	config := &container.Config{Image: m.Image, Cmd: m.Command, Hostname: m.Name, Labels: labels, StopTimeout: &timeout, Env: []string{"MEMBER=" + m.Name}}
 	for _, name := range slices.Sorted(maps.Keys(m.Env)) {
 		config.Env = append(config.Env, name+"="+m.Env[name])
 	}
 	host := &container.HostConfig{
-		Mounts: d.mounts(m), Resources: limits, NetworkMode: container.NetworkMode(net), LogConfig: LogLimits(settings),
+		Mounts: d.mounts(m), Resources: limits, NetworkMode: container.NetworkMode(net), LogConfig: engine.LogLimits(settings),
 		RestartPolicy: container.RestartPolicy{Name: container.RestartPolicyUnlessStopped},
 	}
 	if d.Swarm {
@@ -141,13 +142,13 @@ func (d *Database) mounts(m *Member) []mount.Mount {
 }
 
 // startService runs a member as a service, with the settings that its container would have.
-func (d *Database) startService(ctx context.Context, e *Engine, m *Member, config *container.Config, host *container.HostConfig) error {
-	one, grace := uint64(1), StopSeconds*time.Second
+func (d *Database) startService(ctx context.Context, e *engine.Engine, m *Member, config *container.Config, host *container.HostConfig) error {
+	one, grace := uint64(1), engine.StopSeconds*time.Second
 	spec := d.serviceSpec(m.Name, config.Labels, host.LogConfig, &swarm.ContainerSpec{
-		Image: m.Image, Args: m.Command, Hostname: m.Name, Env: append(EscapeTemplates(config.Env), "TASK={{.Task.ID}}", MachineVariable), Mounts: host.Mounts, StopGracePeriod: &grace,
+		Image: m.Image, Args: m.Command, Hostname: m.Name, Env: append(engine.EscapeTemplates(config.Env), "TASK={{.Task.ID}}", engine.MachineVariable), Mounts: host.Mounts, StopGracePeriod: &grace,
 	})
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &one}
-	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: PinnedTo(m.Machine)}
+	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: engine.PinnedTo(m.Machine)}
 	spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Limits: &swarm.Limit{NanoCPUs: host.NanoCPUs, MemoryBytes: host.Memory}}
 	if _, err := e.Managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec}); err != nil {
 		return errs.New(errs.Invalid, "create service %s: %w", spec.Name, err)
@@ -157,15 +158,15 @@ func (d *Database) startService(ctx context.Context, e *Engine, m *Member, confi
 
 // serviceSpec returns what all services of a database have in common.
 func (d *Database) serviceSpec(part string, labels map[string]string, logs container.LogConfig, c *swarm.ContainerSpec) *swarm.ServiceSpec {
-	delay := RestartDelay
-	c.Labels, c.Healthcheck = labels, NoHealthcheck()
+	delay := engine.RestartDelay
+	c.Labels, c.Healthcheck = labels, engine.NoHealthcheck()
 	spec := &swarm.ServiceSpec{
 		Annotations:  swarm.Annotations{Name: d.name(part), Labels: labels},
 		EndpointSpec: &swarm.EndpointSpec{Mode: swarm.ResolutionModeDNSRR},
 		TaskTemplate: swarm.TaskSpec{
 			ContainerSpec: c,
 			RestartPolicy: &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny, Delay: &delay},
-			Networks:      []swarm.NetworkAttachmentConfig{{Target: OverlayName(d.App)}},
+			Networks:      []swarm.NetworkAttachmentConfig{{Target: engine.OverlayName(d.App)}},
 		},
 	}
 	if logs.Type != "" {
@@ -176,7 +177,7 @@ func (d *Database) serviceSpec(part string, labels map[string]string, logs conta
 
 // Failure returns why a member has ended since Start, with its last lines, or "". withOutput asks for these lines in any case.
 func (d *Database) Failure(ctx context.Context, name string, withOutput bool) (reason, output string, err error) {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return "", "", err
 	}
@@ -190,7 +191,7 @@ func (d *Database) Failure(ctx context.Context, name string, withOutput bool) (r
 	}
 	found, err := e.ContainerInspect(ctx, list[0].ID, client.ContainerInspectOptions{})
 	if err != nil {
-		return "", "", errs.New(errs.Unavailable, "inspect container %s: %w", ContainerName(list[0]), err)
+		return "", "", errs.New(errs.Unavailable, "inspect container %s: %w", engine.ContainerName(list[0]), err)
 	}
 	if c := found.Container; c.RestartCount > 0 || !c.State.Running {
 		reason = "its container has ended"
@@ -201,7 +202,7 @@ func (d *Database) Failure(ctx context.Context, name string, withOutput bool) (r
 	return reason, output, nil
 }
 
-func (d *Database) serviceFailure(ctx context.Context, e *Engine, name string, withOutput bool) (reason, output string, err error) {
+func (d *Database) serviceFailure(ctx context.Context, e *engine.Engine, name string, withOutput bool) (reason, output string, err error) {
 	found, err := e.Services(ctx, d.memberLabels(name))
 	if err != nil || len(found) == 0 {
 		return "", "", err
@@ -210,11 +211,11 @@ func (d *Database) serviceFailure(ctx context.Context, e *Engine, name string, w
 	if err != nil || len(tasks) == 0 {
 		return "", "", err
 	}
-	status, _ := SlotStatus(tasks, time.Now())
+	status, _ := engine.SlotStatus(tasks, time.Now())
 	last := tasks[0].ID
 	// A task that never ran, as when its machine's network was not ready, gets more attempts.
 	if at := slices.IndexFunc(tasks, exited); at >= 0 {
-		reason, last = fmt.Sprintf("its container has ended %s", DescribeTaskEnd(&tasks[at])), tasks[at].ID
+		reason, last = fmt.Sprintf("its container has ended %s", engine.DescribeTaskEnd(&tasks[at])), tasks[at].ID
 	} else if status.State == plugin.InstanceFailed {
 		reason = "it " + status.Reason
 	}

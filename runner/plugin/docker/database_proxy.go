@@ -14,6 +14,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/backoff"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // proxyTimeout is how long the proxies may take to start. A machine may have to pull the image.
@@ -39,7 +40,7 @@ exec haproxy -db -f /tmp/haproxy.cfg`
 // nearest proxy answers for that address. It needs neither the swarm's names nor its virtual addresses to work.
 // Containers that do not know it find all proxies under the database's name.
 func (d *Database) StartProxy(ctx context.Context, image, config string) (addr string, err error) {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -60,8 +61,8 @@ func (d *Database) StartProxy(ctx context.Context, image, config string) (addr s
 		return "", err
 	}
 	command := []string{"sh", "-c", proxyScript, "proxy", addr, config}
-	labels[LabelSettings] = digest([]any{image, command})
-	spec := d.serviceSpec(d.App.Name+"-proxy", labels, LogLimits(settings), &swarm.ContainerSpec{
+	labels[engine.LabelSettings] = digest([]any{image, command})
+	spec := d.serviceSpec(d.App.Name+"-proxy", labels, engine.LogLimits(settings), &swarm.ContainerSpec{
 		Image: image, Args: command, User: "root", CapabilityAdd: []string{"CAP_NET_ADMIN"},
 		Sysctls: map[string]string{"net.ipv4.tcp_keepalive_time": "60"}, // HAProxy has options for that only since 2.3
 	})
@@ -70,7 +71,7 @@ func (d *Database) StartProxy(ctx context.Context, image, config string) (addr s
 	switch {
 	case len(found) == 0:
 		_, err = e.Managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec})
-	case found[0].Spec.Labels[LabelSettings] != labels[LabelSettings]:
+	case found[0].Spec.Labels[engine.LabelSettings] != labels[engine.LabelSettings]:
 		err = e.Managers.ChangeService(ctx, found[0].ID, func(current *swarm.ServiceSpec) { *current = *spec })
 	}
 	if err != nil {
@@ -82,7 +83,7 @@ func (d *Database) StartProxy(ctx context.Context, image, config string) (addr s
 // AwaitProxies waits until the proxy that StartProxy has asked for runs on each machine that takes tasks. It fails if one keeps
 // ending, and prints its last lines.
 func (d *Database) AwaitProxies(ctx context.Context) error {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (d *Database) AwaitProxies(ctx context.Context) error {
 }
 
 // pendingProxies returns the host names of the machines whose proxies do not run yet.
-func (d *Database) pendingProxies(ctx context.Context, e *Engine) (hosts []string, err error) {
+func (d *Database) pendingProxies(ctx context.Context, e *engine.Engine) (hosts []string, err error) {
 	found, err := e.Services(ctx, d.memberLabels("proxy"))
 	if err != nil || len(found) == 0 {
 		return nil, err
@@ -116,7 +117,7 @@ func (d *Database) pendingProxies(ctx context.Context, e *Engine) (hosts []strin
 	}
 	current := map[string][]swarm.Task{}
 	for _, t := range tasks {
-		if t.Spec.ContainerSpec.Labels[LabelSettings] == found[0].Spec.Labels[LabelSettings] {
+		if t.Spec.ContainerSpec.Labels[engine.LabelSettings] == found[0].Spec.Labels[engine.LabelSettings] {
 			current[t.NodeID] = append(current[t.NodeID], t)
 		}
 	}
@@ -131,7 +132,7 @@ func (d *Database) pendingProxies(ctx context.Context, e *Engine) (hosts []strin
 		var status plugin.InstanceStatus
 		var last string
 		if own := current[machine.ID]; len(own) > 0 {
-			status, last = SlotStatus(own, time.Now())
+			status, last = engine.SlotStatus(own, time.Now())
 			// Earlier ends may be days old, so a proxy that runs now gets its time.
 			if status.State == plugin.InstanceFailed && !slices.ContainsFunc(own, runs) {
 				fmt.Fprint(d.Output, e.TaskTail(ctx, last, memberTail))
@@ -153,7 +154,7 @@ func (d *Database) proxyRemedy() string {
 
 // reserveAddress returns an address of the project's network that the swarm gives to nothing else: the virtual one of a
 // service without tasks.
-func (d *Database) reserveAddress(ctx context.Context, e *Engine, image string) (string, error) {
+func (d *Database) reserveAddress(ctx context.Context, e *engine.Engine, image string) (string, error) {
 	labels := d.memberLabels("address")
 	for pause := backoff.New(50*time.Millisecond, 200*time.Millisecond); ; {
 		found, err := e.Services(ctx, labels)
@@ -170,7 +171,7 @@ func (d *Database) reserveAddress(ctx context.Context, e *Engine, image string) 
 		} else if ips := found[0].Endpoint.VirtualIPs; len(ips) > 0 && ips[0].Addr.IsValid() {
 			return ips[0].Addr.Addr().String(), nil
 		} else if time.Since(found[0].CreatedAt) > addressTimeout {
-			return "", errs.New(errs.Exhausted, "the swarm has no free address in network %s: run fewer instances in it", OverlayName(d.App))
+			return "", errs.New(errs.Exhausted, "the swarm has no free address in network %s: run fewer instances in it", engine.OverlayName(d.App))
 		}
 		if pause.Wait(ctx) != nil {
 			return "", errs.New(errs.Canceled, "wait for an address: %w", context.Cause(ctx))

@@ -9,6 +9,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // firstApp is App with the name after which the database's volumes and images are named.
@@ -21,7 +22,7 @@ func (d *Database) firstApp() plugin.App {
 // Stop removes the proxies, which cuts the connections of apps, and then the members with these names. The volumes and
 // the address stay.
 func (d *Database) Stop(ctx context.Context, members []string) error {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -29,13 +30,13 @@ func (d *Database) Stop(ctx context.Context, members []string) error {
 	if err := removeAll(ctx, e, d.memberLabels("proxy")); err != nil {
 		return err
 	}
-	return Each(members, func(name string) error { return removeAll(ctx, e, d.memberLabels(name)) })
+	return engine.Each(members, func(name string) error { return removeAll(ctx, e, d.memberLabels(name)) })
 }
 
 // ClaimAddress makes an address that StartProxy has reserved for any database of the workspace belong to this one. Apps
 // have the address in their /etc/hosts, and a swarm keeps it only while the same service exists, so only labels change.
 func (d *Database) ClaimAddress(ctx context.Context, addr string) error {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
 	}

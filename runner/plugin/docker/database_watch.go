@@ -7,13 +7,14 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // WatchDatabases tells report of each member of a database whose container ends in this engine, with the ID of its task. It
 // also asks, without a task, about each database that has volumes here, and removes those of a destroyed one. It returns when
 // ctx ends or something fails.
 func WatchDatabases(ctx context.Context, report func(ctx context.Context, database, task string) (destroyed bool, err error)) error {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -43,7 +44,7 @@ func WatchDatabases(ctx context.Context, report func(ctx context.Context, databa
 	for {
 		select {
 		case event := <-stream.Messages:
-			if err := tell(event.Actor.Attributes[labelDatabase], event.Actor.Attributes[LabelTask]); err != nil {
+			if err := tell(event.Actor.Attributes[labelDatabase], event.Actor.Attributes[engine.LabelTask]); err != nil {
 				return err
 			}
 		case err := <-stream.Err:

@@ -18,6 +18,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // Platform is the platform "docker": it runs the image in the Docker engine of the runner's machine, or as a service
@@ -70,12 +71,12 @@ type instances interface {
 }
 
 // open connects to the engine of a deployment and returns what it has there: nil if there is nothing.
-func open(ctx context.Context, d *plugin.Deployment) (*Engine, instances, error) {
+func open(ctx context.Context, d *plugin.Deployment) (*engine.Engine, instances, error) {
 	known, err := decodeData(d.Data)
 	if err != nil {
 		return nil, nil, err
 	}
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -97,10 +98,10 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 	if err != nil {
 		return nil, err
 	}
-	if _, err := ImageName(req.Artifact); err != nil {
+	if _, err := engine.ImageName(req.Artifact); err != nil {
 		return nil, err
 	}
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -152,12 +153,12 @@ func (Platform) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plugin.
 		return nil, err
 	}
 	body.use(known)
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer e.Close()
-	volumes, err := NewInventory(ctx, e)
+	volumes, err := engine.NewInventory(ctx, e)
 	if err != nil {
 		return nil, err
 	}

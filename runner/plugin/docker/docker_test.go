@@ -10,6 +10,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
@@ -58,7 +59,7 @@ func TestDeployAndDestroy(t *testing.T) {
 func (b *fixture) nothingLeft() {
 	b.Helper()
 	for _, kind := range []string{"container", "volume", "network"} {
-		args := []string{kind, "ls", "--quiet", "--filter=label=" + LabelProject + "=" + b.app.Project}
+		args := []string{kind, "ls", "--quiet", "--filter=label=" + engine.LabelProject + "=" + b.app.Project}
 		if kind == "container" {
 			args = append(args, "--all")
 		}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
@@ -67,7 +68,7 @@ func TestEngineWithTLS(t *testing.T) {
 	t.Setenv("DOCKER_CONFIG", certs)
 	b.engine()
 	must.NoError(t, os.Remove(filepath.Join(certs, "ca.pem")))
-	if _, err := Connect(t.Context()); err == nil {
+	if _, err := engine.Connect(t.Context()); err == nil {
 		t.Error("connected to an engine whose certificate nobody vouches for")
 	}
 }

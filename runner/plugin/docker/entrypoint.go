@@ -1,8 +1,6 @@
 package docker
 
 import (
-	"archive/tar"
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -17,6 +15,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 )
 
@@ -31,7 +30,7 @@ type entrypoint struct {
 }
 
 // newEntrypoint reads the entrypoint for an image.
-func newEntrypoint(i *Image, find plugin.Binary) (*entrypoint, error) {
+func newEntrypoint(i *engine.Image, find plugin.Binary) (*entrypoint, error) {
 	file, err := find(i.Os, i.Architecture)
 	if err != nil {
 		return nil, err
@@ -47,26 +46,9 @@ func newEntrypoint(i *Image, find plugin.Binary) (*entrypoint, error) {
 	}}, nil
 }
 
-// ReadEntrypoint reads the entrypoint for the engine's own platform.
-func (e *Engine) ReadEntrypoint(ctx context.Context, find plugin.Binary) ([]byte, error) {
-	version, err := e.ServerVersion(ctx, client.ServerVersionOptions{})
-	if err != nil {
-		return nil, errs.New(errs.Unavailable, "ask the Docker engine for its architecture: %w", err)
-	}
-	file, err := find(version.Os, version.Arch)
-	if err != nil {
-		return nil, err
-	}
-	program, err := os.ReadFile(file)
-	if err != nil {
-		return nil, errs.New(errs.Invalid, "read the entrypoint: %w", err)
-	}
-	return program, nil
-}
-
 // provide writes the program to the volume, unless it is there. User is the ID of a container
 // that uses the volume, so that nobody removes it.
-func (p *entrypoint) provide(ctx context.Context, e *Engine, user string, t *template) error {
+func (p *entrypoint) provide(ctx context.Context, e *engine.Engine, user string, t *template) error {
 	found, err := e.ContainerStatPath(ctx, user, client.ContainerStatPathOptions{Path: image.EntrypointPath})
 	if err == nil && found.Stat.Size == int64(len(p.program)) {
 		return nil
@@ -92,27 +74,9 @@ func (p *entrypoint) provide(ctx context.Context, e *Engine, user string, t *tem
 	return nil
 }
 
-// CopyEntrypoint writes the program to a directory of a container.
-func (e *Engine) CopyEntrypoint(ctx context.Context, id, dir string, program []byte) error {
-	var archive bytes.Buffer
-	w := tar.NewWriter(&archive)
-	file := &tar.Header{Typeflag: tar.TypeReg, Name: path.Base(image.EntrypointPath), Mode: 0o755, Size: int64(len(program))}
-	if err := w.WriteHeader(file); err != nil {
-		return err
-	}
-	if _, err := w.Write(program); err != nil {
-		return err
-	}
-	if err := w.Close(); err != nil {
-		return err
-	}
-	_, err := e.CopyToContainer(ctx, id, client.CopyToContainerOptions{DestinationPath: dir, Content: &archive})
-	return err
-}
-
 // removeEntrypoints removes the volumes with entrypoints that no container uses.
-func removeEntrypoints(ctx context.Context, e *Engine) error {
-	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: WithLabels(map[string]string{labelEntrypoint: "true"})})
+func removeEntrypoints(ctx context.Context, e *engine.Engine) error {
+	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: engine.WithLabels(map[string]string{labelEntrypoint: "true"})})
 	if err != nil {
 		return errs.New(errs.Unavailable, "list volumes: %w", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // rival is a container or service that runs and belongs to another deployment of the app.
@@ -21,30 +22,30 @@ type rival struct {
 
 // replaceRivals stops the app's other deployments that exclude one with these labels, and calls start. It
 // reports whether there were any. If start fails, they run again.
-func replaceRivals(ctx context.Context, e *Engine, labels map[string]string, output io.Writer, start func() error) (replaced bool, err error) {
+func replaceRivals(ctx context.Context, e *engine.Engine, labels map[string]string, output io.Writer, start func() error) (replaced bool, err error) {
 	others, err := excludedRivals(ctx, e, labels, output)
 	if err != nil {
 		return false, err
 	}
-	err = Each(others, func(r rival) error { return r.stop(ctx) })
+	err = engine.Each(others, func(r rival) error { return r.stop(ctx) })
 	if err == nil {
 		err = start()
 	}
 	if err != nil {
 		again := context.WithoutCancel(ctx)
-		return false, errors.Join(err, Each(others, func(r rival) error { return r.start(again) }))
+		return false, errors.Join(err, engine.Each(others, func(r rival) error { return r.start(again) }))
 	}
 	return len(others) > 0, nil
 }
 
 // excludedRivals returns what runs of the app's other deployments and uses something that only one can
 // use. Labels are those of the deployment that is to start.
-func excludedRivals(ctx context.Context, e *Engine, labels map[string]string, output io.Writer) ([]rival, error) {
+func excludedRivals(ctx context.Context, e *engine.Engine, labels map[string]string, output io.Writer) ([]rival, error) {
 	if wanted(labels) == "" {
 		return nil, nil
 	}
 	all, err := findRivals(ctx, e, map[string]string{
-		LabelProject: labels[LabelProject], LabelApp: labels[LabelApp], LabelWorkspace: labels[LabelWorkspace],
+		engine.LabelProject: labels[engine.LabelProject], engine.LabelApp: labels[engine.LabelApp], engine.LabelWorkspace: labels[engine.LabelWorkspace],
 	})
 	if err != nil {
 		return nil, err
@@ -52,19 +53,19 @@ func excludedRivals(ctx context.Context, e *Engine, labels map[string]string, ou
 	told := map[string]bool{}
 	return slices.DeleteFunc(all, func(r rival) bool {
 		shared := conflict(r.labels, labels)
-		if r.labels[LabelDeployment] == labels[LabelDeployment] || shared == "" {
+		if r.labels[engine.LabelDeployment] == labels[engine.LabelDeployment] || shared == "" {
 			return true
 		}
-		if version := r.labels[LabelVersion]; !told[version] {
+		if version := r.labels[engine.LabelVersion]; !told[version] {
 			told[version] = true
-			fmt.Fprintf(output, "stop v%s before v%s starts: both use %s\n", version, labels[LabelVersion], shared)
+			fmt.Fprintf(output, "stop v%s before v%s starts: both use %s\n", version, labels[engine.LabelVersion], shared)
 		}
 		return false
 	}), nil
 }
 
 // findRivals returns what runs of an app. It may have been deployed before the engine joined a swarm.
-func findRivals(ctx context.Context, e *Engine, app map[string]string) ([]rival, error) {
+func findRivals(ctx context.Context, e *engine.Engine, app map[string]string) ([]rival, error) {
 	containers, err := e.Containers(ctx, app)
 	if err != nil {
 		return nil, err
@@ -75,9 +76,9 @@ func findRivals(ctx context.Context, e *Engine, app map[string]string) ([]rival,
 	}
 	var all []rival
 	for _, c := range containers {
-		if IsRunning(c) {
+		if engine.IsRunning(c) {
 			one := containerSet{e, []container.Summary{c}}
-			all = append(all, rival{exclusiveLabels(c.Labels, MountsOf(c)), one.Stop, func(ctx context.Context) error { return e.StartContainers(ctx, one.list) }})
+			all = append(all, rival{exclusiveLabels(c.Labels, engine.MountsOf(c)), one.Stop, func(ctx context.Context) error { return e.StartContainers(ctx, one.list) }})
 		}
 	}
 	for _, s := range services {

@@ -13,6 +13,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
 	"waypoint/test/must"
@@ -157,9 +158,9 @@ type inspected struct {
 // containers returns the containers of a deployment, or of the fixture's app.
 func (b *fixture) containers(deployment string) []inspected {
 	b.Helper()
-	filter := "label=" + LabelProject + "=" + b.app.Project
+	filter := "label=" + engine.LabelProject + "=" + b.app.Project
 	if deployment != "" {
-		filter = "label=" + LabelDeployment + "=" + deployment
+		filter = "label=" + engine.LabelDeployment + "=" + deployment
 	}
 	var list []inspected
 	for id := range bytes.FieldsSeq([]byte(dockerd.Docker(b, "ps", "--all", "--quiet", "--filter="+filter))) {

@@ -2,10 +2,7 @@ package docker
 
 import (
 	"encoding/json"
-	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -56,19 +53,5 @@ func TestEnginesWithoutTheMachinesNetwork(t *testing.T) {
 				t.Errorf("output is %q", said)
 			}
 		})
-	}
-}
-
-func TestSocketOfAnotherEngineIsFound(t *testing.T) {
-	dir, err := os.MkdirTemp("", "run") // a short path
-	must.NoError(t, err)
-	defer os.RemoveAll(dir)
-	t.Setenv("XDG_RUNTIME_DIR", dir)
-	path := filepath.Join(dir, "docker.sock")
-	socket, err := net.Listen("unix", path)
-	must.NoError(t, err)
-	defer socket.Close()
-	if found := otherSocket(); found != path {
-		t.Errorf("found %q", found)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 	"waypoint/runner/plugin/registry"
 	"waypoint/test/dockerd"
@@ -23,7 +24,7 @@ import (
 func publishRecompressed(b *fixture, tag, dockerfile string) *plugin.Artifact {
 	b.Helper()
 	built := b.another().build(dockerfile, nil)
-	_, err := registry.Push{Engine: Images{}}.Push(b.Context(), &plugin.PushRequest{
+	_, err := registry.Push{Engine: engine.Images{}}.Push(b.Context(), &plugin.PushRequest{
 		Artifact: built, Output: io.Discard, Body: body[registry.PushBody](func(p *registry.PushBody) { p.Image = tag }),
 	})
 	must.NoError(b, err)
@@ -58,7 +59,7 @@ func TestImageWithALayerInAnotherCompressionRuns(t *testing.T) {
 	if !found.Incomplete {
 		return // this release of Docker downloads all layers
 	}
-	if _, err := (Images{}).Save(t.Context(), full.Image.Name); err == nil || !strings.Contains(err.Error(), "another compression") {
+	if _, err := (engine.Images{}).Save(t.Context(), full.Image.Name); err == nil || !strings.Contains(err.Error(), "another compression") {
 		t.Errorf("saving it: %v", err)
 	}
 }
@@ -74,7 +75,7 @@ func TestImageThatCannotBeUnpackedIsNotLoaded(t *testing.T) {
 	must.NoError(t, err)
 	var archive bytes.Buffer
 	must.NoError(t, tarball.Write(tag, broken, &archive))
-	if err := (Images{}).Load(t.Context(), &archive); err == nil || !strings.Contains(err.Error(), "Error unpacking image") {
+	if err := (engine.Images{}).Load(t.Context(), &archive); err == nil || !strings.Contains(err.Error(), "Error unpacking image") {
 		t.Errorf("error is %v", err)
 	}
 }

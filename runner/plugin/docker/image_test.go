@@ -1,14 +1,11 @@
 package docker
 
 import (
-	"crypto/x509"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"io"
 	"log"
 	"net"
-	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
@@ -19,6 +16,7 @@ import (
 	imagetypes "github.com/moby/moby/api/types/image"
 
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
@@ -43,7 +41,7 @@ func reference(b *fixture, name string) *plugin.Artifact {
 func publish(b *fixture, repository, version string) *plugin.Artifact {
 	b.Helper()
 	built := b.another().build(forever+"ENV VERSION="+version+"\n", nil)
-	pushed, err := registry.Push{Engine: Images{}}.Push(b.Context(), &plugin.PushRequest{
+	pushed, err := registry.Push{Engine: engine.Images{}}.Push(b.Context(), &plugin.PushRequest{
 		Artifact: built, Output: io.Discard, Body: body[registry.PushBody](func(p *registry.PushBody) { p.Image = repository }),
 	})
 	must.NoError(b, err)
@@ -132,19 +130,6 @@ func TestPullKeepsAnImageThatWasBuiltHere(t *testing.T) {
 	dockerd.Docker(t, "rmi", built.Digest, repository) // fails if one is gone
 }
 
-// The texts are those of Go's HTTP client, which engines pass on. They take registries at loopback addresses for insecure.
-func TestPullSaysHowToTrustARegistry(t *testing.T) {
-	for text, want := range map[string]string{
-		http.ErrSchemeMismatch.Error():       `add "registry.test:5000" to insecure-registries`,
-		x509.UnknownAuthorityError{}.Error(): "/etc/docker/certs.d/registry.test:5000/ca.crt",
-		"manifest unknown":                   "",
-	} {
-		if got := pullRemedy("registry.test:5000/web:1", errors.New(text)); !strings.Contains(got, want) || (got == "") != (want == "") {
-			t.Errorf("%s: %q", text, got)
-		}
-	}
-}
-
 func TestSilentRegistryIsGivenUp(t *testing.T) {
 	b := newFixture(t)
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
@@ -201,7 +186,7 @@ func testLoginThatExpires(b *fixture) {
 	must.NoError(b, err)
 	b.checkSaid("expires: the machines get the image from each other")
 	stop()
-	name, err := ImageName(shared.Artifact)
+	name, err := engine.ImageName(shared.Artifact)
 	must.NoError(b, err)
 	dockerd.Docker(b, "pull", name)
 }

@@ -12,21 +12,16 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/mount"
-	"github.com/moby/moby/client"
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // An image declares with VOLUME where its program keeps data. Unless something is mounted at exactly that path, the engine gives
 // each new container an anonymous volume there, even below another mount. Docker Compose hands it on to the next container.
 // With Body.KeepImageVolumes, such a path gets a volume of the project instead.
-
-// anonymousName matches the names that an engine gives to anonymous volumes.
-var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
 // notInName matches what package projectfile/compose replaces in the name for a volume that has only a path.
 var notInName = regexp.MustCompile(`^\d|\W`)
@@ -61,7 +56,7 @@ func (b *Body) keepsImageVolumes() bool { return b.KeepImageVolumes && *b.Replic
 
 // planImageVolumes adds a volume to found for each path that the image declares and the project file does not mount. It returns
 // a copy of the request that also has records of the anonymous volumes that the deployment takes over from an earlier version.
-func planImageVolumes(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *Body, found *data) (*plugin.DeployRequest, error) {
+func planImageVolumes(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, found *data) (*plugin.DeployRequest, error) {
 	if !body.keepsImageVolumes() {
 		return req, nil
 	}
@@ -94,14 +89,14 @@ func planImageVolumes(ctx context.Context, e *Engine, req *plugin.DeployRequest,
 
 // anonymousVolume returns the name of the anonymous volume that the running version of an app has at a path, or else that of its
 // newest version. It returns "" if there is none.
-func anonymousVolume(ctx context.Context, e *Engine, app plugin.App, dir string) (string, error) {
+func anonymousVolume(ctx context.Context, e *engine.Engine, app plugin.App, dir string) (string, error) {
 	list, err := e.Containers(ctx, appLabels(app))
 	if err != nil {
 		return "", err
 	}
 	slices.SortStableFunc(list, func(a, b container.Summary) int { return cmp.Compare(recency(b), recency(a)) })
 	for _, c := range list {
-		for _, m := range AnonymousMounts(c) {
+		for _, m := range engine.AnonymousMounts(c) {
 			if path.Clean(m.Target) == dir {
 				return m.Source, nil
 			}
@@ -112,26 +107,11 @@ func anonymousVolume(ctx context.Context, e *Engine, app plugin.App, dir string)
 
 // recency orders the containers of an app: one that runs comes after all others, and then the version decides.
 func recency(c container.Summary) uint64 {
-	version, _ := strconv.ParseUint(c.Labels[LabelVersion], 10, 32) // Without the label it is the oldest.
-	if IsRunning(c) {
+	version, _ := strconv.ParseUint(c.Labels[engine.LabelVersion], 10, 32) // Without the label it is the oldest.
+	if engine.IsRunning(c) {
 		return version + 1<<32
 	}
 	return version
-}
-
-// AnonymousMounts returns the mounts of a container's anonymous volumes, also of those that it has taken over.
-func AnonymousMounts(c container.Summary) []mount.Mount {
-	return slices.DeleteFunc(MountsOf(c), func(m mount.Mount) bool {
-		return m.Type != mount.TypeVolume || !anonymousName.MatchString(m.Source)
-	})
-}
-
-// hasProjectVolume reports whether one of a container's anonymous volumes has become a volume of the project.
-func hasProjectVolume(ctx context.Context, e *Engine, c container.Summary) bool {
-	return slices.ContainsFunc(AnonymousMounts(c), func(m mount.Mount) bool {
-		_, err := e.VolumeInspect(ctx, m.Source+companionSuffix, client.VolumeInspectOptions{})
-		return !errdefs.IsNotFound(err) // In doubt the data stays.
-	})
 }
 
 // checkImageVolumes warns about each volume of a deployment's image whose files the next deployment will not have. It returns an

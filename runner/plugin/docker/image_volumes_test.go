@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
@@ -25,10 +26,10 @@ func TestVolumesOfTheImageLast(t *testing.T) {
 		return d, dockerd.Docker(t, "exec", b.containers(d.ID)[0].ID, "sh", "-c", "echo "+row+" >>/store/rows/all; xargs </store/rows/all")
 	}
 	store := ownName(b.app, "store")
-	dockerd.Docker(t, "volume", "create", "--label="+LabelProject+"="+b.app.Project, "--label="+LabelWorkspace+"=default", store)
+	dockerd.Docker(t, "volume", "create", "--label="+engine.LabelProject+"="+b.app.Project, "--label="+engine.LabelWorkspace+"=default", store)
 	dockerd.Docker(t, "run", "--rm", "--volume="+store+":/store", "busybox", "mkdir", "/store/rows")
 	t.Cleanup(func() {
-		dockerd.Docker(t, "volume", "rm", store, known.Volumes[0].Source, known.Volumes[0].Source+companionSuffix)
+		dockerd.Docker(t, "volume", "rm", store, known.Volumes[0].Source, known.Volumes[0].Source+".waypoint-id")
 	})
 
 	first, _ := deploy(false, "one")

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/files"
 	"waypoint/runner/plugin/registry"
 	"waypoint/test/dockerd"
@@ -19,7 +20,7 @@ func TestPushedImageIsPulled(t *testing.T) {
 	b := newFixture(t)
 	repository, _ := newRegistry(b)
 	built := b.build("FROM busybox\nCMD echo hello; exit 7\n", nil)
-	pushed, err := registry.Push{Engine: Images{}}.Push(t.Context(), &plugin.PushRequest{
+	pushed, err := registry.Push{Engine: engine.Images{}}.Push(t.Context(), &plugin.PushRequest{
 		App: b.app, Artifact: built, Entrypoint: func(string, string) (string, error) { return binary, nil }, Output: &b.output,
 		Body: body[registry.PushBody](func(p *registry.PushBody) { p.Image = repository }),
 	})

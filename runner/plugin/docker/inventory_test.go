@@ -6,6 +6,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
@@ -13,7 +14,7 @@ import (
 // found returns a recorded volume as the engine has it.
 func (b *fixture) found(v plugin.Volume) plugin.Volume {
 	b.Helper()
-	all, err := FindVolumes(b.Context(), []plugin.Volume{v})
+	all, err := engine.FindVolumes(b.Context(), []plugin.Volume{v})
 	must.NoError(b, err)
 	return all[0]
 }
@@ -45,7 +46,7 @@ func TestVolumeIsKnownByItsID(t *testing.T) {
 	dockerd.Docker(t, "volume", "rm", recorded.Source)
 	_, err := b.planWith(known)
 	checkConflict(t, err, `"waypoint volume restore -host=HOST data", or add -volumes-here`)
-	dockerd.Docker(t, "volume", "create", "--label="+LabelProject+"="+b.app.Project, "--label="+LabelWorkspace+"=default", recorded.Source)
+	dockerd.Docker(t, "volume", "create", "--label="+engine.LabelProject+"="+b.app.Project, "--label="+engine.LabelWorkspace+"=default", recorded.Source)
 	_, err = b.planWith(known)
 	checkConflict(t, err, "volume data is missing")
 	if !b.found(recorded).Missing {
@@ -63,7 +64,7 @@ func TestVolumeOfAnEarlierReleaseGetsAnID(t *testing.T) {
 	name := b.app.Project + "_data"
 	dockerd.Docker(t, "run", "--rm", "--network=none", "--volume="+name+":/data", "busybox", "touch", "/data/file")
 	recorded := b.found(plugin.Volume{Name: "data", Source: name, Host: dockerd.Docker(t, "info", "--format={{.Name}}"), Machine: "earlier"})
-	dockerd.Docker(t, "volume", "prune", "--force", "--filter=label="+LabelVolumeID+"="+recorded.ID)
+	dockerd.Docker(t, "volume", "prune", "--force", "--filter=label="+engine.LabelVolumeID+"="+recorded.ID)
 	if got := b.found(recorded); recorded.ID == "" || got != recorded {
 		t.Errorf("the volume is %+v, want %+v", got, recorded)
 	}
@@ -85,7 +86,7 @@ func TestNewProjectGetsNoVolumeOfADestroyedOne(t *testing.T) {
 	b.removeVolumesLater()
 	const refusal = "has the data of a destroyed project"
 	source := b.app.Project + "_data"
-	volumes, err := NewInventory(t.Context(), b.engine())
+	volumes, err := engine.NewInventory(t.Context(), b.engine())
 	must.NoError(t, err)
 	must.NoError(t, volumes.Create(t.Context(), b.app, source, "FIRST"))
 	left := []plugin.Volume{volumes.Describe("data", source)}
@@ -116,7 +117,7 @@ func testProbe(b *fixture) {
 	b.removeVolumesLater()
 	req := b.requestOf("web", withVolumes())
 	source, node := b.app.Project+"_data", dockerd.Docker(b, "info", "--format={{.Swarm.NodeID}}")
-	mounts := []mount.Mount{{Type: mount.TypeVolume, Source: source, Target: "/data", VolumeOptions: &mount.VolumeOptions{Labels: VolumeLabels(b.app)}}}
+	mounts := []mount.Mount{{Type: mount.TypeVolume, Source: source, Target: "/data", VolumeOptions: &mount.VolumeOptions{Labels: engine.VolumeLabels(b.app)}}}
 	recorded := []plugin.Volume{{Name: "data", Source: source}}
 	run := func(known []plugin.Volume) error {
 		req.Known.Volumes, req.Volumes = known, recorded
@@ -125,7 +126,7 @@ func testProbe(b *fixture) {
 	checkConflict(b.T, run(recorded), "volume data is missing")
 	must.NoError(b, run(nil))
 	must.NoError(b, run(recorded))
-	if made := dockerd.Docker(b, "volume", "ls", "--quiet", "--filter=label="+LabelProject+"="+b.app.Project); made != source {
+	if made := dockerd.Docker(b, "volume", "ls", "--quiet", "--filter=label="+engine.LabelProject+"="+b.app.Project); made != source {
 		b.Errorf("the project has the volumes %q", made)
 	}
 	if left := dockerd.Docker(b, "service", "ls", "--quiet", "--filter=label="+labelProbe); left != "" {

@@ -8,24 +8,8 @@ import (
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
-)
-
-// These labels say what a container, service, network or volume belongs to. Objects are found by their labels,
-// whichever runner has created them.
-const (
-	LabelProject    = "waypoint.project"
-	LabelApp        = "waypoint.app"
-	LabelWorkspace  = "waypoint.workspace"
-	LabelDeployment = "waypoint.deployment" // the ID of the deployment
-	LabelVersion    = "waypoint.version"    // the sequence number of the deployment
-	LabelInstance   = "waypoint.instance"   // the number of a container in its deployment, from 1
-	LabelReplicas   = "waypoint.replicas"   // how many instances a service has while it is not stopped
-	LabelSettings   = "waypoint.settings"   // a digest of the settings, which shows whether they have changed
-	LabelNames      = "waypoint.names"      // "true" if the entrypoint corrects the names of other apps in /etc/hosts
-
-	// LabelTask is set by the swarm on the containers of its services.
-	LabelTask = "com.docker.swarm.task.id"
 )
 
 // These labels are on the containers and services of deployments, besides those of package engine.
@@ -36,9 +20,6 @@ const (
 	labelHostname   = "waypoint.hostname"    // the hostname of a container, if the project file sets one
 	labelSegments   = "waypoint.segments"    // what the app joins instead of the project's common network: "back,front"
 )
-
-// AddrRemedy says what to do about servers with loopback addresses.
-const AddrRemedy = "start the servers with an address that containers can reach (waypoint server run -addr=ADDRESS:9701)"
 
 // launch is what the instances of a deployment start, as containers or otherwise.
 type launch struct {
@@ -87,7 +68,7 @@ func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, taken
 	if segments := body.tuning().Segments; len(segments) > 0 {
 		l.labels[labelSegments] = strings.Join(segments, ",")
 	} else if under && !l.hostNetwork {
-		l.labels[LabelNames] = "true"
+		l.labels[engine.LabelNames] = "true"
 	}
 	l.env = environment(req, body, port, variables)
 	exclusive, err := l.exclusive(req.App, body, port)
@@ -175,7 +156,7 @@ func environment(req *plugin.DeployRequest, body *Body, port int, defaults map[s
 
 // appLabels returns the labels of everything that belongs to an app in a workspace.
 func appLabels(app plugin.App) map[string]string {
-	return map[string]string{LabelProject: app.Project, LabelApp: app.Name, LabelWorkspace: app.Workspace}
+	return map[string]string{engine.LabelProject: app.Project, engine.LabelApp: app.Name, engine.LabelWorkspace: app.Workspace}
 }
 
 // labels returns the labels of all instances: those of the body and ours.
@@ -185,7 +166,7 @@ func labels(req *plugin.DeployRequest, body *Body) map[string]string {
 		all = map[string]string{}
 	}
 	maps.Copy(all, appLabels(req.App))
-	all[LabelDeployment], all[LabelVersion] = req.ID, strconv.FormatUint(req.Sequence, 10)
+	all[engine.LabelDeployment], all[engine.LabelVersion] = req.ID, strconv.FormatUint(req.Sequence, 10)
 	var external []string
 	for _, text := range body.ExternalVolumes {
 		name, _, _ := strings.Cut(text, ":")

@@ -5,11 +5,12 @@ import (
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 func TestBrokenArchiveIsAnError(t *testing.T) {
 	newFixture(t)
-	err := Images{}.Load(t.Context(), strings.NewReader(strings.Repeat("no archive", 100)))
+	err := engine.Images{}.Load(t.Context(), strings.NewReader(strings.Repeat("no archive", 100)))
 	if !errs.Is(err, errs.Invalid) {
 		t.Errorf("error is %v", err)
 	}

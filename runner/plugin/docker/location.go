@@ -5,8 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
+
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // location is a volume or directory that a program writes to. The same files can have several names: a path can be spelled
@@ -20,7 +21,7 @@ type location struct {
 }
 
 // writtenLocations returns where a program with these mounts writes. Labels are those of the program.
-func writtenLocations(i *Inventory, mounts []mount.Mount, labels map[string]string) []location {
+func writtenLocations(i *engine.Inventory, mounts []mount.Mount, labels map[string]string) []location {
 	var all []location
 	for _, m := range mounts {
 		names := written([]mount.Mount{m})
@@ -66,17 +67,4 @@ func (l location) same(other location) bool {
 // overlaps is like same, but is also true if one is a directory inside of the other.
 func (l location) overlaps(other location) bool {
 	return l.same(other) || l.byUser && other.byUser && (within(l.path, other.path) || within(other.path, l.path))
-}
-
-// MountsOf returns the mounts of a container.
-func MountsOf(c container.Summary) []mount.Mount {
-	var all []mount.Mount
-	for _, point := range c.Mounts {
-		m := mount.Mount{Type: point.Type, Source: point.Source, Target: point.Destination, ReadOnly: !point.RW}
-		if m.Type == mount.TypeVolume {
-			m.Source = point.Name
-		}
-		all = append(all, m)
-	}
-	return all
 }

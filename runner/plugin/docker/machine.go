@@ -7,6 +7,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // missingSource is in the engine's error for a bind mount of a path that its machine does not have.
@@ -24,7 +26,7 @@ func onMachine(reason, host string) string {
 }
 
 // machineName returns the name of the engine's machine, "" if the engine does not answer.
-func machineName(ctx context.Context, e *Engine) string {
+func machineName(ctx context.Context, e *engine.Engine) string {
 	settings, err := e.Settings(ctx)
 	if err != nil {
 		return ""
@@ -34,8 +36,8 @@ func machineName(ctx context.Context, e *Engine) string {
 
 // failedOn returns the name of the machine on which the last of these tasks has failed, "" if it is not known.
 // The newest is first.
-func failedOn(ctx context.Context, s *Service, tasks []swarm.Task) string {
-	at := slices.IndexFunc(tasks, func(t swarm.Task) bool { return TaskEnded(&t) && t.Status.State != swarm.TaskStateShutdown })
+func failedOn(ctx context.Context, s *engine.Service, tasks []swarm.Task) string {
+	at := slices.IndexFunc(tasks, func(t swarm.Task) bool { return engine.TaskEnded(&t) && t.Status.State != swarm.TaskStateShutdown })
 	if at < 0 || tasks[at].NodeID == "" {
 		return ""
 	}

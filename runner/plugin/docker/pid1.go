@@ -15,12 +15,13 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/pid1"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 )
 
 // checkInit returns an error if the entrypoint would start an init system that must be PID 1 itself. If the
 // engine cannot show the image's files, there is none: the entrypoint looks again, and warns.
-func checkInit(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *Body, l *launch) error {
+func checkInit(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, l *launch) error {
 	argv := slices.Concat(l.entrypoint, l.command)
 	if req.Entrypoint.Binary == nil || !image.StartsEntrypoint(argv) || !pid1.Suspect(argv) {
 		return nil
@@ -38,7 +39,7 @@ func checkInit(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *
 }
 
 // initOf returns the init system that a command starts in the artifact's image, or "".
-func initOf(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *Body, l *launch, argv []string) string {
+func initOf(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, l *launch, argv []string) string {
 	mounts, err := body.mounts(req.App)
 	if err != nil {
 		return ""
@@ -72,7 +73,7 @@ func initOf(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *Bod
 }
 
 // readHead is pid1.Command.Read for the files of a container.
-func readHead(ctx context.Context, e *Engine, id, name string) *pid1.File {
+func readHead(ctx context.Context, e *engine.Engine, id, name string) *pid1.File {
 	found, err := e.ContainerStatPath(ctx, id, client.ContainerStatPathOptions{Path: name})
 	if err != nil {
 		return nil

@@ -12,6 +12,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // place returns the machine of the swarm on which a deployment with these volumes and directories must run: that which has
@@ -84,7 +85,7 @@ func checkNode(node *swarm.Node, storage, name string) error {
 }
 
 // usableNode returns the machine that a service must run on, or an error if that cannot start tasks.
-func usableNode(ctx context.Context, s *Service) (*swarm.Node, error) {
+func usableNode(ctx context.Context, s *engine.Service) (*swarm.Node, error) {
 	found, err := s.Engine.Managers.NodeInspect(ctx, s.PinnedNode(), client.NodeInspectOptions{})
 	if errdefs.IsNotFound(err) {
 		return nil, errs.New(errs.Conflict, `the app's data is on a machine that has left the swarm: run "waypoint up", or restore a backup with "waypoint volume restore -host=HOST VOLUME"`)

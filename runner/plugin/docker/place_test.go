@@ -11,6 +11,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 func TestDeploymentsFollowTheirVolumes(t *testing.T) {
@@ -47,7 +48,7 @@ func TestDeploymentsFollowTheirVolumes(t *testing.T) {
 			test.known.Recorded = true
 			l := &locator{
 				req: &plugin.DeployRequest{Known: test.known},
-				Inventory: &Inventory{
+				Inventory: &engine.Inventory{
 					Settings: &system.Info{ID: "ENGINE", Name: "a", Swarm: swarm.Info{NodeID: "1"}},
 					Volumes:  map[string]volume.Volume{"shop_data": {}},
 				},
@@ -55,8 +56,8 @@ func TestDeploymentsFollowTheirVolumes(t *testing.T) {
 			}
 			mounts := []mount.Mount{{Type: mount.TypeVolume, Source: "shop_data"}}
 			if test.other != "" {
-				l.services = []*Service{{Service: swarm.Service{Spec: swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{
-					ContainerSpec: &swarm.ContainerSpec{Mounts: mounts}, Placement: &swarm.Placement{Constraints: PinnedTo(test.other)},
+				l.services = []*engine.Service{{Service: swarm.Service{Spec: swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{
+					ContainerSpec: &swarm.ContainerSpec{Mounts: mounts}, Placement: &swarm.Placement{Constraints: engine.PinnedTo(test.other)},
 				}}}}}
 			}
 			node, err := l.place(mounts, test.known.Volumes)

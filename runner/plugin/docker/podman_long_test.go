@@ -10,6 +10,7 @@ import (
 
 	"waypoint/internal/wait"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
@@ -71,6 +72,6 @@ func TestPodman(t *testing.T) {
 	}
 	b.destroy(first)
 	b.destroy(second)
-	dockerd.Docker(t, "volume", "rm", dockerd.Docker(t, "volume", "ls", "--quiet", "--filter=label="+LabelProject))
+	dockerd.Docker(t, "volume", "rm", dockerd.Docker(t, "volume", "ls", "--quiet", "--filter=label="+engine.LabelProject))
 	b.nothingLeft()
 }

@@ -6,6 +6,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // Volumes outlive their project. This file keeps a new project of the same name from getting them unasked.
@@ -35,8 +36,8 @@ func (l *locator) checkOwner(source string) error {
 	}
 	labels := l.Volumes[source].Labels
 	left := bySource(l.req.Known.Left, source).Name != "" // Volumes of release 0.1 have no labels.
-	if labels[LabelProject] == l.req.App.Project {
-		generation, _ := strconv.ParseUint(labels[LabelGeneration], 10, 32) // Without the label it is 0.
+	if labels[engine.LabelProject] == l.req.App.Project {
+		generation, _ := strconv.ParseUint(labels[engine.LabelGeneration], 10, 32) // Without the label it is 0.
 		left = generation < uint64(l.req.Known.Since)
 	}
 	if !left {

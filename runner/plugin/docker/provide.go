@@ -15,11 +15,8 @@ import (
 	"waypoint/internal/backoff"
 	"waypoint/internal/ids"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
-
-// VolumeMissing is an option that no volume driver knows. An engine ignores the options of a volume that it has, and refuses
-// to create one with this option. Users read it in the error of the task.
-const VolumeMissing = "the volume is missing, and Waypoint starts nothing on an empty one"
 
 const (
 	labelProbe = "waypoint.probe" // of a probe's service: the ID of the deployment
@@ -30,7 +27,7 @@ const (
 
 // provideVolumes creates the new volumes of a deployment on the machine that is to run it, and returns an error if another
 // volume is missing there. Nothing has been stopped for the deployment yet.
-func provideVolumes(ctx context.Context, i *Inventory, req *plugin.DeployRequest, body *Body) error {
+func provideVolumes(ctx context.Context, i *engine.Inventory, req *plugin.DeployRequest, body *Body) error {
 	mounts, err := body.mounts(req.App)
 	if err != nil {
 		return err
@@ -71,37 +68,9 @@ func bySource(volumes []plugin.Volume, source string) plugin.Volume {
 // isExternal reports whether the mount of a volume is from Body.ExternalVolumes.
 func isExternal(m mount.Mount) bool { return m.VolumeOptions == nil }
 
-// WithDriverOptions returns the mount of a volume with driver options. The engine of a task creates such volumes first, in their order.
-func WithDriverOptions(m mount.Mount, options map[string]string) mount.Mount {
-	own := mount.VolumeOptions{}
-	if m.VolumeOptions != nil {
-		own = *m.VolumeOptions
-	}
-	own.DriverConfig = &mount.Driver{Options: options}
-	m.VolumeOptions = &own
-	return m
-}
-
-// RequireVolume returns a mount with which a task fails if its volume is missing. Otherwise the swarm would create an empty one,
-// also when it restarts the task by itself.
-func RequireVolume(m mount.Mount) mount.Mount {
-	if m.Type != mount.TypeVolume {
-		return m
-	}
-	return WithDriverOptions(m, map[string]string{VolumeMissing: ""})
-}
-
-// RequireVolumes applies existing to the mounts of a service.
-func RequireVolumes(spec *swarm.ServiceSpec) {
-	c := spec.TaskTemplate.ContainerSpec
-	for at, m := range c.Mounts {
-		c.Mounts[at] = RequireVolume(m)
-	}
-}
-
 // probe is a short-lived service that reaches the volumes of another machine of the swarm. Its task never starts.
 type probe struct {
-	engine     *Engine
+	engine     *engine.Engine
 	deployment string
 }
 
@@ -113,33 +82,33 @@ func (p probe) run(ctx context.Context, req *plugin.DeployRequest, node string, 
 	}
 	var mounts []mount.Mount
 	for _, m := range volumes {
-		inUse := slices.ContainsFunc(services, func(s *Service) bool { return s.PinnedNode() == node && s.UsesVolume(m.Source) })
+		inUse := slices.ContainsFunc(services, func(s *engine.Service) bool { return s.PinnedNode() == node && s.UsesVolume(m.Source) })
 		if inUse || isExternal(m) || bySource(req.Known.Volumes, m.Source).Name != "" {
-			mounts = append(mounts, RequireVolume(m))
+			mounts = append(mounts, engine.RequireVolume(m))
 		} else {
-			mounts = append(mounts, WithDriverOptions(m, nil)) // The runner on that machine gives it an ID.
+			mounts = append(mounts, engine.WithDriverOptions(m, nil)) // The runner on that machine gives it an ID.
 		}
 	}
-	mounts = append(mounts, RequireVolume(mount.Mount{Type: mount.TypeVolume, Source: probeEnd, Target: "/" + probeEnd}))
+	mounts = append(mounts, engine.RequireVolume(mount.Mount{Type: mount.TypeVolume, Source: probeEnd, Target: "/" + probeEnd}))
 	spec := swarm.ServiceSpec{
-		Annotations: swarm.Annotations{Name: SwarmName(containerName(req) + "-probe"), Labels: map[string]string{labelProbe: p.deployment}},
+		Annotations: swarm.Annotations{Name: engine.SwarmName(containerName(req) + "-probe"), Labels: map[string]string{labelProbe: p.deployment}},
 		TaskTemplate: swarm.TaskSpec{
 			ContainerSpec: &swarm.ContainerSpec{Image: "127.0.0.1:0/" + probeEnd, Mounts: mounts},
 			RestartPolicy: &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone},
-			Placement:     &swarm.Placement{Constraints: PinnedTo(node)},
+			Placement:     &swarm.Placement{Constraints: engine.PinnedTo(node)},
 		},
 	}
 	made, err := p.engine.Managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: spec})
 	if err != nil {
 		return errs.New(errs.Unavailable, "create service %s: %w", spec.Name, err)
 	}
-	s := &Service{Engine: p.engine, Service: swarm.Service{ID: made.ID, Spec: spec}}
+	s := &engine.Service{Engine: p.engine, Service: swarm.Service{ID: made.ID, Spec: spec}}
 	reason, host, err := p.await(ctx, s)
 	if err = cmp.Or(err, s.Remove(context.WithoutCancel(ctx))); err != nil || strings.Contains(reason, probeEnd) {
 		return err
 	}
 	for _, m := range volumes {
-		if !strings.Contains(reason, "create "+m.Source+":") || !strings.Contains(reason, VolumeMissing) {
+		if !strings.Contains(reason, "create "+m.Source+":") || !strings.Contains(reason, engine.VolumeMissing) {
 			continue
 		}
 		if isExternal(m) {
@@ -151,7 +120,7 @@ func (p probe) run(ctx context.Context, req *plugin.DeployRequest, node string, 
 }
 
 // await returns why the task of the probe has ended, and the name of its machine.
-func (p probe) await(ctx context.Context, s *Service) (reason, host string, err error) {
+func (p probe) await(ctx context.Context, s *engine.Service) (reason, host string, err error) {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	for pause := backoff.New(50*time.Millisecond, time.Second); ; {
@@ -181,5 +150,5 @@ func (p probe) remove(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return Each(left, func(s *Service) error { return s.Remove(ctx) })
+	return engine.Each(left, func(s *engine.Service) error { return s.Remove(ctx) })
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
@@ -29,9 +30,9 @@ func TestMachineRemovesWhatItHasPulled(t *testing.T) {
 			dockerd.Docker(t, "pull", names[kind])
 		}
 	}
-	defer dockerd.Docker(t, "rm", dockerd.Docker(t, "create", "--label="+LabelDeployment+"=1", names["runs"], "true"))
+	defer dockerd.Docker(t, "rm", dockerd.Docker(t, "create", "--label="+engine.LabelDeployment+"=1", names["runs"], "true"))
 	imitateContainerd(b)
-	must.NoError(t, Images{}.RemovePulled(t.Context(), registry.LoopbackAddr, func(digest string) bool { return strings.HasSuffix(names["rollback"], digest) }))
+	must.NoError(t, engine.Images{}.RemovePulled(t.Context(), registry.LoopbackAddr, func(digest string) bool { return strings.HasSuffix(names["rollback"], digest) }))
 	for kind, name := range names {
 		if _, err := b.engine().Images.Inspect(t.Context(), name); (err != nil) != (kind == "old") {
 			t.Errorf("the image %q: %v", kind, err)

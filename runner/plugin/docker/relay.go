@@ -12,13 +12,14 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 )
 
 // relay is a container in the machine's network through which the instances of one deployment reach servers with loopback
 // addresses, by Unix sockets in a volume. It runs only the entrypoint, and opens no port. Most deployments have none.
 type relay struct {
-	engine     *Engine
+	engine     *engine.Engine
 	deployment string
 }
 
@@ -67,7 +68,7 @@ func (r relay) remove(ctx context.Context) error {
 	if err := r.do(ctx, r.engine.RemoveContainers); err != nil {
 		return err
 	}
-	found, err := r.engine.VolumeList(ctx, client.VolumeListOptions{Filters: WithLabels(map[string]string{labelRelay: r.deployment})})
+	found, err := r.engine.VolumeList(ctx, client.VolumeListOptions{Filters: engine.WithLabels(map[string]string{labelRelay: r.deployment})})
 	if err != nil {
 		return errs.New(errs.Unavailable, "list volumes: %w", err)
 	}

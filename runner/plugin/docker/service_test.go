@@ -22,6 +22,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
@@ -112,9 +113,9 @@ func checkRefused(t *testing.T, req *plugin.DeployRequest, want string) {
 
 func volumeOf(b *fixture) string { return strings.ToLower(b.app.Project) }
 
-func (b *fixture) engine() *Engine {
+func (b *fixture) engine() *engine.Engine {
 	b.Helper()
-	e, err := Connect(b.Context())
+	e, err := engine.Connect(b.Context())
 	must.NoError(b, err)
 	b.Cleanup(func() { e.Close() })
 	return e
@@ -124,7 +125,7 @@ func (b *fixture) engine() *Engine {
 // service; a service would keep its network.
 func (b *fixture) gone() {
 	b.Helper()
-	e, filters := b.engine(), WithLabels(map[string]string{LabelProject: b.app.Project})
+	e, filters := b.engine(), engine.WithLabels(map[string]string{engine.LabelProject: b.app.Project})
 	wait.For(b.T, timeout, "the removal of everything", func() bool {
 		containers, err := e.ContainerList(b.Context(), client.ContainerListOptions{All: true, Filters: filters})
 		networks, nerr := e.NetworkList(b.Context(), client.NetworkListOptions{Filters: filters})
@@ -135,7 +136,7 @@ func (b *fixture) gone() {
 // awaitRunning waits until a deployment has n containers that run.
 func (b *fixture) awaitRunning(d plugin.Deployment, n int) {
 	b.Helper()
-	e, filters := b.engine(), WithLabels(map[string]string{LabelDeployment: d.ID})
+	e, filters := b.engine(), engine.WithLabels(map[string]string{engine.LabelDeployment: d.ID})
 	wait.For(b.T, timeout, fmt.Sprintf("%d running containers", n), func() bool {
 		found, err := e.ContainerList(b.Context(), client.ContainerListOptions{Filters: filters})
 		return err == nil && len(found.Items) == n
@@ -144,7 +145,7 @@ func (b *fixture) awaitRunning(d plugin.Deployment, n int) {
 
 // checkCanCorrectNames checks that the entrypoint of a task knows its network, can ask the engine past /etc/hosts, and gets to write that.
 func checkCanCorrectNames(b *fixture, c inspected) {
-	network := OverlayName(b.app)
+	network := engine.OverlayName(b.app)
 	subnet := dockerd.Docker(b, "network", "inspect", "--format={{(index .IPAM.Config 0).Subnet}}", network)
 	if !slices.Contains(c.Config.Env, envNetwork+"="+network+","+subnet) {
 		b.Errorf("environment is %q", c.Config.Env)
@@ -152,7 +153,7 @@ func checkCanCorrectNames(b *fixture, c inspected) {
 	dockerd.Docker(b, "exec", "--user=0", c.ID, "ping", "-c1", "web."+network+".")
 	var running sync.WaitGroup
 	ctx, cancel := context.WithCancel(b.Context())
-	running.Go(func() { PrepareTasks(ctx) })
+	running.Go(func() { engine.PrepareTasks(ctx) })
 	defer running.Wait()
 	defer cancel()
 	wait.For(b.T, timeout, "the user to own /etc/hosts", func() bool { return dockerd.Docker(b, "exec", c.ID, "stat", "-c%u", "/etc/hosts") == "1000" })
@@ -163,7 +164,7 @@ func checkGoIsNoticed(b *fixture, d plugin.Deployment, list []inspected) {
 	e := b.engine()
 	wait.For(b.T, timeout, "no Go program", func() bool { return checkFreshHosts(b.Context(), e, d.ID) == nil })
 	for _, c := range list {
-		dockerd.Docker(b, "exec", "--detach", "--env=WAYPOINT_ENTRYPOINT_DISABLE=1", c.ID, EntrypointCommand("").Cmd[0], "sleep", "600")
+		dockerd.Docker(b, "exec", "--detach", "--env=WAYPOINT_ENTRYPOINT_DISABLE=1", c.ID, engine.EntrypointCommand("").Cmd[0], "sleep", "600")
 	}
 	wait.For(b.T, timeout, "a Go program", func() bool { return checkFreshHosts(b.Context(), e, d.ID) != nil })
 	if checkFreshHosts(b.Context(), e, "elsewhere") == nil {
@@ -299,7 +300,7 @@ func testServiceAfterContainers(b *fixture, older plugin.Deployment, req *plugin
 	}
 	b.awaitRunning(newer, 1)
 	b.awaitRunning(older, 0)
-	if spec := dockerd.Docker(b, "service", "inspect", SwarmName(containerName(req))); !strings.Contains(spec, VolumeMissing) {
+	if spec := dockerd.Docker(b, "service", "inspect", engine.SwarmName(containerName(req))); !strings.Contains(spec, engine.VolumeMissing) {
 		b.Errorf("the swarm would make an empty volume for the service:\n%s", spec)
 	}
 	must.NoError(b, (Platform{}).Restore(b.Context(), &plugin.RestoreRequest{Deployment: older, Output: &b.output}))

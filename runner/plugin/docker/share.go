@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
 )
 
@@ -19,25 +20,25 @@ type swarmImage struct {
 }
 
 // shareImage returns the image of a deployment under a name by which all machines of the swarm get it.
-func shareImage(ctx context.Context, e *Engine, req *plugin.DeployRequest) (swarmImage, error) {
-	if HasOnlyTag(req.Artifact) {
+func shareImage(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest) (swarmImage, error) {
+	if engine.HasOnlyTag(req.Artifact) {
 		return shareTag(ctx, e, req)
 	}
 	shared, err := share(ctx, req, req.Artifact)
 	if i := req.Artifact.Image; err == nil || ctx.Err() != nil || i == nil || !i.Pushed {
 		return shared, err
 	}
-	name, _ := ImageName(req.Artifact) // Plan has checked it
+	name, _ := engine.ImageName(req.Artifact) // Plan has checked it
 	own, missing := e.Images.Inspect(ctx, name)
 	if missing != nil || !registry.ServesLoopback(ctx) {
 		return shared, err
 	}
-	ReportFallback(req.Output, own, err)
+	engine.ReportFallback(req.Output, own, err)
 	return shareOwn(ctx, req, own)
 }
 
 // shareTag is shareImage for an image that is only known by its tag. This engine decides which one that is.
-func shareTag(ctx context.Context, e *Engine, req *plugin.DeployRequest) (swarmImage, error) {
+func shareTag(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest) (swarmImage, error) {
 	own, pulled, err := e.Images.Refresh(ctx, req.Artifact, req.Output)
 	if err != nil {
 		// The runner may reach the registry, and the image may be for other machines.
@@ -62,19 +63,19 @@ func shareTag(ctx context.Context, e *Engine, req *plugin.DeployRequest) (swarmI
 }
 
 func share(ctx context.Context, req *plugin.DeployRequest, a *plugin.Artifact) (swarmImage, error) {
-	shared, err := registry.Push{Engine: Images{}}.Share(ctx, &plugin.PushRequest{
+	shared, err := registry.Push{Engine: engine.Images{}}.Share(ctx, &plugin.PushRequest{
 		App: req.App, Artifact: a, Entrypoint: req.Entrypoint.Binary, Output: req.Output,
 	}, req.ID)
 	return swarmImage{Shared: shared}, err
 }
 
 // shareOwn gives the other machines the image that this engine has.
-func shareOwn(ctx context.Context, req *plugin.DeployRequest, own *Image) (swarmImage, error) {
+func shareOwn(ctx context.Context, req *plugin.DeployRequest, own *engine.Image) (swarmImage, error) {
 	return share(ctx, req, &plugin.Artifact{Description: req.Artifact.Description, Image: &plugin.Image{Name: own.Name}})
 }
 
 // mixedSwarm reports whether the machines have different architectures, or may have.
-func mixedSwarm(ctx context.Context, e *Engine) bool {
+func mixedSwarm(ctx context.Context, e *engine.Engine) bool {
 	nodes, err := e.Managers.NodeList(ctx, client.NodeListOptions{})
 	return err != nil || slices.ContainsFunc(nodes.Items, func(n swarm.Node) bool {
 		return n.Description.Platform != nodes.Items[0].Description.Platform

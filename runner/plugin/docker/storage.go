@@ -55,14 +55,6 @@ func (s containerSet) mounts(ctx context.Context) ([]mount.Mount, error) {
 
 func (s service) mounts(context.Context) ([]mount.Mount, error) { return s.Mounts(), nil }
 
-// Mounts returns the mounts that each task of the service has.
-func (s *Service) Mounts() []mount.Mount {
-	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
-		return c.Mounts
-	}
-	return nil
-}
-
 // exclusiveLabels returns the labels of a container or service with what only one deployment can use. They lack the volumes
 // that the engine has made for an image's VOLUME. Release 0.1 did not have directories among them either, and no label if there
 // was nothing else.

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
+	"waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
@@ -16,9 +17,9 @@ import (
 // TestProjectsOutnumberAddressPools leaves the engine one block of its default pools: enough for one network, unless that is divided.
 func TestProjectsOutnumberAddressPools(t *testing.T) {
 	b := newFixture(t)
-	e, labels := b.engine(), WorkspaceLabels(b.app)
+	e, labels := b.engine(), engine.WorkspaceLabels(b.app)
 	t.Cleanup(func() {
-		dockerd.Docker(t, "network", "prune", "--force", "--filter=label="+LabelProject+"="+b.app.Project)
+		dockerd.Docker(t, "network", "prune", "--force", "--filter=label="+engine.LabelProject+"="+b.app.Project)
 	})
 	_, _ = e.NetworkRemove(t.Context(), "docker_gwbridge", client.NetworkRemoveOptions{}) // if a swarm has left it
 	for i, subnet := range []string{"172.18.0.0/15", "172.20.0.0/14", "172.24.0.0/13", "192.168.0.0/17", "192.168.128.0/18", "192.168.192.0/19", "192.168.224.0/20"} {
@@ -31,7 +32,7 @@ func TestProjectsOutnumberAddressPools(t *testing.T) {
 		return e.ProvideNetwork(t.Context(), name, client.NetworkCreateOptions{Driver: "bridge", Labels: labels})
 	}
 	must.NoError(t, provide("p1"))
-	must.NoError(t, Each([]string{"p2", "p3", "p4"}, provide))
+	must.NoError(t, engine.Each([]string{"p2", "p3", "p4"}, provide))
 	must.NoError(t, provide("p5"))
 	var got []string
 	for _, name := range []string{"p1", "p2", "p3", "p4", "p5"} {

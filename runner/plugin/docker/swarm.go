@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // Swarm changes which swarm the Docker engine of this machine is in, and who manages it. The zero
@@ -53,7 +54,7 @@ const (
 
 // State returns what the engine knows.
 func (Swarm) State(ctx context.Context) (*SwarmState, error) {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +91,7 @@ func (Swarm) State(ctx context.Context) (*SwarmState, error) {
 }
 
 // addSwarm adds what only managers know.
-func addSwarm(ctx context.Context, e *Engine, s *SwarmState) error {
+func addSwarm(ctx context.Context, e *engine.Engine, s *SwarmState) error {
 	found, err := e.SwarmInspect(ctx, client.SwarmInspectOptions{})
 	if err != nil {
 		return errs.New(errs.Unavailable, "inspect the swarm: %w", err)
@@ -126,7 +127,7 @@ func isManager(n swarm.Node) bool {
 
 // Init makes a swarm with this engine as its manager. The other engines reach it at the IP address.
 func (Swarm) Init(ctx context.Context, addr string) error {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -143,7 +144,7 @@ func (Swarm) Init(ctx context.Context, addr string) error {
 // Join makes the engine a worker of the swarm that has these managers. If that fails, the engine is in
 // no swarm.
 func (Swarm) Join(ctx context.Context, addr string, managers []string, token string) error {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -163,7 +164,7 @@ func (Swarm) Join(ctx context.Context, addr string, managers []string, token str
 // SetManager makes a node of the swarm a manager or a worker, and waits until it is one. Only
 // managers can do this.
 func (Swarm) SetManager(ctx context.Context, node string, manager bool) error {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -202,7 +203,7 @@ func (Swarm) SetManager(ctx context.Context, node string, manager bool) error {
 
 // Remove removes a node that is down from the swarm. It must not be a manager.
 func (Swarm) Remove(ctx context.Context, node string) error {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -229,4 +230,17 @@ func networksFor(addr string) netip.Prefix {
 		return netip.MustParsePrefix("10.128.0.0/9")
 	}
 	return lower
+}
+
+// whyUnfit says why the engine cannot be a machine of a swarm; "" if it can.
+func whyUnfit(f engine.Flavor) string {
+	switch {
+	case f.Podman:
+		return "Podman has no swarm mode"
+	case f.Rootless:
+		return "rootless Docker has no overlay networks"
+	case f.Desktop:
+		return "other machines cannot reach Docker Desktop"
+	}
+	return ""
 }

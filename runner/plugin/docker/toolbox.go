@@ -5,15 +5,14 @@ import (
 	"io"
 	"time"
 
-	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
-	"waypoint/internal/backoff"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 const (
@@ -29,7 +28,7 @@ const (
 // Toolbox is a container that runs commands for a job, as root in the network of the machine. Their variables are
 // not part of the container, so "docker inspect" does not show them.
 type Toolbox struct {
-	engine *Engine
+	engine *engine.Engine
 	id     string
 	input  client.ContainerAttachResult
 }
@@ -71,40 +70,6 @@ func (t *Toolbox) Run(ctx context.Context, command, env []string, stdout, stderr
 
 func (t *Toolbox) exec(ctx context.Context, command, env []string, stdout, stderr io.Writer) (int, error) {
 	return t.engine.Exec(ctx, t.id, client.ExecCreateOptions{Cmd: command, Env: env}, stdout, stderr)
-}
-
-// Exec runs a command in a container, and returns its exit code.
-func (e *Engine) Exec(ctx context.Context, id string, options client.ExecCreateOptions, stdout, stderr io.Writer) (code int, err error) {
-	defer func() {
-		if err != nil && ctx.Err() != nil {
-			err = context.Cause(ctx)
-		} else if err != nil {
-			err = errs.New(errs.Unavailable, "run a command in a container: %w", err)
-		}
-	}()
-	options.AttachStdout, options.AttachStderr = true, true
-	made, err := e.ExecCreate(ctx, id, options)
-	if err != nil {
-		return 0, err
-	}
-	attached, err := e.ExecAttach(ctx, made.ID, client.ExecAttachOptions{})
-	if err != nil {
-		return 0, err
-	}
-	defer attached.Close()
-	defer context.AfterFunc(ctx, attached.Close)()
-	if _, err := stdcopy.StdCopy(stdout, stderr, attached.Reader); err != nil {
-		return 0, err
-	}
-	for pause := backoff.New(10*time.Millisecond, time.Second); ; {
-		found, err := e.ExecInspect(ctx, made.ID, client.ExecInspectOptions{})
-		if err != nil || !found.Running {
-			return found.ExitCode, err
-		}
-		if err := pause.Wait(ctx); err != nil {
-			return 0, err
-		}
-	}
 }
 
 // Close ends the container, and waits some time until the engine has removed it. Ctx may have ended.

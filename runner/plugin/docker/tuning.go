@@ -20,6 +20,7 @@ import (
 	"waypoint/internal/amount"
 	"waypoint/internal/signals"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // Tuning has the settings of containers that few apps need.
@@ -68,7 +69,7 @@ func (t *Tuning) check() error {
 		}
 	}
 	for _, entry := range t.ExtraHosts {
-		name, addr := SplitHost(entry)
+		name, addr := engine.SplitHost(entry)
 		if _, err := netip.ParseAddr(addr); name == "" || err != nil && addr != "host-gateway" {
 			return invalid("extra_hosts", entry, `of the form "db.internal:10.0.0.5"`)
 		}
@@ -141,7 +142,7 @@ func (t *Tuning) applyToContainer(config *container.Config, host *container.Host
 		host.SecurityOpt = []string{"no-new-privileges"}
 	}
 	for _, entry := range t.ExtraHosts {
-		name, addr := SplitHost(entry)
+		name, addr := engine.SplitHost(entry)
 		host.ExtraHosts = append(host.ExtraHosts, name+":"+addr)
 	}
 }
@@ -161,7 +162,7 @@ func (t *Tuning) applyToTask(task *swarm.TaskSpec, apiVersion string) error {
 		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeTmpfs, Target: "/dev/shm", TmpfsOptions: &mount.TmpfsOptions{SizeBytes: size}})
 	}
 	for _, entry := range t.ExtraHosts {
-		name, addr := SplitHost(entry)
+		name, addr := engine.SplitHost(entry)
 		c.Hosts = append(c.Hosts, addr+" "+name)
 	}
 	if t.NoNewPrivileges {
@@ -175,7 +176,7 @@ func (t *Tuning) applyToTask(task *swarm.TaskSpec, apiVersion string) error {
 
 // createBinds creates the missing directories of binds, if the body asks for that. One that only root can create is
 // left to the engine: newer ones create it, and others report it.
-func (b *Body) createBinds(e *Engine, app plugin.App) {
+func (b *Body) createBinds(e *engine.Engine, app plugin.App) {
 	if !b.tuning().CreateBinds || !strings.HasPrefix(e.Endpoint.Host, "unix://") {
 		return
 	}
@@ -194,7 +195,7 @@ func (b *Body) ownNetworks(common string) []string {
 	}
 	var names []string
 	for _, segment := range b.Container.Segments {
-		names = append(names, SwarmName(common+"_"+segment))
+		names = append(names, engine.SwarmName(common+"_"+segment))
 	}
 	return names
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // Unchanged implements plugin.Comparer. The plans of both are the same.
@@ -39,12 +40,12 @@ func (Platform) Unchanged(ctx context.Context, current *plugin.Deployment, req *
 		return false, nil
 	}
 	var said strings.Builder // a deployment says it again
-	if HasOnlyTag(req.Artifact) {
+	if engine.HasOnlyTag(req.Artifact) {
 		if _, _, err := e.Images.Refresh(ctx, req.Artifact, &said); err != nil {
 			return false, err
 		}
 	}
-	if settings := settingsOf(ctx, e, req, body, current.ID); settings == "" || settings != labels[LabelSettings] {
+	if settings := settingsOf(ctx, e, req, body, current.ID); settings == "" || settings != labels[engine.LabelSettings] {
 		return false, nil
 	}
 	fmt.Fprint(req.Output, said.String())
@@ -57,7 +58,7 @@ func (s service) allLabels() map[string]string { return s.Spec.Labels }
 
 // settingsOf returns a digest of the image and all settings of a deployment. It is empty if they can change without a
 // change in the project file. The deployment's ID makes it useless for guessing the settings of others.
-func settingsOf(ctx context.Context, e *Engine, req *plugin.DeployRequest, body *Body, id string) string {
+func settingsOf(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, id string) string {
 	image := imageIdentity(ctx, e, req.Artifact)
 	mounts, err := body.mounts(req.App)
 	if image == "" || err != nil {
@@ -78,11 +79,11 @@ func settingsOf(ctx context.Context, e *Engine, req *plugin.DeployRequest, body 
 }
 
 // imageIdentity returns the digest of an artifact's image, or "" if the engine does not have it yet.
-func imageIdentity(ctx context.Context, e *Engine, a *plugin.Artifact) string {
+func imageIdentity(ctx context.Context, e *engine.Engine, a *plugin.Artifact) string {
 	if i := a.Image; i != nil && i.Digest != "" {
 		return cmp.Or(i.Built, i.Digest)
 	}
-	name, err := ImageName(a)
+	name, err := engine.ImageName(a)
 	if err != nil {
 		return ""
 	}

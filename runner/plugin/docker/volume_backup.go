@@ -13,6 +13,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // Where toolboxes have their volumes.
@@ -29,9 +30,9 @@ type Volume struct {
 	Host, Machine string // of the engine, as in plugin.Volume
 	Exists        bool
 
-	engine   *Engine
+	engine   *engine.Engine
 	settings *system.Info
-	volumes  *Inventory // when the volume was opened
+	volumes  *engine.Inventory // when the volume was opened
 	app      plugin.App
 	name     string
 	output   io.Writer
@@ -39,11 +40,11 @@ type Volume struct {
 
 // OpenVolume connects to the engine. Name is that in the engine. Call Close afterward.
 func OpenVolume(ctx context.Context, app plugin.App, name string, output io.Writer) (*Volume, error) {
-	e, err := Connect(ctx)
+	e, err := engine.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	i, err := NewInventory(ctx, e)
+	i, err := engine.NewInventory(ctx, e)
 	if err != nil {
 		e.Close()
 		return nil, err
@@ -54,7 +55,7 @@ func OpenVolume(ctx context.Context, app plugin.App, name string, output io.Writ
 	}, nil
 }
 
-func hasVolume(ctx context.Context, e *Engine, name string) (bool, error) {
+func hasVolume(ctx context.Context, e *engine.Engine, name string) (bool, error) {
 	_, err := e.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
 	if err != nil && !errdefs.IsNotFound(err) {
 		return false, errs.New(errs.Unavailable, "inspect volume %s: %w", name, err)
@@ -70,7 +71,7 @@ func (v *Volume) Is(recorded plugin.Volume) bool { return v.volumes.Has(recorded
 
 // Identify returns the ID that the volume carries now, and gives it one if it has none. The volume must exist.
 func (v *Volume) Identify(ctx context.Context) (string, error) {
-	now, err := NewInventory(ctx, v.engine)
+	now, err := engine.NewInventory(ctx, v.engine)
 	if err != nil {
 		return "", err
 	}

@@ -10,12 +10,12 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
-	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // swapScript replaces the files of a volume by restored ones, after it has copied them. It goes on if the runner ends. With the
@@ -52,7 +52,7 @@ type volumeUser struct {
 }
 
 func (u volumeUser) String() string {
-	return fmt.Sprintf("%s v%s", u.labels[LabelApp], u.labels[LabelVersion])
+	return fmt.Sprintf("%s v%s", u.labels[engine.LabelApp], u.labels[engine.LabelVersion])
 }
 
 // CheckReplace returns an error if Replace could not stop all that uses the volume.
@@ -77,7 +77,7 @@ func (v *Volume) Replace(ctx context.Context, r Replacement) (started []string, 
 	}
 	stopped := slices.DeleteFunc(slices.Clone(users), func(u volumeUser) bool { return !u.runs })
 	v.announce("stop", stopped)
-	err = Each(stopped, func(u volumeUser) error { return u.stop(ctx) })
+	err = engine.Each(stopped, func(u volumeUser) error { return u.stop(ctx) })
 	ctx = context.WithoutCancel(ctx) // half of this is worse than all
 	intact := true
 	if err == nil {
@@ -90,16 +90,16 @@ func (v *Volume) Replace(ctx context.Context, r Replacement) (started []string, 
 		err = r.Done()
 	}
 	if err == nil {
-		err = Each(services, func(s *Service) error { return s.Pin(ctx, v.Machine) })
+		err = engine.Each(services, func(s *engine.Service) error { return s.Pin(ctx, v.Machine) })
 		if len(stopped) == 0 {
-			stopped = slices.DeleteFunc(users, func(u volumeUser) bool { return !slices.Contains(r.Serving, u.labels[LabelDeployment]) })
+			stopped = slices.DeleteFunc(users, func(u volumeUser) bool { return !slices.Contains(r.Serving, u.labels[engine.LabelDeployment]) })
 		}
 	}
 	v.announce("start", stopped)
 	for _, u := range stopped {
-		started = append(started, u.labels[LabelDeployment])
+		started = append(started, u.labels[engine.LabelDeployment])
 	}
-	return started, errors.Join(err, Each(stopped, func(u volumeUser) error { return u.start(ctx) }))
+	return started, errors.Join(err, engine.Each(stopped, func(u volumeUser) error { return u.start(ctx) }))
 }
 
 func (v *Volume) announce(verb string, users []volumeUser) {
@@ -119,18 +119,18 @@ func (v *Volume) containers(ctx context.Context, serving []string) (users []volu
 		return nil, errs.New(errs.Unavailable, "list the containers of volume %s: %w", v.name, err)
 	}
 	for _, c := range found.Items {
-		switch id, one := c.Labels[LabelDeployment], []container.Summary{c}; {
-		case id == "" && IsRunning(c):
-			return nil, errs.New(errs.Conflict, "container %s uses volume %s and is not of a deployment: stop it, or wait until it has ended", ContainerName(c), v.name)
-		case c.Labels[LabelTask] != "" && !v.settings.Swarm.ControlAvailable && (IsRunning(c) || slices.Contains(serving, id)):
+		switch id, one := c.Labels[engine.LabelDeployment], []container.Summary{c}; {
+		case id == "" && engine.IsRunning(c):
+			return nil, errs.New(errs.Conflict, "container %s uses volume %s and is not of a deployment: stop it, or wait until it has ended", engine.ContainerName(c), v.name)
+		case c.Labels[engine.LabelTask] != "" && !v.settings.Swarm.ControlAvailable && (engine.IsRunning(c) || slices.Contains(serving, id)):
 			return nil, errs.New(errs.Conflict, "%s is a worker of the swarm and cannot stop %s: run \"waypoint scale %[2]s=0\" before the restore, and scale it up after it",
-				v.Host, c.Labels[LabelApp])
-		case id != "" && c.Labels[LabelTask] == "":
+				v.Host, c.Labels[engine.LabelApp])
+		case id != "" && c.Labels[engine.LabelTask] == "":
 			users = append(users, volumeUser{
 				labels: c.Labels,
 				stop:   func(ctx context.Context) error { return v.engine.StopContainers(ctx, one) },
 				start:  func(ctx context.Context) error { return v.engine.StartContainers(ctx, one) },
-				runs:   IsRunning(c),
+				runs:   engine.IsRunning(c),
 			})
 		}
 	}
@@ -138,13 +138,13 @@ func (v *Volume) containers(ctx context.Context, serving []string) (users []volu
 }
 
 // services returns the services with the volume that are on this machine, or of the project and can move here.
-func (v *Volume) services(ctx context.Context, elsewhere []string) (found []*Service, err error) {
+func (v *Volume) services(ctx context.Context, elsewhere []string) (found []*engine.Service, err error) {
 	all, err := v.engine.Services(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	for _, s := range slices.DeleteFunc(all, func(s *Service) bool { return !s.UsesVolume(v.name) }) {
-		movable := s.Spec.Labels[LabelProject] == v.app.Project && s.Spec.Labels[LabelWorkspace] == v.app.Workspace
+	for _, s := range slices.DeleteFunc(all, func(s *engine.Service) bool { return !s.UsesVolume(v.name) }) {
+		movable := s.Spec.Labels[engine.LabelProject] == v.app.Project && s.Spec.Labels[engine.LabelWorkspace] == v.app.Workspace
 		for _, m := range s.Spec.TaskTemplate.ContainerSpec.Mounts {
 			if m.Type == mount.TypeTmpfs || m.Source == v.name {
 				continue
@@ -157,17 +157,17 @@ func (v *Volume) services(ctx context.Context, elsewhere []string) (found []*Ser
 			}
 			movable = movable && here
 		}
-		if s.Spec.Labels[LabelDeployment] != "" && (movable || s.PinnedNode() == v.Machine) {
+		if s.Spec.Labels[engine.LabelDeployment] != "" && (movable || s.PinnedNode() == v.Machine) {
 			found = append(found, s)
 		}
 	}
 	return found, nil
 }
 
-func serviceUser(s *Service) volumeUser {
+func serviceUser(s *engine.Service) volumeUser {
 	replicas := s.Replicas()
 	if replicas == 0 {
-		replicas, _ = strconv.Atoi(s.Spec.Labels[LabelReplicas]) // without it, it stays stopped
+		replicas, _ = strconv.Atoi(s.Spec.Labels[engine.LabelReplicas]) // without it, it stays stopped
 	}
 	return volumeUser{
 		labels: s.Spec.Labels,
@@ -177,31 +177,14 @@ func serviceUser(s *Service) volumeUser {
 	}
 }
 
-// Pin makes a stopped service run on a machine from now on.
-func (s *Service) Pin(ctx context.Context, node string) error {
-	if s.PinnedNode() == node {
-		return nil
-	}
-	err := s.Engine.Managers.ChangeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
-		if spec.TaskTemplate.Placement == nil {
-			spec.TaskTemplate.Placement = &swarm.Placement{}
-		}
-		spec.TaskTemplate.Placement.Constraints = PinnedTo(node)
-	})
-	if err != nil {
-		return errs.New(errs.Unavailable, "move service %s to this machine: %w; run \"waypoint up\"", s.Spec.Name, err)
-	}
-	return nil
-}
-
 // swap replaces the files. It reports whether the volume has all of the old ones or all of the new ones.
 func (v *Volume) swap(ctx context.Context, r Replacement) (intact bool, err error) {
 	before := r.Before
 	if !v.Exists {
 		before = "" // there is nothing to keep
 	}
-	labels := VolumeLabels(v.app) // for a new volume
-	labels[LabelVolumeID] = ids.New()
+	labels := engine.VolumeLabels(v.app) // for a new volume
+	labels[engine.LabelVolumeID] = ids.New()
 	t, err := v.toolbox(ctx, r.Image, container.HostConfig{VolumesFrom: []string{r.From.id}, Mounts: []mount.Mount{
 		volumeAt(v.name, DataDir, labels), volumeAt(before, "/before", nil),
 	}})

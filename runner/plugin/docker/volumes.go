@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
@@ -14,6 +13,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // labelExternal lists the volumes that a container has from somebody else.
@@ -36,14 +36,14 @@ func errNoExternal(name, host string) error {
 
 // locator finds out which volumes a deployment gets, and where it can run with them.
 type locator struct {
-	*Inventory
+	*engine.Inventory
 	req      *plugin.DeployRequest
-	services []*Service   // of the swarm, if the engine is in one
-	nodes    []swarm.Node // likewise
+	services []*engine.Service // of the swarm, if the engine is in one
+	nodes    []swarm.Node      // likewise
 }
 
-func newLocator(ctx context.Context, e *Engine, req *plugin.DeployRequest, inSwarm bool) (*locator, error) {
-	volumes, err := NewInventory(ctx, e)
+func newLocator(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, inSwarm bool) (*locator, error) {
+	volumes, err := engine.NewInventory(ctx, e)
 	if err != nil {
 		return nil, err
 	}
@@ -162,7 +162,7 @@ func ownName(app plugin.App, name string) string {
 	if app.Workspace != "default" {
 		project += "-" + app.Workspace
 	}
-	return ObjectName(project) + "_" + name
+	return engine.ObjectName(project) + "_" + name
 }
 
 // choose returns the name in the engine for a volume that the cluster does not know. It is that of a new volume, unless
@@ -173,7 +173,7 @@ func (l *locator) choose(ctx context.Context, m mount.Mount) (string, error) {
 	}
 	own := ownName(l.req.App, m.Source)
 	there, exists := l.Volumes[own]
-	if exists && there.Labels[LabelProject] == l.req.App.Project && there.Labels[LabelWorkspace] == l.req.App.Workspace {
+	if exists && there.Labels[engine.LabelProject] == l.req.App.Project && there.Labels[engine.LabelWorkspace] == l.req.App.Workspace {
 		return own, nil
 	}
 	user := ""
@@ -195,7 +195,7 @@ func (l *locator) choose(ctx context.Context, m mount.Mount) (string, error) {
 
 // exists reports whether a machine has a volume, as far as the engine knows.
 func (l *locator) exists(name string) bool {
-	return l.Contains(name) || !l.req.Known.Here && slices.ContainsFunc(l.services, func(s *Service) bool { return s.UsesVolume(name) })
+	return l.Contains(name) || !l.req.Known.Here && slices.ContainsFunc(l.services, func(s *engine.Service) bool { return s.UsesVolume(name) })
 }
 
 // otherUser returns who else writes to a volume of release 0.1, for messages. Newer deployments are in the cluster's records.
@@ -212,8 +212,8 @@ func (l *locator) otherUser(ctx context.Context, m mount.Mount) (string, error) 
 		if user := l.stranger(c.Labels, m.Source); writes && user != "" {
 			return user, nil
 		}
-		if writes && c.Labels[LabelProject] == "" && IsRunning(c) {
-			return "container " + ContainerName(c), nil
+		if writes && c.Labels[engine.LabelProject] == "" && engine.IsRunning(c) {
+			return "container " + engine.ContainerName(c), nil
 		}
 	}
 	for _, s := range l.services {
@@ -227,27 +227,10 @@ func (l *locator) otherUser(ctx context.Context, m mount.Mount) (string, error) 
 // stranger returns the project of a container or service with these labels, unless it is the own one, or has the volume
 // from somebody else.
 func (l *locator) stranger(labels map[string]string, volume string) string {
-	project, workspace := labels[LabelProject], labels[LabelWorkspace]
+	project, workspace := labels[engine.LabelProject], labels[engine.LabelWorkspace]
 	if project == "" || project == l.req.App.Project && workspace == l.req.App.Workspace ||
 		slices.Contains(strings.Split(labels[labelExternal], ","), volume) {
 		return ""
 	}
 	return fmt.Sprintf("project %s in workspace %s", project, workspace)
-}
-
-// CreateContainer creates a container, and first those of its volumes that are missing: Podman would make them without their labels.
-func (e *Engine) CreateContainer(ctx context.Context, options client.ContainerCreateOptions) (client.ContainerCreateResult, error) {
-	for _, m := range options.HostConfig.Mounts {
-		if m.Source == "" || m.VolumeOptions == nil || len(m.VolumeOptions.Labels) == 0 {
-			continue
-		}
-		_, err := e.VolumeInspect(ctx, m.Source, client.VolumeInspectOptions{})
-		if errdefs.IsNotFound(err) {
-			_, err = e.VolumeCreate(ctx, client.VolumeCreateOptions{Name: m.Source, Labels: m.VolumeOptions.Labels})
-		}
-		if err != nil {
-			return client.ContainerCreateResult{}, fmt.Errorf("create volume %s: %w", m.Source, err)
-		}
-	}
-	return e.ContainerCreate(ctx, options)
 }

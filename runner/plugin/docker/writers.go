@@ -12,6 +12,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
 )
 
 // Two programs that write to the same files destroy most databases. The versions of one app take turns, see exclusive.go. This
@@ -34,23 +35,25 @@ type writer struct {
 }
 
 // newWriter returns the writer for a container or service. Name is used unless it belongs to an app.
-func newWriter(i *Inventory, name string, labels map[string]string, mounts []mount.Mount, runs bool) writer {
+func newWriter(i *engine.Inventory, name string, labels map[string]string, mounts []mount.Mount, runs bool) writer {
 	w := writer{name: name, labels: labels, runs: runs, locations: writtenLocations(i, mounts, labels)}
 	if labels[labelService] != "" {
 		w.name = "service " + labels[labelService]
 	}
 	if w.isApp() {
-		w.name = "app " + labels[LabelProject] + "/" + labels[LabelWorkspace] + "/" + labels[LabelApp]
+		w.name = "app " + labels[engine.LabelProject] + "/" + labels[engine.LabelWorkspace] + "/" + labels[engine.LabelApp]
 	}
 	_ = json.Unmarshal([]byte(labels[labelShares]), &w.shares) // Without the label it stays nil.
 	return w
 }
 
-func (w writer) isApp() bool { return w.labels[LabelProject] != "" && w.labels[LabelApp] != "" }
+func (w writer) isApp() bool {
+	return w.labels[engine.LabelProject] != "" && w.labels[engine.LabelApp] != ""
+}
 
 // inWorkspaceOf reports whether both are apps of one project and workspace.
 func (w writer) inWorkspaceOf(other writer) bool {
-	return w.isApp() && w.labels[LabelProject] == other.labels[LabelProject] && w.labels[LabelWorkspace] == other.labels[LabelWorkspace]
+	return w.isApp() && w.labels[engine.LabelProject] == other.labels[engine.LabelProject] && w.labels[engine.LabelWorkspace] == other.labels[engine.LabelWorkspace]
 }
 
 func (w writer) writesTo(l location) bool { return slices.ContainsFunc(w.locations, l.overlaps) }
@@ -64,7 +67,7 @@ func (w writer) share(other string, l location) {
 
 // findWriters returns those on a machine of the swarm, or on the engine's machine if node is empty. Of other machines, the
 // engine knows only the services.
-func findWriters(ctx context.Context, i *Inventory, node string) ([]writer, error) {
+func findWriters(ctx context.Context, i *engine.Inventory, node string) ([]writer, error) {
 	services, err := i.Engine.Services(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -87,7 +90,7 @@ func findWriters(ctx context.Context, i *Inventory, node string) ([]writer, erro
 		return nil, errs.New(errs.Unavailable, "list containers: %w", err)
 	}
 	for _, c := range found.Items {
-		all = append(all, newWriter(i, "container "+ContainerName(c), c.Labels, MountsOf(c), IsRunning(c)))
+		all = append(all, newWriter(i, "container "+engine.ContainerName(c), c.Labels, engine.MountsOf(c), engine.IsRunning(c)))
 	}
 	return all, nil
 }
@@ -126,7 +129,7 @@ func (w writer) accepts(c clash, all []writer) bool {
 		return true
 	}
 	// To name a volume of another project in external_volumes is to share it, unless that is a copy of the same app.
-	isCopy := w.labels[LabelApp] == c.other.labels[LabelApp] && c.own.target == c.theirs.target
+	isCopy := w.labels[engine.LabelApp] == c.other.labels[engine.LabelApp] && c.own.target == c.theirs.target
 	if c.other.isApp() && !c.other.inWorkspaceOf(w) && c.own.name == c.theirs.name && c.own.external != c.theirs.external && !isCopy {
 		return true
 	}
@@ -138,7 +141,7 @@ func (w writer) accepts(c clash, all []writer) bool {
 
 // checkDeploy returns an error if another program writes to the data of a new deployment. Otherwise it notes in the body with
 // whom the deployment shares data, and what the app's other versions call that data.
-func checkDeploy(ctx context.Context, i *Inventory, req *plugin.DeployRequest, body *Body) error {
+func checkDeploy(ctx context.Context, i *engine.Inventory, req *plugin.DeployRequest, body *Body) error {
 	mounts, err := body.mounts(req.App)
 	if err != nil || len(written(mounts)) == 0 {
 		return err
@@ -169,7 +172,7 @@ func checkDeploy(ctx context.Context, i *Inventory, req *plugin.DeployRequest, b
 }
 
 // shareWithSibling records the locations of w that the project file gives to another app too.
-func shareWithSibling(i *Inventory, w writer, req *plugin.DeployRequest, sibling plugin.Sibling) {
+func shareWithSibling(i *engine.Inventory, w writer, req *plugin.DeployRequest, sibling plugin.Sibling) {
 	if sibling.Body == nil {
 		return
 	}
@@ -244,12 +247,12 @@ func (s service) checkStart(ctx context.Context, shareData bool) error {
 }
 
 // checkWriters returns an error if another program writes to the data of an existing deployment. Node is as for writers.
-func checkWriters(ctx context.Context, e *Engine, found instances, node string) error {
+func checkWriters(ctx context.Context, e *engine.Engine, found instances, node string) error {
 	mounts, err := found.mounts(ctx)
 	if err != nil || len(written(mounts)) == 0 {
 		return err
 	}
-	i, err := NewInventory(ctx, e)
+	i, err := engine.NewInventory(ctx, e)
 	if err != nil {
 		return err
 	}
@@ -268,7 +271,7 @@ func checkWriters(ctx context.Context, e *Engine, found instances, node string) 
 
 // refusal returns the error for a clash. Siblings are those of the project file, if the job has one.
 func (c clash) refusal(w writer, siblings []plugin.Sibling, hasFile bool) error {
-	project, workspace, app := c.other.labels[LabelProject], c.other.labels[LabelWorkspace], c.other.labels[LabelApp]
+	project, workspace, app := c.other.labels[engine.LabelProject], c.other.labels[engine.LabelWorkspace], c.other.labels[engine.LabelApp]
 	inFile := slices.ContainsFunc(siblings, func(s plugin.Sibling) bool { return s.App.Name == app })
 	who, remedy := "app "+app, fmt.Sprintf(`Stop that one first with "waypoint scale %s=0"`, app)
 	switch {
@@ -284,5 +287,5 @@ func (c clash) refusal(w writer, siblings []plugin.Sibling, hasFile bool) error 
 		remedy = `If it was renamed, end it first with "waypoint up -remove-orphans"`
 	}
 	return errs.New(errs.Conflict, "%s is writing to %s, and %s would write to the same files, which destroys most databases. %s. "+
-		"If both are made for that, add -share-data", who, c.theirs.name, w.labels[LabelApp], remedy)
+		"If both are made for that, add -share-data", who, c.theirs.name, w.labels[engine.LabelApp], remedy)
 }

@@ -16,7 +16,7 @@ import (
 
 	"waypoint/internal/ids"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker"
+	dockerengine "waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
@@ -157,7 +157,7 @@ func (f *fixture) try(ctx context.Context, b body, also ...io.Writer) (*plugin.A
 	}
 	f.output.Reset()
 	request := &plugin.BuildRequest{App: f.app, Body: b, Output: io.MultiWriter(append(also, &f.output)...)}
-	return Builder{Engine: docker.Images{}, Index: f.url}.Build(ctx, request)
+	return Builder{Engine: dockerengine.Images{}, Index: f.url}.Build(ctx, request)
 }
 
 // build builds the app, checks that the output has some texts, and returns the image's name.

@@ -1,4 +1,4 @@
-package docker
+package engine
 
 import (
 	"context"
@@ -134,14 +134,6 @@ func usedImages(containers []container.Summary) map[string]bool {
 		used[familiar(c.Image)], used[c.ImageID] = true, true
 	}
 	return used
-}
-
-// imagesOf returns the IDs of the images that the instances of a deployment have in this engine.
-func imagesOf(found instances) []string {
-	if set, ok := found.(containerSet); ok {
-		return []string{set.list[0].ImageID}
-	}
-	return nil // see RemovePulled
 }
 
 // namesOf returns the names of an image with a tag, and those with a digest. Containerd's image store lists both kinds in

@@ -1,4 +1,4 @@
-package docker
+package engine
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
@@ -96,4 +97,35 @@ func (m Managers) ChangeService(ctx context.Context, id string, change func(*swa
 		return m.api.ServiceUpdate(ctx, id, client.ServiceUpdateOptions{Version: current.Service.Version, Spec: current.Service.Spec})
 	})
 	return err
+}
+
+// SwarmID returns the ID of the engine's swarm, "" if it is in none. It is an error if the engine cannot
+// change that swarm.
+func (e *Engine) SwarmID(ctx context.Context) (string, error) {
+	pause := backoff.New(250*time.Millisecond, 2*time.Second)
+	for begun := time.Now(); ; {
+		settings, err := e.Settings(ctx)
+		if err != nil {
+			return "", err
+		}
+		id, err := e.swarmOf(settings)
+		electing := settings.Swarm.LocalNodeState == swarm.LocalNodeStateActive && errs.Is(err, errs.Unavailable)
+		if !electing || time.Since(begun) > electionTimeout || pause.Wait(ctx) != nil {
+			return id, err
+		}
+	}
+}
+
+// swarmOf is swarmID for the settings of the engine. The error has the kind Unavailable if the swarm has no leader now.
+func (e *Engine) swarmOf(settings *system.Info) (string, error) {
+	switch s := settings.Swarm; {
+	case s.LocalNodeState == "" || s.LocalNodeState == swarm.LocalNodeStateInactive:
+		return "", nil
+	case s.Cluster != nil && s.Cluster.ID != "":
+		return s.Cluster.ID, nil
+	case s.LocalNodeState == swarm.LocalNodeStateActive && !s.ControlAvailable:
+		return "", errs.New(errs.Invalid, "the Docker engine at %s is a worker of its swarm, and only managers can change services: add -remote to use a runner on a manager", e.DaemonHost())
+	default:
+		return "", errs.New(errs.Unavailable, "the swarm of the Docker engine at %s is not ready: it is %s %s; see \"docker info\"", e.DaemonHost(), s.LocalNodeState, s.Error)
+	}
 }

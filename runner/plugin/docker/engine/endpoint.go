@@ -1,4 +1,4 @@
-package docker
+package engine
 
 import (
 	"cmp"
@@ -132,15 +132,6 @@ func (at Endpoint) tlsConfig() (*tls.Config, error) {
 		return nil, err
 	}
 	return config, nil
-}
-
-// builderVariables returns the variables with which "docker build" uses the BuildKit inside this engine: other builders keep
-// the image to themselves. That builder has the name of the context, which the CLI gets as an argument.
-func builderVariables(at Endpoint) map[string]string {
-	if at.Context != "" {
-		return map[string]string{"BUILDX_BUILDER": at.Context}
-	}
-	return map[string]string{client.EnvOverrideHost: at.Host, "BUILDX_BUILDER": "default"}
 }
 
 // otherSocket returns the socket of rootless Docker, Docker Desktop or Podman, if this user has one.

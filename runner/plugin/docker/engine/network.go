@@ -1,4 +1,4 @@
-package docker
+package engine
 
 import (
 	"context"
@@ -86,8 +86,4 @@ func (e *Engine) RemoveNetworks(ctx context.Context, app plugin.App) error {
 // kind of error for that than engines.
 func inUse(err error) bool {
 	return errdefs.IsConflict(err) || errdefs.IsPermissionDenied(err) || errdefs.IsInvalidArgument(err)
-}
-
-func WorkspaceLabels(app plugin.App) map[string]string {
-	return map[string]string{LabelProject: app.Project, LabelWorkspace: app.Workspace}
 }

@@ -1,15 +1,18 @@
-package docker
+package engine
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/registry"
 )
 
 // Images is the engine for the registry "docker", which pushes images that are in the engine.
@@ -95,4 +98,55 @@ func (s ImageStore) load(ctx context.Context, archive io.Reader) error {
 			return errs.New(errs.Invalid, "load the image: %w", err)
 		}
 	}
+}
+
+// Connect returns a client of the engine, for builders that run containers. The caller closes it.
+func (Images) Connect(ctx context.Context) (*client.Client, error) {
+	e, err := Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return e.Client, nil
+}
+
+// InRegistry reports whether the registry in an image's name is known to have the image that the engine has by that name.
+func (Images) InRegistry(ctx context.Context, name string) bool {
+	e, err := Connect(ctx)
+	if err != nil {
+		return false
+	}
+	defer e.Close()
+	found, err := e.Images.Inspect(ctx, name)
+	return err == nil && e.Images.inRegistry(ctx, found, &plugin.Artifact{})
+}
+
+// Prune removes old images of an app, as after a build of a Dockerfile.
+func (Images) Prune(ctx context.Context, app plugin.App, output io.Writer) {
+	e, err := Connect(ctx)
+	if err != nil {
+		fmt.Fprintf(output, "old images stay: %v\n", err)
+		return
+	}
+	defer e.Close()
+	e.Images.Prune(ctx, app, output)
+}
+
+// RegistrySettings returns the engine's registry-mirrors and insecure-registries.
+func (Images) RegistrySettings(ctx context.Context) (registry.Settings, error) {
+	e, err := Connect(ctx)
+	if err != nil {
+		return registry.Settings{}, err
+	}
+	defer e.Close()
+	info, err := e.Settings(ctx)
+	if err != nil || info.RegistryConfig == nil {
+		return registry.Settings{}, err
+	}
+	found := registry.Settings{Mirrors: info.RegistryConfig.Mirrors, InsecureNetworks: info.RegistryConfig.InsecureRegistryCIDRs}
+	for host, index := range info.RegistryConfig.IndexConfigs {
+		if index != nil && !index.Secure {
+			found.InsecureHosts = append(found.InsecureHosts, host)
+		}
+	}
+	return found, nil
 }

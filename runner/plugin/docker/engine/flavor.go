@@ -1,4 +1,4 @@
-package docker
+package engine
 
 import (
 	"context"
@@ -46,19 +46,6 @@ func (e *Engine) Flavor(ctx context.Context) (Flavor, error) {
 	}, nil
 }
 
-// whyUnfit says why the engine cannot be a machine of a swarm; "" if it can.
-func whyUnfit(f Flavor) string {
-	switch {
-	case f.Podman:
-		return "Podman has no swarm mode"
-	case f.Rootless:
-		return "rootless Docker has no overlay networks"
-	case f.Desktop:
-		return "other machines cannot reach Docker Desktop"
-	}
-	return ""
-}
-
 // CheckHostNetwork returns an error if containers in the engine's host network cannot reach servers at loopback addresses.
 // Where that depends on what the engine does not tell, it says what to set.
 func (e *Engine) CheckHostNetwork(ctx context.Context, output io.Writer) error {
@@ -76,3 +63,6 @@ func (e *Engine) CheckHostNetwork(ctx context.Context, output io.Writer) error {
 	}
 	return nil
 }
+
+// AddrRemedy says what to do about servers with loopback addresses.
+const AddrRemedy = "start the servers with an address that containers can reach (waypoint server run -addr=ADDRESS:9701)"

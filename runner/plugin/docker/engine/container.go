@@ -1,0 +1,174 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/pkg/stdcopy"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
+
+	"waypoint/errs"
+	"waypoint/internal/backoff"
+)
+
+// StopSeconds is the time between SIGTERM and SIGKILL. The entrypoint kills its command after 25 seconds.
+const StopSeconds = 30
+
+// Containers returns the containers with these labels, running or not, by their number. Those of services
+// are not among them: the swarm looks after them.
+func (e *Engine) Containers(ctx context.Context, labels map[string]string) ([]container.Summary, error) {
+	found, err := e.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: WithLabels(labels)})
+	if err != nil {
+		return nil, errs.New(errs.Unavailable, "list containers: %w", err)
+	}
+	list := slices.DeleteFunc(found.Items, func(c container.Summary) bool { return c.Labels[LabelTask] != "" })
+	slices.SortFunc(list, func(a, b container.Summary) int { return InstanceNumber(a) - InstanceNumber(b) })
+	return list, nil
+}
+
+// InstanceNumber returns the number of a container in its deployment, from 1.
+func InstanceNumber(c container.Summary) int {
+	n, err := strconv.Atoi(c.Labels[LabelInstance])
+	if err != nil {
+		return 0
+	}
+	return n
+}
+
+// ContainerName returns the name of a container for messages.
+func ContainerName(c container.Summary) string {
+	if len(c.Names) == 0 {
+		return c.ID
+	}
+	return strings.TrimPrefix(c.Names[0], "/")
+}
+
+// IsRunning reports whether a container runs, or the engine is about to start it again.
+func IsRunning(c container.Summary) bool {
+	return c.State == container.StateRunning || c.State == container.StateRestarting || c.State == container.StatePaused
+}
+
+// MountsOf returns the mounts of a container.
+func MountsOf(c container.Summary) []mount.Mount {
+	var all []mount.Mount
+	for _, point := range c.Mounts {
+		m := mount.Mount{Type: point.Type, Source: point.Source, Target: point.Destination, ReadOnly: !point.RW}
+		if m.Type == mount.TypeVolume {
+			m.Source = point.Name
+		}
+		all = append(all, m)
+	}
+	return all
+}
+
+// CreateContainer creates a container, and first those of its volumes that are missing: Podman would make them without their labels.
+func (e *Engine) CreateContainer(ctx context.Context, options client.ContainerCreateOptions) (client.ContainerCreateResult, error) {
+	for _, m := range options.HostConfig.Mounts {
+		if m.Source == "" || m.VolumeOptions == nil || len(m.VolumeOptions.Labels) == 0 {
+			continue
+		}
+		_, err := e.VolumeInspect(ctx, m.Source, client.VolumeInspectOptions{})
+		if errdefs.IsNotFound(err) {
+			_, err = e.VolumeCreate(ctx, client.VolumeCreateOptions{Name: m.Source, Labels: m.VolumeOptions.Labels})
+		}
+		if err != nil {
+			return client.ContainerCreateResult{}, fmt.Errorf("create volume %s: %w", m.Source, err)
+		}
+	}
+	return e.ContainerCreate(ctx, options)
+}
+
+// StartContainers starts containers that do not run.
+func (e *Engine) StartContainers(ctx context.Context, list []container.Summary) error {
+	return Each(list, func(c container.Summary) error {
+		if _, err := e.ContainerStart(ctx, c.ID, client.ContainerStartOptions{}); err != nil {
+			return errs.New(errs.Invalid, "start container %s: %w", ContainerName(c), err)
+		}
+		if c.Labels[LabelNames] != "" {
+			ownHosts(ctx, e, c.ID)
+		}
+		return nil
+	})
+}
+
+// StopContainers stops containers and waits until they have ended. It ignores those that are gone.
+func (e *Engine) StopContainers(ctx context.Context, list []container.Summary) error {
+	return Each(list, func(c container.Summary) error {
+		if _, err := e.ContainerStop(ctx, c.ID, client.ContainerStopOptions{}); err != nil && !errdefs.IsNotFound(err) {
+			return errs.New(errs.Unavailable, "stop container %s: %w", ContainerName(c), err)
+		}
+		return nil
+	})
+}
+
+// RemoveContainers removes containers and the volumes without a name that they have made, unless the project has taken one over.
+func (e *Engine) RemoveContainers(ctx context.Context, list []container.Summary) error {
+	return Each(list, func(c container.Summary) error {
+		_, err := e.ContainerRemove(ctx, c.ID, client.ContainerRemoveOptions{RemoveVolumes: !hasProjectVolume(ctx, e, c), Force: true})
+		if err != nil && !errdefs.IsNotFound(err) {
+			return errs.New(errs.Unavailable, "remove container %s: %w", ContainerName(c), err)
+		}
+		return nil
+	})
+}
+
+// anonymousName matches the names that an engine gives to anonymous volumes.
+var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// AnonymousMounts returns the mounts of a container's anonymous volumes, also of those that it has taken over.
+func AnonymousMounts(c container.Summary) []mount.Mount {
+	return slices.DeleteFunc(MountsOf(c), func(m mount.Mount) bool {
+		return m.Type != mount.TypeVolume || !anonymousName.MatchString(m.Source)
+	})
+}
+
+// hasProjectVolume reports whether one of a container's anonymous volumes has become a volume of the project.
+func hasProjectVolume(ctx context.Context, e *Engine, c container.Summary) bool {
+	return slices.ContainsFunc(AnonymousMounts(c), func(m mount.Mount) bool {
+		_, err := e.VolumeInspect(ctx, m.Source+companionSuffix, client.VolumeInspectOptions{})
+		return !errdefs.IsNotFound(err) // In doubt the data stays.
+	})
+}
+
+// Exec runs a command in a container, and returns its exit code.
+func (e *Engine) Exec(ctx context.Context, id string, options client.ExecCreateOptions, stdout, stderr io.Writer) (code int, err error) {
+	defer func() {
+		if err != nil && ctx.Err() != nil {
+			err = context.Cause(ctx)
+		} else if err != nil {
+			err = errs.New(errs.Unavailable, "run a command in a container: %w", err)
+		}
+	}()
+	options.AttachStdout, options.AttachStderr = true, true
+	made, err := e.ExecCreate(ctx, id, options)
+	if err != nil {
+		return 0, err
+	}
+	attached, err := e.ExecAttach(ctx, made.ID, client.ExecAttachOptions{})
+	if err != nil {
+		return 0, err
+	}
+	defer attached.Close()
+	defer context.AfterFunc(ctx, attached.Close)()
+	if _, err := stdcopy.StdCopy(stdout, stderr, attached.Reader); err != nil {
+		return 0, err
+	}
+	for pause := backoff.New(10*time.Millisecond, time.Second); ; {
+		found, err := e.ExecInspect(ctx, made.ID, client.ExecInspectOptions{})
+		if err != nil || !found.Running {
+			return found.ExitCode, err
+		}
+		if err := pause.Wait(ctx); err != nil {
+			return 0, err
+		}
+	}
+}

@@ -1,0 +1,65 @@
+package engine
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"strings"
+
+	"github.com/moby/moby/client"
+
+	"waypoint/runner/plugin"
+)
+
+// These labels say what a container, service, network or volume belongs to. Objects are found by their labels,
+// whichever runner has created them.
+const (
+	LabelProject    = "waypoint.project"
+	LabelApp        = "waypoint.app"
+	LabelWorkspace  = "waypoint.workspace"
+	LabelDeployment = "waypoint.deployment" // the ID of the deployment
+	LabelVersion    = "waypoint.version"    // the sequence number of the deployment
+	LabelInstance   = "waypoint.instance"   // the number of a container in its deployment, from 1
+	LabelReplicas   = "waypoint.replicas"   // how many instances a service has while it is not stopped
+	LabelSettings   = "waypoint.settings"   // a digest of the settings, which shows whether they have changed
+	LabelNames      = "waypoint.names"      // "true" if the entrypoint corrects the names of other apps in /etc/hosts
+
+	// LabelTask is set by the swarm on the containers of its services.
+	LabelTask = "com.docker.swarm.task.id"
+)
+
+func WorkspaceLabels(app plugin.App) map[string]string {
+	return map[string]string{LabelProject: app.Project, LabelWorkspace: app.Workspace}
+}
+
+// WithLabels returns the filter for objects with these labels.
+func WithLabels(labels map[string]string) client.Filters {
+	filters := client.Filters{}
+	for name, value := range labels {
+		filters.Add("label", name+"="+value)
+	}
+	return filters
+}
+
+// ObjectName joins names to one that engines accept.
+func ObjectName(parts ...string) string {
+	return strings.Map(func(r rune) rune {
+		switch {
+		case 'a' <= r && r <= 'z', 'A' <= r && r <= 'Z', '0' <= r && r <= '9', strings.ContainsRune("_.-", r):
+			return r
+		}
+		return '-'
+	}, strings.Join(parts, "-"))
+}
+
+const maxSwarmName = 63
+
+// SwarmName makes a name of objectName one that swarms accept, too.
+func SwarmName(name string) string {
+	name = strings.ReplaceAll(name, ".", "-")
+	if len(name) <= maxSwarmName {
+		return name
+	}
+	sum := sha256.Sum256([]byte(name))
+	end := "-" + hex.EncodeToString(sum[:4])
+	return name[:maxSwarmName-len(end)] + end
+}

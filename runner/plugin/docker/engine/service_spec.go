@@ -1,0 +1,66 @@
+package engine
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"waypoint/runner/plugin"
+)
+
+const (
+	// RestartDelay is how long the swarm waits before it replaces a task that has ended. A swarm has no backoff.
+	RestartDelay = 2 * time.Second
+	// MachineVariable gives a task the name of its machine. The swarm fills in the template for each task.
+	MachineVariable = plugin.EnvMachine + "={{.Node.Hostname}}"
+
+	// pinned begins the placement constraint of a service that must run on one node.
+	pinned = "node.id=="
+)
+
+// PinnedTo returns the placement constraints with which a service runs only on the node with this ID.
+func PinnedTo(node string) []string { return []string{pinned + node} }
+
+// EscapeTemplates escapes what the swarm would take for templates in the values of variables.
+func EscapeTemplates(env []string) []string {
+	escaped := slices.Clone(env)
+	for i, entry := range escaped {
+		escaped[i] = strings.ReplaceAll(entry, "{{", `{{"{{"}}`)
+	}
+	return escaped
+}
+
+// VolumeMissing is an option that no volume driver knows. An engine ignores the options of a volume that it has, and refuses
+// to create one with this option. Users read it in the error of the task.
+const VolumeMissing = "the volume is missing, and Waypoint starts nothing on an empty one"
+
+// WithDriverOptions returns the mount of a volume with driver options. The engine of a task creates such volumes first, in their order.
+func WithDriverOptions(m mount.Mount, options map[string]string) mount.Mount {
+	own := mount.VolumeOptions{}
+	if m.VolumeOptions != nil {
+		own = *m.VolumeOptions
+	}
+	own.DriverConfig = &mount.Driver{Options: options}
+	m.VolumeOptions = &own
+	return m
+}
+
+// RequireVolume returns a mount with which a task fails if its volume is missing. Otherwise the swarm would create an empty one,
+// also when it restarts the task by itself.
+func RequireVolume(m mount.Mount) mount.Mount {
+	if m.Type != mount.TypeVolume {
+		return m
+	}
+	return WithDriverOptions(m, map[string]string{VolumeMissing: ""})
+}
+
+// RequireVolumes applies existing to the mounts of a service.
+func RequireVolumes(spec *swarm.ServiceSpec) {
+	c := spec.TaskTemplate.ContainerSpec
+	for at, m := range c.Mounts {
+		c.Mounts[at] = RequireVolume(m)
+	}
+}
