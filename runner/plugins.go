@@ -6,6 +6,7 @@ import (
 
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker"
+	"waypoint/runner/plugin/docker/dockerfile"
 	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/execbuild"
 	"waypoint/runner/plugin/external"
@@ -26,7 +27,7 @@ func BuiltIn() (*plugin.Table, error) {
 	}
 	return &plugin.Table{
 		Builders: map[string]plugin.Builder{
-			"docker": docker.Builder{}, "docker-pull": registry.Pull{Engine: engine.Images{}}, "docker-ref": registry.Ref{}, "exec": execbuild.Builder{},
+			"docker": dockerfile.Builder{}, "docker-pull": registry.Pull{Engine: engine.Images{}}, "docker-ref": registry.Ref{}, "exec": execbuild.Builder{},
 			"files": files.Builder{StateDir: filepath.Join(filepath.Dir(state), "images"), Engine: engine.Images{}},
 			"pack":  pack.Builder{Engine: engine.Images{}}, noopPlugin: noop.Noop{},
 		},

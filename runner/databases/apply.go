@@ -16,7 +16,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
-	"waypoint/runner/plugin/docker"
+	"waypoint/runner/databases/containers"
 	"waypoint/runner/projectfile"
 )
 
@@ -38,7 +38,7 @@ func Describe(block *projectfile.Database) (database.Engine, *databasepb.Spec, e
 		BackupEvery: durationpb.New(block.Backup.Every), BackupKeep: durationpb.New(block.Backup.Keep),
 	}
 	if err = engine.Describe(body, spec); err == nil {
-		err = docker.CheckResources(block.Resources)
+		err = containers.CheckResources(block.Resources)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", block.Use.Position(), err)
@@ -105,7 +105,7 @@ func (j *Job) Apply(ctx context.Context, block *projectfile.Database, rebuild bo
 
 // create returns a new database without a spec. It is not recorded yet.
 func (j *Job) create(ctx context.Context, name string, engine database.Engine) (*target, error) {
-	site, err := docker.FindSite(ctx)
+	site, err := containers.FindSite(ctx)
 	return &target{
 		Job: j, engine: engine, site: site,
 		db: &databasepb.Database{Id: ids.New(), App: j.ref(name), State: databasepb.State_STATE_CREATING},

@@ -8,8 +8,8 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/database"
+	"waypoint/runner/databases/containers"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker"
 )
 
 // converge makes the recorded database what its spec says. The summary of the status names the parameters that are not in effect.
@@ -110,7 +110,7 @@ func (t *target) differences(ctx context.Context) (missing, outdated []*database
 		return nil, nil, err
 	}
 	for _, m := range t.db.GetSpec().GetPlacement().GetMembers() {
-		if !slices.Contains(t.site.Machines, docker.Machine{ID: m.GetMachine(), Host: m.GetHost(), Ready: true}) {
+		if !slices.Contains(t.site.Machines, containers.Machine{ID: m.GetMachine(), Host: m.GetHost(), Ready: true}) {
 			continue
 		}
 		exists, same, err := t.docker().Has(ctx, t.describe(m))
@@ -210,10 +210,10 @@ func (t *target) start(ctx context.Context, list ...*databasepb.Member) error {
 }
 
 // describe returns how a member is to run.
-func (t *target) describe(m *databasepb.Member) *docker.Member {
+func (t *target) describe(m *databasepb.Member) *containers.Member {
 	spec := t.db.GetSpec()
 	entrypoint := &plugin.Entrypoint{ServerAddrs: t.server.GetServerAddrs(), ServerCA: t.server.GetServerCa(), Token: t.secrets.GetEntrypointToken()}
-	member := &docker.Member{
+	member := &containers.Member{
 		Name: m.GetName(), Machine: m.GetMachine(), Image: spec.GetImage(), Command: database.Command(database.ActionStart),
 		Volumes: map[string]string{database.DataDir: dataVolume, database.BackupsDir: backupsVolume}, Memory: []string{database.ConfigDir, "/dev/shm"},
 		Resources: spec.GetResources(), HostNetwork: spec.GetPlacement().GetHostPort() != 0,

@@ -20,8 +20,8 @@ import (
 	"waypoint/database"
 	"waypoint/database/engines"
 	"waypoint/errs"
+	"waypoint/runner/databases/containers"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker"
 )
 
 // Job is an attempt of a job that works on the databases of a project in a workspace.
@@ -102,7 +102,7 @@ type target struct {
 	db      *databasepb.Database
 	engine  database.Engine
 	secrets *databasepb.Secrets
-	site    *docker.Site
+	site    *containers.Site
 	running bool                              // a member was connected to a server when the job began
 	primary bool                              // it had a primary then
 	server  *databasepb.ApplyDatabaseResponse // set by record
@@ -132,7 +132,7 @@ func (j *Job) open(ctx context.Context, name string) (*target, error) {
 	}
 	t.secrets = answer.GetSecrets()
 	t.hideSecrets()
-	t.site, err = docker.FindSite(ctx)
+	t.site, err = containers.FindSite(ctx)
 	return t, err
 }
 
@@ -160,8 +160,8 @@ func (t *target) isHere() bool {
 }
 
 // docker returns what the database has in the engine.
-func (t *target) docker() *docker.Database {
-	return &docker.Database{
+func (t *target) docker() *containers.Database {
+	return &containers.Database{
 		App: plugin.App{Project: t.Project, Name: t.db.Name(), Workspace: t.Workspace}, FirstName: t.db.FirstName(),
 		ID: t.db.GetId(), Swarm: t.site.Swarm != "", Output: t.Output,
 	}

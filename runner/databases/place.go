@@ -11,8 +11,8 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/errs"
+	"waypoint/runner/databases/containers"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker"
 )
 
 // fullMembers is how many members a database needs to survive the loss of one.
@@ -22,14 +22,14 @@ const fullMembers = 3
 // has left the swarm moves to a free one, and there are three as soon as there are machines for them, unless wanted is 1.
 func (t *target) place(old *databasepb.Placement, wanted int) (*databasepb.Placement, error) {
 	p := &databasepb.Placement{Swarm: t.site.Swarm, ProxyIp: old.GetProxyIp()}
-	free := slices.DeleteFunc(slices.Clone(t.site.Machines), func(m docker.Machine) bool { return !m.Ready })
+	free := slices.DeleteFunc(slices.Clone(t.site.Machines), func(m containers.Machine) bool { return !m.Ready })
 	var lost []*databasepb.Member
 	for _, m := range old.GetMembers() {
 		m = proto.CloneOf(m)
 		p.Members = append(p.Members, m)
 		if at, found := t.machineOf(m, old); found {
 			m.Machine, m.Host = at.ID, at.Host
-			free = slices.DeleteFunc(free, func(other docker.Machine) bool { return other.ID == at.ID })
+			free = slices.DeleteFunc(free, func(other containers.Machine) bool { return other.ID == at.ID })
 		} else {
 			lost = append(lost, m)
 		}
@@ -70,23 +70,23 @@ func sameMembers(t *target) int {
 func (t *target) memberName(i int) string { return fmt.Sprintf("%s-%d", t.db.FirstName(), i+1) }
 
 // machineOf returns the machine of a member. One that has joined the swarm again has another ID and the same name.
-func (t *target) machineOf(m *databasepb.Member, old *databasepb.Placement) (docker.Machine, bool) {
+func (t *target) machineOf(m *databasepb.Member, old *databasepb.Placement) (containers.Machine, bool) {
 	if old.GetSwarm() == "" { // see checkReach
 		return t.site.Machines[0], true
 	}
-	for _, fits := range []func(docker.Machine) bool{
-		func(at docker.Machine) bool { return at.ID == m.GetMachine() && at.Ready },
-		func(at docker.Machine) bool { return at.Host == m.GetHost() && at.Ready && !hasMember(old, at) },
-		func(at docker.Machine) bool { return at.ID == m.GetMachine() },
+	for _, fits := range []func(containers.Machine) bool{
+		func(at containers.Machine) bool { return at.ID == m.GetMachine() && at.Ready },
+		func(at containers.Machine) bool { return at.Host == m.GetHost() && at.Ready && !hasMember(old, at) },
+		func(at containers.Machine) bool { return at.ID == m.GetMachine() },
 	} {
 		if at := slices.IndexFunc(t.site.Machines, fits); at >= 0 {
 			return t.site.Machines[at], true
 		}
 	}
-	return docker.Machine{}, false
+	return containers.Machine{}, false
 }
 
-func hasMember(p *databasepb.Placement, at docker.Machine) bool {
+func hasMember(p *databasepb.Placement, at containers.Machine) bool {
 	return slices.ContainsFunc(p.GetMembers(), func(m *databasepb.Member) bool { return m.GetMachine() == at.ID })
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/databasepb"
-	"waypoint/runner/plugin/docker"
+	"waypoint/runner/databases/containers"
 )
 
 // Machines are written as "host", "host:down" or "host:new", which has joined again with another ID.
@@ -31,10 +31,10 @@ func TestMembersStayWithTheirData(t *testing.T) {
 		{"rebuilt", "a b c", "b a:down a:new c d", 0, "a:new b c"},
 		{"the only one is gone", "a", "b c d", 0, "its data is on a"},
 	} {
-		site, old := &docker.Site{Swarm: "s"}, &databasepb.Placement{Swarm: "s"}
+		site, old := &containers.Site{Swarm: "s"}, &databasepb.Placement{Swarm: "s"}
 		for text := range strings.FieldsSeq(c.machines) {
 			host, state, _ := strings.Cut(text, ":")
-			site.Machines = append(site.Machines, docker.Machine{ID: strings.TrimSuffix(text, ":down"), Host: host, Ready: state != "down"})
+			site.Machines = append(site.Machines, containers.Machine{ID: strings.TrimSuffix(text, ":down"), Host: host, Ready: state != "down"})
 		}
 		for host := range strings.FieldsSeq(c.had) {
 			old.Members = append(old.Members, &databasepb.Member{Machine: host, Host: host})

@@ -15,7 +15,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/database"
 	"waypoint/errs"
-	"waypoint/runner/plugin/docker"
+	"waypoint/runner/databases/containers"
 	"waypoint/runner/projectfile"
 )
 
@@ -152,7 +152,7 @@ func beginAt(t *target, source *target, status *databasepb.Status) error {
 	slices.SortStableFunc(members, func(a, b *databasepb.MemberStatus) int { return int((a.GetRole()+3)%4 - (b.GetRole()+3)%4) }) // without a role last
 	for _, m := range members {
 		if at, found := source.machineOf(m.GetMember(), source.db.GetSpec().GetPlacement()); found && at.Ready {
-			t.site.Machines = append([]docker.Machine{at}, slices.DeleteFunc(t.site.Machines, func(other docker.Machine) bool { return other.ID == at.ID })...)
+			t.site.Machines = append([]containers.Machine{at}, slices.DeleteFunc(t.site.Machines, func(other containers.Machine) bool { return other.ID == at.ID })...)
 			return nil
 		}
 	}

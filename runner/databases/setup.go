@@ -13,7 +13,7 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/database"
 	"waypoint/errs"
-	"waypoint/runner/plugin/docker"
+	"waypoint/runner/databases/containers"
 )
 
 // setup runs the steps of an engine for a database: see database.Step.
@@ -49,9 +49,9 @@ func (s setup) prepare(ctx context.Context, old *databasepb.Spec, rebuild bool) 
 }
 
 // recipe returns how the image is made and checked.
-func (s setup) recipe() *docker.Recipe {
+func (s setup) recipe() *containers.Recipe {
 	spec, traits := s.target.db.GetSpec(), s.target.engine.Traits()
-	recipe := &docker.Recipe{
+	recipe := &containers.Recipe{
 		Base: spec.GetBaseImage(), Packages: traits.Packages, User: traits.User, Format: traits.Format, Entrypoint: s.target.Entrypoint,
 		Dirs:    []string{database.ConfigDir, database.DataDir, database.BackupsDir},
 		Install: s.target.engine.Setup(database.StepInstall, spec),

@@ -9,7 +9,7 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/internal/backoff"
-	"waypoint/runner/plugin/docker"
+	"waypoint/runner/databases/containers"
 )
 
 // reportTimeout is about how long a lock lasts by itself.
@@ -20,7 +20,7 @@ const reportTimeout = 20 * time.Second
 func Watch(ctx context.Context, conn grpc.ClientConnInterface, logger hclog.Logger) {
 	api := databasepb.NewDatabaseServiceClient(conn)
 	for pause := backoff.New(time.Second, 30*time.Second); ctx.Err() == nil; _ = pause.Wait(ctx) {
-		err := docker.WatchDatabases(ctx, func(ctx context.Context, database, task string) (bool, error) {
+		err := containers.WatchDatabases(ctx, func(ctx context.Context, database, task string) (bool, error) {
 			ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 			defer cancel()
 			answer, err := api.ReportContainer(ctx, &databasepb.ReportContainerRequest{Id: database, Task: task})

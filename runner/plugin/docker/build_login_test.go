@@ -13,6 +13,7 @@ import (
 	web "github.com/google/go-containerregistry/pkg/registry"
 
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/dockerfile"
 	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
 	"waypoint/test/must"
@@ -42,15 +43,15 @@ func TestBuildLogsInForItsBaseImage(t *testing.T) {
 	must.NoError(t, os.WriteFile(own, []byte(config), 0o600))
 	t.Setenv("DOCKER_CONFIG", filepath.Dir(own))
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
-	auth := &BuildAuth{Username: "shop", Password: "hunter2"}
-	set := body[BuildBody](func(body *BuildBody) { body.Auth = auth })
-	dockerfile := "FROM " + host + "/base\n"
-	must.NoError(t, os.WriteFile(filepath.Join(b.app.Dir, "Dockerfile"), []byte(dockerfile), 0o600))
-	if _, err := (Builder{}).Build(t.Context(), &plugin.BuildRequest{App: b.app, Body: set, Output: &b.output}); err == nil || !strings.Contains(b.output.String(), "without the hostname") {
+	auth := &dockerfile.Auth{Username: "shop", Password: "hunter2"}
+	set := body[dockerfile.Body](func(body *dockerfile.Body) { body.Auth = auth })
+	recipe := "FROM " + host + "/base\n"
+	must.NoError(t, os.WriteFile(filepath.Join(b.app.Dir, "Dockerfile"), []byte(recipe), 0o600))
+	if _, err := (dockerfile.Builder{}).Build(t.Context(), &plugin.BuildRequest{App: b.app, Body: set, Output: &b.output}); err == nil || !strings.Contains(b.output.String(), "without the hostname") {
 		t.Errorf("without a hostname: %v\n%s", err, b.output.String())
 	}
 	auth.Hostname = host
-	b.build(dockerfile, set)
+	b.build(recipe, set)
 	left, _ := filepath.Glob(filepath.Join(os.Getenv("XDG_STATE_HOME"), "waypoint", "tmp", "*", "config.json"))
 	if text, err := os.ReadFile(own); err != nil || string(text) != config || len(left) > 0 {
 		t.Errorf("the user's configuration is %s, %v; left are %v", text, err, left)

@@ -8,11 +8,10 @@ import (
 	"encoding/pem"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/dockerfile"
 	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
 	"waypoint/test/dockerd"
@@ -28,14 +27,14 @@ func TestBuildWithAgentNetworkHostsAndCache(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
 	must.NoError(t, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: encoded}), 0o600))
 	repository, _ := newRegistry(b)
-	const dockerfile = `FROM busybox
+	const recipe = `FROM busybox
 RUN --mount=type=ssh,id=git test -S $SSH_AUTH_SOCK && grep "10.0.0.5.db" /etc/hosts && test ! -e /sys/class/net/eth0 && cat /proc/sys/kernel/random/uuid >/made
 `
-	options := func(body *BuildBody) {
+	options := func(body *dockerfile.Body) {
 		body.SSH, body.Network, body.ExtraHosts = []string{"git=" + path}, "none", []string{"db=10.0.0.5", "v6:[fd00::1]"}
 		body.CacheFrom, body.CacheTo = []string{"type=registry,ref=" + repository}, []string{"type=inline"}
 	}
-	first := b.build(dockerfile, options)
+	first := b.build(recipe, options)
 	want := dockerd.Docker(t, "run", "--rm", "--network=none", first.Image.Name, "cat", "/made")
 	_, err = registry.Push{Engine: engine.Images{}}.Push(t.Context(), &plugin.PushRequest{
 		Artifact: first, Entrypoint: func(string, string) (string, error) { return path, nil }, Output: &b.output,
@@ -44,35 +43,7 @@ RUN --mount=type=ssh,id=git test -S $SSH_AUTH_SOCK && grep "10.0.0.5.db" /etc/ho
 	must.NoError(t, err)
 	dockerd.Docker(t, "rmi", first.Image.Name)
 	dockerd.Docker(t, "builder", "prune", "--all", "--force")
-	if got := dockerd.Docker(t, "run", "--rm", "--network=none", b.build(dockerfile, options).Image.Name, "cat", "/made"); got != want {
+	if got := dockerd.Docker(t, "run", "--rm", "--network=none", b.build(recipe, options).Image.Name, "cat", "/made"); got != want {
 		t.Errorf("the step has run again:\n%s", b.output.String())
-	}
-}
-
-func TestBuildOptionsThatCannotWork(t *testing.T) {
-	cache := BuildBody{CacheTo: []string{"type=registry,ref=registry.example.com/cache,mode=max"}}
-	for _, c := range []struct {
-		body   BuildBody
-		engine engine.Flavor
-		want   string
-	}{
-		{BuildBody{Network: "mine"}, engine.Flavor{}, "network must be"},
-		{BuildBody{ExtraHosts: []string{"db"}}, engine.Flavor{}, "extra_hosts"},
-		{BuildBody{SSH: []string{""}}, engine.Flavor{}, "empty"},
-		{cache, engine.Flavor{}, "containerd-snapshotter"},
-		{BuildBody{Platform: "linux/amd64,linux/arm64"}, engine.Flavor{}, "containerd-snapshotter"},
-		{BuildBody{Secrets: map[string]string{"a": "b"}}, engine.Flavor{Podman: true}, "Podman lacks"},
-	} {
-		err := c.body.check()
-		if err == nil {
-			err = c.body.checkEngine(c.engine)
-		}
-		if err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%+v: %v", c.body, err)
-		}
-	}
-	must.NoError(t, cache.checkEngine(engine.Flavor{Containerd: true}))
-	if args, _ := cache.arguments(); !slices.Contains(args, "--cache-to="+cache.CacheTo[0]) {
-		t.Errorf("arguments are %q", args)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/dockerfile"
 	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 	"waypoint/test/dockerd"
@@ -21,7 +22,7 @@ ARG GREETING
 RUN --mount=type=secret,id=token echo $GREETING $(md5sum </run/secrets/token) >/greeting
 FROM base AS other
 RUN false
-`, func(body *BuildBody) {
+`, func(body *dockerfile.Body) {
 		body.Target, body.BuildArgs, body.Secrets = "base", map[string]string{"GREETING": "hello"}, map[string]string{"token": "hidden"}
 	})
 	if artifact.Image.Name != artifact.Values["image"]+":"+artifact.Values["tag"] || !strings.HasPrefix(artifact.Image.Digest, "sha256:") || !artifact.HostBound {
@@ -40,7 +41,7 @@ RUN false
 func TestBuildFails(t *testing.T) {
 	b := newFixture(t)
 	build := func() error {
-		_, err := Builder{}.Build(t.Context(), &plugin.BuildRequest{App: b.app, Body: body[BuildBody](nil), Output: &b.output})
+		_, err := dockerfile.Builder{}.Build(t.Context(), &plugin.BuildRequest{App: b.app, Body: body[dockerfile.Body](nil), Output: &b.output})
 		return err
 	}
 	must.NoError(t, os.WriteFile(filepath.Join(b.app.Dir, "Dockerfile"), []byte("FROM busybox\nRUN echo compiling; exit 4\n"), 0o600))
@@ -53,7 +54,7 @@ func TestBuildFails(t *testing.T) {
 	if err := build(); err == nil || !strings.Contains(err.Error(), "has no BuildKit: install") {
 		t.Errorf("error is %v", err)
 	}
-	cached := &BuildBody{CacheFrom: []string{"type=local,src=cache"}} // which a CLI without the plugin takes for images
+	cached := &dockerfile.Body{CacheFrom: []string{"type=local,src=cache"}} // which a CLI without the plugin takes for images
 	if err := cached.Run(t.Context(), &plugin.BuildRequest{App: b.app}, b.engine(), "web"); err == nil || !strings.Contains(err.Error(), "knows only images") {
 		t.Errorf("error is %v", err)
 	}
@@ -61,11 +62,11 @@ func TestBuildFails(t *testing.T) {
 
 func TestOldImagesArePruned(t *testing.T) {
 	b := newFixture(t)
-	dockerfile := func(n string) string { return forever + "LABEL n=" + n }
+	recipe := func(n string) string { return forever + "LABEL n=" + n }
 	var built []string
-	b.deploy(b.request(b.build(dockerfile("0"), nil), nil))
+	b.deploy(b.request(b.build(recipe("0"), nil), nil))
 	for n := range engine.KeptBuilds + 2 {
-		built = append(built, b.build(dockerfile(string(rune('1'+n))), nil).Image.Name)
+		built = append(built, b.build(recipe(string(rune('1'+n))), nil).Image.Name)
 	}
 	left := dockerd.Docker(t, "images", "--format={{.Repository}}:{{.Tag}}", image.Repository(b.app))
 	if len(strings.Fields(left)) != engine.KeptBuilds+1 || strings.Contains(left, built[0]) || !strings.Contains(left, built[len(built)-1]) {

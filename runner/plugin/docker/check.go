@@ -24,14 +24,3 @@ func (b *Body) Check(req *plugin.CheckRequest) error {
 	}
 	return nil
 }
-
-// Check implements plugin.Checker.
-func (b *BuildBody) Check(req *plugin.CheckRequest) error {
-	if err := b.check(); err != nil || !req.FinalFiles || !req.Knows("context", "dockerfile") {
-		return err
-	}
-	return b.checkFiles(req.App.Dir)
-}
-
-// Produces implements plugin.Producer.
-func (*BuildBody) Produces(*plugin.CheckRequest) plugin.ArtifactKind { return plugin.ImageArtifact }

@@ -6,6 +6,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/runner/databases/containers"
 	"waypoint/runner/plugin"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
@@ -16,7 +17,7 @@ func TestAProxyThatDoesNotRunIsReported(t *testing.T) {
 	t.Cleanup(func() { dockerd.Docker(t, "swarm", "leave", "--force") })
 	must.NoError(t, Swarm{}.Init(t.Context(), dockerd.Addr(t)))
 	var output strings.Builder
-	d := &Database{App: plugin.App{Project: "proxies", Name: "db", Workspace: "default"}, ID: ids.New(), Swarm: true, Output: &output}
+	d := &containers.Database{App: plugin.App{Project: "proxies", Name: "db", Workspace: "default"}, ID: ids.New(), Swarm: true, Output: &output}
 
 	// The image has no entrypoint, so it runs the proxy's script, and no HAProxy.
 	_, err := d.StartProxy(t.Context(), "busybox", "global")

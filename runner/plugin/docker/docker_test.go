@@ -87,19 +87,19 @@ func TestDestroyAfterAnInterruptedDeploy(t *testing.T) {
 func TestImages(t *testing.T) {
 	b := newFixture(t)
 	for name, test := range map[string]struct {
-		dockerfile string
-		set        func(*Body)
+		recipe string
+		set    func(*Body)
 	}{
-		"shell form":       {dockerfile: "FROM busybox\nCMD echo hello; exit 7"},
-		"entrypoint":       {dockerfile: "FROM busybox\nENTRYPOINT [\"sh\", \"-c\"]\nCMD [\"echo hello; exit 7\"]"},
-		"command":          {dockerfile: "FROM busybox\nCMD true", set: func(d *Body) { d.Command = []string{"sh", "-c", "echo hello; exit 7"} }},
-		"other user":       {dockerfile: "FROM busybox\nUSER 1000:1000\nCMD echo hello; exit $((7 + $(id -u) - 1000))"},
-		"user of the body": {dockerfile: "FROM busybox\nCMD echo hello; exit $(id -u)", set: func(d *Body) { d.User = "7" }},
-		"read-only":        {dockerfile: "FROM busybox\nCMD echo hello; touch /file || exit 7", set: func(d *Body) { d.ReadOnly = true }},
-		"scratch":          {dockerfile: "FROM busybox AS files\nFROM scratch\nCOPY --from=files /bin/busybox /sh\nCMD [\"/sh\", \"-c\", \"echo hello; exit 7\"]"},
+		"shell form":       {recipe: "FROM busybox\nCMD echo hello; exit 7"},
+		"entrypoint":       {recipe: "FROM busybox\nENTRYPOINT [\"sh\", \"-c\"]\nCMD [\"echo hello; exit 7\"]"},
+		"command":          {recipe: "FROM busybox\nCMD true", set: func(d *Body) { d.Command = []string{"sh", "-c", "echo hello; exit 7"} }},
+		"other user":       {recipe: "FROM busybox\nUSER 1000:1000\nCMD echo hello; exit $((7 + $(id -u) - 1000))"},
+		"user of the body": {recipe: "FROM busybox\nCMD echo hello; exit $(id -u)", set: func(d *Body) { d.User = "7" }},
+		"read-only":        {recipe: "FROM busybox\nCMD echo hello; touch /file || exit 7", set: func(d *Body) { d.ReadOnly = true }},
+		"scratch":          {recipe: "FROM busybox AS files\nFROM scratch\nCOPY --from=files /bin/busybox /sh\nCMD [\"/sh\", \"-c\", \"echo hello; exit 7\"]"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			image := b.build(test.dockerfile, nil)
+			image := b.build(test.recipe, nil)
 			d, _ := b.deploy(b.request(image, func(body *Body) {
 				body.Restart = "never"
 				if test.set != nil {

@@ -13,6 +13,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/dockerfile"
 	"waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
@@ -67,10 +68,10 @@ func newFixture(t *testing.T) *fixture {
 }
 
 // build builds a Dockerfile.
-func (b *fixture) build(dockerfile string, set body[BuildBody]) *plugin.Artifact {
+func (b *fixture) build(recipe string, set body[dockerfile.Body]) *plugin.Artifact {
 	b.Helper()
-	must.NoError(b, os.WriteFile(filepath.Join(b.app.Dir, "Dockerfile"), []byte(dockerfile), 0o600))
-	artifact, err := Builder{}.Build(b.Context(), &plugin.BuildRequest{App: b.app, Body: set, Output: &b.output})
+	must.NoError(b, os.WriteFile(filepath.Join(b.app.Dir, "Dockerfile"), []byte(recipe), 0o600))
+	artifact, err := dockerfile.Builder{}.Build(b.Context(), &plugin.BuildRequest{App: b.app, Body: set, Output: &b.output})
 	if err != nil {
 		b.Fatalf("%v\n%s", err, b.output.String())
 	}

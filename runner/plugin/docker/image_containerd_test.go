@@ -21,9 +21,9 @@ import (
 )
 
 // publishRecompressed pushes an image whose first layer the engine has in another compression, from "busybox".
-func publishRecompressed(b *fixture, tag, dockerfile string) *plugin.Artifact {
+func publishRecompressed(b *fixture, tag, recipe string) *plugin.Artifact {
 	b.Helper()
-	built := b.another().build(dockerfile, nil)
+	built := b.another().build(recipe, nil)
 	_, err := registry.Push{Engine: engine.Images{}}.Push(b.Context(), &plugin.PushRequest{
 		Artifact: built, Output: io.Discard, Body: body[registry.PushBody](func(p *registry.PushBody) { p.Image = tag }),
 	})

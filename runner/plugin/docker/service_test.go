@@ -21,6 +21,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
+	"waypoint/runner/databases/containers"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
@@ -245,10 +246,10 @@ func testServiceOutlivesItsHealthcheck(b *fixture) {
 // The swarm says that a task runs only when it has passed its check.
 func testMemberIgnoresItsHealthcheck(b *fixture) {
 	image := dockerd.Unpublished(b, b.build(forever+"HEALTHCHECK --interval=100ms CMD false", nil).Image.Name)
-	d := &Database{App: b.app, ID: ids.New(), Swarm: true, Output: &b.output}
+	d := &containers.Database{App: b.app, ID: ids.New(), Swarm: true, Output: &b.output}
 	defer func() { must.NoError(b, d.Remove(b.Context())) }()
 	machine := dockerd.Docker(b, "info", "--format={{.Swarm.NodeID}}")
-	must.NoError(b, d.Start(b.Context(), &Member{Name: "db-1", Machine: machine, Image: image}))
+	must.NoError(b, d.Start(b.Context(), &containers.Member{Name: "db-1", Machine: machine, Image: image}))
 	wait.For(b.T, timeout, "the member to run", func() bool {
 		return strings.HasPrefix(dockerd.Docker(b, "service", "ps", "--format={{.CurrentState}}", d.Host("db-1")), "Running")
 	})

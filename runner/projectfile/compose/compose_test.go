@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"waypoint/runner/plugin/docker"
+	"waypoint/runner/plugin/docker/dockerfile"
 	"waypoint/runner/projectfile"
 	"waypoint/test/must"
 )
@@ -81,9 +82,9 @@ func TestServicesBecomeApps(t *testing.T) {
 		jobs := deployed(t, p, "jobs")
 		equal(t, "jobs", fmt.Sprint(jobs.Entrypoint, jobs.Command, jobs.Restart), "[work] []never")
 		for _, app := range []string{"web", "jobs"} {
-			var build docker.BuildBody
+			var build dockerfile.Body
 			must.NoError(t, p.App(app).Build.Use.Decode(&build, nil))
-			equal(t, app, build, docker.BuildBody{Context: "./app", Dockerfile: "app/docker/Dockerfile", Target: "prod", BuildArgs: map[string]string{"A": "b"}})
+			equal(t, app, build, dockerfile.Body{Context: "./app", Dockerfile: "app/docker/Dockerfile", Target: "prod", BuildArgs: map[string]string{"A": "b"}})
 		}
 	})
 }

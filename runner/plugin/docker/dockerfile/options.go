@@ -1,4 +1,4 @@
-package docker
+package dockerfile
 
 import (
 	"net/netip"
@@ -13,7 +13,7 @@ import (
 const inlineCache = "type=inline"
 
 // check returns an error for values that no engine accepts.
-func (b *BuildBody) check() error {
+func (b *Body) check() error {
 	if !slices.Contains([]string{"", "default", "host", "none"}, b.Network) {
 		return errs.New(errs.Invalid, `use "docker": network must be "default", "host" or "none", not %q`, b.Network)
 	}
@@ -30,7 +30,7 @@ func (b *BuildBody) check() error {
 }
 
 // checkEngine returns an error for what an engine cannot do.
-func (b *BuildBody) checkEngine(f engine.Flavor) error {
+func (b *Body) checkEngine(f engine.Flavor) error {
 	if f.Podman && len(b.Secrets)+len(b.SSH)+len(b.CacheFrom)+len(b.CacheTo) > 0 {
 		return errs.New(errs.Invalid, `use "docker": secrets, ssh, cache_from and cache_to need BuildKit, which Podman lacks: remove them, or run "podman build" with use "exec"`)
 	}
@@ -47,7 +47,7 @@ func (b *BuildBody) checkEngine(f engine.Flavor) error {
 func isInline(cache string) bool { return slices.Contains(strings.Split(cache, ","), inlineCache) }
 
 // cacheArguments returns the arguments for caches, where possible in a form that the CLI knows without its plugin buildx.
-func (b *BuildBody) cacheArguments() (args []string) {
+func (b *Body) cacheArguments() (args []string) {
 	for _, cache := range b.CacheFrom {
 		if image, ok := strings.CutPrefix(cache, "type=registry,ref="); ok && !strings.Contains(image, ",") {
 			cache = image

@@ -1,4 +1,9 @@
-package docker
+// Package containers runs the parts of a database in a Docker engine or its swarm: it builds the database's image,
+// starts and stops the members and the proxies, and removes their volumes.
+//
+// The package does not know the cluster, nor PostgreSQL and Redis: package databases decides what runs where, and when.
+// Its tests that need a real engine are in runner/plugin/docker, so that all such tests share one engine.
+package containers
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package docker
+package dockerfile
 
 import (
 	"cmp"
@@ -24,7 +24,7 @@ var notAPath = regexp.MustCompile(`^(-$|\w+://|[\w.-]+@[\w.-]+:|github\.com/)`)
 
 // localFiles returns the context of a build in the app's directory, and the paths that its Dockerfile may have. The
 // context is empty if either is not on this machine.
-func (b *BuildBody) localFiles(dir string) (context string, dockerfiles []string) {
+func (b *Body) localFiles(dir string) (context string, dockerfiles []string) {
 	if notAPath.MatchString(b.Context) || notAPath.MatchString(b.Dockerfile) {
 		return "", nil
 	}
@@ -50,7 +50,7 @@ func mayExist(path string) bool {
 }
 
 // checkFiles returns an error if the context or the Dockerfile is certainly missing.
-func (b *BuildBody) checkFiles(dir string) error {
+func (b *Body) checkFiles(dir string) error {
 	switch context, dockerfiles := b.localFiles(dir); {
 	case context == "":
 	case !mayExist(context):
@@ -63,7 +63,7 @@ func (b *BuildBody) checkFiles(dir string) error {
 
 // warnOfOwnFolders names Waypoint's own directories if the build can copy them, as in a home directory. The Docker CLI
 // has no way to leave them out but .dockerignore.
-func (b *BuildBody) warnOfOwnFolders(dir string, output io.Writer) {
+func (b *Body) warnOfOwnFolders(dir string, output io.Writer) {
 	context, dockerfiles := b.localFiles(dir)
 	if context == "" {
 		return

@@ -1,4 +1,8 @@
-package docker
+// Package dockerfile builds images from Dockerfiles, by running the Docker CLI against the engine of this machine.
+//
+// It does not know how images are deployed. Its tests that need a real engine are in package docker, so that all such
+// tests share one engine.
+package dockerfile
 
 import (
 	"context"
@@ -26,8 +30,8 @@ var (
 	_ plugin.Configurable = Builder{}
 )
 
-// BuildBody is the body of use "docker" in a build block. Paths are relative to the app's directory.
-type BuildBody struct {
+// Body is the body of use "docker" in a build block. Paths are relative to the app's directory.
+type Body struct {
 	Dockerfile string            `hcl:"dockerfile,optional"`  // default: Dockerfile in the context
 	Context    string            `hcl:"context,optional"`     // directory with the files that the Dockerfile can copy; default: the app's directory
 	BuildArgs  map[string]string `hcl:"build_args,optional"`  // values for ARG; they can be read from the image
@@ -41,16 +45,16 @@ type BuildBody struct {
 	CacheTo    []string          `hcl:"cache_to,optional"`    // "type=inline" makes the pushed image a cache; others, such as "type=registry,ref=IMAGE", need containerd's image store
 	NoCache    bool              `hcl:"no_cache,optional"`    // build all steps again
 	BuildKit   bool              `hcl:"buildkit,optional"`    // has no effect: BuildKit is always used
-	Auth       *BuildAuth        `hcl:"auth,block"`           // for images in FROM, in addition to the logins of the Docker CLI
+	Auth       *Auth             `hcl:"auth,block"`           // for images in FROM, in addition to the logins of the Docker CLI
 }
 
 // NewBody implements plugin.Configurable.
-func (Builder) NewBody() any { return &BuildBody{} }
+func (Builder) NewBody() any { return &Body{} }
 
 // Build implements plugin.Builder. Each build has a tag of its own, so that deployments keep
 // their images.
 func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Artifact, error) {
-	var body BuildBody
+	var body Body
 	if err := req.Body.Decode(&body, nil); err != nil {
 		return nil, err
 	}
@@ -81,7 +85,7 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 const buildxRemedy = "install docker-buildx-plugin (docker-buildx on Debian), or put another docker first in PATH"
 
 // Run runs "docker build".
-func (b *BuildBody) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engine, name string) error {
+func (b *Body) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engine, name string) error {
 	f, err := e.Flavor(ctx)
 	if err != nil {
 		return err
@@ -138,7 +142,7 @@ func buildCommand(ctx context.Context, f engine.Flavor, at engine.Endpoint) ([]s
 
 // arguments returns the arguments of "docker build" after the name, and variables with the
 // values of the secrets: arguments are visible to other users of the machine.
-func (b *BuildBody) arguments() (args []string, env map[string]string) {
+func (b *Body) arguments() (args []string, env map[string]string) {
 	for _, option := range [][2]string{{"--file=", b.Dockerfile}, {"--target=", b.Target}, {"--platform=", b.Platform}, {"--network=", b.Network}} {
 		if option[1] != "" {
 			args = append(args, option[0]+option[1])
@@ -191,3 +195,14 @@ func builderVariables(at engine.Endpoint) map[string]string {
 	}
 	return map[string]string{client.EnvOverrideHost: at.Host, "BUILDX_BUILDER": "default"}
 }
+
+// Check implements plugin.Checker.
+func (b *Body) Check(req *plugin.CheckRequest) error {
+	if err := b.check(); err != nil || !req.FinalFiles || !req.Knows("context", "dockerfile") {
+		return err
+	}
+	return b.checkFiles(req.App.Dir)
+}
+
+// Produces implements plugin.Producer.
+func (*Body) Produces(*plugin.CheckRequest) plugin.ArtifactKind { return plugin.ImageArtifact }

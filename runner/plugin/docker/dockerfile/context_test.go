@@ -1,4 +1,4 @@
-package docker
+package dockerfile
 
 import (
 	"os"
@@ -21,7 +21,7 @@ func TestOwnFoldersInTheContextAreNamed(t *testing.T) {
 	}{{"..", "*.log", true}, {"..", ".config", false}, {"..", "*\n!shop", false}, {"", "", false}} {
 		must.NoError(t, os.WriteFile(filepath.Join(home, ".dockerignore"), []byte(c.ignored), 0o600))
 		var output strings.Builder
-		(&BuildBody{Context: c.context}).warnOfOwnFolders(filepath.Join(home, "shop"), &output)
+		(&Body{Context: c.context}).warnOfOwnFolders(filepath.Join(home, "shop"), &output)
 		if strings.Contains(output.String(), "add the line .config/waypoint to") != c.named {
 			t.Errorf("%+v: %q", c, output.String())
 		}

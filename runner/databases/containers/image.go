@@ -1,4 +1,4 @@
-package docker
+package containers
 
 import (
 	"cmp"
@@ -18,6 +18,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/internal/statedir"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/dockerfile"
 	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 	"waypoint/runner/plugin/registry"
@@ -86,7 +87,7 @@ func (d *Database) Build(ctx context.Context, r *Recipe) (name, format string, e
 	}
 	req := &plugin.BuildRequest{App: d.App, Output: d.Output}
 	req.App.Dir, name = temp.Path, d.newImageName()
-	if err := (&BuildBody{BuildArgs: map[string]string{"BASE": r.Base}}).Run(ctx, req, e, name); err != nil {
+	if err := (&dockerfile.Body{BuildArgs: map[string]string{"BASE": r.Base}}).Run(ctx, req, e, name); err != nil {
 		return "", "", fmt.Errorf("make the image from %s: %w", r.Base, err)
 	}
 	if err := r.check(ctx, e, name); err != nil {

@@ -1,4 +1,4 @@
-package docker
+package dockerfile
 
 import (
 	"cmp"
@@ -18,8 +18,8 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// BuildAuth is the login to the registry of images in FROM. Email is accepted, but not needed.
-type BuildAuth struct {
+// Auth is the login to the registry of images in FROM. Email is accepted, but not needed.
+type Auth struct {
 	Hostname      string `hcl:"hostname,optional"`      // of the registry, such as "ghcr.io" or "docker.io"; without it the block has no effect
 	ServerAddress string `hcl:"serverAddress,optional"` // the same as hostname
 	Username      string `hcl:"username,optional"`
@@ -31,7 +31,7 @@ type BuildAuth struct {
 }
 
 // key returns the registry as the Docker CLI's configuration names it, or "".
-func (a *BuildAuth) key() string {
+func (a *Auth) key() string {
 	host := strings.TrimPrefix(strings.TrimPrefix(cmp.Or(a.Hostname, a.ServerAddress), "https://"), "http://")
 	host, _, _ = strings.Cut(host, "/")
 	if slices.Contains([]string{"docker.io", "index.docker.io", "registry-1.docker.io"}, host) {
@@ -41,7 +41,7 @@ func (a *BuildAuth) key() string {
 }
 
 // logIn adds a variable to env with which the Docker CLI has this login besides its own, until remove is called. The block may be nil.
-func (a *BuildAuth) logIn(env map[string]string, output io.Writer) (remove func() error, err error) {
+func (a *Auth) logIn(env map[string]string, output io.Writer) (remove func() error, err error) {
 	if a == nil || a.key() == "" {
 		if a != nil { // a guess could send the password to another registry
 			fmt.Fprintln(output, "warning: the auth block has no effect without the hostname of its registry")
@@ -60,7 +60,7 @@ func (a *BuildAuth) logIn(env map[string]string, output io.Writer) (remove func(
 }
 
 // writeConfig fills a directory with links to the CLI's contexts and plugins, and with its configuration and the login.
-func (a *BuildAuth) writeConfig(from, to string) error {
+func (a *Auth) writeConfig(from, to string) error {
 	const name = "config.json"
 	var config map[string]any
 	if from != "" {
