@@ -15,7 +15,6 @@ import (
 	"waypoint/fsm/state"
 	"waypoint/internal/wait"
 	"waypoint/runner"
-	"waypoint/runner/plugin/docker"
 	"waypoint/runner/swarm"
 )
 
@@ -45,15 +44,15 @@ func (s *engines) add(addr, swarm string) *engine {
 	return e
 }
 
-func (e *engine) State(context.Context) (*docker.SwarmState, error) {
+func (e *engine) State(context.Context) (*swarm.State, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	s := &docker.SwarmState{Inactive: e.swarm == "", Manager: e.manager, ID: e.swarm, JoinToken: "token of " + e.swarm}
+	s := &swarm.State{Inactive: e.swarm == "", Manager: e.manager, ID: e.swarm, JoinToken: "token of " + e.swarm}
 	for _, other := range e.all {
 		if e.swarm == "" || other.swarm != e.swarm {
 			continue
 		}
-		s.Nodes = append(s.Nodes, docker.SwarmNode{ID: other.addr, Host: other.addr, Manager: other.manager, Ready: !other.down, Down: other.down})
+		s.Nodes = append(s.Nodes, swarm.Node{ID: other.addr, Host: other.addr, Manager: other.manager, Ready: !other.down, Down: other.down})
 		if other.manager {
 			s.Managers = append(s.Managers, other.addr+":2377")
 		}

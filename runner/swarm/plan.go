@@ -7,7 +7,6 @@ import (
 
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
-	"waypoint/runner/plugin/docker"
 )
 
 // action is something that a job does about the swarm.
@@ -25,12 +24,12 @@ const (
 // step is the next thing to do.
 type step struct {
 	action action
-	node   docker.SwarmNode // to promote or demote
+	node   Node // to promote or demote
 }
 
 // view is all that the next step depends on.
 type view struct {
-	engine  *docker.SwarmState
+	engine  *State
 	swarm   *runnerpb.Swarm // the cluster's; nil if it has none
 	alive   []string        // machines that manage it and are connected to the cluster
 	servers int             // of the cluster
@@ -69,12 +68,12 @@ func (v view) next() (step, error) {
 }
 
 // shareManager reports whether a worker's swarm is the cluster's. Workers do not know its ID.
-func shareManager(e *docker.SwarmState, s *runnerpb.Swarm) bool {
+func shareManager(e *State, s *runnerpb.Swarm) bool {
 	return slices.ContainsFunc(e.Managers, func(addr string) bool { return slices.Contains(s.GetManagers(), addr) })
 }
 
 // isRecorded reports whether other engines can join with what the cluster knows.
-func isRecorded(e *docker.SwarmState, s *runnerpb.Swarm) bool {
+func isRecorded(e *State, s *runnerpb.Swarm) bool {
 	hash := sha256.Sum256([]byte(e.JoinToken))
 	return slices.Equal(e.Managers, s.GetManagers()) && bytes.Equal(hash[:], s.GetJoinTokenHash())
 }
@@ -83,8 +82,8 @@ func isRecorded(e *docker.SwarmState, s *runnerpb.Swarm) bool {
 // one more does not help. A manager that is down is demoted when the quorum gets smaller by that,
 // or after another one has taken its place. It is not removed from the swarm: when it comes
 // back, it is a worker.
-func balance(nodes []docker.SwarmNode, servers int, down map[string]bool) step {
-	var managers, lost, workers []docker.SwarmNode
+func balance(nodes []Node, servers int, down map[string]bool) step {
+	var managers, lost, workers []Node
 	for _, n := range nodes {
 		switch {
 		case n.Manager && down[n.ID]:

@@ -6,16 +6,15 @@ import (
 	"testing"
 
 	"waypoint/api/runnerpb"
-	"waypoint/runner/plugin/docker"
 )
 
 // nodes makes a node of each word: "m" is a manager, "w" a worker; with a "-" it does not respond, with
 // "--" it has been down for long. The name of each has its number.
-func nodes(words string) (list []docker.SwarmNode, down map[string]bool) {
+func nodes(words string) (list []Node, down map[string]bool) {
 	down = map[string]bool{}
 	for i, word := range strings.Fields(words) {
 		id := word[:1] + string(rune('1'+i))
-		list = append(list, docker.SwarmNode{ID: id, Host: id, Manager: word[0] == 'm', Ready: len(word) == 1})
+		list = append(list, Node{ID: id, Host: id, Manager: word[0] == 'm', Ready: len(word) == 1})
 		down[id] = len(word) == 3
 	}
 	return list, down
@@ -61,29 +60,29 @@ func TestBalance(t *testing.T) {
 func TestNextStep(t *testing.T) {
 	hash := sha256.Sum256([]byte("token"))
 	known := &runnerpb.Swarm{Id: "S", Managers: []string{"a:2377", "b:2377"}, JoinTokenHash: hash[:]}
-	manager := func(id, token string, managers ...string) *docker.SwarmState {
-		return &docker.SwarmState{Manager: true, ID: id, JoinToken: token, Managers: managers}
+	manager := func(id, token string, managers ...string) *State {
+		return &State{Manager: true, ID: id, JoinToken: token, Managers: managers}
 	}
 	for _, c := range []struct {
 		name    string
-		engine  *docker.SwarmState
+		engine  *State
 		swarm   *runnerpb.Swarm
 		want    action
 		problem string
 	}{
-		{"the first machine", &docker.SwarmState{Inactive: true}, nil, initialize, ""},
-		{"an engine that can be in none", &docker.SwarmState{Inactive: true, Unfit: "it is rootless"}, known, nothing, "because it is rootless"},
-		{"another machine", &docker.SwarmState{Inactive: true}, known, join, ""},
+		{"the first machine", &State{Inactive: true}, nil, initialize, ""},
+		{"an engine that can be in none", &State{Inactive: true, Unfit: "it is rootless"}, known, nothing, "because it is rootless"},
+		{"another machine", &State{Inactive: true}, known, join, ""},
 		{"a swarm that exists", manager("S", "token", "a:2377"), nil, record, ""},
 		{"all is well", manager("S", "token", "a:2377", "b:2377"), known, nothing, ""},
 		{"other managers", manager("S", "token", "a:2377"), known, record, ""},
 		{"another join token", manager("S", "rotated", "a:2377", "b:2377"), known, record, ""},
 		{"another swarm", manager("T", "token", "a:2377", "b:2377"), known, nothing, "docker swarm leave --force"},
-		{"a worker", &docker.SwarmState{Managers: []string{"b:2377", "c:2377"}}, known, nothing, ""},
-		{"a worker of another swarm", &docker.SwarmState{Managers: []string{"c:2377"}}, known, nothing, "docker swarm leave --force"},
-		{"a worker of an unknown swarm", &docker.SwarmState{Managers: []string{"c:2377"}}, nil, nothing, "on one of its managers"},
-		{"an engine that starts", &docker.SwarmState{Starting: true}, known, nothing, ""},
-		{"no leader", &docker.SwarmState{Manager: true, Problem: "no leader"}, known, nothing, "no leader"},
+		{"a worker", &State{Managers: []string{"b:2377", "c:2377"}}, known, nothing, ""},
+		{"a worker of another swarm", &State{Managers: []string{"c:2377"}}, known, nothing, "docker swarm leave --force"},
+		{"a worker of an unknown swarm", &State{Managers: []string{"c:2377"}}, nil, nothing, "on one of its managers"},
+		{"an engine that starts", &State{Starting: true}, known, nothing, ""},
+		{"no leader", &State{Manager: true, Problem: "no leader"}, known, nothing, "no leader"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got, err := view{engine: c.engine, swarm: c.swarm, servers: 3}.next()

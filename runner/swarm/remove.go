@@ -9,7 +9,6 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
-	"waypoint/runner/plugin/docker"
 )
 
 // Removal is what Remove has done.
@@ -35,7 +34,7 @@ func (m *Member) Remove(ctx context.Context, fence *deploymentpb.Fence, host str
 	if err != nil {
 		return Removal{}, err
 	}
-	removal := Removal{Replaced: slices.ContainsFunc(v.engine.Nodes, func(n docker.SwarmNode) bool { return n.Host == host && !n.Down })}
+	removal := Removal{Replaced: slices.ContainsFunc(v.engine.Nodes, func(n Node) bool { return n.Host == host && !n.Down })}
 	for _, node := range lost {
 		removal.Nodes = append(removal.Nodes, node.ID)
 		if node.Manager { // Docker refuses to remove one
@@ -54,7 +53,7 @@ func (m *Member) Remove(ctx context.Context, fence *deploymentpb.Fence, host str
 // awaitKnown waits until the leader of the swarm knows whether a machine is up or down. If the lost machine
 // was the leader, the next leader takes half a minute to declare it down.
 func awaitKnown(ctx context.Context, engine Engine, host string, output io.Writer) error {
-	unknown := func(n docker.SwarmNode) bool { return n.Host == host && n.Unknown }
+	unknown := func(n Node) bool { return n.Host == host && n.Unknown }
 	deadline := time.Now().Add(electionTime)
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -75,7 +74,7 @@ func awaitKnown(ctx context.Context, engine Engine, host string, output io.Write
 }
 
 // lostNodes returns the nodes of a machine that are down.
-func lostNodes(e *docker.SwarmState, host string) (lost []docker.SwarmNode, err error) {
+func lostNodes(e *State, host string) (lost []Node, err error) {
 	known := false
 	for _, node := range e.Nodes {
 		if node.Host != host {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"waypoint/errs"
-	"waypoint/runner/plugin/docker"
 	"waypoint/test/must"
 )
 
@@ -18,9 +17,9 @@ type afterElection struct {
 	declaredDownAt time.Time
 }
 
-func (e afterElection) State(context.Context) (*docker.SwarmState, error) {
+func (e afterElection) State(context.Context) (*State, error) {
 	down := !time.Now().Before(e.declaredDownAt)
-	return &docker.SwarmState{Manager: true, Nodes: []docker.SwarmNode{
+	return &State{Manager: true, Nodes: []Node{
 		{ID: "former", Host: "n1", Down: down, Unknown: !down},
 		{ID: "new", Host: "n1", Ready: true},
 	}}, nil

@@ -20,7 +20,6 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
-	"waypoint/runner/plugin/docker"
 )
 
 // Config says how an engine becomes part of the swarm.
@@ -31,9 +30,9 @@ type Config struct {
 	Interval time.Duration // between looks at the engine; default: 15 s
 }
 
-// Engine is a Docker engine. docker.Swarm is one.
+// Engine is a Docker engine. Docker is one.
 type Engine interface {
-	State(ctx context.Context) (*docker.SwarmState, error)
+	State(ctx context.Context) (*State, error)
 	Init(ctx context.Context, addr string) error
 	Join(ctx context.Context, addr string, managers []string, token string) error
 	SetManager(ctx context.Context, node string, manager bool) error
@@ -64,7 +63,7 @@ type Member struct {
 // New returns the member for the engine of this machine.
 func New(config Config, cluster grpc.ClientConnInterface, servers func() []string) *Member {
 	if config.Engine == nil {
-		config.Engine = docker.Swarm{}
+		config.Engine = Docker{}
 	}
 	config.Interval = cmp.Or(config.Interval, interval)
 	return &Member{config: config, cluster: runnerpb.NewRunnerServiceClient(cluster), servers: servers, downSince: map[string]time.Time{}}
@@ -150,7 +149,7 @@ func (m *Member) Run(ctx context.Context, fence *deploymentpb.Fence, output io.W
 	return "", errs.New(errs.Conflict, "the swarm has changed %d times and is still not as it should be", maxSteps)
 }
 
-func describe(e *docker.SwarmState) string {
+func describe(e *State) string {
 	role := "a worker"
 	switch {
 	case e.Starting:
@@ -237,13 +236,13 @@ func (m *Member) join(ctx context.Context, j job, v view) error {
 		return err
 	case len(v.alive) > 0:
 		return errs.New(errs.Unavailable, "%w. The swarm is alive: %s can manage it. Check that the machines reach each other at the ports %s. "+
-			"To give that swarm up, run \"docker swarm leave --force\" there first", err, strings.Join(v.alive, ", "), docker.SwarmPorts)
+			"To give that swarm up, run \"docker swarm leave --force\" there first", err, strings.Join(v.alive, ", "), ports)
 	case m.config.New:
 		fmt.Fprintln(j.output, err)
 		return m.initialize(ctx, j)
 	}
 	return errs.New(errs.Unavailable, "%w. The machines must reach each other at the ports %s. No runner is connected whose engine manages the swarm: "+
-		"start those that are left. If all managers are lost for good, start this runner once with -swarm-new, which makes another swarm", err, docker.SwarmPorts)
+		"start those that are left. If all managers are lost for good, start this runner once with -swarm-new, which makes another swarm", err, ports)
 }
 
 // addr returns the IP address at which other engines reach this one.

@@ -8,6 +8,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/runner/databases/containers"
 	"waypoint/runner/plugin"
+	"waypoint/runner/swarm"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
@@ -15,7 +16,7 @@ import (
 func TestAProxyThatDoesNotRunIsReported(t *testing.T) {
 	dockerd.Need(t)
 	t.Cleanup(func() { dockerd.Docker(t, "swarm", "leave", "--force") })
-	must.NoError(t, Swarm{}.Init(t.Context(), dockerd.Addr(t)))
+	must.NoError(t, swarm.Docker{}.Init(t.Context(), dockerd.Addr(t)))
 	var output strings.Builder
 	d := &containers.Database{App: plugin.App{Project: "proxies", Name: "db", Workspace: "default"}, ID: ids.New(), Swarm: true, Output: &output}
 

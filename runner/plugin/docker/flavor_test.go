@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"waypoint/runner/swarm"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
@@ -38,7 +39,7 @@ func TestEnginesWithoutTheMachinesNetwork(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newFixture(t)
 			imitate(b, "/info", func(settings *map[string]any) { _ = json.Unmarshal([]byte(c.settings), settings) })
-			if state, err := (Swarm{}).State(t.Context()); err != nil || !strings.Contains(state.Unfit, c.unfit) {
+			if state, err := (swarm.Docker{}).State(t.Context()); err != nil || !strings.Contains(state.Unfit, c.unfit) {
 				t.Errorf("the state of its swarm is %+v, %v", state, err)
 			}
 			if c.refusal != "" {

@@ -11,6 +11,7 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/swarm"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
@@ -52,7 +53,7 @@ func usePodman(b *fixture) {
 func TestPodman(t *testing.T) {
 	b := newFixture(t)
 	usePodman(b)
-	if state, err := (Swarm{}).State(t.Context()); err != nil || !strings.Contains(state.Unfit, "Podman") {
+	if state, err := (swarm.Docker{}).State(t.Context()); err != nil || !strings.Contains(state.Unfit, "Podman") {
 		t.Errorf("the state of its swarm is %+v, %v", state, err)
 	}
 	built := b.build(forever, nil)

@@ -1,19 +1,19 @@
 package docker
 
 import (
-	"net/netip"
 	"strings"
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/runner/swarm"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
 
 func TestSwarm(t *testing.T) {
 	dockerd.Need(t)
-	var s Swarm
-	look := func() *SwarmState {
+	var s swarm.Docker
+	look := func() *swarm.State {
 		t.Helper()
 		found, err := s.State(t.Context())
 		must.NoError(t, err)
@@ -41,15 +41,5 @@ func TestSwarm(t *testing.T) {
 	}
 	if err := s.SetManager(t.Context(), found.Nodes[0].ID, false); err == nil || look().ID != found.ID {
 		t.Errorf("demoted the only manager: %v", err)
-	}
-}
-
-func TestNetworksOfTheSwarmAreElsewhere(t *testing.T) {
-	for addr, want := range map[string]string{
-		"10.0.1.7": "10.128.0.0/9", "10.127.255.255": "10.128.0.0/9", "10.200.0.1": "10.0.0.0/9", "192.168.1.2": "10.0.0.0/9", "fd00::1": "10.0.0.0/9",
-	} {
-		if got := networksFor(addr); got != netip.MustParsePrefix(want) {
-			t.Errorf("the networks for %s are in %s", addr, got)
-		}
 	}
 }

@@ -1,4 +1,4 @@
-package docker
+package swarm
 
 import (
 	"cmp"
@@ -16,26 +16,26 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// Swarm changes which swarm the Docker engine of this machine is in, and who manages it. The zero
+// Docker changes which swarm the Docker engine of this machine is in, and who manages it. The zero
 // value is ready for use.
-type Swarm struct{}
+type Docker struct{}
 
-// SwarmState is what an engine knows about the swarm that it is in.
-type SwarmState struct {
+// State is what an engine knows about the swarm that it is in.
+type State struct {
 	Inactive bool   // the engine is in no swarm
 	Starting bool   // it looks for the managers of its swarm
 	Problem  string // why it cannot take part, or finds no leader
 	Unfit    string // why it can never be in a swarm; only set if it is in none
 
 	Manager   bool
-	Managers  []string    // host:port of each, sorted
-	ID        string      // of the swarm; only managers know the rest
-	JoinToken string      // for workers
-	Nodes     []SwarmNode // sorted by ID
+	Managers  []string // host:port of each, sorted
+	ID        string   // of the swarm; only managers know the rest
+	JoinToken string   // for workers
+	Nodes     []Node   // sorted by ID
 }
 
-// SwarmNode is one engine of a swarm.
-type SwarmNode struct {
+// Node is one engine of a swarm.
+type Node struct {
 	ID      string
 	Host    string
 	Manager bool // or becomes one
@@ -45,15 +45,15 @@ type SwarmNode struct {
 }
 
 const (
-	swarmPort    = "2377"
+	managerPort  = "2377"
 	roleTimeout  = time.Minute            // for a node to become a manager, or to stop being one
 	roleInterval = 200 * time.Millisecond // between looks at it
-	// SwarmPorts are those at which the machines of a swarm must reach each other.
-	SwarmPorts = "2377/tcp, 7946/tcp, 7946/udp and 4789/udp"
+	// ports are those at which the machines of a swarm must reach each other.
+	ports = "2377/tcp, 7946/tcp, 7946/udp and 4789/udp"
 )
 
 // State returns what the engine knows.
-func (Swarm) State(ctx context.Context) (*SwarmState, error) {
+func (Docker) State(ctx context.Context) (*State, error) {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (Swarm) State(ctx context.Context) (*SwarmState, error) {
 		return nil, errs.New(errs.Unavailable, "ask the Docker engine for its swarm: %w", err)
 	}
 	info := answer.Info.Swarm
-	s := &SwarmState{Manager: info.ControlAvailable, Problem: info.Error}
+	s := &State{Manager: info.ControlAvailable, Problem: info.Error}
 	for _, peer := range info.RemoteManagers {
 		s.Managers = append(s.Managers, peer.Addr)
 	}
@@ -87,11 +87,11 @@ func (Swarm) State(ctx context.Context) (*SwarmState, error) {
 	if !s.Manager || s.Problem != "" {
 		return s, nil
 	}
-	return s, addSwarm(ctx, e, s)
+	return s, addManagerState(ctx, e, s)
 }
 
-// addSwarm adds what only managers know.
-func addSwarm(ctx context.Context, e *engine.Engine, s *SwarmState) error {
+// addManagerState adds what only managers know.
+func addManagerState(ctx context.Context, e *engine.Engine, s *State) error {
 	found, err := e.SwarmInspect(ctx, client.SwarmInspectOptions{})
 	if err != nil {
 		return errs.New(errs.Unavailable, "inspect the swarm: %w", err)
@@ -102,7 +102,7 @@ func addSwarm(ctx context.Context, e *engine.Engine, s *SwarmState) error {
 	}
 	s.ID, s.JoinToken, s.Managers = found.Swarm.ID, found.Swarm.JoinTokens.Worker, nil
 	for _, n := range nodes.Items {
-		node := SwarmNode{
+		node := Node{
 			ID: n.ID, Host: n.Description.Hostname, Manager: n.Spec.Role == swarm.NodeRoleManager,
 			Ready:   n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive,
 			Down:    n.Status.State == swarm.NodeStateDown,
@@ -117,7 +117,7 @@ func addSwarm(ctx context.Context, e *engine.Engine, s *SwarmState) error {
 		s.Nodes = append(s.Nodes, node)
 	}
 	slices.Sort(s.Managers)
-	slices.SortFunc(s.Nodes, func(a, b SwarmNode) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(s.Nodes, func(a, b Node) int { return strings.Compare(a.ID, b.ID) })
 	return nil
 }
 
@@ -126,7 +126,7 @@ func isManager(n swarm.Node) bool {
 }
 
 // Init makes a swarm with this engine as its manager. The other engines reach it at the IP address.
-func (Swarm) Init(ctx context.Context, addr string) error {
+func (Docker) Init(ctx context.Context, addr string) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
@@ -143,7 +143,7 @@ func (Swarm) Init(ctx context.Context, addr string) error {
 
 // Join makes the engine a worker of the swarm that has these managers. If that fails, the engine is in
 // no swarm.
-func (Swarm) Join(ctx context.Context, addr string, managers []string, token string) error {
+func (Docker) Join(ctx context.Context, addr string, managers []string, token string) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
@@ -163,7 +163,7 @@ func (Swarm) Join(ctx context.Context, addr string, managers []string, token str
 
 // SetManager makes a node of the swarm a manager or a worker, and waits until it is one. Only
 // managers can do this.
-func (Swarm) SetManager(ctx context.Context, node string, manager bool) error {
+func (Docker) SetManager(ctx context.Context, node string, manager bool) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
@@ -196,13 +196,13 @@ func (Swarm) SetManager(ctx context.Context, node string, manager bool) error {
 		case <-tick.C:
 		case <-ctx.Done():
 			return errs.New(errs.Deadline, "node %s of the swarm has not become a %s within %s: check that the machines reach each other at the ports %s",
-				node, spec.Role, roleTimeout, SwarmPorts)
+				node, spec.Role, roleTimeout, ports)
 		}
 	}
 }
 
 // Remove removes a node that is down from the swarm. It must not be a manager.
-func (Swarm) Remove(ctx context.Context, node string) error {
+func (Docker) Remove(ctx context.Context, node string) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
@@ -217,9 +217,9 @@ func (Swarm) Remove(ctx context.Context, node string) error {
 // listenAddr returns the address for all of the machine's addresses of this kind.
 func listenAddr(addr string) string {
 	if strings.Contains(addr, ":") {
-		return "[::]:" + swarmPort
+		return "[::]:" + managerPort
 	}
-	return "0.0.0.0:" + swarmPort
+	return "0.0.0.0:" + managerPort
 }
 
 // networksFor returns where the swarm takes the addresses of its networks from: the half of
