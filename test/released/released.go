@@ -3,12 +3,13 @@
 //
 //	commit         the commit of the release
 //	*.txt          lists of what it offered, see Hold
+//	go-api.gz      the names in its public Go packages, see TestProgramsOfAReleaseStillCompile
 //	data-*.tar.gz  data directories that it wrote, see TestStoredDataOpens
 //	queries        the commands that printed what those contain
 //	*.sh           scripts that worked with it, see TestScriptsStillWork
 //	machines/      scripts that need a database and a volume, see TestUpgradeKeepsData in test/machines
 //
-// The packages command and config test the lists that only they can make.
+// The packages command and runner/projectfile test the lists that only they can make.
 package released
 
 import (
