@@ -14,8 +14,9 @@ import (
 	"waypoint/fsm/state"
 )
 
-// Leader applies commands as the leader of one term.
-type Leader interface {
+// Term applies commands as the leader of one Raft term. Every task of the leader gets a Term, and runs
+// until that term ends.
+type Term interface {
 	Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error)
 }
 
@@ -32,7 +33,7 @@ type Loop struct {
 const refusedPause = 10 * time.Second
 
 // Run follows a plan until ctx ends.
-func (l Loop) Run(ctx context.Context, lead Leader, plan Plan) error {
+func (l Loop) Run(ctx context.Context, lead Term, plan Plan) error {
 	for ctx.Err() == nil {
 		watch := state.NewWatchSet()
 		due, wait := plan(l.Store.Read().Watch(watch), l.Now())
@@ -50,7 +51,7 @@ func (l Loop) Run(ctx context.Context, lead Leader, plan Plan) error {
 }
 
 // apply reports whether any of the commands was applied. One that is refused does not keep back the others.
-func (l Loop) apply(ctx context.Context, lead Leader, due []commandpb.Kind) (applied bool) {
+func (l Loop) apply(ctx context.Context, lead Term, due []commandpb.Kind) (applied bool) {
 	for _, kind := range due {
 		_, err := lead.Apply(ctx, &commandpb.Command{Kind: kind})
 		switch {

@@ -35,7 +35,7 @@ const (
 type Scheduler leader.Loop
 
 // Run works as the leader until ctx ends.
-func (s Scheduler) Run(ctx context.Context, lead leader.Leader) error {
+func (s Scheduler) Run(ctx context.Context, lead leader.Term) error {
 	return leader.Loop(s).Run(ctx, lead, (&planner{}).plan)
 }
 

@@ -18,16 +18,12 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"waypoint/agent/leader"
 	"waypoint/api/commandpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 )
-
-// Leader applies commands as the leader of one term.
-type Leader interface {
-	Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error)
-}
 
 // Sealer seals the keys of certificates, and opens that of the External Account Binding.
 type Sealer interface {
@@ -72,13 +68,13 @@ func New(cfg Config) *Certs {
 // leaderTerm is the task during one term.
 type leaderTerm struct {
 	Config
-	lead     Leader
+	lead     leader.Term
 	settings *hostnamepb.Settings
 	schedule
 }
 
 // Run works as the leader until ctx ends. It orders one certificate at a time.
-func (c *Certs) Run(ctx context.Context, lead Leader) error {
+func (c *Certs) Run(ctx context.Context, lead leader.Term) error {
 	t := &leaderTerm{Config: c.cfg, lead: lead, schedule: newSchedule()}
 	for ctx.Err() == nil {
 		watch := state.NewWatchSet()

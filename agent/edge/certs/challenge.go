@@ -10,6 +10,7 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
+	"waypoint/agent/leader"
 	"waypoint/api/commandpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/fsm/state"
@@ -92,7 +93,7 @@ func (s *solver) CleanUp(ctx context.Context, c acme.Challenge) error {
 	return setChallenge(ctx, s.term.lead, &hostnamepb.Challenge{Token: c.Token})
 }
 
-func setChallenge(ctx context.Context, lead Leader, challenge *hostnamepb.Challenge) error {
+func setChallenge(ctx context.Context, lead leader.Term, challenge *hostnamepb.Challenge) error {
 	_, err := lead.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_ChallengeSet{ChallengeSet: &commandpb.ChallengeSet{Challenge: challenge}}})
 	return err
 }

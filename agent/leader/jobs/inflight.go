@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"waypoint/agent/leader"
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
@@ -23,7 +24,7 @@ type assignment struct {
 // inflight are the commands about jobs that have not been answered yet, at most
 // one about each job.
 type inflight struct {
-	lead   Leader
+	lead   leader.Term
 	sealer Sealer
 	logger hclog.Logger
 	done   chan struct{} // holds a token after one was answered
@@ -33,7 +34,7 @@ type inflight struct {
 	byJob map[string]assignment // empty: another command
 }
 
-func newInflight(lead Leader, sealer Sealer, logger hclog.Logger) *inflight {
+func newInflight(lead leader.Term, sealer Sealer, logger hclog.Logger) *inflight {
 	return &inflight{lead: lead, sealer: sealer, logger: logger, done: make(chan struct{}, 1), byJob: map[string]assignment{}}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"waypoint/agent/leader"
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/nodepb"
@@ -21,11 +22,6 @@ import (
 	"waypoint/internal/task"
 	"waypoint/protocol"
 )
-
-// Leader applies commands as the leader of one term.
-type Leader interface {
-	Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error)
-}
 
 // Sealer seals the credentials of attempts; internal/seal's Keyring is one.
 type Sealer interface {
@@ -83,7 +79,7 @@ func New(config Config) *Jobs {
 
 // Run works as the leader until ctx ends. It is called once per term, never
 // twice at a time.
-func (j *Jobs) Run(ctx context.Context, lead Leader) error {
+func (j *Jobs) Run(ctx context.Context, lead leader.Term) error {
 	j.leases.start()
 	defer j.leases.stop()
 	return task.Run(ctx,
@@ -104,7 +100,7 @@ func (j *Jobs) Renew(ctx context.Context, renewals []*nodepb.Renewal) []bool {
 
 // match assigns jobs and expires attempts whenever something changes. It does not
 // wait until its commands are answered.
-func (j *Jobs) match(ctx context.Context, lead Leader) error {
+func (j *Jobs) match(ctx context.Context, lead leader.Term) error {
 	f := newInflight(lead, j.config.Sealer, j.config.Logger)
 	defer f.wait()
 	for {

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"waypoint/agent/leader"
 	"waypoint/api/commandpb"
 )
 
@@ -15,7 +16,7 @@ const (
 )
 
 // prune removes old rows periodically.
-func (j *Jobs) prune(ctx context.Context, lead Leader) error {
+func (j *Jobs) prune(ctx context.Context, lead leader.Term) error {
 	ticker := time.NewTicker(j.config.PruneEvery)
 	defer ticker.Stop()
 	for {
@@ -32,7 +33,7 @@ func (j *Jobs) prune(ctx context.Context, lead Leader) error {
 
 // pruneAll removes all old rows. Each of its commands is short, so that others need not
 // wait for long.
-func (j *Jobs) pruneAll(ctx context.Context, lead Leader) error {
+func (j *Jobs) pruneAll(ctx context.Context, lead leader.Term) error {
 	for {
 		apps := j.config.Store.Read().AppsWithSurplus(int(j.config.OperationsKeep), pruneApps)
 		result, err := lead.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_Prune{Prune: &commandpb.Prune{

@@ -18,7 +18,7 @@ type counting struct {
 	commands int
 }
 
-// Apply implements Leader.
+// Apply implements leader.Term.
 func (c *counting) Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error) {
 	c.commands++
 	cmd.Term = 1

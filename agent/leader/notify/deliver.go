@@ -52,7 +52,7 @@ const (
 )
 
 // deliver keeps a goroutine for each target that is due, so that none waits for another.
-func (n Notifier) deliver(ctx context.Context, lead leader.Leader) error {
+func (n Notifier) deliver(ctx context.Context, lead leader.Term) error {
 	var attempts task.WaitGroup
 	defer attempts.Wait()
 	running, ended := map[string]chan struct{}{}, func(done chan struct{}) bool {
@@ -136,7 +136,7 @@ func (c *copies) add(messageID string) int {
 
 // attempt sends a target's message once. A message that has arrived is sent again only if the target has not confirmed
 // it, or if the result is not recorded.
-func (n Notifier) attempt(ctx context.Context, lead leader.Leader, t *notifypb.Target, unconfirmed *copies) {
+func (n Notifier) attempt(ctx context.Context, lead leader.Term, t *notifypb.Target, unconfirmed *copies) {
 	now, paced := n.Now(), t.GetOutbox().GetPacedUntil()
 	if !t.GetOutbox().Testing() {
 		paced = timestamppb.New(later(paced.AsTime(), now).Add(pace))

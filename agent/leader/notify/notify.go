@@ -35,14 +35,14 @@ type Notifier struct {
 }
 
 // Run works for one term, until ctx ends.
-func (n Notifier) Run(ctx context.Context, lead leader.Leader) error {
+func (n Notifier) Run(ctx context.Context, lead leader.Term) error {
 	return task.Run(ctx,
 		func(ctx context.Context) error { return n.watch(ctx, lead) },
 		func(ctx context.Context) error { return n.deliver(ctx, lead) },
 	)
 }
 
-func apply(ctx context.Context, lead leader.Leader, kind commandpb.Kind) error {
+func apply(ctx context.Context, lead leader.Term, kind commandpb.Kind) error {
 	_, err := lead.Apply(ctx, &commandpb.Command{Kind: kind})
 	return err
 }

@@ -41,7 +41,7 @@ func calm(flaps uint32) time.Duration {
 }
 
 // watch looks for problems while there are targets.
-func (n Notifier) watch(ctx context.Context, lead leader.Leader) error {
+func (n Notifier) watch(ctx context.Context, lead leader.Term) error {
 	var w *watcher
 	for ctx.Err() == nil {
 		if added := state.NewWatchSet(); len(n.Store.Read().Watch(added).NotifyTargets()) == 0 {
@@ -109,7 +109,7 @@ func (w *watcher) scan(ctx context.Context) *scan {
 	return s
 }
 
-func (s *scan) record(ctx context.Context, lead leader.Leader) error {
+func (s *scan) record(ctx context.Context, lead leader.Term) error {
 	var commands []*commandpb.NotifyAlerts
 	for part := range slices.Chunk(s.changes, commandAlerts) {
 		commands = append(commands, &commandpb.NotifyAlerts{Alerts: part})

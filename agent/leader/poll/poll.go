@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"waypoint/agent/leader"
 	"waypoint/api/commandpb"
 	"waypoint/api/gitpb"
 	"waypoint/api/projectpb"
@@ -23,11 +25,6 @@ import (
 	"waypoint/fsm/state"
 	"waypoint/internal/git/remote"
 )
-
-// Leader applies commands as the leader of one term.
-type Leader interface {
-	Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error)
-}
 
 // Config configures the task.
 type Config struct {
@@ -77,7 +74,7 @@ type repository struct {
 // term is the task in one leader's term.
 type term struct {
 	*Poll
-	lead  Leader
+	lead  leader.Term
 	ended chan struct{} // has a value after a poll
 	polls sync.WaitGroup
 
@@ -86,7 +83,7 @@ type term struct {
 }
 
 // Run works as the leader until ctx ends.
-func (p *Poll) Run(ctx context.Context, lead Leader) error {
+func (p *Poll) Run(ctx context.Context, lead leader.Term) error {
 	t := &term{Poll: p, lead: lead, ended: make(chan struct{}, 1), repos: map[string]*repository{}}
 	defer t.polls.Wait()
 	for {

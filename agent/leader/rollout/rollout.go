@@ -15,16 +15,12 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"waypoint/agent/leader"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 )
-
-// Leader applies commands as the leader of one term.
-type Leader interface {
-	Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error)
-}
 
 // Timing says how long things may take. Zero values mean the defaults.
 type Timing struct {
@@ -82,7 +78,7 @@ func New(config Config) *Rollout { return &Rollout{config: config.withDefaults()
 
 // Run works as the leader until ctx ends. It is called once per term, never
 // twice at a time. It sleeps while no instance wants to restart.
-func (r *Rollout) Run(ctx context.Context, lead Leader) error {
+func (r *Rollout) Run(ctx context.Context, lead leader.Term) error {
 	r.logged = map[string]progress{}
 	for {
 		watch := state.NewWatchSet()
@@ -165,7 +161,7 @@ func grants(deploymentID string, instances []*deploymentpb.Instance) []*commandp
 
 // applyAll applies the commands and returns false if they should be retried. A
 // refusal means that the state has changed since.
-func (r *Rollout) applyAll(ctx context.Context, lead Leader, cmds []*commandpb.Command) bool {
+func (r *Rollout) applyAll(ctx context.Context, lead leader.Term, cmds []*commandpb.Command) bool {
 	for _, cmd := range cmds {
 		_, err := lead.Apply(ctx, cmd)
 		switch {

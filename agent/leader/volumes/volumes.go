@@ -34,7 +34,7 @@ const (
 )
 
 // Run works as the leader until ctx ends. Without backups it only watches the projects.
-func (s Scheduler) Run(ctx context.Context, lead leader.Leader) error {
+func (s Scheduler) Run(ctx context.Context, lead leader.Term) error {
 	return leader.Loop(s).Run(ctx, lead, func(tx *state.Tx, now time.Time) ([]commandpb.Kind, time.Duration) {
 		kind, wait := next(tx, now)
 		if kind == nil {

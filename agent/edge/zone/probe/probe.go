@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"waypoint/agent/leader"
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/errs"
@@ -68,11 +69,6 @@ func Server(ctx context.Context, transport http.RoundTripper, origin string) (st
 	return string(id), err
 }
 
-// Leader applies commands as the leader of one term.
-type Leader interface {
-	Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error)
-}
-
 // Monitor is the leader's task.
 type Monitor struct {
 	Store  *state.Store
@@ -93,7 +89,7 @@ const (
 )
 
 // Run works as the leader until ctx ends.
-func (m Monitor) Run(ctx context.Context, lead Leader) error {
+func (m Monitor) Run(ctx context.Context, lead leader.Term) error {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
@@ -117,7 +113,7 @@ func (m Monitor) Run(ctx context.Context, lead Leader) error {
 }
 
 // round probes all nodes and records what has changed.
-func (m Monitor) round(ctx context.Context, lead Leader, nodes []*clusterpb.Node) {
+func (m Monitor) round(ctx context.Context, lead leader.Term, nodes []*clusterpb.Node) {
 	targets := slices.DeleteFunc(slices.Clone(nodes), func(n *clusterpb.Node) bool { return n.GetUrlAddr() == "" })
 	findings := each(targets, func(node *clusterpb.Node) finding { return m.confirm(ctx, node, nodes) })
 	if !slices.Contains(findings, up) {
