@@ -10,6 +10,7 @@ import (
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/internal/task"
 )
 
 const (
@@ -124,12 +125,10 @@ func (s namedSchedule) print(ctx context.Context, env *Env, sequence uint64, fol
 }
 
 func pauseForRun(ctx context.Context) error {
-	select {
-	case <-time.After(runPoll):
-		return nil
-	case <-ctx.Done():
+	if task.Sleep(ctx, runPoll) != nil {
 		return errs.New(errs.Canceled, "wait for the run: %w", context.Cause(ctx))
 	}
+	return nil
 }
 
 func scheduleStopCommand() *Command {

@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/client"
+	"waypoint/internal/task"
 )
 
 const (
@@ -45,11 +46,7 @@ func (p *slowCallConn) Invoke(ctx context.Context, method string, args, reply an
 }
 
 func (p *slowCallConn) explain(ctx context.Context) {
-	timer := time.NewTimer(p.env.SlowCall)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
+	if task.Sleep(ctx, p.env.SlowCall) != nil {
 		return
 	}
 	if text := p.reason(ctx); ctx.Err() == nil {

@@ -9,6 +9,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
 	"waypoint/internal/resume"
+	"waypoint/internal/task"
 )
 
 // instances returns the cluster's rows of the deployment's instances.
@@ -36,13 +37,8 @@ func (d deployment) watch(ctx context.Context, changed chan<- struct{}) {
 
 // poll notifies changed at each interval until ctx ends.
 func poll(ctx context.Context, interval time.Duration, changed chan<- struct{}) {
-	for {
-		select {
-		case <-time.After(interval):
-			notify(changed)
-		case <-ctx.Done():
-			return
-		}
+	for task.Sleep(ctx, interval) == nil {
+		notify(changed)
 	}
 }
 

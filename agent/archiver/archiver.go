@@ -21,6 +21,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/internal/headtail"
 	"waypoint/internal/subprocess"
+	"waypoint/internal/task"
 )
 
 const (
@@ -104,9 +105,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 		}
 		a.report(err)
 		next := a.due(now).Add(a.cfg.Every) // may have passed meanwhile
-		select {
-		case <-time.After(max(min(next.Sub(a.cfg.Now()), recheck), time.Second)):
-		case <-ctx.Done():
+		if task.Sleep(ctx, max(min(next.Sub(a.cfg.Now()), recheck), time.Second)) != nil {
 			return nil
 		}
 	}

@@ -107,7 +107,7 @@ func (e *execution) connect(ctx context.Context, start bool) {
 			e.end(&commandpb.ScheduleReport{State: schedulepb.State_STATE_PENDING})
 			return
 		}
-		if err == nil || !pause(ctx, lookEvery) || !e.node.Attached(e.run.GetInstanceId()) {
+		if err == nil || task.Sleep(ctx, lookEvery) != nil || !e.node.Attached(e.run.GetInstanceId()) {
 			return
 		}
 	}
@@ -154,7 +154,7 @@ func (e *execution) record(ctx context.Context, report *commandpb.ScheduleReport
 // saveOutput records the output now and then, for users and for the next node.
 func (e *execution) saveOutput(ctx context.Context) {
 	saved := e.run.GetOutput().Total()
-	for pause(ctx, min(max(e.age()/10, minSave), maxSave)) {
+	for task.Sleep(ctx, min(max(e.age()/10, minSave), maxSave)) == nil {
 		kind := e.complete(&commandpb.ScheduleReport{State: schedulepb.State_STATE_RUNNING})
 		if total := kind.ScheduleReport.GetOutput().Total(); total > saved && e.node.apply(ctx, kind) == nil {
 			saved = total

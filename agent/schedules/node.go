@@ -61,13 +61,13 @@ func (n Node) Run(ctx context.Context) error {
 				if err := task.Protect(func() error { return n.work(ctx, run, instance) }); err != nil && ctx.Err() == nil {
 					n.Logger.Debug("cannot work on a run", "run", run.GetId(), "error", err)
 				}
-				pause(ctx, retryPause)
+				_ = task.Sleep(ctx, retryPause)
 			})
 		}
 		if len(runs) == 0 {
 			_ = changes.Wait(ctx)
 		} else {
-			pause(ctx, lookEvery)
+			_ = task.Sleep(ctx, lookEvery)
 		}
 	}
 	return nil
@@ -107,7 +107,7 @@ func (n Node) insist(ctx context.Context, kind commandpb.Kind) error {
 	for {
 		err := n.apply(ctx, kind)
 		unanswered := errs.Is(err, errs.Unavailable) || errs.Is(err, errs.OutcomeUnknown) || errs.Is(err, errs.Deadline)
-		if !unanswered || !pause(ctx, retryPause) {
+		if !unanswered || task.Sleep(ctx, retryPause) != nil {
 			return err
 		}
 	}
@@ -121,14 +121,4 @@ func (n Node) apply(ctx context.Context, kind commandpb.Kind) error {
 	}
 	epoch, _ := n.Store.Index()
 	return n.Store.WaitIndex(ctx, epoch, result.GetIndex())
-}
-
-// pause returns false if ctx has ended first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

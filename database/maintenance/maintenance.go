@@ -84,10 +84,7 @@ func Run(ctx context.Context, cfg Config) error {
 			_ = changes.Wait(ctx)
 			continue
 		}
-		select {
-		case <-time.After(lookEvery):
-		case <-ctx.Done():
-		}
+		_ = task.Sleep(ctx, lookEvery)
 	}
 	return nil
 }
@@ -128,9 +125,7 @@ func (cfg Config) run(ctx context.Context, db *databasepb.Database, w work) erro
 // interrupted reports whether work has failed because its member was stopped or demoted, which takes a moment to show in
 // the state. That is no alarm, and the work is still due.
 func (cfg Config) interrupted(ctx context.Context, db *databasepb.Database, w work) bool {
-	select {
-	case <-time.After(settleWait):
-	case <-ctx.Done():
+	if task.Sleep(ctx, settleWait) != nil {
 		return true
 	}
 	for _, m := range members.Status(cfg.Store.Read(), db, cfg.Now()).GetMembers() {

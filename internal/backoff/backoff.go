@@ -6,6 +6,8 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"waypoint/internal/task"
 )
 
 // Backoff computes the delay before the next attempt. It is not safe for concurrent use.
@@ -43,12 +45,5 @@ func (b *Backoff) Reset() { b.next = b.min }
 
 // Wait waits for the next delay, or returns ctx's error when ctx is done.
 func (b *Backoff) Wait(ctx context.Context) error {
-	timer := time.NewTimer(b.Next())
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return task.Sleep(ctx, b.Next())
 }

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"waypoint/internal/task"
 )
 
 const (
@@ -90,10 +92,7 @@ func (l *Log) Run(ctx context.Context) error {
 			case <-ctx.Done():
 			}
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		_ = task.Sleep(ctx, pause)
 	}
 }
 

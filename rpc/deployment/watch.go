@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/fsm/state"
+	"waypoint/internal/task"
 	"waypoint/protocol"
 	"waypoint/rpc/names"
 )
@@ -46,8 +47,8 @@ func (s *watches) Watch(req *deploymentpb.WatchRequest, stream grpc.ServerStream
 		if err := stream.Send(&deploymentpb.WatchResponse{Epoch: at.Epoch, Index: at.Index, Heartbeat: idle}); err != nil {
 			return err
 		}
-		if err := sleep(ctx, pause); err != nil {
-			return err
+		if task.Sleep(ctx, pause) != nil {
+			return context.Cause(ctx)
 		}
 		bounded, cancel := context.WithTimeout(ctx, protocol.Heartbeat)
 		idle = changes.Wait(bounded) != nil
@@ -55,14 +56,5 @@ func (s *watches) Watch(req *deploymentpb.WatchRequest, stream grpc.ServerStream
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }

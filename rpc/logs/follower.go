@@ -208,14 +208,10 @@ func (f *follower) wait(ctx context.Context, changes *state.WatchSet) error {
 			return cmp.Or(context.Cause(ctx), err)
 		}
 	}
-	timer := time.NewTimer(debounce)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
+	if task.Sleep(ctx, debounce) != nil {
 		return context.Cause(ctx)
 	}
+	return nil
 }
 
 // missing explains why there is nothing to read; "" if there is something.

@@ -151,7 +151,7 @@ func bannedCall(s source, sel *ast.SelectorExpr) string {
 			return "a panic in a function of a sync.WaitGroup would end the node, whichever client it serves: use task.WaitGroup"
 		}
 	case "time.Sleep":
-		return "time.Sleep waits for a guessed time: wait for a channel, a timer beside a context, or with internal/wait in tests"
+		return "time.Sleep waits for a guessed time: wait for a channel, with task.Sleep, or with internal/wait in tests"
 	case "timestamppb.Now":
 		if stamps(s) {
 			return call + stampWhy

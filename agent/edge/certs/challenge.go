@@ -14,6 +14,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/fsm/state"
+	"waypoint/internal/task"
 )
 
 const (
@@ -78,12 +79,7 @@ func (s *solver) Present(ctx context.Context, c acme.Challenge) error {
 
 // Wait implements acmez.Waiter. The ACME server may ask any node, and asks only once.
 func (s *solver) Wait(ctx context.Context, _ acme.Challenge) error {
-	select {
-	case <-time.After(s.term.Pause):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return task.Sleep(ctx, s.term.Pause)
 }
 
 // CleanUp implements acmez.Solver. It also works if the time for the order is over.

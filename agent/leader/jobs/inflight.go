@@ -3,7 +3,6 @@ package jobs
 import (
 	"context"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -12,6 +11,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/task"
 	"waypoint/internal/token"
 )
 
@@ -98,12 +98,7 @@ func (f *inflight) apply(ctx context.Context, cmd *commandpb.Command) {
 		return
 	}
 	f.logger.Warn("cannot apply a command: retrying", "command", cmd.String(), "error", err)
-	timer := time.NewTimer(retryPause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	_ = task.Sleep(ctx, retryPause)
 }
 
 // wait waits until all commands were answered.

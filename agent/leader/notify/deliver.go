@@ -144,7 +144,7 @@ func (n Notifier) attempt(ctx context.Context, lead leader.Term, t *notifypb.Tar
 	if err := apply(ctx, lead, &commandpb.Command_NotifyAttempt{NotifyAttempt: &commandpb.NotifyAttempt{
 		Id: t.GetId(), MessageId: ids.New(), RetryAt: timestamppb.New(now.Add(takeoverPause)), PacedUntil: paced,
 	}}); err != nil {
-		pause(ctx, applyPause)
+		_ = task.Sleep(ctx, applyPause)
 		return
 	}
 	t = n.Store.Read().NotifyTarget(t.GetId())
@@ -176,7 +176,7 @@ func (n Notifier) attempt(ctx context.Context, lead leader.Term, t *notifypb.Tar
 		}
 	}
 	for apply(ctx, lead, &commandpb.Command_NotifyReport{NotifyReport: report}) != nil && ctx.Err() == nil {
-		pause(ctx, applyPause)
+		_ = task.Sleep(ctx, applyPause)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"waypoint/agent/leader/notify/send"
 	"waypoint/api/commandpb"
 	"waypoint/api/notifypb"
+	"waypoint/internal/task"
 )
 
 func TestWithoutTargetsNothingIsDone(t *testing.T) {
@@ -129,7 +130,7 @@ func TestASlowTargetGetsOneCopy(t *testing.T) {
 		simulate(t, func(w *world) {
 			w.serve("web")
 			w.with(func() {
-				w.answer = func(ctx context.Context, _ string) error { pause(ctx, delay); return ctx.Err() }
+				w.answer = func(ctx context.Context, _ string) error { _ = task.Sleep(ctx, delay); return ctx.Err() }
 			})
 			w.addTarget("good")
 			w.up("broken")

@@ -23,6 +23,7 @@ import (
 	"waypoint/api/notifypb"
 	"waypoint/fsm/state"
 	"waypoint/internal/ids"
+	"waypoint/internal/task"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
@@ -111,7 +112,7 @@ func (w *world) addTarget(host string) {
 
 // after lets time pass, and returns the messages of that time.
 func (w *world) after(d time.Duration) (got []*notifypb.Message) {
-	pause(w.t.Context(), d)
+	_ = task.Sleep(w.t.Context(), d)
 	synctest.Wait()
 	w.with(func() { got, w.messages = w.messages, nil })
 	return got
@@ -186,7 +187,7 @@ func (w *world) up(failure string) { w.finish(jobpb.Operation_OPERATION_UP, "web
 
 // finish ends a job after its stages. An empty app stands for the whole project.
 func (w *world) finish(operation jobpb.Operation, app, failure string, stages ...*jobpb.Stage) {
-	pause(w.t.Context(), time.Millisecond)
+	_ = task.Sleep(w.t.Context(), time.Millisecond)
 	fence, _ := w.Job(&jobpb.Spec{Operation: operation, Project: "shop", App: app, Workspace: "default"})
 	for _, stage := range stages {
 		w.Do(&commandpb.Command_JobStage{JobStage: &commandpb.JobStage{Fence: fence, Stage: stage}})

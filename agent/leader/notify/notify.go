@@ -53,5 +53,3 @@ func wait(ctx context.Context, watch *state.WatchSet, d time.Duration) {
 	defer cancel()
 	_ = watch.Wait(bounded)
 }
-
-func pause(ctx context.Context, d time.Duration) { wait(ctx, state.NewWatchSet(), d) }

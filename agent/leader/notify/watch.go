@@ -16,6 +16,7 @@ import (
 	"waypoint/fsm/state"
 	"waypoint/internal/backup"
 	"waypoint/internal/shorten"
+	"waypoint/internal/task"
 )
 
 const (
@@ -54,7 +55,7 @@ func (n Notifier) watch(ctx context.Context, lead leader.Term) error {
 		if err := w.scan(ctx).record(ctx, lead); err != nil && ctx.Err() == nil {
 			n.Logger.Warn("cannot record alerts, retrying", "error", err)
 		}
-		pause(ctx, scanEvery)
+		_ = task.Sleep(ctx, scanEvery)
 	}
 	return ctx.Err()
 }

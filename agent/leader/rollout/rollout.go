@@ -20,6 +20,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/task"
 )
 
 // Timing says how long things may take. Zero values mean the defaults.
@@ -87,7 +88,7 @@ func (r *Rollout) Run(ctx context.Context, lead leader.Term) error {
 		if !r.applyAll(ctx, lead, cmds) {
 			next = retryPause
 		}
-		if err := waitFor(ctx, state.NewWatchSet(), debounce); err != nil {
+		if err := task.Sleep(ctx, debounce); err != nil {
 			return err
 		}
 		if err := waitFor(ctx, watch, next); err != nil {

@@ -79,10 +79,7 @@ func (k *keeper) copy(ctx context.Context, blocks []*loghistorypb.Block) {
 		if !errs.Is(err, errs.Unavailable) {
 			break
 		}
-		select {
-		case <-time.After(copyPause):
-		case <-ctx.Done():
-		}
+		_ = task.Sleep(ctx, copyPause)
 	}
 	k.uncopied.Add(block.Count(blocks))
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"waypoint/fsm/state"
+	"waypoint/internal/task"
 )
 
 // Reconcile calls repair, and again whenever something changes that repair has
@@ -18,12 +19,8 @@ func (n Node) Reconcile(ctx context.Context, pause time.Duration, repair func(*s
 				return err
 			}
 		}
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return ctx.Err()
+		if err := task.Sleep(ctx, pause); err != nil {
+			return err
 		}
 	}
 }

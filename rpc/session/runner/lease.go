@@ -8,6 +8,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/nodepb"
 	"waypoint/api/runnerpb"
+	"waypoint/internal/task"
 )
 
 const (
@@ -29,8 +30,6 @@ func (r *Registry) queueRenewal(s *attachment, renew *runnerpb.Renew) {
 
 // renew sends the waiting renewals of all runners to the leader, in one message.
 func (r *Registry) renew(ctx context.Context) error {
-	timer := time.NewTimer(renewPause)
-	defer timer.Stop()
 	for {
 		select {
 		case <-r.renewing:
@@ -45,11 +44,8 @@ func (r *Registry) renew(ctx context.Context) error {
 			continue
 		}
 		r.requeueRenewals(batch)
-		timer.Reset(renewPause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := task.Sleep(ctx, renewPause); err != nil {
+			return err
 		}
 	}
 }
