@@ -36,9 +36,7 @@ func (c *Cluster) closeRemoved(ctx context.Context) error {
 		changes := state.NewWatchSet()
 		c.cfg.Store.Read().Watch(changes).Nodes()
 		c.recheckRaft()
-		bounded, cancel := context.WithTimeout(ctx, recheckEvery)
-		_ = changes.Wait(bounded)
-		cancel()
+		changes.WaitTimeout(ctx, recheckEvery)
 	}
 	return nil
 }

@@ -144,9 +144,8 @@ func (x *exchange) wait(ctx context.Context, r *route) error {
 	if !now.Before(x.deadline) {
 		return notReady(x.host)
 	}
-	bounded, cancel := context.WithTimeout(ctx, min(x.deadline.Sub(now), r.soonest(now)))
-	defer cancel()
-	if err := r.changed.Wait(bounded); err != nil && ctx.Err() != nil {
+	changed := r.changed.WaitTimeout(ctx, min(x.deadline.Sub(now), r.soonest(now)))
+	if !changed && ctx.Err() != nil {
 		return errs.New(errs.Canceled, "the client has left: %w", context.Cause(ctx))
 	}
 	return nil

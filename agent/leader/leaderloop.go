@@ -43,9 +43,7 @@ func (l Loop) Run(ctx context.Context, lead Term, plan Plan) error {
 			}
 			watch, wait = state.NewWatchSet(), refusedPause
 		}
-		bounded, cancel := context.WithTimeout(ctx, wait)
-		_ = watch.Wait(bounded)
-		cancel()
+		watch.WaitTimeout(ctx, wait)
 	}
 	return ctx.Err()
 }

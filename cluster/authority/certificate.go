@@ -184,9 +184,7 @@ func (c *Certificate) run(ctx context.Context, store *state.Store, now func() (a
 			c.logger.Error("cannot use the cluster's certificate authority", "error", err)
 		}
 		c.Renew(at, certain)
-		bounded, cancel := context.WithTimeout(ctx, renewEvery)
-		_ = changes.Wait(bounded)
-		cancel()
+		changes.WaitTimeout(ctx, renewEvery)
 		if ctx.Err() != nil {
 			return nil
 		}

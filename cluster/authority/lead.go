@@ -49,19 +49,12 @@ func (a *Authority) lead(ctx context.Context, term *consensus.LeaderTerm) error 
 			a.cfg.Logger.Warn("cannot replace the certificate authority yet", "error", err)
 			pause = retryAfter
 		}
-		wait(ctx, changes, pause)
+		if pause <= 0 {
+			pause = state.NoTimeout
+		}
+		changes.WaitTimeout(ctx, pause)
 	}
 	return nil
-}
-
-// wait returns when the state changes or the pause ends. 0 is no limit.
-func wait(ctx context.Context, changes *state.WatchSet, pause time.Duration) {
-	if pause > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, pause)
-		defer cancel()
-	}
-	_ = changes.Wait(ctx)
 }
 
 // step makes the next step, if there is one.

@@ -50,9 +50,7 @@ func (k *Keys) lead(ctx context.Context, term *consensus.LeaderTerm) error {
 		if k.cfg.Secrets.Keyring.IDs()[0] == next.IDs()[0] {
 			next = seal.New()
 		}
-		bounded, cancel := context.WithTimeout(ctx, pause)
-		_ = changes.Wait(bounded)
-		cancel()
+		changes.WaitTimeout(ctx, pause)
 	}
 	return nil
 }

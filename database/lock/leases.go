@@ -73,19 +73,13 @@ func (l *Leases) Run(ctx context.Context, leader Leader) error {
 			}
 			next = time.Now().Add(retryPause)
 		}
-		waitUntil(ctx, changes, next)
+		timeout := state.NoTimeout
+		if !next.IsZero() {
+			timeout = time.Until(next)
+		}
+		changes.WaitTimeout(ctx, timeout)
 	}
 	return nil
-}
-
-// waitUntil waits for a change or the deadline, which is none if it is zero.
-func waitUntil(ctx context.Context, changes *state.WatchSet, deadline time.Time) {
-	if !deadline.IsZero() {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, deadline)
-		defer cancel()
-	}
-	_ = changes.Wait(ctx)
 }
 
 func (l *Leases) setLeader(leader Leader) {

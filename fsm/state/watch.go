@@ -3,9 +3,11 @@ package state
 import (
 	"context"
 	"maps"
+	"math"
 	"reflect"
 	"slices"
 	"sync"
+	"time"
 )
 
 // WatchSet collects what the queries of a watched Tx read. It is not safe for
@@ -41,6 +43,20 @@ func (ws *WatchSet) Wait(ctx context.Context) error {
 		parts.Go(func() { first <- waitAny(waiting, part) })
 	}
 	return <-first
+}
+
+// NoTimeout makes WaitTimeout wait like Wait, for callers that only sometimes have a time to wake up at.
+const NoTimeout time.Duration = math.MaxInt64
+
+// WaitTimeout is like Wait, but also returns after timeout. It reports whether something in the set may
+// have changed. If nothing has, ctx.Err() tells the end of ctx from the timeout.
+func (ws *WatchSet) WaitTimeout(ctx context.Context, timeout time.Duration) (changed bool) {
+	if timeout != NoTimeout {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	return ws.Wait(ctx) == nil
 }
 
 // waitAny returns nil when it has received from one of the channels.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"waypoint/api/apppb"
@@ -170,5 +171,33 @@ func TestWaitIndex(t *testing.T) {
 	}
 	if m := s.Read().Meta(); m.Index != 5 || !m.Time.Equal(time.Unix(2, 0)) {
 		t.Errorf("Meta() = %+v", m)
+	}
+}
+
+func TestWaitTimeoutEndsWithAChangeItsTimeOrItsContext(t *testing.T) {
+	for name, c := range map[string]struct {
+		changeAfter, timeout time.Duration
+		changed              bool
+		took                 time.Duration
+	}{
+		"change":       {time.Second, time.Minute, true, time.Second},
+		"timeout":      {time.Minute, time.Second, false, time.Second},
+		"time is over": {time.Minute, -time.Second, false, 0},
+		"context":      {2 * time.Hour, NoTimeout, false, time.Hour},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			defer cancel()
+			change := make(chan struct{})
+			defer time.AfterFunc(c.changeAfter, func() { close(change) }).Stop()
+			watch := NewWatchSet()
+			watch.Also(change)
+
+			start := time.Now()
+			changed := watch.WaitTimeout(ctx, c.timeout)
+			if changed != c.changed || time.Since(start) != c.took {
+				t.Errorf("%s: returned %t after %s, want %t after %s", name, changed, time.Since(start), c.changed, c.took)
+			}
+		})
 	}
 }

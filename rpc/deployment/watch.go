@@ -50,9 +50,7 @@ func (s *watches) Watch(req *deploymentpb.WatchRequest, stream grpc.ServerStream
 		if task.Sleep(ctx, pause) != nil {
 			return context.Cause(ctx)
 		}
-		bounded, cancel := context.WithTimeout(ctx, protocol.Heartbeat)
-		idle = changes.Wait(bounded) != nil
-		cancel()
+		idle = !changes.WaitTimeout(ctx, protocol.Heartbeat)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}

@@ -170,9 +170,7 @@ func (s *Service) resume(ctx context.Context, open *execpb.Open, side *callerStr
 			}
 			failed = errs.New(errs.Unavailable, "%w", err)
 		}
-		pause, stop := context.WithTimeout(bounded, resumePause)
-		_ = changes.Wait(pause)
-		stop()
+		changes.WaitTimeout(bounded, resumePause)
 		if bounded.Err() != nil {
 			return ended(ctx, failed)
 		}

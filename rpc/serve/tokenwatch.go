@@ -98,12 +98,11 @@ func (c *chain) watch(ctx context.Context, held *credential) error {
 				return errs.New(errs.Unavailable, "project %q, which the token was for, has been destroyed", project)
 			}
 		}
-		bounded, cancel := ctx, context.CancelFunc(func() {})
+		timeout := state.NoTimeout
 		if found.expires != nil {
-			bounded, cancel = context.WithTimeout(ctx, found.expires.AsTime().Sub(c.Now()))
+			timeout = found.expires.AsTime().Sub(c.Now())
 		}
-		_ = changes.Wait(bounded)
-		cancel()
+		changes.WaitTimeout(ctx, timeout)
 		if ctx.Err() != nil {
 			return nil
 		}

@@ -88,9 +88,7 @@ func (c *Certs) Run(ctx context.Context, lead leader.Term) error {
 				wait = firstRetry // ACME servers limit how many they issue
 			}
 		}
-		bounded, cancel := context.WithTimeout(ctx, max(wait, t.Pause))
-		_ = watch.Wait(bounded)
-		cancel()
+		watch.WaitTimeout(ctx, max(wait, t.Pause))
 	}
 	return ctx.Err()
 }

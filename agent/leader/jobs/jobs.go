@@ -122,9 +122,7 @@ func (j *Jobs) match(ctx context.Context, lead leader.Term) error {
 		if next > 0 {
 			wait = min(wait, next)
 		}
-		bounded, cancel := context.WithTimeout(ctx, wait)
-		_ = watch.Wait(bounded)
-		cancel()
+		watch.WaitTimeout(ctx, wait)
 		if err := ctx.Err(); err != nil {
 			return err
 		}

@@ -94,7 +94,7 @@ func (n Notifier) deliver(ctx context.Context, lead leader.Term) error {
 				n.attempt(ctx, lead, t, sent)
 			})
 		}
-		wait(ctx, watch, next)
+		watch.WaitTimeout(ctx, next)
 	}
 	return ctx.Err()
 }

@@ -46,10 +46,3 @@ func apply(ctx context.Context, lead leader.Term, kind commandpb.Kind) error {
 	_, err := lead.Apply(ctx, &commandpb.Command{Kind: kind})
 	return err
 }
-
-// wait returns when something in the set has changed, the time has passed, or ctx has ended.
-func wait(ctx context.Context, watch *state.WatchSet, d time.Duration) {
-	bounded, cancel := context.WithTimeout(ctx, d)
-	defer cancel()
-	_ = watch.Wait(bounded)
-}

@@ -90,9 +90,7 @@ func (p *Poll) Run(ctx context.Context, lead leader.Term) error {
 		watch := state.NewWatchSet()
 		watch.Also(t.ended)
 		wait := t.begin(ctx, byURL(p.cfg.Store.Read().Watch(watch).Projects()), time.Now())
-		bounded, cancel := context.WithTimeout(ctx, wait)
-		_ = watch.Wait(bounded)
-		cancel()
+		watch.WaitTimeout(ctx, wait)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

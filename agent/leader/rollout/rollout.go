@@ -91,7 +91,11 @@ func (r *Rollout) Run(ctx context.Context, lead leader.Term) error {
 		if err := task.Sleep(ctx, debounce); err != nil {
 			return err
 		}
-		if err := waitFor(ctx, watch, next); err != nil {
+		if next <= 0 {
+			next = state.NoTimeout
+		}
+		watch.WaitTimeout(ctx, next)
+		if err := ctx.Err(); err != nil {
 			return err
 		}
 	}
@@ -104,17 +108,6 @@ func (r *Rollout) now(tx *state.Tx) time.Time {
 		return last
 	}
 	return now
-}
-
-// waitFor waits for a change, but not longer than limit if that is not 0.
-func waitFor(ctx context.Context, watch *state.WatchSet, limit time.Duration) error {
-	bounded, cancel := ctx, context.CancelFunc(func() {})
-	if limit > 0 {
-		bounded, cancel = context.WithTimeout(ctx, limit)
-	}
-	defer cancel()
-	_ = watch.Wait(bounded)
-	return ctx.Err()
 }
 
 // plan returns the commands to apply now, and when to plan again even if nothing

@@ -39,9 +39,7 @@ func (n Node) WhileDrained(ctx context.Context, fn func(since time.Time)) error 
 			continue
 		}
 		fn(since)
-		interval, cancel := context.WithTimeout(ctx, drainInterval)
-		_ = changes.Wait(interval)
-		cancel()
+		changes.WaitTimeout(ctx, drainInterval)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
