@@ -11,6 +11,7 @@ import (
 	"waypoint/api/configpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/command/output"
+	"waypoint/internal/shorten"
 )
 
 func deploymentDiffCommand() *Command {
@@ -186,11 +187,7 @@ func shownValue(value *string) string {
 	if value == nil {
 		return ""
 	}
-	runes := []rune(*value)
-	if len(runes) > maxShownValue {
-		return string(runes[:maxShownValue]) + "..."
-	}
-	return *value
+	return shorten.Runes(*value, maxShownValue)
 }
 
 // formatSource returns the short commit that something was built from.

@@ -3,7 +3,6 @@ package fsm
 import (
 	"fmt"
 	"runtime/debug"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -11,6 +10,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/shorten"
 )
 
 // op is one command being applied: its transaction and its circumstances. The
@@ -131,7 +131,7 @@ func remembered(o *op, result *commandpb.Result) *commandpb.Result {
 func refuse(w *state.WriteTx, request *commandpb.Request, err error) *commandpb.Result {
 	result := refusal(err)
 	if text := result.GetError().GetMessage(); len(text) > maxRefusal && w.Meta().NodeVersion >= nodeVersion2 {
-		result.Error.Message = strings.ToValidUTF8(text[:maxRefusal], "") + "..."
+		result.Error.Message = shorten.Prefix(text, maxRefusal) + "..."
 	}
 	if request == nil || errs.Is(err, errs.Unauthenticated) || errs.Is(err, errs.PermissionDenied) {
 		return result

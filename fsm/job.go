@@ -3,7 +3,6 @@ package fsm
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -15,6 +14,7 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/shorten"
 )
 
 // jobSubmit queues a job. The same id and spec again is the same job.
@@ -274,7 +274,7 @@ func setStage(job *jobpb.Job, said *jobpb.Stage, o *op) {
 	}
 	stage.State, stage.Message = said.GetState(), said.GetMessage()
 	if len(stage.GetMessage()) > maxStageText && o.active(nodeVersion2) {
-		stage.Message = strings.ToValidUTF8(stage.GetMessage()[:maxStageText], "")
+		stage.Message = shorten.Prefix(stage.GetMessage(), maxStageText)
 	}
 	switch {
 	case stage.GetState() == jobpb.StageState_STAGE_STATE_RUNNING:

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -19,6 +18,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/access"
+	"waypoint/internal/shorten"
 )
 
 const (
@@ -187,7 +187,7 @@ func recordBackupFailure(o *op, spec *jobpb.Spec, reason string) {
 	}
 	row := proto.CloneOf(o.Project(spec.GetProject()))
 	status := row.BackupsOf(spec.GetWorkspace(), spec.GetVolume()).GetStatus()
-	failure := &backuppb.Failure{At: o.now, Error: strings.ToValidUTF8(reason[:min(len(reason), maxFailure)], "")}
+	failure := &backuppb.Failure{At: o.now, Error: shorten.Prefix(reason, maxFailure)}
 	if spec.GetOperation() == jobpb.Operation_OPERATION_VOLUME_TEST {
 		status.TestFailure = failure
 	} else {

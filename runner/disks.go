@@ -1,10 +1,9 @@
 package runner
 
 import (
-	"strings"
-
 	"waypoint/api/runnerpb"
 	"waypoint/internal/diskspace"
+	"waypoint/internal/shorten"
 	"waypoint/internal/statedir"
 	"waypoint/internal/task"
 )
@@ -20,7 +19,7 @@ func (s *attachment) reportDisks() {
 		own, _ := statedir.Path("") // otherwise it is left out
 		disks := &runnerpb.Disks{}
 		for _, u := range diskspace.Of("/", "/var/lib/docker", own) {
-			disks.Disks = append(disks.Disks, &runnerpb.Disk{Path: strings.ToValidUTF8(u.Path[:min(len(u.Path), maxDiskPath)], ""), Used: u.Used, Free: u.Free})
+			disks.Disks = append(disks.Disks, &runnerpb.Disk{Path: shorten.Prefix(u.Path, maxDiskPath), Used: u.Used, Free: u.Free})
 		}
 		_ = s.stream.Send(&runnerpb.Up{Kind: &runnerpb.Up_Disks{Disks: disks}}) // the node asks again
 	}, func(err error) { s.runner.config.Logger.Error("cannot measure the disks", "error", err) })

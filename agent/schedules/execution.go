@@ -11,8 +11,8 @@ import (
 	"waypoint/api/schedulepb"
 	"waypoint/errs"
 	"waypoint/internal/backup"
+	"waypoint/internal/shorten"
 	"waypoint/internal/task"
-	"waypoint/rpc/session/attach"
 )
 
 const (
@@ -137,7 +137,7 @@ func (e *execution) exited(code int32, closed bool) *commandpb.ScheduleReport {
 
 // record records the result, however long that takes. A cluster that is full gets it without the output.
 func (e *execution) record(ctx context.Context, report *commandpb.ScheduleReport) error {
-	report.Reason = attach.Truncate(report.GetReason(), maxReason)
+	report.Reason = shorten.Prefix(report.GetReason(), maxReason)
 	if app := e.run.GetApp(); report.GetState().Failure() {
 		e.node.Logger.Warn("a scheduled command has not succeeded", "project", app.GetProject(), "app", app.GetApp(), "workspace", app.GetWorkspace(),
 			"schedule", e.run.GetName(), "run", e.run.GetSequence(), "state", report.GetState().Text(), "reason", report.GetReason())

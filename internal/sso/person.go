@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"waypoint/api/ssopb"
+	"waypoint/internal/shorten"
 )
 
 const (
@@ -128,10 +129,7 @@ func printable(text string, most int) string {
 		}
 		return r
 	}, text)
-	if len(text) > most {
-		return strings.ToValidUTF8(text[:most-3], "") + "..."
-	}
-	return text
+	return shorten.Bytes(text, most)
 }
 
 // unverifiedName names a person without a verified address. People may choose their user names, so only the hash

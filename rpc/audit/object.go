@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"waypoint/internal/shorten"
 )
 
 // maxText is how much text of messages a line has, in bytes. Names and ids are far shorter;
@@ -115,7 +117,7 @@ func (o *object) set(field protoreflect.FieldDescriptor, value protoreflect.Valu
 func (o *object) cut(texts []string) []string {
 	for i, text := range texts {
 		if len(text) > o.left {
-			texts[i] = strings.ToValidUTF8(text[:o.left], "") + "…"
+			texts[i] = shorten.Prefix(text, o.left) + "…"
 			o.left = 0
 			return texts[:i+1]
 		}

@@ -6,6 +6,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/internal/shorten"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 )
@@ -42,7 +43,7 @@ func (s *Service) FinishBuild(ctx context.Context, req *deploymentpb.FinishBuild
 		return nil, err
 	}
 	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_BuildFinish{BuildFinish: &commandpb.BuildFinish{
-		Id: req.GetId(), Fence: req.GetFence(), Error: names.Truncate(req.GetError(), maxError), Artifact: artifact,
+		Id: req.GetId(), Fence: req.GetFence(), Error: shorten.Bytes(req.GetError(), maxError), Artifact: artifact,
 	}})
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/shorten"
 	"waypoint/internal/token"
 	"waypoint/protocol"
 	"waypoint/rpc/call"
@@ -111,7 +112,7 @@ func (s *Service) FinishDeployment(ctx context.Context, req *deploymentpb.Finish
 		return nil, err
 	}
 	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentFinish{DeploymentFinish: &commandpb.DeploymentFinish{
-		Id: req.GetId(), Fence: req.GetFence(), Error: names.Truncate(req.GetError(), maxError),
+		Id: req.GetId(), Fence: req.GetFence(), Error: shorten.Bytes(req.GetError(), maxError),
 		Url: req.GetUrl(),
 	}})
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/internal/shorten"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 )
@@ -42,7 +43,7 @@ func (s *Service) FinishRelease(ctx context.Context, req *deploymentpb.FinishRel
 		return nil, err
 	}
 	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_ReleaseFinish{ReleaseFinish: &commandpb.ReleaseFinish{
-		Id: req.GetId(), Fence: req.GetFence(), Error: names.Truncate(req.GetError(), maxError),
+		Id: req.GetId(), Fence: req.GetFence(), Error: shorten.Bytes(req.GetError(), maxError),
 		Url: req.GetUrl(), Data: req.GetData(),
 	}})
 	if err != nil {

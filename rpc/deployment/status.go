@@ -14,6 +14,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/amount"
+	"waypoint/internal/shorten"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 )
@@ -316,5 +317,5 @@ func wantingRestart(instances []*deploymentpb.Instance) int {
 
 func firstLine(text string) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
-	return names.Truncate(line, 200)
+	return shorten.Bytes(line, 200)
 }

@@ -5,10 +5,10 @@ package names
 import (
 	"regexp"
 	"strings"
-	"unicode/utf8"
 
 	"waypoint/api/apppb"
 	"waypoint/errs"
+	"waypoint/internal/shorten"
 )
 
 // DefaultWorkspace is the workspace of an app reference that names none.
@@ -92,22 +92,7 @@ func Text(what, value string) error {
 	return nil
 }
 
-// Truncate returns at most most bytes of text, cut between characters and
-// marked with an ellipsis. It serves texts that must not be refused, such as the
-// reason of a failure.
-func Truncate(text string, most int) string {
-	const mark = "..."
-	if len(text) <= most {
-		return text
-	}
-	cut := most - len(mark)
-	for cut > 0 && !utf8.RuneStart(text[cut]) {
-		cut--
-	}
-	return text[:cut] + mark
-}
-
 // Short returns a caller's text short enough to repeat it in an error.
 func Short(text string) string {
-	return Truncate(strings.ToValidUTF8(text, "?"), 80)
+	return shorten.Bytes(strings.ToValidUTF8(text, "?"), 80)
 }

@@ -39,11 +39,3 @@ func TestRefsOfWritesAreWhole(t *testing.T) {
 		t.Errorf("empty filter: %v %v", ref, err)
 	}
 }
-
-func TestTruncateCutsBetweenCharacters(t *testing.T) {
-	for text, want := range map[string]string{"short": "short", "éééééé": "éé...", "0123456789": "01234..."} {
-		if got := names.Truncate(text, 8); got != want {
-			t.Errorf("%q became %q, want %q", text, got, want)
-		}
-	}
-}

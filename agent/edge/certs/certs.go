@@ -11,7 +11,6 @@ import (
 	"crypto"
 	"net"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -23,6 +22,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/shorten"
 )
 
 // Sealer seals the keys of certificates, and opens that of the External Account Binding.
@@ -150,7 +150,7 @@ func failed(old *hostnamepb.Certificate, name string, err error, now time.Time) 
 	return &hostnamepb.Certificate{
 		Name: name, Names: []string{name}, Ordered: true, Chain: old.GetChain(), SealedKey: old.GetSealedKey(),
 		NotBefore: old.GetNotBefore(), NotAfter: old.GetNotAfter(), AcmeDirectory: old.GetAcmeDirectory(), Failures: failures,
-		Error:   strings.ToValidUTF8(reason[:min(len(reason), maxError)], ""),
+		Error:   shorten.Prefix(reason, maxError),
 		RetryAt: timestamppb.New(now.Add(min(firstRetry<<(failures-1), maxRetry))),
 	}
 }

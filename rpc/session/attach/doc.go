@@ -9,7 +9,6 @@ package attach
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -77,9 +76,3 @@ func CheckHello(what, id string, generation uint64) error {
 
 // MaxName bounds the names that processes report about themselves, in bytes.
 const MaxName = 255
-
-// Truncate returns the beginning of s, at most limit bytes, without a partial
-// character at its end.
-func Truncate(s string, limit int) string {
-	return strings.ToValidUTF8(s[:min(len(s), limit)], "")
-}

@@ -9,7 +9,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
 	"waypoint/errs"
-	"waypoint/rpc/session/attach"
+	"waypoint/internal/shorten"
 )
 
 const (
@@ -105,7 +105,7 @@ func (r *record) recordEnd(exit *execpb.Exit, failure string) {
 		return
 	}
 	r.end = &commandpb.ExecEnd{
-		Id: r.session.GetId(), EndedAt: timestamppb.New(r.sessions.cfg.Node.Now()), Exit: exit, Error: attach.Truncate(failure, maxError),
+		Id: r.session.GetId(), EndedAt: timestamppb.New(r.sessions.cfg.Node.Now()), Exit: exit, Error: shorten.Prefix(failure, maxError),
 	}
 	r.sessions.add(r.end.GetId(), &commandpb.Command{Kind: &commandpb.Command_ExecEnd{ExecEnd: r.end}}, func(err error) {
 		if err != nil {
@@ -133,7 +133,7 @@ func truncateArgv(argv []string) (short []string, cut bool) {
 	left := maxArgv
 	for _, arg := range argv {
 		if len(arg)+1 > left { // one for the space between arguments
-			return append(short, attach.Truncate(arg, left)), true
+			return append(short, shorten.Prefix(arg, left)), true
 		}
 		left -= len(arg) + 1
 		short = append(short, arg)

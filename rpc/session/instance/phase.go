@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/entrypointpb"
+	"waypoint/internal/shorten"
 	"waypoint/rpc/session/attach"
 )
 
@@ -190,7 +191,7 @@ func (c *checker) checked(a *attachment, err error) {
 func (c *checker) setPhase(a *attachment, phase deploymentpb.Phase, reason string) {
 	if a.row.GetPhase() != phase {
 		c.registry.updateRow(a, func(row *deploymentpb.Instance) {
-			row.Phase, row.PhaseReason = phase, attach.Truncate(reason, attach.MaxName)
+			row.Phase, row.PhaseReason = phase, shorten.Prefix(reason, attach.MaxName)
 		})
 	}
 }

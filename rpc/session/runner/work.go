@@ -12,7 +12,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/headtail"
-	"waypoint/rpc/session/attach"
+	"waypoint/internal/shorten"
 )
 
 const (
@@ -183,7 +183,7 @@ func (s *attachment) record(w *work, up *runnerpb.Up) {
 	}
 	finish := up.GetFinish()
 	cmd := &commandpb.JobFinish{
-		Fence: w.fence(), State: finish.GetState(), Error: attach.Truncate(finish.GetError(), maxFailure),
+		Fence: w.fence(), State: finish.GetState(), Error: shorten.Prefix(finish.GetError(), maxFailure),
 		OutputZstd: finish.GetOutputZstd(), OutputBytes: finish.GetOutputBytes(), OutputTruncated: finish.GetOutputTruncated(),
 	}
 	err := s.registry.sealTokens(cmd)

@@ -23,6 +23,7 @@ import (
 	"waypoint/api/entrypointpb"
 	"waypoint/api/nodepb"
 	"waypoint/errs"
+	"waypoint/internal/shorten"
 	"waypoint/internal/splice"
 	"waypoint/internal/task"
 	"waypoint/protocol"
@@ -227,12 +228,12 @@ func (t *Tunnels) serve(ctx context.Context, conn *tls.Conn, release func()) err
 	}
 	if w.refused != nil {
 		if hello.GetRefused() != "" {
-			w.refused(truncate(hello.GetRefused()))
+			w.refused(shorten.Prefix(hello.GetRefused(), maxReason))
 		}
 		return conn.Close()
 	}
 	if reason := hello.GetRefused(); reason != "" {
-		w.result <- result{err: &RefusedError{InstanceID: w.instanceID, Reason: truncate(reason)}}
+		w.result <- result{err: &RefusedError{InstanceID: w.instanceID, Reason: shorten.Prefix(reason, maxReason)}}
 		return conn.Close()
 	}
 	w.result <- result{conn: conn}
@@ -271,6 +272,3 @@ func (t *Tunnels) relay(ctx context.Context, conn *tls.Conn, release func(), tic
 	splice.Join(conn, peer)
 	return nil
 }
-
-// truncate bounds a text that comes from an instance.
-func truncate(s string) string { return s[:min(len(s), maxReason)] }

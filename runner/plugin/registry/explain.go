@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net/http"
 	"regexp"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/outbound"
+	"waypoint/internal/shorten"
 )
 
 // maxWords is how many characters of an error are shown: a proxy may answer with a whole page.
@@ -79,10 +79,7 @@ func readable(err error) string {
 	text := urlQuery.ReplaceAllString(err.Error(), "$1")
 	text = markup.ReplaceAllString(strings.ReplaceAll(text, aliasSuffix, ""), " ")
 	text = strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
-	if short := fmt.Sprintf("%.*s", maxWords, text); short != text {
-		return short + "..."
-	}
-	return text
+	return shorten.Runes(text, maxWords)
 }
 
 // headErrors repeats a refused HEAD request with GET, whose response has a body that says why.

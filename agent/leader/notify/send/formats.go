@@ -51,7 +51,7 @@ func slackMessage(title, body string) object {
 	plain := func(text string) object { return object{"type": "plain_text", "text": text, "emoji": false} }
 	blocks := []object{{"type": "header", "text": plain(shorten.Line(escape(title), 150))}}
 	for part := range strings.SplitSeq(escape(body), "\n\n") {
-		blocks = append(blocks, object{"type": "section", "text": plain(strings.ToValidUTF8(part[:min(len(part), maxSection)], ""))})
+		blocks = append(blocks, object{"type": "section", "text": plain(shorten.Prefix(part, maxSection))})
 	}
 	return object{"text": escape(title), "mrkdwn": false, "unfurl_links": false, "unfurl_media": false, "blocks": blocks}
 }
