@@ -9,12 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"waypoint/fsm/state"
 	"waypoint/fsm/state/archive"
 	"waypoint/internal/atomicfile"
+	"waypoint/internal/diskspace"
 )
 
 const (
@@ -108,12 +108,12 @@ func (f folder) checkSpace(now time.Time) error {
 	if info, err := os.Stat(f.newest(now).path); err == nil {
 		need += uint64(info.Size())
 	}
-	var disk syscall.Statfs_t
-	if err := syscall.Statfs(f.dir, &disk); err != nil {
+	disk, err := diskspace.Measure(f.dir)
+	if err != nil {
 		return fmt.Errorf("read the free space of %s: %w", f.dir, err)
 	}
-	if free := disk.Bavail * uint64(disk.Bsize); free < need {
-		return fmt.Errorf("the disk of %s is nearly full: %d MiB are free, and %d MiB must be", f.dir, free>>20, need>>20)
+	if disk.Free < need {
+		return fmt.Errorf("the disk of %s is nearly full: %d MiB are free, and %d MiB must be", f.dir, disk.Free>>20, need>>20)
 	}
 	return nil
 }

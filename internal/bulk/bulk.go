@@ -3,9 +3,9 @@ package bulk
 
 import (
 	"os"
-	"syscall"
 
 	"waypoint/errs"
+	"waypoint/internal/diskspace"
 )
 
 // syncEvery is how many bytes are written before they are synced to the disk: a write of
@@ -39,18 +39,9 @@ func (w *Writer) checkRoom() error {
 	if w.KeepFree == 0 {
 		return nil
 	}
-	free, err := Free(w.File.Name())
+	free, err := diskspace.Free(w.File.Name())
 	if err == nil && free < w.KeepFree {
 		return errs.New(errs.Exhausted, "the disk of %s has less than %d MiB left: free some space", w.File.Name(), w.KeepFree>>20)
 	}
 	return err
-}
-
-// Free returns how many bytes the file system of a path has left.
-func Free(path string) (int64, error) {
-	var stat syscall.Statfs_t
-	if err := syscall.Statfs(path, &stat); err != nil {
-		return 0, err
-	}
-	return int64(stat.Bavail) * int64(stat.Bsize), nil
 }

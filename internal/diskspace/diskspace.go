@@ -3,13 +3,31 @@ package diskspace
 
 import "syscall"
 
-// Usage is that of a file system, in bytes.
+// Usage says how full a file system is, in bytes.
 type Usage struct {
-	Path       string // the first one that was asked for in it
-	Used, Free uint64 // Free is without what is reserved for root
+	Path string // the first path in the file system that was asked for
+	Size uint64
+	Used uint64
+	Free uint64 // without the space that is reserved for root
 }
 
-// Of measures the file systems that have these paths, each once. It leaves out paths that cannot be reached.
+// Measure returns the usage of the file system that has a path.
+func Measure(path string) (Usage, error) {
+	var fs syscall.Statfs_t
+	if err := syscall.Statfs(path, &fs); err != nil {
+		return Usage{}, err
+	}
+	return usageOf(path, &fs), nil
+}
+
+// Free returns how many bytes are left in the file system that has a path.
+func Free(path string) (int64, error) {
+	usage, err := Measure(path)
+	return int64(usage.Free), err
+}
+
+// Of measures the file systems that have these paths, each once. It leaves out paths that cannot be reached,
+// and file systems that are read-only or have no size.
 func Of(paths ...string) (list []Usage) {
 	type identity struct {
 		id     syscall.Fsid
@@ -18,13 +36,27 @@ func Of(paths ...string) (list []Usage) {
 	seen := map[identity]bool{}
 	for _, path := range paths {
 		var fs syscall.Statfs_t
-		if syscall.Statfs(path, &fs) != nil || fs.Blocks == 0 || fs.Flags&readOnly != 0 || seen[identity{fs.Fsid, fs.Blocks}] {
+		if syscall.Statfs(path, &fs) != nil {
 			continue
 		}
-		seen[identity{fs.Fsid, fs.Blocks}] = true
-		list = append(list, Usage{path, (fs.Blocks - fs.Bfree) * uint64(fs.Bsize), fs.Bavail * uint64(fs.Bsize)})
+		id := identity{fs.Fsid, fs.Blocks}
+		if fs.Blocks == 0 || fs.Flags&readOnly != 0 || seen[id] {
+			continue
+		}
+		seen[id] = true
+		list = append(list, usageOf(path, &fs))
 	}
 	return list
+}
+
+func usageOf(path string, fs *syscall.Statfs_t) Usage {
+	blockSize := uint64(fs.Bsize)
+	return Usage{
+		Path: path,
+		Size: fs.Blocks * blockSize,
+		Used: (fs.Blocks - fs.Bfree) * blockSize,
+		Free: fs.Bavail * blockSize,
+	}
 }
 
 // readOnly is ST_RDONLY and MNT_RDONLY. Such file systems are often full on purpose.

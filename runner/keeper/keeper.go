@@ -17,10 +17,10 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"syscall"
 
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/internal/diskspace"
 )
 
 const (
@@ -121,12 +121,12 @@ func list(w http.ResponseWriter, dir string) error {
 
 // checkSpace refuses data on a disk that is nearly full. Locks and indexes are needed to delete some.
 func (dir repository) checkSpace(kind string) error {
-	var disk syscall.Statfs_t
-	if kind != "data" || syscall.Statfs(string(dir), &disk) != nil {
+	if kind != "data" {
 		return nil
 	}
-	if free := disk.Bavail * uint64(disk.Bsize); free < min(maxReserve, disk.Blocks*uint64(disk.Bsize)/10) {
-		return errs.New(errs.Exhausted, "its disk has only %s free", amount.Bytes(free))
+	disk, err := diskspace.Measure(string(dir))
+	if err == nil && disk.Free < min(maxReserve, disk.Size/10) {
+		return errs.New(errs.Exhausted, "its disk has only %s free", amount.Bytes(disk.Free))
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/loghistorypb"
 	"waypoint/api/logspb"
-	"waypoint/internal/bulk"
+	"waypoint/internal/diskspace"
 	"waypoint/internal/logs"
 	"waypoint/internal/logs/block"
 	"waypoint/internal/logs/drain"
@@ -74,7 +74,7 @@ type origin struct{ deployment, instance string }
 // New returns a collector with what earlier runs have left on the disk. No problem with that stops a node.
 func New(cfg Config) *Collector {
 	codec := block.NewCodec()
-	free := func() (int64, error) { return bulk.Free(cfg.DataDir) }
+	free := func() (int64, error) { return diskspace.Free(cfg.DataDir) }
 	c := &Collector{cfg: cfg, added: make(chan struct{}, 1), pending: map[origin][]*logspb.Line{}, packer: block.Packer{Codec: codec}}
 	var err error
 	if c.history, err = openKeeper(cfg, filepath.Join(cfg.DataDir, "log-history"), codec, free); err != nil {

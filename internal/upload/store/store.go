@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/errs"
-	"waypoint/internal/bulk"
+	"waypoint/internal/diskspace"
 	"waypoint/internal/upload"
 )
 
@@ -146,7 +146,7 @@ func (s *Store) makeRoomLocked(size int64) error {
 	if err != nil {
 		return errs.New(errs.Internal, "read the directory of uploads: %w", err)
 	}
-	free, err := bulk.Free(s.cfg.Dir)
+	free, err := diskspace.Free(s.cfg.Dir)
 	if err != nil {
 		return errs.New(errs.Internal, "find out how much space is left for uploads: %w", err)
 	}
