@@ -140,9 +140,8 @@ func settings(cfg Config) (*memberlist.Config, error) {
 	conf.TCPTimeout = streamTimeout
 	conf.EnableCompression = false // messages are small, and compressing one allocates 100 KiB
 	conf.DeadNodeReclaimTime = reclaimAfter
-	conf.Logger = log.New(&limitedLog{
-		out: cfg.Logger.StandardWriter(&hclog.StandardLoggerOptions{InferLevels: true}), now: time.Now,
-	}, "", 0)
+	out := cfg.Logger.StandardWriter(&hclog.StandardLoggerOptions{InferLevels: true})
+	conf.Logger = log.New(newLimitedLog(out, time.Now), "", 0)
 	return conf, nil
 }
 

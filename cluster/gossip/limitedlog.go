@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // The library logs a line for each packet that it cannot read, and such packets can
@@ -23,10 +25,13 @@ type limitedLog struct {
 	out io.Writer
 	now func() time.Time
 
-	mu       sync.Mutex
-	used     int       // of logBurst
-	refilled time.Time // when used was last reduced
-	dropped  int
+	mu      sync.Mutex
+	bucket  *rate.Limiter
+	dropped int
+}
+
+func newLimitedLog(out io.Writer, now func() time.Time) *limitedLog {
+	return &limitedLog{out: out, now: now, bucket: rate.NewLimiter(rate.Every(logEvery), logBurst)}
 }
 
 // Write implements io.Writer. Each call has one line.
@@ -39,17 +44,10 @@ func (l *limitedLog) Write(line []byte) (int, error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now := l.now()
-	if refill := int(now.Sub(l.refilled) / logEvery); refill >= l.used {
-		l.used, l.refilled = 0, now
-	} else {
-		l.used, l.refilled = l.used-refill, l.refilled.Add(time.Duration(refill)*logEvery)
-	}
-	if l.used >= logBurst {
+	if !l.bucket.AllowN(l.now(), 1) {
 		l.dropped++
 		return len(line), nil
 	}
-	l.used++
 	if l.dropped > 0 {
 		line = fmt.Appendf(bytes.TrimRight(line, "\n"), " (%d more lines dropped)\n", l.dropped)
 		l.dropped = 0

@@ -62,7 +62,7 @@ func TestStreamsAreLimitedInSize(t *testing.T) {
 func TestLogIsLimited(t *testing.T) {
 	var out bytes.Buffer
 	now := time.Unix(1_700_000_000, 0)
-	l := &limitedLog{out: &out, now: func() time.Time { return now }}
+	l := newLimitedLog(&out, func() time.Time { return now })
 	for i := range logBurst + 7 {
 		fmt.Fprintf(l, "[ERR] memberlist: packet %d\n", i)
 		io.WriteString(l, "[DEBUG] memberlist: stream\n")

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"waypoint/api/lockpb"
 )
 
@@ -55,7 +57,12 @@ type usageID struct {
 
 type usage struct {
 	running int
-	paidAt  time.Time // when the calls so far would have been made at the allowed rate
+	calls   *rate.Limiter
+}
+
+// idle reports whether the usage limits nothing anymore, so that it can be forgotten.
+func (u *usage) idle(now time.Time) bool {
+	return u.running == 0 && u.calls.TokensAt(now) >= float64(u.calls.Burst())
 }
 
 // begin admits a call of that many bytes. The caller calls end when it is over.
@@ -64,18 +71,19 @@ func (l *limiter) begin(id usageID, bytes int64, now time.Time) (end func(), err
 	defer l.mu.Unlock()
 	u := l.usage[id]
 	if u == nil {
-		maps.DeleteFunc(l.usage, func(_ usageID, u *usage) bool { return u.running == 0 && now.Sub(u.paidAt) > time.Minute })
-		u = &usage{}
+		maps.DeleteFunc(l.usage, func(_ usageID, u *usage) bool { return u.idle(now) })
+		u = &usage{calls: rate.NewLimiter(rate.Limit(l.rate), int(burst*l.rate))}
 		l.usage[id] = u
 	}
 	if u.running >= maxRunning {
 		return nil, fmt.Errorf("the database has %d calls of this kind running on this server: try again", maxRunning)
 	}
-	ahead := max(u.paidAt.Sub(now), 0)
-	if ahead >= burst*time.Second {
+	if u.calls.TokensAt(now) <= 0 {
 		return nil, fmt.Errorf("the database makes more than %g calls a second on this server: try again", l.rate)
 	}
-	u.paidAt = now.Add(ahead + time.Duration(float64(1+bytes/callBytes)/l.rate*float64(time.Second)))
+	// A large request may take more tokens than are left. The following calls then wait for the refill.
+	cost := int(1 + bytes/callBytes)
+	u.calls.ReserveN(now, min(cost, u.calls.Burst()))
 	u.running++
 	return func() {
 		l.mu.Lock()

@@ -2,8 +2,10 @@ package serve
 
 import (
 	"cmp"
+	"math"
 	"sync"
-	"time"
+
+	"golang.org/x/time/rate"
 
 	"waypoint/api/policypb"
 	"waypoint/errs"
@@ -29,7 +31,6 @@ const (
 type tokenCalls struct {
 	perSecond int
 	owner     func(tokenID string) string // see state.Tx.QuotaOwner
-	started   time.Time
 
 	mu      sync.Mutex
 	byID    map[string]*tokenUse // by the id of a credential
@@ -41,13 +42,12 @@ type tokenCalls struct {
 type tokenUse struct {
 	calls  *tokenCalls
 	open   int
-	recent float64       // calls; forgotten at the permitted rate
-	at     time.Duration // after tokenCalls.started, when recent was right
+	bucket *rate.Limiter
 }
 
 func newTokenCalls(perSecond int, owner func(string) string) *tokenCalls {
 	return &tokenCalls{
-		perSecond: cmp.Or(perSecond, DefaultTokenCalls), owner: owner, started: time.Now(),
+		perSecond: cmp.Or(perSecond, DefaultTokenCalls), owner: owner,
 		byID: map[string]*tokenUse{}, byOwner: map[string]*tokenUse{}, sweepAt: minSweep,
 	}
 }
@@ -58,36 +58,34 @@ func (t *tokenCalls) begin(id string, caller policypb.Caller) (*tokenUse, error)
 	if caller == policypb.Caller_CALLER_ENTRYPOINT {
 		mostOpen *= attachedFactor
 	}
-	now := time.Since(t.started)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	use := t.byID[id]
 	if use == nil {
-		use = t.add(id, now)
+		use = t.add(id)
 	}
-	use.forget(now)
 	switch {
 	case use.open >= mostOpen:
 		return nil, errs.New(errs.Exhausted, "the token has %d calls open on this node, and may have no more: "+
 			"make fewer at a time, or raise token_calls (%d) on the servers", mostOpen, t.perSecond)
-	case use.recent >= burstSeconds*float64(t.perSecond):
+	case !use.bucket.Allow():
 		return nil, errs.New(errs.Exhausted, "the token makes too many calls to this node, which takes %d per second: "+
 			"make fewer, or raise token_calls on the servers", t.perSecond)
 	}
 	use.open++
-	use.recent++
 	return use, nil
 }
 
 // add finds the owner of a credential. The caller holds mu.
-func (t *tokenCalls) add(id string, now time.Duration) *tokenUse {
+func (t *tokenCalls) add(id string) *tokenUse {
 	if len(t.byID) >= t.sweepAt {
-		t.sweep(now)
+		t.sweep()
 	}
 	owner := t.owner(id)
 	use := t.byOwner[owner]
 	if use == nil {
-		use = &tokenUse{calls: t, at: now}
+		burst := burstSeconds * min(t.perSecond, math.MaxInt/burstSeconds) // A huge setting must not overflow.
+		use = &tokenUse{calls: t, bucket: rate.NewLimiter(rate.Limit(t.perSecond), burst)}
 		t.byOwner[owner] = use
 	}
 	t.byID[id] = use
@@ -95,21 +93,16 @@ func (t *tokenCalls) add(id string, now time.Duration) *tokenUse {
 }
 
 // sweep removes what no longer limits anything. The caller holds mu.
-func (t *tokenCalls) sweep(now time.Duration) {
+func (t *tokenCalls) sweep() {
 	for _, all := range []map[string]*tokenUse{t.byID, t.byOwner} {
 		for key, use := range all {
-			if use.forget(now); use.open == 0 && use.recent == 0 {
+			full := use.bucket.Tokens() >= float64(use.bucket.Burst())
+			if use.open == 0 && full {
 				delete(all, key)
 			}
 		}
 	}
 	t.sweepAt = max(2*len(t.byID), minSweep)
-}
-
-// forget updates recent. The caller holds mu.
-func (u *tokenUse) forget(now time.Duration) {
-	u.recent = max(u.recent-(now-u.at).Seconds()*float64(u.calls.perSecond), 0)
-	u.at = now
 }
 
 // end ends a call. A nil use is that of a caller without limits.

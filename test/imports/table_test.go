@@ -48,7 +48,7 @@ func libraries() []library {
 		{"github.com/sirupsen/logrus", "only to silence compose-go, which logs parts of values"},
 		{"github.com/coreos/go-oidc/v3", "discovery of OpenID Connect providers, and their ID tokens"},
 		{"golang.org/x/oauth2", "authorization codes and PKCE"},
-		{"golang.org/x/time", "rate limits of logins"},
+		{"golang.org/x/time", "token buckets"},
 		{"github.com/oauth2-proxy/mockoidc", "an OpenID Connect provider, in tests"},
 		{"github.com/golang-jwt/jwt/v5", "the claims of its users"},
 		{"github.com/docker/go-units", "sizes such as 256MB"},

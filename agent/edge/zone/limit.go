@@ -3,11 +3,12 @@ package zone
 import (
 	"hash/maphash"
 	"net/netip"
-	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
-// Limits of answers over UDP for each network of askers.
+// Limits of answers over UDP for each network of clients.
 const (
 	answersPerSecond = 50
 	answerBurst      = 100
@@ -18,31 +19,26 @@ const (
 // limiter has a token bucket for each network. Its size is fixed, since anybody can forge endless
 // addresses: networks with the same hash share a bucket.
 type limiter struct {
-	seed  maphash.Seed
-	began time.Time
-
-	mu   sync.Mutex
-	full [4096]time.Duration // when each bucket will be full again, since began
+	seed    maphash.Seed
+	buckets [4096]rate.Limiter
 }
 
-func newLimiter() *limiter { return &limiter{seed: maphash.MakeSeed(), began: time.Now()} }
+func newLimiter() *limiter {
+	l := &limiter{seed: maphash.MakeSeed()}
+	for i := range l.buckets {
+		l.buckets[i] = *rate.NewLimiter(answersPerSecond, answerBurst)
+	}
+	return l
+}
 
-// allow takes a token for an answer to addr, if there is one.
-func (l *limiter) allow(addr netip.Addr, at time.Time) bool {
-	const cost = time.Second / answersPerSecond
-	addr, bits := addr.Unmap(), networkBits6
+// allow takes a token for an answer to addr, and reports whether its bucket had a token.
+func (l *limiter) allow(addr netip.Addr, now time.Time) bool {
+	addr = addr.Unmap()
+	bits := networkBits6
 	if addr.Is4() {
 		bits = networkBits4
 	}
-	network, _ := addr.Prefix(bits) // the family has so many
-	bucket := &l.full[maphash.Comparable(l.seed, network.Addr().As16())%uint64(len(l.full))]
-	now := at.Sub(l.began)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	full := max(*bucket, now) + cost
-	if full-now > answerBurst*cost {
-		return false
-	}
-	*bucket = full
-	return true
+	network, _ := addr.Prefix(bits) // It cannot fail: the address has more bits than the prefix.
+	hash := maphash.Comparable(l.seed, network.Addr().As16())
+	return l.buckets[hash%uint64(len(l.buckets))].AllowN(now, 1)
 }
