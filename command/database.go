@@ -14,7 +14,6 @@ import (
 	"waypoint/database/engines"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/internal/backup"
 )
 
 // databaseHelp says which database a command is about.
@@ -173,7 +172,7 @@ func databaseFields(env *Env, s *databasepb.Status) *output.Fields {
 	if db := s.GetDatabase(); db.FirstName() != db.Name() {
 		fields.Add("Created as", db.FirstName())
 	}
-	fields.Add("Backups", fmt.Sprintf("every %s, kept %s, %s", backup.Span(spec.GetBackupEvery().AsDuration()), backup.Span(spec.GetBackupKeep().AsDuration()), spec.Whereabouts()))
+	fields.Add("Backups", fmt.Sprintf("every %s, kept %s, %s", amount.Span(spec.GetBackupEvery().AsDuration()), amount.Span(spec.GetBackupKeep().AsDuration()), spec.Whereabouts()))
 	fields.Add("Newest backup", agoOr(env, backups.GetBackedUpAt(), "none yet"))
 	fields.Add("Restore tested", agoOr(env, backups.GetTestedAt(), "not yet"))
 	if s.GetBackupAlarm() != "" {

@@ -9,7 +9,6 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/command/output"
 	"waypoint/internal/amount"
-	"waypoint/internal/backup"
 )
 
 func volumeListCommand() *Command {
@@ -40,7 +39,7 @@ func showVolumes(w io.Writer, env *Env, volumes []*volumepb.Volume) error {
 		name, b := v.GetProject()+"/"+v.GetVolume().GetName(), v.GetBackups()
 		mark, every, size, kept, to := " ", "never", "", "", ""
 		if b.On() {
-			mark, every = "+", backup.Span(b.GetSchedule().GetEvery().AsDuration())
+			mark, every = "+", amount.Span(b.GetSchedule().GetEvery().AsDuration())
 		}
 		if b != nil {
 			to = b.Location()

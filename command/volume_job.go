@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"google.golang.org/protobuf/types/known/timestamppb"
 	"slices"
 	"strings"
 	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/apppb"
 	"waypoint/api/jobpb"
@@ -15,7 +16,7 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/command/output"
 	"waypoint/errs"
-	"waypoint/internal/backup"
+	"waypoint/internal/amount"
 	"waypoint/protocol"
 )
 
@@ -118,7 +119,7 @@ func restoreQuestion(v *volumepb.Volume, host string, until *timestamppb.Timesta
 	if until != nil {
 		from = "its last backup until " + until.AsTime().In(now.Location()).Format(time.DateTime+" MST")
 	} else if newest := v.GetBackups().GetStatus().GetBackedUpAt(); newest != nil {
-		from += ", which is " + backup.Span(now.Sub(newest.AsTime())) + " old"
+		from += ", which is " + amount.Span(now.Sub(newest.AsTime())) + " old"
 	}
 	name, was := v.GetVolume().GetName(), v.GetVolume().Agent()
 	if v.GetVolume().Missing() {

@@ -14,7 +14,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
-	"waypoint/internal/backup"
+	"waypoint/internal/amount"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
@@ -62,7 +62,7 @@ func (s backupStage) run(ctx context.Context) error {
 			req.Schedules = append(req.Schedules, &volumepb.Schedule{
 				Volume: b.Volume, Store: cmp.Or(s.buckets[b.Volume].Store, b.Store), Every: durationpb.New(b.Every), Keep: durationpb.New(b.Keep), Image: b.Image,
 			})
-			parts = append(parts, fmt.Sprintf("%s every %s to %s", b.Volume, backup.Span(b.Every), b.Store.Location()))
+			parts = append(parts, fmt.Sprintf("%s every %s to %s", b.Volume, amount.Span(b.Every), b.Store.Location()))
 		}
 		if _, err := s.api().Configure(ctx, req); err != nil {
 			return "", err

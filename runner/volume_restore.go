@@ -12,7 +12,6 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/internal/backup"
 	"waypoint/runner/plugin/docker"
 	"waypoint/runner/restic"
 )
@@ -89,7 +88,7 @@ func (j volumeRestore) run(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	message := fmt.Sprintf("on %s, from the backup of %s (%s old)", j.volume.Host, timeText(restored.Time), backup.Span(now.Sub(restored.Time)))
+	message := fmt.Sprintf("on %s, from the backup of %s (%s old)", j.volume.Host, timeText(restored.Time), amount.Span(now.Sub(restored.Time)))
 	if j.volume.Exists {
 		message += "; its earlier files are in the Docker volume " + r.Before
 	}

@@ -10,7 +10,7 @@ import (
 	"waypoint/api/execpb"
 	"waypoint/api/schedulepb"
 	"waypoint/errs"
-	"waypoint/internal/backup"
+	"waypoint/internal/amount"
 	"waypoint/internal/shorten"
 	"waypoint/internal/task"
 )
@@ -127,7 +127,7 @@ func (e *execution) exited(code int32, closed bool) *commandpb.ScheduleReport {
 	switch {
 	case closed:
 		if report.State = e.stopped; e.stopped == schedulepb.State_STATE_TIMED_OUT {
-			report.Reason = "its timeout is " + backup.Span(e.run.GetExecution().GetSpec().GetTimeout().AsDuration())
+			report.Reason = "its timeout is " + amount.Span(e.run.GetExecution().GetSpec().GetTimeout().AsDuration())
 		}
 	case code != 0:
 		report.State, report.Reason = schedulepb.State_STATE_FAILED, fmt.Sprintf("exit code %d", code)

@@ -49,13 +49,13 @@ func Check(s *backuppb.Status, every time.Duration, now time.Time) Alarm {
 	switch {
 	case !a.BackupLate && s.GetBackedUpAt() == nil && age(nil) > firstGrace:
 		a.BackupLate = true
-		a.Message = fmt.Sprintf("the first backup has not succeeded within %s%s", Span(age(nil)), backupError)
+		a.Message = fmt.Sprintf("the first backup has not succeeded within %s%s", amount.Span(age(nil)), backupError)
 	case a.BackupLate:
-		a.Message = fmt.Sprintf("no backup for %s (due every %s)%s", Span(age(s.GetBackedUpAt())), Span(every), backupError)
+		a.Message = fmt.Sprintf("no backup for %s (due every %s)%s", amount.Span(age(s.GetBackedUpAt())), amount.Span(every), backupError)
 	case testError != "":
-		a.Message = fmt.Sprintf("the restore test failed %s ago%s", Span(now.Sub(s.GetTestFailure().GetAt().AsTime())), testError)
+		a.Message = fmt.Sprintf("the restore test failed %s ago%s", amount.Span(now.Sub(s.GetTestFailure().GetAt().AsTime())), testError)
 	case a.TestLate:
-		a.Message = fmt.Sprintf("no restore test for %s (due every %s)", Span(age(s.GetTestedAt())), Span(TestEvery))
+		a.Message = fmt.Sprintf("no restore test for %s (due every %s)", amount.Span(age(s.GetTestedAt())), amount.Span(TestEvery))
 	}
 	return a
 }
@@ -73,31 +73,4 @@ func unresolved(f *backuppb.Failure, succeeded *timestamppb.Timestamp) string {
 		return ""
 	}
 	return ": " + f.GetError()
-}
-
-// Span formats a duration with at most two units, as project files spell it: "45s", "1h30m", "14d".
-func Span(d time.Duration) string {
-	units := []struct {
-		size time.Duration
-		name string
-	}{{day, "d"}, {time.Hour, "h"}, {time.Minute, "m"}, {time.Second, "s"}}
-	for i, unit := range units[:len(units)-1] {
-		if d < unit.size {
-			continue
-		}
-		text, next := fmt.Sprintf("%d%s", d/unit.size, unit.name), units[i+1]
-		if rest := d % unit.size / next.size; rest > 0 {
-			text += fmt.Sprintf("%d%s", rest, next.name)
-		}
-		return text
-	}
-	return fmt.Sprintf("%ds", max(d, 0)/time.Second)
-}
-
-// ParseSpan parses a positive duration of less than 10,000 days: "90m", "14d", "1d12h".
-func ParseSpan(text string) (time.Duration, error) {
-	if d, err := amount.ParseDuration(text); err == nil && d > 0 && d < 10_000*day {
-		return d, nil
-	}
-	return 0, fmt.Errorf("%q is not a duration such as \"30m\" or \"14d\"", text)
 }

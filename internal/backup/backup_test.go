@@ -45,11 +45,3 @@ func TestCheckRaisesAlarms(t *testing.T) {
 		}
 	}
 }
-
-func TestSpanHasAtMostTwoUnits(t *testing.T) {
-	for d, want := range map[time.Duration]string{-time.Second: "0s", 45 * time.Second: "45s", 61 * time.Second: "1m1s", day + time.Minute: "1d", 36 * time.Hour: "1d12h"} {
-		if got := backup.Span(d); got != want {
-			t.Errorf("Span(%v) = %q, want %q", d, got, want)
-		}
-	}
-}

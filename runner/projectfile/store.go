@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 
 	"waypoint/api/backuppb"
-	"waypoint/internal/backup"
+	"waypoint/internal/amount"
 	"waypoint/internal/hclfile"
 )
 
@@ -155,7 +155,7 @@ func longDuration(name, text string, otherwise time.Duration, at hcl.Range) (tim
 	if text == "" {
 		return otherwise, nil
 	}
-	if d, err := backup.ParseSpan(text); err == nil && d >= time.Minute {
+	if d, err := amount.ParseSpan(text); err == nil && d >= time.Minute {
 		return d, nil
 	}
 	return otherwise, hcl.Diagnostics{hclfile.Invalid(at, "Invalid duration",

@@ -11,7 +11,6 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/notifypb"
 	"waypoint/internal/amount"
-	"waypoint/internal/backup"
 )
 
 // An app restarts again and again if that happens so often within a time, without anybody asking for it.
@@ -185,7 +184,7 @@ func (s *scan) checkRestarts(d *deploymentpb.Deployment, instances []*deployment
 		}
 	}
 	if ended >= int(d.GetInstances())+manyRestarts-1 {
-		detail = fmt.Sprintf("%d instances have ended within %s", ended, backup.Span(restartWindow))
+		detail = fmt.Sprintf("%d instances have ended within %s", ended, amount.Span(restartWindow))
 	}
 	switch down := s.open(appKey(notifypb.TypeApp, ref, "down")); {
 	case detail != "" && !down:

@@ -12,7 +12,6 @@ import (
 	"waypoint/api/notifypb"
 	"waypoint/api/runnerpb"
 	"waypoint/internal/amount"
-	"waypoint/internal/backup"
 	"waypoint/internal/task"
 )
 
@@ -127,7 +126,7 @@ func (s *scan) checkVitals(node *clusterpb.Node) {
 		s.fine(archives, "Snapshot archives of "+what+" work again", impact)
 	} else {
 		s.bad(slowGrace, &notifypb.Event{
-			Key: archives, Title: "Snapshot archives of " + what + " are late", Detail: strings.TrimSuffix("due every "+backup.Span(every)+": "+a.GetError(), ": "),
+			Key: archives, Title: "Snapshot archives of " + what + " are late", Detail: strings.TrimSuffix("due every "+amount.Span(every)+": "+a.GetError(), ": "),
 			Impact: impact, Next: "waypoint operator members",
 		})
 	}

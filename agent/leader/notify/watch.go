@@ -14,7 +14,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/notifypb"
 	"waypoint/fsm/state"
-	"waypoint/internal/backup"
+	"waypoint/internal/amount"
 	"waypoint/internal/shorten"
 	"waypoint/internal/task"
 )
@@ -153,7 +153,7 @@ func (s *scan) bad(hold time.Duration, e *notifypb.Event) {
 	var flaps uint32
 	if last := s.alerts[e.GetKey()]; last != nil && since.Sub(last.GetEvent().GetAt().AsTime()) < flapWindow {
 		flaps = last.GetFlaps() + 1
-		e.Impact += fmt.Sprintf(" It keeps coming back, so you hear of it again only after %s without it.", backup.Span(calm(flaps)))
+		e.Impact += fmt.Sprintf(" It keeps coming back, so you hear of it again only after %s without it.", amount.Span(calm(flaps)))
 	}
 	if e.At = timestamppb.New(s.now); e.GetSince() == nil {
 		e.Since = timestamppb.New(since)

@@ -8,7 +8,6 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/internal/backup"
 )
 
 // dataPage is the page of what projects store, and its backups.
@@ -75,7 +74,7 @@ func volumeState(v *volumepb.Volume) state {
 	case !b.On():
 		return usual("Not backed up")
 	default:
-		return usual("Every " + backup.Span(b.GetSchedule().GetEvery().AsDuration()) + " to " + b.Location())
+		return usual("Every " + amount.Span(b.GetSchedule().GetEvery().AsDuration()) + " to " + b.Location())
 	}
 }
 
@@ -104,7 +103,7 @@ func databaseBackups(s *databasepb.Status) state {
 		return warning(s.GetBackupAlarm())
 	}
 	spec := s.GetDatabase().GetSpec()
-	return usual("Every " + backup.Span(spec.GetBackupEvery().AsDuration()) + ", " + spec.Whereabouts())
+	return usual("Every " + amount.Span(spec.GetBackupEvery().AsDuration()) + ", " + spec.Whereabouts())
 }
 
 // addDatabases adds the databases and their backups that need attention.
