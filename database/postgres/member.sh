@@ -49,6 +49,7 @@ start() {
 		  parameters: {max_slot_wal_keep_size: ${limit}MB, max_wal_size: $((limit < 1024 ? limit : 1024))MB}
 	EOS
 	export PGBACKREST_ARCHIVE_PUSH_QUEUE_MAX=${limit}MiB
+	await_own_record "$address/$api_port"
 	update_settings
 	if [[ -n ${TASK:-} ]]; then
 		serve_backups
@@ -69,6 +70,24 @@ remove_unfinished() {
 	if [[ -e $data/backup_label && ! -e $data/global/pg_control ]] || [[ $MEMBER == "$creates" && ! -e $volume/created ]]; then
 		rm -rf "$data"
 	fi
+}
+
+# await_own_record HOST/PORT waits until the lock has forgotten this member, if another database has taken over the
+# member's former address. That happens when two databases change places, or when Docker hands out addresses anew.
+# Patroni would take the answer from that address for a second member of its own name, and exit.
+await_own_record() {
+	local former members deadline=$((SECONDS + 60))
+	former=$(cat $volume/api-address 2>/dev/null) || true
+	if [[ -n $former && $former != "$1" ]] && timeout 0.5 bash -c ": </dev/tcp/$former" 2>/dev/null; then
+		echo "another database answers at the former address of $MEMBER: waiting until the record of that address expires"
+		while ((SECONDS < deadline)); do
+			if members=$(timeout 20 patronictl --config-file=$config/patroni list --format=json 2>/dev/null); then
+				[[ $members == *"\"Member\": \"$MEMBER\""* ]] || break
+			fi
+			sleep 2
+		done
+	fi
+	echo "$1" >$volume/api-address || true # the disk may be full
 }
 
 # update_settings gives the lock the parameters that have changed since this member's last start. It needs no running PostgreSQL,
