@@ -12,10 +12,10 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/api/volumepb"
 	"waypoint/runner/bucket"
-	"waypoint/runner/keeper"
-	"waypoint/runner/plugin/docker"
 	"waypoint/runner/plugin/local"
-	"waypoint/runner/restic"
+	"waypoint/runner/volumes/dockervolume"
+	"waypoint/runner/volumes/keeper"
+	"waypoint/runner/volumes/restic"
 )
 
 // ownCache is restic's cache for restores. It ends with the container, so that all is read from the store.
@@ -41,7 +41,7 @@ type volumeJob struct {
 	api     volumepb.VolumeServiceClient
 	work    *volumepb.GetWorkResponse
 	backups *volumepb.Backups
-	volume  *docker.Volume
+	volume  *dockervolume.Volume
 }
 
 func runVolumeJob(ctx context.Context, o *operation) error {
@@ -66,7 +66,7 @@ func runVolumeJob(ctx context.Context, o *operation) error {
 			secrets[fmt.Sprint(i)] = password
 		}
 		o.setSecrets(secrets)
-		if j.volume, err = docker.OpenVolume(ctx, o.appOf(j.workspace()), j.work.GetVolume().GetSource(), o.attempt); err != nil {
+		if j.volume, err = dockervolume.Open(ctx, o.appOf(j.workspace()), j.work.GetVolume().GetSource(), o.attempt); err != nil {
 			return "", err
 		}
 		defer j.volume.Close()

@@ -13,9 +13,9 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/runner/keeper"
-	"waypoint/runner/plugin/docker"
-	"waypoint/runner/restic"
+	"waypoint/runner/volumes/dockervolume"
+	"waypoint/runner/volumes/keeper"
+	"waypoint/runner/volumes/restic"
 )
 
 // keepers is how many other machines get a backup, each into a repository of its own.
@@ -44,7 +44,7 @@ func (j volumeBackup) run(ctx context.Context) (string, error) {
 	var done []string
 	var failures []error
 	for _, place := range places {
-		err := j.use(ctx, place, toolbox, docker.CacheDir, func(ctx context.Context, repo *restic.Repository) error { return j.to(ctx, place, repo, report) })
+		err := j.use(ctx, place, toolbox, dockervolume.CacheDir, func(ctx context.Context, repo *restic.Repository) error { return j.to(ctx, place, repo, report) })
 		if err != nil {
 			failures = append(failures, err)
 		} else {
@@ -85,7 +85,7 @@ func (j volumeBackup) to(ctx context.Context, place string, repo *restic.Reposit
 		j.printf("%s has %s already; to get the newest of them: waypoint volume restore -at=%s %s\n",
 			place, amount.Count(len(list), "backup"), list[len(list)-1].Time.UTC().Format(time.RFC3339), j.spec.GetVolume())
 	}
-	summary, err := repo.Backup(ctx, docker.DataDir, now, progress)
+	summary, err := repo.Backup(ctx, dockervolume.DataDir, now, progress)
 	if err != nil {
 		return err
 	}

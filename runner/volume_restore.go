@@ -12,8 +12,8 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/runner/plugin/docker"
-	"waypoint/runner/restic"
+	"waypoint/runner/volumes/dockervolume"
+	"waypoint/runner/volumes/restic"
 )
 
 // volumeRestore restores a backup into a scratch volume: as a test, or to replace the files of the volume.
@@ -41,7 +41,7 @@ func (j volumeRestore) test(ctx context.Context) (string, error) {
 			if err != nil || len(list) == 0 {
 				return cmp.Or(err, j.noBackup())
 			}
-			if size, err = repo.Restore(ctx, list[len(list)-1], docker.ScratchDir, 1, progress); err != nil {
+			if size, err = repo.Restore(ctx, list[len(list)-1], dockervolume.ScratchDir, 1, progress); err != nil {
 				return err
 			}
 			return repo.Check(ctx)
@@ -65,7 +65,7 @@ func (j volumeRestore) run(ctx context.Context) (string, error) {
 		return "", err
 	}
 	now, source := j.attempt.job.GetAssignedAt().AsTime(), j.work.GetVolume().GetSource()
-	r := docker.Replacement{Image: j.backups.GetSchedule().GetImage(), Before: source + "-before-" + now.Format("20060102-150405"), Done: func() error {
+	r := dockervolume.Replacement{Image: j.backups.GetSchedule().GetImage(), Before: source + "-before-" + now.Format("20060102-150405"), Done: func() error {
 		return j.reportRestored(ctx)
 	}}
 	r.Entrypoint = j.config.findEntrypoint
@@ -146,7 +146,7 @@ type found struct {
 
 // fetch returns a toolbox with the files of the backup that the job asks for. If one machine's copy is damaged, another may
 // have the same backup.
-func (j volumeRestore) fetch(ctx context.Context) (*docker.Toolbox, restic.Snapshot, error) {
+func (j volumeRestore) fetch(ctx context.Context) (*dockervolume.Toolbox, restic.Snapshot, error) {
 	var copies []found
 	for {
 		toolbox, err := j.volume.Scratch(ctx, j.backups.GetSchedule().GetImage())
@@ -170,13 +170,13 @@ func (j volumeRestore) fetch(ctx context.Context) (*docker.Toolbox, restic.Snaps
 	}
 }
 
-func (j volumeRestore) fetchFrom(ctx context.Context, toolbox *docker.Toolbox, from found) error {
+func (j volumeRestore) fetchFrom(ctx context.Context, toolbox *dockervolume.Toolbox, from found) error {
 	return j.use(ctx, from.place, toolbox, ownCache, func(ctx context.Context, repo *restic.Repository) error {
 		progress := j.progress("from " + from.place)
 		if _, err := repo.Open(ctx, false); err != nil {
 			return err
 		}
-		size, err := repo.Restore(ctx, from.Snapshot, docker.ScratchDir, 2, progress) // they are copied into the volume
+		size, err := repo.Restore(ctx, from.Snapshot, dockervolume.ScratchDir, 2, progress) // they are copied into the volume
 		if err == nil {
 			j.printf("%s: restored and verified %s\n", from.place, amount.Bytes(size))
 		}
@@ -185,7 +185,7 @@ func (j volumeRestore) fetchFrom(ctx context.Context, toolbox *docker.Toolbox, f
 }
 
 // find returns the copies of the newest backup that the job allows, at least one.
-func (j volumeRestore) find(ctx context.Context, toolbox *docker.Toolbox) ([]found, error) {
+func (j volumeRestore) find(ctx context.Context, toolbox *dockervolume.Toolbox) ([]found, error) {
 	var hosts []string
 	for _, k := range j.backups.GetKeepers() {
 		hosts = append(hosts, k.GetHost())

@@ -29,7 +29,7 @@ import (
 	"waypoint/errs"
 	"waypoint/rpc/rpctest"
 	"waypoint/rpc/volume"
-	"waypoint/runner/keeper"
+	"waypoint/runner/volumes/keeper"
 	"waypoint/test/must"
 	"waypoint/version"
 )

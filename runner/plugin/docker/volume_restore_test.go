@@ -8,17 +8,17 @@ import (
 	"testing"
 
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker"
+	"waypoint/runner/volumes/dockervolume"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
 
 // openVolume opens a new volume with one file.
-func openVolume(t *testing.T, name string) *docker.Volume {
+func openVolume(t *testing.T, name string) *dockervolume.Volume {
 	dockerd.Need(t)
 	dockerd.Docker(t, "run", "--rm", "--volume="+name+":/data", "busybox", "sh", "-c", "echo old >/data/file")
 	t.Cleanup(func() { dockerd.Docker(t, "volume", "rm", name) })
-	v, err := docker.OpenVolume(t.Context(), plugin.App{Project: "shop", Workspace: "default"}, name, io.Discard)
+	v, err := dockervolume.Open(t.Context(), plugin.App{Project: "shop", Workspace: "default"}, name, io.Discard)
 	must.NoError(t, err)
 	t.Cleanup(v.Close)
 	return v
@@ -29,7 +29,7 @@ func TestFailedReplacementIsUndone(t *testing.T) {
 	empty, err := v.Scratch(t.Context(), "busybox") // so there is nothing to copy
 	must.NoError(t, err)
 	defer empty.Close(t.Context())
-	_, err = v.Replace(t.Context(), docker.Replacement{From: empty, Image: "busybox", Before: "undone-before", Done: func() error { return errors.New("done") }})
+	_, err = v.Replace(t.Context(), dockervolume.Replacement{From: empty, Image: "busybox", Before: "undone-before", Done: func() error { return errors.New("done") }})
 	if err == nil || !strings.Contains(err.Error(), "is as it was") {
 		t.Errorf("got %v", err)
 	}

@@ -1,4 +1,10 @@
-package docker
+// Package dockervolume reaches the files of a volume in the Docker engine of this machine. It starts containers, called
+// toolboxes, in which restic can read or restore these files, and it replaces the files while the volume's apps are
+// stopped.
+//
+// The package does not know the cluster, nor restic. Its tests need a real engine, so they are in runner/plugin/docker,
+// where all such tests share one engine.
+package dockervolume
 
 import (
 	"context"
@@ -38,8 +44,8 @@ type Volume struct {
 	output   io.Writer
 }
 
-// OpenVolume connects to the engine. Name is that in the engine. Call Close afterward.
-func OpenVolume(ctx context.Context, app plugin.App, name string, output io.Writer) (*Volume, error) {
+// Open connects to the engine. Name is that in the engine. Call Close afterward.
+func Open(ctx context.Context, app plugin.App, name string, output io.Writer) (*Volume, error) {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return nil, err
