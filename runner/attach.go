@@ -105,7 +105,7 @@ func (s *attachment) Receive(down *runnerpb.Down) {
 		}
 		s.runner.forget(keyOf(kind.Finished.GetFence()))
 	case *runnerpb.Down_Keep:
-		s.runner.keep(s.stream.Sticky, kind.Keep)
+		s.runner.serveBackups(s.stream.Sticky, kind.Keep)
 	case *runnerpb.Down_ReportDisks:
 		s.reportDisks()
 	case *runnerpb.Down_Move:

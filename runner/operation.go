@@ -79,7 +79,7 @@ func (o *operation) run(ctx context.Context) error {
 		return databaseStage{o}.run(ctx)
 	}
 	if o.spec.AboutVolume() {
-		return runVolumeJob(ctx, o)
+		return volumeStage{o}.run(ctx)
 	}
 	return (&pipeline{operation: o}).run(ctx)
 }

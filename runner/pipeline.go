@@ -16,6 +16,7 @@ import (
 	"waypoint/runner/bucket"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
+	"waypoint/runner/volumes"
 )
 
 // pipeline runs the operations that need the project file: build, deploy, release and up.
@@ -161,11 +162,11 @@ func (p *pipeline) register(ctx context.Context) error {
 }
 
 // inWorkspace describes the volumes of the job's workspace to plugins.
-func (p *pipeline) inWorkspace(volumes []*deploymentpb.Volume) []plugin.Volume {
+func (p *pipeline) inWorkspace(records []*deploymentpb.Volume) []plugin.Volume {
 	var list []plugin.Volume
-	for _, v := range volumes {
+	for _, v := range records {
 		if v.GetWorkspace() == p.project.Workspace {
-			list = append(list, pluginVolume(v))
+			list = append(list, volumes.ForPlugin(v))
 		}
 	}
 	return list

@@ -12,6 +12,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/runner/swarm"
+	"waypoint/runner/volumes"
 )
 
 // removeMachine removes a lost machine from the swarm, and names the data that is lost with it.
@@ -57,7 +58,7 @@ func (s swarmStage) loseVolumes(ctx context.Context, host string, removal swarm.
 		remedy := `it has no backup; to go on without its data, run "waypoint up -volumes-here"`
 		if at := record.GetBackups().GetStatus().GetBackedUpAt(); at != nil {
 			remedy = fmt.Sprintf(`restore its backup of %s with "waypoint volume restore -project=%s -workspace=%s -host=HOST %s"`,
-				timeText(at.AsTime()), record.GetProject(), v.GetWorkspace(), v.GetName())
+				volumes.TimeText(at.AsTime()), record.GetProject(), v.GetWorkspace(), v.GetName())
 		}
 		s.printf("lost: volume %s of project %s in workspace %s; %s\n", v.GetName(), record.GetProject(), v.GetWorkspace(), remedy)
 		_, err := api.Observe(ctx, &volumepb.ObserveRequest{Project: record.GetProject(), Recorded: v})

@@ -1,0 +1,278 @@
+package volumes
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/api/volumepb"
+	"waypoint/errs"
+	"waypoint/internal/amount"
+	"waypoint/runner/volumes/dockervolume"
+	"waypoint/runner/volumes/restic"
+)
+
+// test implements Job.Test. It tests each connected keeper that has the newest backup. If none of these keepers is
+// connected, it tries them anyway, so that the error names them.
+func (j *openJob) test(ctx context.Context) (string, error) {
+	keepers := j.backups.NewestKeepers()
+	connected := slices.DeleteFunc(slices.Clone(keepers), func(host string) bool {
+		return !slices.Contains(j.work.GetMachines(), host)
+	})
+	if len(connected) > 0 {
+		keepers = connected
+	}
+	places := j.places(keepers)
+	if len(places) == 0 {
+		return "", j.errNoBackup()
+	}
+	var size uint64
+	for _, place := range places {
+		var err error
+		size, err = j.testPlace(ctx, place)
+		if err != nil {
+			return "", err
+		}
+	}
+	message := fmt.Sprintf("restored and verified %s from %s", amount.Bytes(size), strings.Join(places, " and "))
+	return message, j.report(ctx, &volumepb.ReportRequest{})
+}
+
+// testPlace restores the newest backup of one place and checks its repository. It returns the size of the files.
+func (j *openJob) testPlace(ctx context.Context, place string) (size uint64, err error) {
+	toolbox, err := j.volume.Scratch(ctx, j.image())
+	if err != nil {
+		return 0, err
+	}
+	defer toolbox.Close(ctx)
+	err = j.withRepository(ctx, place, toolbox, restoreCache, func(ctx context.Context, repo *restic.Repository) error {
+		progress := j.startProgress("from " + place)
+		snapshots, err := repo.Open(ctx, false)
+		if err != nil {
+			return err
+		}
+		if len(snapshots) == 0 {
+			return j.errNoBackup()
+		}
+		const copiesOnDisk = 1
+		newest := snapshots[len(snapshots)-1]
+		size, err = repo.Restore(ctx, newest, dockervolume.ScratchDir, copiesOnDisk, progress)
+		if err != nil {
+			return err
+		}
+		return repo.Check(ctx)
+	})
+	return size, err
+}
+
+func (j *openJob) errNoBackup() error {
+	return errs.New(errs.NotFound, "there is no backup yet: make one with \"waypoint volume backup %s\"",
+		j.Spec.GetVolume())
+}
+
+// restore implements Job.Restore.
+func (j *openJob) restore(ctx context.Context) (string, error) {
+	serving, err := j.servingDeployments(ctx)
+	if err != nil {
+		return "", err
+	}
+	var servingIDs []string
+	for _, d := range serving {
+		servingIDs = append(servingIDs, d.GetId())
+	}
+	elsewhere, err := j.volumesElsewhere(ctx)
+	if err != nil {
+		return "", err
+	}
+	if err := j.volume.CheckReplace(ctx, servingIDs); err != nil {
+		return "", err
+	}
+	toolbox, restored, err := j.fetch(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer toolbox.Close(ctx)
+
+	j.Progress("replacing the files")
+	recorded := j.work.GetVolume()
+	before := recorded.GetSource() + "-before-" + j.AssignedAt.Format("20060102-150405")
+	started, err := j.volume.Replace(ctx, dockervolume.Replacement{
+		From:       toolbox,
+		Image:      j.image(),
+		Before:     before,
+		Serving:    servingIDs,
+		Elsewhere:  elsewhere,
+		Done:       func() error { return j.reportRestored(ctx) },
+		Entrypoint: j.Entrypoint,
+	})
+	if err != nil {
+		return "", err
+	}
+
+	age := amount.Span(j.AssignedAt.Sub(restored.Time))
+	message := fmt.Sprintf("on %s, from the backup of %s (%s old)", j.volume.Host, TimeText(restored.Time), age)
+	if j.volume.Exists {
+		message += "; its earlier files are in the Docker volume " + before
+	}
+	hasMoved := !j.isHere() && recorded.GetHost() != j.volume.Host
+	if hasMoved && !recorded.Missing() {
+		message += "; newer files stay on " + recorded.GetHost()
+	}
+	for _, d := range serving {
+		if d.GetStorage().Has(j.Spec.GetVolume()) && !slices.Contains(started, d.GetId()) {
+			message += fmt.Sprintf("; %s does not run here yet: restore its other volumes, if it has any, "+
+				"or run \"waypoint up\"", d.GetApp().GetApp())
+		}
+	}
+	return message, nil
+}
+
+// reportRestored records that the volume on this machine is the project's from now on, even if the job was canceled.
+func (j *openJob) reportRestored(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
+	defer cancel()
+	id, err := j.volume.Identify(ctx)
+	if err != nil {
+		return err
+	}
+	return j.report(ctx, &volumepb.ReportRequest{Host: j.volume.Host, Machine: j.volume.Machine, VolumeId: id})
+}
+
+// TimeText formats the time of a backup for messages.
+func TimeText(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+
+// servingDeployments returns the deployments of the workspace that should have instances.
+func (j *openJob) servingDeployments(ctx context.Context) ([]*deploymentpb.Deployment, error) {
+	deployments := deploymentpb.NewDeploymentServiceClient(j.Conn)
+	answer, err := deployments.Status(ctx, &deploymentpb.StatusRequest{App: j.workspace()})
+	if err != nil {
+		return nil, err
+	}
+	var serving []*deploymentpb.Deployment
+	for _, app := range answer.GetApps() {
+		d := app.GetDeployment()
+		if d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED && d.GetInstances() > 0 {
+			serving = append(serving, d)
+		}
+	}
+	return serving, nil
+}
+
+// volumesElsewhere returns the engine's names of the workspace's volumes that are missing or on other machines.
+func (j *openJob) volumesElsewhere(ctx context.Context) ([]string, error) {
+	answer, err := j.api.List(ctx, &volumepb.ListRequest{App: j.workspace()})
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, record := range answer.GetVolumes() {
+		v := record.GetVolume()
+		if v.Missing() || v.GetHost() != j.volume.Host {
+			names = append(names, v.GetSource())
+		}
+	}
+	return names, nil
+}
+
+// backupCopy is a backup in one place. Two keepers have a copy of each backup, with the same time.
+type backupCopy struct {
+	restic.Snapshot
+	place string
+}
+
+// fetch returns a toolbox with the files of the backup that the job asks for. If one keeper's copy is damaged, fetch
+// tries the next copy, in a new toolbox so that no files of the damaged copy remain.
+func (j *openJob) fetch(ctx context.Context) (*dockervolume.Toolbox, restic.Snapshot, error) {
+	var copies []backupCopy
+	for {
+		toolbox, err := j.volume.Scratch(ctx, j.image())
+		if err != nil {
+			return nil, restic.Snapshot{}, err
+		}
+		if copies == nil {
+			copies, err = j.findCopies(ctx, toolbox)
+		}
+		if err == nil {
+			err = j.fetchCopy(ctx, toolbox, copies[0])
+		}
+		if err == nil {
+			return toolbox, copies[0].Snapshot, nil
+		}
+		toolbox.Close(ctx)
+		if len(copies) <= 1 || ctx.Err() != nil {
+			return nil, restic.Snapshot{}, fmt.Errorf("%w; nothing was changed", err)
+		}
+		j.printf("%v\n", err)
+		copies = copies[1:]
+	}
+}
+
+// fetchCopy restores one copy of a backup into the scratch directory of a toolbox.
+func (j *openJob) fetchCopy(ctx context.Context, toolbox *dockervolume.Toolbox, from backupCopy) error {
+	restore := func(ctx context.Context, repo *restic.Repository) error {
+		progress := j.startProgress("from " + from.place)
+		if _, err := repo.Open(ctx, false); err != nil {
+			return err
+		}
+		const copiesOnDisk = 2 // The files are copied from the scratch directory into the volume.
+		size, err := repo.Restore(ctx, from.Snapshot, dockervolume.ScratchDir, copiesOnDisk, progress)
+		if err != nil {
+			return err
+		}
+		j.printf("%s: restored and verified %s\n", from.place, amount.Bytes(size))
+		return nil
+	}
+	return j.withRepository(ctx, from.place, toolbox, restoreCache, restore)
+}
+
+// findCopies returns the copies of the newest backup that the job allows, at least one.
+func (j *openJob) findCopies(ctx context.Context, toolbox *dockervolume.Toolbox) ([]backupCopy, error) {
+	all, err := j.listCopies(ctx, toolbox)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(all, func(a, b backupCopy) int { return b.Time.Compare(a.Time) })
+	until := j.Spec.GetBackupAt()
+	at := slices.IndexFunc(all, func(c backupCopy) bool { return until == nil || !c.Time.After(until.AsTime()) })
+	if at < 0 {
+		oldest := all[len(all)-1]
+		return nil, errs.New(errs.NotFound, "there is no backup until %s: the oldest is of %s",
+			TimeText(until.AsTime()), TimeText(oldest.Time))
+	}
+	chosen := all[at].Time
+	return slices.DeleteFunc(all, func(c backupCopy) bool { return !c.Time.Equal(chosen) }), nil
+}
+
+// listCopies returns the backups in all places that answer, at least one backup.
+func (j *openJob) listCopies(ctx context.Context, toolbox *dockervolume.Toolbox) ([]backupCopy, error) {
+	var keepers []string
+	for _, k := range j.backups.GetKeepers() {
+		keepers = append(keepers, k.GetHost())
+	}
+	var all []backupCopy
+	var failures []error
+	for _, place := range j.places(keepers) {
+		list := func(ctx context.Context, repo *restic.Repository) error {
+			snapshots, err := repo.Open(ctx, false)
+			for _, s := range snapshots {
+				all = append(all, backupCopy{Snapshot: s, place: place})
+			}
+			return err
+		}
+		if err := j.withRepository(ctx, place, toolbox, restoreCache, list); err != nil {
+			failures = append(failures, err)
+		}
+	}
+	switch {
+	case len(all) == 0 && len(failures) > 0:
+		return nil, oneLine(failures)
+	case len(all) == 0:
+		return nil, j.errNoBackup()
+	case len(failures) > 0:
+		j.printf("not available: %v\n", oneLine(failures))
+	}
+	return all, nil
+}

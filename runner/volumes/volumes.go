@@ -1,0 +1,180 @@
+// Package volumes is what a runner does for the volumes of apps: it backs them up with restic, to a bucket or to other
+// machines, tests and restores these backups, and tells the cluster which volumes its machine has.
+//
+// It must not know how jobs reach a runner, nor when backups are due: the leader decides that.
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"waypoint/api/apppb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/volumepb"
+	"waypoint/runner/bucket"
+	"waypoint/runner/plugin"
+	"waypoint/runner/volumes/dockervolume"
+	"waypoint/runner/volumes/keeper"
+	"waypoint/runner/volumes/restic"
+)
+
+const (
+	// restoreCache is restic's cache for restores. It ends with the container, so everything is read from the store.
+	restoreCache = "/tmp/cache"
+	// recordTimeout limits the recording of a result, which happens even if the job was canceled.
+	recordTimeout = 30 * time.Second
+	// progressInterval is the shortest time between two reports of progress, because each is a command in Raft's log.
+	progressInterval = 5 * time.Second
+)
+
+// Job is a job about one volume. Its methods return a message for users.
+type Job struct {
+	Conn       grpc.ClientConnInterface
+	Fence      *deploymentpb.Fence
+	Spec       *jobpb.Spec
+	AssignedAt time.Time     // when the job was assigned, by the cluster's clock
+	Host       string        // the name of the runner's machine
+	App        plugin.App    // the project and workspace of the volume; it names no app
+	Entrypoint plugin.Binary // finds the program that copies restored files
+
+	Output   io.Writer
+	Hide     func(secrets ...string) // keeps secrets out of the job's output and errors
+	Progress func(message string)    // shows what the job is doing
+}
+
+// Backup backs up the volume while its apps run.
+func (j *Job) Backup(ctx context.Context) (string, error) { return j.run(ctx, (*openJob).backup) }
+
+// Test restores the newest backup into a scratch volume, and checks the repository. It changes nothing.
+func (j *Job) Test(ctx context.Context) (string, error) { return j.run(ctx, (*openJob).test) }
+
+// Restore replaces the volume's files on this machine by those of a backup. The volume's apps run until the backup
+// has been fetched and verified.
+func (j *Job) Restore(ctx context.Context) (string, error) { return j.run(ctx, (*openJob).restore) }
+
+// openJob is a job that has got its work from the cluster and has opened its volume in the engine.
+type openJob struct {
+	*Job
+	api     volumepb.VolumeServiceClient
+	work    *volumepb.GetWorkResponse
+	backups *volumepb.Backups
+	volume  *dockervolume.Volume
+}
+
+// run opens the job and calls fn with it.
+func (j *Job) run(ctx context.Context, fn func(*openJob, context.Context) (string, error)) (string, error) {
+	api := volumepb.NewVolumeServiceClient(j.Conn)
+	work, err := api.GetWork(ctx, &volumepb.GetWorkRequest{})
+	if err != nil {
+		return "", err
+	}
+	backups := work.GetBackups()
+	j.Hide(backups.GetSchedule().GetStore().GetSecretAccessKey())
+	j.Hide(work.GetPasswords()...)
+
+	volume, err := dockervolume.Open(ctx, j.App, work.GetVolume().GetSource(), j.Output)
+	if err != nil {
+		return "", err
+	}
+	defer volume.Close()
+	return fn(&openJob{Job: j, api: api, work: work, backups: backups, volume: volume}, ctx)
+}
+
+func (j *openJob) printf(format string, args ...any) { fmt.Fprintf(j.Output, format, args...) }
+
+// workspace selects all apps that can have the volume.
+func (j *openJob) workspace() *apppb.Ref {
+	return &apppb.Ref{Project: j.Spec.GetProject(), Workspace: j.Spec.GetWorkspace()}
+}
+
+// isHere reports whether this machine has the very volume that the cluster has recorded.
+func (j *openJob) isHere() bool { return j.volume.Is(ForPlugin(j.work.GetVolume())) }
+
+// image returns the image of the containers in which restic runs.
+func (j *openJob) image() string { return j.backups.GetSchedule().GetImage() }
+
+// startProgress shows what the job is doing now. The returned function adds how far that has come.
+func (j *openJob) startProgress(doing string) func(percent int) {
+	j.Progress(doing)
+	shownAt := time.Now()
+	return func(percent int) {
+		if time.Since(shownAt) >= progressInterval {
+			shownAt = time.Now()
+			j.Progress(fmt.Sprintf("%s: %d%%", doing, percent))
+		}
+	}
+}
+
+// report records what the job has done, even if the job was canceled.
+func (j *openJob) report(ctx context.Context, report *volumepb.ReportRequest) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
+	defer cancel()
+	report.Fence = j.Fence
+	if _, err := j.api.Report(ctx, report); err != nil {
+		return fmt.Errorf("record the result: %w", err)
+	}
+	return nil
+}
+
+// hasBucket reports whether the backups are in a bucket. Otherwise they are on keepers.
+func (j *openJob) hasBucket() bool { return j.backups.URL() != "" }
+
+// places returns where the job looks for repositories: the bucket if the backups have one, and otherwise the keepers
+// with these host names.
+func (j *openJob) places(keepers []string) []string {
+	if j.hasBucket() {
+		return []string{j.backups.Location()}
+	}
+	return keepers
+}
+
+// repositoryFunc does something with a repository, which can be reached only until the function returns.
+type repositoryFunc func(context.Context, *restic.Repository) error
+
+// withRepository calls fn with the repository in one of the places. Restic runs in the shell, with its cache in the
+// given directory. Errors begin with the place.
+func (j *openJob) withRepository(ctx context.Context, place string, shell restic.Shell, cache string, fn repositoryFunc) error {
+	repo := &restic.Repository{Shell: shell, Passwords: j.work.GetPasswords(), Cache: cache, Output: j.Output}
+	var err error
+	if j.hasBucket() {
+		err = j.inBucket(ctx, repo, fn)
+	} else {
+		remote := keeper.Remote{API: j.api, Host: place}
+		err = remote.Use(ctx, func(ctx context.Context, url string) error {
+			repo.URL = url
+			return fn(ctx, repo)
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", place, err)
+	}
+	return nil
+}
+
+// inBucket points repo at the bucket of the backups, and calls fn if the store answers.
+func (j *openJob) inBucket(ctx context.Context, repo *restic.Repository, fn repositoryFunc) error {
+	store := j.backups.GetSchedule().GetStore()
+	repo.URL = j.backups.URL()
+	repo.CA = store.GetCa()
+	repo.Env = []string{
+		"AWS_ACCESS_KEY_ID=" + store.GetAccessKeyId(),
+		"AWS_SECRET_ACCESS_KEY=" + store.GetSecretAccessKey(),
+		"AWS_DEFAULT_REGION=" + store.GetRegion(),
+	}
+	if err := bucket.Check(ctx, store); err != nil {
+		return err
+	}
+	return fn(ctx, repo)
+}
+
+// oneLine joins errors so that they fit into a table's cell.
+func oneLine(failures []error) error {
+	return errors.New(strings.ReplaceAll(errors.Join(failures...).Error(), "\n", "; "))
+}
