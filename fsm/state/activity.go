@@ -5,7 +5,8 @@ import "waypoint/api/apppb"
 // ObserveApps adds to the watch set what users see of the apps that match: their records, instances,
 // jobs, hostnames and variables, and the cluster's nodes and runners. It reads nothing.
 func (tx *Tx) ObserveApps(ref *apppb.Ref) {
-	t, app := tx.tables, refPrefix(ref)
+	t := tx.tables
+	app := refPrefix(ref)
 	var project key
 	if ref.GetProject() != "" {
 		project = key{}.str(ref.GetProject())

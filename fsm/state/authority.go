@@ -17,8 +17,8 @@ func authorityTable() *table[*commandpb.Authority] {
 func CAKeyAAD() []byte { return []byte("ca-key") }
 
 // Authority returns the cluster's certificate authority; nil in a new state.
-func (q metaQueries) Authority() *commandpb.Authority {
-	return q.tables.authority.get(q.reader, key{}.str("authority"))
+func (tx *Tx) Authority() *commandpb.Authority {
+	return tx.tables.authority.get(tx, key{}.str("authority"))
 }
 
 // Pinned returns the certificate authority that new clients pin: the newest one whose certificates all
@@ -30,8 +30,8 @@ func Pinned(authority *commandpb.Authority) *commandpb.CA {
 	return authority.GetCurrent()
 }
 
-// PinnedAt returns the certificate authority that new clients have pinned at that time, or the oldest
-// one that is known.
+// PinnedAt returns the certificate authority that new clients pinned at the given time. For a time
+// before all known authorities, it returns the oldest authority.
 func PinnedAt(authority *commandpb.Authority, at time.Time) *commandpb.CA {
 	found := authority.GetCurrent()
 	for _, older := range authority.GetOlder() {
@@ -43,8 +43,8 @@ func PinnedAt(authority *commandpb.Authority, at time.Time) *commandpb.CA {
 	return found
 }
 
-// NextStep returns the step of a replacement that the leader has to make. Each needs the confirmation of
-// all nodes for the one before it.
+// NextStep returns the next step that the leader has to take to replace the certificate authority.
+// Before each step, all nodes must have confirmed the previous step.
 func NextStep(authority *commandpb.Authority) commandpb.AuthorityStep_Step {
 	switch {
 	case authority == nil:

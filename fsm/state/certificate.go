@@ -27,32 +27,32 @@ func CertificateAAD(name string) []byte { return []byte("certificate/" + name) }
 // EABKeyAAD returns the associated data that the key of the External Account Binding is sealed with.
 func EABKeyAAD() []byte { return []byte("acme/eab") }
 
-type certificateQueries struct{ *reader }
-
 // Certificate returns the certificate with that name.
-func (q certificateQueries) Certificate(name string) *hostnamepb.Certificate {
-	return q.tables.certificates.get(q.reader, key{}.str(name))
+func (tx *Tx) Certificate(name string) *hostnamepb.Certificate {
+	return tx.tables.certificates.get(tx, key{}.str(name))
 }
 
 // Certificates lists all certificates by name.
-func (q certificateQueries) Certificates() []*hostnamepb.Certificate {
-	return first(q.tables.certificates.ascend(q.reader, primary, nil), 0, all)
+func (tx *Tx) Certificates() []*hostnamepb.Certificate {
+	return first(tx.tables.certificates.ascend(tx, primary, nil), 0, all)
 }
 
-// CertificateFor returns the certificate that a host is served with: of those that cover
-// it the one that is valid longest, and nil if there is none. It may have expired. A certificate
-// from the current ACME server takes the place of those from other ACME servers.
-func (q certificateQueries) CertificateFor(host string) *hostnamepb.Certificate {
-	covering := first(q.tables.certificates.ascend(q.reader, primary, nil), 0, func(c *hostnamepb.Certificate) bool {
+// CertificateFor returns the certificate that a host is served with, or nil. Of the certificates that
+// cover the host, it chooses the one that expires last, even if it has expired. A certificate
+// from the current ACME server takes the place of certificates from other ACME servers.
+func (tx *Tx) CertificateFor(host string) *hostnamepb.Certificate {
+	covering := first(tx.tables.certificates.ascend(tx, primary, nil), 0, func(c *hostnamepb.Certificate) bool {
 		return len(c.GetChain()) > 0 && covers(c, host)
 	})
 	if len(covering) == 0 {
 		return nil
 	}
-	directory := q.tables.urlSettings.get(q.reader, key{}.str("settings")).GetAcmeDirectory()
-	current := func(c *hostnamepb.Certificate) bool { return c.GetAcmeDirectory() == directory }
-	if directory != "" && slices.ContainsFunc(covering, current) {
-		covering = slices.DeleteFunc(covering, func(c *hostnamepb.Certificate) bool { return c.GetOrdered() && !current(c) })
+	directory := tx.tables.urlSettings.get(tx, key{}.str("settings")).GetAcmeDirectory()
+	fromCurrentServer := func(c *hostnamepb.Certificate) bool { return c.GetAcmeDirectory() == directory }
+	if directory != "" && slices.ContainsFunc(covering, fromCurrentServer) {
+		covering = slices.DeleteFunc(covering, func(c *hostnamepb.Certificate) bool {
+			return c.GetOrdered() && !fromCurrentServer(c)
+		})
 	}
 	return slices.MaxFunc(covering, func(a, b *hostnamepb.Certificate) int {
 		return a.GetNotAfter().AsTime().Compare(b.GetNotAfter().AsTime())
@@ -66,13 +66,13 @@ func covers(c *hostnamepb.Certificate, host string) bool {
 }
 
 // Challenge returns the challenge with that token.
-func (q certificateQueries) Challenge(token string) *hostnamepb.Challenge {
-	return q.tables.challenges.get(q.reader, key{}.str(token))
+func (tx *Tx) Challenge(token string) *hostnamepb.Challenge {
+	return tx.tables.challenges.get(tx, key{}.str(token))
 }
 
-// Challenges lists all challenges by token. There are few: those of one order.
-func (q certificateQueries) Challenges() []*hostnamepb.Challenge {
-	return first(q.tables.challenges.ascend(q.reader, primary, nil), 0, all)
+// Challenges lists all challenges by token. There are few, because they all belong to one order.
+func (tx *Tx) Challenges() []*hostnamepb.Challenge {
+	return first(tx.tables.challenges.ascend(tx, primary, nil), 0, all)
 }
 
 // ChallengeName returns the name of the TXT records with which the owner of a domain answers
@@ -80,11 +80,11 @@ func (q certificateQueries) Challenges() []*hostnamepb.Challenge {
 func ChallengeName(domain string) string { return "_acme-challenge." + domain }
 
 // ChallengeAnswers returns the answers to the challenges of a type for a name, which is in lower
-// case and has no final dot. For DNS, they are the texts of the name's TXT records. The only
-// name of the zone that ever has any is the ChallengeName of the cluster's domain.
-func (q certificateQueries) ChallengeAnswers(kind hostnamepb.ChallengeType, name string) []string {
+// case and has no final dot. For DNS, they are the texts of the name's TXT records. In the
+// cluster's zone, only the ChallengeName of the cluster's domain ever has such records.
+func (tx *Tx) ChallengeAnswers(kind hostnamepb.ChallengeType, name string) []string {
 	var answers []string
-	for c := range q.tables.challenges.ascend(q.reader, primary, nil) {
+	for c := range tx.tables.challenges.ascend(tx, primary, nil) {
 		if c.GetType() == kind && c.GetName() == name {
 			answers = append(answers, c.GetAnswer())
 		}

@@ -19,15 +19,16 @@ func configTable() *table[*configpb.Variable] {
 // ConfigAAD returns the associated data that a variable's value is sealed with, so
 // that the envelope of one variable does not open as that of another.
 func ConfigAAD(scope *configpb.Scope, name string) []byte {
-	return []byte(strings.Join([]string{"config", scope.GetProject(), scope.GetApp(), scope.GetWorkspace(), scope.GetDeployment(), name}, "/"))
+	parts := []string{"config", scope.GetProject(), scope.GetApp(), scope.GetWorkspace(), scope.GetDeployment(), name}
+	return []byte(strings.Join(parts, "/"))
 }
 
-// scope begins with the project, so that all of a project share a prefix.
+// scope appends a scope. The project comes first, so that the variables of a project share a prefix.
 func (k key) scope(s *configpb.Scope) key {
 	return k.str(s.GetProject()).str(s.GetApp()).str(s.GetWorkspace()).str(s.GetDeployment())
 }
 
-// scopePrefix is the key of the project, or of everything without one.
+// scopePrefix returns the prefix of the keys of the scope's project. Without a project, the prefix matches all keys.
 func scopePrefix(s *configpb.Scope) key {
 	if s.GetProject() == "" {
 		return nil
@@ -35,33 +36,31 @@ func scopePrefix(s *configpb.Scope) key {
 	return key{}.str(s.GetProject())
 }
 
-type configQueries struct{ *reader }
-
 // Variable returns one variable of exactly the scope.
-func (q configQueries) Variable(scope *configpb.Scope, name string) *configpb.Variable {
-	return q.tables.config.get(q.reader, key{}.scope(scope).str(name))
+func (tx *Tx) Variable(scope *configpb.Scope, name string) *configpb.Variable {
+	return tx.tables.config.get(tx, key{}.scope(scope).str(name))
 }
 
 // ConfigVariables lists the variables of the scope and, unless exact is set,
-// the wider ones that apply to it. They are sorted by name and then from the
-// widest to the narrowest: of two of a name the later one wins.
-func (q configQueries) ConfigVariables(scope *configpb.Scope, exact bool) []*configpb.Variable {
-	return q.variables(scope, exact, func(s *configpb.Scope) key { return key{}.scope(s) })
+// the variables of wider scopes that apply to it. They are sorted by name and then from the
+// widest scope to the narrowest, so of two variables with the same name the later one wins.
+func (tx *Tx) ConfigVariables(scope *configpb.Scope, exact bool) []*configpb.Variable {
+	return tx.variables(scope, exact, func(s *configpb.Scope) key { return key{}.scope(s) })
 }
 
-// ConfigVariablesNamed lists those of ConfigVariables that have the name.
-func (q configQueries) ConfigVariablesNamed(scope *configpb.Scope, exact bool, name string) []*configpb.Variable {
-	return q.variables(scope, exact, func(s *configpb.Scope) key { return key{}.scope(s).str(name) })
+// ConfigVariablesNamed is like ConfigVariables, but lists only variables with the given name.
+func (tx *Tx) ConfigVariablesNamed(scope *configpb.Scope, exact bool, name string) []*configpb.Variable {
+	return tx.variables(scope, exact, func(s *configpb.Scope) key { return key{}.scope(s).str(name) })
 }
 
-func (q configQueries) variables(scope *configpb.Scope, exact bool, prefix func(*configpb.Scope) key) []*configpb.Variable {
+func (tx *Tx) variables(scope *configpb.Scope, exact bool, prefix func(*configpb.Scope) key) []*configpb.Variable {
 	scopes := []*configpb.Scope{scope}
 	if !exact {
 		scopes = widening(scope)
 	}
 	var list []*configpb.Variable
 	for _, s := range scopes {
-		list = append(list, slices.Collect(q.tables.config.ascend(q.reader, primary, prefix(s)))...)
+		list = append(list, slices.Collect(tx.tables.config.ascend(tx, primary, prefix(s)))...)
 	}
 	sortVariables(list)
 	return list
@@ -75,10 +74,10 @@ func sortVariables(list []*configpb.Variable) {
 
 // EffectiveConfig returns the variables that an instance of an app's deployment
 // gets, one of each name, sorted by name, and the index at which they were read.
-// Of variables whose files collide it is the narrowest, so that all files can be
-// written.
-func (q configQueries) EffectiveConfig(ref *apppb.Ref, deployment string) (vars []*configpb.Variable, index uint64) {
-	list := q.ConfigVariables(DeploymentScope(ref, deployment), false)
+// If the files of two variables collide, only the variable with the narrower scope is
+// returned, so that all files can be written.
+func (tx *Tx) EffectiveConfig(ref *apppb.Ref, deployment string) (vars []*configpb.Variable, index uint64) {
+	list := tx.ConfigVariables(DeploymentScope(ref, deployment), false)
 	for _, v := range list {
 		if n := len(vars); n > 0 && vars[n-1].GetName() == v.GetName() {
 			vars[n-1] = v
@@ -86,17 +85,22 @@ func (q configQueries) EffectiveConfig(ref *apppb.Ref, deployment string) (vars 
 		}
 		vars = append(vars, v)
 	}
-	return withoutCovered(vars), metaQueries(q).Meta().Index
+	return withoutCovered(vars), tx.Meta().Index
 }
 
 // DeploymentScope returns the scope of what a deployment's project file sets.
 func DeploymentScope(ref *apppb.Ref, deployment string) *configpb.Scope {
-	return &configpb.Scope{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace(), Deployment: deployment}
+	return &configpb.Scope{
+		Project:    ref.GetProject(),
+		App:        ref.GetApp(),
+		Workspace:  ref.GetWorkspace(),
+		Deployment: deployment,
+	}
 }
 
 // ConfigPolicy returns the app's policy as it was set; nil means the default.
-func (q configQueries) ConfigPolicy(project, app string) *configpb.Policy {
-	for _, a := range projectQueries(q).Project(project).GetApps() {
+func (tx *Tx) ConfigPolicy(project, app string) *configpb.Policy {
+	for _, a := range tx.Project(project).GetApps() {
 		if a.GetName() == app {
 			return a.GetConfigPolicy()
 		}
@@ -105,27 +109,28 @@ func (q configQueries) ConfigPolicy(project, app string) *configpb.Policy {
 }
 
 // ProjectVariables lists all variables of a project and of its apps.
-func (q configQueries) ProjectVariables(project string) []*configpb.Variable {
-	return slices.Collect(q.tables.config.ascend(q.reader, primary, key{}.str(project)))
+func (tx *Tx) ProjectVariables(project string) []*configpb.Variable {
+	return slices.Collect(tx.tables.config.ascend(tx, primary, key{}.str(project)))
 }
 
 // ConfigVariablesWithin lists the variables that apply to any of the apps and
 // workspaces in the scope, in the order of ConfigVariables.
-func (q configQueries) ConfigVariablesWithin(scope *configpb.Scope) []*configpb.Variable {
-	list := q.ProjectVariables("")
+func (tx *Tx) ConfigVariablesWithin(scope *configpb.Scope) []*configpb.Variable {
+	list := tx.ProjectVariables("")
 	if scope.GetProject() != "" {
-		list = append(list, q.ProjectVariables(scope.GetProject())...)
+		list = append(list, tx.ProjectVariables(scope.GetProject())...)
 	}
 	excludes := func(wanted, name string) bool { return wanted != "" && name != "" && name != wanted }
 	list = slices.DeleteFunc(list, func(v *configpb.Variable) bool {
-		return excludes(scope.GetApp(), v.GetScope().GetApp()) || excludes(scope.GetWorkspace(), v.GetScope().GetWorkspace())
+		s := v.GetScope()
+		return excludes(scope.GetApp(), s.GetApp()) || excludes(scope.GetWorkspace(), s.GetWorkspace())
 	})
 	sortVariables(list)
 	return list
 }
 
-// widening lists the scopes whose variables apply to s: the same or wider in
-// each field. An app without a project is no scope.
+// widening lists the scopes whose variables apply to s: s itself and all wider scopes.
+// An app without a project is not a scope.
 func widening(s *configpb.Scope) []*configpb.Scope {
 	levels := []*configpb.Scope{{}}
 	if s.GetProject() != "" {
@@ -139,7 +144,9 @@ func widening(s *configpb.Scope) []*configpb.Scope {
 		list = append(list, level)
 		if s.GetWorkspace() != "" {
 			list = append(list, &configpb.Scope{
-				Project: level.GetProject(), App: level.GetApp(), Workspace: s.GetWorkspace(),
+				Project:   level.GetProject(),
+				App:       level.GetApp(),
+				Workspace: s.GetWorkspace(),
 			})
 		}
 	}

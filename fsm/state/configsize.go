@@ -7,24 +7,26 @@ import (
 )
 
 // MaxConfig bounds the configuration of an instance, in bytes. It is half of what an entrypoint
-// accepts in one message: a larger one would break its connection again and again.
+// accepts in one message, because a larger configuration would break its connection again and again.
 const MaxConfig = 8 << 20
 
-// ConfigSize returns how many bytes of a configuration a variable takes, about. It is never too low: a
-// sealed value is longer than the value, by more than what a message needs for a variable.
+// ConfigSize estimates how many bytes a variable takes in a configuration. The estimate is never too low,
+// because sealing adds more bytes to a value than a message needs to describe the variable.
 func ConfigSize(v *configpb.Variable) int {
 	return len(v.GetName()) + len(v.GetSealed()) + len(v.GetFile().GetPath()) + len(v.GetFile().GetOwner())
 }
 
-// TooLargeConfig returns a scope of a project, or of no project, whose instances would get more than MaxConfig
-// bytes of configuration, and how many; nil if there is none. Variables that a narrower one replaces count too.
-func (q configQueries) TooLargeConfig(project string) (scope *configpb.Scope, size int) {
-	if q.Size() <= MaxConfig { // of all rows, and none is smaller than its ConfigSize
+// TooLargeConfig returns a scope whose instances would get more than MaxConfig bytes of configuration, and
+// the size of that configuration. It looks at global scopes and those of the project, and returns nil if all fit.
+// Variables count even if a variable with a narrower scope replaces them.
+func (tx *Tx) TooLargeConfig(project string) (scope *configpb.Scope, size int) {
+	// No variable's row is smaller than its ConfigSize, so in a small state everything fits.
+	if tx.Size() <= MaxConfig {
 		return nil, 0
 	}
-	rows := q.ProjectVariables("")
+	rows := tx.ProjectVariables("")
 	if project != "" {
-		rows = append(rows, q.ProjectVariables(project)...)
+		rows = append(rows, tx.ProjectVariables(project)...)
 	}
 	total := 0
 	for _, v := range rows {
@@ -37,11 +39,11 @@ func (q configQueries) TooLargeConfig(project string) (scope *configpb.Scope, si
 	var scopes []*configpb.Scope
 	workspaces := []string{""}
 	for _, v := range rows {
-		at := string(key{}.scope(v.GetScope()))
-		if sizes[at] == 0 {
+		scopeKey := string(key{}.scope(v.GetScope()))
+		if sizes[scopeKey] == 0 {
 			scopes = append(scopes, v.GetScope())
 		}
-		sizes[at] += ConfigSize(v)
+		sizes[scopeKey] += ConfigSize(v)
 		if w := v.GetScope().GetWorkspace(); !slices.Contains(workspaces, w) {
 			workspaces = append(workspaces, w)
 		}
@@ -51,7 +53,12 @@ func (q configQueries) TooLargeConfig(project string) (scope *configpb.Scope, si
 			if s.GetWorkspace() != "" && s.GetWorkspace() != workspace {
 				continue
 			}
-			scope = &configpb.Scope{Project: s.GetProject(), App: s.GetApp(), Workspace: workspace, Deployment: s.GetDeployment()}
+			scope = &configpb.Scope{
+				Project:    s.GetProject(),
+				App:        s.GetApp(),
+				Workspace:  workspace,
+				Deployment: s.GetDeployment(),
+			}
 			size = 0
 			for _, wider := range widening(scope) {
 				size += sizes[string(key{}.scope(wider))]

@@ -11,25 +11,25 @@ import (
 // tree has the rows of a table in the order of one of its indexes.
 type tree = radix.Tree[proto.Message]
 
-// contents are the rows of all tables: the trees of each, the primary one first.
+// contents are the rows of all tables. Each table has a run of trees, which begins with that of its primary index.
 type contents struct {
-	trees   []tree
-	size    int64                       // of the rows as they are encoded, in bytes
-	changes []*radix.Txn[proto.Message] // of an entry, by tree; nil: there are none
-	rooms   [2][]byte                   // for keys while a row is changed
+	trees      []tree
+	size       int64                       // total size of the encoded rows, in bytes
+	changes    []*radix.Txn[proto.Message] // uncommitted changes of an entry to each tree; nil outside of entries
+	keyBuffers [2][]byte                   // reused for the old and the new key of a row that changes
 }
 
-// edit returns the same contents for an entry, which may change them.
+// edit returns a copy of the contents that an entry may change.
 func (c contents) edit() contents {
 	return contents{
-		trees:   c.trees,
-		size:    c.size,
-		changes: make([]*radix.Txn[proto.Message], len(c.trees)),
-		rooms:   [2][]byte{make([]byte, 0, 4*keyRoom), make([]byte, 0, 4*keyRoom)},
+		trees:      c.trees,
+		size:       c.size,
+		changes:    make([]*radix.Txn[proto.Message], len(c.trees)),
+		keyBuffers: [2][]byte{make([]byte, 0, 4*keyCapacity), make([]byte, 0, 4*keyCapacity)},
 	}
 }
 
-// get returns the row with the key, or nil.
+// get returns the row with the key in tree n, or nil.
 func (c contents) get(n int, key []byte) proto.Message {
 	var row proto.Message
 	if c.changes != nil && c.changes[n] != nil {
@@ -40,7 +40,7 @@ func (c contents) get(n int, key []byte) proto.Message {
 	return row
 }
 
-// tree returns a tree as it is now.
+// tree returns tree n with the changes made so far.
 func (c contents) tree(n int) tree {
 	if c.changes != nil && c.changes[n] != nil {
 		return c.changes[n].Tree()
@@ -48,7 +48,7 @@ func (c contents) tree(n int) tree {
 	return c.trees[n]
 }
 
-// change returns a tree for changes.
+// change returns the transaction that changes tree n, and begins it if necessary.
 func (c contents) change(n int) *radix.Txn[proto.Message] {
 	if c.changes[n] == nil {
 		c.changes[n] = c.trees[n].Txn()

@@ -6,7 +6,7 @@
 // that its index names.
 //
 // There is one file per kind of object: its table, its indexes and its
-// queries. A new kind is one such file and its lines in tables.go and tx.go.
+// queries. A new kind needs one such file and its lines in tables.go.
 //
 // Rows are protobuf messages, shared between readers and never changed in
 // place: to change one, clone it and put the clone.

@@ -50,9 +50,8 @@ func compareFolders(a, b string) int {
 	return cmp.Compare(len(a), len(b))
 }
 
-// withoutCovered drops the variables whose file collides with a narrower one's.
-// Of one scope and origin there are no two such: they are refused when they
-// are set.
+// withoutCovered drops each variable whose file collides with the file of a variable with a narrower
+// scope. Files within one scope never collide, because such variables are refused when they are set.
 func withoutCovered(vars []*configpb.Variable) []*configpb.Variable {
 	files := slices.DeleteFunc(slices.Clone(vars), func(v *configpb.Variable) bool { return v.GetFile() == nil })
 	if len(files) < 2 {
@@ -61,7 +60,8 @@ func withoutCovered(vars []*configpb.Variable) []*configpb.Variable {
 	slices.SortStableFunc(files, func(a, b *configpb.Variable) int { return cmp.Compare(breadth(b), breadth(a)) })
 	var kept []*configpb.Variable
 	for _, v := range files {
-		if !slices.ContainsFunc(kept, func(k *configpb.Variable) bool { return FilesCollide(k.GetFile(), v.GetFile()) }) {
+		collides := func(narrower *configpb.Variable) bool { return FilesCollide(narrower.GetFile(), v.GetFile()) }
+		if !slices.ContainsFunc(kept, collides) {
 			kept = append(kept, v)
 		}
 	}

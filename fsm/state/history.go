@@ -19,8 +19,8 @@ type historyRow interface {
 	GetCreatedAt() *timestamppb.Timestamp
 }
 
-// numbered is a historyRow that counts within its app and workspace and may be
-// made by a job's attempt.
+// numbered is a historyRow that has a sequence number within its app and workspace, and may have
+// been made by a job's attempt.
 type numbered interface {
 	historyRow
 	GetSequence() uint64
@@ -36,12 +36,15 @@ func historyTable[M numbered](name string) *table[M] {
 		indexes: []index[M]{
 			{name: "app", key: func(k key, m M) key { return k.ref(m.GetApp()).num(m.GetSequence()) }},
 			{name: "created", key: func(k key, m M) key { return k.time(m.GetCreatedAt()).num(m.GetSequence()) }},
-			{name: "fence", key: func(k key, m M) key {
-				if m.GetFence().GetJobId() == "" {
-					return nil
-				}
-				return k.fence(m.GetFence())
-			}},
+			{
+				name: "fence",
+				key: func(k key, m M) key {
+					if m.GetFence().GetJobId() == "" {
+						return nil
+					}
+					return k.fence(m.GetFence())
+				},
+			},
 		},
 	}
 }
@@ -73,17 +76,18 @@ func matches(ref, app *apppb.Ref) bool {
 		same(ref.GetWorkspace(), app.GetWorkspace())
 }
 
-func whole(ref *apppb.Ref) bool {
+// isComplete reports whether ref names one app in one workspace.
+func isComplete(ref *apppb.Ref) bool {
 	return ref.GetProject() != "" && ref.GetApp() != "" && ref.GetWorkspace() != ""
 }
 
 // newest yields the rows that match ref, newest first.
-func newest[M historyRow](t *table[M], r *reader, ref *apppb.Ref) iter.Seq[M] {
-	if whole(ref) {
-		return t.descend(r, "app", key{}.ref(ref))
+func newest[M historyRow](t *table[M], tx *Tx, ref *apppb.Ref) iter.Seq[M] {
+	if isComplete(ref) {
+		return t.descend(tx, "app", key{}.ref(ref))
 	}
 	return func(more func(M) bool) {
-		for m := range t.descend(r, "created", nil) {
+		for m := range t.descend(tx, "created", nil) {
 			if matches(ref, m.GetApp()) && !more(m) {
 				return
 			}
@@ -108,13 +112,15 @@ func first[M proto.Message](rows iter.Seq[M], limit int, keep func(M) bool) []M 
 
 func all[M proto.Message](M) bool { return true }
 
-// before collects at most limit rows whose index key, which begins with a time,
-// is earlier than t. Oldest first.
-func before[M proto.Message](table *table[M], r *reader, index string, t time.Time, of func(key, M) key, limit int) []M {
+// before collects, oldest first, at most limit rows whose time in the index is earlier than t.
+// keyOf must be the key function of the index, and its keys must begin with a time.
+func before[M proto.Message](
+	table *table[M], tx *Tx, index string, t time.Time, keyOf func(key, M) key, limit int,
+) []M {
 	end := string(key{}.instant(t))
 	var list []M
-	for row := range table.ascend(r, index, nil) {
-		if len(list) >= limit || string(of(nil, row)) >= end {
+	for row := range table.ascend(tx, index, nil) {
+		if len(list) >= limit || string(keyOf(nil, row)) >= end {
 			break
 		}
 		list = append(list, row)

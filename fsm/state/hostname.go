@@ -36,7 +36,7 @@ func hostnameOfApp(k key, h *hostnamepb.Hostname) key {
 	return k.num(0).str(h.GetName())
 }
 
-// hostnameWithPaths indexes only those that have any, by project.
+// hostnameWithPaths indexes the hostnames that have paths, by project.
 func hostnameWithPaths(k key, h *hostnamepb.Hostname) key {
 	if len(h.GetPaths()) == 0 {
 		return nil
@@ -52,37 +52,35 @@ func urlSettingsTable() *table[*hostnamepb.Settings] {
 	}
 }
 
-// IsLabel reports whether the cluster has assigned the name of a hostname.
+// IsLabel reports whether the name of a hostname is a label that the cluster has assigned, and not a domain.
 func IsLabel(name string) bool { return !strings.Contains(name, ".") }
 
-type hostnameQueries struct{ *reader }
-
 // Hostname returns the hostname with exactly that name: a label or a domain.
-func (q hostnameQueries) Hostname(name string) *hostnamepb.Hostname {
-	return q.tables.hostnames.get(q.reader, key{}.str(name))
+func (tx *Tx) Hostname(name string) *hostnamepb.Hostname {
+	return tx.tables.hostnames.get(tx, key{}.str(name))
 }
 
 // Hostnames lists hostnames by app and workspace, domains before the assigned label.
-func (q hostnameQueries) Hostnames(ref *apppb.Ref) []*hostnamepb.Hostname {
-	return first(q.tables.hostnames.ascend(q.reader, "app", refPrefix(ref)), 0, func(h *hostnamepb.Hostname) bool {
+func (tx *Tx) Hostnames(ref *apppb.Ref) []*hostnamepb.Hostname {
+	return first(tx.tables.hostnames.ascend(tx, "app", refPrefix(ref)), 0, func(h *hostnamepb.Hostname) bool {
 		return matches(ref, h.GetApp())
 	})
 }
 
 // URLSettings returns the settings of the URL service, with the domain filled in.
-func (q hostnameQueries) URLSettings() *hostnamepb.Settings {
+func (tx *Tx) URLSettings() *hostnamepb.Settings {
 	set := &hostnamepb.Settings{}
-	proto.Merge(set, q.tables.urlSettings.get(q.reader, key{}.str("settings")))
+	proto.Merge(set, tx.tables.urlSettings.get(tx, key{}.str("settings")))
 	set.Domain = new(cmp.Or(set.GetDomain(), localDomain))
 	return set
 }
 
-// FreeLabel returns the label for an app in a workspace that has none, "" if it has one.
-func (q hostnameQueries) FreeLabel(ref *apppb.Ref) string {
-	if q.label(ref) != "" {
+// FreeLabel returns an unused label for an app in a workspace, or "" if the app has a label already.
+func (tx *Tx) FreeLabel(ref *apppb.Ref) string {
+	if tx.label(ref) != "" {
 		return ""
 	}
-	free := slices.IndexFunc(labels(ref), func(label string) bool { return q.Hostname(label) == nil })
+	free := slices.IndexFunc(labels(ref), func(label string) bool { return tx.Hostname(label) == nil })
 	if free < 0 {
 		return ""
 	}
@@ -90,8 +88,8 @@ func (q hostnameQueries) FreeLabel(ref *apppb.Ref) string {
 }
 
 // label returns the assigned label of an app in a workspace.
-func (q hostnameQueries) label(ref *apppb.Ref) string {
-	for h := range q.tables.hostnames.ascend(q.reader, "app", key{}.ref(ref)) {
+func (tx *Tx) label(ref *apppb.Ref) string {
+	for h := range tx.tables.hostnames.ascend(tx, "app", key{}.ref(ref)) {
 		if IsLabel(h.GetName()) {
 			return h.GetName()
 		}
@@ -99,14 +97,16 @@ func (q hostnameQueries) label(ref *apppb.Ref) string {
 	return ""
 }
 
-// HostOf returns the host of a hostname's URL, "" if it has none. For a path that also depends on the app of its host.
-func (q hostnameQueries) HostOf(h *hostnamepb.Hostname) string {
-	settings, serving := q.URLSettings(), releaseQueries(q).ServingDeployment(h.GetApp())
+// HostOf returns the host in a hostname's URL, or "" if the hostname has no URL. A path has a URL only if
+// the hostname that it belongs to has one too.
+func (tx *Tx) HostOf(h *hostnamepb.Hostname) string {
+	settings := tx.URLSettings()
+	serving := tx.ServingDeployment(h.GetApp())
 	switch {
 	case settings.GetOff() || serving != nil && !Served(serving):
 		return ""
 	case h.GetPath() != "":
-		return q.HostOf(q.Hostname(h.GetName()))
+		return tx.HostOf(tx.Hostname(h.GetName()))
 	case !IsLabel(h.GetName()):
 		return h.GetName()
 	case serving.GetService().GetNoHostname():
@@ -116,25 +116,26 @@ func (q hostnameQueries) HostOf(h *hostnamepb.Hostname) string {
 }
 
 // FindHost returns the hostname that a host belongs to, and the number of the deployment
-// that it is for; 0 stands for the one that serves.
-func (q hostnameQueries) FindHost(host string) (h *hostnamepb.Hostname, sequence uint64) {
-	settings := q.URLSettings()
+// that the host leads to. The number 0 stands for the serving deployment.
+func (tx *Tx) FindHost(host string) (h *hostnamepb.Hostname, sequence uint64) {
+	settings := tx.URLSettings()
 	if settings.GetOff() {
 		return nil, 0
 	}
 	if label, ok := strings.CutSuffix(host, "."+settings.GetDomain()); ok && IsLabel(label) {
 		label, sequence = SplitLabel(label)
-		return q.Hostname(label), sequence
+		return tx.Hostname(label), sequence
 	}
 	if IsLabel(host) {
-		return nil, 0 // a label is no host by itself
+		return nil, 0 // A label without the domain is not a host.
 	}
-	return q.Hostname(host), 0
+	return tx.Hostname(host), 0
 }
 
 // HostOfDeployment returns the host of a deployment's own URL, "" if it has none.
-func (q hostnameQueries) HostOfDeployment(d *deploymentpb.Deployment) string {
-	settings, label := q.URLSettings(), q.label(d.GetApp())
+func (tx *Tx) HostOfDeployment(d *deploymentpb.Deployment) string {
+	settings := tx.URLSettings()
+	label := tx.label(d.GetApp())
 	if settings.GetOff() || label == "" || !HasHostname(d) {
 		return ""
 	}
@@ -154,10 +155,11 @@ func Served(d *deploymentpb.Deployment) bool {
 }
 
 // PublicSide returns the scheme and the port at which visitors reach a host, if servers listen on port.
-func (q hostnameQueries) PublicSide(host, port string) (scheme, publicPort string) {
-	scheme, publicPort = SplitPublic(q.URLSettings().GetPublic())
+func (tx *Tx) PublicSide(host, port string) (scheme, publicPort string) {
+	scheme, publicPort = SplitPublic(tx.URLSettings().GetPublic())
 	if scheme == "" {
-		if scheme = "http"; certificateQueries(q).CertificateFor(host) != nil {
+		scheme = "http"
+		if tx.CertificateFor(host) != nil {
 			scheme = "https"
 		}
 	}

@@ -31,7 +31,7 @@ func instanceTable() *table[*deploymentpb.Instance] {
 	}
 }
 
-// instanceAway is since when an instance has not been attached.
+// instanceAway indexes the instances that are not attached, by the time of their last change of state.
 func instanceAway(k key, i *deploymentpb.Instance) key {
 	if i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
 		return nil
@@ -39,8 +39,8 @@ func instanceAway(k key, i *deploymentpb.Instance) key {
 	return k.time(i.GetChangedAt())
 }
 
-// restartWanted is the configuration that an attached instance wants to restart
-// for.
+// restartWanted indexes the attached instances that want to restart, by their deployment and
+// the configuration that they want.
 func restartWanted(k key, i *deploymentpb.Instance) key {
 	if i.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED || len(i.GetRestartWanted()) == 0 {
 		return nil
@@ -48,16 +48,19 @@ func restartWanted(k key, i *deploymentpb.Instance) key {
 	return k.str(i.GetDeploymentId()).str(string(i.GetRestartWanted()))
 }
 
-// restartGranted is the home node of an instance that has an unused restart grant.
+// restartGranted indexes the instances that have an unused restart grant, by their home node.
 func restartGranted(k key, i *deploymentpb.Instance) key {
-	if restartWanted(k, i) == nil || !i.RestartDue() || !bytes.Equal(i.GetRestartGrant().GetConfig(), i.GetRestartWanted()) {
+	if restartWanted(k, i) == nil || !i.RestartDue() {
+		return nil
+	}
+	if !bytes.Equal(i.GetRestartGrant().GetConfig(), i.GetRestartWanted()) {
 		return nil
 	}
 	return k.str(i.GetNodeId())
 }
 
-// RestartTried returns the configuration that an instance's newest restart grant
-// was for or, if it has restarted, the one that it restarted with.
+// RestartTried returns the configuration that an instance's newest restart grant was for.
+// If the instance has used the grant, it returns the configuration that the instance restarted with.
 func RestartTried(i *deploymentpb.Instance) []byte {
 	if i.GetRestartGrant() != nil && !i.RestartDue() && len(i.GetChildConfig()) > 0 {
 		return i.GetChildConfig()
@@ -65,21 +68,19 @@ func RestartTried(i *deploymentpb.Instance) []byte {
 	return i.GetRestartGrant().GetConfig()
 }
 
-type instanceQueries struct{ *reader }
-
 // Instance returns a running copy of a deployment, or one that once ran.
-func (q instanceQueries) Instance(id string) *deploymentpb.Instance {
-	return q.tables.instances.get(q.reader, key{}.str(id))
+func (tx *Tx) Instance(id string) *deploymentpb.Instance {
+	return tx.tables.instances.get(tx, key{}.str(id))
 }
 
-// Instances lists instances by app and then newest deployment first, those
-// that have exited only if ended is set. An empty deployment id matches all.
-func (q instanceQueries) Instances(ref *apppb.Ref, deploymentID string, ended bool) []*deploymentpb.Instance {
+// Instances lists instances by app and then newest deployment first. It includes instances
+// that have exited only if ended is set. An empty deployment id matches all deployments.
+func (tx *Tx) Instances(ref *apppb.Ref, deploymentID string, ended bool) []*deploymentpb.Instance {
 	var rows iter.Seq[*deploymentpb.Instance]
 	if deploymentID != "" {
-		rows = q.tables.instances.ascend(q.reader, "deployment", key{}.str(deploymentID))
+		rows = tx.tables.instances.ascend(tx, "deployment", key{}.str(deploymentID))
 	} else {
-		rows = q.tables.instances.ascend(q.reader, "app", refPrefix(ref))
+		rows = tx.tables.instances.ascend(tx, "app", refPrefix(ref))
 	}
 	list := first(rows, 0, func(i *deploymentpb.Instance) bool {
 		gone := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED
@@ -98,21 +99,21 @@ func byAppThenNewest(a, b *deploymentpb.Instance) int {
 }
 
 // InstancesOfNode lists the instances whose home is or last was the node.
-func (q instanceQueries) InstancesOfNode(nodeID string) []*deploymentpb.Instance {
-	return slices.Collect(q.tables.instances.ascend(q.reader, "node", key{}.str(nodeID)))
+func (tx *Tx) InstancesOfNode(nodeID string) []*deploymentpb.Instance {
+	return slices.Collect(tx.tables.instances.ascend(tx, "node", key{}.str(nodeID)))
 }
 
 // InstancesOfDeployment lists all instances of a deployment, by id.
-func (q instanceQueries) InstancesOfDeployment(id string) []*deploymentpb.Instance {
-	return slices.Collect(q.tables.instances.ascend(q.reader, "deployment", key{}.str(id)))
+func (tx *Tx) InstancesOfDeployment(id string) []*deploymentpb.Instance {
+	return slices.Collect(tx.tables.instances.ascend(tx, "deployment", key{}.str(id)))
 }
 
 // DeploymentsWantingRestarts lists the ids of the deployments that have attached
-// instances which want to restart for a newer configuration. While there are
-// none, nothing that instances do changes the answer.
-func (q instanceQueries) DeploymentsWantingRestarts() []string {
+// instances which want to restart for a newer configuration. While the list is
+// empty, other changes of instances do not wake a watcher.
+func (tx *Tx) DeploymentsWantingRestarts() []string {
 	var ids []string
-	for i := range q.tables.instances.ascend(q.reader, "wanted", nil) {
+	for i := range tx.tables.instances.ascend(tx, "wanted", nil) {
 		if len(ids) == 0 || ids[len(ids)-1] != i.GetDeploymentId() {
 			ids = append(ids, i.GetDeploymentId())
 		}
@@ -122,32 +123,32 @@ func (q instanceQueries) DeploymentsWantingRestarts() []string {
 
 // InstancesToRestart lists the instances attached to the node that have an unused
 // restart grant.
-func (q instanceQueries) InstancesToRestart(nodeID string) []*deploymentpb.Instance {
-	return slices.Collect(q.tables.instances.ascend(q.reader, "granted", key{}.str(nodeID)))
+func (tx *Tx) InstancesToRestart(nodeID string) []*deploymentpb.Instance {
+	return slices.Collect(tx.tables.instances.ascend(tx, "granted", key{}.str(nodeID)))
 }
 
 // InstancesAwayBefore lists at most limit instances that have not been
-// attached since before the time, oldest first. It leaves out those whose restart
-// grant was for a configuration that others of their deployment still wait for,
-// unless they were asked to end: whether they came back decides about the others.
-func (q instanceQueries) InstancesAwayBefore(t time.Time, limit int) []*deploymentpb.Instance {
+// attached since before the time, oldest first. It leaves out an instance that was granted a
+// restart for a configuration which other instances of its deployment still wait for, because their
+// restarts depend on whether that instance comes back. An instance that was asked to end is always listed.
+func (tx *Tx) InstancesAwayBefore(t time.Time, limit int) []*deploymentpb.Instance {
 	end := string(key{}.instant(t))
 	var list []*deploymentpb.Instance
-	for i := range q.tables.instances.ascend(q.reader, "away", nil) {
+	for i := range tx.tables.instances.ascend(tx, "away", nil) {
 		if len(list) >= limit || string(instanceAway(nil, i)) >= end {
 			break
 		}
-		if i.GetRestartGrant() == nil || i.GetAskedToEnd() || !q.wanted(i.GetDeploymentId(), RestartTried(i)) {
+		if i.GetRestartGrant() == nil || i.GetAskedToEnd() || !tx.restartsWanted(i.GetDeploymentId(), RestartTried(i)) {
 			list = append(list, i)
 		}
 	}
 	return list
 }
 
-// wanted reports whether attached instances of the deployment want to restart
+// restartsWanted reports whether attached instances of the deployment want to restart
 // for the configuration.
-func (q instanceQueries) wanted(deploymentID string, config []byte) bool {
-	for range q.tables.instances.ascend(q.reader, "wanted", key{}.str(deploymentID).str(string(config))) {
+func (tx *Tx) restartsWanted(deploymentID string, config []byte) bool {
+	for range tx.tables.instances.ascend(tx, "wanted", key{}.str(deploymentID).str(string(config))) {
 		return true
 	}
 	return false

@@ -19,30 +19,42 @@ func jobTable() *table[*jobpb.Job] {
 		indexes: []index[*jobpb.Job]{
 			{name: "created", key: func(k key, j *jobpb.Job) key { return k.time(j.GetCreatedAt()).str(j.GetId()) }},
 			{name: "project", key: func(k key, j *jobpb.Job) key { return k.str(j.GetSpec().GetProject()) }},
-			{name: "active", key: func(k key, j *jobpb.Job) key {
-				if JobEnded(j) {
-					return nil
-				}
-				return k.num(uint64(j.GetState())).time(j.GetCreatedAt())
-			}},
-			{name: "ended", key: func(k key, j *jobpb.Job) key {
-				if !JobEnded(j) {
-					return nil
-				}
-				return k.time(j.GetEndedAt())
-			}},
-			{name: "operation", key: func(k key, j *jobpb.Job) key {
-				if JobEnded(j) || !Exclusive(j.GetSpec()) {
-					return nil
-				}
-				return k.operation(j.GetSpec(), j.GetState()).time(j.GetCreatedAt())
-			}},
-			{name: "working", key: func(k key, j *jobpb.Job) key {
-				if j.GetState() != jobpb.State_STATE_RUNNING {
-					return nil
-				}
-				return k.str(j.GetRunnerId())
-			}},
+			{
+				name: "active",
+				key: func(k key, j *jobpb.Job) key {
+					if JobEnded(j) {
+						return nil
+					}
+					return k.num(uint64(j.GetState())).time(j.GetCreatedAt())
+				},
+			},
+			{
+				name: "ended",
+				key: func(k key, j *jobpb.Job) key {
+					if !JobEnded(j) {
+						return nil
+					}
+					return k.time(j.GetEndedAt())
+				},
+			},
+			{
+				name: "operation",
+				key: func(k key, j *jobpb.Job) key {
+					if JobEnded(j) || !Exclusive(j.GetSpec()) {
+						return nil
+					}
+					return k.operation(j.GetSpec(), j.GetState()).time(j.GetCreatedAt())
+				},
+			},
+			{
+				name: "working",
+				key: func(k key, j *jobpb.Job) key {
+					if j.GetState() != jobpb.State_STATE_RUNNING {
+						return nil
+					}
+					return k.str(j.GetRunnerId())
+				},
+			},
 		},
 	}
 }
@@ -71,8 +83,8 @@ func endState(s jobpb.State) bool {
 	return s == jobpb.State_STATE_SUCCEEDED || s == jobpb.State_STATE_FAILED || s == jobpb.State_STATE_CANCELED
 }
 
-// Exclusive reports whether a job needs its app in its workspace, or all apps of its
-// project there, for itself. Jobs about the swarm have no project, so they exclude each other.
+// Exclusive reports whether a job needs exclusive use of its app in its workspace, or of all apps of its
+// project in that workspace. Jobs about the swarm have no project, so they exclude each other.
 func Exclusive(spec *jobpb.Spec) bool {
 	return spec.GetOperation() != jobpb.Operation_OPERATION_NOOP
 }
@@ -92,10 +104,10 @@ func excludes(a, b *jobpb.Spec) bool {
 // JobFilter selects jobs. Unset fields match all.
 type JobFilter struct {
 	Project   string
-	App       string // also jobs for all apps of its project
+	App       string // jobs for all apps of the project match too
 	Workspace string
-	States    []jobpb.State // any of them
-	RunnerID  string        // the runner that has it or last had it
+	States    []jobpb.State // a job must be in one of these states
+	RunnerID  string        // the runner that has the job or had it last
 	Limit     int           // newest first; 0: no limit
 }
 
@@ -111,11 +123,14 @@ func (f JobFilter) matches(j *jobpb.Job) bool {
 		(f.RunnerID == "" || f.RunnerID == j.GetRunnerId())
 }
 
-// worksOn reports whether a job for a whole project concerns an app: it has a stage for it, or may still get one.
+// worksOn reports whether a job for a whole project concerns an app. It does if the job has a stage for the app,
+// may still get such a stage, or has ended without a stage for any app.
 func worksOn(j *jobpb.Job, app string) bool {
-	named := func(s *jobpb.Stage) bool { return s.GetApp() != "" }
-	return !JobEnded(j) || !slices.ContainsFunc(j.GetStages(), named) ||
-		slices.ContainsFunc(j.GetStages(), func(s *jobpb.Stage) bool { return s.GetApp() == app })
+	ofAnyApp := func(s *jobpb.Stage) bool { return s.GetApp() != "" }
+	if !JobEnded(j) || !slices.ContainsFunc(j.GetStages(), ofAnyApp) {
+		return true
+	}
+	return slices.ContainsFunc(j.GetStages(), func(s *jobpb.Stage) bool { return s.GetApp() == app })
 }
 
 // activeOnly reports whether no ended job can match.
@@ -123,23 +138,22 @@ func (f JobFilter) activeOnly() bool {
 	return len(f.States) > 0 && !slices.ContainsFunc(f.States, endState)
 }
 
-type jobQueries struct{ *reader }
-
 // Job returns a job.
-func (q jobQueries) Job(id string) *jobpb.Job {
-	return q.tables.jobs.get(q.reader, key{}.str(id))
+func (tx *Tx) Job(id string) *jobpb.Job {
+	return tx.tables.jobs.get(tx, key{}.str(id))
 }
 
 // Jobs lists the jobs that match the filter, newest first.
-func (q jobQueries) Jobs(filter JobFilter) []*jobpb.Job {
+func (tx *Tx) Jobs(filter JobFilter) []*jobpb.Job {
 	if !filter.activeOnly() {
-		return first(q.tables.jobs.descend(q.reader, "created", nil), filter.Limit, filter.matches)
+		return first(tx.tables.jobs.descend(tx, "created", nil), filter.Limit, filter.matches)
 	}
 	// Skip ended jobs, so that their changes do not wake a watcher.
 	var list []*jobpb.Job
 	states := slices.Compact(slices.Sorted(slices.Values(filter.States)))
 	for _, state := range states {
-		list = append(list, first(q.tables.jobs.descend(q.reader, "active", key{}.num(uint64(state))), filter.Limit, filter.matches)...)
+		inState := tx.tables.jobs.descend(tx, "active", key{}.num(uint64(state)))
+		list = append(list, first(inState, filter.Limit, filter.matches)...)
 	}
 	slices.SortFunc(list, func(a, b *jobpb.Job) int {
 		return cmp.Or(
@@ -155,18 +169,18 @@ func (q jobQueries) Jobs(filter JobFilter) []*jobpb.Job {
 
 // QueuedJobs yields the jobs that wait for a runner, oldest first. It reads no
 // further than the caller iterates.
-func (q jobQueries) QueuedJobs() iter.Seq[*jobpb.Job] {
-	return q.tables.jobs.ascend(q.reader, "active", key{}.num(uint64(jobpb.State_STATE_QUEUED)))
+func (tx *Tx) QueuedJobs() iter.Seq[*jobpb.Job] {
+	return tx.tables.jobs.ascend(tx, "active", key{}.num(uint64(jobpb.State_STATE_QUEUED)))
 }
 
-// Operations yields the jobs in the state, queued or running, that exclude one with
-// the spec, oldest first.
-func (q jobQueries) Operations(spec *jobpb.Spec, state jobpb.State) iter.Seq[*jobpb.Job] {
+// Operations yields the jobs that cannot run beside a job with the spec, oldest first.
+// The state selects either the queued or the running jobs.
+func (tx *Tx) Operations(spec *jobpb.Spec, state jobpb.State) iter.Seq[*jobpb.Job] {
 	return func(more func(*jobpb.Job) bool) {
 		if !Exclusive(spec) {
 			return
 		}
-		for j := range q.tables.jobs.ascend(q.reader, "operation", key{}.operation(spec, state)) {
+		for j := range tx.tables.jobs.ascend(tx, "operation", key{}.operation(spec, state)) {
 			if excludes(spec, j.GetSpec()) && !more(j) {
 				return
 			}
@@ -174,45 +188,47 @@ func (q jobQueries) Operations(spec *jobpb.Spec, state jobpb.State) iter.Seq[*jo
 	}
 }
 
-// RestoresHere reports whether a runner of a user, which otherwise takes only jobs that name it, may take this one: it
-// follows a runner that was lost on the same host, and the user may change the app.
-func (q jobQueries) RestoresHere(runner *runnerpb.Runner, job *jobpb.Job) bool {
+// RestoresHere reports whether a user's own runner may take a job that does not name that runner. It may if the
+// job follows a runner that was lost on the same host, and the user may change the job's app.
+func (tx *Tx) RestoresHere(runner *runnerpb.Runner, job *jobpb.Job) bool {
 	lost := job.GetSpec().GetLost()
-	return lost != nil && runner.GetLocal() && lost.GetHost() == runner.GetHost() &&
-		access.OfToken(tokenQueries(q).Token(runner.GetTokenId())).Covers(access.OfJob(job.GetSpec()))
+	if lost == nil || !runner.GetLocal() || lost.GetHost() != runner.GetHost() {
+		return false
+	}
+	return access.OfToken(tx.Token(runner.GetTokenId())).Covers(access.OfJob(job.GetSpec()))
 }
 
-// maxUnstarted is how many attempts of a job are free if their runners do not start them.
+// maxUnstarted is how many attempts that no runner has started do not count against a job's retry policy.
 const maxUnstarted = 10
 
-// MayReassign reports whether a running job goes back to the queue, whatever its policy, if its runner turns out not to have
-// started it. That is for jobs which another runner could take, from node protocol 4 on.
-func (q jobQueries) MayReassign(job *jobpb.Job) bool {
-	return metaQueries(q).Meta().NodeVersion >= 4 && job.GetSpec().GetTarget().GetRunnerId() == "" &&
-		len(job.GetStages()) == 0 && job.GetUnstartedAttempts() < maxUnstarted
+// MayReassign reports whether a running job returns to the queue, whatever its retry policy, if its runner
+// turns out not to have started it. From node protocol 4 on, this holds for jobs that another runner could take.
+func (tx *Tx) MayReassign(job *jobpb.Job) bool {
+	anyRunnerMayTake := job.GetSpec().GetTarget().GetRunnerId() == ""
+	unstarted := len(job.GetStages()) == 0
+	return tx.Meta().NodeVersion >= 4 && anyRunnerMayTake && unstarted && job.GetUnstartedAttempts() < maxUnstarted
 }
 
 // JobOutput returns the final output of an ended job.
-func (q jobQueries) JobOutput(id string) *jobpb.Output {
-	return q.tables.outputs.get(q.reader, key{}.str(id))
+func (tx *Tx) JobOutput(id string) *jobpb.Output {
+	return tx.tables.outputs.get(tx, key{}.str(id))
 }
 
 // JobsOfProject lists the project's jobs in no particular order.
-func (q jobQueries) JobsOfProject(project string) []*jobpb.Job {
-	return slices.Collect(q.tables.jobs.ascend(q.reader, "project", key{}.str(project)))
+func (tx *Tx) JobsOfProject(project string) []*jobpb.Job {
+	return slices.Collect(tx.tables.jobs.ascend(tx, "project", key{}.str(project)))
 }
 
 // JobsWorkedOn lists the running jobs of a runner.
-func (q jobQueries) JobsWorkedOn(runnerID string) []*jobpb.Job {
-	return slices.Collect(q.tables.jobs.ascend(q.reader, "working", key{}.str(runnerID)))
+func (tx *Tx) JobsWorkedOn(runnerID string) []*jobpb.Job {
+	return slices.Collect(tx.tables.jobs.ascend(tx, "working", key{}.str(runnerID)))
 }
 
-// JobsEndedBeyond lists at most limit ended jobs that are older than the keep
-// newest ended ones.
-func (q jobQueries) JobsEndedBeyond(keep, limit int) []*jobpb.Job {
+// JobsEndedBeyond skips the keep jobs that ended last, and lists at most limit of the jobs that ended earlier.
+func (tx *Tx) JobsEndedBeyond(keep, limit int) []*jobpb.Job {
 	var list []*jobpb.Job
 	skipped := 0
-	for j := range q.tables.jobs.descend(q.reader, "ended", nil) {
+	for j := range tx.tables.jobs.descend(tx, "ended", nil) {
 		switch {
 		case skipped < keep:
 			skipped++

@@ -16,12 +16,12 @@ type key []byte
 // zero bytes.
 const escaped = 0xff
 
-// keyRoom is what most keys have room in, in bytes.
-const keyRoom = 32
+// keyCapacity is a number of bytes that is enough for most keys.
+const keyCapacity = 32
 
 func (k key) str(s string) key {
 	if cap(k) == 0 {
-		k = make(key, 0, max(keyRoom, len(s)+2))
+		k = make(key, 0, max(keyCapacity, len(s)+2))
 	}
 	for i := 0; i < len(s); i++ {
 		k = append(k, s[i])
@@ -32,7 +32,7 @@ func (k key) str(s string) key {
 	return append(k, 0, 0)
 }
 
-// strPrefix appends what the keys of all strings that begin with s begin with.
+// strPrefix appends s without its terminator, so that the key is a prefix of the keys of all strings that begin with s.
 func (k key) strPrefix(s string) key {
 	k = k.str(s)
 	return k[:len(k)-2]

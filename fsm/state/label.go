@@ -10,16 +10,16 @@ import (
 	"waypoint/api/apppb"
 )
 
-// A label is one part of a host name and has at most 63 characters (RFC 1035). That of
-// an app leaves room for the number of a deployment.
+// A label is one part of a host name and has at most 63 characters (RFC 1035). The label of
+// an app is shorter, to leave room for the number of a deployment.
 const (
 	versionMark = "--v"
 	maxLabel    = 63 - len(versionMark) - len("9999999")
 	labelHash   = 8 // characters of a hash that tells labels apart
 )
 
-// labels returns those that an app in a workspace may get, the preferred one first. None
-// holds "--", which separates an app's label from its deployment's number.
+// labels returns the labels that an app in a workspace may get, the preferred one first. No label
+// contains "--", which separates an app's label from its deployment's number.
 func labels(ref *apppb.Ref) []string {
 	parts := []string{ref.GetApp(), ref.GetProject(), ref.GetWorkspace()}
 	var list []string
@@ -28,7 +28,7 @@ func labels(ref *apppb.Ref) []string {
 			list = append(list, label)
 		}
 	}
-	// "a-b" of "c" and "a" of "b-c" have the same candidates.
+	// The app "a-b" of project "c" and the app "a" of project "b-c" can have the same labels, but not the same hash.
 	return append(list, withHash(labelOf(strings.Join(parts, "-")), strings.Join(parts, "/")))
 }
 
@@ -56,8 +56,8 @@ func deploymentLabel(label string, sequence uint64) string {
 	return label + versionMark + strconv.FormatUint(sequence, 10)
 }
 
-// SplitLabel returns the app's label and the number of the deployment that a label is
-// for; the number is 0 if it is the app's own.
+// SplitLabel splits a label into the app's label and the number of a deployment.
+// The number is 0 if the label is the app's own.
 func SplitLabel(label string) (app string, sequence uint64) {
 	app, number, ok := strings.Cut(label, versionMark)
 	if !ok {

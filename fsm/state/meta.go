@@ -11,9 +11,9 @@ import (
 // Meta describes the state itself.
 type Meta struct {
 	ClusterID   string
-	Epoch       string    // ULID; a greater one when history was replaced
+	Epoch       string    // a ULID, which grows whenever the history is replaced
 	Index       uint64    // Raft index of the newest entry that was applied as a whole
-	Time        time.Time // that entry's; zero before the first
+	Time        time.Time // time of the entry at Index; zero before the first entry
 	NodeVersion uint32    // active version of the node protocol
 	// DeletedVersion is the highest version of a configuration variable that was deleted.
 	DeletedVersion uint64
@@ -33,16 +33,21 @@ func secretTable() *table[*commandpb.Secret] {
 	}
 }
 
-// SwarmSecret is the name of the sealed value that describes the swarm of the cluster's machines, and
-// its associated data.
+// SwarmSecret is the name of the sealed value that describes the swarm of the cluster's machines.
+// The name is also the value's associated data.
 const SwarmSecret = "swarm"
 
 // The names of other secrets.
 const (
-	GossipKeySecret = "gossip-key" // encrypts gossip
-	DeriveKeySecret = "derive-key" // others are derived from it
-	RootKeySecret   = "root-key"   // nothing, sealed with the root key that all nodes use; missing before that was replaced
-	SSOSecret       = "sso"        // the settings of single sign-on; missing while that is off
+	// GossipKeySecret is the key that encrypts gossip.
+	GossipKeySecret = "gossip-key"
+	// DeriveKeySecret is the key from which other keys are derived.
+	DeriveKeySecret = "derive-key"
+	// RootKeySecret is an empty value that is sealed with the root key which all nodes use, and so names that key.
+	// It is missing until the first root key is replaced.
+	RootKeySecret = "root-key"
+	// SSOSecret holds the settings of single sign-on. It is missing while single sign-on is off.
+	SSOSecret = "sso"
 )
 
 // SecretAAD returns the associated data that a secret is sealed with.
@@ -53,11 +58,9 @@ func SecretAAD(name string) []byte {
 	return []byte("secret/" + name)
 }
 
-type metaQueries struct{ *reader }
-
 // Meta returns the state's metadata. It is never watched, since every entry
 // changes it: use Store.WaitIndex.
-func (q metaQueries) Meta() Meta { return metaOf(q.metaRow()) }
+func (tx *Tx) Meta() Meta { return metaOf(tx.metaRow()) }
 
 func metaOf(row *commandpb.Meta) Meta {
 	m := Meta{
@@ -74,10 +77,10 @@ func metaOf(row *commandpb.Meta) Meta {
 }
 
 // metaRow returns an empty row in a new state.
-func (q metaQueries) metaRow() *commandpb.Meta {
-	unwatched := *q.reader
+func (tx *Tx) metaRow() *commandpb.Meta {
+	unwatched := *tx
 	unwatched.watches = nil
-	row := q.tables.meta.get(&unwatched, key{}.str("meta"))
+	row := tx.tables.meta.get(&unwatched, key{}.str("meta"))
 	if row == nil {
 		return &commandpb.Meta{}
 	}
@@ -85,17 +88,19 @@ func (q metaQueries) metaRow() *commandpb.Meta {
 }
 
 // Secret returns the sealed value of that name.
-func (q metaQueries) Secret(name string) []byte { return q.SecretRow(name).GetSealed() }
+func (tx *Tx) Secret(name string) []byte { return tx.SecretRow(name).GetSealed() }
 
 // SecretRow returns the secret of that name, or nil.
-func (q metaQueries) SecretRow(name string) *commandpb.Secret {
-	return q.tables.secrets.get(q.reader, key{}.str(name))
+func (tx *Tx) SecretRow(name string) *commandpb.Secret {
+	return tx.tables.secrets.get(tx, key{}.str(name))
 }
 
 // SetCluster records which cluster this is. The index and time stay.
 func (w *WriteTx) SetCluster(id, epoch string, nodeVersion uint32) {
 	meta := proto.CloneOf(w.metaRow())
-	meta.ClusterId, meta.Epoch, meta.NodeVersion = id, epoch, nodeVersion
+	meta.ClusterId = id
+	meta.Epoch = epoch
+	meta.NodeVersion = nodeVersion
 	Put(w, meta)
 }
 

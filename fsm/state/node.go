@@ -16,16 +16,14 @@ func nodeTable() *table[*clusterpb.Node] {
 	}
 }
 
-type nodeQueries struct{ *reader }
-
 // Node returns the membership record of a server node.
-func (q nodeQueries) Node(id string) *clusterpb.Node {
-	return q.tables.nodes.get(q.reader, key{}.str(id))
+func (tx *Tx) Node(id string) *clusterpb.Node {
+	return tx.tables.nodes.get(tx, key{}.str(id))
 }
 
 // NodeByName returns the node that has the name.
-func (q nodeQueries) NodeByName(name string) *clusterpb.Node {
-	for n := range q.tables.nodes.ascend(q.reader, "name", key{}.str(name)) {
+func (tx *Tx) NodeByName(name string) *clusterpb.Node {
+	for n := range tx.tables.nodes.ascend(tx, "name", key{}.str(name)) {
 		return n
 	}
 	return nil
@@ -33,16 +31,16 @@ func (q nodeQueries) NodeByName(name string) *clusterpb.Node {
 
 // Zone returns the cluster's domain if servers answer DNS queries for it, and otherwise "".
 // Whether the domain is delegated to them is not known here.
-func (q nodeQueries) Zone() string {
-	settings := hostnameQueries(q).URLSettings()
+func (tx *Tx) Zone() string {
+	settings := tx.URLSettings()
 	answers := func(n *clusterpb.Node) bool { return n.GetDnsAddr() != "" }
-	if settings.GetOff() || settings.GetDomain() == localDomain || !slices.ContainsFunc(q.Nodes(), answers) {
+	if settings.GetOff() || settings.GetDomain() == localDomain || !slices.ContainsFunc(tx.Nodes(), answers) {
 		return ""
 	}
 	return settings.GetDomain()
 }
 
 // Nodes lists all server nodes, sorted by name.
-func (q nodeQueries) Nodes() []*clusterpb.Node {
-	return slices.Collect(q.tables.nodes.ascend(q.reader, "name", nil))
+func (tx *Tx) Nodes() []*clusterpb.Node {
+	return slices.Collect(tx.tables.nodes.ascend(tx, "name", nil))
 }

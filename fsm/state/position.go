@@ -19,9 +19,9 @@ import (
 	"waypoint/api/volumepb"
 )
 
-// Position returns the place of a row in a list: all queries that list rows of its kind sort
-// them by it. It never changes, so a reader of a long list can continue after the last row that it has
-// got, even if that row has been removed.
+// Position returns the sort key of a row in lists: all queries that list rows of its kind sort
+// by this key. A row's position never changes, so a reader of a long list can continue after the last
+// row that it received, even if that row has been removed.
 func Position(row any) string {
 	switch r := row.(type) {
 	case numbered: // builds, deployments, releases
@@ -58,7 +58,7 @@ func Position(row any) string {
 	panic(fmt.Sprintf("state: there are no lists of %T", row))
 }
 
-// newestFirst is the reverse of the order of a time, a number and an id.
+// newestFirst returns a key that sorts by time, sequence number and id, all descending.
 func newestFirst(t *timestamppb.Timestamp, sequence uint64, id string) string {
 	k := key{}.time(t).num(sequence).str(id)
 	for i := range k {

@@ -12,17 +12,6 @@ import (
 	"waypoint/api/projectpb"
 )
 
-// projectTables are those about projects themselves.
-type projectTables struct {
-	projects     *table[*projectpb.Project]
-	predecessors *table[*projectpb.Predecessor]
-	counters     *table[*commandpb.Counters]
-}
-
-func newProjectTables() projectTables {
-	return projectTables{projects: projectTable(), predecessors: predecessorTable(), counters: countersTable()}
-}
-
 func projectTable() *table[*projectpb.Project] {
 	return &table[*projectpb.Project]{
 		name: "projects",
@@ -37,8 +26,8 @@ func predecessorTable() *table[*projectpb.Predecessor] {
 	}
 }
 
-// countersTable numbers the operations of each app in each workspace. Which
-// workspaces there are follows from it.
+// countersTable numbers the operations of each app in each workspace. Its rows also
+// show which workspaces exist.
 func countersTable() *table[*commandpb.Counters] {
 	return &table[*commandpb.Counters]{
 		name: "counters",
@@ -56,45 +45,43 @@ func ProjectVariableAAD(project, name string) []byte {
 // with.
 func SourceAAD(project string) []byte { return []byte("git-credentials/" + project) }
 
-// WebhookAAD is SourceAAD for the secret of webhooks.
+// WebhookAAD returns the associated data that the secret of a project's webhook is sealed with.
 func WebhookAAD(project string) []byte { return []byte("git-webhook/" + project) }
 
-type projectQueries struct{ *reader }
-
 // Project returns the project of that name.
-func (q projectQueries) Project(name string) *projectpb.Project {
-	return q.tables.projects.get(q.reader, key{}.str(name))
+func (tx *Tx) Project(name string) *projectpb.Project {
+	return tx.tables.projects.get(tx, key{}.str(name))
 }
 
 // Projects lists all projects, sorted by name.
-func (q projectQueries) Projects() []*projectpb.Project {
-	return slices.Collect(q.tables.projects.ascend(q.reader, primary, nil))
+func (tx *Tx) Projects() []*projectpb.Project {
+	return slices.Collect(tx.tables.projects.ascend(tx, primary, nil))
 }
 
 // Predecessor returns what is remembered of the destroyed projects of that name, or nil if there were none.
-func (q projectQueries) Predecessor(name string) *projectpb.Predecessor {
-	return q.tables.predecessors.get(q.reader, key{}.str(name))
+func (tx *Tx) Predecessor(name string) *projectpb.Predecessor {
+	return tx.tables.predecessors.get(tx, key{}.str(name))
 }
 
 // Counters returns the counters of the app in the workspace.
-func (q projectQueries) Counters(ref *apppb.Ref) *commandpb.Counters {
-	return q.tables.counters.get(q.reader, key{}.ref(ref))
+func (tx *Tx) Counters(ref *apppb.Ref) *commandpb.Counters {
+	return tx.tables.counters.get(tx, key{}.ref(ref))
 }
 
 // ProjectCounters lists the counters of a project's apps in all workspaces.
-func (q projectQueries) ProjectCounters(project string) []*commandpb.Counters {
-	return slices.Collect(q.tables.counters.ascend(q.reader, primary, refPrefix(&apppb.Ref{Project: project})))
+func (tx *Tx) ProjectCounters(project string) []*commandpb.Counters {
+	return slices.Collect(tx.tables.counters.ascend(tx, primary, refPrefix(&apppb.Ref{Project: project})))
 }
 
 // Workspaces lists the workspaces in which something was done to a project, or
 // to any if project is empty, sorted by name. A workspace exists by being
 // used: by an operation or by a variable that is narrowed to it.
-func (q projectQueries) Workspaces(project string) []*projectpb.Workspace {
+func (tx *Tx) Workspaces(project string) []*projectpb.Workspace {
 	found := workspaceSet{}
-	for c := range q.tables.counters.ascend(q.reader, primary, refPrefix(&apppb.Ref{Project: project})) {
+	for c := range tx.tables.counters.ascend(tx, primary, refPrefix(&apppb.Ref{Project: project})) {
 		found.add(c.GetApp().GetWorkspace(), c.GetApp().GetProject(), c.GetActiveAt())
 	}
-	for v := range q.tables.config.ascend(q.reader, primary, scopePrefix(&configpb.Scope{Project: project})) {
+	for v := range tx.tables.config.ascend(tx, primary, scopePrefix(&configpb.Scope{Project: project})) {
 		if v.GetScope().GetWorkspace() != "" {
 			found.add(v.GetScope().GetWorkspace(), v.GetScope().GetProject(), v.GetUpdatedAt())
 		}

@@ -17,7 +17,7 @@ import (
 )
 
 // RequestWindow is how long, from a request id's birth time, the state
-// remembers what became of the request. Time is that of the entries.
+// remembers what became of the request. It is measured by the times of log entries.
 const RequestWindow = 10 * time.Minute
 
 // requestTable is the table of requests as the snapshot codec sees it. Its rows
@@ -41,7 +41,7 @@ func (requestTable) decode(data []byte) (proto.Message, error) {
 	return row, nil
 }
 
-func (requestTable) every(r *reader) iter.Seq[proto.Message] { return r.requests.every() }
+func (requestTable) every(tx *Tx) iter.Seq[proto.Message] { return tx.requests.every() }
 
 func (requestTable) accepts(proto.Message) bool { return false }
 
@@ -51,26 +51,26 @@ func (requestTable) key(to []byte, row proto.Message) []byte {
 	return key(to).instant(r.GetAt().AsTime()).str(r.GetRequestId()).str(r.GetTokenId())
 }
 
-func (requestTable) same(contents, proto.Message) proto.Message { return nil }
+func (requestTable) lookup(contents, proto.Message) proto.Message { return nil }
 
 func (requestTable) replace(contents, proto.Message, proto.Message) {}
 
 const (
-	// requestSpan is the time of birth that requests of one generation share.
+	// requestSpan is the length of the period in which the requests of one generation were born.
 	requestSpan = 10 * time.Second
-	// requestBlock is how many bytes of requests are allocated together at most, and
-	// firstBlock at first.
+	// A generation allocates memory in blocks. Its first block has firstBlock bytes, and each
+	// further block twice as many, up to requestBlock.
 	requestBlock = 64 << 10
 	firstBlock   = 2 << 10
 )
 
 // requestLog remembers requests in generations by their time of birth, so that
-// the old ones go all at once. What it holds is never changed, so that a frozen
-// copy shares it. A busy cluster remembers millions: they are kept encoded and
-// without pointers, where the garbage collector does not look.
+// old requests can be dropped all at once. A stored request never changes, so a frozen
+// copy of the log can share it. A busy cluster remembers millions of requests: they are kept
+// encoded and without pointers, so that the garbage collector need not scan them.
 type requestLog struct {
 	mu          sync.RWMutex
-	horizon     time.Time // requests born before it are not there
+	horizon     time.Time // requests that were born before this time are forgotten
 	generations map[int64]*generation
 }
 
@@ -106,15 +106,18 @@ func (l *requestLog) add(row *commandpb.Request) {
 		l.generations[at] = g
 	}
 	size := proto.Size(row)
-	last, room := len(g.blocks)-1, firstBlock
+	need := binary.MaxVarintLen64 + size
+	last := len(g.blocks) - 1
+	blockSize := firstBlock
 	if last >= 0 {
-		room = min(2*cap(g.blocks[last]), requestBlock)
+		blockSize = min(2*cap(g.blocks[last]), requestBlock)
 	}
-	if need := binary.MaxVarintLen64 + size; last < 0 || len(g.blocks[last])+need > cap(g.blocks[last]) {
-		g.blocks = append(g.blocks, make([]byte, 0, max(room, need)))
+	if last < 0 || len(g.blocks[last])+need > cap(g.blocks[last]) {
+		g.blocks = append(g.blocks, make([]byte, 0, max(blockSize, need)))
 		last++
 	}
-	g.byID[keyOf(row.GetTokenId(), row.GetRequestId())] = requestPlace{uint32(last), uint32(len(g.blocks[last]))}
+	place := requestPlace{block: uint32(last), offset: uint32(len(g.blocks[last]))}
+	g.byID[keyOf(row.GetTokenId(), row.GetRequestId())] = place
 	block := binary.AppendUvarint(g.blocks[last], uint64(size))
 	block, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(block, row)
 	check("requests", err)
@@ -165,7 +168,7 @@ func (l *requestLog) forget(t time.Time) {
 	}
 }
 
-// freeze returns a log to read that stays as this one is now.
+// freeze returns a read-only copy of the log, which later changes do not affect.
 func (l *requestLog) freeze() *requestLog {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -201,16 +204,14 @@ func (l *requestLog) every() iter.Seq[proto.Message] {
 	}
 }
 
-type requestQueries struct{ *reader }
-
 // Request returns what became of a request of the token's holder.
-func (q requestQueries) Request(tokenID, requestID string) *commandpb.Request {
-	return q.requests.find(tokenID, requestID)
+func (tx *Tx) Request(tokenID, requestID string) *commandpb.Request {
+	return tx.requests.find(tokenID, requestID)
 }
 
 // Remember keeps what became of a request that is not known yet. The row's
-// birth time must be that of its id. Abort does not undo it: it is the last that
-// a command does.
+// birth time must be the time in its id. Abort does not undo Remember, so a command must
+// call it last.
 func (w *WriteTx) Remember(row *commandpb.Request) { w.requests.add(row) }
 
 // ForgetRequests drops the requests whose ids were born before t.

@@ -20,7 +20,7 @@ func runnerTable() *table[*runnerpb.Runner] {
 	}
 }
 
-// runnerAway is since when a runner has not been attached.
+// runnerAway indexes the runners that are not attached, by the time of their last change of state.
 func runnerAway(k key, r *runnerpb.Runner) key {
 	if r.GetState() == runnerpb.State_STATE_ATTACHED {
 		return nil
@@ -28,16 +28,14 @@ func runnerAway(k key, r *runnerpb.Runner) key {
 	return k.time(r.GetChangedAt())
 }
 
-type runnerQueries struct{ *reader }
-
 // Runner returns a runner process.
-func (q runnerQueries) Runner(id string) *runnerpb.Runner {
-	return q.tables.runners.get(q.reader, key{}.str(id))
+func (tx *Tx) Runner(id string) *runnerpb.Runner {
+	return tx.tables.runners.get(tx, key{}.str(id))
 }
 
 // Runners lists all runners, attached or not, sorted by name.
-func (q runnerQueries) Runners() []*runnerpb.Runner {
-	list := slices.Collect(q.tables.runners.ascend(q.reader, primary, nil))
+func (tx *Tx) Runners() []*runnerpb.Runner {
+	list := slices.Collect(tx.tables.runners.ascend(tx, primary, nil))
 	slices.SortFunc(list, func(a, b *runnerpb.Runner) int {
 		return cmp.Or(strings.Compare(a.GetName(), b.GetName()), strings.Compare(a.GetId(), b.GetId()))
 	})
@@ -45,12 +43,12 @@ func (q runnerQueries) Runners() []*runnerpb.Runner {
 }
 
 // RunnersOfNode lists the runners whose home is or last was the node.
-func (q runnerQueries) RunnersOfNode(nodeID string) []*runnerpb.Runner {
-	return slices.Collect(q.tables.runners.ascend(q.reader, "node", key{}.str(nodeID)))
+func (tx *Tx) RunnersOfNode(nodeID string) []*runnerpb.Runner {
+	return slices.Collect(tx.tables.runners.ascend(tx, "node", key{}.str(nodeID)))
 }
 
 // RunnersAwayBefore lists at most limit runners that have not been attached
 // since before the time.
-func (q runnerQueries) RunnersAwayBefore(t time.Time, limit int) []*runnerpb.Runner {
-	return before(q.tables.runners, q.reader, "away", t, runnerAway, limit)
+func (tx *Tx) RunnersAwayBefore(t time.Time, limit int) []*runnerpb.Runner {
+	return before(tx.tables.runners, tx, "away", t, runnerAway, limit)
 }

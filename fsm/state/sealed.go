@@ -22,11 +22,16 @@ const sealedIDSize = 33
 // SealedID returns the part of a sealed value that distinguishes it from all others.
 func SealedID(sealed []byte) []byte { return sealed[:min(len(sealed), sealedIDSize)] }
 
-// Sealed yields all sealed values in the state, each after the associated data that it is sealed with.
-func (q metaQueries) Sealed() iter.Seq2[[]byte, []byte] {
+// Sealed yields the associated data and the value of everything that is sealed in the state.
+func (tx *Tx) Sealed() iter.Seq2[[]byte, []byte] {
 	return func(yield func(aad, sealed []byte) bool) {
-		for _, t := range []rows{q.tables.secrets, q.tables.authority, q.tables.projects, q.tables.config, q.tables.jobs, q.tables.outputs, q.tables.certificates, q.tables.urlSettings, q.tables.databases, q.tables.sites, q.tables.targets} {
-			for row := range t.every(q.reader) {
+		t := tx.tables
+		withSealedValues := []rows{
+			t.secrets, t.authority, t.projects, t.config, t.jobs, t.outputs,
+			t.certificates, t.urlSettings, t.databases, t.sites, t.targets,
+		}
+		for _, table := range withSealedValues {
+			for row := range table.every(tx) {
 				more := true
 				eachSealed(row, func(aad, sealed []byte) []byte {
 					more = more && yield(aad, sealed)
@@ -40,7 +45,7 @@ func (q metaQueries) Sealed() iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// Reseal replaces sealed values, by their SealedID.
+// Reseal replaces sealed values. The keys of the map are the SealedIDs of the old values.
 func (w *WriteTx) Reseal(values map[string][]byte) {
 	reseal(w, w.tables.secrets, values)
 	reseal(w, w.tables.authority, values)
@@ -57,7 +62,7 @@ func (w *WriteTx) Reseal(values map[string][]byte) {
 
 func reseal[M Row](w *WriteTx, t *table[M], values map[string][]byte) {
 	var changed []M
-	for row := range t.ascend(w.reader, primary, nil) {
+	for row := range t.ascend(w.Tx, primary, nil) {
 		found := false
 		eachSealed(row, func(_, sealed []byte) []byte {
 			found = found || values[string(SealedID(sealed))] != nil
@@ -73,8 +78,8 @@ func reseal[M Row](w *WriteTx, t *table[M], values map[string][]byte) {
 	}
 }
 
-// eachSealed calls fn with each sealed value in a row and its associated data. What fn returns
-// replaces the value, unless it is nil.
+// eachSealed calls fn with each sealed value in a row and its associated data. If fn returns
+// something other than nil, the result replaces the value.
 func eachSealed(row proto.Message, fn func(aad, sealed []byte) []byte) {
 	each := func(sealed *[]byte, aad []byte) {
 		if len(*sealed) == 0 {

@@ -20,23 +20,22 @@ func SiteAAD(ref *apppb.Ref) []byte {
 	return []byte("htpasswd/" + ref.GetProject() + "/" + ref.GetApp() + "/" + ref.GetWorkspace())
 }
 
-type siteQueries struct{ *reader }
-
-// Site returns that of an app in a workspace, nil if its requests are just passed on.
-func (q siteQueries) Site(ref *apppb.Ref) *hostnamepb.Site {
-	return q.tables.sites.get(q.reader, key{}.ref(ref))
+// Site returns the rules for the requests of an app in a workspace, or nil if its requests are just passed on.
+func (tx *Tx) Site(ref *apppb.Ref) *hostnamepb.Site {
+	return tx.tables.sites.get(tx, key{}.ref(ref))
 }
 
-// Sites lists those of a project.
-func (q siteQueries) Sites(project string) []*hostnamepb.Site {
-	return first(q.tables.sites.ascend(q.reader, primary, key{}.str(project)), 0, all)
+// Sites lists the sites of a project's apps.
+func (tx *Tx) Sites(project string) []*hostnamepb.Site {
+	return first(tx.tables.sites.ascend(tx, primary, key{}.str(project)), 0, all)
 }
 
-// HostnamesAndPaths is Hostnames with an entry of its own for each path that leads to a matching app. The Paths of an
-// entry may lead to other apps.
-func (q siteQueries) HostnamesAndPaths(ref *apppb.Ref) []*hostnamepb.Hostname {
-	list := hostnameQueries(q).Hostnames(ref)
-	for host := range q.tables.hostnames.ascend(q.reader, "paths", refPrefix(&apppb.Ref{Project: ref.GetProject()})) {
+// HostnamesAndPaths is like Hostnames, but adds an entry for each path that leads to a matching app.
+// The Paths of an entry may lead to other apps.
+func (tx *Tx) HostnamesAndPaths(ref *apppb.Ref) []*hostnamepb.Hostname {
+	list := tx.Hostnames(ref)
+	project := refPrefix(&apppb.Ref{Project: ref.GetProject()})
+	for host := range tx.tables.hostnames.ascend(tx, "paths", project) {
 		for _, path := range host.GetPaths() {
 			if entry := PathEntry(host, path); matches(ref, entry.GetApp()) {
 				list = append(list, entry)
@@ -54,26 +53,26 @@ func PathEntry(host *hostnamepb.Hostname, path *hostnamepb.Path) *hostnamepb.Hos
 }
 
 // HostnameOf returns the hostname that a user means by its name or its host: "web" or "web.localhost".
-func (q siteQueries) HostnameOf(name string) *hostnamepb.Hostname {
-	hostnames := hostnameQueries(q)
-	if label, ok := strings.CutSuffix(name, "."+hostnames.URLSettings().GetDomain()); ok && IsLabel(label) {
+func (tx *Tx) HostnameOf(name string) *hostnamepb.Hostname {
+	if label, ok := strings.CutSuffix(name, "."+tx.URLSettings().GetDomain()); ok && IsLabel(label) {
 		name = label
 	}
-	return hostnames.Hostname(name)
+	return tx.Hostname(name)
 }
 
-// URLOf returns the URL of an entry of HostnamesAndPaths, "" if it has none. Url returns that of a host, which ends with a slash.
-func (q siteQueries) URLOf(h *hostnamepb.Hostname, url func(host string) string) string {
-	if host := hostnameQueries(q).HostOf(h); host != "" {
+// URLOf returns the URL of an entry of HostnamesAndPaths, or "" if it has none.
+// The function url must return the URL of a host, with a final slash.
+func (tx *Tx) URLOf(h *hostnamepb.Hostname, url func(host string) string) string {
+	if host := tx.HostOf(h); host != "" {
 		return url(host) + strings.TrimPrefix(h.GetPath(), "/")
 	}
 	return ""
 }
 
-// URLs returns those at which an app in a workspace answers, those of domains first.
-func (q siteQueries) URLs(ref *apppb.Ref, url func(host string) string) (urls []string) {
-	for _, h := range q.HostnamesAndPaths(ref) {
-		if text := q.URLOf(h, url); text != "" && h.GetRedirect() == "" {
+// URLs returns the URLs at which an app in a workspace answers. URLs with a domain come first.
+func (tx *Tx) URLs(ref *apppb.Ref, url func(host string) string) (urls []string) {
+	for _, h := range tx.HostnamesAndPaths(ref) {
+		if text := tx.URLOf(h, url); text != "" && h.GetRedirect() == "" {
 			urls = append(urls, text)
 		}
 	}

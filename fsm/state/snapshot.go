@@ -33,7 +33,7 @@ const (
 )
 
 // maxFrame bounds what a damaged length can make Restore allocate, in bytes. It is far
-// above the largest row: package fsm bounds those to which commands add something.
+// above the largest row, because package fsm limits the size of rows that commands can add to.
 const maxFrame = 64 << 20
 
 // Restore returns an error that wraps ErrSnapshot if the data is not a complete

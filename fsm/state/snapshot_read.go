@@ -29,12 +29,14 @@ func (s *Store) Restore(r io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	restored := newTx(&reader{tables: s.tables, contents: loaded.contents}).Meta()
+	restored := (&Tx{tables: s.tables, contents: loaded.contents}).Meta()
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.replaced
-	s.contents, s.requests, s.replaced = loaded.contents, loaded.requests, make(chan struct{})
+	s.contents = loaded.contents
+	s.requests = loaded.requests
+	s.replaced = make(chan struct{})
 	s.advance(restored)
 	close(old)
 	return nil
@@ -49,8 +51,8 @@ func VerifySnapshot(r io.Reader) error {
 	return nil
 }
 
-// putter adds rows to what is loaded. Its error ends the loading.
-type putter func(*loader, loaded) error
+// putter adds a batch of rows to the state that is being loaded. An error ends the loading.
+type putter func(*loader, rowBatch) error
 
 // load reads and checks a whole snapshot. Without put, it keeps nothing.
 func (t *tables) load(r io.Reader, put putter) (*loader, error) {
@@ -70,7 +72,8 @@ func (t *tables) load(r io.Reader, put putter) (*loader, error) {
 }
 
 func (t *tables) parse(in *verifier, put putter) (*loader, error) {
-	packed, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(32<<20))
+	packed, err := zstd.NewReader(in,
+		zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(32<<20))
 	if err != nil {
 		return nil, fmt.Errorf("open zstd: %w", err)
 	}
@@ -85,37 +88,37 @@ func (t *tables) parse(in *verifier, put putter) (*loader, error) {
 // loader fills a new state from frames. Rows are read and decoded by one
 // goroutine and put into the tables by another.
 type loader struct {
-	tables   *tables
-	contents contents
-	requests *requestLog
-	in       *bufio.Reader
-	next     int // in tables.inOrder
-	counts   []*commandpb.TableRows
-	size     int64  // of the rows, without requests
-	last     []byte // key of the newest row of the table
-	room     []byte // for the next one
+	tables    *tables
+	contents  contents
+	requests  *requestLog
+	in        *bufio.Reader
+	next      int // position in tables.inOrder of the next table
+	counts    []*commandpb.TableRows
+	size      int64  // total size of the rows so far, without requests, in bytes
+	lastKey   []byte // key of the previous row of the current table
+	keyBuffer []byte // reused for the key of the next row
 
-	content bytes.Buffer // of the newest frame
+	content bytes.Buffer // content of the frame that was read last
 
-	read    loaded // not yet sent
-	batches chan loaded
-	stopped atomic.Bool // the rest need not be read
+	batch   rowBatch // rows that are read, but not yet sent to batches
+	batches chan rowBatch
+	stopped atomic.Bool // set when a putter has failed, so that the rest need not be read
 }
 
-// loaded are rows of one table.
-type loaded struct {
+// rowBatch holds rows of one table.
+type rowBatch struct {
 	table rows
 	rows  []proto.Message
 }
 
 const (
-	batchRows = 256 // of one loaded
-	batches   = 8   // that wait
+	batchRows        = 256 // rows in a full batch
+	maxQueuedBatches = 8
 )
 
-// load reads all frames.
+// load reads all frames in another goroutine, and passes their rows to put.
 func (l *loader) load(put putter) error {
-	l.batches = make(chan loaded, batches)
+	l.batches = make(chan rowBatch, maxQueuedBatches)
 	var reading sync.WaitGroup
 	var err, putErr error
 	reading.Go(func() {
@@ -126,7 +129,8 @@ func (l *loader) load(put putter) error {
 		if put == nil || putErr != nil {
 			continue
 		}
-		if putErr = put(l, batch); putErr != nil {
+		putErr = put(l, batch)
+		if putErr != nil {
 			l.stopped.Store(true)
 		}
 	}
@@ -137,7 +141,7 @@ func (l *loader) load(put putter) error {
 }
 
 // put is the putter that keeps all rows.
-func (l *loader) put(batch loaded) error {
+func (l *loader) put(batch rowBatch) error {
 	for _, row := range batch.rows {
 		if request, ok := row.(*commandpb.Request); ok {
 			l.requests.add(request)
@@ -150,9 +154,9 @@ func (l *loader) put(batch loaded) error {
 
 // flush sends the rows read so far.
 func (l *loader) flush() {
-	if len(l.read.rows) > 0 {
-		l.batches <- l.read
-		l.read.rows = make([]proto.Message, 0, batchRows)
+	if len(l.batch.rows) > 0 {
+		l.batches <- l.batch
+		l.batch.rows = make([]proto.Message, 0, batchRows)
 	}
 }
 
@@ -181,7 +185,7 @@ func (l *loader) readAll() error {
 	return nil
 }
 
-// frame reads a frame. Its content is good until the next one is read.
+// frame reads a frame. Its content is valid until the next frame is read.
 func (l *loader) frame() (kind byte, content []byte, err error) {
 	kind, err = l.in.ReadByte()
 	if err != nil {
@@ -194,7 +198,7 @@ func (l *loader) frame() (kind byte, content []byte, err error) {
 	if size > maxFrame {
 		return 0, nil, damaged("a frame claims %d bytes", size)
 	}
-	// Not allocated at once: the size is only a claim.
+	// The buffer grows with the data that arrives, because the size may be damaged.
 	l.content.Reset()
 	if _, err := io.CopyN(&l.content, l.in, int64(size)); err != nil {
 		return 0, nil, damaged("read frame content: %w", err)
@@ -211,7 +215,8 @@ func (l *loader) table(name string) error {
 		return damaged("table %q is unknown or in the wrong place", name)
 	}
 	l.flush()
-	l.last, l.read.table = l.last[:0], all[l.next]
+	l.lastKey = l.lastKey[:0]
+	l.batch.table = all[l.next]
 	l.next++
 	l.counts = append(l.counts, &commandpb.TableRows{Table: name})
 	return nil
@@ -226,16 +231,18 @@ func (l *loader) row(content []byte) error {
 	if err != nil {
 		return damaged("%w", err)
 	}
-	id := table.key(l.room[:0], row)
-	if bytes.Compare(id, l.last) <= 0 {
+	id := table.key(l.keyBuffer[:0], row)
+	if bytes.Compare(id, l.lastKey) <= 0 {
 		return damaged("table %s has a row twice or in the wrong place", table.tableName())
 	}
-	l.last, l.room = id, l.last
+	l.keyBuffer = l.lastKey
+	l.lastKey = id
 	l.counts[len(l.counts)-1].Rows++
 	if _, ok := row.(*commandpb.Request); !ok {
 		l.size += int64(len(content))
 	}
-	if l.read.rows = append(l.read.rows, row); len(l.read.rows) >= batchRows {
+	l.batch.rows = append(l.batch.rows, row)
+	if len(l.batch.rows) >= batchRows {
 		l.flush()
 	}
 	return nil
@@ -258,14 +265,14 @@ func (l *loader) end(content []byte) error {
 	return nil
 }
 
-// verifier passes on all but the last sumSize bytes, which are the sum of the
-// others.
+// verifier reads a snapshot and passes on all but the last sumSize bytes, which are the
+// checksum of the bytes before them.
 type verifier struct {
 	r      io.Reader
 	sum    hash.Hash
-	held   []byte // read, and not known yet to be before the sum
+	held   []byte // bytes that are read but held back, because they may be part of the checksum
 	ended  bool
-	failed error // of r, other than its end
+	failed error // an error of r other than io.EOF
 }
 
 // head reads and checks the snapshot's header.

@@ -23,7 +23,7 @@ type Snapshot struct {
 // Snapshot returns the state as it is now, between two entries.
 func (s *Store) Snapshot() *Snapshot {
 	tx := s.Read()
-	tx.reader.requests = tx.reader.requests.freeze()
+	tx.requests = tx.requests.freeze()
 	return &Snapshot{tx: tx}
 }
 
@@ -37,22 +37,22 @@ func (s *Snapshot) Index() (epoch string, index uint64) {
 func (s *Snapshot) Tx() *Tx { return s.tx }
 
 // WriteTo writes the snapshot and returns the number of bytes written. It
-// streams: nothing but single rows is held in memory, and the requests of some
-// seconds.
+// streams: it holds only one row in memory at a time, or one generation of requests.
 func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
-	out := &summed{w: w, sum: sha256.New()}
+	out := &hashingWriter{w: w, sum: sha256.New()}
 	if err := s.write(out); err != nil {
 		return out.n, fmt.Errorf("write snapshot: %w", err)
 	}
 	return out.n, nil
 }
 
-func (s *Snapshot) write(out *summed) error {
+func (s *Snapshot) write(out *hashingWriter) error {
 	if _, err := io.WriteString(out, magic+string([]byte{formatVersion})); err != nil {
 		return err
 	}
-	// One goroutine, so that the same input always compresses to the same bytes.
-	packed, err := zstd.NewWriter(out, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20), zstd.WithLowerEncoderMem(true))
+	// The encoder uses one goroutine, so that the same input always compresses to the same bytes.
+	packed, err := zstd.NewWriter(out,
+		zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20), zstd.WithLowerEncoderMem(true))
 	if err != nil {
 		return err
 	}
@@ -74,20 +74,22 @@ func (s *Snapshot) write(out *summed) error {
 func (s *Snapshot) writeTables(out *frameWriter) error {
 	end := &commandpb.SnapshotEnd{}
 	for n, table := range s.tx.tables.inOrder() {
-		if n >= requiredTables && isEmpty(table, s.tx.reader) {
+		if n >= requiredTables && isEmpty(table, s.tx) {
 			continue
 		}
 		if err := out.frame(frameTable, []byte(table.tableName())); err != nil {
 			return err
 		}
 		count := &commandpb.TableRows{Table: table.tableName()}
-		for row := range table.every(s.tx.reader) {
+		for row := range table.every(s.tx) {
 			data, err := deterministic().MarshalAppend(out.scratch[:0], row)
 			if err != nil {
 				return fmt.Errorf("encode row of %s: %w", table.tableName(), err)
 			}
 			if len(data) > maxFrame {
-				return fmt.Errorf("row %q of %s has %d bytes, and at most %d can be restored", bytes.Trim(table.key(nil, row), "\x00"), table.tableName(), len(data), maxFrame)
+				id := bytes.Trim(table.key(nil, row), "\x00")
+				return fmt.Errorf("row %q of %s has %d bytes, and at most %d can be restored",
+					id, table.tableName(), len(data), maxFrame)
 			}
 			out.scratch = data
 			if err := out.frame(frameRow, data); err != nil {
@@ -104,8 +106,8 @@ func (s *Snapshot) writeTables(out *frameWriter) error {
 	return out.frame(frameEnd, data)
 }
 
-func isEmpty(table rows, r *reader) bool {
-	for range table.every(r) {
+func isEmpty(table rows, tx *Tx) bool {
+	for range table.every(tx) {
 		return false
 	}
 	return true
@@ -126,15 +128,15 @@ func (f *frameWriter) frame(kind byte, content []byte) error {
 	return err
 }
 
-// summed counts and checksums the bytes written through it.
-type summed struct {
+// hashingWriter counts and checksums the bytes written through it.
+type hashingWriter struct {
 	w   io.Writer
 	sum hash.Hash
 	n   int64
 }
 
 // Write passes p on.
-func (s *summed) Write(p []byte) (int, error) {
+func (s *hashingWriter) Write(p []byte) (int, error) {
 	n, err := s.w.Write(p)
 	s.n += int64(n)
 	s.sum.Write(p[:n]) // a hash never fails

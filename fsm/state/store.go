@@ -14,8 +14,8 @@ type Store struct {
 	contents contents
 	requests *requestLog
 	replaced chan struct{} // closed when a snapshot is restored
-	at       Meta          // what the contents say about themselves
-	advanced chan struct{} // closed when at changes
+	meta     Meta          // a copy of the metadata in contents
+	advanced chan struct{} // closed when meta changes
 }
 
 // New returns an empty store.
@@ -35,14 +35,14 @@ func New() *Store {
 func (s *Store) Read() *Tx {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return newTx(&reader{tables: s.tables, contents: s.contents, requests: s.requests, replaced: s.replaced})
+	return &Tx{tables: s.tables, contents: s.contents, requests: s.requests, replaced: s.replaced}
 }
 
-// Meta returns what Read().Meta() does, for less.
+// Meta returns the same as Read().Meta(), but is cheaper.
 func (s *Store) Meta() Meta {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.at
+	return s.meta
 }
 
 // Size returns how many bytes the rows have in a snapshot, before it is compressed. The requests that are
@@ -58,7 +58,7 @@ func (s *Store) Size() int64 {
 func (s *Store) Index() (epoch string, index uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.at.Epoch, s.at.Index
+	return s.meta.Epoch, s.meta.Index
 }
 
 // WaitIndex returns nil when the state has reached the index, and the
@@ -68,9 +68,9 @@ func (s *Store) Index() (epoch string, index uint64) {
 func (s *Store) WaitIndex(ctx context.Context, epoch string, index uint64) error {
 	for {
 		s.mu.RLock()
-		at, advanced := s.at, s.advanced
+		meta, advanced := s.meta, s.advanced
 		s.mu.RUnlock()
-		if at.Epoch > epoch || at.Epoch == epoch && at.Index >= index {
+		if meta.Epoch > epoch || meta.Epoch == epoch && meta.Index >= index {
 			return nil
 		}
 		select {
@@ -81,10 +81,10 @@ func (s *Store) WaitIndex(ctx context.Context, epoch string, index uint64) error
 	}
 }
 
-// advance records how far the state has come and wakes who waits for it. The caller
+// advance records how far the state has come and wakes the callers of WaitIndex. The caller
 // holds mu.
 func (s *Store) advance(to Meta) {
-	s.at = to
+	s.meta = to
 	close(s.advanced)
 	s.advanced = make(chan struct{})
 }

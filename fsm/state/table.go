@@ -20,8 +20,11 @@ type table[M proto.Message] struct {
 	id      func(key, M) key // appends the row's key
 	indexes []index[M]
 
-	keys  []func([]byte, proto.Message) []byte // of its trees; nil: the row is not in the tree
-	first int                                  // of the trees in contents
+	// keys has a function for each of the table's trees, which appends a row's key in that tree.
+	// It returns nil for a row that is not in the tree.
+	keys []func([]byte, proto.Message) []byte
+	// first is the position of the table's first tree in contents.trees.
+	first int
 }
 
 // index is a further order of a table's rows. Its keys need not be unique. A
@@ -37,16 +40,16 @@ type rows interface {
 	newTrees() []tree
 	tableName() string
 	decode(data []byte) (proto.Message, error)
-	every(r *reader) iter.Seq[proto.Message]
+	every(tx *Tx) iter.Seq[proto.Message]
 	accepts(row proto.Message) bool
-	key(to []byte, row proto.Message) []byte // appends it
-	same(in contents, row proto.Message) proto.Message
+	key(to []byte, row proto.Message) []byte // appends the row's primary key
+	lookup(in contents, row proto.Message) proto.Message
 	replace(in contents, old, row proto.Message)
 }
 
 func (t *table[M]) tableName() string { return t.name }
 
-// place gives the table the trees from first up in contents, and returns which one is the next.
+// place assigns the table its positions in contents.trees, beginning at first, and returns the next free position.
 func (t *table[M]) place(first int) (next int) {
 	t.first = first
 	t.keys = []func([]byte, proto.Message) []byte{t.key}
@@ -56,7 +59,7 @@ func (t *table[M]) place(first int) (next int) {
 			if len(k) == 0 {
 				return nil
 			}
-			return t.id(k, row.(M)) // keys in trees are unique
+			return t.id(k, row.(M)) // The primary key makes the key in the tree unique.
 		})
 	}
 	return first + len(t.keys)
@@ -87,20 +90,20 @@ func (t *table[M]) decode(data []byte) (proto.Message, error) {
 
 func (t *table[M]) key(to []byte, row proto.Message) []byte { return t.id(to, row.(M)) }
 
-// same returns the row that has the same key, or nil.
-func (t *table[M]) same(in contents, row proto.Message) proto.Message {
+// lookup returns the stored row that has the same key as row, or nil.
+func (t *table[M]) lookup(in contents, row proto.Message) proto.Message {
 	return in.get(t.first, t.key(nil, row))
 }
 
-// replace puts a row in the place of another one with the same key. Either may be nil.
+// replace puts row in the place of old, which has the same key. Either may be nil.
 func (t *table[M]) replace(in contents, old, row proto.Message) {
 	for n, key := range t.keys {
 		var before, after []byte
 		if old != nil {
-			before = key(in.rooms[0][:0], old)
+			before = key(in.keyBuffers[0][:0], old)
 		}
 		if row != nil {
-			after = key(in.rooms[1][:0], row)
+			after = key(in.keyBuffers[1][:0], row)
 		}
 		if before != nil && !bytes.Equal(before, after) {
 			in.change(t.first + n).Delete(before)
@@ -112,10 +115,10 @@ func (t *table[M]) replace(in contents, old, row proto.Message) {
 }
 
 // get returns the row with the key, or the nil message.
-func (t *table[M]) get(r *reader, id []byte) M {
-	r.observe(t.first, id)
-	row, found := r.contents.get(t.first, id).(M)
-	if !found || !r.shows(row) {
+func (t *table[M]) get(tx *Tx, id []byte) M {
+	tx.observe(t.first, id)
+	row, found := tx.contents.get(t.first, id).(M)
+	if !found || !tx.shows(row) {
 		var none M
 		return none
 	}
@@ -123,17 +126,17 @@ func (t *table[M]) get(r *reader, id []byte) M {
 }
 
 // ascend yields the rows whose index key has the prefix, in key order.
-func (t *table[M]) ascend(r *reader, index string, prefix []byte) iter.Seq[M] {
+func (t *table[M]) ascend(tx *Tx, index string, prefix []byte) iter.Seq[M] {
 	n := t.tree(index)
-	r.observe(n, prefix)
-	return typed[M](r, r.contents.tree(n).Ascend(prefix))
+	tx.observe(n, prefix)
+	return typed[M](tx, tx.contents.tree(n).Ascend(prefix))
 }
 
 // descend yields the rows whose index key has the prefix, in reverse order.
-func (t *table[M]) descend(r *reader, index string, prefix []byte) iter.Seq[M] {
+func (t *table[M]) descend(tx *Tx, index string, prefix []byte) iter.Seq[M] {
 	n := t.tree(index)
-	r.observe(n, prefix)
-	return typed[M](r, r.contents.tree(n).Descend(prefix))
+	tx.observe(n, prefix)
+	return typed[M](tx, tx.contents.tree(n).Descend(prefix))
 }
 
 // tree returns the number of an index's tree.
@@ -148,21 +151,21 @@ func (t *table[M]) tree(name string) int {
 	return t.first + 1 + n
 }
 
-func (t *table[M]) every(r *reader) iter.Seq[proto.Message] {
-	return r.contents.tree(t.first).Ascend(nil)
+func (t *table[M]) every(tx *Tx) iter.Seq[proto.Message] {
+	return tx.contents.tree(t.first).Ascend(nil)
 }
 
-func typed[M proto.Message](r *reader, rows iter.Seq[proto.Message]) iter.Seq[M] {
+func typed[M proto.Message](tx *Tx, rows iter.Seq[proto.Message]) iter.Seq[M] {
 	return func(more func(M) bool) {
 		for row := range rows {
-			if r.shows(row) && !more(row.(M)) {
+			if tx.shows(row) && !more(row.(M)) {
 				return
 			}
 		}
 	}
 }
 
-// check stops the process on what can only be a defect of this package.
+// check panics on an error that can only come from a bug in this package.
 func check(table string, err error) {
 	if err != nil {
 		panic(fmt.Sprintf("state: table %s: %v", table, err))

@@ -29,84 +29,90 @@ type Row interface {
 		*deploymentpb.Build | *deploymentpb.Artifact | *deploymentpb.Deployment |
 		*deploymentpb.Release | *deploymentpb.Instance | *runnerpb.Runner |
 		*jobpb.Job | *jobpb.Output | *execpb.Session | *notifypb.Target | *notifypb.Alert |
-		*lockpb.Key | *lockpb.Lease | *lockpb.Change | *databasepb.Database | *schedulepb.Schedule | *schedulepb.Run |
-		*hostnamepb.Hostname | *hostnamepb.Settings | *hostnamepb.Certificate | *hostnamepb.Challenge | *hostnamepb.Site |
-		*projectpb.Predecessor
+		*lockpb.Key | *lockpb.Lease | *lockpb.Change | *databasepb.Database |
+		*schedulepb.Schedule | *schedulepb.Run | *projectpb.Predecessor |
+		*hostnamepb.Hostname | *hostnamepb.Settings | *hostnamepb.Certificate | *hostnamepb.Challenge | *hostnamepb.Site
 	proto.Message
 }
 
 // tables are the tables of a store. They are made once and never change.
 type tables struct {
-	clusterTables
-	lockTables
-	projectTables
-	config      *table[*configpb.Variable]
-	builds      *table[*deploymentpb.Build]
-	artifacts   *table[*deploymentpb.Artifact]
-	deployments *table[*deploymentpb.Deployment]
-	releases    *table[*deploymentpb.Release]
-	instances   *table[*deploymentpb.Instance]
-	runners     *table[*runnerpb.Runner]
-	jobs        *table[*jobpb.Job]
-	outputs     *table[*jobpb.Output]
-	requests    requestTable
-
-	databases    *table[*databasepb.Database]
-	execSessions *table[*execpb.Session]
-	urlTables
-	scheduleTables
-	notifyTables
-
-	byRow map[protoreflect.FullName]rows // name of the row's message
-}
-
-// clusterTables are those about the cluster itself.
-type clusterTables struct {
 	meta      *table[*commandpb.Meta]
 	secrets   *table[*commandpb.Secret]
 	authority *table[*commandpb.Authority]
 	nodes     *table[*clusterpb.Node]
 	tokens    *table[*authpb.Token]
-}
+	requests  requestTable
 
-func newClusterTables() clusterTables {
-	return clusterTables{meta: metaTable(), secrets: secretTable(), authority: authorityTable(), nodes: nodeTable(), tokens: tokenTable()}
-}
+	projects     *table[*projectpb.Project]
+	predecessors *table[*projectpb.Predecessor]
+	counters     *table[*commandpb.Counters]
+	config       *table[*configpb.Variable]
 
-// urlTables are those of the URL service.
-type urlTables struct {
+	builds       *table[*deploymentpb.Build]
+	artifacts    *table[*deploymentpb.Artifact]
+	deployments  *table[*deploymentpb.Deployment]
+	releases     *table[*deploymentpb.Release]
+	instances    *table[*deploymentpb.Instance]
+	execSessions *table[*execpb.Session]
+	schedules    *table[*schedulepb.Schedule]
+	runs         *table[*schedulepb.Run]
+
+	runners *table[*runnerpb.Runner]
+	jobs    *table[*jobpb.Job]
+	outputs *table[*jobpb.Output]
+
+	databases   *table[*databasepb.Database]
+	lockKeys    *table[*lockpb.Key]
+	lockLeases  *table[*lockpb.Lease]
+	lockChanges *table[*lockpb.Change]
+
 	hostnames    *table[*hostnamepb.Hostname]
 	urlSettings  *table[*hostnamepb.Settings]
 	certificates *table[*hostnamepb.Certificate]
 	challenges   *table[*hostnamepb.Challenge]
 	sites        *table[*hostnamepb.Site]
-}
 
-func newURLTables() urlTables {
-	return urlTables{hostnames: hostnameTable(), urlSettings: urlSettingsTable(), certificates: certificateTable(), challenges: challengeTable(), sites: siteTable()}
+	targets *table[*notifypb.Target]
+	alerts  *table[*notifypb.Alert]
+
+	// byRow finds a table by the name of its rows' message type.
+	byRow map[protoreflect.FullName]rows
 }
 
 func newTables() *tables {
 	t := &tables{
-		clusterTables:  newClusterTables(),
-		lockTables:     newLockTables(),
-		projectTables:  newProjectTables(),
-		scheduleTables: newScheduleTables(),
-		notifyTables:   newNotifyTables(),
-
-		config:      configTable(),
-		builds:      buildTable(),
-		artifacts:   artifactTable(),
-		deployments: deploymentTable(),
-		releases:    releaseTable(),
-		instances:   instanceTable(),
-		runners:     runnerTable(),
-		jobs:        jobTable(),
-		outputs:     outputTable(),
-
-		databases:    databaseTable(),
+		meta:         metaTable(),
+		secrets:      secretTable(),
+		authority:    authorityTable(),
+		nodes:        nodeTable(),
+		tokens:       tokenTable(),
+		projects:     projectTable(),
+		predecessors: predecessorTable(),
+		counters:     countersTable(),
+		config:       configTable(),
+		builds:       buildTable(),
+		artifacts:    artifactTable(),
+		deployments:  deploymentTable(),
+		releases:     releaseTable(),
+		instances:    instanceTable(),
 		execSessions: execSessionTable(),
-		urlTables:    newURLTables(),
+		schedules:    scheduleTable(),
+		runs:         scheduleRunTable(),
+		runners:      runnerTable(),
+		jobs:         jobTable(),
+		outputs:      outputTable(),
+		databases:    databaseTable(),
+		lockKeys:     lockKeyTable(),
+		lockLeases:   lockLeaseTable(),
+		lockChanges:  lockChangeTable(),
+		hostnames:    hostnameTable(),
+		urlSettings:  urlSettingsTable(),
+		certificates: certificateTable(),
+		challenges:   challengeTable(),
+		sites:        siteTable(),
+		targets:      notifyTargetTable(),
+		alerts:       alertTable(),
 	}
 	t.byRow = map[protoreflect.FullName]rows{
 		rowName[*commandpb.Meta]():          t.meta,
@@ -156,8 +162,8 @@ func (t *tables) newContents() contents {
 	return c
 }
 
-// requiredTables is how many tables, from the first one on, each snapshot has: those of release 0.1. Later
-// ones are left out while they are empty, so that nodes of that release can load it during an upgrade.
+// requiredTables is the number of tables that release 0.1 had. They come first, and every snapshot has them.
+// Later tables are left out while they are empty, so that nodes of 0.1 can load a snapshot during an upgrade.
 const requiredTables = 22
 
 // inOrder lists the tables in the order of a snapshot. New ones go to the end.

@@ -20,8 +20,8 @@ func tokenTable() *table[*authpb.Token] {
 	}
 }
 
-// tokenEnd is when a token stops to work by expiry or has stopped by
-// revocation, whichever is earlier.
+// tokenEnd indexes tokens by the time at which they expire or were revoked,
+// whichever is earlier.
 func tokenEnd(k key, t *authpb.Token) key {
 	expires, revoked := t.GetExpiresAt(), t.GetRevokedAt()
 	switch {
@@ -35,7 +35,7 @@ func tokenEnd(k key, t *authpb.Token) key {
 	return k.time(expires)
 }
 
-// tokenDatabase is the database of a database token that has not been revoked.
+// tokenDatabase indexes the database tokens that have not been revoked, by their database.
 func tokenDatabase(k key, t *authpb.Token) key {
 	if t.GetKind() != authpb.TokenKind_TOKEN_KIND_DATABASE || t.GetRevokedAt() != nil {
 		return nil
@@ -43,7 +43,7 @@ func tokenDatabase(k key, t *authpb.Token) key {
 	return k.str(t.GetSubject())
 }
 
-// tokenCode is the hash of a login code, which is all that its holder knows of its record.
+// tokenCode indexes login codes by their hash, because the holder of a code does not know the ID of its record.
 func tokenCode(k key, t *authpb.Token) key {
 	if t.GetKind() != authpb.TokenKind_TOKEN_KIND_LOGIN_CODE {
 		return nil
@@ -54,37 +54,39 @@ func tokenCode(k key, t *authpb.Token) key {
 // CreatedBySSO is the creator of the tokens that people get by single sign-on.
 const CreatedBySSO = "sso"
 
-type tokenQueries struct{ *reader }
-
-// Token returns the record of a token, be it valid or not.
-func (q tokenQueries) Token(id string) *authpb.Token {
-	return q.tables.tokens.get(q.reader, key{}.str(id))
+// Token returns the record of a token, whether or not the token is valid.
+func (tx *Tx) Token(id string) *authpb.Token {
+	return tx.tables.tokens.get(tx, key{}.str(id))
 }
 
-// LoginCode returns the record of the login code with this hash, be it valid or not.
-func (q tokenQueries) LoginCode(hash []byte) *authpb.Token {
-	for row := range q.tables.tokens.ascend(q.reader, "code", key{}.str(hex.EncodeToString(hash))) {
+// LoginCode returns the record of the login code with this hash, whether or not the code is valid.
+func (tx *Tx) LoginCode(hash []byte) *authpb.Token {
+	for row := range tx.tables.tokens.ascend(tx, "code", key{}.str(hex.EncodeToString(hash))) {
 		return row
 	}
 	return nil
 }
 
-// Revoked reports whether a token was revoked: itself, or the one that it is a session of.
-func (q tokenQueries) Revoked(token *authpb.Token) bool {
-	if token.GetRevokedAt() != nil || !token.GetSession() {
-		return token.GetRevokedAt() != nil
+// Revoked reports whether a token was revoked. A session also counts as revoked if the token
+// that started it was revoked or is gone.
+func (tx *Tx) Revoked(token *authpb.Token) bool {
+	if token.GetRevokedAt() != nil {
+		return true
 	}
-	login := q.Token(token.GetCreatedBy())
+	if !token.GetSession() {
+		return false
+	}
+	login := tx.Token(token.GetCreatedBy())
 	return login == nil || login.GetRevokedAt() != nil
 }
 
 // Tokens lists all tokens, oldest first.
-func (q tokenQueries) Tokens() []*authpb.Token {
-	return slices.Collect(q.tables.tokens.ascend(q.reader, primary, nil))
+func (tx *Tx) Tokens() []*authpb.Token {
+	return slices.Collect(tx.tables.tokens.ascend(tx, primary, nil))
 }
 
 // TokensEndedBefore lists at most limit tokens that were revoked or expired
 // before the time.
-func (q tokenQueries) TokensEndedBefore(t time.Time, limit int) []*authpb.Token {
-	return before(q.tables.tokens, q.reader, "ended", t, tokenEnd, limit)
+func (tx *Tx) TokensEndedBefore(t time.Time, limit int) []*authpb.Token {
+	return before(tx.tables.tokens, tx, "ended", t, tokenEnd, limit)
 }

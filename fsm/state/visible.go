@@ -13,27 +13,27 @@ import (
 	"waypoint/internal/access"
 )
 
-// For returns the same view as a caller sees it: without the rows of objects that its scope
-// does not let it know of. Rows of the cluster itself stay.
+// For returns the view that a caller with the scope has: it lacks the rows of objects that the
+// caller may not know of. Rows about the cluster itself stay visible.
 func (tx *Tx) For(scope access.Scope) *Tx {
 	if tx.scope == nil && scope.All() {
 		return tx
 	}
-	view := *tx.reader
+	view := *tx
 	view.scope = nil
 	if !scope.All() {
 		view.scope = &scope
 	}
-	return newTx(&view)
+	return &view
 }
 
 // shows reports whether the reader may know of a row.
-func (r *reader) shows(row proto.Message) bool {
-	if r.scope == nil {
+func (tx *Tx) shows(row proto.Message) bool {
+	if tx.scope == nil {
 		return true
 	}
 	o := ObjectOf(row)
-	return o == access.Object{} || r.scope.Sees(o)
+	return o == access.Object{} || tx.scope.Sees(o)
 }
 
 // ObjectOf returns the object that a row describes or belongs to. It is empty for rows of the
@@ -47,10 +47,11 @@ func ObjectOf(row proto.Message) access.Object {
 	case *configpb.Variable:
 		return ObjectOfScope(row.GetScope())
 	case *jobpb.Job:
-		return access.Object{Project: row.GetSpec().GetProject(), App: row.GetSpec().GetApp(), Workspace: row.GetSpec().GetWorkspace()}
+		spec := row.GetSpec()
+		return access.Object{Project: spec.GetProject(), App: spec.GetApp(), Workspace: spec.GetWorkspace()}
 	case *notifypb.Target:
 		return access.Object{Project: row.GetProject()}
-	case *databasepb.Database: // concerns all apps
+	case *databasepb.Database: // A database concerns all apps in its workspace.
 		return access.Object{Project: row.GetApp().GetProject(), Workspace: row.GetApp().GetWorkspace()}
 	case *deploymentpb.Deployment:
 		return objectOfApp(row.GetApp(), row.GetId())
@@ -59,7 +60,7 @@ func ObjectOf(row proto.Message) access.Object {
 		GetDeploymentId() string
 	}:
 		return objectOfApp(row.GetApp(), row.GetDeploymentId())
-	case *deploymentpb.Artifact: // can be deployed in all workspaces
+	case *deploymentpb.Artifact: // An artifact can be deployed in any workspace.
 		return access.Object{Project: row.GetApp().GetProject(), App: row.GetApp().GetApp()}
 	case interface{ GetApp() *apppb.Ref }: // builds, counters, hostnames
 		return objectOfApp(row.GetApp(), "")
@@ -69,9 +70,19 @@ func ObjectOf(row proto.Message) access.Object {
 
 // ObjectOfScope returns the object that configuration variables of the scope apply to.
 func ObjectOfScope(s *configpb.Scope) access.Object {
-	return access.Object{Project: s.GetProject(), App: s.GetApp(), Workspace: s.GetWorkspace(), Deployment: s.GetDeployment()}
+	return access.Object{
+		Project:    s.GetProject(),
+		App:        s.GetApp(),
+		Workspace:  s.GetWorkspace(),
+		Deployment: s.GetDeployment(),
+	}
 }
 
 func objectOfApp(ref *apppb.Ref, deployment string) access.Object {
-	return access.Object{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace(), Deployment: deployment}
+	return access.Object{
+		Project:    ref.GetProject(),
+		App:        ref.GetApp(),
+		Workspace:  ref.GetWorkspace(),
+		Deployment: deployment,
+	}
 }

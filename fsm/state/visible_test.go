@@ -29,7 +29,7 @@ func TestRowsOfOtherProjectsAreHidden(t *testing.T) {
 		"outputs"} // read with their job only
 	ofProjects := []string{"projects", "counters", "config", "builds", "artifacts", "deployments", "releases", "instances", "jobs", "exec_sessions", "hostnames", "databases", "sites",
 		"schedules", "schedule_runs", "notify_targets", "predecessors"}
-	shop := &reader{scope: new(scopeFor("shop"))}
+	shop := &Tx{scope: new(scopeFor("shop"))}
 	for name, table := range newTables().byRow {
 		if slices.Contains(ofCluster, table.tableName()) {
 			continue

@@ -33,7 +33,8 @@ func BackupPasswordAAD(project, workspace, volume string) []byte {
 // eachSealedOfBackups is the part of eachSealed for the backups of a project's volumes.
 func eachSealedOfBackups(p *projectpb.Project, each func(sealed *[]byte, aad []byte)) {
 	for _, b := range p.GetBackups() {
-		workspace, volume := b.GetApp().GetWorkspace(), b.GetSchedule().GetVolume()
+		workspace := b.GetApp().GetWorkspace()
+		volume := b.GetSchedule().GetVolume()
 		each(&b.SealedKey, BackupKeyAAD(p.GetName(), workspace, volume))
 		for i := range b.GetSealedPasswords() {
 			each(&b.SealedPasswords[i], BackupPasswordAAD(p.GetName(), workspace, volume))
@@ -50,22 +51,22 @@ func knowsVolumes(runner *runnerpb.Runner) bool {
 	return protocol.CompareReleases(runner.GetBuild().GetRelease(), volumeRelease) >= 0
 }
 
-type volumeQueries struct{ *reader }
-
 // VolumeAgents lists the connected runners that can back up volumes and keep backups.
-func (q volumeQueries) VolumeAgents() []*runnerpb.Runner {
-	return slices.DeleteFunc(runnerQueries(q).Runners(), func(r *runnerpb.Runner) bool {
+func (tx *Tx) VolumeAgents() []*runnerpb.Runner {
+	return slices.DeleteFunc(tx.Runners(), func(r *runnerpb.Runner) bool {
 		return r.GetState() != runnerpb.State_STATE_ATTACHED || r.GetLocal() || !knowsVolumes(r)
 	})
 }
 
-// Keepers lists the hosts that can keep backups of a volume now: first those that have the newest ones, then
-// others in an order that differs between volumes. If the volume is in the swarm, so are they: other
-// runners may be on machines that only build, and come and go.
-func (q volumeQueries) Keepers(v *deploymentpb.Volume, b *volumepb.Backups) []string {
-	agents := q.VolumeAgents()
+// Keepers lists the hosts that can keep backups of a volume now. The hosts that have the newest backups come
+// first, and the others follow in an order that differs between volumes. If the volume's host is in the swarm,
+// only hosts in the swarm are listed, because other runners may be on temporary machines that only build.
+func (tx *Tx) Keepers(v *deploymentpb.Volume, b *volumepb.Backups) []string {
+	agents := tx.VolumeAgents()
 	inSwarm := func(r *runnerpb.Runner) bool { return r.GetSwarmRole() != runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED }
-	onlySwarm := slices.ContainsFunc(agents, func(r *runnerpb.Runner) bool { return r.GetHost() == v.Agent() && inSwarm(r) })
+	onlySwarm := slices.ContainsFunc(agents, func(r *runnerpb.Runner) bool {
+		return r.GetHost() == v.Agent() && inSwarm(r)
+	})
 	var hosts []string
 	for _, r := range agents {
 		if r.GetHost() != v.Agent() && (inSwarm(r) || !onlySwarm) {
@@ -73,7 +74,8 @@ func (q volumeQueries) Keepers(v *deploymentpb.Volume, b *volumepb.Backups) []st
 		}
 	}
 	rank := func(host string) uint64 {
-		if at := slices.IndexFunc(b.GetKeepers(), func(k *volumepb.Keeper) bool { return k.GetHost() == host }); at >= 0 {
+		at := slices.IndexFunc(b.GetKeepers(), func(k *volumepb.Keeper) bool { return k.GetHost() == host })
+		if at >= 0 {
 			return uint64(at)
 		}
 		return 1<<32 + uint64(crc32.ChecksumIEEE([]byte(host+b.GetId())))
@@ -82,19 +84,23 @@ func (q volumeQueries) Keepers(v *deploymentpb.Volume, b *volumepb.Backups) []st
 	return slices.Compact(hosts)
 }
 
-// BackupObstacle says why the schedule of a volume cannot run now and what to do, or returns "".
-func (q volumeQueries) BackupObstacle(v *deploymentpb.Volume, b *volumepb.Backups) string {
-	hasAgent := slices.ContainsFunc(q.VolumeAgents(), func(r *runnerpb.Runner) bool { return r.GetHost() == v.Agent() })
+// BackupObstacle says why the scheduled backups of a volume cannot run now and what to do, or returns "".
+func (tx *Tx) BackupObstacle(v *deploymentpb.Volume, b *volumepb.Backups) string {
+	onVolumesHost := func(r *runnerpb.Runner) bool { return r.GetHost() == v.Agent() }
+	hasAgent := slices.ContainsFunc(tx.VolumeAgents(), onVolumesHost)
 	switch {
-	case v.Missing(): // Backups of an empty volume in its place would push out the good ones.
+	case v.Missing(): // Backups of an empty volume in its place would push out the good backups.
 		return missingText(v, b)
 	case !hasAgent && b.GetStatus().GetBackedUpAt() != nil:
-		return fmt.Sprintf("scheduled backups cannot run: no runner is connected on %s. If that machine is lost, move the volume with "+
-			"\"waypoint volume restore -host=HOST %s\"; otherwise start \"waypoint runner agent\" there", v.Agent(), v.GetName())
+		return fmt.Sprintf("scheduled backups cannot run: no runner is connected on %s. "+
+			"If that machine is lost, move the volume with \"waypoint volume restore -host=HOST %s\"; "+
+			"otherwise start \"waypoint runner agent\" there", v.Agent(), v.GetName())
 	case !hasAgent:
-		return fmt.Sprintf("scheduled backups cannot run: start \"waypoint runner agent\" (release 0.2 or newer) on %s", v.Agent())
-	case b.URL() == "" && len(q.Keepers(v, b)) == 0:
-		return "no other machine can keep the backups: set \"to\" in the backup block, or start \"waypoint runner agent\" on another machine"
+		return fmt.Sprintf("scheduled backups cannot run: "+
+			"start \"waypoint runner agent\" (release 0.2 or newer) on %s", v.Agent())
+	case b.URL() == "" && len(tx.Keepers(v, b)) == 0:
+		return "no other machine can keep the backups: set \"to\" in the backup block, " +
+			"or start \"waypoint runner agent\" on another machine"
 	}
 	return ""
 }
@@ -109,30 +115,32 @@ func missingText(v *deploymentpb.Volume, b *volumepb.Backups) string {
 }
 
 // VolumeProblem says why a volume of a project or its backups need attention, or returns "". A missing volume
-// needs none if no deployment writes to it: users delete those.
-func (q volumeQueries) VolumeProblem(p *projectpb.Project, v *deploymentpb.Volume, now time.Time) string {
+// needs no attention if no deployment writes to it, because users delete such volumes on purpose.
+func (tx *Tx) VolumeProblem(p *projectpb.Project, v *deploymentpb.Volume, now time.Time) string {
 	b := p.BackupsOf(v.GetWorkspace(), v.GetName())
 	if !v.Missing() {
-		return q.BackupProblem(v, b, now)
+		return tx.BackupProblem(v, b, now)
 	}
 	writes := func(d *deploymentpb.Deployment) bool { return d.GetStorage().Has(v.GetName()) }
 	for _, app := range p.GetApps() {
 		ref := &apppb.Ref{Project: p.GetName(), App: app.GetName(), Workspace: v.GetWorkspace()}
-		if slices.ContainsFunc(deploymentQueries(q).Deployments(ref, false, 0), writes) {
+		if slices.ContainsFunc(tx.Deployments(ref, false, 0), writes) {
 			return missingText(v, b)
 		}
 	}
-	return q.BackupProblem(v, b, now)
+	return tx.BackupProblem(v, b, now)
 }
 
 // BackupProblem says why the backups of a volume need attention, or returns "".
-func (q volumeQueries) BackupProblem(v *deploymentpb.Volume, b *volumepb.Backups, now time.Time) string {
+func (tx *Tx) BackupProblem(v *deploymentpb.Volume, b *volumepb.Backups, now time.Time) string {
 	if !b.On() {
 		return ""
 	}
-	status, obstacle := b.GetStatus(), q.BackupObstacle(v, b)
+	status := b.GetStatus()
+	obstacle := tx.BackupObstacle(v, b)
 	alarm := backup.Check(status, b.GetSchedule().GetEvery().AsDuration(), now).Message
-	if alarm == "" && status.GetBackedUpAt() == nil && status.GetBackupFailure() != nil { // nothing says that a retry will do better
+	// A failure of the first backup is reported at once, because nothing suggests that a retry will succeed.
+	if alarm == "" && status.GetBackedUpAt() == nil && status.GetBackupFailure() != nil {
 		alarm = "the first backup failed: " + status.GetBackupFailure().GetError()
 	}
 	if alarm != "" && obstacle != "" {

@@ -23,7 +23,7 @@ func NewWatchSet() *WatchSet {
 	return &WatchSet{set: map[<-chan struct{}]struct{}{}}
 }
 
-// waitPart is how many channels a goroutine waits for. No select may have more than 65,536.
+// waitPart is how many channels one goroutine waits for. A select may have at most 65,536 cases.
 const waitPart = 1000
 
 // Wait blocks until something in the set may have changed, or returns the
@@ -59,7 +59,7 @@ func (ws *WatchSet) WaitTimeout(ctx context.Context, timeout time.Duration) (cha
 	return ws.Wait(ctx) == nil
 }
 
-// waitAny returns nil when it has received from one of the channels.
+// waitAny returns nil when it has received from one of the channels, or the context's error.
 func waitAny(ctx context.Context, channels []<-chan struct{}) error {
 	cases := make([]reflect.SelectCase, 0, len(channels)+1)
 	for _, ch := range append(channels, ctx.Done()) {
@@ -83,7 +83,7 @@ func (ws *WatchSet) Fired() bool {
 	return false
 }
 
-// Also makes Wait end when something is received from ch too, or ch is closed.
+// Also adds a channel to the set: Wait then also ends when it receives from ch or ch is closed.
 func (ws *WatchSet) Also(ch <-chan struct{}) { ws.add(ch) }
 
 func (ws *WatchSet) add(ch <-chan struct{}) {

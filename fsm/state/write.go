@@ -8,33 +8,32 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Entry is what one log entry makes of the state: readers see all of it or
-// nothing, together with its index. Only package fsm makes one.
+// Entry holds the changes that one log entry makes to the state. Readers see all of them together
+// with the entry's index, or none of them. Only package fsm makes entries.
 type Entry struct {
 	store *Store
 	tx    *Tx
 }
 
-// Begin starts an entry. Until Commit it changes nothing for others. There must be only one
-// at a time.
+// Begin starts an entry. Readers see none of its changes until Commit. There must be only one
+// entry at a time.
 func (s *Store) Begin() *Entry {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return &Entry{
 		store: s,
-		tx:    newTx(&reader{tables: s.tables, contents: s.contents.edit(), requests: s.requests, replaced: s.replaced}),
+		tx:    &Tx{tables: s.tables, contents: s.contents.edit(), requests: s.requests, replaced: s.replaced},
 	}
 }
 
 // Command starts the transaction of the entry's next command, which sees what
-// the earlier ones did.
+// the earlier commands did.
 func (e *Entry) Command() *WriteTx {
 	return &WriteTx{Tx: e.tx}
 }
 
 // Commit records the entry's index and time in the state, shows the new state
-// to readers, and wakes the watchers of what changed and those that wait for the
-// index.
+// to readers, and wakes the watchers of what changed and the callers of Store.WaitIndex.
 func (e *Entry) Commit(index uint64, at time.Time) {
 	meta := proto.CloneOf(e.tx.metaRow())
 	meta.Index = index
@@ -44,7 +43,7 @@ func (e *Entry) Commit(index uint64, at time.Time) {
 	// A reader that sees the changes must not get an index from before them.
 	e.store.mu.Lock()
 	defer e.store.mu.Unlock()
-	e.store.contents = e.tx.reader.contents.commit()
+	e.store.contents = e.tx.contents.commit()
 	e.store.advance(metaOf(meta))
 }
 
@@ -61,7 +60,7 @@ type WriteTx struct {
 // change is a row that was put or deleted.
 type change struct {
 	table    rows
-	old, new proto.Message // nil: there was none, there is none
+	old, new proto.Message // old is nil for an inserted row, and new for a deleted row
 }
 
 // Commit keeps the changes.
@@ -78,13 +77,13 @@ func (w *WriteTx) Abort() {
 // Put inserts a row or replaces the one with the same key.
 func Put[M Row](w *WriteTx, row M) {
 	table := w.tables.of(row)
-	w.replace(table, table.same(w.contents, row), row)
+	w.replace(table, table.lookup(w.contents, row), row)
 }
 
 // Delete removes the row with the same key, which must be there.
 func Delete[M Row](w *WriteTx, row M) {
 	table := w.tables.of(row)
-	old := table.same(w.contents, row)
+	old := table.lookup(w.contents, row)
 	if old == nil {
 		panic(fmt.Sprintf("state: table %s does not have the row to delete", table.tableName()))
 	}

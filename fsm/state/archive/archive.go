@@ -32,18 +32,23 @@ const (
 	magic         = "waypoint archive\n"
 	formatVersion = 1
 	sumSize       = sha256.Size
-	// maxAbout bounds the description, in bytes: some hundred nodes.
+	// maxAbout is the largest size of the description, in bytes. It is enough for several hundred nodes.
 	maxAbout = 1 << 20
 )
 
-// Write writes the archive of a snapshot, which was taken in that term by a node of that
-// build.
+// Write writes the archive of a snapshot. The term and the build are those of the node that took the snapshot.
 func Write(w io.Writer, snapshot *state.Snapshot, term uint64, build *versionpb.Build) error {
 	tx := snapshot.Tx()
 	meta := tx.Meta()
 	about, err := proto.Marshal(&clusterpb.Archive{
-		ClusterId: meta.ClusterID, Epoch: meta.Epoch, Index: meta.Index, Term: term, Time: timestamppb.New(meta.Time),
-		Build: build, NodeVersion: meta.NodeVersion, Members: tx.Nodes(),
+		ClusterId:   meta.ClusterID,
+		Epoch:       meta.Epoch,
+		Index:       meta.Index,
+		Term:        term,
+		Time:        timestamppb.New(meta.Time),
+		Build:       build,
+		NodeVersion: meta.NodeVersion,
+		Members:     tx.Nodes(),
 	})
 	if err != nil {
 		return errs.New(errs.Internal, "describe the archive: %w", err)
@@ -67,9 +72,9 @@ type Archive struct {
 	state *io.SectionReader
 }
 
-// Open reads the whole archive of that many bytes and checks that it is complete and
-// undamaged; the state in it is not loaded. The error is of kind Invalid if it is not, and
-// of kind Protocol if a newer release has written it in another format.
+// Open reads the whole archive, which has size bytes, and checks it without loading the state.
+// The error is of kind Invalid if the archive is incomplete or damaged, and of kind Protocol if
+// a newer release has written it in another format.
 func Open(r io.ReaderAt, size int64) (*Archive, error) {
 	head := make([]byte, len(magic)+1)
 	if _, err := r.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
@@ -79,7 +84,9 @@ func Open(r io.ReaderAt, size int64) (*Archive, error) {
 	case !bytes.HasPrefix(head, []byte(magic)):
 		return nil, errs.New(errs.Invalid, "this is not a snapshot archive of Waypoint")
 	case head[len(magic)] > formatVersion:
-		return nil, errs.New(errs.Protocol, "the archive has format %d, and this release reads format %d: use the release that wrote it", head[len(magic)], formatVersion)
+		return nil, errs.New(errs.Protocol,
+			"the archive has format %d, and this release reads format %d: use the release that wrote it",
+			head[len(magic)], formatVersion)
 	}
 	if err := verifySum(r, size); err != nil {
 		return nil, err
@@ -132,8 +139,8 @@ func readAbout(in *io.SectionReader, at int64) (end int64, about *clusterpb.Arch
 }
 
 // Load loads the state into a new store, which checks every row. It refuses a state that a
-// server of that build cannot take over, because its release or its node protocol is newer,
-// or its release too old.
+// server of the given build cannot take over: one from a newer release, from a release that is
+// too old, or with a newer node protocol.
 func (a *Archive) Load(build *versionpb.Build) (*state.Store, error) {
 	if err := a.checkBuild(build); err != nil {
 		return nil, err
@@ -145,8 +152,9 @@ func (a *Archive) Load(build *versionpb.Build) (*state.Store, error) {
 	return store, a.checkMeta(store.Meta())
 }
 
-// Configuration loads what users had configured, to compare it with now; see state.Tx. It refuses what
-// Load refuses, and with kind Exhausted what takes more than room bytes of memory.
+// Configuration loads what users had configured, so that it can be compared with the current state; see
+// state.Tx.Configuration. It refuses what Load refuses. The error is of kind Exhausted if the rows take
+// more than room bytes of memory.
 func (a *Archive) Configuration(build *versionpb.Build, now *state.Tx, room int64) (*state.Tx, error) {
 	if err := a.checkBuild(build); err != nil {
 		return nil, err
@@ -154,8 +162,9 @@ func (a *Archive) Configuration(build *versionpb.Build, now *state.Tx, room int6
 	then, err := now.Configuration(a.Snapshot(), room)
 	switch {
 	case errors.Is(err, state.ErrRoom):
-		return nil, errs.New(errs.Exhausted, "the snapshot differs from the state of the cluster by more than the %d MiB of memory that this server has left for it: "+
-			"raise the server's memory limit, then try again", room>>20)
+		return nil, errs.New(errs.Exhausted,
+			"the snapshot differs from the state of the cluster by more than the %d MiB of memory "+
+				"that this server has left for it: raise the server's memory limit, then try again", room>>20)
 	case err != nil:
 		return nil, errs.New(errs.Invalid, "load the state in the archive: %w", err)
 	}
@@ -166,15 +175,21 @@ func (a *Archive) checkBuild(build *versionpb.Build) error {
 	if err := protocol.CheckStoredData(a.About.GetBuild(), build); err != nil {
 		return err
 	}
-	if active, known := a.About.GetNodeVersion(), build.GetRanges().GetNode().GetCurrent(); active > known {
-		return errs.New(errs.Protocol, "the state needs version %d of the node protocol, and this release knows up to %d: use release %s",
+	active := a.About.GetNodeVersion()
+	known := build.GetRanges().GetNode().GetCurrent()
+	if active > known {
+		return errs.New(errs.Protocol,
+			"the state needs version %d of the node protocol, and this release knows up to %d: use release %s",
 			active, known, a.About.GetBuild().GetRelease())
 	}
 	return nil
 }
 
 func (a *Archive) checkMeta(m state.Meta) error {
-	if m.ClusterID != a.About.GetClusterId() || m.Epoch != a.About.GetEpoch() || m.Index != a.About.GetIndex() || m.ClusterID == "" {
+	asDescribed := m.ClusterID == a.About.GetClusterId() &&
+		m.Epoch == a.About.GetEpoch() &&
+		m.Index == a.About.GetIndex()
+	if !asDescribed || m.ClusterID == "" {
 		return errs.New(errs.Invalid, "the state in the archive is not the one that it describes")
 	}
 	return nil
