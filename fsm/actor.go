@@ -6,10 +6,10 @@ import (
 	"waypoint/internal/access"
 )
 
-// maxIssuers bounds the search through tokens that have made each other.
+// maxIssuers is how far a search follows a chain of tokens that have created each other.
 const maxIssuers = 32
 
-// actorOf returns who is behind a command. What a job does is done by whoever has started it.
+// actorOf returns who is behind a command. The commands of a job count as those of whoever started the job.
 func actorOf(o *op) *actorpb.Actor {
 	token := o.caller.token
 	switch {
@@ -18,7 +18,7 @@ func actorOf(o *op) *actorpb.Actor {
 	case o.caller.job != nil:
 		return o.caller.job.GetActor()
 	case token == nil:
-		return automatic(o, actorpb.Kind_KIND_CLUSTER)
+		return automaticActor(o, actorpb.Kind_KIND_CLUSTER)
 	case token.GetKind() == authpb.TokenKind_TOKEN_KIND_RUNNER:
 		return &actorpb.Actor{Kind: actorpb.Kind_KIND_RUNNER, Name: token.GetSubject(), TokenId: token.GetId()}
 	}
@@ -32,7 +32,8 @@ func actorOf(o *op) *actorpb.Actor {
 	return actor
 }
 
-// firstIssuer returns the token from which one descends, as far as no admin has made it.
+// firstIssuer follows the chain of a token's creators, and returns the last token before an admin's token
+// or the end of the chain.
 func firstIssuer(o *op, token *authpb.Token) *authpb.Token {
 	for range maxIssuers {
 		issuer := o.Token(token.GetCreatedBy())
@@ -44,8 +45,8 @@ func firstIssuer(o *op, token *authpb.Token) *authpb.Token {
 	return token
 }
 
-// automatic returns an actor without a token.
-func automatic(o *op, kind actorpb.Kind) *actorpb.Actor {
+// automaticActor returns an actor without a token.
+func automaticActor(o *op, kind actorpb.Kind) *actorpb.Actor {
 	if !o.active(nodeVersion4) {
 		return nil
 	}

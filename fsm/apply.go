@@ -13,31 +13,26 @@ import (
 	"waypoint/internal/shorten"
 )
 
-// op is one command being applied: its transaction and its circumstances. The
-// command functions read from and write to it.
+// op is one command while it is applied: its transaction, its place in the log and its caller.
+// The functions of the commands read and write the state through it.
 type op struct {
 	*state.WriteTx
 	position position
-	now      *timestamppb.Timestamp // the entry's time, shared by all timestamps it sets
+	now      *timestamppb.Timestamp // the entry's time, shared by all timestamps that the command sets
 	command  *commandpb.Command
 	caller   caller
 }
 
-// nodeVersion2 is the version of the node protocol that brought what version/releases.go
-// says of it. Release 0.2 may remove the checks for it.
-const nodeVersion2 = 2
-
-// These brought what version/releases.go says of release 0.2.
+// The versions of the node protocol that change how commands apply. version/releases.go says what each one brought.
 const (
-	nodeVersion3 = 3
-	nodeVersion4 = 4
+	nodeVersion2 = 2 // Release 0.2 may remove the checks for this version.
+	nodeVersion3 = 3 // came with release 0.2
+	nodeVersion4 = 4 // came with release 0.2
+	nodeVersion5 = 5 // came with release 0.3
 )
 
-// nodeVersion5 brought what version/releases.go says of release 0.3.
-const nodeVersion5 = 5
-
-// active reports whether commands apply as in that version of the node protocol. Until
-// then some node may apply them as in an earlier one, and all must do the same.
+// active reports whether the cluster has activated a version of the node protocol. Until it has, some node may
+// know only an earlier version, so all nodes must apply commands as that earlier version does.
 func (o *op) active(version uint32) bool { return o.Meta().NodeVersion >= version }
 
 // apply carries out one command. The result may be a refusal.
@@ -57,12 +52,12 @@ func (f *FSM) apply(e *state.Entry, p position, command *commandpb.Command) *com
 	if err != nil {
 		return refusal(err)
 	}
-	request, first, err := o.request()
+	request, earlier, err := o.request()
 	if err != nil {
 		return refusal(err)
 	}
-	if first != nil {
-		return first
+	if earlier != nil {
+		return earlier
 	}
 	before := o.Size()
 	result, err := f.run(found, o, content)
@@ -71,18 +66,18 @@ func (f *FSM) apply(e *state.Entry, p position, command *commandpb.Command) *com
 		return refuse(e.Command(), request, err)
 	}
 	if request != nil {
-		request.Result = remembered(o, result)
+		request.Result = resultToRemember(o, result)
 		o.Remember(request)
 	}
 	o.Commit()
 	f.shares.add(o.Tx, command, o.Size()-before, p.time)
-	// Not stored with the result: the stored result names the rows, and a retry
-	// reads them.
+	// The rows are not stored with the result. The stored result names them, and a retry
+	// reads them again.
 	result.Rows = Rows(o.Tx, command.GetKind())
 	return result
 }
 
-// run calls the kind's function if the caller may do that. A panic in it becomes a refusal
+// run calls the kind's function if the caller is authorized. A panic in the function becomes a refusal
 // whose text is the same on every node.
 func (f *FSM) run(k kind, o *op, content proto.Message) (result *commandpb.Result, err error) {
 	defer func() {
@@ -96,7 +91,8 @@ func (f *FSM) run(k kind, o *op, content proto.Message) (result *commandpb.Resul
 		failed := errs.New(errs.Internal, "%s failed in the state machine and changed nothing: "+
 			"look for %s in a server's log", k.name, id)
 		failed.ID = id
-		result, err = nil, failed
+		result = nil
+		err = failed
 	}()
 	subjects, err := k.about(o, content)
 	if err == nil {
@@ -109,15 +105,15 @@ func (f *FSM) run(k kind, o *op, content proto.Message) (result *commandpb.Resul
 }
 
 const (
-	// maxRefusal bounds the text of a refusal, in bytes: it may quote the command, and the
+	// maxRefusal is the longest text of a refusal, in bytes. The text may quote the command, and the
 	// state remembers it for ten minutes.
 	maxRefusal = 1 << 10
 	// maxIDs bounds the ids that the state remembers of a result.
 	maxIDs = 16
 )
 
-// remembered is what the state remembers of the result of a command.
-func remembered(o *op, result *commandpb.Result) *commandpb.Result {
+// resultToRemember returns the part of a command's result that the state remembers for retries.
+func resultToRemember(o *op, result *commandpb.Result) *commandpb.Result {
 	if len(result.GetIds()) <= maxIDs || !o.active(nodeVersion2) {
 		return result
 	}
@@ -130,7 +126,8 @@ func remembered(o *op, result *commandpb.Result) *commandpb.Result {
 // depend only on the caller, not on the state, are not stored.
 func refuse(w *state.WriteTx, request *commandpb.Request, err error) *commandpb.Result {
 	result := refusal(err)
-	if text := result.GetError().GetMessage(); len(text) > maxRefusal && w.Meta().NodeVersion >= nodeVersion2 {
+	text := result.GetError().GetMessage()
+	if len(text) > maxRefusal && w.Meta().NodeVersion >= nodeVersion2 {
 		result.Error.Message = shorten.Prefix(text, maxRefusal) + "..."
 	}
 	if request == nil || errs.Is(err, errs.Unauthenticated) || errs.Is(err, errs.PermissionDenied) {
@@ -150,7 +147,7 @@ func done(ids ...string) *commandpb.Result {
 	return &commandpb.Result{Ids: ids}
 }
 
-// unchanged is the result of a command that found everything as it wants it.
+// unchanged is the result of a command that had nothing to change.
 func unchanged(ids ...string) *commandpb.Result {
 	return &commandpb.Result{Ids: ids, Unchanged: true}
 }

@@ -32,8 +32,9 @@ func jobFinish(o *op, c *commandpb.JobFinish) (*commandpb.Result, error) {
 		return nil, errs.New(errs.Invalid, "a job ends succeeded, failed or canceled")
 	}
 	row := proto.CloneOf(job)
-	row.OutputBytes, row.OutputTruncated = c.GetOutputBytes(), c.GetOutputTruncated()
-	end(o, row, c.GetState(), c.GetError())
+	row.OutputBytes = c.GetOutputBytes()
+	row.OutputTruncated = c.GetOutputTruncated()
+	endJob(o, row, c.GetState(), c.GetError())
 	if len(c.GetOutputZstd()) > 0 {
 		output := &jobpb.Output{JobId: job.GetId(), Zstd: c.GetOutputZstd(), EndedAt: o.now}
 		if o.active(nodeVersion5) {
@@ -45,7 +46,7 @@ func jobFinish(o *op, c *commandpb.JobFinish) (*commandpb.Result, error) {
 }
 
 // jobExpire ends an attempt whose runner is gone. The job waits for another
-// attempt if its policy has one left, or if the runner has not started this one.
+// attempt if its policy allows one, or if the runner had not started the expired attempt.
 func jobExpire(o *op, c *commandpb.JobExpire) (*commandpb.Result, error) {
 	if err := o.leaderOnly(); err != nil {
 		return nil, err
@@ -58,16 +59,19 @@ func jobExpire(o *op, c *commandpb.JobExpire) (*commandpb.Result, error) {
 	unstarted := c.GetUnstarted() && o.MayReassign(job)
 	switch {
 	case job.GetCancelRequested():
-		end(o, row, jobpb.State_STATE_CANCELED, c.GetReason())
+		endJob(o, row, jobpb.State_STATE_CANCELED, c.GetReason())
 	case unstarted || startedAttempts(job) < maxAttempts(job.GetSpec()):
 		if unstarted {
 			row.UnstartedAttempts++
 		}
 		endAttempt(o, row, c.GetReason())
-		row.State, row.RunnerId, row.AssignedAt, row.Credential = jobpb.State_STATE_QUEUED, "", nil, nil
+		row.State = jobpb.State_STATE_QUEUED
+		row.RunnerId = ""
+		row.AssignedAt = nil
+		row.Credential = nil
 		state.Put(o.WriteTx, row)
 	default:
-		end(o, row, jobpb.State_STATE_FAILED, lastFailure(o, job, c.GetReason()))
+		endJob(o, row, jobpb.State_STATE_FAILED, lastFailure(o, job, c.GetReason()))
 	}
 	if state.JobEnded(row) {
 		restoreAfter(o, row, c.GetRestoreId())
@@ -80,8 +84,8 @@ func lastFailure(o *op, job *jobpb.Job, reason string) string {
 	if startedAttempts(job) == 1 || !o.active(nodeVersion2) {
 		return reason
 	}
-	return fmt.Sprintf("%s; %d runners were lost during this job, so it is not tried again: check whether it stops them, for example by using up their memory",
-		reason, startedAttempts(job))
+	return fmt.Sprintf("%s; %d runners were lost during this job, so it is not tried again: "+
+		"check whether it stops them, for example by using up their memory", reason, startedAttempts(job))
 }
 
 // startedAttempts is how many attempts count against maxAttempts.
@@ -100,13 +104,16 @@ func maxAttempts(spec *jobpb.Spec) uint32 {
 	return 1
 }
 
-// end stores the row of a running job as ended.
-func end(o *op, row *jobpb.Job, to jobpb.State, failure string) {
+// endJob marks the row of a running job as ended, and stores it.
+func endJob(o *op, row *jobpb.Job, to jobpb.State, failure string) {
 	if to != jobpb.State_STATE_SUCCEEDED {
 		endAttempt(o, row, failure)
 		recordBackupFailure(o, row.GetSpec(), failure)
 	}
-	row.State, row.Error, row.EndedAt, row.Credential = to, failure, o.now, nil
+	row.State = to
+	row.Error = failure
+	row.EndedAt = o.now
+	row.Credential = nil
 	state.Put(o.WriteTx, row)
 }
 
@@ -114,7 +121,8 @@ func end(o *op, row *jobpb.Job, to jobpb.State, failure string) {
 func endAttempt(o *op, row *jobpb.Job, reason string) {
 	for _, stage := range row.GetStages() {
 		if stage.GetState() == jobpb.StageState_STAGE_STATE_RUNNING {
-			stage.State, stage.EndedAt = jobpb.StageState_STAGE_STATE_FAILED, o.now
+			stage.State = jobpb.StageState_STAGE_STATE_FAILED
+			stage.EndedAt = o.now
 		}
 	}
 	fence := &deploymentpb.Fence{JobId: row.GetId(), Attempt: row.GetAttempt()}
@@ -131,7 +139,9 @@ func failBuilds(o *op, fence *deploymentpb.Fence, reason string) {
 	for _, row := range o.BuildsOf(fence) {
 		if row.GetStatus() == deploymentpb.Status_STATUS_RUNNING {
 			row = proto.CloneOf(row)
-			row.Status, row.Error, row.EndedAt = deploymentpb.Status_STATUS_FAILED, reason, o.now
+			row.Status = deploymentpb.Status_STATUS_FAILED
+			row.Error = reason
+			row.EndedAt = o.now
 			state.Put(o.WriteTx, row)
 		}
 	}
@@ -141,7 +151,9 @@ func failDeployments(o *op, fence *deploymentpb.Fence, reason string) {
 	for _, row := range o.DeploymentsOf(fence) {
 		if row.GetStatus() == deploymentpb.Status_STATUS_RUNNING {
 			row = proto.CloneOf(row)
-			row.Status, row.Error, row.EndedAt = deploymentpb.Status_STATUS_FAILED, reason, o.now
+			row.Status = deploymentpb.Status_STATUS_FAILED
+			row.Error = reason
+			row.EndedAt = o.now
 			state.Put(o.WriteTx, row)
 		}
 	}
@@ -151,7 +163,9 @@ func failReleases(o *op, fence *deploymentpb.Fence, reason string) {
 	for _, row := range o.ReleasesOf(fence) {
 		if row.GetStatus() == deploymentpb.Status_STATUS_RUNNING {
 			row = proto.CloneOf(row)
-			row.Status, row.Error, row.EndedAt = deploymentpb.Status_STATUS_FAILED, reason, o.now
+			row.Status = deploymentpb.Status_STATUS_FAILED
+			row.Error = reason
+			row.EndedAt = o.now
 			state.Put(o.WriteTx, row)
 		}
 	}

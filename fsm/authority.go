@@ -29,7 +29,8 @@ func replaceAuthority(o *op) *commandpb.Result {
 	return done()
 }
 
-// authorityStep does nothing if an earlier leader has made the step.
+// authorityStep takes the next step in replacing the certificate authority. It does nothing if an earlier
+// leader has taken the step.
 func authorityStep(o *op, c *commandpb.AuthorityStep) (*commandpb.Result, error) {
 	if err := o.leaderOnly(); err != nil {
 		return nil, err
@@ -43,13 +44,15 @@ func authorityStep(o *op, c *commandpb.AuthorityStep) (*commandpb.Result, error)
 		if len(c.GetNext().GetCertificate()) == 0 {
 			return nil, errs.New(errs.Invalid, "the step has no certificate authority")
 		}
-		row.Next, row.Replace = c.GetNext(), false
+		row.Next = c.GetNext()
+		row.Replace = false
 	case commandpb.AuthorityStep_STEP_USE:
 		old := row.GetCurrent()
 		old.SealedKey = nil
 		row.Older = append([]*commandpb.CA{old}, row.GetOlder()...)
 		row.Older = row.Older[:min(len(row.Older), MaxOlderCAs)]
-		row.Current, row.Next = row.GetNext(), nil
+		row.Current = row.GetNext()
+		row.Next = nil
 	case commandpb.AuthorityStep_STEP_FINISH:
 		row.Current.Since = o.now
 	}
@@ -57,8 +60,8 @@ func authorityStep(o *op, c *commandpb.AuthorityStep) (*commandpb.Result, error)
 	return done(), nil
 }
 
-// replaceAllKeys marks everything for the leader to replace that a data directory contains. Join tokens
-// that were not used end: whoever has the certificate authority's key could get their secrets from new nodes.
+// replaceAllKeys asks the leader to replace all keys that a data directory contains. It also revokes unused join
+// tokens, because whoever has the certificate authority's key could get their secrets from joining nodes.
 func replaceAllKeys(o *op) {
 	replaceRootKey(o)
 	replaceAuthority(o)

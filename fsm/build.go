@@ -30,7 +30,7 @@ func buildCreate(o *op, c *commandpb.BuildCreate) (*commandpb.Result, error) {
 		Status:    deploymentpb.Status_STATUS_RUNNING,
 		CreatedAt: o.now,
 		Actor:     actorOf(o),
-		Sequence:  o.count(build.GetApp(), func(c *commandpb.Counters) *uint64 { return &c.Builds }),
+		Sequence:  o.nextSequence(build.GetApp(), buildCounter),
 	}
 	state.Put(o.WriteTx, row)
 	return &commandpb.Result{Ids: []string{row.GetId()}, Sequence: row.GetSequence()}, nil
@@ -41,16 +41,22 @@ func buildCreate(o *op, c *commandpb.BuildCreate) (*commandpb.Result, error) {
 func buildFinish(o *op, c *commandpb.BuildFinish) (*commandpb.Result, error) {
 	build := o.Build(c.GetId())
 	already, err := o.checkFinish(finishing{
-		what: "build " + c.GetId(), status: build.GetStatus(), own: build.GetFence(), given: c.GetFence(), wantFailure: c.GetError() != "",
+		what:         "build " + c.GetId(),
+		status:       build.GetStatus(),
+		recordFence:  build.GetFence(),
+		commandFence: c.GetFence(),
+		wantFailure:  c.GetError() != "",
 	})
 	if err != nil {
 		return nil, err
 	}
 	if already {
-		return unchanged(withArtifact(build)...), nil
+		return unchanged(buildResultIDs(build)...), nil
 	}
 	row := proto.CloneOf(build)
-	row.Status, row.Error, row.EndedAt = outcome(c.GetError()), c.GetError(), o.now
+	row.Status = outcome(c.GetError())
+	row.Error = c.GetError()
+	row.EndedAt = o.now
 	if c.GetError() == "" {
 		if err := insertArtifact(o, c.GetArtifact(), build); err != nil {
 			return nil, err
@@ -58,10 +64,10 @@ func buildFinish(o *op, c *commandpb.BuildFinish) (*commandpb.Result, error) {
 		row.ArtifactId = c.GetArtifact().GetId()
 	}
 	state.Put(o.WriteTx, row)
-	return &commandpb.Result{Ids: withArtifact(row), Sequence: row.GetSequence()}, nil
+	return &commandpb.Result{Ids: buildResultIDs(row), Sequence: row.GetSequence()}, nil
 }
 
-func withArtifact(build *deploymentpb.Build) []string {
+func buildResultIDs(build *deploymentpb.Build) []string {
 	if build.GetArtifactId() == "" {
 		return []string{build.GetId()}
 	}
@@ -76,7 +82,9 @@ func insertArtifact(o *op, artifact *deploymentpb.Artifact, build *deploymentpb.
 		return errs.New(errs.AlreadyExists, "artifact id %q is empty or already in use", artifact.GetId())
 	}
 	row := proto.CloneOf(artifact)
-	row.App, row.BuildId, row.CreatedAt = build.GetApp(), build.GetId(), o.now
+	row.App = build.GetApp()
+	row.BuildId = build.GetId()
+	row.CreatedAt = o.now
 	state.Put(o.WriteTx, row)
 	return nil
 }

@@ -11,8 +11,8 @@ import (
 	"waypoint/internal/access"
 )
 
-// caller is who sends a command: a node, the holder of a token, or the runner of a job. All
-// unset means a task of the leader.
+// caller is the sender of a command: a node, the holder of a token, or the runner of a job.
+// For a task of the leader, nodeID, token and job are all unset.
 type caller struct {
 	nodeID string
 	token  *authpb.Token
@@ -28,11 +28,13 @@ func (c caller) kind() authpb.TokenKind { return c.token.GetKind() }
 func (o *op) admit() error {
 	o.caller.scope = access.Everything()
 	if term := o.command.GetTerm(); term != 0 && term != o.position.term {
-		return errs.New(errs.StaleAttempt, "the command is from term %d, but the current term is %d", term, o.position.term)
+		return errs.New(errs.StaleAttempt, "the command is from term %d, but the current term is %d",
+			term, o.position.term)
 	}
 	switch o.command.GetKind().(type) {
 	case *commandpb.Command_Bootstrap, *commandpb.Command_JoinTokenUse, *commandpb.Command_Recover:
-		return nil // the first finds no cluster, the second brings its own secret, the third is never proposed
+		// Before Bootstrap there is no cluster, JoinTokenUse brings its own secret, and Recover is never proposed.
+		return nil
 	}
 	id := o.command.GetTokenId()
 	if nodeID, isNode := commandpb.NodeOf(id); isNode {
@@ -65,7 +67,8 @@ func (o *op) admitJob(fence *deploymentpb.Fence) error {
 	if o.Token(job.GetCreatedBy()).GetRevokedAt() != nil {
 		return errs.New(errs.Unauthenticated, "the token that submitted the job has been revoked")
 	}
-	o.caller.job, o.caller.scope = job, access.OfJob(job.GetSpec())
+	o.caller.job = job
+	o.caller.scope = access.OfJob(job.GetSpec())
 	return nil
 }
 
@@ -82,19 +85,20 @@ func (o *op) admitToken(id string) error {
 		return errs.New(errs.Unauthenticated, "a join token is good for joining only")
 	}
 	o.caller.token = token
-	if o.active(nodeVersion2) || token.GetKind() == authpb.TokenKind_TOKEN_KIND_ENTRYPOINT { // else as it was before roles
+	// Before node protocol 2 there were no roles, and only the tokens of entrypoints were limited.
+	if o.active(nodeVersion2) || token.GetKind() == authpb.TokenKind_TOKEN_KIND_ENTRYPOINT {
 		o.caller.scope = access.OfToken(token)
 	}
 	return nil
 }
 
-// expired reports whether a token has ended at the time. It ends with, not
-// after, its expiry.
+// expired reports whether a token has expired at the given time. A token is invalid from the very
+// moment of its expiry.
 func expired(token *authpb.Token, now time.Time) bool {
 	return token.GetExpiresAt() != nil && !token.GetExpiresAt().AsTime().After(now)
 }
 
-// leaderOnly refuses a command that is for tasks of the leader.
+// leaderOnly refuses the command unless a task of the leader has sent it.
 func (o *op) leaderOnly() error {
 	if o.command.GetTerm() == 0 {
 		return errs.New(errs.PermissionDenied, "only the leader does this")

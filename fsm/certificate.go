@@ -8,8 +8,8 @@ import (
 	"waypoint/fsm/state"
 )
 
-// certificatePut adds or replaces a certificate. One that the cluster has ordered never
-// replaces one that a user has added.
+// certificatePut adds or replaces a certificate. A certificate that the cluster has ordered never
+// replaces a certificate that a user has added.
 func certificatePut(o *op, c *commandpb.CertificatePut) (*commandpb.Result, error) {
 	row := proto.CloneOf(c.GetCertificate())
 	if row.GetName() == "" || len(row.GetNames()) == 0 {
@@ -26,7 +26,8 @@ func certificatePut(o *op, c *commandpb.CertificatePut) (*commandpb.Result, erro
 func certificateDelete(o *op, c *commandpb.CertificateDelete) (*commandpb.Result, error) {
 	row := o.Certificate(c.GetName())
 	if row == nil {
-		return nil, errs.New(errs.NotFound, "there is no certificate %q: see \"waypoint operator certificate list\"", c.GetName())
+		return nil, errs.New(errs.NotFound, "there is no certificate %q: see \"waypoint operator certificate list\"",
+			c.GetName())
 	}
 	state.Delete(o.WriteTx, row)
 	return done(row.GetName()), nil
@@ -35,7 +36,8 @@ func certificateDelete(o *op, c *commandpb.CertificateDelete) (*commandpb.Result
 // challengeSet adds the answer to a challenge, or removes it if the answer is empty.
 func challengeSet(o *op, c *commandpb.ChallengeSet) (*commandpb.Result, error) {
 	row := c.GetChallenge()
-	switch old := o.Challenge(row.GetToken()); {
+	old := o.Challenge(row.GetToken())
+	switch {
 	case row.GetToken() == "":
 		return nil, errs.New(errs.Invalid, "the challenge has no token")
 	case row.GetAnswer() != "":

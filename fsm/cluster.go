@@ -12,13 +12,14 @@ import (
 	"waypoint/fsm/state"
 )
 
-// bootstrap makes a cluster of an empty state. Its result names the cluster.
+// bootstrap turns an empty state into a cluster. Its result names the cluster.
 func bootstrap(o *op, c *commandpb.Bootstrap) (*commandpb.Result, error) {
 	if id := o.Meta().ClusterID; id != "" {
 		return nil, errs.New(errs.Conflict, "the state belongs to cluster %s already", id)
 	}
 	if c.GetClusterId() == "" || c.GetEpoch() == "" || c.GetNode().GetId() == "" || c.GetNodeVersion() == 0 {
-		return nil, errs.New(errs.Invalid, "a bootstrap needs a cluster id, an epoch, a node and a node protocol version")
+		return nil, errs.New(errs.Invalid,
+			"a bootstrap needs a cluster id, an epoch, a node and a node protocol version")
 	}
 	o.SetCluster(c.GetClusterId(), c.GetEpoch(), c.GetNodeVersion())
 	for _, secret := range c.GetSecrets() {
@@ -29,7 +30,7 @@ func bootstrap(o *op, c *commandpb.Bootstrap) (*commandpb.Result, error) {
 		first.Since = o.now
 		state.Put(o.WriteTx, &commandpb.Authority{Current: first})
 	}
-	if err := listNode(o, c.GetNode()); err != nil {
+	if err := addMember(o, c.GetNode()); err != nil {
 		return nil, err
 	}
 	if c.GetToken() != nil {
@@ -44,21 +45,23 @@ func noop(*op, *commandpb.Noop) (*commandpb.Result, error) {
 	return unchanged(), nil
 }
 
-// listNode makes a node a member.
-func listNode(o *op, node *clusterpb.Node) error {
+// addMember makes a node a member.
+func addMember(o *op, node *clusterpb.Node) error {
 	if o.Node(node.GetId()) != nil {
 		return errs.New(errs.AlreadyExists, "node %s is a member already", node.GetId())
 	}
-	if err := freeNodeName(o, node); err != nil {
+	if err := checkNodeName(o, node); err != nil {
 		return err
 	}
 	row := proto.CloneOf(node)
-	row.JoinedAt, row.BootedAt, row.DrainedAt = o.now, o.now, nil
+	row.JoinedAt = o.now
+	row.BootedAt = o.now
+	row.DrainedAt = nil
 	state.Put(o.WriteTx, row)
 	return nil
 }
 
-func freeNodeName(o *op, node *clusterpb.Node) error {
+func checkNodeName(o *op, node *clusterpb.Node) error {
 	if node.GetId() == "" || node.GetName() == "" {
 		return errs.New(errs.Invalid, "a node needs an id and a name")
 	}
@@ -79,14 +82,18 @@ func nodeUpsert(o *op, c *commandpb.NodeUpsert) (*commandpb.Result, error) {
 	if old == nil {
 		return nil, errs.New(errs.NotFound, "node %s is not a member of the cluster", node.GetId())
 	}
-	if err := freeNodeName(o, node); err != nil {
+	if err := checkNodeName(o, node); err != nil {
 		return nil, err
 	}
 	row := proto.CloneOf(node)
-	row.JoinedAt, row.BootedAt, row.DrainedAt = old.GetJoinedAt(), old.GetBootedAt(), old.GetDrainedAt()
+	row.JoinedAt = old.GetJoinedAt()
+	row.BootedAt = old.GetBootedAt()
+	row.DrainedAt = old.GetDrainedAt()
 	row.UrlDownAt = old.GetUrlDownAt()
 	if row.GetBootId() != old.GetBootId() {
-		row.BootedAt, row.DrainedAt, row.UrlDownAt = o.now, nil, nil
+		row.BootedAt = o.now
+		row.DrainedAt = nil
+		row.UrlDownAt = nil
 	}
 	row.KeyHash = old.GetKeyHash()
 	if row.GetSerial() == "" {
@@ -103,15 +110,15 @@ func nodeUpsert(o *op, c *commandpb.NodeUpsert) (*commandpb.Result, error) {
 // replaces the gossip key, which the node knows.
 func nodeRemove(o *op, c *commandpb.NodeRemove) (*commandpb.Result, error) {
 	node := o.Node(c.GetId())
-	if c.GetCompromised() && o.Meta().NodeVersion >= 2 {
-		replaceAllKeys(o) // also if the node was removed before
+	if c.GetCompromised() && o.active(nodeVersion2) {
+		replaceAllKeys(o) // The keys are replaced even if the node was removed earlier.
 	}
 	if node == nil {
 		return unchanged(c.GetId()), nil
 	}
 	state.Delete(o.WriteTx, node)
 	markLost(o, c.GetId(), func(string) bool { return true })
-	if o.Meta().NodeVersion >= 2 {
+	if o.active(nodeVersion2) {
 		replaceSoon(o, state.GossipKeySecret)
 	}
 	return done(c.GetId()), nil
@@ -124,13 +131,15 @@ func nodeDrain(o *op, c *commandpb.NodeDrain) (*commandpb.Result, error) {
 	if node == nil {
 		return nil, errs.New(errs.NotFound, "node %s is not a member of the cluster", c.GetId())
 	}
-	if (node.GetDrainedAt() == nil) == c.GetCancel() {
+	drained := node.GetDrainedAt() != nil
+	wantDrained := !c.GetCancel()
+	if drained == wantDrained {
 		return unchanged(node.GetId()), nil
 	}
 	row := proto.CloneOf(node)
 	row.DrainedAt = nil
-	if !c.GetCancel() {
-		if err := mayDrain(o, node); err != nil {
+	if wantDrained {
+		if err := checkNodeDrain(o, node); err != nil {
 			return nil, err
 		}
 		row.DrainedAt = o.now
@@ -139,7 +148,7 @@ func nodeDrain(o *op, c *commandpb.NodeDrain) (*commandpb.Result, error) {
 	return done(node.GetId()), nil
 }
 
-func mayDrain(o *op, node *clusterpb.Node) error {
+func checkNodeDrain(o *op, node *clusterpb.Node) error {
 	others := 0
 	for _, other := range o.Nodes() {
 		if other.GetId() == node.GetId() {
@@ -147,8 +156,8 @@ func mayDrain(o *op, node *clusterpb.Node) error {
 		}
 		others++
 		if other.GetDrainedAt() != nil {
-			return errs.New(errs.Conflict, "node %s is drained, and only one node can be at a time: restart it, or cancel that with "+
-				"\"waypoint operator upgrade drain -cancel %[1]s\"", other.GetName())
+			return errs.New(errs.Conflict, "node %s is drained, and only one node can be at a time: "+
+				"restart it, or cancel that with \"waypoint operator upgrade drain -cancel %[1]s\"", other.GetName())
 		}
 	}
 	if others == 0 {
@@ -165,11 +174,13 @@ func nodeURLReport(o *op, c *commandpb.NodeURLReport) (*commandpb.Result, error)
 		return nil, err
 	}
 	node := o.Node(c.GetId())
-	if node == nil || node.GetBootId() != c.GetBootId() || (node.GetUrlDownAt() != nil) == c.GetDown() {
+	wasDown := node.GetUrlDownAt() != nil
+	if node == nil || node.GetBootId() != c.GetBootId() || wasDown == c.GetDown() {
 		return unchanged(c.GetId()), nil
 	}
 	row := proto.CloneOf(node)
-	if row.UrlDownAt = nil; c.GetDown() {
+	row.UrlDownAt = nil
+	if c.GetDown() {
 		row.UrlDownAt = o.now
 	}
 	state.Put(o.WriteTx, row)
@@ -199,7 +210,10 @@ func nodeLost(o *op, c *commandpb.NodeLost) (*commandpb.Result, error) {
 		return nil, errs.New(errs.PermissionDenied, "only the leader marks another node lost")
 	}
 	lost := markLost(o, c.GetNodeId(), func(boot string) bool {
-		return (boot == c.GetBootId()) != c.GetOtherBoots()
+		if c.GetOtherBoots() {
+			return boot != c.GetBootId()
+		}
+		return boot == c.GetBootId()
 	})
 	if len(lost) == 0 {
 		return unchanged(), nil
@@ -207,28 +221,31 @@ func nodeLost(o *op, c *commandpb.NodeLost) (*commandpb.Result, error) {
 	return done(lost...), nil
 }
 
-// markLost marks the rows that are attached to the boots of the node.
-func markLost(o *op, nodeID string, boot func(string) bool) (lost []string) {
+// markLost marks the instances, runners and exec sessions as lost that are attached to the selected boots
+// of a node, and returns their IDs.
+func markLost(o *op, nodeID string, selected func(boot string) bool) (lost []string) {
 	for _, row := range o.InstancesOfNode(nodeID) {
-		if row.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED || !boot(row.GetNodeBoot()) {
+		if row.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED || !selected(row.GetNodeBoot()) {
 			continue
 		}
 		row = proto.CloneOf(row)
-		row.State, row.ChangedAt = deploymentpb.InstanceState_INSTANCE_STATE_LOST, o.now
+		row.State = deploymentpb.InstanceState_INSTANCE_STATE_LOST
+		row.ChangedAt = o.now
 		state.Put(o.WriteTx, row)
 		lost = append(lost, row.GetId())
 	}
 	for _, row := range o.RunnersOfNode(nodeID) {
-		if row.GetState() != runnerpb.State_STATE_ATTACHED || !boot(row.GetNodeBoot()) {
+		if row.GetState() != runnerpb.State_STATE_ATTACHED || !selected(row.GetNodeBoot()) {
 			continue
 		}
 		row = proto.CloneOf(row)
-		row.State, row.ChangedAt = runnerpb.State_STATE_LOST, o.now
+		row.State = runnerpb.State_STATE_LOST
+		row.ChangedAt = o.now
 		state.Put(o.WriteTx, row)
 		lost = append(lost, row.GetId())
 	}
 	for _, row := range o.ExecSessionsOn(nodeID) {
-		if boot(row.GetNodeBoot()) {
+		if selected(row.GetNodeBoot()) {
 			endUnknown(o, []*execpb.Session{row}, "the server that it ran through was lost")
 			lost = append(lost, row.GetId())
 		}

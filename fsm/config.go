@@ -19,18 +19,19 @@ import (
 // that changed, and has the version of the last one that was set.
 func configSet(o *op, c *commandpb.ConfigSet) (*commandpb.Result, error) {
 	result := unchanged()
-	var grown []*configpb.Scope // in which there is more than before
+	var grown []*configpb.Scope // the scopes of variables that become larger
 	named := make(map[variableID]bool, len(c.GetChanges()))
 	for _, change := range c.GetChanges() {
 		v := variableOf(change)
 		if err := checkVariable(o, v, change); err != nil {
 			return nil, err
 		}
-		if named[identity(v)] {
+		if named[idOfVariable(v)] {
 			return nil, errs.New(errs.Invalid, "variable %q is changed twice in one request", v.GetName())
 		}
-		named[identity(v)] = true
-		if old := o.Variable(v.GetScope(), v.GetName()); !change.GetDelete() && state.ConfigSize(v) > state.ConfigSize(old) {
+		named[idOfVariable(v)] = true
+		old := o.Variable(v.GetScope(), v.GetName())
+		if !change.GetDelete() && state.ConfigSize(v) > state.ConfigSize(old) {
 			grown = append(grown, v.GetScope())
 		}
 		if err := changeVariable(o, v, change, result); err != nil {
@@ -43,8 +44,8 @@ func configSet(o *op, c *commandpb.ConfigSet) (*commandpb.Result, error) {
 	return result, checkSizes(o, grown)
 }
 
-// checkSizes refuses a configuration that is too large for the instances of some app, which would
-// get none. Scopes are those that have grown.
+// checkSizes refuses a configuration that is too large for the instances of some app, because they would
+// then get no configuration at all. It checks the projects of the given scopes, which have grown.
 func checkSizes(o *op, scopes []*configpb.Scope) error {
 	var projects []string
 	for _, scope := range scopes {
@@ -58,14 +59,14 @@ func checkSizes(o *op, scopes []*configpb.Scope) error {
 	slices.Sort(projects)
 	for _, project := range slices.Compact(projects) {
 		if scope, size := o.TooLargeConfig(project); scope != nil && o.active(nodeVersion2) {
-			return errs.New(errs.Exhausted, "instances%s would get %d bytes of configuration and can get at most %d: make values smaller, or delete variables",
-				scopeText(scope), size, state.MaxConfig)
+			return errs.New(errs.Exhausted, "instances%s would get %d bytes of configuration and can get at most %d: "+
+				"make values smaller, or delete variables", scopeText(scope), size, state.MaxConfig)
 		}
 	}
 	return nil
 }
 
-// scopeText names the apps in a scope, with a space before it.
+// scopeText describes the apps in a scope, for a message. Unless it is empty, the text begins with a space.
 func scopeText(s *configpb.Scope) string {
 	text := ""
 	if s.GetApp() != "" {
@@ -80,9 +81,9 @@ func scopeText(s *configpb.Scope) string {
 	return text
 }
 
-// checkFiles refuses variables whose files collide with others' of the same
-// scope: of those none is narrower. It looks, once for each scope, at what all
-// changes of the request together have made.
+// checkFiles refuses a variable whose file collides with the file of another variable in the same
+// scope, because neither would take precedence. It checks each scope once, after all
+// changes of the request have been made.
 func checkFiles(o *op, changes []*configpb.Change, named map[variableID]bool) error {
 	seen := map[scope]bool{}
 	for _, change := range changes {
@@ -98,16 +99,17 @@ func checkFiles(o *op, changes []*configpb.Change, named map[variableID]bool) er
 		if here == nil {
 			continue
 		}
-		if !named[identity(here)] {
+		if !named[idOfVariable(here)] {
 			here, other = other, here
 		}
-		return errs.New(errs.Conflict, "variable %q cannot go to the file %s, because variable %q of the same scope goes to %s: "+
-			"choose another path, or delete the other variable", here.GetName(), here.GetFile().GetPath(), other.GetName(), other.GetFile().GetPath())
+		return errs.New(errs.Conflict, "variable %q cannot go to the file %s, "+
+			"because variable %q of the same scope goes to %s: choose another path, or delete the other variable",
+			here.GetName(), here.GetFile().GetPath(), other.GetName(), other.GetFile().GetPath())
 	}
 	return nil
 }
 
-// variableOf is the variable that a change wants, without version and time.
+// variableOf returns the variable that a change asks for, without version and time.
 func variableOf(change *configpb.Change) *configpb.Variable {
 	v := &configpb.Variable{
 		Scope:  change.GetScope(),
@@ -127,7 +129,7 @@ type variableID struct {
 	name string
 }
 
-func identity(v *configpb.Variable) variableID { return variableID{scopeOf(v), v.GetName()} }
+func idOfVariable(v *configpb.Variable) variableID { return variableID{scopeOf(v), v.GetName()} }
 
 type scope struct{ project, app, workspace, deployment string }
 
@@ -160,8 +162,8 @@ func checkScope(o *op, s *configpb.Scope) error {
 	return o.checkApp(s.GetProject(), s.GetApp())
 }
 
-// checkDeploymentScope refuses variables of a deployment that has begun to run:
-// its configuration is that of its project file for good.
+// checkDeploymentScope refuses variables for a deployment that is no longer being created:
+// it keeps the configuration from its project file for good.
 func checkDeploymentScope(o *op, s *configpb.Scope) error {
 	deployment := o.Deployment(s.GetDeployment())
 	switch {
@@ -170,7 +172,8 @@ func checkDeploymentScope(o *op, s *configpb.Scope) error {
 	case !proto.Equal(state.DeploymentScope(deployment.GetApp(), deployment.GetId()), s):
 		return errs.New(errs.Invalid, "deployment %s is of another app or workspace", s.GetDeployment())
 	case deployment.GetStatus() != deploymentpb.Status_STATUS_RUNNING:
-		return errs.New(errs.Conflict, "the configuration of v%d cannot change: set the variable for its app instead", deployment.GetSequence())
+		return errs.New(errs.Conflict, "the configuration of v%d cannot change: set the variable for its app instead",
+			deployment.GetSequence())
 	}
 	return nil
 }
@@ -191,7 +194,8 @@ func changeVariable(o *op, v *configpb.Variable, change *configpb.Change, result
 		return nil
 	default:
 		v.Version = nextVersion(o, old)
-		v.UpdatedAt, v.Actor = o.now, actorOf(o)
+		v.UpdatedAt = o.now
+		v.Actor = actorOf(o)
 		state.Put(o.WriteTx, v)
 		result.Version = v.GetVersion()
 	}
@@ -200,9 +204,9 @@ func changeVariable(o *op, v *configpb.Variable, change *configpb.Change, result
 	return nil
 }
 
-// nextVersion returns the version of a variable that is set. One that did not exist begins
-// above all that were deleted: a condition on the version of a deleted variable must not
-// hold for the one that replaces it.
+// nextVersion returns the version of a variable that is being set. A new variable begins above the
+// versions of all deleted variables, because a condition on the version of a deleted variable must not
+// hold for a new variable of the same name.
 func nextVersion(o *op, old *configpb.Variable) uint64 {
 	if old == nil && o.active(nodeVersion2) {
 		return o.Meta().DeletedVersion + 1

@@ -39,24 +39,30 @@ func databaseApply(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error)
 	case !proto.Equal(old.GetApp(), given.GetApp()):
 		return nil, errs.New(errs.AlreadyExists, "database id %q is already in use", given.GetId())
 	case old.GetSpec().GetEngine() != given.GetSpec().GetEngine():
-		return nil, errs.New(errs.Conflict, "database %s uses %s: give the new one another name", old.Name(), old.GetSpec().GetEngine())
+		return nil, errs.New(errs.Conflict, "database %s uses %s: give the new one another name",
+			old.Name(), old.GetSpec().GetEngine())
 	case old.GetState() == databasepb.State_STATE_DESTROYING && given.GetState() != old.GetState():
-		return nil, errs.New(errs.Conflict, "database %s is being destroyed: finish that with \"waypoint database destroy %[1]s\"", old.Name())
+		return nil, errs.New(errs.Conflict,
+			"database %s is being destroyed: finish that with \"waypoint database destroy %[1]s\"", old.Name())
 	}
 	if err := checkKnowsRename(old, given); err != nil {
 		return nil, err
 	}
 	row := proto.CloneOf(old)
-	row.Spec, row.State = given.GetSpec(), max(old.GetState(), given.GetState())
+	row.Spec = given.GetSpec()
+	row.State = max(old.GetState(), given.GetState())
 	if row.GetRename().GetPending() {
 		row.Rename.Pending = given.GetRename().GetPending()
 	}
 	if len(given.GetSealed()) > 0 {
 		row.Sealed = given.GetSealed()
 	}
-	otherEndpoint := o.active(nodeVersion5) && row.GetSpec().GetStore().GetEndpoint() != old.GetSpec().GetStore().GetEndpoint()
-	if otherEndpoint || row.GetSpec().Location() != old.GetSpec().Location() { // the new store has none of the backups
-		row.Backups.Status, row.Backups.FullAt = &backuppb.Status{Since: o.now}, nil
+	endpointChanged := row.GetSpec().GetStore().GetEndpoint() != old.GetSpec().GetStore().GetEndpoint()
+	locationChanged := row.GetSpec().Location() != old.GetSpec().Location()
+	if locationChanged || endpointChanged && o.active(nodeVersion5) {
+		// The new store has none of the backups.
+		row.Backups.Status = &backuppb.Status{Since: o.now}
+		row.Backups.FullAt = nil
 	}
 	if proto.Equal(row, old) {
 		return unchanged(row.GetId()), nil
@@ -78,23 +84,38 @@ func databaseCreate(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error
 	}
 	ref := given.GetApp()
 	deployment := &deploymentpb.Deployment{
-		Id: given.GetId(), App: ref, Database: true, Plugin: given.GetSpec().GetEngine(), Status: deploymentpb.Status_STATUS_SUCCEEDED,
-		Sequence:  o.count(ref, func(c *commandpb.Counters) *uint64 { return &c.Deployments }),
-		Instances: uint32(len(given.GetSpec().GetPlacement().GetMembers())), Entrypoint: true, TokenId: c.GetEntrypointToken().GetId(),
-		Service: &deploymentpb.Service{Worker: true, NoHostname: true}, CreatedAt: o.now, EndedAt: o.now,
+		Id:         given.GetId(),
+		App:        ref,
+		Database:   true,
+		Plugin:     given.GetSpec().GetEngine(),
+		Status:     deploymentpb.Status_STATUS_SUCCEEDED,
+		Sequence:   o.nextSequence(ref, deploymentCounter),
+		Instances:  uint32(len(given.GetSpec().GetPlacement().GetMembers())),
+		Entrypoint: true,
+		TokenId:    c.GetEntrypointToken().GetId(),
+		Service:    &deploymentpb.Service{Worker: true, NoHostname: true},
+		CreatedAt:  o.now,
+		EndedAt:    o.now,
 	}
 	if err := insertEntrypointToken(o, c.GetEntrypointToken(), deployment); err != nil {
 		return nil, err
 	}
 	lockToken := proto.CloneOf(c.GetLockToken())
-	lockToken.Kind, lockToken.Subject = authpb.TokenKind_TOKEN_KIND_DATABASE, given.GetId()
+	lockToken.Kind = authpb.TokenKind_TOKEN_KIND_DATABASE
+	lockToken.Subject = given.GetId()
 	if err := insertToken(o, lockToken, o.command.GetTokenId()); err != nil {
 		return nil, err
 	}
 	state.Put(o.WriteTx, deployment)
 	state.Put(o.WriteTx, &databasepb.Database{
-		Id: given.GetId(), App: ref, Spec: given.GetSpec(), State: databasepb.State_STATE_CREATING, Sealed: given.GetSealed(),
-		LockTokenId: lockToken.GetId(), Backups: &databasepb.Backups{Status: &backuppb.Status{Since: o.now}}, CreatedAt: o.now,
+		Id:          given.GetId(),
+		App:         ref,
+		Spec:        given.GetSpec(),
+		State:       databasepb.State_STATE_CREATING,
+		Sealed:      given.GetSealed(),
+		LockTokenId: lockToken.GetId(),
+		Backups:     &databasepb.Backups{Status: &backuppb.Status{Since: o.now}},
+		CreatedAt:   o.now,
 	})
 	return done(given.GetId()), nil
 }
@@ -114,7 +135,8 @@ func checkNewDatabase(o *op, db *databasepb.Database) error {
 		return err
 	}
 	if len(o.Databases(&apppb.Ref{Project: project.GetName()})) >= maxDatabases {
-		return errs.New(errs.Exhausted, "project %q has %d databases and may have no more: destroy some", project.GetName(), maxDatabases)
+		return errs.New(errs.Exhausted, "project %q has %d databases and may have no more: destroy some",
+			project.GetName(), maxDatabases)
 	}
 	return nil
 }
@@ -123,15 +145,17 @@ func checkNewDatabase(o *op, db *databasepb.Database) error {
 func checkDatabaseName(o *op, ref *apppb.Ref) error {
 	switch {
 	case hasApp(o.Project(ref.GetProject()), ref.GetApp()):
-		return errs.New(errs.AlreadyExists, "project %q has, or has had, an app named %q: give the database another name", ref.GetProject(), ref.GetApp())
+		return errs.New(errs.AlreadyExists,
+			"project %q has, or has had, an app named %q: give the database another name",
+			ref.GetProject(), ref.GetApp())
 	case len(o.Databases(ref)) > 0:
 		return errs.New(errs.AlreadyExists, "there is a database %s already: choose another name", ref.GetApp())
 	}
 	return nil
 }
 
-// databaseDelete forgets a database. Its deployment stays, destroyed, so that machines which return can
-// learn that its volumes are of no use.
+// databaseDelete forgets a database. Its deployment stays recorded as destroyed, so that machines which
+// return later can learn that the database's volumes are no longer needed.
 func databaseDelete(o *op, c *commandpb.DatabaseDelete) (*commandpb.Result, error) {
 	if err := o.checkFence(c.GetFence()); err != nil {
 		return nil, err
@@ -152,7 +176,8 @@ func databaseDelete(o *op, c *commandpb.DatabaseDelete) (*commandpb.Result, erro
 func databaseRequest(o *op, c *commandpb.DatabaseRequest) (*commandpb.Result, error) {
 	row := proto.CloneOf(o.Database(c.GetId()))
 	if row.GetState() != databasepb.State_STATE_READY {
-		return nil, errs.New(errs.Conflict, "database %s is being created or destroyed: see \"waypoint database status\"", row.Name())
+		return nil, errs.New(errs.Conflict,
+			"database %s is being created or destroyed: see \"waypoint database status\"", row.Name())
 	}
 	if c.GetTest() {
 		row.Backups.TestsRequested++
@@ -173,7 +198,8 @@ func databaseReport(o *op, c *commandpb.DatabaseReport) (*commandpb.Result, erro
 		return unchanged(c.GetId()), nil
 	}
 	row := proto.CloneOf(old)
-	b, failure := row.GetBackups(), &backuppb.Failure{At: o.now, Error: c.GetError()}
+	b := row.GetBackups()
+	failure := &backuppb.Failure{At: o.now, Error: c.GetError()}
 	switch {
 	case c.GetTest() && c.GetError() != "":
 		b.Status.TestFailure = failure
@@ -182,7 +208,8 @@ func databaseReport(o *op, c *commandpb.DatabaseReport) (*commandpb.Result, erro
 	case c.GetError() != "":
 		b.Status.BackupFailure = failure
 	default:
-		b.Status.BackedUpAt, b.Timeline = o.now, c.GetTimeline()
+		b.Status.BackedUpAt = o.now
+		b.Timeline = c.GetTimeline()
 		if c.GetFull() {
 			b.FullAt = o.now
 		}
@@ -196,7 +223,8 @@ func databaseReport(o *op, c *commandpb.DatabaseReport) (*commandpb.Result, erro
 	return done(row.GetId()), nil
 }
 
-// databaseRelease revokes a lease. A member that has started again has another one, so a late command does no harm.
+// databaseRelease revokes the lease of a member. A member that has restarted holds a new lease, so a late
+// command does no harm.
 func databaseRelease(o *op, c *commandpb.DatabaseRelease) (*commandpb.Result, error) {
 	if !revokeLease(o, c.GetId(), c.GetLease()) {
 		return unchanged(c.GetId()), nil

@@ -10,8 +10,8 @@ import (
 	"waypoint/fsm/state"
 )
 
-// databaseReplace gives the name and the address of a database to another one. Each keeps its ID, and with that its
-// data, its lock and its backups.
+// databaseReplace gives the name and the address of a database to its successor. Both databases keep their IDs,
+// and so their data, their locks and their backups.
 func databaseReplace(o *op, c *commandpb.DatabaseReplace) (*commandpb.Result, error) {
 	if err := o.checkFence(c.GetFence()); err != nil {
 		return nil, err
@@ -19,9 +19,13 @@ func databaseReplace(o *op, c *commandpb.DatabaseReplace) (*commandpb.Result, er
 	if err := checkReplace(o, c); err != nil {
 		return nil, err
 	}
-	former, successor := proto.CloneOf(o.Database(c.GetId())), proto.CloneOf(o.Database(c.GetWithId()))
-	former.Sealed, successor.Sealed = c.GetSealed(), c.GetWithSealed()
-	if a, b := former.GetSpec().GetPlacement(), successor.GetSpec().GetPlacement(); a.SharesNetwork(b) {
+	former := proto.CloneOf(o.Database(c.GetId()))
+	successor := proto.CloneOf(o.Database(c.GetWithId()))
+	former.Sealed = c.GetSealed()
+	successor.Sealed = c.GetWithSealed()
+	a := former.GetSpec().GetPlacement()
+	b := successor.GetSpec().GetPlacement()
+	if a.SharesNetwork(b) {
 		a.HostPort, b.HostPort = b.GetHostPort(), a.GetHostPort()
 		a.ProxyIp, b.ProxyIp = b.GetProxyIp(), a.GetProxyIp()
 	}
@@ -36,31 +40,39 @@ func checkReplace(o *op, c *commandpb.DatabaseReplace) error {
 	project, workspace := former.GetApp().GetProject(), former.GetApp().GetWorkspace()
 	switch {
 	case successor.GetApp().GetProject() != project || successor.GetApp().GetWorkspace() != workspace:
-		return missing("database " + c.GetWithId())
+		return notFound("database " + c.GetWithId())
 	case former.GetId() == successor.GetId():
 		return errs.New(errs.Invalid, "database %s cannot replace itself", former.Name())
 	case c.GetFormerName() == "" || len(c.GetSealed()) == 0 || len(c.GetWithSealed()) == 0:
 		return errs.New(errs.Invalid, "a replacement needs a name for the former database, and the secrets of both")
 	case former.GetSpec().GetEngine() != successor.GetSpec().GetEngine():
-		return errs.New(errs.Conflict, "database %s uses %s, and %s uses %s", former.Name(), former.GetSpec().GetEngine(), successor.Name(), successor.GetSpec().GetEngine())
+		return errs.New(errs.Conflict, "database %s uses %s, and %s uses %s",
+			former.Name(), former.GetSpec().GetEngine(), successor.Name(), successor.GetSpec().GetEngine())
 	}
 	for _, db := range []*databasepb.Database{former, successor} {
 		if db.GetState() != databasepb.State_STATE_READY {
-			return errs.New(errs.Conflict, "database %s is being created or destroyed: see \"waypoint database status\"", db.Name())
+			return errs.New(errs.Conflict,
+				"database %s is being created or destroyed: see \"waypoint database status\"", db.Name())
 		}
 	}
-	// The successor's name is refused too: with it, a repeated command would undo the first one.
+	// The successor's name is refused too, because a repeated command would then undo the replacement.
 	return checkDatabaseName(o, &apppb.Ref{Project: project, App: c.GetFormerName(), Workspace: workspace})
 }
 
-// renameDatabase stores a database and its deployment under another name. Its instances keep theirs until they end.
+// renameDatabase stores a database and its deployment under another name. Running instances keep the
+// old name until they end.
 func renameDatabase(o *op, row *databasepb.Database, name, partnerID string) {
-	row.Rename = &databasepb.Rename{FirstName: row.FirstName(), PreviousName: row.Name(), PartnerId: partnerID, Pending: true}
+	row.Rename = &databasepb.Rename{
+		FirstName:    row.FirstName(),
+		PreviousName: row.Name(),
+		PartnerId:    partnerID,
+		Pending:      true,
+	}
 	row.App.App = name
 	state.Put(o.WriteTx, row)
 	deployment := proto.CloneOf(o.Deployment(row.GetId()))
 	deployment.App = row.GetApp()
-	deployment.Sequence = o.count(row.GetApp(), func(c *commandpb.Counters) *uint64 { return &c.Deployments })
+	deployment.Sequence = o.nextSequence(row.GetApp(), deploymentCounter)
 	state.Put(o.WriteTx, deployment)
 }
 
@@ -68,7 +80,8 @@ func renameDatabase(o *op, row *databasepb.Database, name, partnerID string) {
 // renamed database under its present name.
 func checkKnowsRename(old, given *databasepb.Database) error {
 	if given.GetRename() == nil && (old.FirstName() != old.Name() || old.GetRename().GetPending()) {
-		return errs.New(errs.Conflict, "database %s has its name from \"waypoint database replace\": only release 0.3 or later can change it, so upgrade the command line or runner", old.Name())
+		return errs.New(errs.Conflict, "database %s has its name from \"waypoint database replace\": "+
+			"only release 0.3 or later can change it, so upgrade the command line or runner", old.Name())
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func deploymentCreate(o *op, c *commandpb.DeploymentCreate) (*commandpb.Result, 
 	row := &deploymentpb.Deployment{
 		Id:         deployment.GetId(),
 		App:        deployment.GetApp(),
-		Sequence:   o.count(deployment.GetApp(), func(c *commandpb.Counters) *uint64 { return &c.Deployments }),
+		Sequence:   o.nextSequence(deployment.GetApp(), deploymentCounter),
 		Fence:      deployment.GetFence(),
 		ArtifactId: deployment.GetArtifactId(),
 		Plugin:     deployment.GetPlugin(),
@@ -58,8 +58,11 @@ func checkDeployment(o *op, d *deploymentpb.Deployment) error {
 	if d.GetId() == "" || o.Deployment(d.GetId()) != nil {
 		return errs.New(errs.AlreadyExists, "deployment id %q is empty or already in use", d.GetId())
 	}
-	if err := checkStorage(o, d); err != nil || d.GetArtifactId() == "" {
+	if err := checkStorage(o, d); err != nil {
 		return err
+	}
+	if d.GetArtifactId() == "" {
+		return nil
 	}
 	artifact := o.Artifact(d.GetArtifactId())
 	if artifact == nil {
@@ -79,15 +82,20 @@ func insertEntrypointToken(o *op, token *authpb.Token, d *deploymentpb.Deploymen
 		return nil
 	}
 	token = proto.CloneOf(token)
-	token.Kind, token.Subject = authpb.TokenKind_TOKEN_KIND_ENTRYPOINT, d.GetId()
+	token.Kind = authpb.TokenKind_TOKEN_KIND_ENTRYPOINT
+	token.Subject = d.GetId()
 	return insertToken(o, token, o.command.GetTokenId())
 }
 
-// deploymentFinish records how the making of a deployment ended.
+// deploymentFinish records whether a deployment succeeded or failed.
 func deploymentFinish(o *op, c *commandpb.DeploymentFinish) (*commandpb.Result, error) {
 	deployment := o.Deployment(c.GetId())
 	already, err := o.checkFinish(finishing{
-		what: "deployment " + c.GetId(), status: deployment.GetStatus(), own: deployment.GetFence(), given: c.GetFence(), wantFailure: c.GetError() != "",
+		what:         "deployment " + c.GetId(),
+		status:       deployment.GetStatus(),
+		recordFence:  deployment.GetFence(),
+		commandFence: c.GetFence(),
+		wantFailure:  c.GetError() != "",
 	})
 	if err != nil {
 		return nil, err
@@ -96,7 +104,9 @@ func deploymentFinish(o *op, c *commandpb.DeploymentFinish) (*commandpb.Result, 
 		return unchanged(c.GetId()), nil
 	}
 	row := proto.CloneOf(deployment)
-	row.Status, row.Error, row.EndedAt = outcome(c.GetError()), c.GetError(), o.now
+	row.Status = outcome(c.GetError())
+	row.Error = c.GetError()
+	row.EndedAt = o.now
 	row.Url = c.GetUrl()
 	state.Put(o.WriteTx, row)
 	if row.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
@@ -105,8 +115,8 @@ func deploymentFinish(o *op, c *commandpb.DeploymentFinish) (*commandpb.Result, 
 	return &commandpb.Result{Ids: []string{c.GetId()}, Sequence: row.GetSequence()}, nil
 }
 
-// deploymentDestroy records that a deployment's copies are gone. Its token
-// works no more and its instances count as exited.
+// deploymentDestroy records that a deployment's instances are gone. Its token
+// is revoked, and its instances count as exited.
 func deploymentDestroy(o *op, c *commandpb.DeploymentDestroy) (*commandpb.Result, error) {
 	deployment := o.Deployment(c.GetId())
 	if deployment.GetStatus() == deploymentpb.Status_STATUS_DESTROYED {
@@ -121,7 +131,9 @@ func deploymentDestroy(o *op, c *commandpb.DeploymentDestroy) (*commandpb.Result
 
 func endDeployment(o *op, deployment *deploymentpb.Deployment) {
 	row := proto.CloneOf(deployment)
-	row.Status, row.DestroyedAt, row.DestroyedBy = deploymentpb.Status_STATUS_DESTROYED, o.now, actorOf(o)
+	row.Status = deploymentpb.Status_STATUS_DESTROYED
+	row.DestroyedAt = o.now
+	row.DestroyedBy = actorOf(o)
 	if row.GetEndedAt() == nil {
 		row.EndedAt = o.now
 	}
@@ -131,8 +143,10 @@ func endDeployment(o *op, deployment *deploymentpb.Deployment) {
 	}
 	for _, instance := range o.Instances(nil, row.GetId(), false) {
 		instance = proto.CloneOf(instance)
-		instance.State, instance.ChangedAt = deploymentpb.InstanceState_INSTANCE_STATE_EXITED, o.now
-		instance.Phase, instance.PhaseReason = deploymentpb.Phase_PHASE_UNSPECIFIED, ""
+		instance.State = deploymentpb.InstanceState_INSTANCE_STATE_EXITED
+		instance.ChangedAt = o.now
+		instance.Phase = deploymentpb.Phase_PHASE_UNSPECIFIED
+		instance.PhaseReason = ""
 		state.Put(o.WriteTx, instance)
 	}
 	stopBackups(o, row.GetApp())
@@ -141,15 +155,16 @@ func endDeployment(o *op, deployment *deploymentpb.Deployment) {
 	dropOldConfig(o, row)
 }
 
-// deploymentRestart requests a restart of the app in all instances. It becomes a part of
-// their configuration, so that they restart by turns.
+// deploymentRestart requests a restart of the app in all instances. The request becomes part of
+// their configuration, which causes a rolling restart.
 func deploymentRestart(o *op, c *commandpb.DeploymentRestart) (*commandpb.Result, error) {
 	deployment := o.Deployment(c.GetId())
 	switch {
 	case deployment.GetStatus() == deploymentpb.Status_STATUS_DESTROYED:
 		return nil, errs.New(errs.Conflict, "v%d is destroyed", deployment.GetSequence())
 	case !deployment.GetEntrypoint():
-		return nil, errs.New(errs.Conflict, "v%d runs without the entrypoint: restart its instances on their platform", deployment.GetSequence())
+		return nil, errs.New(errs.Conflict, "v%d runs without the entrypoint: restart its instances on their platform",
+			deployment.GetSequence())
 	}
 	row := proto.CloneOf(deployment)
 	row.Restarts++
@@ -164,7 +179,8 @@ func deploymentScale(o *op, c *commandpb.DeploymentScale) (*commandpb.Result, er
 		return nil, err
 	}
 	if deployment.GetStatus() != deploymentpb.Status_STATUS_SUCCEEDED {
-		return nil, errs.New(errs.Conflict, "v%d cannot be scaled: %s", deployment.GetSequence(), statusText(deployment.GetStatus()))
+		return nil, errs.New(errs.Conflict, "v%d cannot be scaled: %s",
+			deployment.GetSequence(), statusText(deployment.GetStatus()))
 	}
 	row := proto.CloneOf(deployment)
 	row.Instances = c.GetInstances()
@@ -176,8 +192,8 @@ func deploymentScale(o *op, c *commandpb.DeploymentScale) (*commandpb.Result, er
 // that they can be compared with others.
 const configsKept = 10
 
-// dropOldConfig deletes the configuration of the one deployment that has become too old
-// to keep it, now that another one is destroyed.
+// dropOldConfig is called when a deployment has been destroyed. It deletes the configuration of the
+// deployment that is now no longer among the newest configsKept destroyed deployments.
 func dropOldConfig(o *op, destroyed *deploymentpb.Deployment) {
 	list := o.DestroyedDeployments(destroyed.GetApp(), configsKept+1) // newest first
 	if len(list) <= configsKept {

@@ -22,8 +22,8 @@ type kind struct {
 
 type kinds map[protoreflect.FieldNumber]kind
 
-// allKinds is the list of everything that can be done to the state, with the
-// node protocol version that brought it, and the function that says what a command is about.
+// allKinds lists all commands. Each has the version of the node protocol that introduced it, the function
+// that applies it, and the function that returns its subjects for the check of the caller's rights.
 func allKinds() kinds {
 	k := kinds{}
 	add(k, 1, bootstrap, aboutCluster)
@@ -35,12 +35,12 @@ func allKinds() kinds {
 	add(k, 1, nodeDrain, aboutCluster)
 	add(k, nodeVersion4, nodeURLReport, aboutCluster)
 	add(k, 1, recoverCluster, aboutCluster)
-	add(k, 2, restore, aboutCluster)
-	add(k, 2, secretReplace, aboutCluster)
-	add(k, 2, rootKeyReplace, aboutCluster)
-	add(k, 2, reseal, aboutCluster)
-	add(k, 2, authorityReplace, aboutCluster)
-	add(k, 2, authorityStep, aboutCluster)
+	add(k, nodeVersion2, restore, aboutCluster)
+	add(k, nodeVersion2, secretReplace, aboutCluster)
+	add(k, nodeVersion2, rootKeyReplace, aboutCluster)
+	add(k, nodeVersion2, reseal, aboutCluster)
+	add(k, nodeVersion2, authorityReplace, aboutCluster)
+	add(k, nodeVersion2, authorityStep, aboutCluster)
 	add(k, 1, tokenCreate, aboutToken)
 	add(k, 1, tokenRevoke, aboutToken)
 	add(k, 1, joinTokenUse, aboutToken)
@@ -77,8 +77,8 @@ func allKinds() kinds {
 	add(k, 1, jobCancel, aboutJob)
 	add(k, 1, jobExpire, aboutCluster)
 	add(k, 1, prune, aboutCluster)
-	add(k, 4, volumeConfigure, aboutApp)
-	add(k, 4, volumeReport, aboutVolumeJob)
+	add(k, nodeVersion4, volumeConfigure, aboutApp)
+	add(k, nodeVersion4, volumeReport, aboutVolumeJob)
 	add(k, nodeVersion5, volumeObserve, aboutObservation)
 	add(k, 1, hostnameAdd, aboutNewHostname)
 	add(k, 1, hostnameDelete, aboutHostname)
@@ -86,7 +86,6 @@ func allKinds() kinds {
 	add(k, 1, certificatePut, aboutCluster)
 	add(k, 1, certificateDelete, aboutCluster)
 	add(k, 1, challengeSet, aboutCluster)
-	addDatabaseKinds(k)
 	add(k, nodeVersion4, hostnameRedirect, aboutNewHostname)
 	add(k, nodeVersion4, pathAdd, aboutApp)
 	add(k, nodeVersion4, pathDelete, aboutPath)
@@ -97,12 +96,6 @@ func allKinds() kinds {
 	add(k, nodeVersion4, scheduleStop, aboutApp)
 	add(k, nodeVersion4, scheduleClaim, aboutCluster)
 	add(k, nodeVersion4, scheduleReport, aboutCluster)
-	addNotifyKinds(k)
-	return k
-}
-
-// addDatabaseKinds enters the commands of databases and their locks.
-func addDatabaseKinds(k kinds) {
 	add(k, nodeVersion4, lockTxn, aboutToken)
 	add(k, nodeVersion4, lockGrant, aboutToken)
 	add(k, nodeVersion4, lockRevoke, aboutToken)
@@ -113,10 +106,22 @@ func addDatabaseKinds(k kinds) {
 	add(k, nodeVersion4, databaseReport, aboutCluster)
 	add(k, nodeVersion4, databaseRelease, aboutRunners)
 	add(k, nodeVersion5, databaseReplace, aboutDatabase)
+	add(k, nodeVersion4, notifyAdd, aboutNewTarget)
+	add(k, nodeVersion4, notifyRemove, aboutTarget)
+	add(k, nodeVersion4, notifyTest, aboutTarget)
+	add(k, nodeVersion4, notifyAlerts, aboutCluster)
+	add(k, nodeVersion4, notifyAttempt, aboutCluster)
+	add(k, nodeVersion4, notifyReport, aboutCluster)
+	return k
 }
 
-// add enters the functions for the kind whose message they take.
-func add[M proto.Message](k kinds, introduced uint32, run func(*op, M) (*commandpb.Result, error), about func(*op, M) ([]subject, error)) {
+// add registers the functions for the kind of command whose message is of type M.
+func add[M proto.Message](
+	k kinds,
+	introduced uint32,
+	run func(*op, M) (*commandpb.Result, error),
+	about func(*op, M) ([]subject, error),
+) {
 	var none M
 	field := fieldOf(none.ProtoReflect().Descriptor().FullName())
 	k[field.Number()] = kind{
@@ -171,10 +176,13 @@ func (k kinds) of(command *commandpb.Command, active uint32) (kind, proto.Messag
 	return found, m.Get(field).Message().Interface(), nil
 }
 
-// Check returns an error of kind Unimplemented for a command that must not be proposed,
-// since some server may not know its kind yet, of kind
-// PermissionDenied for one that only belongs into the log of a node that does not run, and of kind Exhausted
-// for one that adds to a state that is full, or more than its token may add. Now is the cluster's time.
+// Check returns an error for a command that must not be proposed. The error is of kind
+//
+//   - Unimplemented if some server may not know the command's kind yet,
+//   - PermissionDenied if the command only belongs in the log of a stopped node,
+//   - Exhausted if the command adds to a full state, or adds more than its token may.
+//
+// now is the cluster's time.
 func (f *FSM) Check(command *commandpb.Command, now time.Time) error {
 	active := max(f.store.Meta().NodeVersion, 1)
 	field := command.ProtoReflect().WhichOneof(kindOneof())

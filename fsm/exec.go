@@ -12,10 +12,10 @@ import (
 	"waypoint/fsm/state"
 )
 
-// The home nodes of a session's instance keep its record, and each knows only its own
-// part. A home that loses the session ends the record with an error; if the session
-// resumes, the next home removes that end. A session that no home ends is ended when
-// its last home is lost or when its instance exits or is pruned. An exit is final.
+// The record of a session is kept by the home nodes of its instance, each of which knows only its own
+// part of the session. A home node that loses the session ends the record with an error. If the session
+// resumes, the next home node removes that end. If no home node ends a record, it is ended when
+// its last home node is lost, or when its instance exits or is pruned. A recorded exit is final.
 
 // execStart records an exec session, or its resumption at another home. A command
 // that does not match the existing record of its id is refused; the home node
@@ -30,15 +30,21 @@ func execStart(o *op, c *commandpb.ExecStart) (*commandpb.Result, error) {
 	}
 	old := o.ExecSession(s.GetId())
 	row := proto.CloneOf(old)
+	sameSession := old.GetInstanceId() == s.GetInstanceId() &&
+		old.GetTokenId() == s.GetTokenId() &&
+		slices.Equal(old.GetArgv(), s.GetArgv())
 	switch {
 	case old == nil:
 		row = proto.CloneOf(s)
 		row.StartedAt = o.atMostNow(s.GetStartedAt())
-	case old.GetInstanceId() != s.GetInstanceId() || old.GetTokenId() != s.GetTokenId() || !slices.Equal(old.GetArgv(), s.GetArgv()):
-		return nil, errs.New(errs.Conflict, "the record of exec session %s is of another instance, token or command", s.GetId())
+	case !sameSession:
+		return nil, errs.New(errs.Conflict, "the record of exec session %s is of another instance, token or command",
+			s.GetId())
 	case !c.GetResumed() && s.GetStartedAt().AsTime().After(old.GetStartedAt().AsTime()):
-		return nil, errs.New(errs.Conflict, "the record of exec session %s is of an earlier session with this id", s.GetId())
-	case !c.GetResumed(): // repeated, or recorded after its next home was
+		return nil, errs.New(errs.Conflict, "the record of exec session %s is of an earlier session with this id",
+			s.GetId())
+	case !c.GetResumed():
+		// The start is repeated, or it arrives after the next home node has recorded the resumption.
 		if s.GetStartedAt() != nil {
 			row.StartedAt = s.GetStartedAt()
 		}
@@ -46,8 +52,11 @@ func execStart(o *op, c *commandpb.ExecStart) (*commandpb.Result, error) {
 		return unchanged(s.GetId()), nil
 	}
 	if old == nil || c.GetResumed() {
-		row.EndedAt, row.Exit, row.Error = nil, nil, ""
-		row.NodeId, row.NodeBoot = o.caller.nodeID, s.GetNodeBoot()
+		row.EndedAt = nil
+		row.Exit = nil
+		row.Error = ""
+		row.NodeId = o.caller.nodeID
+		row.NodeBoot = s.GetNodeBoot()
 	}
 	if proto.Equal(row, old) {
 		return unchanged(s.GetId()), nil
@@ -71,7 +80,9 @@ func execEnd(o *op, c *commandpb.ExecEnd) (*commandpb.Result, error) {
 		return unchanged(c.GetId()), nil
 	}
 	row := proto.CloneOf(old)
-	row.EndedAt, row.Exit, row.Error = o.atMostNow(c.GetEndedAt()), c.GetExit(), c.GetError()
+	row.EndedAt = o.atMostNow(c.GetEndedAt())
+	row.Exit = c.GetExit()
+	row.Error = c.GetError()
 	state.Put(o.WriteTx, row)
 	return done(c.GetId()), nil
 }
@@ -80,12 +91,13 @@ func execEnd(o *op, c *commandpb.ExecEnd) (*commandpb.Result, error) {
 func endUnknown(o *op, sessions []*execpb.Session, why string) {
 	for _, s := range sessions {
 		row := proto.CloneOf(s)
-		row.EndedAt, row.Error = o.now, "exit code unknown: "+why
+		row.EndedAt = o.now
+		row.Error = "exit code unknown: " + why
 		state.Put(o.WriteTx, row)
 	}
 }
 
-// nodeOnly refuses a command that nodes send by themselves.
+// nodeOnly refuses the command unless a node has sent it on its own behalf.
 func (o *op) nodeOnly() error {
 	if o.caller.nodeID == "" {
 		return errs.New(errs.PermissionDenied, "only a node does this")
@@ -93,8 +105,8 @@ func (o *op) nodeOnly() error {
 	return nil
 }
 
-// atMostNow is a node's own time, for what reaches the state later than it
-// happened; never one that is still to come.
+// atMostNow returns the time at which a node says that something happened, which may be well before
+// the command is applied. If that time is unset or in the future, it returns the entry's time.
 func (o *op) atMostNow(t *timestamppb.Timestamp) *timestamppb.Timestamp {
 	if t == nil || t.AsTime().After(o.position.time) {
 		return o.now

@@ -20,9 +20,10 @@ func (o *op) runningJob(fence *deploymentpb.Fence) (*jobpb.Job, error) {
 }
 
 // checkFence refuses a record of an attempt that is not the job's current one.
-// A job makes records of its own attempt only, users may make some outside of any job.
+// A job may only make records for its own attempt. Users may make records outside of any job.
 func (o *op) checkFence(fence *deploymentpb.Fence) error {
-	if job := o.caller.job; job != nil && (fence.GetJobId() != job.GetId() || fence.GetAttempt() != job.GetAttempt()) {
+	job := o.caller.job
+	if job != nil && (fence.GetJobId() != job.GetId() || fence.GetAttempt() != job.GetAttempt()) {
 		return errs.New(errs.PermissionDenied, "job %s makes no records for others", job.GetId())
 	}
 	if o.caller.kind() == authpb.TokenKind_TOKEN_KIND_RUNNER {
@@ -35,16 +36,17 @@ func (o *op) checkFence(fence *deploymentpb.Fence) error {
 	return err
 }
 
-// finishing is what decides about the end of an operation.
+// finishing describes a command that ends a build, a deployment or a release.
 type finishing struct {
-	what        string // for display: "build 01H..."
-	status      deploymentpb.Status
-	own, given  *deploymentpb.Fence // the record's and the command's
-	wantFailure bool
+	what         string // for display: "build 01H..."
+	status       deploymentpb.Status
+	recordFence  *deploymentpb.Fence
+	commandFence *deploymentpb.Fence
+	wantFailure  bool
 }
 
-// checkFinish reports whether the operation has already ended as wanted, or
-// why it cannot end so.
+// checkFinish reports whether the operation has already ended with the wanted outcome.
+// It returns an error if the operation cannot end with that outcome.
 func (o *op) checkFinish(f finishing) (already bool, err error) {
 	switch {
 	case f.status == deploymentpb.Status_STATUS_SUCCEEDED && !f.wantFailure,
@@ -52,10 +54,11 @@ func (o *op) checkFinish(f finishing) (already bool, err error) {
 		return true, nil
 	case f.status != deploymentpb.Status_STATUS_RUNNING:
 		return false, errs.New(errs.Conflict, "%s has ended otherwise: %s", f.what, statusText(f.status))
-	case f.own.GetJobId() != f.given.GetJobId() || f.own.GetAttempt() != f.given.GetAttempt():
+	case f.recordFence.GetJobId() != f.commandFence.GetJobId(),
+		f.recordFence.GetAttempt() != f.commandFence.GetAttempt():
 		return false, errs.New(errs.StaleAttempt, "%s was begun by another attempt", f.what)
 	}
-	return false, o.checkFence(f.given)
+	return false, o.checkFence(f.commandFence)
 }
 
 func statusText(s deploymentpb.Status) string {
@@ -70,7 +73,7 @@ func statusText(s deploymentpb.Status) string {
 	return "it is running"
 }
 
-// outcome is the status that an error text, or none, leaves.
+// outcome returns the status of an operation that has ended with the given error text, which is empty on success.
 func outcome(failure string) deploymentpb.Status {
 	if failure != "" {
 		return deploymentpb.Status_STATUS_FAILED

@@ -9,13 +9,13 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
 	"waypoint/api/hostnamepb"
-	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 )
 
-// appDestroy forgets an app and everything that was recorded for it. Its volumes and their backups stay: they are the project's.
+// appDestroy forgets an app and everything that was recorded for it. Its volumes and their backups stay,
+// because they belong to the project.
 func appDestroy(o *op, c *commandpb.AppDestroy) (*commandpb.Result, error) {
 	if c.GetApp() == "" {
 		return nil, errs.New(errs.Invalid, "the app to delete needs a name")
@@ -29,7 +29,8 @@ func appDestroy(o *op, c *commandpb.AppDestroy) (*commandpb.Result, error) {
 	row := proto.CloneOf(o.Project(c.GetProject()))
 	for _, b := range row.GetBackups() {
 		if b.GetApp().GetApp() == c.GetApp() {
-			return nil, errs.New(errs.Conflict, "app %q has backups of volumes, which could not be restored without it: give their volumes to another app first", c.GetApp())
+			return nil, errs.New(errs.Conflict, "app %q has backups of volumes, "+
+				"which could not be restored without it: give their volumes to another app first", c.GetApp())
 		}
 	}
 	if err := forget(o, &apppb.Ref{Project: c.GetProject(), App: c.GetApp()}); err != nil {
@@ -42,45 +43,62 @@ func appDestroy(o *op, c *commandpb.AppDestroy) (*commandpb.Result, error) {
 	return done(c.GetProject()), nil
 }
 
-// checkNoSharedHosts refuses to forget an app while a host of it has paths, or a path leads to it.
+// checkNoSharedHosts refuses to forget an app while one of its hostnames has paths, or a path leads to the app.
 func checkNoSharedHosts(o *op, project, app string) error {
 	for _, host := range o.Hostnames(&apppb.Ref{Project: project}) {
 		for _, path := range host.GetPaths() {
 			if host.GetApp().GetApp() == app || path.GetApp() == app {
-				return errs.New(errs.Conflict, "%s%s leads to app %q: remove it first with \"waypoint hostname delete\"", host.GetName(), path.GetPath(), path.GetApp())
+				return errs.New(errs.Conflict,
+					"%s%s leads to app %q: remove it first with \"waypoint hostname delete\"",
+					host.GetName(), path.GetPath(), path.GetApp())
 			}
 		}
 	}
 	return nil
 }
 
-// forget deletes the rows of a project, or of one of its apps, in all workspaces. It refuses while something of it runs.
+// forget deletes the rows of a project, or of one of its apps, in all workspaces. It refuses while the project
+// or app has a deployment that is not destroyed, or a job that has not ended.
 func forget(o *op, ref *apppb.Ref) error {
 	if left := o.Deployments(ref, false, 1); len(left) > 0 {
 		app := left[0].GetApp()
-		return errs.New(errs.Conflict, "v%d of app %q in workspace %q is not destroyed: run \"waypoint destroy -project=%s -app=%[2]s -workspace=%[3]s\" first",
+		return errs.New(errs.Conflict, "v%d of app %q in workspace %q is not destroyed: "+
+			"run \"waypoint destroy -project=%s -app=%[2]s -workspace=%[3]s\" first",
 			left[0].GetSequence(), app.GetApp(), app.GetWorkspace(), app.GetProject())
 	}
-	other := func(app string) bool { return ref.GetApp() != "" && app != ref.GetApp() }
+	isOtherApp := func(app string) bool { return ref.GetApp() != "" && app != ref.GetApp() }
 	jobs := o.JobsOfProject(ref.GetProject())
 	for _, job := range jobs {
-		if app := job.GetSpec().GetApp(); !state.JobEnded(job) && (app == "" || !other(app)) {
-			return errs.New(errs.Conflict, "job %s of project %q has not ended: cancel it first", job.GetId(), ref.GetProject())
+		app := job.GetSpec().GetApp()
+		if !state.JobEnded(job) && (app == "" || !isOtherApp(app)) {
+			return errs.New(errs.Conflict, "job %s of project %q has not ended: cancel it first",
+				job.GetId(), ref.GetProject())
 		}
 	}
-	for _, job := range slices.DeleteFunc(jobs, func(j *jobpb.Job) bool { return other(j.GetSpec().GetApp()) }) {
-		deleteJob(o, job)
+	for _, job := range jobs {
+		if !isOtherApp(job.GetSpec().GetApp()) {
+			deleteJob(o, job)
+		}
 	}
-	deleteVariables(o, slices.DeleteFunc(o.ProjectVariables(ref.GetProject()), func(v *configpb.Variable) bool { return other(v.GetScope().GetApp()) })...)
+	variables := slices.DeleteFunc(o.ProjectVariables(ref.GetProject()), func(v *configpb.Variable) bool {
+		return isOtherApp(v.GetScope().GetApp())
+	})
+	deleteVariables(o, variables...)
 	drop(o, o.Builds(ref, 0))
 	drop(o, o.Artifacts(ref, 0))
 	drop(o, o.Releases(ref, 0))
 	drop(o, o.ExecSessions(ref, "", false, 0))
 	drop(o, o.Instances(ref, "", true))
 	drop(o, o.Deployments(ref, true, 0))
-	drop(o, slices.DeleteFunc(o.ProjectCounters(ref.GetProject()), func(c *commandpb.Counters) bool { return other(c.GetApp().GetApp()) }))
+	counters := slices.DeleteFunc(o.ProjectCounters(ref.GetProject()), func(c *commandpb.Counters) bool {
+		return isOtherApp(c.GetApp().GetApp())
+	})
+	drop(o, counters)
 	drop(o, o.AppRuns(ref))
 	drop(o, o.Hostnames(ref))
-	drop(o, slices.DeleteFunc(o.Sites(ref.GetProject()), func(s *hostnamepb.Site) bool { return other(s.GetApp().GetApp()) }))
+	sites := slices.DeleteFunc(o.Sites(ref.GetProject()), func(s *hostnamepb.Site) bool {
+		return isOtherApp(s.GetApp().GetApp())
+	})
+	drop(o, sites)
 	return nil
 }

@@ -30,8 +30,8 @@ type FSM struct {
 	kinds  kinds
 	shares shares
 
-	// MaxState is the size of the state in bytes from which on Check refuses what adds to it. It is set before
-	// the first call of Check.
+	// MaxState is the size of the state, in bytes, at which Check begins to refuse commands that add to the state.
+	// It must be set before the first call of Check.
 	MaxState int64
 }
 
@@ -40,17 +40,23 @@ var _ raft.FSM = (*FSM)(nil)
 // DefaultMaxState is the default of FSM.MaxState.
 const DefaultMaxState = 512 << 20
 
-// New returns a state machine that changes the store. Nothing else may.
+// New returns a state machine that changes the store. Nothing else may change the store.
 func New(store *state.Store, logger hclog.Logger) *FSM {
-	return &FSM{store: store, logger: logger, kinds: allKinds(), shares: shares{byOwner: map[shareKey]*share{}}, MaxState: DefaultMaxState}
+	return &FSM{
+		store:    store,
+		logger:   logger,
+		kinds:    allKinds(),
+		shares:   shares{byOwner: map[shareKey]*share{}},
+		MaxState: DefaultMaxState,
+	}
 }
 
 // position is the place of a command in the log.
 type position struct {
 	index  uint64
 	term   uint64
-	number int       // within the entry, from 0 up
-	time   time.Time // the entry's
+	number int       // position of the command within the entry, from 0 up
+	time   time.Time // time of the entry
 }
 
 // Apply applies one entry and returns a []*commandpb.Result, one result for
@@ -75,7 +81,7 @@ func (f *FSM) Apply(log *raft.Log) any {
 	return results
 }
 
-// entryTime is the leader's stamp, but never before the previous entry's.
+// entryTime returns the time that the leader gave the entry, but never a time before that of the previous entry.
 func (f *FSM) entryTime(entry *commandpb.Entry) time.Time {
 	at := time.Unix(0, entry.GetTime()).UTC()
 	if last := f.store.Meta().Time; at.Before(last) {

@@ -14,8 +14,8 @@ import (
 	"waypoint/fsm/state"
 )
 
-// assignLabel gives an app in a workspace its label with the first deployment that can
-// have one.
+// assignLabel gives an app in a workspace its label, when it gets its first deployment that is served
+// under a label.
 func assignLabel(o *op, d *deploymentpb.Deployment) {
 	if !state.HasHostname(d) || o.URLSettings().GetOff() {
 		return
@@ -30,25 +30,27 @@ func hostnameAdd(o *op, c *commandpb.HostnameAdd) (*commandpb.Result, error) {
 	return putDomain(o, c.GetHostname().GetName(), c.GetHostname().GetApp(), "")
 }
 
-// hostnameRedirect lets a domain of an app send visitors on to another one. If that is of the same project, it must not
-// redirect too, so a project has no loops.
+// hostnameRedirect makes a domain of an app redirect visitors to another domain. If the target belongs to the
+// same project, it must not be a redirect itself, so that a project has no loops.
 func hostnameRedirect(o *op, c *commandpb.HostnameRedirect) (*commandpb.Result, error) {
 	name, target := c.GetHostname().GetName(), c.GetHostname().GetRedirect()
-	// Any project can add a domain, also one that leads elsewhere, and must not keep others from redirecting to it.
+	// Any project can add any domain, even a domain whose DNS records lead elsewhere. That must not keep other
+	// projects from redirecting to the domain.
 	known := o.Hostname(target)
 	foreign := o.active(nodeVersion5) && known.GetApp().GetProject() != c.GetHostname().GetApp().GetProject()
 	switch {
 	case state.IsLabel(target):
 		return nil, errs.New(errs.Invalid, "%q is not a domain: redirect to one like shop.example.com", target)
 	case target == name:
-		return nil, errs.New(errs.Invalid, "%s cannot redirect to itself; visitors get from HTTP to HTTPS without that", name)
+		return nil, errs.New(errs.Invalid, "%s cannot redirect to itself; visitors get from HTTP to HTTPS without that",
+			name)
 	case known.GetRedirect() != "" && !foreign:
 		return nil, errs.New(errs.Conflict, "%s redirects too: redirect to a domain that serves an app", target)
 	}
 	return putDomain(o, name, c.GetHostname().GetApp(), target)
 }
 
-// putDomain adds a domain to an app, or changes where one of its domains redirects to; "" is nowhere.
+// putDomain adds a domain to an app, or changes the redirect of one of its domains. An empty redirect means none.
 func putDomain(o *op, name string, app *apppb.Ref, redirect string) (*commandpb.Result, error) {
 	if err := o.checkRef(app); err != nil {
 		return nil, err
@@ -56,7 +58,7 @@ func putDomain(o *op, name string, app *apppb.Ref, redirect string) (*commandpb.
 	if state.IsLabel(name) {
 		return nil, errs.New(errs.Invalid, "%q is not a domain: give one like shop.example.com", name)
 	}
-	if err := cmp.Or(outside(name, o.URLSettings().GetDomain()), checkServed(o, app)); err != nil {
+	if err := cmp.Or(checkOutsideDomain(name, o.URLSettings().GetDomain()), checkServed(o, app)); err != nil {
 		return nil, err
 	}
 	if old := o.Hostname(name); old != nil {
@@ -66,23 +68,28 @@ func putDomain(o *op, name string, app *apppb.Ref, redirect string) (*commandpb.
 		if !o.caller.scope.Sees(state.ObjectOf(old)) {
 			return nil, errs.New(errs.AlreadyExists, "%s belongs to an app of another project", name)
 		}
-		return nil, errs.New(errs.AlreadyExists, "%s belongs to app %q of project %q in workspace %q: delete it there first",
+		return nil, errs.New(errs.AlreadyExists,
+			"%s belongs to app %q of project %q in workspace %q: delete it there first",
 			name, old.GetApp().GetApp(), old.GetApp().GetProject(), old.GetApp().GetWorkspace())
 	}
 	state.Put(o.WriteTx, &hostnamepb.Hostname{Name: name, App: app, Redirect: redirect, CreatedAt: o.now})
 	return done(name), nil
 }
 
-// checkServed refuses a hostname for an app whose serving deployment takes no requests. An app that has none yet can get one.
+// checkServed refuses a hostname for an app whose serving deployment takes no requests. An app without a
+// serving deployment can get a hostname.
 func checkServed(o *op, app *apppb.Ref) error {
 	serving := o.ServingDeployment(app)
 	switch {
 	case serving == nil || state.Served(serving) || !o.active(nodeVersion4):
 		return nil
 	case !serving.GetEntrypoint():
-		return errs.New(errs.Conflict, "app %q runs without the entrypoint, through which requests arrive: deploy it with the entrypoint first", app.GetApp())
+		return errs.New(errs.Conflict,
+			"app %q runs without the entrypoint, through which requests arrive: deploy it with the entrypoint first",
+			app.GetApp())
 	}
-	return errs.New(errs.Conflict, "app %q is a worker and takes no requests: select another app with -app, or deploy it without \"enabled = false\" in its url block first", app.GetApp())
+	return errs.New(errs.Conflict, "app %q is a worker and takes no requests: "+
+		"select another app with -app, or deploy it without \"enabled = false\" in its url block first", app.GetApp())
 }
 
 func changeRedirect(o *op, old *hostnamepb.Hostname, redirect string) (*commandpb.Result, error) {
@@ -98,19 +105,22 @@ func changeRedirect(o *op, old *hostnamepb.Hostname, redirect string) (*commandp
 	return done(row.GetName()), nil
 }
 
-// outside refuses a domain whose name the cluster could assign to another app.
-func outside(name, domain string) error {
+// checkOutsideDomain refuses a name within the cluster's domain, because the cluster could assign
+// that name to another app.
+func checkOutsideDomain(name, domain string) error {
 	if name != domain && !strings.HasSuffix(name, "."+domain) {
 		return nil
 	}
-	return errs.New(errs.Conflict, "%s lies below %s, where the cluster assigns the names: choose another domain", name, domain)
+	return errs.New(errs.Conflict, "%s lies below %s, where the cluster assigns the names: choose another domain",
+		name, domain)
 }
 
 // hostnameDelete removes a domain that a user has added.
 func hostnameDelete(o *op, c *commandpb.HostnameDelete) (*commandpb.Result, error) {
 	row := o.Hostname(c.GetName())
 	if state.IsLabel(row.GetName()) {
-		return nil, errs.New(errs.Conflict, "the cluster has assigned %q to its app for good: set auto_hostname = false in the app's url block to serve it without", row.GetName())
+		return nil, errs.New(errs.Conflict, "the cluster has assigned %q to its app for good: "+
+			"set auto_hostname = false in the app's url block to serve it without", row.GetName())
 	}
 	if err := checkNoPaths(row); err != nil {
 		return nil, err
@@ -119,22 +129,26 @@ func hostnameDelete(o *op, c *commandpb.HostnameDelete) (*commandpb.Result, erro
 	return done(row.GetName()), nil
 }
 
-// urlSettingsSet changes those settings of the URL service that are set.
+// urlSettingsSet changes those settings of the URL service that the command sets.
 func urlSettingsSet(o *op, c *commandpb.URLSettingsSet) (*commandpb.Result, error) {
 	if c.GetSettings() == nil {
 		return nil, errs.New(errs.Invalid, "there are no settings of the URL service to set")
 	}
 	old := o.URLSettings()
 	row := proto.CloneOf(old)
-	if next := c.GetSettings().AcmeDirectory; next != nil && *next != old.GetAcmeDirectory() && o.active(nodeVersion4) {
-		row.AcmeEabId, row.SealedEabKey = nil, nil // they are for the other server
+	directory := c.GetSettings().AcmeDirectory
+	if directory != nil && *directory != old.GetAcmeDirectory() && o.active(nodeVersion4) {
+		// The External Account Binding belongs to the former ACME server.
+		row.AcmeEabId = nil
+		row.SealedEabKey = nil
 	}
 	proto.Merge(row, c.GetSettings())
 	if row.GetAcmeEabId() != "" && row.GetAcmeDirectory() == "" && o.active(nodeVersion4) {
 		return nil, errs.New(errs.Invalid, "an External Account Binding belongs to an ACME server: name it with -acme")
 	}
-	if o.Meta().NodeVersion < nodeVersion4 {
-		row.Public, row.Caa = nil, nil
+	if !o.active(nodeVersion4) {
+		row.Public = nil
+		row.Caa = nil
 	}
 	state.Put(o.WriteTx, row)
 	if err := checkDomains(o); err != nil {
@@ -146,11 +160,11 @@ func urlSettingsSet(o *op, c *commandpb.URLSettingsSet) (*commandpb.Result, erro
 	return done(), nil
 }
 
-// checkDomains refuses domains of users where the cluster assigns the names.
+// checkDomains returns an error if a user's domain lies within the cluster's domain.
 func checkDomains(o *op) error {
 	domain := o.URLSettings().GetDomain()
 	for _, h := range o.Hostnames(nil) {
-		if err := outside(h.GetName(), domain); err != nil && !state.IsLabel(h.GetName()) {
+		if err := checkOutsideDomain(h.GetName(), domain); err != nil && !state.IsLabel(h.GetName()) {
 			return err
 		}
 	}

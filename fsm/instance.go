@@ -52,22 +52,29 @@ func instanceAttach(o *op, c *commandpb.InstanceAttach) (*commandpb.Result, erro
 		return nil, err
 	}
 	row := proto.CloneOf(instance)
-	row.App, row.DeploymentSequence = deployment.GetApp(), deployment.GetSequence()
-	row.State, row.ExitCode, row.AskedToEnd = deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED, 0, false
-	row.StartedAt, row.AttachedAt, row.ChangedAt = o.now, o.now, o.now
+	row.App = deployment.GetApp()
+	row.DeploymentSequence = deployment.GetSequence()
+	row.State = deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
+	row.ExitCode = 0
+	row.AskedToEnd = false
+	row.StartedAt = o.now
+	row.AttachedAt = o.now
+	row.ChangedAt = o.now
 	if old != nil {
 		row.StartedAt = old.GetStartedAt()
 	}
-	row.RestartGrant, row.ChildSince, row.PhaseSince = old.GetRestartGrant(), childSince(o, row, old), phaseSince(o, row, old)
+	row.RestartGrant = old.GetRestartGrant()
+	row.ChildSince = childSince(o, row, old)
+	row.PhaseSince = phaseSince(o, row, old)
 	row.Homes = homes(o, row, old)
 	state.Put(o.WriteTx, row)
 	return done(row.GetId()), nil
 }
 
-// maxHomes is how many of its nodes an instance's row has.
+// maxHomes is how many home nodes an instance's row remembers.
 const maxHomes = 16
 
-// homes returns to which nodes an instance was attached, if it has moved.
+// homes returns the nodes that an instance has been attached to. The list is empty until the instance moves.
 func homes(o *op, row, old *deploymentpb.Instance) []*deploymentpb.Home {
 	if old == nil || old.GetNodeId() == row.GetNodeId() || !o.active(nodeVersion2) {
 		return old.GetHomes()
@@ -82,7 +89,8 @@ func homes(o *op, row, old *deploymentpb.Instance) []*deploymentpb.Home {
 
 // childSince returns when the child's counters reached their values in row.
 func childSince(o *op, row, old *deploymentpb.Instance) *timestamppb.Timestamp {
-	if old.GetChildSince() != nil && row.GetChildPid() == old.GetChildPid() && row.GetChildStarts() == old.GetChildStarts() {
+	sameChild := row.GetChildPid() == old.GetChildPid() && row.GetChildStarts() == old.GetChildStarts()
+	if old.GetChildSince() != nil && sameChild {
 		return old.GetChildSince()
 	}
 	return o.now
@@ -106,7 +114,7 @@ func checkInstanceAttach(instance, old *deploymentpb.Instance) error {
 		}
 		return nil
 	}
-	// A node repeats an attach, above all if it was wrongly marked lost.
+	// A node may repeat an attach, especially after it was wrongly marked as lost.
 	switch old.GetState() {
 	case deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED, deploymentpb.InstanceState_INSTANCE_STATE_LOST:
 		if attachmentOf(old) == attachmentOf(instance) && old.GetDeploymentId() == instance.GetDeploymentId() {
@@ -127,22 +135,31 @@ func instanceUpdate(o *op, c *commandpb.InstanceUpdate) (*commandpb.Result, erro
 	if c.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_UNSPECIFIED {
 		row.State = c.GetState()
 	}
-	if !follows(old.GetState(), row.GetState()) {
+	if !validTransition(old.GetState(), row.GetState()) {
 		return nil, staleAttach("instance", c.GetId())
 	}
 	switch row.GetState() {
 	case deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED:
-		row.ChildPid, row.ChildStarts = c.GetChildPid(), c.GetChildStarts()
-		row.ChildConfig, row.RestartWanted = c.GetChildConfig(), c.GetRestartWanted()
-		row.Phase, row.PhaseReason = c.GetPhase(), c.GetPhaseReason()
-		row.Port, row.LastExitCode = c.GetPort(), c.GetLastExitCode()
+		row.ChildPid = c.GetChildPid()
+		row.ChildStarts = c.GetChildStarts()
+		row.ChildConfig = c.GetChildConfig()
+		row.RestartWanted = c.GetRestartWanted()
+		row.Phase = c.GetPhase()
+		row.PhaseReason = c.GetPhaseReason()
+		row.Port = c.GetPort()
+		row.LastExitCode = c.GetLastExitCode()
 	case deploymentpb.InstanceState_INSTANCE_STATE_EXITED:
-		row.ChildPid, row.ChildStarts = 0, max(c.GetChildStarts(), old.GetChildStarts())
-		row.ChildConfig, row.RestartWanted = c.GetChildConfig(), nil
-		row.ExitCode, row.AskedToEnd = c.GetExitCode(), c.GetAskedToEnd()
-		row.Phase, row.PhaseReason = deploymentpb.Phase_PHASE_UNSPECIFIED, ""
+		row.ChildPid = 0
+		row.ChildStarts = max(c.GetChildStarts(), old.GetChildStarts())
+		row.ChildConfig = c.GetChildConfig()
+		row.RestartWanted = nil
+		row.ExitCode = c.GetExitCode()
+		row.AskedToEnd = c.GetAskedToEnd()
+		row.Phase = deploymentpb.Phase_PHASE_UNSPECIFIED
+		row.PhaseReason = ""
 	}
-	row.ChildSince, row.PhaseSince = childSince(o, row, old), phaseSince(o, row, old)
+	row.ChildSince = childSince(o, row, old)
+	row.PhaseSince = phaseSince(o, row, old)
 	if proto.Equal(row, old) {
 		return unchanged(c.GetId()), nil
 	}
@@ -156,9 +173,9 @@ func instanceUpdate(o *op, c *commandpb.InstanceUpdate) (*commandpb.Result, erro
 	return done(c.GetId()), nil
 }
 
-// follows lists the allowed state transitions within one attach. An attach that
+// validTransition reports whether an instance may change its state like this within one attach. An attach that
 // has ended does not begin again, and an exit is final.
-func follows(old, next deploymentpb.InstanceState) bool {
+func validTransition(old, next deploymentpb.InstanceState) bool {
 	switch old {
 	case deploymentpb.InstanceState_INSTANCE_STATE_EXITED:
 		return next == old
@@ -176,7 +193,8 @@ func restartGrant(o *op, c *commandpb.RestartGrant) (*commandpb.Result, error) {
 		return nil, err
 	}
 	if n := len(c.GetInstances()); n > state.MaxRestartGrants {
-		return nil, errs.New(errs.Invalid, "%d restart grants are too many for one command: send at most %d", n, state.MaxRestartGrants)
+		return nil, errs.New(errs.Invalid, "%d restart grants are too many for one command: send at most %d",
+			n, state.MaxRestartGrants)
 	}
 	deployment := o.Deployment(c.GetDeploymentId())
 	if deployment == nil || deployment.GetStatus() == deploymentpb.Status_STATUS_DESTROYED {
@@ -200,8 +218,9 @@ func restartGrant(o *op, c *commandpb.RestartGrant) (*commandpb.Result, error) {
 }
 
 func mayRestart(row *deploymentpb.Instance, wanted *commandpb.RestartGrant_Instance) bool {
-	return row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED &&
-		len(row.GetRestartWanted()) > 0 && bytes.Equal(row.GetRestartWanted(), wanted.GetConfig()) &&
-		row.GetChildStarts() == wanted.GetStarts() &&
-		!(row.RestartDue() && bytes.Equal(row.GetRestartGrant().GetConfig(), wanted.GetConfig()))
+	attached := row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
+	wantsConfig := len(row.GetRestartWanted()) > 0 && bytes.Equal(row.GetRestartWanted(), wanted.GetConfig())
+	restartedSince := row.GetChildStarts() != wanted.GetStarts()
+	alreadyGranted := row.RestartDue() && bytes.Equal(row.GetRestartGrant().GetConfig(), wanted.GetConfig())
+	return attached && wantsConfig && !restartedSince && !alreadyGranted
 }

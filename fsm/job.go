@@ -17,10 +17,10 @@ import (
 	"waypoint/internal/shorten"
 )
 
-// jobSubmit queues a job. The same id and spec again is the same job.
+// jobSubmit queues a job. Submitting the same id and spec again changes nothing.
 func jobSubmit(o *op, c *commandpb.JobSubmit) (*commandpb.Result, error) {
-	if o.command.GetTokenId() == "" { // the leader submits only backups and their tests
-		return submit(o, c, automatic(o, actorpb.Kind_KIND_SCHEDULE))
+	if o.command.GetTokenId() == "" { // The leader submits only scheduled backups and their tests.
+		return submit(o, c, automaticActor(o, actorpb.Kind_KIND_SCHEDULE))
 	}
 	return submit(o, c, actorOf(o))
 }
@@ -52,24 +52,25 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 	switch {
 	case o.caller.job != nil:
 		row.CreatedBy = o.caller.job.GetCreatedBy()
-	case o.caller.token.GetSession(): // the job goes on after a logout
+	case o.caller.token.GetSession(): // The job must go on after a logout.
 		row.CreatedBy = o.caller.token.GetCreatedBy()
 	}
 	state.Put(o.WriteTx, row)
 	return done(c.GetId()), nil
 }
 
-// supersede cancels the queued jobs whose work the new one includes.
+// supersede cancels the queued jobs whose work the new job includes.
 func supersede(o *op, c *commandpb.JobSubmit) {
 	for _, old := range slices.Collect(o.Operations(c.GetSpec(), jobpb.State_STATE_QUEUED)) {
-		if includes(c.GetSpec(), old.GetSpec()) && !(o.active(nodeVersion3) && old.GetSpec().GetLost() != nil) {
+		followsLostRunner := o.active(nodeVersion3) && old.GetSpec().GetLost() != nil
+		if includesWork(c.GetSpec(), old.GetSpec()) && !followsLostRunner {
 			cancelQueued(o, old, "superseded by job "+c.GetId())
 		}
 	}
 }
 
-// includes reports whether a job repeats all that an older one would do.
-func includes(spec, old *jobpb.Spec) bool {
+// includesWork reports whether a job with the spec does everything that an older job would do.
+func includesWork(spec, old *jobpb.Spec) bool {
 	if spec.GetApp() != "" && spec.GetApp() != old.GetApp() {
 		return false
 	}
@@ -78,8 +79,9 @@ func includes(spec, old *jobpb.Spec) bool {
 		jobpb.Operation_OPERATION_RELEASE, jobpb.Operation_OPERATION_UP:
 		return spec.GetOperation() == old.GetOperation() || spec.GetOperation() == jobpb.Operation_OPERATION_UP
 	case jobpb.Operation_OPERATION_RESTORE:
-		return spec.GetOperation() == old.GetOperation() && slices.Equal(spec.GetDeploymentIds(), old.GetDeploymentIds())
-	case jobpb.Operation_OPERATION_SWARM: // of an earlier process on that host
+		sameDeployments := slices.Equal(spec.GetDeploymentIds(), old.GetDeploymentIds())
+		return spec.GetOperation() == old.GetOperation() && sameDeployments
+	case jobpb.Operation_OPERATION_SWARM: // The older job is from an earlier runner process on the host.
 		return spec.GetOperation() == old.GetOperation() && spec.GetTarget().GetHost() == old.GetTarget().GetHost()
 	}
 	return false
@@ -87,7 +89,9 @@ func includes(spec, old *jobpb.Spec) bool {
 
 func cancelQueued(o *op, job *jobpb.Job, reason string) {
 	row := proto.CloneOf(job)
-	row.State, row.Error, row.EndedAt = jobpb.State_STATE_CANCELED, reason, o.now
+	row.State = jobpb.State_STATE_CANCELED
+	row.Error = reason
+	row.EndedAt = o.now
 	row.CancelRequested = true
 	state.Put(o.WriteTx, row)
 }
@@ -113,13 +117,13 @@ func checkSpec(o *op, c *commandpb.JobSubmit) error {
 	return cmp.Or(checkScale(o, spec), checkVolumeJob(o, spec))
 }
 
-// checkScale refuses to let more instances write to the same volumes than the user has said. Release 0.1 scales without
-// a question, so the answer is for its users too.
+// checkScale refuses to let more instances write to the same volumes, unless the user has allowed it. The command
+// line of release 0.1 does not check this itself, so the message is written for its users too.
 func checkScale(o *op, spec *jobpb.Spec) error {
 	if spec.GetOperation() != jobpb.Operation_OPERATION_SCALE || spec.GetShareStorage() {
 		return nil
 	}
-	for _, id := range spec.GetDeploymentIds() { // none has storage before node protocol 3
+	for _, id := range spec.GetDeploymentIds() { // Before node protocol 3, no deployment has storage.
 		if conflict := o.Deployment(id).Conflict(spec.GetInstances()); conflict != "" {
 			return errs.New(errs.Conflict, "%s: %s", conflict, deploymentpb.ShareRemedy)
 		}
@@ -127,13 +131,14 @@ func checkScale(o *op, spec *jobpb.Spec) error {
 	return nil
 }
 
-// checkRunnersJob refuses jobs that a runner's token may not submit. It submits only those that
+// checkRunnersJob refuses jobs that a runner's token may not submit. A runner may only submit jobs that
 // restore what its own host has lost, or that are about its own engine.
 func checkRunnersJob(o *op, spec *jobpb.Spec) error {
 	if o.caller.kind() != authpb.TokenKind_TOKEN_KIND_RUNNER {
 		return nil
 	}
-	token, allowed := o.caller.token, false
+	token := o.caller.token
+	allowed := false
 	switch spec.GetOperation() {
 	case jobpb.Operation_OPERATION_SWARM:
 		allowed = o.Runner(spec.GetTarget().GetRunnerId()).GetTokenId() == token.GetId()
@@ -141,12 +146,16 @@ func checkRunnersJob(o *op, spec *jobpb.Spec) error {
 		allowed = token.GetHost() != "" && spec.GetTarget().GetHost() == token.GetHost()
 		for _, id := range spec.GetDeploymentIds() {
 			d := o.Deployment(id)
-			allowed = allowed && d.GetHost() == token.GetHost() && d.GetApp().GetProject() == spec.GetProject() &&
-				d.GetApp().GetApp() == spec.GetApp() && d.GetApp().GetWorkspace() == spec.GetWorkspace()
+			app := d.GetApp()
+			ofJobsApp := app.GetProject() == spec.GetProject() &&
+				app.GetApp() == spec.GetApp() &&
+				app.GetWorkspace() == spec.GetWorkspace()
+			allowed = allowed && d.GetHost() == token.GetHost() && ofJobsApp
 		}
 	}
 	if !allowed {
-		return errs.New(errs.PermissionDenied, "a runner may only submit jobs that restore deployments of its own host, or that are about its own engine")
+		return errs.New(errs.PermissionDenied,
+			"a runner may only submit jobs that restore deployments of its own host, or that are about its own engine")
 	}
 	return nil
 }
@@ -168,7 +177,8 @@ func jobAssign(o *op, c *commandpb.JobAssign) (*commandpb.Result, error) {
 		return nil, err
 	}
 	for other := range o.Operations(job.GetSpec(), jobpb.State_STATE_RUNNING) {
-		return nil, errs.New(errs.Conflict, "job %s must wait for job %s, which works on the same app", c.GetId(), other.GetId())
+		return nil, errs.New(errs.Conflict, "job %s must wait for job %s, which works on the same app",
+			c.GetId(), other.GetId())
 	}
 	row := proto.CloneOf(job)
 	row.State = jobpb.State_STATE_RUNNING
@@ -205,7 +215,7 @@ func matchesTarget(runner *runnerpb.Runner, target *jobpb.Target) bool {
 	if target.GetHost() != "" && target.GetHost() != runner.GetHost() {
 		return false
 	}
-	for name, value := range target.GetLabels() { // the order does not matter
+	for name, value := range target.GetLabels() { // The order of the map does not affect the result.
 		if have, ok := runner.GetLabels()[name]; !ok || have != value {
 			return false
 		}
@@ -214,9 +224,9 @@ func matchesTarget(runner *runnerpb.Runner, target *jobpb.Target) bool {
 }
 
 const (
-	// maxStages is how many stages of a job are recorded: they are part of its row.
+	// maxStages is how many stages of a job are recorded. They need a limit, because they are part of the job's row.
 	maxStages = 1000
-	// maxStageText bounds a stage's message, and its name together with that of its app, in bytes.
+	// maxStageText is the longest message of a stage, in bytes. It also limits the names of the stage and its app.
 	maxStageText = 4 << 10
 )
 
@@ -233,7 +243,7 @@ func jobStage(o *op, c *commandpb.JobStage) (*commandpb.Result, error) {
 		return nil, err
 	}
 	row := proto.CloneOf(job)
-	setStage(row, c.GetStage(), o)
+	setStage(o, row, c.GetStage())
 	if proto.Equal(row, job) {
 		return unchanged(job.GetId()), nil
 	}
@@ -241,38 +251,39 @@ func jobStage(o *op, c *commandpb.JobStage) (*commandpb.Result, error) {
 	return done(job.GetId()), nil
 }
 
-// checkStage refuses one stage too many.
-func checkStage(o *op, job *jobpb.Job, said *jobpb.Stage) error {
+// checkStage refuses a stage whose names are too long, or a new stage of a job that has maxStages already.
+func checkStage(o *op, job *jobpb.Job, reported *jobpb.Stage) error {
 	if !o.active(nodeVersion2) {
 		return nil
 	}
-	if len(said.GetName())+len(said.GetApp()) > maxStageText {
+	if len(reported.GetName())+len(reported.GetApp()) > maxStageText {
 		return errs.New(errs.Invalid, "the names of a stage and its app have more than %d bytes", maxStageText)
 	}
-	if len(job.GetStages()) >= maxStages && stageOf(job, said) == nil {
+	if len(job.GetStages()) >= maxStages && stageOf(job, reported) == nil {
 		return errs.New(errs.Exhausted, "job %s has %d stages, and no more are recorded", job.GetId(), maxStages)
 	}
 	return nil
 }
 
-// stageOf returns the job's stage of that app and name, or nil.
-func stageOf(job *jobpb.Job, said *jobpb.Stage) *jobpb.Stage {
+// stageOf returns the job's stage that has the app and the name of the reported stage, or nil.
+func stageOf(job *jobpb.Job, reported *jobpb.Stage) *jobpb.Stage {
 	for _, s := range job.GetStages() {
-		if s.GetApp() == said.GetApp() && s.GetName() == said.GetName() {
+		if s.GetApp() == reported.GetApp() && s.GetName() == reported.GetName() {
 			return s
 		}
 	}
 	return nil
 }
 
-// setStage appends the stage or changes the one of that app and name.
-func setStage(job *jobpb.Job, said *jobpb.Stage, o *op) {
-	stage := stageOf(job, said)
+// setStage updates the job's record of the reported stage, and adds the record if it is missing.
+func setStage(o *op, job *jobpb.Job, reported *jobpb.Stage) {
+	stage := stageOf(job, reported)
 	if stage == nil {
-		stage = &jobpb.Stage{Name: said.GetName(), App: said.GetApp(), StartedAt: o.now}
+		stage = &jobpb.Stage{Name: reported.GetName(), App: reported.GetApp(), StartedAt: o.now}
 		job.Stages = append(job.Stages, stage)
 	}
-	stage.State, stage.Message = said.GetState(), said.GetMessage()
+	stage.State = reported.GetState()
+	stage.Message = reported.GetMessage()
 	if len(stage.GetMessage()) > maxStageText && o.active(nodeVersion2) {
 		stage.Message = shorten.Prefix(stage.GetMessage(), maxStageText)
 	}

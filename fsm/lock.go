@@ -14,19 +14,19 @@ import (
 	"waypoint/fsm/state"
 )
 
-// Limits of a namespace of the lock. They hold instead of the limit of the whole state: a full cluster
-// must not take the lock from a primary.
+// These are the limits of a namespace of the lock. They apply instead of the limit of the whole state, because
+// a primary must not lose its lock when the cluster is full.
 const (
 	maxLockKeys   = 256
 	maxLockBytes  = 512 << 10 // of all keys and values
 	maxLockLeases = 64
 
-	// Watches can begin at the newest changes. The last one is kept whatever its size.
+	// The newest changes are kept, so that watches can begin at them. The last change is kept whatever its size.
 	keptLockChanges     = 64
 	keptLockChangeBytes = 256 << 10
 )
 
-// lockNamespace returns the only namespace that the caller reaches.
+// lockNamespace returns the namespace of the caller's database. The caller may use no other namespace.
 func (o *op) lockNamespace() (string, error) {
 	if o.caller.kind() != authpb.TokenKind_TOKEN_KIND_DATABASE {
 		return "", errs.New(errs.PermissionDenied, "only the members of a database use its lock")
@@ -34,7 +34,7 @@ func (o *op) lockNamespace() (string, error) {
 	return o.caller.token.GetSubject(), nil
 }
 
-// lockTxn follows etcd. Its only error of kind NotFound is for a lease.
+// lockTxn runs a transaction as etcd does. An error of kind NotFound always means that a lease is missing.
 func lockTxn(o *op, c *commandpb.LockTxn) (*commandpb.Result, error) {
 	namespace, err := o.lockNamespace()
 	if err != nil {
@@ -54,14 +54,16 @@ func lockHeader(o *op, namespace string) *lockpb.Header {
 
 func runLockTxn(o *op, namespace string, txn *lockpb.TxnRequest) (*lockpb.TxnResponse, error) {
 	fails := func(c *lockpb.Compare) bool { return !lockKeyMatches(o.LockKey(namespace, string(c.GetKey())), c) }
-	response, branch := &lockpb.TxnResponse{Header: &lockpb.Header{}, Succeeded: true}, txn.GetSuccess()
+	response := &lockpb.TxnResponse{Header: &lockpb.Header{}, Succeeded: true}
+	branch := txn.GetSuccess()
 	if slices.ContainsFunc(txn.GetCompare(), fails) {
-		response.Succeeded, branch = false, txn.GetFailure()
+		response.Succeeded = false
+		branch = txn.GetFailure()
 	}
 	if len(branch) == 0 {
 		return response, nil
 	}
-	if len(branch) > 1 { // they would have to share a revision
+	if len(branch) > 1 { // Several operations would have to share a revision.
 		return nil, errs.New(errs.Invalid, "a branch of a transaction has at most one operation")
 	}
 	answer := &lockpb.ResponseOp{}
@@ -70,12 +72,17 @@ func runLockTxn(o *op, namespace string, txn *lockpb.TxnRequest) (*lockpb.TxnRes
 		if err := putLockKey(o, namespace, request.RequestPut); err != nil {
 			return nil, err
 		}
-		answer.Response = &lockpb.ResponseOp_ResponsePut{ResponsePut: &lockpb.PutResponse{Header: lockHeader(o, namespace)}}
+		answer.Response = &lockpb.ResponseOp_ResponsePut{
+			ResponsePut: &lockpb.PutResponse{Header: lockHeader(o, namespace)},
+		}
 	case *lockpb.RequestOp_RequestDeleteRange:
 		keys := o.LockRange(namespace, request.RequestDeleteRange)
 		deleteLockKeys(o, namespace, keys)
 		answer.Response = &lockpb.ResponseOp_ResponseDeleteRange{
-			ResponseDeleteRange: &lockpb.DeleteRangeResponse{Header: lockHeader(o, namespace), Deleted: int64(len(keys))},
+			ResponseDeleteRange: &lockpb.DeleteRangeResponse{
+				Header:  lockHeader(o, namespace),
+				Deleted: int64(len(keys)),
+			},
 		}
 	case *lockpb.RequestOp_RequestTxn:
 		nested, err := runLockTxn(o, namespace, request.RequestTxn)
@@ -90,7 +97,8 @@ func runLockTxn(o *op, namespace string, txn *lockpb.TxnRequest) (*lockpb.TxnRes
 	return response, nil
 }
 
-// lockKeyMatches compares a key. The numbers of a missing key are 0, and no comparison with its value holds.
+// lockKeyMatches reports whether a comparison holds for a key. The version and the revisions of a missing key
+// are 0, and no comparison with its value holds.
 func lockKeyMatches(key *lockpb.Key, c *lockpb.Compare) bool {
 	var order int
 	switch c.GetTarget() {
@@ -125,19 +133,27 @@ func putLockKey(o *op, namespace string, put *lockpb.PutRequest) error {
 	if put.GetLease() != 0 && o.LockLease(namespace, put.GetLease()) == nil {
 		return errs.New(errs.NotFound, "there is no lease %d", put.GetLease())
 	}
-	keys, size := 1, len(put.GetKey())+len(put.GetValue())
+	keys := 1
+	size := len(put.GetKey()) + len(put.GetValue())
 	for _, other := range o.LockKeys(namespace, "") {
 		if !bytes.Equal(other.GetKey(), put.GetKey()) {
-			keys, size = keys+1, size+len(other.GetKey())+len(other.GetValue())
+			keys++
+			size += len(other.GetKey()) + len(other.GetValue())
 		}
 	}
 	if keys > maxLockKeys || size > maxLockBytes {
-		return errs.New(errs.Exhausted, "the lock of a database has at most %d keys with %d KiB: delete some", maxLockKeys, maxLockBytes>>10)
+		return errs.New(errs.Exhausted, "the lock of a database has at most %d keys with %d KiB: delete some",
+			maxLockKeys, maxLockBytes>>10)
 	}
-	old, revision := o.LockKey(namespace, string(put.GetKey())), o.LockRevision(namespace)+1
+	old := o.LockKey(namespace, string(put.GetKey()))
+	revision := o.LockRevision(namespace) + 1
 	key := &lockpb.Key{
-		Key: put.GetKey(), Value: put.GetValue(), Lease: put.GetLease(),
-		CreateRevision: cmp.Or(old.GetCreateRevision(), revision), ModRevision: revision, Version: old.GetVersion() + 1,
+		Key:            put.GetKey(),
+		Value:          put.GetValue(),
+		Lease:          put.GetLease(),
+		CreateRevision: cmp.Or(old.GetCreateRevision(), revision),
+		ModRevision:    revision,
+		Version:        old.GetVersion() + 1,
 	}
 	row := proto.CloneOf(key)
 	row.Namespace = namespace
@@ -154,16 +170,20 @@ func deleteLockKeys(o *op, namespace string, keys []*lockpb.Key) {
 	change := &lockpb.Change{Namespace: namespace, Revision: o.LockRevision(namespace) + 1}
 	for _, key := range keys {
 		state.Delete(o.WriteTx, key)
-		change.Events = append(change.Events, &lockpb.Event{Type: lockpb.Event_DELETE, Kv: &lockpb.Key{Key: key.GetKey(), ModRevision: change.Revision}})
+		tombstone := &lockpb.Key{Key: key.GetKey(), ModRevision: change.Revision}
+		change.Events = append(change.Events, &lockpb.Event{Type: lockpb.Event_DELETE, Kv: tombstone})
 	}
 	recordLockChange(o, change)
 }
 
 // recordLockChange begins the next revision, and forgets old changes.
 func recordLockChange(o *op, change *lockpb.Change) {
-	kept, size := 1, proto.Size(change)
+	kept := 1
+	size := proto.Size(change)
 	for _, old := range slices.Backward(o.LockChanges(change.GetNamespace())) {
-		if kept, size = kept+1, size+proto.Size(old); kept > keptLockChanges || size > keptLockChangeBytes {
+		kept++
+		size += proto.Size(old)
+		if kept > keptLockChanges || size > keptLockChangeBytes {
 			state.Delete(o.WriteTx, old)
 		}
 	}
@@ -180,7 +200,8 @@ func lockGrant(o *op, c *commandpb.LockGrant) (*commandpb.Result, error) {
 	case o.LockLease(namespace, c.GetId()) != nil:
 		return nil, errs.New(errs.AlreadyExists, "there is a lease %d already", c.GetId())
 	case len(o.LockLeases(namespace)) >= maxLockLeases:
-		return nil, errs.New(errs.Exhausted, "the lock of a database has at most %d leases: wait until some have expired", maxLockLeases)
+		return nil, errs.New(errs.Exhausted,
+			"the lock of a database has at most %d leases: wait until some have expired", maxLockLeases)
 	}
 	state.Put(o.WriteTx, &lockpb.Lease{Namespace: namespace, Id: c.GetId(), Ttl: c.GetTtl()})
 	return &commandpb.Result{Lock: &lockpb.TxnResponse{Header: lockHeader(o, namespace)}}, nil
@@ -203,7 +224,9 @@ func lockExpire(o *op, c *commandpb.LockExpire) (*commandpb.Result, error) {
 	}
 	changed := false
 	for _, lease := range c.GetLeases() {
-		changed = revokeLease(o, lease.GetNamespace(), lease.GetId()) || changed
+		if revokeLease(o, lease.GetNamespace(), lease.GetId()) {
+			changed = true
+		}
 	}
 	return &commandpb.Result{Unchanged: !changed}, nil
 }
@@ -215,11 +238,13 @@ func revokeLease(o *op, namespace string, lease int64) bool {
 		return false
 	}
 	state.Delete(o.WriteTx, row)
-	deleteLockKeys(o, namespace, slices.DeleteFunc(o.LockKeys(namespace, ""), func(k *lockpb.Key) bool { return k.GetLease() != lease }))
+	leased := slices.DeleteFunc(o.LockKeys(namespace, ""), func(k *lockpb.Key) bool { return k.GetLease() != lease })
+	deleteLockKeys(o, namespace, leased)
 	return true
 }
 
-// dropLock deletes all that a namespace has. The caller revokes its tokens: revisions begin again.
+// dropLock deletes everything in a namespace. The caller must revoke the namespace's tokens, because
+// its revisions begin again.
 func dropLock(o *op, namespace string) {
 	drop(o, o.LockKeys(namespace, ""))
 	drop(o, o.LockLeases(namespace))

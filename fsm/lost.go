@@ -10,15 +10,19 @@ import (
 	"waypoint/fsm/state"
 )
 
-// restoreAfter queues a job that follows one whose runner was lost in the middle of a change: the platform may have
-// stopped the serving deployment for the new one.
+// restoreAfter queues a job that cleans up after a job whose runner was lost in the middle of a change.
+// The platform may have stopped the serving deployment to make room for the new deployment.
 func restoreAfter(o *op, lost *jobpb.Job, id string) {
 	if id == "" || o.Job(id) != nil || !o.active(nodeVersion3) {
 		return
 	}
 	spec := &jobpb.Spec{
-		Operation: jobpb.Operation_OPERATION_RESTORE, Project: lost.GetSpec().GetProject(), App: lastApp(lost), Workspace: lost.GetSpec().GetWorkspace(),
-		MaxAttempts: 3, Lost: &jobpb.Lost{JobId: lost.GetId(), Host: o.Runner(lost.GetRunnerId()).GetHost()},
+		Operation:   jobpb.Operation_OPERATION_RESTORE,
+		Project:     lost.GetSpec().GetProject(),
+		App:         lastApp(lost),
+		Workspace:   lost.GetSpec().GetWorkspace(),
+		MaxAttempts: 3,
+		Lost:        &jobpb.Lost{JobId: lost.GetId(), Host: o.Runner(lost.GetRunnerId()).GetHost()},
 	}
 	ref := &apppb.Ref{Project: spec.GetProject(), App: spec.GetApp(), Workspace: spec.GetWorkspace()}
 	serving := o.ServingDeployment(ref)
@@ -28,10 +32,10 @@ func restoreAfter(o *op, lost *jobpb.Job, id string) {
 	case jobpb.Operation_OPERATION_UP, jobpb.Operation_OPERATION_DEPLOY:
 		begun := deploymentOfLost(o, lost, ref)
 		if begun == nil {
-			return // it was building
+			return // The job was still building.
 		}
 		host = begun.GetHost()
-		if !lost.GetSpec().GetKeepFailed() && unused(o, lost, begun) {
+		if !lost.GetSpec().GetKeepFailed() && isAbandoned(o, lost, begun) {
 			spec.Lost.DeploymentIds = []string{begun.GetId()}
 		}
 	default:
@@ -45,12 +49,16 @@ func restoreAfter(o *op, lost *jobpb.Job, id string) {
 	}
 	spec.Target = &jobpb.Target{Host: host}
 	state.Put(o.WriteTx, &jobpb.Job{
-		Id: id, Spec: spec, State: jobpb.State_STATE_QUEUED, CreatedAt: lost.GetCreatedAt(), // before all that have waited for the lost job
-		Actor: automatic(o, actorpb.Kind_KIND_CLUSTER),
+		Id:    id,
+		Spec:  spec,
+		State: jobpb.State_STATE_QUEUED,
+		// With the age of the lost job, it runs before all jobs that have waited for the lost job.
+		CreatedAt: lost.GetCreatedAt(),
+		Actor:     automaticActor(o, actorpb.Kind_KIND_CLUSTER),
 	})
 }
 
-// lastApp returns the app that a job has worked on last: it does one after the other.
+// lastApp returns the app that a job worked on last. A job works on one app after the other.
 func lastApp(job *jobpb.Job) string {
 	if n := len(job.GetStages()); n > 0 {
 		return job.GetStages()[n-1].GetApp()
@@ -68,22 +76,32 @@ func deploymentOfLost(o *op, job *jobpb.Job, ref *apppb.Ref) *deploymentpb.Deplo
 	return nil
 }
 
-// unused reports whether nobody will use a deployment of a lost job: it has failed, or the job would have released it.
-func unused(o *op, lost *jobpb.Job, d *deploymentpb.Deployment) bool {
+// isAbandoned reports whether nobody will use a deployment of a lost job, because the deployment has failed
+// or the job was lost before it began to release the deployment.
+func isAbandoned(o *op, lost *jobpb.Job, d *deploymentpb.Deployment) bool {
 	if d.GetStatus() != deploymentpb.Status_STATUS_SUCCEEDED {
 		return d.GetStatus() == deploymentpb.Status_STATUS_FAILED
 	}
-	begun := slices.ContainsFunc(o.ReleasesOf(d.GetFence()), func(r *deploymentpb.Release) bool { return r.GetDeploymentId() == d.GetId() })
-	return lost.GetSpec().GetOperation() == jobpb.Operation_OPERATION_UP && !begun // the release may have directed traffic to it
+	// A release that has begun may have directed traffic to the deployment.
+	releaseBegun := slices.ContainsFunc(o.ReleasesOf(d.GetFence()), func(r *deploymentpb.Release) bool {
+		return r.GetDeploymentId() == d.GetId()
+	})
+	return lost.GetSpec().GetOperation() == jobpb.Operation_OPERATION_UP && !releaseBegun
 }
 
-// cancelRestores cancels the queued jobs that would start the deployment again which has served before a release.
+// cancelRestores is called after a release. It cancels the queued jobs that would restart the deployment
+// which served before the release.
 func cancelRestores(o *op, release *deploymentpb.Release) {
 	if !o.active(nodeVersion3) {
 		return
 	}
 	app := release.GetApp()
-	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_RESTORE, Project: app.GetProject(), App: app.GetApp(), Workspace: app.GetWorkspace()}
+	spec := &jobpb.Spec{
+		Operation: jobpb.Operation_OPERATION_RESTORE,
+		Project:   app.GetProject(),
+		App:       app.GetApp(),
+		Workspace: app.GetWorkspace(),
+	}
 	var outdated []*jobpb.Job
 	for job := range o.Operations(spec, jobpb.State_STATE_QUEUED) {
 		if job.GetSpec().GetLost() != nil && job.GetSpec().GetApp() == app.GetApp() {

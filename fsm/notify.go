@@ -17,24 +17,17 @@ import (
 )
 
 const (
-	maxTargets           = 10  // of a project, and without one
-	maxRestrictedTargets = 200 // in the cluster
+	// maxTargets is how many targets a project may have. The targets without a project have the same limit.
+	maxTargets = 10
+	// maxRestrictedTargets is how many targets developers may add in the whole cluster.
+	maxRestrictedTargets = 200
 )
-
-func addNotifyKinds(k kinds) {
-	add(k, nodeVersion4, notifyAdd, aboutNewTarget)
-	add(k, nodeVersion4, notifyRemove, aboutTarget)
-	add(k, nodeVersion4, notifyTest, aboutTarget)
-	add(k, nodeVersion4, notifyAlerts, aboutCluster)
-	add(k, nodeVersion4, notifyAttempt, aboutCluster)
-	add(k, nodeVersion4, notifyReport, aboutCluster)
-}
 
 func aboutNewTarget(_ *op, c *commandpb.NotifyAdd) ([]subject, error) {
 	return changes(access.Object{Project: c.GetTarget().GetProject()}), nil
 }
 
-// aboutTarget leaves the targets of admins to admins.
+// aboutTarget lets only admins change the targets that admins have added.
 func aboutTarget[M withID](o *op, c M) ([]subject, error) {
 	list, err := existing("target", c.GetId(), o.NotifyTarget)
 	if err == nil && !o.NotifyTarget(c.GetId()).GetRestricted() {
@@ -54,10 +47,18 @@ func notifyAdd(o *op, c *commandpb.NotifyAdd) (*commandpb.Result, error) {
 		}
 	}
 	row := &notifypb.Target{
-		Id: t.GetId(), Name: t.GetName(), Project: t.GetProject(), Events: t.GetEvents(),
-		Service: t.GetService(), Host: t.GetHost(), SealedUrl: t.GetSealedUrl(),
+		Id:         t.GetId(),
+		Name:       t.GetName(),
+		Project:    t.GetProject(),
+		Events:     t.GetEvents(),
+		Service:    t.GetService(),
+		Host:       t.GetHost(),
+		SealedUrl:  t.GetSealedUrl(),
 		Restricted: o.caller.scope.Holds(policypb.Right_RIGHT_ADMINISTER) != nil,
-		Actor:      actorOf(o), CreatedAt: o.now, Status: &notifypb.Status{}, Outbox: &notifypb.Outbox{},
+		Actor:      actorOf(o),
+		CreatedAt:  o.now,
+		Status:     &notifypb.Status{},
+		Outbox:     &notifypb.Outbox{},
 	}
 	if err := nameTarget(o, row); err != nil {
 		return nil, err
@@ -71,7 +72,8 @@ func notifyAdd(o *op, c *commandpb.NotifyAdd) (*commandpb.Result, error) {
 	return done(row.GetId()), nil
 }
 
-// nameTarget gives a new target a name, or checks its own, if there is room for it.
+// nameTarget checks that there is room for a new target and that its name is free. A target without a name
+// is named after its service.
 func nameTarget(o *op, row *notifypb.Target) error {
 	var taken []string
 	restricted := 0
@@ -85,11 +87,14 @@ func nameTarget(o *op, row *notifypb.Target) error {
 	}
 	switch {
 	case slices.Contains(taken, row.GetName()):
-		return errs.New(errs.AlreadyExists, "there is a target %q already: remove it, or choose another name", row.GetName())
+		return errs.New(errs.AlreadyExists, "there is a target %q already: remove it, or choose another name",
+			row.GetName())
 	case len(taken) >= maxTargets:
-		return errs.New(errs.Exhausted, "%s has %d targets, which is the limit: remove one", access.Object{Project: row.GetProject()}, maxTargets)
+		return errs.New(errs.Exhausted, "%s has %d targets, which is the limit: remove one",
+			access.Object{Project: row.GetProject()}, maxTargets)
 	case row.GetRestricted() && restricted >= maxRestrictedTargets:
-		return errs.New(errs.Exhausted, "developers have added %d targets, which is the limit: ask an admin", maxRestrictedTargets)
+		return errs.New(errs.Exhausted, "developers have added %d targets, which is the limit: ask an admin",
+			maxRestrictedTargets)
 	}
 	row.Name = cmp.Or(row.GetName(), row.GetService())
 	for n := 2; slices.Contains(taken, row.GetName()); n++ {
@@ -103,43 +108,56 @@ func notifyRemove(o *op, c *commandpb.NotifyRemove) (*commandpb.Result, error) {
 	return done(c.GetId()), nil
 }
 
-// removeTargets also forgets the alerts with the last target: nobody keeps them up to date then.
+// removeTargets deletes targets. With the last target it also deletes the alerts, because nobody keeps
+// them up to date while there are no targets.
 func removeTargets(o *op, targets ...*notifypb.Target) {
-	if drop(o, targets); len(o.NotifyTargets()) == 0 {
+	drop(o, targets)
+	if len(o.NotifyTargets()) == 0 {
 		drop(o, o.Alerts())
 	}
 }
 
-// forgetNotifications keeps the targets of a project from hearing of another one with its name.
+// forgetNotifications deletes the alerts and targets of a project, so that the targets do not hear of a later
+// project with the same name.
 func forgetNotifications(o *op, project string) {
-	drop(o, slices.DeleteFunc(o.Alerts(), func(a *notifypb.Alert) bool { return a.GetEvent().GetApp().GetProject() != project }))
-	removeTargets(o, slices.DeleteFunc(o.NotifyTargets(), func(t *notifypb.Target) bool { return t.GetProject() != project })...)
+	alerts := slices.DeleteFunc(o.Alerts(), func(a *notifypb.Alert) bool {
+		return a.GetEvent().GetApp().GetProject() != project
+	})
+	drop(o, alerts)
+	targets := slices.DeleteFunc(o.NotifyTargets(), func(t *notifypb.Target) bool { return t.GetProject() != project })
+	removeTargets(o, targets...)
 }
 
-// disableTargets keeps developers who have lost their access from learning more.
-func disableTargets(o *op, lost func(*notifypb.Target) bool) {
+// disableTargets disables the targets of developers who have lost their access, so that they learn nothing more.
+func disableTargets(o *op, lostAccess func(*notifypb.Target) bool) {
 	for _, t := range o.NotifyTargets() {
-		if t.GetRestricted() && !t.GetDisabled() && lost(t) {
+		if t.GetRestricted() && !t.GetDisabled() && lostAccess(t) {
 			row := proto.CloneOf(t)
-			row.Disabled, row.Outbox = true, &notifypb.Outbox{}
+			row.Disabled = true
+			row.Outbox = &notifypb.Outbox{}
 			state.Put(o.WriteTx, row)
 		}
 	}
 }
 
-// owns reports whether a target was added with a token or, by single sign-on, with another one of the same person.
-func owns(o *op, token *authpb.Token, t *notifypb.Target) bool {
-	own := o.Token(t.GetActor().GetTokenId())
-	return own.GetId() == token.GetId() ||
-		own.GetCreatedBy() == state.CreatedBySSO && token.GetCreatedBy() == state.CreatedBySSO && own.GetSubject() == token.GetSubject()
+// ownsTarget reports whether a target was added with the token or, under single sign-on, with another token
+// of the same person.
+func ownsTarget(o *op, token *authpb.Token, t *notifypb.Target) bool {
+	adder := o.Token(t.GetActor().GetTokenId())
+	bothBySSO := adder.GetCreatedBy() == state.CreatedBySSO && token.GetCreatedBy() == state.CreatedBySSO
+	return adder.GetId() == token.GetId() || bothBySSO && adder.GetSubject() == token.GetSubject()
 }
 
-// renewTargets lets a person's targets last as long as a new login, if that could add them.
+// renewTargets ties a person's targets to a new login that lasts longer, if that login has the right to add them.
 func renewTargets(o *op, login *authpb.Token) {
 	for _, t := range o.NotifyTargets() {
-		if t.GetRestricted() && !t.GetDisabled() && owns(o, login, t) &&
-			access.OfToken(login).Check(policypb.Right_RIGHT_CHANGE, state.ObjectOf(t)) == nil &&
-			login.GetExpiresAt().AsTime().After(o.Token(t.GetActor().GetTokenId()).GetExpiresAt().AsTime()) {
+		if !t.GetRestricted() || t.GetDisabled() || !ownsTarget(o, login, t) {
+			continue
+		}
+		mayAdd := access.OfToken(login).Check(policypb.Right_RIGHT_CHANGE, state.ObjectOf(t)) == nil
+		adder := o.Token(t.GetActor().GetTokenId())
+		lastsLonger := login.GetExpiresAt().AsTime().After(adder.GetExpiresAt().AsTime())
+		if mayAdd && lastsLonger {
 			row := proto.CloneOf(t)
 			row.Actor.TokenId = login.GetId()
 			state.Put(o.WriteTx, row)

@@ -15,8 +15,8 @@ import (
 // maxQueue is how many events wait for a target.
 const maxQueue = 100
 
-// notifyAlerts stores an alert and queues its event in one step, so no leader repeats or loses what another has begun.
-// It first disables the targets whose time is over.
+// notifyAlerts stores alerts and queues their events in one step, so that a new leader neither repeats nor
+// loses an event. It first disables the targets that have expired.
 func notifyAlerts(o *op, c *commandpb.NotifyAlerts) (*commandpb.Result, error) {
 	if err := o.leaderOnly(); err != nil {
 		return nil, err
@@ -31,7 +31,8 @@ func notifyAlerts(o *op, c *commandpb.NotifyAlerts) (*commandpb.Result, error) {
 	}
 	var events []*notifypb.Event
 	for _, alert := range c.GetAlerts() {
-		if e := alert.GetEvent(); e.GetKey() != "" && alert.GetRevision() == o.Alert(e.GetKey()).GetRevision()+1 {
+		e := alert.GetEvent()
+		if e.GetKey() != "" && alert.GetRevision() == o.Alert(e.GetKey()).GetRevision()+1 {
 			state.Put(o.WriteTx, alert)
 			events = append(events, e)
 		}
@@ -56,33 +57,40 @@ func notifyAlerts(o *op, c *commandpb.NotifyAlerts) (*commandpb.Result, error) {
 	return done(), nil
 }
 
-// enqueue adds an event in the place of an earlier one like it. A full queue drops good news first, and news about the
-// cluster last.
+// enqueue adds an event to a target's queue, and removes an earlier event with the same news. If the queue is
+// full, it drops another event.
 func enqueue(o *op, box *notifypb.Outbox, e *notifypb.Event) {
 	if len(box.GetQueue()) == 0 {
 		box.QueuedAt = o.now
 	}
 	e = proto.CloneOf(e)
-	if at := slices.IndexFunc(box.GetQueue(), func(old *notifypb.Event) bool {
+	sameNews := func(old *notifypb.Event) bool {
 		return old.GetKey() == e.GetKey() && old.GetResolved() == e.GetResolved()
-	}); at >= 0 {
+	}
+	if at := slices.IndexFunc(box.GetQueue(), sameNews); at >= 0 {
 		e.Repeats = box.Queue[at].GetRepeats() + 1
 		box.Queue = slices.Delete(box.Queue, at, at+1)
 	}
 	if len(box.GetQueue()) >= maxQueue {
-		at := slices.IndexFunc(box.GetQueue(), (*notifypb.Event).GetResolved)
-		if at < 0 {
-			at = max(slices.IndexFunc(box.GetQueue(), func(old *notifypb.Event) bool {
-				return old.GetApp() != nil || old.GetType() == notifypb.TypeExpiry // any user can cause these
-			}), 0)
-		}
+		at := leastImportant(box.GetQueue())
 		box.Dropped += 1 + box.Queue[at].GetRepeats()
 		box.Queue = slices.Delete(box.Queue, at, at+1)
 	}
 	box.Queue = append(box.Queue, e)
 }
 
-// notifyAttempt keeps a deposed leader from sending, and a new one from sending at the same time.
+// leastImportant returns the position of the event that a full queue drops: the oldest good news, or else the
+// oldest event that any user can cause, or else the oldest event about the cluster.
+func leastImportant(queue []*notifypb.Event) int {
+	if at := slices.IndexFunc(queue, (*notifypb.Event).GetResolved); at >= 0 {
+		return at
+	}
+	causedByUsers := func(e *notifypb.Event) bool { return e.GetApp() != nil || e.GetType() == notifypb.TypeExpiry }
+	return max(slices.IndexFunc(queue, causedByUsers), 0)
+}
+
+// notifyAttempt records that the leader is about to send a message. The record keeps a deposed leader from
+// sending, and a new leader from sending at the same time.
 func notifyAttempt(o *op, c *commandpb.NotifyAttempt) (*commandpb.Result, error) {
 	if err := o.leaderOnly(); err != nil {
 		return nil, err
@@ -91,18 +99,23 @@ func notifyAttempt(o *op, c *commandpb.NotifyAttempt) (*commandpb.Result, error)
 	box := row.GetOutbox()
 	if box.GetMessage() == nil && len(box.GetQueue()) > 0 {
 		box.Message = &notifypb.Message{Id: c.GetMessageId(), Events: box.GetQueue(), Dropped: box.GetDropped()}
-		box.Queue, box.Dropped, box.QueuedAt, box.PacedUntil = nil, 0, nil, c.GetPacedUntil()
+		box.Queue = nil
+		box.Dropped = 0
+		box.QueuedAt = nil
+		box.PacedUntil = c.GetPacedUntil()
 	}
 	if box.GetMessage() == nil {
 		return nil, errs.New(errs.Conflict, "target %s has nothing to send", c.GetId())
 	}
-	box.InFlight, box.AttemptedAt, box.RetryAt = true, o.now, c.GetRetryAt()
+	box.InFlight = true
+	box.AttemptedAt = o.now
+	box.RetryAt = c.GetRetryAt()
 	state.Put(o.WriteTx, row)
 	return done(c.GetId()), nil
 }
 
-// notifyReport records the result of an attempt. A report that gives up without a time for the next attempt is of a
-// message that has arrived for some recipients only: it counts as delivered, and the status keeps the error.
+// notifyReport records the result of an attempt. If a report gives up without a time for the next attempt, the
+// message has reached only some recipients. It then counts as delivered, and the status keeps the error.
 func notifyReport(o *op, c *commandpb.NotifyReport) (*commandpb.Result, error) {
 	if err := o.leaderOnly(); err != nil {
 		return nil, err
@@ -112,23 +125,30 @@ func notifyReport(o *op, c *commandpb.NotifyReport) (*commandpb.Result, error) {
 	if !box.GetInFlight() || box.GetMessage().GetId() != c.GetMessageId() {
 		return unchanged(), nil
 	}
-	box.InFlight, box.RetryAt = false, c.GetRetryAt()
-	if partial := c.GetGiveUp() && c.GetRetryAt() == nil; c.GetError() == "" || partial {
-		box.Message, row.Status = nil, &notifypb.Status{DeliveredAt: o.now, Error: c.GetError()}
+	box.InFlight = false
+	box.RetryAt = c.GetRetryAt()
+	partlyDelivered := c.GetGiveUp() && c.GetRetryAt() == nil
+	if c.GetError() == "" || partlyDelivered {
+		box.Message = nil
+		row.Status = &notifypb.Status{DeliveredAt: o.now, Error: c.GetError()}
 		if c.GetError() != "" {
 			row.Status.FailingSince = cmp.Or(status.GetFailingSince(), o.now)
 		}
 		state.Put(o.WriteTx, row)
 		return done(c.GetId()), nil
 	}
-	if status.Error, status.Failures = c.GetError(), status.GetFailures()+1; status.GetFailingSince() == nil {
+	status.Error = c.GetError()
+	status.Failures++
+	if status.GetFailingSince() == nil {
 		status.FailingSince = o.now
 	}
 	message := box.GetMessage()
-	// Tests have their result now.
-	box.Queue, message.Events = slices.DeleteFunc(box.Queue, (*notifypb.Event).IsTest), slices.DeleteFunc(message.Events, (*notifypb.Event).IsTest)
+	// Test events are not retried: this failure is their result.
+	box.Queue = slices.DeleteFunc(box.Queue, (*notifypb.Event).IsTest)
+	message.Events = slices.DeleteFunc(message.Events, (*notifypb.Event).IsTest)
 	if c.GetGiveUp() || len(message.GetEvents()) == 0 {
-		box.Message, box.Dropped = nil, box.GetDropped()+message.GetDropped()+uint32(len(message.GetEvents()))
+		box.Message = nil
+		box.Dropped += message.GetDropped() + uint32(len(message.GetEvents()))
 	}
 	state.Put(o.WriteTx, row)
 	return done(c.GetId()), nil

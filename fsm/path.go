@@ -13,26 +13,29 @@ import (
 	"waypoint/fsm/state"
 )
 
-// maxPaths bounds those of a host, with which each of its requests is compared.
+// maxPaths is how many paths a hostname may have. Each request to the host is compared with all of them.
 const maxPaths = 100
 
-// pathAdd leads a path of a host to an app. A path that the host has moves to that app.
+// pathAdd routes a path of a hostname to an app. If the hostname has the path already, the path moves to that app.
 func pathAdd(o *op, c *commandpb.PathAdd) (*commandpb.Result, error) {
-	app, host := c.GetApp(), o.HostnameOf(c.GetHost())
+	app := c.GetApp()
+	host := o.HostnameOf(c.GetHost())
 	if err := cmp.Or(o.checkRef(app), checkServed(o, app)); err != nil {
 		return nil, err
 	}
 	at, found := findPath(host, c.GetPath())
 	switch {
 	case host.GetApp().GetProject() != app.GetProject() || host.GetApp().GetWorkspace() != app.GetWorkspace():
-		return nil, errs.New(errs.NotFound, "no app of project %q in workspace %q has the hostname %s: add it without a path first",
+		return nil, errs.New(errs.NotFound,
+			"no app of project %q in workspace %q has the hostname %s: add it without a path first",
 			app.GetProject(), app.GetWorkspace(), c.GetHost())
 	case host.GetRedirect() != "":
 		return nil, errs.New(errs.Conflict, "%s redirects to %s: add the path there", c.GetHost(), host.GetRedirect())
 	case found && host.GetPaths()[at].GetApp() == app.GetApp():
 		return unchanged(host.GetName()), nil
 	case !found && len(host.GetPaths()) >= maxPaths:
-		return nil, errs.New(errs.Exhausted, "%s has %d paths, which is the limit: delete one first", c.GetHost(), maxPaths)
+		return nil, errs.New(errs.Exhausted, "%s has %d paths, which is the limit: delete one first",
+			c.GetHost(), maxPaths)
 	}
 	row := proto.CloneOf(host)
 	if !found {
@@ -52,22 +55,26 @@ func pathDelete(o *op, c *commandpb.PathDelete) (*commandpb.Result, error) {
 	row := proto.CloneOf(o.HostnameOf(c.GetHost()))
 	at, found := findPath(row, c.GetPath())
 	if !found {
-		return nil, errs.New(errs.NotFound, "%s has no path %s: see \"waypoint hostname list\"", c.GetHost(), c.GetPath())
+		return nil, errs.New(errs.NotFound, "%s has no path %s: see \"waypoint hostname list\"",
+			c.GetHost(), c.GetPath())
 	}
 	row.Paths = slices.Delete(row.Paths, at, at+1)
 	state.Put(o.WriteTx, row)
 	return done(row.GetName()), nil
 }
 
-// findPath returns where a path is among those of a host, or belongs.
+// findPath returns the position of a path among the sorted paths of a hostname, or where it would be inserted.
 func findPath(host *hostnamepb.Hostname, path string) (at int, found bool) {
-	return slices.BinarySearchFunc(host.GetPaths(), path, func(p *hostnamepb.Path, path string) int { return strings.Compare(p.GetPath(), path) })
+	return slices.BinarySearchFunc(host.GetPaths(), path, func(p *hostnamepb.Path, path string) int {
+		return strings.Compare(p.GetPath(), path)
+	})
 }
 
 // checkNoPaths refuses a change that would take the paths of a host from their apps.
 func checkNoPaths(host *hostnamepb.Hostname) error {
 	if paths := host.GetPaths(); len(paths) > 0 {
-		return errs.New(errs.Conflict, "%s%s leads to app %q: delete that first", host.GetName(), paths[0].GetPath(), paths[0].GetApp())
+		return errs.New(errs.Conflict, "%s%s leads to app %q: delete that first",
+			host.GetName(), paths[0].GetPath(), paths[0].GetApp())
 	}
 	return nil
 }

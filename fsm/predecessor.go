@@ -15,24 +15,31 @@ import (
 	"waypoint/internal/access"
 )
 
-// This file keeps a new project from inheriting what outlives a destroyed project of its name: tokens, rules of single
-// sign-on, and volumes. All else is deleted with the project, or knows when the project was created. Predecessors
-// are recorded from node version 5 on, and without one nothing here has an effect.
+// This file keeps a new project from inheriting what outlives a destroyed project of the same name: tokens, rules
+// of single sign-on, and volumes. Everything else is deleted with the project, or knows when the project was created.
+// Predecessors are recorded from node version 5 on. For a project without a predecessor, nothing here has an effect.
 
 // recordDestroyed remembers a project that is being destroyed, and suspends the tokens for it. The caller's own token
-// stays good, so that the caller can create the project again.
+// stays valid, so that the caller can create the project again.
 func recordDestroyed(o *op, project *projectpb.Project) {
 	old := o.Predecessor(project.GetName())
 	generation := old.NextGeneration()
 	actor := actorOf(o)
 	row := &projectpb.Predecessor{
-		Name: project.GetName(), Generation: generation, CreatedAt: project.GetCreatedAt(),
-		DestroyedAt: o.now, DestroyedBy: actor, DestroyedBySso: o.Token(actor.GetTokenId()).GetCreatedBy() == state.CreatedBySSO,
+		Name:              project.GetName(),
+		Generation:        generation,
+		CreatedAt:         project.GetCreatedAt(),
+		DestroyedAt:       o.now,
+		DestroyedBy:       actor,
+		DestroyedBySso:    o.Token(actor.GetTokenId()).GetCreatedBy() == state.CreatedBySSO,
 		Inheritance:       &projectpb.Inheritance{TokensSince: generation + 1, VolumesSince: generation + 1},
 		FormerInheritance: old.GetInheritance(),
 	}
 	for _, left := range old.GetVolumes() {
-		if !slices.ContainsFunc(project.GetVolumes(), func(v *deploymentpb.Volume) bool { return sameVolume(v, left.GetVolume()) }) {
+		stillUsed := slices.ContainsFunc(project.GetVolumes(), func(v *deploymentpb.Volume) bool {
+			return sameVolume(v, left.GetVolume())
+		})
+		if !stillUsed {
 			row.Volumes = append(row.Volumes, left)
 		}
 	}
@@ -44,8 +51,8 @@ func recordDestroyed(o *op, project *projectpb.Project) {
 	state.Put(o.WriteTx, row)
 }
 
-// suspendTokens takes a project from the selected tokens that are limited to it. It returns how many of them are valid
-// tokens of users, without their logins to the web UI.
+// suspendTokens suspends the access to a project of the selected tokens that are limited to that project. It returns
+// how many of them are valid tokens of users, not counting sessions of the web UI.
 func suspendTokens(o *op, p *projectpb.Predecessor, selected func(*authpb.Token) bool) (count uint32) {
 	for _, token := range o.Tokens() {
 		if !slices.Contains(access.ProjectsOf(token), p.GetName()) || !selected(token) {
@@ -70,8 +77,8 @@ func suspend(o *op, token *authpb.Token, project string, generation uint32) {
 	state.Put(o.WriteTx, row)
 }
 
-// isDestroyer reports whether a token is that of the user who has destroyed a project: the same token, a login to the web
-// UI with it, or another single sign-on of the same person.
+// isDestroyer reports whether a token belongs to the user who destroyed a project. It may be the same token, a
+// sessionToken of the web UI that was started with that token, or another single sign-on of the same person.
 func isDestroyer(o *op, p *projectpb.Predecessor, token *authpb.Token) bool {
 	if token.GetSession() {
 		token = o.Token(token.GetCreatedBy())
@@ -79,12 +86,13 @@ func isDestroyer(o *op, p *projectpb.Predecessor, token *authpb.Token) bool {
 	if token == nil {
 		return false
 	}
-	samePerson := p.GetDestroyedBySso() && token.GetCreatedBy() == state.CreatedBySSO && token.GetSubject() == p.GetDestroyedBy().GetName()
+	bothBySSO := p.GetDestroyedBySso() && token.GetCreatedBy() == state.CreatedBySSO
+	samePerson := bothBySSO && token.GetSubject() == p.GetDestroyedBy().GetName()
 	return samePerson || token.GetId() == p.GetDestroyedBy().GetTokenId()
 }
 
-// recordCreated is for a project that the caller creates. If somebody else has destroyed the last project of that name, the
-// tokens that this user has kept for it, or has made with them since, are suspended too.
+// recordCreated is called when the caller creates a project. If another user destroyed the last project of that name,
+// it suspends the tokens that the other user kept for the project, and the tokens made with them since.
 func recordCreated(o *op, name string) {
 	old := o.Predecessor(name)
 	if old == nil || isDestroyer(o, old, o.caller.token) {
@@ -95,15 +103,15 @@ func recordCreated(o *op, name string) {
 	state.Put(o.WriteTx, row)
 	own := actorOf(o).GetTokenId()
 	suspendTokens(o, row, func(token *authpb.Token) bool {
-		callers := token.GetId() == own || token.GetSession() && token.GetCreatedBy() == own
-		return !callers && descendsFromDestroyer(o, row, token)
+		belongsToCaller := token.GetId() == own || token.GetSession() && token.GetCreatedBy() == own
+		return !belongsToCaller && descendsFromDestroyer(o, row, token)
 	})
 }
 
-// descendsFromDestroyer reports whether a token has its projects from one that the destroyer of a project has kept.
+// descendsFromDestroyer reports whether a token got its projects from a token that the destroyer of a project kept.
 func descendsFromDestroyer(o *op, p *projectpb.Predecessor, token *authpb.Token) bool {
 	for range maxIssuers {
-		if len(token.GetProjects()) == 0 { // whoever has all projects may give out any name
+		if len(token.GetProjects()) == 0 { // A token for all projects may give access to any project.
 			return false
 		}
 		if isDestroyer(o, p, token) {
@@ -114,8 +122,8 @@ func descendsFromDestroyer(o *op, p *projectpb.Predecessor, token *authpb.Token)
 	return true
 }
 
-// suspendLogin takes those projects from the token of a new single sign-on that were destroyed after their rules were
-// written. The token for a login code lacks the same projects as the code.
+// suspendLogin suspends the token of a new single sign-on for each project that was destroyed after the rule for it
+// was written. A token that was exchanged for a login code is suspended for the same projects as the code.
 func suspendLogin(o *op, c *commandpb.SSOLogin) {
 	id := c.GetToken().GetId()
 	for _, name := range c.GetToken().GetProjects() {
@@ -138,29 +146,34 @@ func suspendLogin(o *op, c *commandpb.SSOLogin) {
 func inherit(o *op, project *projectpb.Project, c *commandpb.ProjectApply) error {
 	p := proto.CloneOf(o.Predecessor(project.GetName()))
 	if p == nil {
-		return errs.New(errs.NotFound, "no project %q has been destroyed since release 0.3, so nothing is held back from this one: leave out -inherit", project.GetName())
+		return errs.New(errs.NotFound, "no project %q has been destroyed since release 0.3, "+
+			"so nothing is held back from this one: leave out -inherit", project.GetName())
 	}
 	admin := o.caller.scope.Holds(policypb.Right_RIGHT_ADMINISTER) == nil
 	if !admin && !isDestroyer(o, p, o.caller.token) {
-		return errs.New(errs.PermissionDenied, "only an admin, or %s, who destroyed the former project %q, may pass on what it had: ask one of them",
+		return errs.New(errs.PermissionDenied,
+			"only an admin, or %s, who destroyed the former project %q, may pass on what it had: ask one of them",
 			p.GetDestroyedBy().GetName(), p.GetName())
 	}
 	if c.GetInheritTokens() {
 		inheritTokens(o, p)
 	}
-	if c.GetInheritVolumes() && admin {
-		inheritVolumes(p, project, 0)
-	} else if c.GetInheritVolumes() { // only those that the destroyed project could use
-		inheritVolumes(p, project, p.GetFormerInheritance().GetVolumesSince())
+	if c.GetInheritVolumes() {
+		var since uint32
+		if !admin { // The destroyer may pass on only the volumes that the destroyed project could use.
+			since = p.GetFormerInheritance().GetVolumesSince()
+		}
+		inheritVolumes(p, project, since)
 	}
 	state.Put(o.WriteTx, p)
 	return nil
 }
 
-// inheritTokens makes the tokens and rules good again that were good for the project that was destroyed last. It changes p.
+// inheritTokens reinstates the tokens and rules that were valid for the project that was destroyed last. It changes p.
 func inheritTokens(o *op, p *projectpb.Predecessor) {
 	since := p.GetFormerInheritance().GetTokensSince()
-	p.Inheritance.TokensSince, p.TakenOver = since, false
+	p.Inheritance.TokensSince = since
+	p.TakenOver = false
 	for _, token := range o.Tokens() {
 		generation, suspended := token.GetDestroyedProjects()[p.GetName()]
 		if suspended && generation >= since {
@@ -171,8 +184,8 @@ func inheritTokens(o *op, p *projectpb.Predecessor) {
 	}
 }
 
-// inheritVolumes moves the records of volumes from p to a project, from a generation on. If several volumes have the same
-// name, the newest counts, and the others stay.
+// inheritVolumes moves the records of volumes of generation since and later from p to a project. If several volumes
+// have the same name, the project gets the newest, and the others stay in p.
 func inheritVolumes(p *projectpb.Predecessor, project *projectpb.Project, since uint32) {
 	p.Inheritance.VolumesSince = min(since, p.GetInheritance().GetVolumesSince())
 	for i := len(p.Volumes) - 1; i >= 0; i-- {
@@ -191,8 +204,8 @@ func inheritVolumes(p *projectpb.Predecessor, project *projectpb.Project, since 
 	sortVolumes(project.Volumes)
 }
 
-// recordRestoredProject is for the row of a destroyed project that an admin brings back from a snapshot. The project that was destroyed
-// last gets its tokens and volumes again.
+// recordRestoredProject is called when an admin brings a destroyed project back from a snapshot. If it is the
+// project of that name that was destroyed last, it gets its tokens and volumes again.
 func recordRestoredProject(o *op, project *projectpb.Project) {
 	p := proto.CloneOf(o.Predecessor(project.GetName()))
 	if p == nil || !proto.Equal(p.GetCreatedAt(), project.GetCreatedAt()) {

@@ -14,11 +14,11 @@ import (
 	"waypoint/fsm/state"
 )
 
-// maxVariables bounds the values that a project has for the variables of its file, in bytes: they are
-// part of its row.
+// maxVariables is the largest total size, in bytes, of the values that a project has for the variables
+// of its file. They need a limit, because they are part of the project's row.
 const maxVariables = 256 << 10
 
-// maxApps bounds the apps of a project, which are part of its row too.
+// maxApps is how many apps a project may have. They are part of its row too.
 const maxApps = 2000
 
 // projectApply makes a project, adds apps to it, and changes the values of variables. The
@@ -35,13 +35,15 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 	for _, name := range c.GetApps() {
 		if !hasApp(row, name) {
 			if len(o.Databases(&apppb.Ref{Project: c.GetName(), App: name})) > 0 {
-				return nil, errs.New(errs.AlreadyExists, "project %q has a database named %q: give the app another name", c.GetName(), name)
+				return nil, errs.New(errs.AlreadyExists,
+					"project %q has a database named %q: give the app another name", c.GetName(), name)
 			}
 			row.Apps = append(row.Apps, &projectpb.App{Name: name, CreatedAt: o.now})
 		}
 	}
 	if len(row.GetApps()) > max(maxApps, len(old.GetApps())) && o.active(nodeVersion2) {
-		return nil, errs.New(errs.Exhausted, "project %q would have %d apps and may have at most %d: put some into another project",
+		return nil, errs.New(errs.Exhausted,
+			"project %q would have %d apps and may have at most %d: put some into another project",
 			row.GetName(), len(row.GetApps()), maxApps)
 	}
 	if err := applyVariables(o, row, c); err != nil {
@@ -76,13 +78,17 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 // applyVariables changes the variables of a project's row.
 func applyVariables(o *op, row *projectpb.Project, c *commandpb.ProjectApply) error {
 	for _, name := range c.GetDeleteVariables() {
-		row.Variables = slices.DeleteFunc(row.Variables, func(v *projectpb.Variable) bool { return v.GetName() == name })
+		row.Variables = slices.DeleteFunc(row.Variables, func(v *projectpb.Variable) bool {
+			return v.GetName() == name
+		})
 	}
 	for _, v := range c.GetVariables() {
 		if v.GetName() == "" || len(v.GetSealed()) == 0 {
 			return errs.New(errs.Invalid, "a variable of a project needs a name and a value")
 		}
-		at := slices.IndexFunc(row.Variables, func(old *projectpb.Variable) bool { return old.GetName() == v.GetName() })
+		at := slices.IndexFunc(row.Variables, func(old *projectpb.Variable) bool {
+			return old.GetName() == v.GetName()
+		})
 		if at >= 0 && bytes.Equal(row.Variables[at].GetSealed(), v.GetSealed()) {
 			continue
 		}
@@ -93,13 +99,17 @@ func applyVariables(o *op, row *projectpb.Project, c *commandpb.ProjectApply) er
 			row.Variables = append(row.Variables, changed)
 		}
 	}
-	slices.SortFunc(row.Variables, func(a, b *projectpb.Variable) int { return strings.Compare(a.GetName(), b.GetName()) })
+	slices.SortFunc(row.Variables, func(a, b *projectpb.Variable) int {
+		return strings.Compare(a.GetName(), b.GetName())
+	})
 	size := 0
 	for _, v := range row.GetVariables() {
 		size += len(v.GetName()) + len(v.GetSealed())
 	}
 	if size > maxVariables && len(c.GetVariables()) > 0 {
-		return errs.New(errs.Exhausted, "the variables of project %q would have %d bytes and may have at most %d: delete some", row.GetName(), size, maxVariables)
+		return errs.New(errs.Exhausted,
+			"the variables of project %q would have %d bytes and may have at most %d: delete some",
+			row.GetName(), size, maxVariables)
 	}
 	return nil
 }
@@ -116,7 +126,8 @@ func projectDestroy(o *op, c *commandpb.ProjectDestroy) (*commandpb.Result, erro
 	}
 	ref := &apppb.Ref{Project: c.GetName()}
 	if left := o.Databases(ref); len(left) > 0 {
-		return nil, errs.New(errs.Conflict, "the project has the database %q in workspace %q: remove it first with \"waypoint database destroy\"",
+		return nil, errs.New(errs.Conflict,
+			"the project has the database %q in workspace %q: remove it first with \"waypoint database destroy\"",
 			left[0].Name(), left[0].GetApp().GetWorkspace())
 	}
 	if err := forget(o, ref); err != nil {
@@ -151,9 +162,9 @@ func (o *op) checkRef(ref *apppb.Ref) error {
 	return o.checkApp(ref.GetProject(), ref.GetApp())
 }
 
-// count returns the next sequence number for an operation of the app in the
-// workspace.
-func (o *op) count(ref *apppb.Ref, counter func(*commandpb.Counters) *uint64) uint64 {
+// nextSequence returns the next sequence number for an operation of the app in the
+// workspace. counter selects the kind of operation.
+func (o *op) nextSequence(ref *apppb.Ref, counter func(*commandpb.Counters) *uint64) uint64 {
 	row := &commandpb.Counters{App: ref}
 	if old := o.Counters(ref); old != nil {
 		row = proto.CloneOf(old)
@@ -164,3 +175,7 @@ func (o *op) count(ref *apppb.Ref, counter func(*commandpb.Counters) *uint64) ui
 	state.Put(o.WriteTx, row)
 	return *n
 }
+
+func buildCounter(c *commandpb.Counters) *uint64      { return &c.Builds }
+func deploymentCounter(c *commandpb.Counters) *uint64 { return &c.Deployments }
+func releaseCounter(c *commandpb.Counters) *uint64    { return &c.Releases }

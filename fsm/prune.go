@@ -17,7 +17,7 @@ type pruning struct {
 	o       *op
 	limit   int
 	removed int
-	more    bool // a table may have more
+	more    bool // whether some table may have more rows to remove
 }
 
 // prune removes what retention does not keep. An age or a number that is not set keeps
@@ -35,39 +35,39 @@ func prune(o *op, c *commandpb.Prune) (*commandpb.Result, error) {
 		for _, job := range jobs {
 			deleteJob(o, job)
 		}
-		p.count(len(jobs))
+		p.noteRemoved(len(jobs))
 	}
 	if c.GetInstanceAge() != nil {
-		p.attached(o.position.time.Add(-c.GetInstanceAge().AsDuration()))
+		p.removeDetached(o.position.time.Add(-c.GetInstanceAge().AsDuration()))
 	}
 	if c.GetExecSessionsKeep() > 0 {
-		p.count(drop(o, o.ExecSessionsBeyond(int(c.GetExecSessionsKeep()), p.limit)))
+		p.noteRemoved(drop(o, o.ExecSessionsBeyond(int(c.GetExecSessionsKeep()), p.limit)))
 	}
-	p.count(drop(o, o.TokensEndedBefore(o.position.time.Add(-tokenAge), p.limit)))
+	p.noteRemoved(drop(o, o.TokensEndedBefore(o.position.time.Add(-tokenAge), p.limit)))
 	if o.active(nodeVersion2) {
-		p.operations(c)
+		p.removeOperations(c)
 	}
 	return &commandpb.Result{Unchanged: p.removed == 0, More: p.more}, nil
 }
 
-// count notes how many rows of a table were removed.
-func (p *pruning) count(rows int) {
+// noteRemoved notes how many rows of a table were removed.
+func (p *pruning) noteRemoved(rows int) {
 	p.removed += rows
 	p.more = p.more || rows >= p.limit
 }
 
-// attached removes the instances and runners that were last seen before old.
-func (p *pruning) attached(old time.Time) {
-	away := p.o.InstancesAwayBefore(old, p.limit)
+// removeDetached removes the instances and runners that were last seen before the cutoff.
+func (p *pruning) removeDetached(cutoff time.Time) {
+	away := p.o.InstancesAwayBefore(cutoff, p.limit)
 	for _, instance := range away {
 		endUnknown(p.o, p.o.ExecSessionsIn(instance.GetId()), "its instance was pruned")
 	}
-	p.count(drop(p.o, away))
-	p.count(drop(p.o, p.o.RunnersAwayBefore(old, p.limit)))
+	p.noteRemoved(drop(p.o, away))
+	p.noteRemoved(drop(p.o, p.o.RunnersAwayBefore(cutoff, p.limit)))
 }
 
-// operations removes old operations of the apps. The limit is that of all apps together.
-func (p *pruning) operations(c *commandpb.Prune) {
+// removeOperations removes old operations of the apps. The limit applies to all apps together.
+func (p *pruning) removeOperations(c *commandpb.Prune) {
 	left := p.limit
 	for _, app := range c.GetApps() {
 		if left == 0 || c.GetOperationsKeep() == 0 {
@@ -77,9 +77,14 @@ func (p *pruning) operations(c *commandpb.Prune) {
 		for _, d := range old.Deployments {
 			drop(p.o, p.o.ConfigVariables(state.DeploymentScope(app, d.GetId()), true))
 		}
-		most := max(drop(p.o, old.Builds), drop(p.o, old.Artifacts), drop(p.o, old.Deployments), drop(p.o, old.Releases))
-		left -= most
-		p.removed += most
+		builds := drop(p.o, old.Builds)
+		artifacts := drop(p.o, old.Artifacts)
+		deployments := drop(p.o, old.Deployments)
+		releases := drop(p.o, old.Releases)
+		// The limit is for each table, so the table that has lost the most rows counts.
+		removed := max(builds, artifacts, deployments, releases)
+		left -= removed
+		p.removed += removed
 	}
 	p.more = p.more || left == 0
 }

@@ -6,12 +6,13 @@ import (
 	"waypoint/fsm/state"
 )
 
-// recoverCluster makes a node the only member and begins a new epoch. What was attached
-// to the nodes before is lost until it connects again.
+// recoverCluster makes a node the only member and begins a new epoch. Instances and runners that were
+// attached to the former nodes count as lost until they connect again.
 func recoverCluster(o *op, c *commandpb.Recover) (*commandpb.Result, error) {
 	meta := o.Meta()
 	if meta.ClusterID == "" || c.GetEpoch() <= meta.Epoch {
-		return nil, errs.New(errs.Conflict, "a recovery needs a state, and a newer epoch than that of the state, %q", meta.Epoch)
+		return nil, errs.New(errs.Conflict, "a recovery needs a state, and a newer epoch than that of the state, %q",
+			meta.Epoch)
 	}
 	for _, node := range o.Nodes() {
 		state.Delete(o.WriteTx, node)
@@ -23,7 +24,7 @@ func recoverCluster(o *op, c *commandpb.Recover) (*commandpb.Result, error) {
 	}
 	recoverSchedules(o)
 	o.SetCluster(meta.ClusterID, c.GetEpoch(), meta.NodeVersion)
-	if err := listNode(o, c.GetNode()); err != nil {
+	if err := addMember(o, c.GetNode()); err != nil {
 		return nil, err
 	}
 	return done(c.GetNode().GetId()), nil

@@ -29,7 +29,7 @@ func releaseCreate(o *op, c *commandpb.ReleaseCreate) (*commandpb.Result, error)
 	row := &deploymentpb.Release{
 		Id:                 release.GetId(),
 		App:                release.GetApp(),
-		Sequence:           o.count(release.GetApp(), func(c *commandpb.Counters) *uint64 { return &c.Releases }),
+		Sequence:           o.nextSequence(release.GetApp(), releaseCounter),
 		Fence:              release.GetFence(),
 		DeploymentId:       deployment.GetId(),
 		DeploymentSequence: deployment.GetSequence(),
@@ -52,7 +52,8 @@ func releasable(o *op, release *deploymentpb.Release) (*deploymentpb.Deployment,
 	case !proto.Equal(deployment.GetApp(), release.GetApp()):
 		return nil, errs.New(errs.Invalid, "deployment %s is of another app or workspace", deployment.GetId())
 	case deployment.GetStatus() != deploymentpb.Status_STATUS_SUCCEEDED:
-		return nil, errs.New(errs.Conflict, "v%d cannot be released: %s", deployment.GetSequence(), statusText(deployment.GetStatus()))
+		return nil, errs.New(errs.Conflict, "v%d cannot be released: %s",
+			deployment.GetSequence(), statusText(deployment.GetStatus()))
 	}
 	return deployment, nil
 }
@@ -62,7 +63,11 @@ func releasable(o *op, release *deploymentpb.Release) (*deploymentpb.Deployment,
 func releaseFinish(o *op, c *commandpb.ReleaseFinish) (*commandpb.Result, error) {
 	release := o.Release(c.GetId())
 	already, err := o.checkFinish(finishing{
-		what: "release " + c.GetId(), status: release.GetStatus(), own: release.GetFence(), given: c.GetFence(), wantFailure: c.GetError() != "",
+		what:         "release " + c.GetId(),
+		status:       release.GetStatus(),
+		recordFence:  release.GetFence(),
+		commandFence: c.GetFence(),
+		wantFailure:  c.GetError() != "",
 	})
 	if err != nil {
 		return nil, err
@@ -76,8 +81,11 @@ func releaseFinish(o *op, c *commandpb.ReleaseFinish) (*commandpb.Result, error)
 		}
 	}
 	row := proto.CloneOf(release)
-	row.Status, row.Error, row.EndedAt = outcome(c.GetError()), c.GetError(), o.now
-	row.Url, row.Data = c.GetUrl(), c.GetData()
+	row.Status = outcome(c.GetError())
+	row.Error = c.GetError()
+	row.EndedAt = o.now
+	row.Url = c.GetUrl()
+	row.Data = c.GetData()
 	state.Put(o.WriteTx, row)
 	if c.GetError() == "" {
 		cancelRestores(o, row)

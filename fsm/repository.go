@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	maxBranches = 100 // that workspaces of a project follow
-	// polledRetain is how many released deployments jobs keep that polling has queued.
+	// maxBranches is how many workspaces of a project may follow a branch.
+	maxBranches = 100
+	// polledRetain is how many released deployments a job keeps if polling has queued the job.
 	polledRetain = 2
 )
 
@@ -34,14 +35,18 @@ func applySource(row *projectpb.Project, c *commandpb.ProjectApply) error {
 	if c.GetSource().GetUrl() == "" {
 		return errs.New(errs.Invalid, "the repository of project %q has no URL", c.GetName())
 	}
-	next, old := proto.CloneOf(c.GetSource()), row.GetSource()
-	next.Asked, next.Answered = old.GetAsked(), old.GetAnswered()
+	next := proto.CloneOf(c.GetSource())
+	old := row.GetSource()
+	next.Asked = old.GetAsked()
+	next.Answered = old.GetAnswered()
 	if len(next.GetSealedWebhook()) == 0 {
 		next.SealedWebhook = old.GetSealedWebhook()
 	}
-	if old.GetUrl() == next.GetUrl() { // otherwise another server would get the password
+	// The credentials are kept only for the same URL, because another server must not get the password.
+	if old.GetUrl() == next.GetUrl() {
 		if len(next.GetSealed()) == 0 {
-			next.Sealed, next.Username = old.GetSealed(), cmp.Or(next.GetUsername(), old.GetUsername())
+			next.Sealed = old.GetSealed()
+			next.Username = cmp.Or(next.GetUsername(), old.GetUsername())
 		}
 		if len(next.GetHostKeys()) == 0 {
 			next.HostKeys = old.GetHostKeys()
@@ -55,7 +60,7 @@ func applySource(row *projectpb.Project, c *commandpb.ProjectApply) error {
 	return nil
 }
 
-// mergeBranches replaces the branches of the workspaces that are in next. One that stays the same
+// mergeBranches replaces the branches of the workspaces that are in next. A branch that stays the same
 // remembers its commit.
 func mergeBranches(old, next []*gitpb.Branch) []*gitpb.Branch {
 	merged := slices.Clone(next)
@@ -68,7 +73,9 @@ func mergeBranches(old, next []*gitpb.Branch) []*gitpb.Branch {
 			merged[at] = b
 		}
 	}
-	slices.SortFunc(merged, func(a, b *gitpb.Branch) int { return strings.Compare(a.GetWorkspace(), b.GetWorkspace()) })
+	slices.SortFunc(merged, func(a, b *gitpb.Branch) int {
+		return strings.Compare(a.GetWorkspace(), b.GetWorkspace())
+	})
 	return merged
 }
 
@@ -95,19 +102,21 @@ func sourceReport(o *op, c *commandpb.SourceReport) (*commandpb.Result, error) {
 	row := proto.CloneOf(project)
 	s := row.GetSource()
 	cause := actorpb.Kind_KIND_POLL
-	if min(report.GetAnswered(), s.GetAsked()) > s.GetAnswered() {
+	answered := min(report.GetAnswered(), s.GetAsked())
+	if answered > s.GetAnswered() {
 		cause = actorpb.Kind_KIND_WEBHOOK
+		s.Answered = answered
 	}
-	s.Answered = max(s.GetAnswered(), min(report.GetAnswered(), s.GetAsked()))
 	if s.GetProblem() != report.GetProblem() {
-		if s.Problem = report.GetProblem(); s.GetProblem() == "" {
+		s.Problem = report.GetProblem()
+		if s.GetProblem() == "" {
 			s.ProblemSince = nil
 		} else if s.GetProblemSince() == nil {
 			s.ProblemSince = o.now
 		}
 	}
 	for _, move := range report.GetMoves() {
-		if err := follow(o, row, move, automatic(o, cause)); err != nil {
+		if err := followBranch(o, row, move, automaticActor(o, cause)); err != nil {
 			return nil, err
 		}
 	}
@@ -118,22 +127,32 @@ func sourceReport(o *op, c *commandpb.SourceReport) (*commandpb.Result, error) {
 	return done(row.GetName()), nil
 }
 
-// follow queues a job for a branch's new commit.
-func follow(o *op, row *projectpb.Project, move *gitpb.Move, actor *actorpb.Actor) error {
+// followBranch queues a job for a branch's new commit.
+func followBranch(o *op, row *projectpb.Project, move *gitpb.Move, actor *actorpb.Actor) error {
 	s := row.GetSource()
-	branch, found := branchOf(s, move.GetBranch().GetWorkspace()), move.GetBranch()
+	branch := branchOf(s, move.GetBranch().GetWorkspace())
+	found := move.GetBranch()
 	if branch == nil || branch.GetRef() != found.GetRef() || branch.GetCommit() == found.GetCommit() {
-		return nil // it has changed since
+		return nil // The project's branch has changed since the poll began.
 	}
 	branch.Commit = found.GetCommit()
-	_, err := submit(o, &commandpb.JobSubmit{Id: move.GetJobId(), Supersede: true, Spec: &jobpb.Spec{
-		Operation: jobpb.Operation_OPERATION_UP, Project: row.GetName(), Workspace: branch.GetWorkspace(), PruneRetain: polledRetain,
-		Source: &deploymentpb.Source{Url: s.GetUrl(), Ref: branch.GetRef(), Commit: branch.GetCommit(), Path: s.GetPath()},
-	}}, actor)
+	spec := &jobpb.Spec{
+		Operation:   jobpb.Operation_OPERATION_UP,
+		Project:     row.GetName(),
+		Workspace:   branch.GetWorkspace(),
+		PruneRetain: polledRetain,
+		Source: &deploymentpb.Source{
+			Url:    s.GetUrl(),
+			Ref:    branch.GetRef(),
+			Commit: branch.GetCommit(),
+			Path:   s.GetPath(),
+		},
+	}
+	_, err := submit(o, &commandpb.JobSubmit{Id: move.GetJobId(), Supersede: true, Spec: spec}, actor)
 	return err
 }
 
-// sourceAsk asks for a poll. The leader notices that more were asked for than answered.
+// sourceAsk asks for a poll. The leader polls when it sees that more polls were asked for than answered.
 func sourceAsk(o *op, c *commandpb.SourceAsk) (*commandpb.Result, error) {
 	project := o.Project(c.GetProject())
 	if project.GetSource() == nil {

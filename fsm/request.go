@@ -13,10 +13,10 @@ import (
 	"waypoint/internal/ids"
 )
 
-// request looks the command's request id up. It returns either the first
-// result of the same request, or the row that is to remember this one; a row
-// of nil is for commands without an id: those of leader tasks, whose term
-// guards them, and Bootstrap, which can only succeed once.
+// request looks up the command's request id. For a repeated request it returns the first result.
+// For a new request it returns the row in which to remember the result. It returns neither for the
+// commands that need no id: those of leader tasks, which their term guards, and Bootstrap,
+// which can only succeed once.
 func (o *op) request() (row *commandpb.Request, first *commandpb.Result, err error) {
 	id := o.command.GetRequestId()
 	if id == "" {
@@ -29,13 +29,15 @@ func (o *op) request() (row *commandpb.Request, first *commandpb.Result, err err
 	if err != nil {
 		return nil, nil, errs.New(errs.Invalid, "the request id is malformed: %w", err)
 	}
-	switch age := o.position.time.Sub(born); {
+	age := o.position.time.Sub(born)
+	switch {
 	case age > state.RequestWindow:
-		return nil, nil, errs.New(errs.OutcomeUnknown, "the request is more than %s old, so its outcome is no longer known: "+
-			"check whether the change was applied before retrying", state.RequestWindow)
+		return nil, nil, errs.New(errs.OutcomeUnknown, "the request is more than %s old, "+
+			"so its outcome is no longer known: check whether the change was applied before retrying",
+			state.RequestWindow)
 	case age < -state.RequestWindow:
-		return nil, nil, errs.New(errs.Invalid, "the request id is from %s in the future: check the clocks of the client "+
-			"and the servers", -age)
+		return nil, nil, errs.New(errs.Invalid,
+			"the request id is from %s in the future: check the clocks of the client and the servers", -age)
 	}
 	sum := digest(o.command)
 	if earlier := o.Request(o.command.GetTokenId(), id); dedupes && earlier != nil {
@@ -57,7 +59,7 @@ func digest(command *commandpb.Command) []byte {
 	bare := &commandpb.Command{TokenId: command.GetTokenId(), Kind: command.GetKind()}
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(bare)
 	if err != nil {
-		panic(err) // cannot happen for a decoded message; the panic stops the node
+		panic(err) // This cannot happen for a decoded message. The panic stops the node.
 	}
 	sum := sha256.Sum256(data)
 	return sum[:]

@@ -9,19 +9,20 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
+	"waypoint/api/gitpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 )
 
-// restore sets objects back to what they were in a snapshot. Their versions go on: a
-// condition on the version of what it replaces must not hold for what it brings back.
+// restore sets objects back to what they were in a snapshot. Their versions keep counting up, because a
+// condition on the version of a replaced object must not hold for the restored object.
 func restore(o *op, c *commandpb.Restore) (*commandpb.Result, error) {
 	if o.caller.kind() != authpb.TokenKind_TOKEN_KIND_USER {
 		return nil, errs.New(errs.PermissionDenied, "only users restore snapshots")
 	}
 	for _, saved := range c.GetProjects() {
-		row := restored(saved, o.Project(saved.GetName()))
+		row := restoredProject(saved, o.Project(saved.GetName()))
 		if o.Project(saved.GetName()) == nil {
 			recordRestoredProject(o, row)
 		}
@@ -87,17 +88,21 @@ func restoreOperations(o *op, c *commandpb.Restore) error {
 	return nil
 }
 
-// restored returns a project as it was saved, with what it has now and the snapshot cannot
-// know: newer apps, and what polls of its repository have found. Now may be nil.
-func restored(saved, now *projectpb.Project) *projectpb.Project {
+// restoredProject returns a project as it was saved, plus what the snapshot cannot know of the current project:
+// newer apps, and what polls of its repository have found. current is nil if the project does not exist now.
+func restoredProject(saved, current *projectpb.Project) *projectpb.Project {
 	row := proto.CloneOf(saved)
-	if now == nil {
+	if current == nil {
 		return row
 	}
-	row.Version, row.CreatedAt, row.UpdatedAt = now.GetVersion(), now.GetCreatedAt(), now.GetUpdatedAt()
-	row.Volumes = now.GetVolumes() // where they are is no configuration
-	row.Backups = now.GetBackups() // they come with deployments, and the store may have a newer password
-	for _, app := range now.GetApps() {
+	row.Version = current.GetVersion()
+	row.CreatedAt = current.GetCreatedAt()
+	row.UpdatedAt = current.GetUpdatedAt()
+	// Where volumes are is a fact, not configuration.
+	row.Volumes = current.GetVolumes()
+	// The settings of backups come with deployments, and the store may have a newer password by now.
+	row.Backups = current.GetBackups()
+	for _, app := range current.GetApps() {
 		at := slices.IndexFunc(row.GetApps(), func(a *projectpb.App) bool { return a.GetName() == app.GetName() })
 		if at < 0 {
 			row.Apps = append(row.Apps, app)
@@ -106,16 +111,25 @@ func restored(saved, now *projectpb.Project) *projectpb.Project {
 		}
 	}
 	slices.SortFunc(row.Apps, func(a, b *projectpb.App) int { return strings.Compare(a.GetName(), b.GetName()) })
-	if was, is := row.GetSource(), now.GetSource(); was != nil && is != nil {
-		was.Asked, was.Answered = is.GetAsked(), is.GetAnswered()
-		if was.GetUrl() == is.GetUrl() {
-			was.Problem, was.ProblemSince = is.GetProblem(), is.GetProblemSince()
-			for i, b := range was.GetBranches() {
-				if known := branchOf(is, b.GetWorkspace()); known != nil && known.GetRef() == b.GetRef() {
-					was.Branches[i] = known
-				}
-			}
+	keepPollResults(row.GetSource(), current.GetSource())
+	return row
+}
+
+// keepPollResults copies what polls have found from a project's current repository to its restored repository.
+func keepPollResults(saved, current *gitpb.Source) {
+	if saved == nil || current == nil {
+		return
+	}
+	saved.Asked = current.GetAsked()
+	saved.Answered = current.GetAnswered()
+	if saved.GetUrl() != current.GetUrl() {
+		return
+	}
+	saved.Problem = current.GetProblem()
+	saved.ProblemSince = current.GetProblemSince()
+	for i, b := range saved.GetBranches() {
+		if known := branchOf(current, b.GetWorkspace()); known != nil && known.GetRef() == b.GetRef() {
+			saved.Branches[i] = known
 		}
 	}
-	return row
 }

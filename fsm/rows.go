@@ -19,13 +19,15 @@ func Rows(tx *state.Tx, kind commandpb.Kind) *commandpb.Rows {
 	case *commandpb.Command_TokenRevoke:
 		return &commandpb.Rows{Token: tx.Token(kind.TokenRevoke.GetId())}
 	case *commandpb.Command_ProjectApply:
-		return &commandpb.Rows{Project: tx.Project(kind.ProjectApply.GetName()), Predecessor: tx.Predecessor(kind.ProjectApply.GetName())}
+		name := kind.ProjectApply.GetName()
+		return &commandpb.Rows{Project: tx.Project(name), Predecessor: tx.Predecessor(name)}
 	case *commandpb.Command_ProjectDestroy:
 		return &commandpb.Rows{Predecessor: tx.Predecessor(kind.ProjectDestroy.GetName())}
 	case *commandpb.Command_ConfigSet:
 		return &commandpb.Rows{Variables: variablesOf(tx, kind.ConfigSet.GetChanges())}
 	case *commandpb.Command_ConfigPolicySet:
-		return &commandpb.Rows{Policy: tx.ConfigPolicy(kind.ConfigPolicySet.GetProject(), kind.ConfigPolicySet.GetApp())}
+		c := kind.ConfigPolicySet
+		return &commandpb.Rows{Policy: tx.ConfigPolicy(c.GetProject(), c.GetApp())}
 	case *commandpb.Command_BuildCreate:
 		return &commandpb.Rows{Build: tx.Build(kind.BuildCreate.GetBuild().GetId())}
 	case *commandpb.Command_BuildFinish:
@@ -78,7 +80,12 @@ func variablesOf(tx *state.Tx, changes []*configpb.Change) []*configpb.Variable 
 			continue
 		}
 		list = append(list, &configpb.Variable{
-			Scope: v.GetScope(), Name: v.GetName(), Version: v.GetVersion(), UpdatedAt: v.GetUpdatedAt(), File: v.GetFile(), Actor: v.GetActor(),
+			Scope:     v.GetScope(),
+			Name:      v.GetName(),
+			Version:   v.GetVersion(),
+			UpdatedAt: v.GetUpdatedAt(),
+			File:      v.GetFile(),
+			Actor:     v.GetActor(),
 		})
 	}
 	return list

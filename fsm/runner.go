@@ -21,18 +21,20 @@ func runnerAttach(o *op, c *commandpb.RunnerAttach) (*commandpb.Result, error) {
 		return nil, staleAttach("runner", runner.GetId())
 	}
 	row := proto.CloneOf(runner)
-	if err := fromToken(o, row); err != nil {
+	if err := applyRunnerToken(o, row); err != nil {
 		return nil, err
 	}
 	row.State = runnerpb.State_STATE_ATTACHED
-	row.AttachedAt, row.ChangedAt = o.now, o.now
+	row.AttachedAt = o.now
+	row.ChangedAt = o.now
 	state.Put(o.WriteTx, row)
 	return done(row.GetId()), nil
 }
 
-// fromToken sets what decides about a runner's jobs: the labels and the host of its token. A token
-// without a host gets that of the first runner. Runners of users only take jobs that name them.
-func fromToken(o *op, row *runnerpb.Runner) error {
+// applyRunnerToken gives a runner's row the labels of its token, and checks its host against the token, because both
+// decide which jobs the runner gets. A token without a host is bound to the host of its first runner.
+// Runners with a user's token are left alone, because they only take jobs that name them.
+func applyRunnerToken(o *op, row *runnerpb.Runner) error {
 	token := o.Token(row.GetTokenId())
 	if token.GetKind() != authpb.TokenKind_TOKEN_KIND_RUNNER {
 		return nil
@@ -42,12 +44,15 @@ func fromToken(o *op, row *runnerpb.Runner) error {
 		return nil
 	}
 	if token.GetHost() != "" {
-		return errs.New(errs.PermissionDenied, "the token is for runners on host %q, not %q: create another one for this host, or start the runner with -host=%s",
+		return errs.New(errs.PermissionDenied, "the token is for runners on host %q, not %q: "+
+			"create another one for this host, or start the runner with -host=%s",
 			token.GetHost(), row.GetHost(), token.GetHost())
 	}
 	for _, other := range o.Tokens() {
-		if other.GetKind() == token.GetKind() && other.GetHost() == row.GetHost() && other.GetRevokedAt() == nil && !expired(other, o.position.time) {
-			return errs.New(errs.PermissionDenied, "host %q belongs to the runner token %s: revoke that one, or create this one with -host=%s",
+		valid := other.GetRevokedAt() == nil && !expired(other, o.position.time)
+		if valid && other.GetKind() == token.GetKind() && other.GetHost() == row.GetHost() {
+			return errs.New(errs.PermissionDenied,
+				"host %q belongs to the runner token %s: revoke that one, or create this one with -host=%s",
 				row.GetHost(), other.GetId(), row.GetHost())
 		}
 	}
@@ -65,7 +70,7 @@ func runnerMayAttach(runner, old *runnerpb.Runner) bool {
 }
 
 // runnerDetach records that a runner's stream has ended, or forgets a runner
-// whose process has.
+// whose process has ended.
 func runnerDetach(o *op, c *commandpb.RunnerDetach) (*commandpb.Result, error) {
 	old := o.Runner(c.GetId())
 	if old == nil {
@@ -82,7 +87,8 @@ func runnerDetach(o *op, c *commandpb.RunnerDetach) (*commandpb.Result, error) {
 		return unchanged(c.GetId()), nil
 	}
 	row := proto.CloneOf(old)
-	row.State, row.ChangedAt = runnerpb.State_STATE_DETACHED, o.now
+	row.State = runnerpb.State_STATE_DETACHED
+	row.ChangedAt = o.now
 	state.Put(o.WriteTx, row)
 	return done(c.GetId()), nil
 }

@@ -18,8 +18,8 @@ import (
 // A time of a schedule gets one run, because ScheduleDue moves handled_until past it. A run starts once, because only
 // one ScheduleClaim succeeds, and only the node that sent it starts the command. See schedulerun.go for the rest.
 
-// syncSchedules gives an app the schedules of the deployment that serves it. One that is new, or has other times, begins
-// now. Runs that have started go on.
+// syncSchedules gives an app the schedules of the deployment that serves it. A schedule that is new, or whose
+// times have changed, begins now. Runs that have started go on.
 func syncSchedules(o *op, app *apppb.Ref) {
 	specs := o.ServingDeployment(app).GetSchedules()
 	for _, old := range o.Schedules(app) {
@@ -49,11 +49,13 @@ func syncSchedules(o *op, app *apppb.Ref) {
 	}
 }
 
-// recoverSchedules makes schedules begin now. The state may be old, and what it does not know of may have run.
+// recoverSchedules makes schedules begin now. The recovered state may be old, so commands may have run
+// without the state knowing it.
 func recoverSchedules(o *op) {
 	for _, run := range o.ActiveRuns(nil, "") {
 		if run.GetState() == schedulepb.State_STATE_PENDING {
-			endRun(o, proto.CloneOf(run), schedulepb.State_STATE_LOST, "the cluster was recovered; the command may have run")
+			const reason = "the cluster was recovered; the command may have run"
+			endRun(o, proto.CloneOf(run), schedulepb.State_STATE_LOST, reason)
 		}
 	}
 	for _, old := range o.Schedules(nil) {
@@ -65,12 +67,13 @@ func recoverSchedules(o *op) {
 	}
 }
 
-// scheduleDue adds the run for a time. It takes the place of an earlier one that still waits.
+// scheduleDue adds the run for a time. The new run takes the place of an earlier run that still waits.
 func scheduleDue(o *op, c *commandpb.ScheduleDue) (*commandpb.Result, error) {
 	if err := o.leaderOnly(); err != nil {
 		return nil, err
 	}
-	old, due := o.Schedule(c.GetApp(), c.GetName()), c.GetDueAt().AsTime()
+	old := o.Schedule(c.GetApp(), c.GetName())
+	due := c.GetDueAt().AsTime()
 	if old == nil || !due.After(old.GetHandledUntil().AsTime()) {
 		return unchanged(), nil
 	}
@@ -78,9 +81,11 @@ func scheduleDue(o *op, c *commandpb.ScheduleDue) (*commandpb.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	run.DueAt, run.Missed = c.GetDueAt(), c.GetMissed()
+	run.DueAt = c.GetDueAt()
+	run.Missed = c.GetMissed()
 	row := proto.CloneOf(old)
-	if row.HandledUntil = c.GetUntil(); due.After(c.GetUntil().AsTime()) {
+	row.HandledUntil = c.GetUntil()
+	if due.After(c.GetUntil().AsTime()) {
 		row.HandledUntil = c.GetDueAt()
 	}
 	state.Put(o.WriteTx, row)
@@ -89,7 +94,8 @@ func scheduleDue(o *op, c *commandpb.ScheduleDue) (*commandpb.Result, error) {
 			giveUp(o, waiting)
 		}
 	}
-	switch other := overlapping(o, row); {
+	other := overlapping(o, row)
+	switch {
 	case tooLate(o, run):
 		endRun(o, run, schedulepb.State_STATE_MISSED, "the cluster had no leader in time")
 	case other != nil:
@@ -104,11 +110,13 @@ func scheduleDue(o *op, c *commandpb.ScheduleDue) (*commandpb.Result, error) {
 func scheduleStart(o *op, c *commandpb.ScheduleStart) (*commandpb.Result, error) {
 	schedule := o.Schedule(c.GetApp(), c.GetName())
 	if schedule == nil {
-		return nil, errs.New(errs.NotFound, "no version with a schedule %q serves app %q in workspace %q: see \"waypoint schedule list\"",
+		return nil, errs.New(errs.NotFound,
+			"no version with a schedule %q serves app %q in workspace %q: see \"waypoint schedule list\"",
 			c.GetName(), c.GetApp().GetApp(), c.GetApp().GetWorkspace())
 	}
 	if other := overlapping(o, schedule); other != nil {
-		return nil, errs.New(errs.Conflict, "%s: wait for it, or end it with \"waypoint schedule stop %s\"", other.Summary(), c.GetName())
+		return nil, errs.New(errs.Conflict, "%s: wait for it, or end it with \"waypoint schedule stop %s\"",
+			other.Summary(), c.GetName())
 	}
 	run, err := newRun(o, schedule, c.GetId())
 	if err != nil {
@@ -119,11 +127,12 @@ func scheduleStart(o *op, c *commandpb.ScheduleStart) (*commandpb.Result, error)
 	return done(run.GetId()), nil
 }
 
-// scheduleStop ends the runs that wait, and marks those that run for their nodes to end them.
+// scheduleStop ends the pending runs, and marks the running runs so that their nodes end them.
 func scheduleStop(o *op, c *commandpb.ScheduleStop) (*commandpb.Result, error) {
 	runs := o.ActiveRuns(c.GetApp(), c.GetName())
 	if len(runs) == 0 {
-		return nil, errs.New(errs.Conflict, "no run of a schedule %q waits or runs: see \"waypoint schedule list\"", c.GetName())
+		return nil, errs.New(errs.Conflict, "no run of a schedule %q waits or runs: see \"waypoint schedule list\"",
+			c.GetName())
 	}
 	for _, old := range runs {
 		run := proto.CloneOf(old)
@@ -143,7 +152,13 @@ func newRun(o *op, s *schedulepb.Schedule, id string) (*schedulepb.Run, error) {
 		return nil, errs.New(errs.AlreadyExists, "run id %q is empty or already in use", id)
 	}
 	run := &schedulepb.Run{
-		Id: id, App: s.GetApp(), Name: s.GetSpec().GetName(), Sequence: 1, State: schedulepb.State_STATE_PENDING, CreatedAt: o.now, DueAt: o.now,
+		Id:        id,
+		App:       s.GetApp(),
+		Name:      s.GetSpec().GetName(),
+		Sequence:  1,
+		State:     schedulepb.State_STATE_PENDING,
+		CreatedAt: o.now,
+		DueAt:     o.now,
 	}
 	if earlier := o.ScheduleRuns(run.GetApp(), run.GetName()); len(earlier) > 0 {
 		run.Sequence += earlier[0].GetSequence()
@@ -151,10 +166,11 @@ func newRun(o *op, s *schedulepb.Schedule, id string) (*schedulepb.Run, error) {
 	return run, nil
 }
 
-// overlapping returns the run because of which a schedule gets no other one now, or nil. At most one run waits.
+// overlapping returns the run that keeps a schedule from getting another run now, or nil. At most one run may wait.
 func overlapping(o *op, s *schedulepb.Schedule) *schedulepb.Run {
 	for _, run := range o.ActiveRuns(s.GetApp(), s.GetSpec().GetName()) {
-		if run.GetState() == schedulepb.State_STATE_PENDING || s.GetSpec().GetOverlap() == deploymentpb.Overlap_OVERLAP_SKIP {
+		pending := run.GetState() == schedulepb.State_STATE_PENDING
+		if pending || s.GetSpec().GetOverlap() == deploymentpb.Overlap_OVERLAP_SKIP {
 			return run
 		}
 	}
@@ -163,7 +179,8 @@ func overlapping(o *op, s *schedulepb.Schedule) *schedulepb.Run {
 
 // tooLate reports whether a run may no longer start.
 func tooLate(o *op, run *schedulepb.Run) bool {
-	return o.position.time.Sub(run.GetDueAt().AsTime()) > o.Schedule(run.GetApp(), run.GetName()).GetSpec().GetStartWithin().AsDuration()
+	startWithin := o.Schedule(run.GetApp(), run.GetName()).GetSpec().GetStartWithin().AsDuration()
+	return o.position.time.Sub(run.GetDueAt().AsTime()) > startWithin
 }
 
 // giveUp ends a run that has waited too long.

@@ -14,8 +14,10 @@ import (
 )
 
 const (
-	runsKept   = 20                       // of a schedule, and of all that an app no longer has
-	outputKept = 4 * schedulepb.MaxOutput // bytes, of these runs together
+	// runsKept is how many runs of a schedule are kept. The removed schedules of an app share one such allowance.
+	runsKept = 20
+	// outputKept is how many bytes of output are kept for these runs together.
+	outputKept = 4 * schedulepb.MaxOutput
 
 	scheduleRemoved = "the schedule was removed"
 )
@@ -35,18 +37,25 @@ func scheduleClaim(o *op, c *commandpb.ScheduleClaim) (*commandpb.Result, error)
 		return nil, errs.New(errs.Conflict, "run %s no longer waits", c.GetId())
 	}
 	instances, _ := o.RunInstances(old)
-	if !slices.ContainsFunc(instances, func(i *deploymentpb.Instance) bool { return i.GetId() == c.GetInstanceId() }) {
+	isClaimed := func(i *deploymentpb.Instance) bool { return i.GetId() == c.GetInstanceId() }
+	if !slices.ContainsFunc(instances, isClaimed) {
 		return nil, errs.New(errs.Conflict, "run %s cannot start in instance %s now", c.GetId(), c.GetInstanceId())
 	}
 	run := proto.CloneOf(old)
-	run.State, run.StartedAt = schedulepb.State_STATE_RUNNING, o.now
-	run.InstanceId, run.DeploymentSequence = c.GetInstanceId(), o.Instance(c.GetInstanceId()).GetDeploymentSequence()
-	run.Execution = &schedulepb.Execution{SessionId: c.GetSessionId(), Spec: o.Schedule(run.GetApp(), run.GetName()).GetSpec()}
+	run.State = schedulepb.State_STATE_RUNNING
+	run.StartedAt = o.now
+	run.InstanceId = c.GetInstanceId()
+	run.DeploymentSequence = o.Instance(c.GetInstanceId()).GetDeploymentSequence()
+	run.Execution = &schedulepb.Execution{
+		SessionId: c.GetSessionId(),
+		Spec:      o.Schedule(run.GetApp(), run.GetName()).GetSpec(),
+	}
 	state.Put(o.WriteTx, run)
 	return done(c.GetId()), nil
 }
 
-// scheduleReport records what has become of a run. A result is final, except that what a node knows replaces "lost".
+// scheduleReport records what has become of a run. A result is final, except that a node which knows the real
+// result may replace "lost".
 // Reports that come too late change nothing.
 func scheduleReport(o *op, c *commandpb.ScheduleReport) (*commandpb.Result, error) {
 	if o.leaderOnly() != nil {
@@ -54,11 +63,12 @@ func scheduleReport(o *op, c *commandpb.ScheduleReport) (*commandpb.Result, erro
 			return nil, err
 		}
 	}
-	old, to := o.ScheduleRun(c.GetId()), c.GetState()
-	corrects := old.GetState() == schedulepb.State_STATE_LOST && c.GetSessionId() != "" &&
-		to != schedulepb.State_STATE_LOST && to != schedulepb.State_STATE_RUNNING
+	old := o.ScheduleRun(c.GetId())
+	to := c.GetState()
+	isKnownResult := to != schedulepb.State_STATE_LOST && to != schedulepb.State_STATE_RUNNING
+	correctsLost := old.GetState() == schedulepb.State_STATE_LOST && c.GetSessionId() != "" && isKnownResult
 	switch {
-	case old.GetExecution().GetSessionId() != c.GetSessionId() || !old.GetState().Active() && !corrects:
+	case old.GetExecution().GetSessionId() != c.GetSessionId() || !old.GetState().Active() && !correctsLost:
 		return unchanged(), nil
 	case old.GetState() == schedulepb.State_STATE_PENDING:
 		giveUp(o, old)
@@ -80,10 +90,15 @@ func scheduleReport(o *op, c *commandpb.ScheduleReport) (*commandpb.Result, erro
 	return done(c.GetId()), nil
 }
 
-// unclaim lets a run wait again whose command was not started.
+// unclaim makes a run pending again after its node could not start the command.
 func unclaim(o *op, run *schedulepb.Run) {
-	run.State, run.Reason, run.StartedAt, run.EndedAt = schedulepb.State_STATE_PENDING, "", nil, nil
-	run.InstanceId, run.DeploymentSequence, run.Execution = "", 0, nil
+	run.State = schedulepb.State_STATE_PENDING
+	run.Reason = ""
+	run.StartedAt = nil
+	run.EndedAt = nil
+	run.InstanceId = ""
+	run.DeploymentSequence = 0
+	run.Execution = nil
 	switch {
 	case run.GetStopRequested():
 		endRun(o, run, schedulepb.State_STATE_STOPPED, "")
@@ -94,9 +109,11 @@ func unclaim(o *op, run *schedulepb.Run) {
 	}
 }
 
-// endRun records the result of a run, which must not be the row in the state.
+// endRun records the result of a run. It changes run, which must therefore be a clone of the row in the state.
 func endRun(o *op, run *schedulepb.Run, result schedulepb.State, reason string) {
-	run.State, run.Reason, run.EndedAt = result, reason, o.now
+	run.State = result
+	run.Reason = reason
+	run.EndedAt = o.now
 	if run.GetExecution() != nil {
 		run.Execution.Spec = nil
 	}
@@ -116,8 +133,13 @@ func trimRuns(o *op, app *apppb.Ref, name string) {
 	if schedule := o.Schedule(app, name); schedule != nil {
 		last = o.LastResult(schedule)
 	} else {
-		runs = slices.DeleteFunc(o.AppRuns(app), func(r *schedulepb.Run) bool { return o.Schedule(app, r.GetName()) != nil })
-		slices.SortStableFunc(runs, func(a, b *schedulepb.Run) int { return b.GetCreatedAt().AsTime().Compare(a.GetCreatedAt().AsTime()) })
+		// The runs of all removed schedules of the app are trimmed together.
+		runs = slices.DeleteFunc(o.AppRuns(app), func(r *schedulepb.Run) bool {
+			return o.Schedule(app, r.GetName()) != nil
+		})
+		slices.SortStableFunc(runs, func(a, b *schedulepb.Run) int {
+			return b.GetCreatedAt().AsTime().Compare(a.GetCreatedAt().AsTime())
+		})
 	}
 	output := 0
 	for i, run := range runs {

@@ -8,7 +8,7 @@ import (
 	"waypoint/fsm/state"
 )
 
-// replaceSoon marks a secret for the leader to replace. Whichever node leads then does it.
+// replaceSoon marks a secret for replacement. The mark is in the state, so that it survives a change of leader.
 func replaceSoon(o *op, name string) {
 	if row := o.SecretRow(name); row != nil {
 		row = proto.CloneOf(row)
@@ -17,7 +17,7 @@ func replaceSoon(o *op, name string) {
 	}
 }
 
-// rootKeyReplace is for programs on a node's host, which have the root key.
+// rootKeyReplace asks for a new root key. Only programs on a node's host may ask, because they have the root key.
 func rootKeyReplace(o *op, _ *commandpb.RootKeyReplace) (*commandpb.Result, error) {
 	if o.caller.nodeID == "" {
 		return nil, errs.New(errs.PermissionDenied, "the root key is replaced on the host of a node only")
@@ -33,8 +33,8 @@ func replaceRootKey(o *op) {
 	replaceSoon(o, state.RootKeySecret)
 }
 
-// secretReplace does nothing if an earlier leader has replaced the secret. Who has a root key may
-// know the keys that it has sealed, so they are replaced after it.
+// secretReplace replaces a marked secret, and does nothing if an earlier leader has done so. Whoever has the old
+// root key may know the keys that it sealed, so those keys are replaced after the root key.
 func secretReplace(o *op, c *commandpb.SecretReplace) (*commandpb.Result, error) {
 	if err := o.leaderOnly(); err != nil {
 		return nil, err

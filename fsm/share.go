@@ -11,26 +11,27 @@ import (
 )
 
 const (
-	// stateShare is the part of the free space that the holder of a token may use before what it has added is forgotten.
+	// stateShare limits what a token may have added lately to one part in stateShare of the free space.
 	stateShare = 4
-	// shareAge is how long it takes to forget two thirds of what a token has added.
+	// shareAge is how fast the bytes that a token has added stop counting against it. They decay
+	// exponentially, so that after shareAge about a third of them still count.
 	shareAge = 24 * time.Hour
-	// instanceShareAge is the same for the records of instances, which the leader removes soon after their end.
+	// instanceShareAge replaces shareAge for the records of instances, which the leader removes soon after they end.
 	instanceShareAge = time.Hour
-	// minOwners is the number of tokens from which on those that have added next to nothing are forgotten.
+	// minOwners is how many shares there must be before sweep removes the shares that are almost empty.
 	minOwners = 1024
 )
 
-// shares is how many bytes each token has added to the state lately. It is no part of the state, as only Check uses
-// it. But all nodes apply the same log, so a new leader knows it too.
+// shares records how many bytes each token has added to the state lately. It is not part of the state, because
+// only Check uses it. All nodes apply the same log, so a new leader knows the shares too.
 type shares struct {
 	mu      sync.Mutex
 	byOwner map[shareKey]*share
 	sweepAt int
 }
 
-// shareKey names a share. What may be part of deleting has one of its own, so that whoever has added too much can
-// delete it.
+// shareKey names a share. Commands that may be part of deleting something have a separate share, so that
+// a user who has added too much can still delete it.
 type shareKey struct {
 	owner   string // see state.Tx.QuotaOwner
 	reserve bool
@@ -38,12 +39,13 @@ type shareKey struct {
 
 type share struct {
 	bytes float64
-	at    time.Time // when bytes was right
-	age   time.Duration
+	at    time.Time     // when bytes was last updated
+	age   time.Duration // shareAge or instanceShareAge
 }
 
-// shareOf returns which share a command uses, and in what time that is forgotten. Servers have none.
-func shareOf(tx *state.Tx, command *commandpb.Command) (of shareKey, age time.Duration) {
+// shareOf returns the share that a command counts against, and how fast that share decays.
+// The commands of servers count against no share.
+func shareOf(tx *state.Tx, command *commandpb.Command) (key shareKey, age time.Duration) {
 	if attach := command.GetInstanceAttach(); attach != nil {
 		return shareKey{owner: tx.Deployment(attach.GetInstance().GetDeploymentId()).GetTokenId()}, instanceShareAge
 	}
@@ -51,7 +53,7 @@ func shareOf(tx *state.Tx, command *commandpb.Command) (of shareKey, age time.Du
 	if _, isNode := commandpb.NodeOf(id); isNode || id == "" {
 		return shareKey{}, 0
 	}
-	return shareKey{tx.QuotaOwner(id), needOf(command) == reserve}, shareAge
+	return shareKey{owner: tx.QuotaOwner(id), reserve: needOf(command) == needsReserve}, shareAge
 }
 
 // add notes that a command has changed the size of the state.
@@ -59,71 +61,74 @@ func (s *shares) add(tx *state.Tx, command *commandpb.Command, bytes int64, now 
 	if bytes == 0 {
 		return
 	}
-	of, age := shareOf(tx, command)
-	if of.owner == "" {
+	key, age := shareOf(tx, command)
+	if key.owner == "" {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	used := s.byOwner[of]
+	used := s.byOwner[key]
 	if used == nil {
 		s.sweep(now)
 		used = &share{at: now, age: age}
-		s.byOwner[of] = used
+		s.byOwner[key] = used
 	}
-	used.bytes, used.at = max(used.after(now)+float64(bytes), 0), now
+	used.bytes = max(used.bytesAt(now)+float64(bytes), 0)
+	used.at = now
 }
 
-// sweep forgets tokens. The caller holds mu.
+// sweep removes the shares that are almost empty, if there are many shares. The caller holds mu.
 func (s *shares) sweep(now time.Time) {
 	if len(s.byOwner) < max(s.sweepAt, minOwners) {
 		return
 	}
-	for of, used := range s.byOwner {
-		if used.after(now) < 1<<10 {
-			delete(s.byOwner, of)
+	for key, used := range s.byOwner {
+		if used.bytesAt(now) < 1<<10 {
+			delete(s.byOwner, key)
 		}
 	}
 	s.sweepAt = 2 * len(s.byOwner)
 }
 
-// after returns how much is not forgotten yet.
-func (s *share) after(now time.Time) float64 {
+// bytesAt returns how many bytes still count at the given time.
+func (s *share) bytesAt(now time.Time) float64 {
 	return s.bytes * math.Exp(-max(now.Sub(s.at), 0).Seconds()/s.age.Seconds())
 }
 
 // used returns how much of a share is in use.
-func (s *shares) used(of shareKey, now time.Time) int64 {
+func (s *shares) used(key shareKey, now time.Time) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if used := s.byOwner[of]; used != nil {
-		return int64(used.after(now))
+	if used := s.byOwner[key]; used != nil {
+		return int64(used.bytesAt(now))
 	}
 	return 0
 }
 
-// checkShare refuses a command that adds to the state if the same token has used its share of the free space, so that
-// it leaves room for others.
+// checkShare refuses a command that adds to the state if its token has used up its share of the free space,
+// so that room is left for others.
 func (f *FSM) checkShare(command *commandpb.Command, free int64, now time.Time) error {
-	of, _ := shareOf(f.store.Read(), command)
-	used := f.shares.used(of, now)
+	key, _ := shareOf(f.store.Read(), command)
+	used := f.shares.used(key, now)
 	if limit := (free + used) / stateShare; used >= limit {
-		return errs.New(errs.Exhausted, "the token has added %d KiB to the state of the cluster lately, and may add %d KiB, "+
-			"a quarter of what was free: delete what is not needed, wait some hours, or raise state_limit (%d MiB) on all servers",
+		return errs.New(errs.Exhausted, "the token has added %d KiB to the state of the cluster lately, "+
+			"and may add %d KiB, a quarter of what was free: "+
+			"delete what is not needed, wait some hours, or raise state_limit (%d MiB) on all servers",
 			used>>10, limit>>10, f.MaxState>>20)
 	}
 	return nil
 }
 
-// checkInstance refuses the record of a new instance if there are too many of its deployment. A full state does not
-// matter here: apps go on.
+// checkInstance refuses the record of a new instance if its deployment has added too many records lately.
+// It does not refuse because the state is full, since apps must keep running.
 func (f *FSM) checkInstance(command *commandpb.Command, now time.Time) error {
 	tx := f.store.Read()
 	if tx.Instance(command.GetInstanceAttach().GetInstance().GetId()) != nil {
 		return nil
 	}
-	of, _ := shareOf(tx, command)
-	if used, limit := f.shares.used(of, now), f.MaxState/stateShare; used >= limit {
+	key, _ := shareOf(tx, command)
+	used := f.shares.used(key, now)
+	if limit := f.MaxState / stateShare; used >= limit {
 		return errs.New(errs.Exhausted, "the records of the deployment's new instances have %d MiB, and may have %d: "+
 			"wait an hour, or raise state_limit (%d MiB) on all servers", used>>20, limit>>20, f.MaxState>>20)
 	}

@@ -26,7 +26,10 @@ func rulesSet(o *op, c *commandpb.RulesSet) (*commandpb.Result, error) {
 		return nil, err
 	}
 	return putSite(o, &hostnamepb.Site{
-		App: c.GetApp(), Rules: c.GetRules(), SealedHtpasswd: c.GetSealedHtpasswd(), Maintenance: o.Site(c.GetApp()).GetMaintenance(),
+		App:            c.GetApp(),
+		Rules:          c.GetRules(),
+		SealedHtpasswd: c.GetSealedHtpasswd(),
+		Maintenance:    o.Site(c.GetApp()).GetMaintenance(),
 	}), nil
 }
 
@@ -36,14 +39,15 @@ func maintenanceSet(o *op, c *commandpb.MaintenanceSet) (*commandpb.Result, erro
 		return nil, err
 	}
 	old := o.Site(c.GetApp())
-	if old.GetMaintenance() == nil { // so a wrong workspace is noticed
+	if old.GetMaintenance() == nil { // The check lets a user notice a wrong workspace.
 		if err := checkDeployed(o, c.GetApp()); err != nil {
 			return nil, err
 		}
 	}
 	row := &hostnamepb.Site{App: c.GetApp(), Rules: old.GetRules(), SealedHtpasswd: old.GetSealedHtpasswd()}
 	if c.GetRetryAfter() != nil {
-		row.Maintenance = &hostnamepb.Maintenance{Since: cmp.Or(old.GetMaintenance().GetSince(), o.now), RetryAfter: c.GetRetryAfter()}
+		since := cmp.Or(old.GetMaintenance().GetSince(), o.now)
+		row.Maintenance = &hostnamepb.Maintenance{Since: since, RetryAfter: c.GetRetryAfter()}
 	}
 	result := putSite(o, row)
 	dropUnusedSite(o, c.GetApp())
@@ -52,7 +56,8 @@ func maintenanceSet(o *op, c *commandpb.MaintenanceSet) (*commandpb.Result, erro
 
 func checkDeployed(o *op, ref *apppb.Ref) error {
 	if len(o.AppDeployments(ref, false, 1)) == 0 {
-		return errs.New(errs.NotFound, "app %q has no deployment in workspace %q: see \"waypoint status\"", ref.GetApp(), ref.GetWorkspace())
+		return errs.New(errs.NotFound, "app %q has no deployment in workspace %q: see \"waypoint status\"",
+			ref.GetApp(), ref.GetWorkspace())
 	}
 	return nil
 }
@@ -72,8 +77,8 @@ func putSite(o *op, row *hostnamepb.Site) *commandpb.Result {
 	return done()
 }
 
-// dropUnusedSite deletes the site of an app without deployments: the next one brings its rules again. Maintenance goes on
-// until it is ended.
+// dropUnusedSite deletes the site of an app without deployments, because the next deployment brings its own rules.
+// A site in maintenance stays until the maintenance is ended.
 func dropUnusedSite(o *op, ref *apppb.Ref) {
 	if row := o.Site(ref); row != nil && row.GetMaintenance() == nil && len(o.AppDeployments(ref, false, 1)) == 0 {
 		state.Delete(o.WriteTx, row)

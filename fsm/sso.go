@@ -23,7 +23,7 @@ func ssoSet(o *op, c *commandpb.SSOSet) (*commandpb.Result, error) {
 }
 
 // ssoLogin makes a person's token. All attempts to finish one login have the same token ID, so only the first
-// succeeds, on whichever node. Its caller, known by the hash of its secret, may repeat it.
+// succeeds, on whichever node. The first caller, which is known by the hash of its secret, may repeat the attempt.
 func ssoLogin(o *op, c *commandpb.SSOLogin) (*commandpb.Result, error) {
 	token := c.GetToken()
 	if o.caller.nodeID == "" {
@@ -40,9 +40,11 @@ func ssoLogin(o *op, c *commandpb.SSOLogin) (*commandpb.Result, error) {
 	}
 	if c.GetCodeId() != "" {
 		code := o.Token(c.GetCodeId())
-		if code.GetKind() != authpb.TokenKind_TOKEN_KIND_LOGIN_CODE || expired(code, o.position.time) || !revoke(o, code) {
+		isCode := code.GetKind() == authpb.TokenKind_TOKEN_KIND_LOGIN_CODE
+		if !isCode || expired(code, o.position.time) || code.GetRevokedAt() != nil {
 			return nil, errs.New(errs.PermissionDenied, "the code has expired or was revoked: get another one")
 		}
+		revoke(o, code) // A code can be used only once.
 	}
 	if err := insertToken(o, token, state.CreatedBySSO); err != nil {
 		return nil, err

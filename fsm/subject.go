@@ -14,13 +14,13 @@ import (
 	"waypoint/internal/access"
 )
 
-// subject is what a command does to what. Every kind has a function in allKinds that finds out
-// its subjects, and the caller must have the right to each, see package access.
+// subject is an object that a command acts on, with the right that the caller needs for it; see package access.
+// Every kind of command has a function in allKinds that returns its subjects.
 type subject struct {
 	right  policypb.Right
 	object access.Object
-	// row is how the command names a row that must exist: "deployment 01J...". For callers
-	// that cannot see it there is none.
+	// row is how the command names a row that must exist, such as "deployment 01J...". A caller
+	// that may not see the row is told that it does not exist.
 	row string
 }
 
@@ -29,7 +29,7 @@ func (o *op) authorize(subjects []subject) error {
 	for _, s := range subjects {
 		err := o.caller.scope.Check(s.right, s.object)
 		if err != nil && s.row != "" && !o.caller.scope.Sees(s.object) {
-			return missing(s.row)
+			return notFound(s.row)
 		}
 		if err != nil {
 			return err
@@ -38,7 +38,7 @@ func (o *op) authorize(subjects []subject) error {
 	return nil
 }
 
-func missing(row string) error { return errs.New(errs.NotFound, "there is no %s", row) }
+func notFound(row string) error { return errs.New(errs.NotFound, "there is no %s", row) }
 
 func changes(o access.Object) []subject {
 	return []subject{{right: policypb.Right_RIGHT_CHANGE, object: o}}
@@ -52,7 +52,7 @@ func aboutRunners[M proto.Message](*op, M) ([]subject, error) {
 	return []subject{{right: policypb.Right_RIGHT_RUN}}, nil
 }
 
-// aboutToken is for commands about tokens: they depend on the token's own rights.
+// aboutToken is for commands that check the rights of the caller's token themselves.
 func aboutToken[M proto.Message](*op, M) ([]subject, error) { return nil, nil }
 
 // aboutProject is for commands that name a project.
@@ -69,18 +69,20 @@ func aboutSource(_ *op, c *commandpb.SourceAsk) ([]subject, error) {
 }
 
 func aboutPolicy(o *op, c *commandpb.ConfigPolicySet) ([]subject, error) {
-	return changes(o.inJob(access.Object{Project: c.GetProject(), App: c.GetApp()})), nil
+	return changes(o.narrowToJob(access.Object{Project: c.GetProject(), App: c.GetApp()})), nil
 }
 
 func aboutApps(o *op, c *commandpb.ProjectApply) ([]subject, error) {
-	return changes(o.inJob(access.Object{Project: c.GetName()})), nil
+	return changes(o.narrowToJob(access.Object{Project: c.GetName()})), nil
 }
 
-// inJob is for what a job records of its project file, such as the names of the apps. That is the
-// same in all workspaces, and each job may record it.
-func (o *op) inJob(object access.Object) access.Object {
+// narrowToJob narrows an object to the app and workspace of the calling job, if there is one. It is for what a job
+// records of its project file, such as the names of the apps. These are the same in all workspaces,
+// so any job of the project may record them.
+func (o *op) narrowToJob(object access.Object) access.Object {
 	if spec := o.caller.job.GetSpec(); spec != nil {
-		object.App, object.Workspace = cmp.Or(object.App, spec.GetApp()), spec.GetWorkspace()
+		object.App = cmp.Or(object.App, spec.GetApp())
+		object.Workspace = spec.GetWorkspace()
 	}
 	return object
 }
@@ -104,12 +106,16 @@ func aboutNewRelease(_ *op, c *commandpb.ReleaseCreate) ([]subject, error) {
 	return changes(state.ObjectOf(c.GetRelease())), nil
 }
 
-func aboutNewHostname[M interface{ GetHostname() *hostnamepb.Hostname }](_ *op, c M) ([]subject, error) {
+// withHostname is a command that adds a hostname.
+type withHostname interface{ GetHostname() *hostnamepb.Hostname }
+
+func aboutNewHostname[M withHostname](_ *op, c M) ([]subject, error) {
 	return changes(state.ObjectOf(c.GetHostname())), nil
 }
 
 func aboutNewInstance(_ *op, c *commandpb.InstanceAttach) ([]subject, error) {
-	return []subject{{right: policypb.Right_RIGHT_ATTACH, object: access.Object{Deployment: c.GetInstance().GetDeploymentId()}}}, nil
+	object := access.Object{Deployment: c.GetInstance().GetDeploymentId()}
+	return []subject{{right: policypb.Right_RIGHT_ATTACH, object: object}}, nil
 }
 
 func aboutNewJob(o *op, c *commandpb.JobSubmit) ([]subject, error) {
@@ -126,10 +132,11 @@ func aboutBuild[M withID](o *op, c M) ([]subject, error) {
 	return existing("build", c.GetId(), o.Build)
 }
 
-// aboutDeployment does not find that of a database, which only the commands about the database change.
+// aboutDeployment treats the deployment of a database as missing, because only commands about the database
+// may change it.
 func aboutDeployment[M withID](o *op, c M) ([]subject, error) {
 	if o.Deployment(c.GetId()).GetDatabase() {
-		return nil, missing("deployment " + c.GetId())
+		return nil, notFound("deployment " + c.GetId())
 	}
 	return existing("deployment", c.GetId(), o.Deployment)
 }
@@ -157,7 +164,7 @@ func existing[R proto.Message](kind, id string, find func(string) R) ([]subject,
 	name := kind + " " + id
 	row := find(id)
 	if !row.ProtoReflect().IsValid() {
-		return nil, missing(name)
+		return nil, notFound(name)
 	}
 	return []subject{{right: policypb.Right_RIGHT_CHANGE, object: state.ObjectOf(row), row: name}}, nil
 }

@@ -7,8 +7,8 @@ import (
 	"waypoint/fsm/state"
 )
 
-// swarmSet records the swarm of the cluster's machines. Jobs about it exclude each other, so no
-// other one can change it in the meantime.
+// swarmSet records the swarm of the cluster's machines. Jobs about the swarm exclude each other, so no
+// other job can have changed the swarm in the meantime.
 func swarmSet(o *op, c *commandpb.SwarmSet) (*commandpb.Result, error) {
 	job, err := o.runningJob(c.GetFence())
 	if err != nil {

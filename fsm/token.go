@@ -66,11 +66,11 @@ func tokenRevoke(o *op, c *commandpb.TokenRevoke) (*commandpb.Result, error) {
 	if !revoke(o, token) {
 		return unchanged(c.GetId()), nil
 	}
-	disableTargets(o, func(t *notifypb.Target) bool { return owns(o, token, t) })
+	disableTargets(o, func(t *notifypb.Target) bool { return ownsTarget(o, token, t) })
 	return done(c.GetId()), nil
 }
 
-// revoke reports false if the token was revoked before.
+// revoke revokes a token. It reports false if the token was revoked before.
 func revoke(o *op, token *authpb.Token) bool {
 	if token.GetRevokedAt() != nil {
 		return false
@@ -86,7 +86,7 @@ func revoke(o *op, token *authpb.Token) bool {
 // the key of its certificate request, gets the same result again.
 func joinTokenUse(o *op, c *commandpb.JoinTokenUse) (*commandpb.Result, error) {
 	token := o.Token(c.GetTokenId())
-	if err := usable(token, c.GetSecretHash()); err != nil {
+	if err := checkJoinToken(token, c.GetSecretHash()); err != nil {
 		return nil, err
 	}
 	if len(c.GetCsrKeyHash()) == 0 || c.GetSerial() == "" {
@@ -99,8 +99,9 @@ func joinTokenUse(o *op, c *commandpb.JoinTokenUse) (*commandpb.Result, error) {
 		return nil, errs.New(errs.Unauthenticated, "the join token has expired: make another one")
 	}
 	node := proto.CloneOf(c.GetNode())
-	node.Serial, node.KeyHash = c.GetSerial(), c.GetCsrKeyHash()
-	if err := listNode(o, node); err != nil {
+	node.Serial = c.GetSerial()
+	node.KeyHash = c.GetCsrKeyHash()
+	if err := addMember(o, node); err != nil {
 		return nil, err
 	}
 	row := proto.CloneOf(token)
@@ -112,7 +113,7 @@ func joinTokenUse(o *op, c *commandpb.JoinTokenUse) (*commandpb.Result, error) {
 	return done(node.GetId(), c.GetSerial()), nil
 }
 
-func usable(token *authpb.Token, secretHash []byte) error {
+func checkJoinToken(token *authpb.Token, secretHash []byte) error {
 	switch {
 	case token.GetKind() != authpb.TokenKind_TOKEN_KIND_JOIN:
 		return errs.New(errs.Unauthenticated, "the join token is not known to this cluster")
@@ -131,7 +132,8 @@ func joinAgain(o *op, token *authpb.Token, csrKeyHash []byte) (*commandpb.Result
 		return nil, errs.New(errs.Unauthenticated, "the join token has been used by another node: make another one")
 	}
 	if o.Node(token.GetJoinNodeId()) == nil {
-		return nil, errs.New(errs.Unauthenticated, "the node that used this join token has been removed: make another one")
+		return nil, errs.New(errs.Unauthenticated,
+			"the node that used this join token has been removed: make another one")
 	}
 	return unchanged(token.GetJoinNodeId(), token.GetJoinSerial()), nil
 }

@@ -11,10 +11,10 @@ import (
 	"waypoint/fsm/state"
 )
 
-// maxVolumes bounds the volumes of a project, which are part of its row.
+// maxVolumes is how many volumes a project may have. They need a limit, because they are part of its row.
 const maxVolumes = 1000
 
-// checkStorage refuses a deployment that would write to a volume of another project, or miss those of its own.
+// checkStorage refuses a deployment that would write to a volume of another project, or start without its own volumes.
 func checkStorage(o *op, d *deploymentpb.Deployment) error {
 	if !o.active(nodeVersion3) {
 		return nil
@@ -22,7 +22,8 @@ func checkStorage(o *op, d *deploymentpb.Deployment) error {
 	if d.GetStorage() == nil {
 		last := o.Deployments(d.GetApp(), true, 1)
 		if len(last) > 0 && len(last[0].GetStorage().GetVolumes()) > 0 {
-			return errs.New(errs.Conflict, "v%d of %s has volumes that release 0.1 does not find: deploy with the release of the servers",
+			return errs.New(errs.Conflict,
+				"v%d of %s has volumes that release 0.1 does not find: deploy with the release of the servers",
 				last[0].GetSequence(), d.GetApp().GetApp())
 		}
 		return nil
@@ -33,8 +34,10 @@ func checkStorage(o *op, d *deploymentpb.Deployment) error {
 	}
 	own := o.Project(d.GetApp().GetProject()).GetVolumes()
 	for _, v := range volumes {
-		if len(own) >= maxVolumes && indexOf(own, d.GetApp().GetWorkspace(), v.GetName()) < 0 {
-			return errs.New(errs.Exhausted, "project %q has %d volumes and may have at most %d: use fewer names for them", d.GetApp().GetProject(), len(own), maxVolumes)
+		if len(own) >= maxVolumes && volumeIndex(own, d.GetApp().GetWorkspace(), v.GetName()) < 0 {
+			return errs.New(errs.Exhausted,
+				"project %q has %d volumes and may have at most %d: use fewer names for them",
+				d.GetApp().GetProject(), len(own), maxVolumes)
 		}
 		if err := cmp.Or(checkNotMissing(o, d, v), checkNotLeft(o, d, v)); err != nil {
 			return err
@@ -46,16 +49,20 @@ func checkStorage(o *op, d *deploymentpb.Deployment) error {
 				continue
 			}
 			if slices.ContainsFunc(volumes, func(wanted *deploymentpb.Volume) bool { return sameVolume(v, wanted) }) {
-				return errs.New(errs.Conflict, "volume %s on %s belongs to project %s in workspace %s. To share it, name it in external_volumes "+
-					"instead of volumes; for one of its own, choose another name", v.GetSource(), v.GetHost(), p.GetName(), v.GetWorkspace())
+				return errs.New(errs.Conflict, "volume %s on %s belongs to project %s in workspace %s. "+
+					"To share it, name it in external_volumes instead of volumes; "+
+					"for one of its own, choose another name",
+					v.GetSource(), v.GetHost(), p.GetName(), v.GetWorkspace())
 			}
 		}
 	}
 	return nil
 }
 
-func indexOf(volumes []*deploymentpb.Volume, workspace, name string) int {
-	return slices.IndexFunc(volumes, func(v *deploymentpb.Volume) bool { return v.GetWorkspace() == workspace && v.GetName() == name })
+func volumeIndex(volumes []*deploymentpb.Volume, workspace, name string) int {
+	return slices.IndexFunc(volumes, func(v *deploymentpb.Volume) bool {
+		return v.GetWorkspace() == workspace && v.GetName() == name
+	})
 }
 
 func sameVolume(a, b *deploymentpb.Volume) bool {
@@ -64,15 +71,18 @@ func sameVolume(a, b *deploymentpb.Volume) bool {
 
 // recordVolumes remembers where the volumes of a deployment that has succeeded are.
 func recordVolumes(o *op, d *deploymentpb.Deployment) {
-	ref, volumes := d.GetApp(), d.GetStorage().GetVolumes()
+	ref := d.GetApp()
+	volumes := d.GetStorage().GetVolumes()
 	if len(volumes) == 0 {
 		return
 	}
 	row := proto.CloneOf(o.Project(ref.GetProject()))
 	for _, used := range volumes {
 		v := proto.CloneOf(used)
-		v.Workspace, v.CreatedAt = ref.GetWorkspace(), o.now
-		switch at := indexOf(row.GetVolumes(), v.GetWorkspace(), v.GetName()); {
+		v.Workspace = ref.GetWorkspace()
+		v.CreatedAt = o.now
+		at := volumeIndex(row.GetVolumes(), v.GetWorkspace(), v.GetName())
+		switch {
 		case at < 0:
 			row.Volumes = append(row.Volumes, v)
 		case o.active(nodeVersion5):

@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	maxBackupBytes = 256 << 10 // of the backups of a project, which are part of its row
-	maxPasswords   = 8         // of a volume: the current one and earlier ones
-	maxKeepers     = 16        // of a volume
-	maxFailure     = 1 << 10   // bytes of an error
+	maxBackupBytes = 256 << 10 // size of all backup settings of a project, which are part of its row
+	maxPasswords   = 8         // passwords that are kept for a volume, including the current password
+	maxKeepers     = 16        // keepers that are recorded for a volume
+	maxFailure     = 1 << 10   // length of a recorded error, in bytes
 )
 
 func aboutVolumeJob(o *op, c *commandpb.VolumeReport) ([]subject, error) {
@@ -33,7 +33,8 @@ func aboutVolumeJob(o *op, c *commandpb.VolumeReport) ([]subject, error) {
 	return changes(access.Object{Project: spec.GetProject(), App: spec.GetApp(), Workspace: spec.GetWorkspace()}), nil
 }
 
-// volumeConfigure replaces the schedules of an app. Those that it leaves out are turned off and stay, with their passwords.
+// volumeConfigure replaces the backup schedules of an app. Backups that the command leaves out are turned off,
+// but stay recorded with their passwords.
 func volumeConfigure(o *op, c *commandpb.VolumeConfigure) (*commandpb.Result, error) {
 	if err := cmp.Or(o.checkRef(c.GetApp()), o.checkFence(c.GetFence())); err != nil {
 		return nil, err
@@ -44,29 +45,34 @@ func volumeConfigure(o *op, c *commandpb.VolumeConfigure) (*commandpb.Result, er
 		wanted := slices.ContainsFunc(c.GetSchedules(), func(s *commandpb.VolumeSchedule) bool {
 			return s.GetSchedule().GetVolume() == b.GetSchedule().GetVolume()
 		})
-		b.Off = b.GetOff() || proto.Equal(b.GetApp(), c.GetApp()) && !wanted
+		if proto.Equal(b.GetApp(), c.GetApp()) && !wanted {
+			b.Off = true
+		}
 	}
 	for _, s := range c.GetSchedules() {
-		if err := applySchedule(o, row, c.GetApp(), s); err != nil {
+		if err := applyBackupSchedule(o, row, c.GetApp(), s); err != nil {
 			return nil, err
 		}
 	}
 	if proto.Equal(row, old) {
 		return unchanged(), nil
 	}
-	if size := proto.Size(&projectpb.Project{Backups: row.GetBackups()}); size > maxBackupBytes && proto.Size(row) > proto.Size(old) && len(c.GetSchedules()) > 0 {
-		return nil, errs.New(errs.Exhausted, "the backup blocks of project %q would have %d bytes in all workspaces and may have at most %d: use fewer, or a shorter ca",
-			row.GetName(), size, maxBackupBytes)
+	size := proto.Size(&projectpb.Project{Backups: row.GetBackups()})
+	grows := proto.Size(row) > proto.Size(old) && len(c.GetSchedules()) > 0
+	if size > maxBackupBytes && grows {
+		return nil, errs.New(errs.Exhausted, "the backup blocks of project %q would have %d bytes in all workspaces "+
+			"and may have at most %d: use fewer, or a shorter ca", row.GetName(), size, maxBackupBytes)
 	}
 	state.Put(o.WriteTx, row)
 	return done(), nil
 }
 
-// applySchedule adds a schedule to the row of a project, or changes it.
-func applySchedule(o *op, row *projectpb.Project, app *apppb.Ref, s *commandpb.VolumeSchedule) error {
+// applyBackupSchedule adds a backup schedule to the row of a project, or changes it.
+func applyBackupSchedule(o *op, row *projectpb.Project, app *apppb.Ref, s *commandpb.VolumeSchedule) error {
 	name, store := s.GetSchedule().GetVolume(), s.GetSchedule().GetStore()
 	if row.Volume(app.GetWorkspace(), name) == nil {
-		return errs.New(errs.NotFound, "project %s has no volume %q in workspace %s", row.GetName(), name, app.GetWorkspace())
+		return errs.New(errs.NotFound, "project %s has no volume %q in workspace %s",
+			row.GetName(), name, app.GetWorkspace())
 	}
 	b := row.BackupsOf(app.GetWorkspace(), name)
 	if b == nil {
@@ -74,10 +80,13 @@ func applySchedule(o *op, row *projectpb.Project, app *apppb.Ref, s *commandpb.V
 		row.Backups = append(row.Backups, b)
 	}
 	before := proto.CloneOf(b)
-	if was := b.GetSchedule().GetStore(); was.GetEndpoint() != store.GetEndpoint() || was.GetBucket() != store.GetBucket() {
+	oldStore := b.GetSchedule().GetStore()
+	if oldStore.GetEndpoint() != store.GetEndpoint() || oldStore.GetBucket() != store.GetBucket() {
 		b.SealedKey = nil
 	}
-	b.App, b.Schedule, b.Off = app, ownSchedule(o, row.GetName(), s.GetSchedule()), false
+	b.App = app
+	b.Schedule = withOwnFolder(o, row.GetName(), s.GetSchedule())
+	b.Off = false
 	if len(s.GetSealedKey()) > 0 {
 		b.SealedKey = s.GetSealedKey()
 	}
@@ -85,56 +94,66 @@ func applySchedule(o *op, row *projectpb.Project, app *apppb.Ref, s *commandpb.V
 		return errs.New(errs.Invalid, "%w", backuppb.MissingKey(store))
 	}
 	if s.GetOwnPassword() || len(b.GetSealedPasswords()) == 0 {
-		earlier := slices.DeleteFunc(b.GetSealedPasswords(), func(p []byte) bool { return bytes.Equal(p, s.GetSealedPassword()) })
-		b.SealedPasswords = append([][]byte{s.GetSealedPassword()}, earlier[:min(len(earlier), maxPasswords-1)]...)
+		password := s.GetSealedPassword()
+		earlier := slices.DeleteFunc(b.GetSealedPasswords(), func(p []byte) bool { return bytes.Equal(p, password) })
+		earlier = earlier[:min(len(earlier), maxPasswords-1)]
+		b.SealedPasswords = append([][]byte{password}, earlier...)
 	}
 	switch {
 	case b.GetStatus() == nil || b.URL() != before.URL():
-		b.Status, b.Contents = &backuppb.Status{Since: o.now}, nil
+		b.Status = &backuppb.Status{Since: o.now}
+		b.Contents = nil
 	case before.GetOff():
 		b.Status.Since = o.now
 	}
 	if !proto.Equal(b, before) {
 		b.ChangedAt = o.now
 		if b.GetStatus().GetBackedUpAt() == nil {
-			b.Status.BackupFailure = nil // of a block that has never worked
+			b.Status.BackupFailure = nil // The failure came from earlier settings that never worked.
 		}
 	}
 	return nil
 }
 
-// ownSchedule gives a project a folder of its own in a bucket, unless it has inherited the volumes of the destroyed projects of
-// its name. With the same password it would otherwise restore their backups, and delete them as expired.
-func ownSchedule(o *op, project string, schedule *volumepb.Schedule) *volumepb.Schedule {
+// withOwnFolder returns a backup schedule that uses a folder of the project's own in its bucket, unless the project
+// has inherited the volumes of all destroyed projects of its name. With the same password, the project would
+// otherwise restore the backups of those projects, and delete them as expired.
+func withOwnFolder(o *op, project string, backupSchedule *volumepb.Schedule) *volumepb.Schedule {
 	since := o.Predecessor(project).GetInheritance().GetVolumesSince()
-	if !o.active(nodeVersion5) || since == 0 || schedule.GetStore().GetBucket() == "" {
-		return schedule
+	if !o.active(nodeVersion5) || since == 0 || backupSchedule.GetStore().GetBucket() == "" {
+		return backupSchedule
 	}
-	own := proto.CloneOf(schedule)
+	own := proto.CloneOf(backupSchedule)
 	own.Store.Path = path.Join(own.GetStore().GetPath(), fmt.Sprintf("generation-%d", since))
 	return own
 }
 
 // stopBackups turns the backups of an app off when its last deployment is destroyed.
 func stopBackups(o *op, app *apppb.Ref) {
-	runs := func(b *volumepb.Backups) bool { return b.On() && proto.Equal(b.GetApp(), app) }
-	if !slices.ContainsFunc(o.Project(app.GetProject()).GetBackups(), runs) || len(o.Deployments(app, false, 1)) > 0 {
+	activeForApp := func(b *volumepb.Backups) bool { return b.On() && proto.Equal(b.GetApp(), app) }
+	hasBackups := slices.ContainsFunc(o.Project(app.GetProject()).GetBackups(), activeForApp)
+	if !hasBackups || len(o.Deployments(app, false, 1)) > 0 {
 		return
 	}
 	row := proto.CloneOf(o.Project(app.GetProject()))
 	for _, b := range row.GetBackups() {
-		b.Off = b.GetOff() || runs(b)
+		if activeForApp(b) {
+			b.Off = true
+		}
 	}
 	state.Put(o.WriteTx, row)
 }
 
-// checkVolumeJob refuses a job about a volume without backups. Before node protocol 4, the job service refuses all.
+// checkVolumeJob refuses a job about a volume without backups. Before node protocol 4, the job service
+// refuses all jobs about volumes.
 func checkVolumeJob(o *op, spec *jobpb.Spec) error {
 	switch {
 	case !spec.AboutVolume() || !o.active(nodeVersion4):
 		return nil
 	case o.Project(spec.GetProject()).BackupsOf(spec.GetWorkspace(), spec.GetVolume()) == nil:
-		return errs.New(errs.NotFound, "project %s has no backups of a volume %q in workspace %s: see \"waypoint volume list\"", spec.GetProject(), spec.GetVolume(), spec.GetWorkspace())
+		return errs.New(errs.NotFound,
+			"project %s has no backups of a volume %q in workspace %s: see \"waypoint volume list\"",
+			spec.GetProject(), spec.GetVolume(), spec.GetWorkspace())
 	case !spec.BesideApps() && spec.GetApp() != "":
 		return errs.New(errs.Invalid, "the restore of a volume is for all apps that use it: leave out the app")
 	}
@@ -155,18 +174,21 @@ func volumeReport(o *op, c *commandpb.VolumeReport) (*commandpb.Result, error) {
 		return nil, errs.New(errs.PermissionDenied, "only a job about a volume may do this")
 	}
 	if spec.BesideApps() && b.GetStatus().GetSince().AsTime().After(job.GetAssignedAt().AsTime()) {
-		return unchanged(), nil // the job may have used another store
+		return unchanged(), nil // The settings have changed since the job began, so it may have used another store.
 	}
 	switch spec.GetOperation() {
 	case jobpb.Operation_OPERATION_VOLUME_BACKUP:
-		b.Status.BackedUpAt, b.Contents = job.GetAssignedAt(), report.GetContents()
+		b.Status.BackedUpAt = job.GetAssignedAt()
+		b.Contents = report.GetContents()
 		var keepers []*volumepb.Keeper
 		for _, host := range report.GetKeepers() {
 			keepers = append(keepers, &volumepb.Keeper{Host: host, BackedUpAt: job.GetAssignedAt()})
 		}
-		keepers = append(keepers, slices.DeleteFunc(b.GetKeepers(), func(k *volumepb.Keeper) bool {
-			return slices.Contains(report.GetKeepers(), k.GetHost()) || slices.Contains(report.GetEmptied(), k.GetHost())
-		})...)
+		earlierKeepers := slices.DeleteFunc(b.GetKeepers(), func(k *volumepb.Keeper) bool {
+			host := k.GetHost()
+			return slices.Contains(report.GetKeepers(), host) || slices.Contains(report.GetEmptied(), host)
+		})
+		keepers = append(keepers, earlierKeepers...)
 		b.Keepers = keepers[:min(len(keepers), maxKeepers)]
 	case jobpb.Operation_OPERATION_VOLUME_TEST:
 		b.Status.TestedAt = o.now
@@ -174,13 +196,14 @@ func volumeReport(o *op, c *commandpb.VolumeReport) (*commandpb.Result, error) {
 		if report.GetHost() == "" || report.GetMachine() == "" {
 			return nil, errs.New(errs.Invalid, "the report of a restore needs the machine that has the volume")
 		}
-		recordRestoredVolume(o, row.Volume(spec.GetWorkspace(), spec.GetVolume()), report, o.Runner(job.GetRunnerId()).GetHost())
+		volume := row.Volume(spec.GetWorkspace(), spec.GetVolume())
+		recordRestoredVolume(o, volume, report, o.Runner(job.GetRunnerId()).GetHost())
 	}
 	state.Put(o.WriteTx, row)
 	return done(), nil
 }
 
-// recordBackupFailure records that a job has not made its backup or restore test, also if its runner was lost.
+// recordBackupFailure records that a job's backup or restore test has failed, even if the cause was a lost runner.
 func recordBackupFailure(o *op, spec *jobpb.Spec, reason string) {
 	if !spec.BesideApps() || o.Project(spec.GetProject()).BackupsOf(spec.GetWorkspace(), spec.GetVolume()) == nil {
 		return

@@ -13,20 +13,24 @@ import (
 	"waypoint/internal/access"
 )
 
-// A volume carries an ID on its machine, and the record of its project has the same. This file keeps the two in step.
+// A volume carries an ID on its machine, and the volume's record in its project has the same ID.
+// This file keeps the two in step.
 
-// aboutObservation lets runners report on all volumes, and the jobs of a project on those of their workspace.
+// aboutObservation lets runners report on all volumes, and a job only on the volumes of its project and workspace.
 func aboutObservation(o *op, c *commandpb.VolumeObserve) ([]subject, error) {
 	if o.caller.scope.Holds(policypb.Right_RIGHT_RUN) == nil {
 		return aboutRunners(o, c)
 	}
 	observation := c.GetObservation()
 	return changes(access.Object{
-		Project: observation.GetProject(), App: o.caller.job.GetSpec().GetApp(), Workspace: observation.GetRecorded().GetWorkspace(),
+		Project:   observation.GetProject(),
+		App:       o.caller.job.GetSpec().GetApp(),
+		Workspace: observation.GetRecorded().GetWorkspace(),
 	}), nil
 }
 
-// volumeObserve records that a volume is missing, or where it was found. A volume of release 0.1 or 0.2 gets its ID here.
+// volumeObserve records that a volume is missing, or where it was found. A volume that release 0.1 or 0.2
+// created gets its ID here.
 func volumeObserve(o *op, c *commandpb.VolumeObserve) (*commandpb.Result, error) {
 	seen, found := c.GetObservation().GetRecorded(), c.GetObservation().GetFound()
 	if found != nil && (found.GetId() == "" || found.GetHost() == "" || found.GetMachine() == "") {
@@ -36,7 +40,8 @@ func volumeObserve(o *op, c *commandpb.VolumeObserve) (*commandpb.Result, error)
 	row := proto.CloneOf(old)
 	v := row.Volume(seen.GetWorkspace(), seen.GetName())
 	switch {
-	case v == nil || !proto.Equal(v, seen): // A deployment or a restore has changed the record since the caller read it.
+	case v == nil || !proto.Equal(v, seen):
+		// A deployment or a restore has changed the record since the caller read it.
 		return unchanged(), nil
 	case found == nil:
 		if !v.Missing() {
@@ -45,7 +50,10 @@ func volumeObserve(o *op, c *commandpb.VolumeObserve) (*commandpb.Result, error)
 	case v.GetId() != "" && v.GetId() != found.GetId():
 		return nil, errs.New(errs.Conflict, "volume %s has the ID %s, not %s", v.GetName(), v.GetId(), found.GetId())
 	default:
-		v.Id, v.Host, v.Machine, v.MissingSince = found.GetId(), found.GetHost(), found.GetMachine(), nil
+		v.Id = found.GetId()
+		v.Host = found.GetHost()
+		v.Machine = found.GetMachine()
+		v.MissingSince = nil
 		v.SetAgent(found.Agent())
 	}
 	if proto.Equal(row, old) {
@@ -55,8 +63,8 @@ func volumeObserve(o *op, c *commandpb.VolumeObserve) (*commandpb.Result, error)
 	return done(), nil
 }
 
-// checkNotMissing refuses a deployment that would get another volume in place of a missing one, unless the user has said so.
-// Runners of release 0.2 do not check that themselves.
+// checkNotMissing refuses a deployment that would get another volume in place of a missing volume, unless
+// the user has allowed it. Runners of release 0.2 do not check this themselves.
 func checkNotMissing(o *op, d *deploymentpb.Deployment, wanted *deploymentpb.Volume) error {
 	recorded := o.Project(d.GetApp().GetProject()).Volume(d.GetApp().GetWorkspace(), wanted.GetName())
 	if !o.active(nodeVersion5) || !recorded.Missing() || o.Job(d.GetFence().GetJobId()).GetSpec().GetVolumesHere() {
@@ -65,27 +73,30 @@ func checkNotMissing(o *op, d *deploymentpb.Deployment, wanted *deploymentpb.Vol
 	if wanted.GetId() != "" && wanted.GetId() == recorded.GetId() {
 		return nil // The runner has found it again.
 	}
-	return errs.New(errs.Conflict, "volume %s is missing on %s, so the app would start without its data: restore a backup with "+
-		"\"waypoint volume restore -host=HOST %[1]s\", or add -volumes-here to go on without that data", recorded.GetName(), recorded.GetHost())
+	return errs.New(errs.Conflict, "volume %s is missing on %s, so the app would start without its data: "+
+		"restore a backup with \"waypoint volume restore -host=HOST %[1]s\", "+
+		"or add -volumes-here to go on without that data", recorded.GetName(), recorded.GetHost())
 }
 
-// checkNotLeft refuses a deployment that may get the volume of a destroyed project of the same name. Runners that report an
-// ID have looked at the volume, and refuse that themselves.
+// checkNotLeft refuses a deployment that may get a volume left by a destroyed project of the same name. Runners
+// that report an ID have looked at the volume, and refuse such a volume themselves.
 func checkNotLeft(o *op, d *deploymentpb.Deployment, wanted *deploymentpb.Volume) error {
 	project := d.GetApp().GetProject()
-	if !o.active(nodeVersion5) || wanted.GetId() != "" || o.Project(project).Volume(d.GetApp().GetWorkspace(), wanted.GetName()) != nil {
+	recorded := o.Project(project).Volume(d.GetApp().GetWorkspace(), wanted.GetName())
+	if !o.active(nodeVersion5) || wanted.GetId() != "" || recorded != nil {
 		return nil
 	}
 	for _, left := range o.Predecessor(project).LeftVolumes() {
 		if sameVolume(left, wanted) && !left.Missing() {
-			return errs.New(errs.Conflict, "volume %s on %s has the data of a destroyed project %s. To use that data, %s; "+
-				"to start without it, give the volume another name", left.GetSource(), left.GetHost(), project, projectpb.InheritRemedy(project, "volumes"))
+			return errs.New(errs.Conflict, "volume %s on %s has the data of a destroyed project %s. "+
+				"To use that data, %s; to start without it, give the volume another name",
+				left.GetSource(), left.GetHost(), project, projectpb.InheritRemedy(project, "volumes"))
 		}
 	}
 	return nil
 }
 
-// updatedVolume returns the record of a volume after a deployment has used it, or another volume in its place.
+// updatedVolume returns the new record of a volume after a deployment has used that volume, or another in its place.
 func updatedVolume(old, used *deploymentpb.Volume) *deploymentpb.Volume {
 	used.MissingSince = nil
 	same := !old.Missing() && sameVolume(old, used)
@@ -99,23 +110,27 @@ func updatedVolume(old, used *deploymentpb.Volume) *deploymentpb.Volume {
 	if used.GetHost() == old.GetHost() {
 		used.RunnerHost = old.GetRunnerHost()
 	}
-	if used.GetId() == "" && used.GetMachine() == old.GetMachine() { // The runner has release 0.2, or is on another machine.
+	// A runner reports no ID if it has release 0.2 or is on another machine.
+	if used.GetId() == "" && used.GetMachine() == old.GetMachine() {
 		used.Id = old.GetId()
 	}
 	return used
 }
 
-// recordRestoredVolume changes the record of a volume that has got the files of a backup on a runner's machine.
+// recordRestoredVolume updates the record of a volume whose backup was restored on a runner's machine.
 func recordRestoredVolume(o *op, v *deploymentpb.Volume, report *volumepb.ReportRequest, runnerHost string) {
 	moved := v.GetMachine() != report.GetMachine()
 	if o.active(nodeVersion5) {
 		moved = moved || v.Missing()
 		if moved || report.GetVolumeId() != "" { // Runners of release 0.2 report no ID.
-			v.Id, v.MissingSince = report.GetVolumeId(), nil
+			v.Id = report.GetVolumeId()
+			v.MissingSince = nil
 		}
 	}
 	if moved {
-		v.Host, v.Machine, v.CreatedAt = report.GetHost(), report.GetMachine(), o.now
+		v.Host = report.GetHost()
+		v.Machine = report.GetMachine()
+		v.CreatedAt = o.now
 		v.SetAgent(runnerHost)
 	}
 }
