@@ -170,18 +170,22 @@ func longFiles() map[string]string {
 // longFunctions are functions that may have more lines than others, and why.
 // They are named folder.Function or folder.Type.Method.
 func longFunctions() map[string]string {
-	return map[string]string{}
+	return map[string]string{
+		"fsm.allKinds": "a list with a line for each command",
+	}
 }
 
 // manyFields are types that may have more fields than others, and why.
 func manyFields() map[string]string {
-	return map[string]string{}
+	return map[string]string{
+		"fsm/state.tables": "a field for each table",
+	}
 }
 
 // manyMethods are types that may have more methods than others, and why.
 func manyMethods() map[string]string {
 	return map[string]string{
-		"fsm/state.Tx":          "one place to read all tables; each table's queries are a type of their own",
+		"fsm/state.Tx":          "one place to read all tables; each table's queries are in its own file",
 		"fsm/state.WriteTx":     "state.Tx, and its changes",
 		"fsm.op":                "state.WriteTx, and the command that it applies",
 		"rpc/node.Service":      "a method for each call that nodes make to each other",
