@@ -60,10 +60,7 @@ func (p *policyFlags) apply(policy *configpb.Policy) {
 
 func configPolicyCommand() *Command {
 	f := newFlags()
-	scope := &scope{}
-	f.where = scope
-	f.projectFlag(&scope.project)
-	f.String(&scope.app, "app", "", appsOf(f), "the `app`; default: the project's only app")
+	scope := appScopeFlags(f)
 	change := f.policy()
 	conn := f.callFlags()
 	return &Command{

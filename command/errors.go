@@ -28,6 +28,9 @@ type codedError struct {
 
 func (e *codedError) Unwrap() error { return e.error }
 
+// withExitCode returns an error that is printed like err, and with which the process exits with code.
+func withExitCode(err error, code int) error { return &codedError{error: err, code: code} }
+
 // usageError is an error in the arguments or flags.
 type usageError struct{ text string }
 
@@ -38,7 +41,7 @@ func usagef(format string, args ...any) error {
 }
 
 // invalidSettings is an error in the files or the environment of an agent.
-func invalidSettings(err error) error { return &codedError{usagef("%v", err), codeSettings} }
+func invalidSettings(err error) error { return withExitCode(usagef("%v", err), codeSettings) }
 
 // errInterrupted is the cause of a context that an interrupt canceled.
 var errInterrupted = errors.New("interrupted")

@@ -218,7 +218,7 @@ func (f *fakeTerminal) Is(stream any) bool { return f.of[stream] }
 
 func (f *fakeTerminal) Size(stream any) (int, int, error) {
 	if !f.of[stream] {
-		return 0, 0, errNoTerminal
+		return 0, 0, errors.New("not a terminal")
 	}
 	return f.rows, f.columns, nil
 }

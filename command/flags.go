@@ -65,6 +65,12 @@ func sizeFlag(f *flags, p *uint, name string, value uint, usage string) {
 	f.added(name, complete.PredictAnything)
 }
 
+// isSizeFlag reports whether a flag was added by SizeFlag.
+func isSizeFlag(fl *flag.Flag) bool {
+	_, isSize := fl.Value.(*sizeValue)
+	return isSize
+}
+
 func (f *flags) Duration(p *time.Duration, name string, value time.Duration, usage string) {
 	*p = value
 	f.set.Var((*durationValue)(p), name, usage)
@@ -97,6 +103,9 @@ func (f *flags) IsSet(name string) bool {
 	})
 	return found
 }
+
+// groupOf returns the heading under which the help lists a flag, or "" for an alias.
+func (f *flags) groupOf(name string) string { return f.groups[name] }
 
 func (f *flags) any() bool { return len(f.groups) > 0 }
 

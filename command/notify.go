@@ -114,9 +114,8 @@ func showTargets(w io.Writer, env *Env, targets []*notifypb.Target) error {
 }
 
 // targetCommand completes a command that takes the name of a target.
-func targetCommand(c *Command, run func(context.Context, *Env, notifypb.NotifyServiceClient, *notifypb.Target) error) *Command {
-	c.Args, c.Flags = "[PROJECT/]NAME", newFlags()
-	conn := c.Flags.callFlags()
+func targetCommand(c *Command, conn *connection, run func(context.Context, *Env, notifypb.NotifyServiceClient, *notifypb.Target) error) *Command {
+	c.Args = "[PROJECT/]NAME"
 	c.Complete = c.Flags.known(func(ctx context.Context, cc Conn, _ *apppb.Ref) (names []string) {
 		reply, _ := notifypb.NewNotifyServiceClient(cc).ListTargets(ctx, &notifypb.ListTargetsRequest{}) // then there are none
 		for _, t := range reply.GetTargets() {
@@ -147,13 +146,19 @@ func targetCommand(c *Command, run func(context.Context, *Env, notifypb.NotifySe
 }
 
 func notifyRemoveCommand() *Command {
-	c := &Command{Synopsis: "Remove a target of notifications", Help: "Messages that wait for it are dropped.", Examples: `waypoint notify remove shop/slack`}
-	return targetCommand(c, func(ctx context.Context, env *Env, api notifypb.NotifyServiceClient, t *notifypb.Target) error {
+	c := &Command{
+		Synopsis: "Remove a target of notifications",
+		Help:     "Messages that wait for it are dropped.",
+		Examples: `waypoint notify remove shop/slack`,
+		Flags:    newFlags(),
+	}
+	conn := c.Flags.callFlags()
+	return targetCommand(c, conn, func(ctx context.Context, env *Env, api notifypb.NotifyServiceClient, t *notifypb.Target) error {
 		reply, err := api.RemoveTarget(ctx, &notifypb.RemoveTargetRequest{Id: t.GetId()})
 		if err != nil {
 			return notifyError("remove target "+targetName(t), err)
 		}
-		return c.Flags.conn.show(env, reply, printf("Removed target %s.", targetName(t)))
+		return conn.show(env, reply, printf("Removed target %s.", targetName(t)))
 	})
 }
 
@@ -162,8 +167,10 @@ func notifyTestCommand() *Command {
 		Synopsis: "Send a test message to a target",
 		Help:     "The leader sends it, together with what waits for the target. The exit code is 1 if it is not accepted.",
 		Examples: `waypoint notify test slack`,
+		Flags:    newFlags(),
 	}
-	return targetCommand(c, func(ctx context.Context, env *Env, api notifypb.NotifyServiceClient, t *notifypb.Target) error {
+	conn := c.Flags.callFlags()
+	return targetCommand(c, conn, func(ctx context.Context, env *Env, api notifypb.NotifyServiceClient, t *notifypb.Target) error {
 		reply, err := api.TestTarget(ctx, &notifypb.TestTargetRequest{Id: t.GetId()}, client.Waits(notifypb.TestWait))
 		if problem := reply.GetTarget().Problem(); problem != "" {
 			err = errs.New(errs.Unavailable, "%s", problem)
@@ -171,6 +178,6 @@ func notifyTestCommand() *Command {
 		if err != nil {
 			return notifyError("test target "+targetName(t), err)
 		}
-		return c.Flags.conn.show(env, reply, printf("Target %s has accepted the test message.", targetName(t)))
+		return conn.show(env, reply, printf("Target %s has accepted the test message.", targetName(t)))
 	})
 }

@@ -46,7 +46,6 @@ With -remote the job runs on one of the cluster's runners ("waypoint runner agen
 // projectJob is job for a command that newer runs can replace.
 func (f *flags) projectJob() *jobFlags {
 	o := f.job()
-	f.group = commandFlags
 	f.Bool(&o.supersede, "supersede", "cancel queued jobs whose work this one includes")
 	f.String(&o.ref, "ref", "", complete.PredictAnything, "with -remote: use this `branch`, tag or commit of the project's Git repository; default: the branch that the workspace follows")
 	return o
@@ -70,7 +69,6 @@ func (f *flags) job() *jobFlags {
 
 // startsInstances adds the flag of the commands that start instances.
 func (o *jobFlags) startsInstances(f *flags) *jobFlags {
-	f.group = commandFlags
 	f.Bool(&o.shareData, "share-data", "start apps although another app or container is writing to their volumes or directories; most databases do not survive that")
 	return o
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
@@ -60,8 +61,9 @@ func (s *scope) checkOrphan(ctx context.Context, cc Conn) error {
 		return nil
 	}
 	if s.databases {
-		list, err := listDatabases(ctx, cc, sel.ref())
-		if err == nil && len(list) > 0 {
+		request := &databasepb.ListDatabasesRequest{App: sel.ref()}
+		reply, err := databasepb.NewDatabaseServiceClient(cc).ListDatabases(ctx, request)
+		if err == nil && len(reply.GetDatabases()) > 0 {
 			return nil
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"flag"
 	"fmt"
 	"io"
 	"strings"
@@ -36,12 +37,15 @@ type sourceFlags struct {
 	webhook                      string
 }
 
+// gitGroup is the heading of the flags about the repository in the help.
+const gitGroup = "Git flags"
+
 const sourceHelp = `With -git, or a runner block in the project file, runners can build the project from its Git repository: "waypoint up -remote -project=NAME" needs no directory then. With -poll, the cluster looks for new commits and deploys them; so it does when a webhook tells it to. Flags that are not given leave their settings as they are.`
 
 func newSourceFlags(f *flags) *sourceFlags {
 	s := &sourceFlags{flags: f}
 	own := f.group
-	f.group = "Git flags"
+	f.group = gitGroup
 	f.String(&s.url, "git", "", complete.PredictAnything, "`url` of the repository: https://HOST/PATH or git@HOST:PATH; \"off\": none")
 	f.String(&s.branch, "branch", "", complete.PredictAnything, "`branch` or tag that the workspace follows; default: the repository's default branch")
 	f.String(&s.workspace, "workspace", "", f.known(workspaceNames), "the `workspace` that follows the branch; default: \"default\"")
@@ -62,12 +66,13 @@ func newSourceFlags(f *flags) *sourceFlags {
 
 // given reports whether a flag about the repository was given.
 func (s *sourceFlags) given() bool {
-	for name, group := range s.groups {
-		if group == "Git flags" && s.IsSet(name) {
-			return true
+	found := false
+	s.set.VisitAll(func(fl *flag.Flag) {
+		if s.groupOf(fl.Name) == gitGroup && s.IsSet(fl.Name) {
+			found = true
 		}
-	}
-	return false
+	})
+	return found
 }
 
 // add adds the repository to a request: what the cluster has, changed by the project file (nil: there is

@@ -85,8 +85,7 @@ type namedSchedule struct {
 }
 
 // withSchedule adds the flags that select the app of a schedule, and returns what a command runs that takes its name.
-// The flags of the connection are added after these.
-func withSchedule(f *flags, fn func(ctx context.Context, env *Env, s namedSchedule) error) func(context.Context, *Env, []string) error {
+func withSchedule(f *flags, conn *connection, fn func(ctx context.Context, env *Env, s namedSchedule) error) func(context.Context, *Env, []string) error {
 	where := f.scope("the `app`; default: the one that has the schedule", "the `workspace`; default: \"default\"")
 	return func(ctx context.Context, env *Env, args []string) error {
 		name, err := oneArg(args, "name of the schedule")
@@ -97,7 +96,7 @@ func withSchedule(f *flags, fn func(ctx context.Context, env *Env, s namedSchedu
 		if err != nil {
 			return err
 		}
-		return f.conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+		return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
 			app, err := appOfSchedule(ctx, cc, sel, name)
 			if err != nil {
 				return err
@@ -132,14 +131,14 @@ func appOfSchedule(ctx context.Context, cc Conn, sel *selection, name string) (*
 
 func scheduleHistoryCommand() *Command {
 	f := newFlags()
-	run := withSchedule(f, func(ctx context.Context, env *Env, s namedSchedule) error {
+	conn := f.readFlags()
+	run := withSchedule(f, conn, func(ctx context.Context, env *Env, s namedSchedule) error {
 		reply, err := s.api.ListRuns(ctx, &schedulepb.ListRunsRequest{App: s.app, Name: s.name})
 		if err != nil {
 			return fmt.Errorf("list runs: %w", err)
 		}
-		return f.conn.show(env, reply, orHint(runTable(env, reply.GetRuns()), "No runs yet. Start one with \"waypoint schedule run\"."))
+		return conn.show(env, reply, orHint(runTable(env, reply.GetRuns()), "No runs yet. Start one with \"waypoint schedule run\"."))
 	})
-	f.readFlags()
 	return &Command{
 		Synopsis: "List the last 20 runs of a schedule",
 		Args:     "NAME",

@@ -23,18 +23,19 @@ func scheduleRunCommand() *Command {
 	f := newFlags()
 	var detach bool
 	f.Bool(&detach, "detach", "do not wait for the run")
-	run := withSchedule(f, func(ctx context.Context, env *Env, s namedSchedule) error {
+	conn := f.callFlags()
+	run := withSchedule(f, conn, func(ctx context.Context, env *Env, s namedSchedule) error {
 		started, err := s.api.Start(ctx, &schedulepb.StartRequest{App: s.app, Name: s.name})
 		if err != nil {
 			return fmt.Errorf("start %s: %w", s.name, err)
 		}
 		sequence := started.GetRun().GetSequence()
 		if detach {
-			return f.conn.show(env, started, printf("Queued run %d of %s. Follow it with \"waypoint schedule logs -follow -run=%[1]d %s\".", sequence, s.name))
+			return conn.show(env, started, printf("Queued run %d of %s. Follow it with \"waypoint schedule logs -follow -run=%[1]d %s\".", sequence, s.name))
 		}
-		ended, err := s.print(ctx, env, sequence, true, f.conn.json)
+		ended, err := s.print(ctx, env, sequence, true, conn.json)
 		if err != nil {
-			if !f.conn.json && !errs.Is(err, errs.NotFound) {
+			if !conn.json && !errs.Is(err, errs.NotFound) {
 				fmt.Fprintf(env.Stderr, "Run %d goes on. End it with \"waypoint schedule stop %s\".\n", sequence, s.name)
 			}
 			return err
@@ -44,11 +45,10 @@ func scheduleRunCommand() *Command {
 		}
 		failed := errs.New(errs.Conflict, "schedule %s: %s", s.name, ended.Summary())
 		if code := ended.GetExitCode(); code > 0 && code < 256 {
-			return &codedError{failed, int(code)}
+			return withExitCode(failed, int(code))
 		}
 		return failed
 	})
-	f.callFlags()
 	return &Command{
 		Synopsis: "Run the command of a schedule now",
 		Args:     "NAME",
@@ -71,14 +71,14 @@ func scheduleLogsCommand() *Command {
 	f.Uint(&sequence, "run", 0, "the `number` of the run; default: the newest that has started")
 	f.Bool(&follow, "follow", "keep printing until the run ends")
 	f.Alias("f", "follow")
-	run := withSchedule(f, func(ctx context.Context, env *Env, s namedSchedule) error {
-		run, err := s.print(ctx, env, uint64(sequence), follow, f.conn.json)
-		if err == nil && !f.conn.json {
+	conn := f.readFlags()
+	run := withSchedule(f, conn, func(ctx context.Context, env *Env, s namedSchedule) error {
+		run, err := s.print(ctx, env, uint64(sequence), follow, conn.json)
+		if err == nil && !conn.json {
 			fmt.Fprintln(env.Stderr, output.Escape(s.name+": "+run.Summary()))
 		}
 		return err
 	})
-	f.readFlags()
 	return &Command{
 		Synopsis: "Print the output of a schedule's run",
 		Args:     "NAME",
@@ -133,7 +133,8 @@ func pauseForRun(ctx context.Context) error {
 
 func scheduleStopCommand() *Command {
 	f := newFlags()
-	run := withSchedule(f, func(ctx context.Context, env *Env, s namedSchedule) error {
+	conn := f.callFlags()
+	run := withSchedule(f, conn, func(ctx context.Context, env *Env, s namedSchedule) error {
 		reply, err := s.api.Stop(ctx, &schedulepb.StopRequest{App: s.app, Name: s.name})
 		if err == nil {
 			err = s.awaitStopped(ctx)
@@ -141,9 +142,8 @@ func scheduleStopCommand() *Command {
 		if err != nil {
 			return fmt.Errorf("stop %s: %w", s.name, err)
 		}
-		return f.conn.show(env, reply, printf("Stopped %s. It runs again when it is due.", s.name))
+		return conn.show(env, reply, printf("Stopped %s. It runs again when it is due.", s.name))
 	})
-	f.callFlags()
 	return &Command{
 		Synopsis: "End the runs of a schedule that wait or run",
 		Args:     "NAME",

@@ -53,6 +53,15 @@ func projectScope(f *flags) *scope {
 	return where
 }
 
+// appScopeFlags adds -project and -app, for a command about a setting that an app has in all workspaces.
+func appScopeFlags(f *flags) *scope {
+	s := &scope{}
+	f.where = s
+	f.projectFlag(&s.project)
+	f.String(&s.app, "app", "", appsOf(f), "the `app`; default: the project's only app")
+	return s
+}
+
 func (f *flags) projectFlag(p *string) {
 	f.String(p, "project", "", namesOrDirs{projectNames(f)}, "the `project`: a name, or a path (with a slash) to its directory or file; default: the nearest waypoint.hcl in this directory or its parents, or else Compose file")
 	f.Alias("p", "project")

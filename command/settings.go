@@ -44,7 +44,7 @@ func argumentName(flag string) string { return strings.ReplaceAll(flag, "-", "_"
 // variableName returns the environment variable for a flag.
 func (s *settings) variableName(flag string) string {
 	prefix := "WAYPOINT_"
-	if s.groups[flag] == connectionFlags {
+	if s.groupOf(flag) == connectionFlags {
 		prefix = "WAYPOINT_SERVER_"
 	}
 	return prefix + strings.ToUpper(argumentName(flag))
@@ -70,7 +70,7 @@ func (s *settings) load(env *Env, given *settings) error {
 	}
 	if given.IsSet("context") { // it replaces the whole connection
 		s.each(func(fl *flag.Flag) {
-			if s.groups[fl.Name] == connectionFlags {
+			if s.groupOf(fl.Name) == connectionFlags {
 				_ = fl.Value.Set("")
 			}
 		})
@@ -113,7 +113,7 @@ func (s *settings) validate() (inFiles hclfile.Mistakes, others error) {
 func (s *settings) readFiles(env *Env, files []string) (err error) {
 	var arguments []agentfile.Setting
 	s.each(func(fl *flag.Flag) {
-		_, isSize := fl.Value.(*sizeValue)
+		isSize := isSizeFlag(fl)
 		arguments = append(arguments, agentfile.Setting{Name: argumentName(fl.Name), Value: fl.Value.(flag.Getter), IsSize: isSize})
 	})
 	s.isStored = len(files) > 0
@@ -134,7 +134,7 @@ func (s *settings) readEnvironment(env *Env) (err error) {
 		}
 		s.isStored = true
 		texts := []string{text}
-		if _, ok := fl.Value.(*mapValue); ok {
+		if _, isMap := fl.Value.(flag.Getter).Get().(map[string]string); isMap {
 			texts = splitList(text)
 		}
 		for _, text := range texts {

@@ -74,7 +74,7 @@ func assess(ctx context.Context, env *Env, conn *connection, target string) (a *
 
 // unclear returns the error of a check. Its exit code must not say that the upgrade is
 // unsafe.
-func unclear(err error) error { return &codedError{err, codeUnclear} }
+func unclear(err error) error { return withExitCode(err, codeUnclear) }
 
 func resultCode(r upgrade.Result) error {
 	switch r {

@@ -36,7 +36,8 @@ It refuses what "waypoint operator upgrade check" does not find safe, with the s
 			if a.Result != upgrade.Safe {
 				var code exitCode
 				errors.As(resultCode(a.Result), &code)
-				return &codedError{errs.New(errs.Conflict, "no plan for an upgrade to %s\n%sSee \"waypoint operator upgrade check\".", a.Release, wrap(a.Answer, "", reportWidth)), int(code)}
+				refusal := errs.New(errs.Conflict, "no plan for an upgrade to %s\n%sSee \"waypoint operator upgrade check\".", a.Release, wrap(a.Answer, "", reportWidth))
+				return withExitCode(refusal, int(code))
 			}
 			plan := upgrade.NewPlan(a, reply)
 			if conn.json {

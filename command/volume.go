@@ -96,19 +96,9 @@ func volumeNames(ctx context.Context, cc Conn, ref *apppb.Ref) (names []string) 
 	return names
 }
 
-// volumeScope adds the flags that select the project and the workspace of a volume.
-func volumeScope(f *flags) *scope {
-	s := &scope{}
-	f.where = s
-	f.projectFlag(&s.project)
-	f.String(&s.workspace, "workspace", "", f.known(workspaceNames), "the `workspace`; default: \"default\"")
-	f.Alias("w", "workspace")
-	return s
-}
-
 func volumePasswordCommand() *Command {
 	f := newFlags()
-	where := volumeScope(f)
+	where := projectScope(f)
 	conn := f.readFlags()
 	return &Command{
 		Synopsis: "Print the password of a volume's backups",

@@ -27,7 +27,7 @@ const volumeJobHelp = `The job runs on "waypoint runner agent" on the volume's m
 
 // volumeJob adds the flags of commands that submit jobs about volumes.
 func volumeJob(f *flags) *jobFlags {
-	return &jobFlags{scope: volumeScope(f), log: f.logging("error"), conn: f.callFlags()}
+	return &jobFlags{scope: projectScope(f), log: f.logging("error"), conn: f.callFlags()}
 }
 
 func volumeBackupCommand() *Command {
