@@ -53,23 +53,35 @@ func TestValuesAsEditorsSaveThem(t *testing.T) {
 	w.fails(codeFailed, "from a: the file is larger than", "config", "set", "-global", "K=@a")
 }
 
-func TestTokensAndSettingsAsEditorsSaveThem(t *testing.T) {
+func TestTokensAsEditorsSaveThem(t *testing.T) {
 	w := newTestEnv(t)
+	f := newFlags()
+	conn := f.connFlags()
+	_, err := f.parse([]string{"-addr=a:1", "-ca=\ufeffsha256:1\r", "-token=@token"}, false)
+	must.NoError(t, err)
 	for form, raw := range saved.Readable("wp1_abc \n\n") {
 		w.file("token", raw)
-		target, err := (&connection{addr: "a:1", ca: "\ufeffsha256:1\r", token: "@token"}).target(w.Env)
+		target, err := conn.target(w.Env)
 		w.Stdin = strings.NewReader(raw)
 		piped, _ := readToken(w.Env)
 		if err != nil || target.Token != "wp1_abc" || target.CA != "sha256:1" || piped != "wp1_abc" {
 			t.Errorf("%s: %q, %q, %v", form, target, piped, err)
 		}
 	}
+}
+
+func TestSettingsAsEditorsSaveThem(t *testing.T) {
+	w := newTestEnv(t)
 	for form, raw := range saved.Readable("state_limit = \"2GB\"\narchive_every = \"1d\"\n") {
 		s := newServerSettings()
 		if err := s.readFiles(w.Env, []string{w.file("server.hcl", raw)}); err != nil || s.node.StateLimit != 2048 || s.node.Archives.Every != 24*time.Hour {
 			t.Errorf("%s: %v, %v, %v", form, s.node.StateLimit, s.node.Archives.Every, err)
 		}
 	}
+}
+
+func TestVersionFileAsEditorsSaveIt(t *testing.T) {
+	w := newTestEnv(t)
 	for form, raw := range saved.Readable("{}\n") {
 		if text, err := readVersionFile(w.file("version.json", raw)); err != nil || string(text) != "{}" {
 			t.Errorf("%s: %q, %v", form, text, err)

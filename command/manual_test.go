@@ -14,7 +14,7 @@ func TestManualHasTheHelpOfEachCommand(t *testing.T) {
 	w.prints("", "help", "-man=man1")
 	plain := strings.NewReplacer(`\-`, "-", `\(aq`, "'", `\(ga`, "`", `\(ti`, "~", `\(ha`, "^", `\e`, `\`, `\&`, "")
 	for _, e := range commands() {
-		page, err := os.ReadFile(filepath.Join(w.Dir, "man1", pageName(e.name)+".1"))
+		page, err := os.ReadFile(filepath.Join(w.Dir, "man1", "waypoint-"+strings.ReplaceAll(e.name, " ", "-")+".1"))
 		must.NoError(t, err)
 		text := strings.ToLower(plain.Replace(string(page)))
 		for word := range strings.FieldsSeq(strings.TrimPrefix(e.build().help(e.name), "Usage:")) {
@@ -23,6 +23,9 @@ func TestManualHasTheHelpOfEachCommand(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestManualEscapesRequestsAndHyphens(t *testing.T) {
 	if got := roff(`.env -x \n`); got != `\&.env \-x \en` {
 		t.Errorf("escaped: %s", got)
 	}

@@ -236,15 +236,20 @@ func TestValidateConfig(t *testing.T) {
 	}
 }
 
-func TestExampleFilesAreValidAndComplete(t *testing.T) {
+func TestExampleFilesAreValid(t *testing.T) {
+	for _, daemon := range []string{"server", "runner"} {
+		path, err := filepath.Abs(filepath.Join("..", "..", "examples", "systemd", daemon+".hcl"))
+		must.NoError(t, err)
+		newTestEnv(t).prints("The configuration is valid.\n", daemon, "validate-config", path)
+	}
+}
+
+func TestExampleFilesAreComplete(t *testing.T) {
 	commented := regexp.MustCompile(`(?m)^# ([a-z_]+ += )`)
 	for file, s := range map[string]*settings{"server.hcl": newServerSettings().settings, "runner.hcl": newRunnerSettings().settings} {
-		path := filepath.Join("..", "examples", "systemd", file)
+		path := filepath.Join("..", "..", "examples", "systemd", file)
 		w := newTestEnv(t)
-		verb := strings.TrimSuffix(file, ".hcl")
-		abs, err := filepath.Abs(path)
-		must.NoError(t, err)
-		w.prints("The configuration is valid.\n", verb, "validate-config", abs)
+
 		text, err := os.ReadFile(path)
 		must.NoError(t, err)
 		all := w.file(file, commented.ReplaceAllString(string(text), "$1"))

@@ -236,7 +236,7 @@ func TestDrainDoesNotWaitForAStoppedNode(t *testing.T) {
 
 func TestDrainEndsAtItsTimeLimit(t *testing.T) {
 	w := newTestEnv(t)
-	cc, err := (&connection{}).dial(w.Env)
+	cc, err := w.Dial(Target{})
 	must.NoError(t, err)
 	defer cc.Close()
 	ctx, cancel := context.WithDeadline(t.Context(), time.Now().Add(-time.Second))

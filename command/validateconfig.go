@@ -11,28 +11,34 @@ import (
 	"waypoint/internal/hclfile"
 )
 
+func serverValidateConfigCommand() *Command {
+	return validateConfigCommand("server", func() *settings { return newServerSettings().settings })
+}
+
+func runnerValidateConfigCommand() *Command {
+	return validateConfigCommand("runner", func() *settings { return newRunnerSettings().settings })
+}
+
 // validateConfigCommand returns a command that checks the configuration files of an agent.
-func validateConfigCommand(agent string, create func() *settings) func() *Command {
-	return func() *Command {
-		f := newFlags()
-		var asJSON bool
-		f.jsonFlag(&asJSON)
-		return &Command{
-			Synopsis: "Check configuration files of a " + agent,
-			Args:     "FILE...",
-			Help: `It prints each mistake with its line and column, and exits with code 1 if there are any. A directory stands for its .hcl files. Settings from several files are combined, as when the ` + agent + ` starts.
+func validateConfigCommand(agent string, create func() *settings) *Command {
+	f := newFlags()
+	var asJSON bool
+	f.jsonFlag(&asJSON)
+	return &Command{
+		Synopsis: "Check configuration files of a " + agent,
+		Args:     "FILE...",
+		Help: `It prints each mistake with its line and column, and exits with code 1 if there are any. A directory stands for its .hcl files. Settings from several files are combined, as when the ` + agent + ` starts.
 
 It also fails if a required setting is neither in the files nor in the environment. With -json those are in "missing", and change neither "valid" nor the exit code, since flags may supply them.`,
-			Examples: "waypoint " + agent + " validate-config /etc/waypoint/" + agent + ".hcl",
-			Flags:    f,
-			Predict:  complete.PredictFiles("*"),
-			Run: func(_ context.Context, env *Env, args []string) error {
-				if len(args) == 0 {
-					return usagef("FILE is missing")
-				}
-				return validateConfig(env, create(), args, asJSON)
-			},
-		}
+		Examples: "waypoint " + agent + " validate-config /etc/waypoint/" + agent + ".hcl",
+		Flags:    f,
+		Predict:  complete.PredictFiles("*"),
+		Run: func(_ context.Context, env *Env, args []string) error {
+			if len(args) == 0 {
+				return usagef("FILE is missing")
+			}
+			return validateConfig(env, create(), args, asJSON)
+		},
 	}
 }
 
