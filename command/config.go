@@ -10,8 +10,8 @@ import (
 
 	"github.com/posener/complete"
 
-	"waypoint/api/apppb"
 	"waypoint/api/configpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/textfile"
@@ -21,42 +21,42 @@ import (
 // configScope holds the flags that select the scope of a variable.
 type configScope struct {
 	global bool
-	scope  *scope
+	scope  *cli.Scope
 }
 
-func (f *flags) configScope() *configScope {
+func configScopeFlags(f *cli.Flags) *configScope {
 	c := &configScope{}
 	f.Bool(&c.global, "global", "for all apps of all projects")
-	c.scope = f.scope("for this `app` only", "for this `workspace` only; default: all workspaces")
+	c.scope = cli.ScopeFlags(f, "for this `app` only", "for this `workspace` only; default: all workspaces")
 	return c
 }
 
 const scopeHelp = `Scopes, from wide to narrow: -global (all apps of all projects), -project (all apps of one project) and -app (one app). The default is the project of this directory, or its app if it has only one. -workspace limits each scope to one workspace. If a variable is set in several scopes, the narrowest one wins. A value set for an app overrides the config block of the project file.`
 
-func (c *configScope) resolve(env *Env) (*configpb.Scope, error) {
+func (c *configScope) resolve(env *cli.Env) (*configpb.Scope, error) {
 	if c.global {
-		if c.scope.project != "" || c.scope.app != "" {
-			return nil, usagef("-global cannot be combined with -project or -app")
+		if c.scope.Project != "" || c.scope.App != "" {
+			return nil, cli.Usagef("-global cannot be combined with -project or -app")
 		}
-		return &configpb.Scope{Workspace: c.scope.workspace}, nil
+		return &configpb.Scope{Workspace: c.scope.Workspace}, nil
 	}
-	sel, err := c.scope.find(env)
+	sel, err := c.scope.Find(env)
 	if err != nil {
 		return nil, err
 	}
-	if c.scope.project == "" && sel.app == "" && len(sel.file.Apps) == 1 {
-		sel.app = sel.file.Apps[0]
+	if c.scope.Project == "" && sel.App == "" && len(sel.File.Apps) == 1 {
+		sel.App = sel.File.Apps[0]
 	}
-	return &configpb.Scope{Project: sel.project, App: sel.app, Workspace: sel.workspace}, nil
+	return &configpb.Scope{Project: sel.Project, App: sel.App, Workspace: sel.Workspace}, nil
 }
 
 // condition is the flag -if-version.
 type condition struct {
-	flags   *flags
+	flags   *cli.Flags
 	version uint
 }
 
-func (f *flags) ifVersion() *condition {
+func ifVersionFlag(f *cli.Flags) *condition {
 	c := &condition{flags: f}
 	f.Uint(&c.version, "if-version", 0, "only if the variable has this `version`; 0: only if it does not exist")
 	return c
@@ -69,14 +69,14 @@ func (c *condition) apply(change *configpb.Change) {
 	}
 }
 
-func configSetCommand() *Command {
-	f := newFlags()
-	scope := f.configScope()
-	target := f.configFile()
+func configSetCommand() *cli.Command {
+	f := cli.NewFlags()
+	scope := configScopeFlags(f)
+	target := configFileFlags(f)
 	files := envFileFlags(f)
-	ifVersion := f.ifVersion()
-	conn := f.callFlags()
-	return &Command{
+	ifVersion := ifVersionFlag(f)
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Set configuration variables",
 		Args:     "[NAME=VALUE...]",
 		Help: `Running instances receive the change immediately; the app's policy ("waypoint config policy") decides when it takes effect. All variables of one command change together or not at all.
@@ -90,12 +90,12 @@ NAME=@FILE reads the value from a file and NAME=@- from standard input, without 
 			waypoint config set -file=/etc/app/key.pem -mode=0640 -owner=app:app TLS_KEY=@key.pem
 			waypoint config set -if-version=3 LIMIT=20`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if err := files.check(); err != nil {
 				return err
 			}
 			if len(args) == 0 && len(files.paths) == 0 {
-				return usagef("NAME=VALUE is missing; or read a .env file with -env-file")
+				return cli.Usagef("NAME=VALUE is missing; or read a .env file with -env-file")
 			}
 			file, err := target.resolve(args)
 			if err != nil {
@@ -124,14 +124,14 @@ NAME=@FILE reads the value from a file and NAME=@- from standard input, without 
 }
 
 // readChange parses an argument NAME=VALUE.
-func readChange(env *Env, arg string, file *configpb.File) (*configpb.Change, error) {
+func readChange(env *cli.Env, arg string, file *configpb.File) (*configpb.Change, error) {
 	name, text, ok := strings.Cut(arg, "=")
 	if !ok || name == "" {
-		return nil, usagef("%q: use NAME=VALUE, or -env-file for a .env file", arg)
+		return nil, cli.Usagef("%q: use NAME=VALUE, or -env-file for a .env file", arg)
 	}
-	read := readValue
+	read := cli.ReadValue
 	if file != nil {
-		read = readContent
+		read = cli.ReadContent
 	}
 	value, err := read(env, text)
 	if errors.As(err, new(*textfile.Error)) {
@@ -142,14 +142,14 @@ func readChange(env *Env, arg string, file *configpb.File) (*configpb.Change, er
 	if !utf8.ValidString(value) {
 		return nil, errs.New(errs.Invalid, "set %s: the value is not valid UTF-8, but perhaps UTF-16 or Windows-1252: save it as UTF-8, or encode it with base64", name)
 	}
-	if file == nil && isFile(text) {
+	if file == nil && cli.NamesFile(text) {
 		warnInvisible(env, name, value)
 	}
 	return &configpb.Change{Name: name, Value: value, File: file}, nil
 }
 
 // warnInvisible names what an editor does not show in a file with one value, such as a password.
-func warnInvisible(env *Env, name, value string) {
+func warnInvisible(env *cli.Env, name, value string) {
 	switch trimmed := strings.TrimSpace(value); {
 	case value == "":
 		fmt.Fprintf(output.Escaping(env.Stderr), "Warning: the value of %s is empty.\n", name)
@@ -158,21 +158,21 @@ func warnInvisible(env *Env, name, value string) {
 	}
 }
 
-func configDeleteCommand() *Command {
-	f := newFlags()
-	scope := f.configScope()
-	ifVersion := f.ifVersion()
-	conn := f.callFlags()
-	return &Command{
+func configDeleteCommand() *cli.Command {
+	f := cli.NewFlags()
+	scope := configScopeFlags(f)
+	ifVersion := ifVersionFlag(f)
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Delete configuration variables",
 		Args:     "NAME...",
 		Help:     scopeHelp + ` Deleting a variable in one scope leaves its values in wider scopes.`,
 		Examples: `waypoint config delete GREETING
 			waypoint config delete -global -if-version=1 HTTP_PROXY`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if len(args) == 0 {
-				return usagef("NAME is missing")
+				return cli.Usagef("NAME is missing")
 			}
 			to, err := scope.resolve(env)
 			if err != nil {
@@ -189,8 +189,8 @@ func configDeleteCommand() *Command {
 	}
 }
 
-func changeConfig(ctx context.Context, env *Env, conn *connection, request *configpb.SetRequest) error {
-	return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+func changeConfig(ctx context.Context, env *cli.Env, conn *cli.Connection, request *configpb.SetRequest) error {
+	return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 		api := configpb.NewConfigClient(cc)
 		existed, err := toDelete(ctx, api, request)
 		if err != nil {
@@ -201,13 +201,13 @@ func changeConfig(ctx context.Context, env *Env, conn *connection, request *conf
 			return fmt.Errorf("change %s: %w", changedNames(request), err)
 		}
 		defer warnOverridden(ctx, env, cc, reply.GetVariables())
-		return conn.show(env, reply, func(w io.Writer) error {
+		return conn.Show(env, reply, func(w io.Writer) error {
 			for _, v := range reply.GetVariables() {
 				where := ""
 				if v.GetFile() != nil {
 					where = " as file " + v.GetFile().GetPath()
 				}
-				if _, err := fmt.Fprintf(w, "Set %s for %s%s (version %d).\n", v.GetName(), formatScope(v.GetScope()), where, v.GetVersion()); err != nil {
+				if _, err := fmt.Fprintf(w, "Set %s for %s%s (version %d).\n", v.GetName(), output.ConfigScope(v.GetScope()), where, v.GetVersion()); err != nil {
 					return err
 				}
 			}
@@ -219,7 +219,7 @@ func changeConfig(ctx context.Context, env *Env, conn *connection, request *conf
 				if !existed[change.GetName()] {
 					text = "%s was not set for %s.\n"
 				}
-				if _, err := fmt.Fprintf(w, text, change.GetName(), formatScope(change.GetScope())); err != nil {
+				if _, err := fmt.Fprintf(w, text, change.GetName(), output.ConfigScope(change.GetScope())); err != nil {
 					return err
 				}
 			}
@@ -253,27 +253,15 @@ func changedNames(request *configpb.SetRequest) string {
 	return strings.Join(names, ", ")
 }
 
-// formatScope describes the scope of a variable.
-func formatScope(s *configpb.Scope) string {
-	words := "all projects"
-	if s.GetProject() != "" {
-		words = appPath(&apppb.Ref{Project: s.GetProject(), App: s.GetApp()})
-	}
-	if s.GetWorkspace() != "" {
-		words += " in " + s.GetWorkspace()
-	}
-	return words
-}
-
-func configGetCommand() *Command {
-	f := newFlags()
-	scope := f.configScope()
+func configGetCommand() *cli.Command {
+	f := cli.NewFlags()
+	scope := configScopeFlags(f)
 	var effective, exact, show bool
 	f.Bool(&effective, "effective", "show the values that instances of -app in -workspace (default: \"default\") get")
 	f.Bool(&exact, "exact", "only variables of exactly this scope, without those of wider and narrower ones")
 	f.Bool(&show, "show", "show the values")
-	conn := f.readFlags()
-	return &Command{
+	conn := cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "List configuration variables",
 		Args:     "[NAME]",
 		Help: `It lists the variables of all apps and workspaces in the scope, and those that apply to them. Values can be passwords, so they are hidden without -show, also with -json. -show prints a value of several lines below its row. For a file that does not fit on a line it shows the size, and with NAME or -json the content.
@@ -284,11 +272,11 @@ func configGetCommand() *Command {
 			waypoint config get -global -show -json HTTP_PROXY`,
 		Flags:   f,
 		Predict: complete.PredictNothing,
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			name := ""
 			if len(args) > 0 {
 				var err error
-				if name, err = oneArg(args, "NAME"); err != nil {
+				if name, err = cli.OneArg(args, "NAME"); err != nil {
 					return err
 				}
 			}
@@ -297,40 +285,40 @@ func configGetCommand() *Command {
 			if request.Scope, err = scope.read(env, effective); err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := configpb.NewConfigClient(cc).Get(ctx, request)
 				if err != nil {
-					return fmt.Errorf("get configuration of %s: %w", formatScope(request.GetScope()), err)
+					return fmt.Errorf("get configuration of %s: %w", output.ConfigScope(request.GetScope()), err)
 				}
-				if conn.json && !show {
+				if conn.JSON && !show {
 					return output.Message(env.Stdout, reply, "waypoint.config.Variable.value")
 				}
-				return conn.show(env, reply, orHint(variableTable(env, reply.GetVariables(), show, name != ""), "No variables for "+formatScope(request.GetScope())+". Set one with \"waypoint config set NAME=VALUE\"."))
+				return conn.Show(env, reply, output.TableOrHint(variableTable(env, reply.GetVariables(), show, name != ""), "No variables for "+output.ConfigScope(request.GetScope())+". Set one with \"waypoint config set NAME=VALUE\"."))
 			})
 		},
 	}
 }
 
 // read returns the scope to read: for effective values, one app in one workspace.
-func (c *configScope) read(env *Env, effective bool) (*configpb.Scope, error) {
+func (c *configScope) read(env *cli.Env, effective bool) (*configpb.Scope, error) {
 	if !effective {
 		return c.resolve(env)
 	}
 	if c.global {
-		return nil, usagef("-effective cannot be combined with -global")
+		return nil, cli.Usagef("-effective cannot be combined with -global")
 	}
-	sel, err := c.scope.target(env)
+	sel, err := c.scope.Select(env)
 	if err != nil {
 		return nil, err
 	}
-	ref, err := sel.oneApp()
+	ref, err := sel.OneApp()
 	if err != nil {
 		return nil, err
 	}
 	return &configpb.Scope{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace()}, nil
 }
 
-func variableTable(env *Env, variables []*configpb.Variable, show, withFiles bool) *output.Table {
+func variableTable(env *cli.Env, variables []*configpb.Variable, show, withFiles bool) *output.Table {
 	table := output.NewTable("NAME", "FOR", "TARGET", "FROM", "VERSION", "CHANGED", "VALUE")
 	for _, v := range variables {
 		from := "set"
@@ -341,7 +329,7 @@ func variableTable(env *Env, variables []*configpb.Variable, show, withFiles boo
 		if show {
 			value, fits = formatValue(v)
 		}
-		table.Row(v.GetName(), formatScope(v.GetScope()), formatDestination(v.GetFile()), from, fmt.Sprint(v.GetVersion()), output.Ago(env.Now(), v.GetUpdatedAt()), value)
+		table.Row(v.GetName(), output.ConfigScope(v.GetScope()), formatDestination(v.GetFile()), from, fmt.Sprint(v.GetVersion()), output.Ago(env.Now(), v.GetUpdatedAt()), value)
 		if !fits && (v.GetFile() == nil || withFiles) {
 			table.Below(v.GetValue())
 		}

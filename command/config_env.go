@@ -11,6 +11,7 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/api/configpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
@@ -22,12 +23,12 @@ const envFileHelp = `-env-file reads a .env file as Docker Compose does: with qu
 
 // envFiles holds the flags that import .env files.
 type envFiles struct {
-	flags  *flags
+	flags  *cli.Flags
 	paths  []string
 	dryRun bool
 }
 
-func envFileFlags(f *flags) *envFiles {
+func envFileFlags(f *cli.Flags) *envFiles {
 	e := &envFiles{flags: f}
 	f.List(&e.paths, "env-file", complete.PredictFiles("*"), "set the variables in this .env `file`, or - for standard input; may be repeated")
 	f.Bool(&e.dryRun, "dry-run", "only show what -env-file would change")
@@ -37,9 +38,9 @@ func envFileFlags(f *flags) *envFiles {
 func (e *envFiles) check() error {
 	switch {
 	case len(e.paths) == 0 && e.dryRun:
-		return usagef("-dry-run needs -env-file")
+		return cli.Usagef("-dry-run needs -env-file")
 	case len(e.paths) > 0 && (e.flags.IsSet("file") || e.flags.IsSet("if-version")):
-		return usagef("-env-file cannot be combined with -file or -if-version")
+		return cli.Usagef("-env-file cannot be combined with -file or -if-version")
 	}
 	return nil
 }
@@ -61,34 +62,34 @@ type envNote struct {
 }
 
 // run sets the variables of the files and of the arguments, except those that have their value already.
-func (e *envFiles) run(ctx context.Context, env *Env, conn *connection, scope *configpb.Scope, args []*configpb.Change) error {
+func (e *envFiles) run(ctx context.Context, env *cli.Env, conn *cli.Connection, scope *configpb.Scope, args []*configpb.Change) error {
 	result := &envImport{[]output.JSON{}, []string{}, []string{}, []string{}, []envNote{}, []envNote{}}
 	values := map[string]string{}
 	for _, path := range e.paths {
 		if err := result.read(env, path, values); err != nil {
-			return errs.New(errs.Invalid, "read %s: %w", inputName(path), err)
+			return errs.New(errs.Invalid, "read %s: %w", cli.InputName(path), err)
 		}
 	}
 	for _, arg := range args {
 		values[arg.GetName()] = arg.GetValue()
 	}
-	return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+	return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 		api := configpb.NewConfigClient(cc)
 		current, err := api.Get(ctx, &configpb.GetRequest{Scope: scope, Exact: true})
 		if err != nil {
-			return fmt.Errorf("get configuration of %s: %w", formatScope(scope), err)
+			return fmt.Errorf("get configuration of %s: %w", output.ConfigScope(scope), err)
 		}
 		if request := result.compare(scope, values, current.GetVariables()); len(request.GetChanges()) > 0 && !e.dryRun {
 			reply, err := api.Set(ctx, request)
 			if err != nil {
-				return fmt.Errorf("change %s of %s: %w", amount.Count(len(request.GetChanges()), "variable"), formatScope(scope), err)
+				return fmt.Errorf("change %s of %s: %w", amount.Count(len(request.GetChanges()), "variable"), output.ConfigScope(scope), err)
 			}
 			defer warnOverridden(ctx, env, cc, reply.GetVariables())
 			for _, v := range reply.GetVariables() {
 				result.Variables = append(result.Variables, output.JSON{Message: v})
 			}
 		}
-		if conn.json {
+		if conn.JSON {
 			return output.Value(env.Stdout, result)
 		}
 		return result.write(env, scope, e.dryRun)
@@ -96,8 +97,8 @@ func (e *envFiles) run(ctx context.Context, env *Env, conn *connection, scope *c
 }
 
 // read adds the variables of a file to values.
-func (r *envImport) read(env *Env, path string, values map[string]string) error {
-	raw, err := env.readInput(path)
+func (r *envImport) read(env *cli.Env, path string, values map[string]string) error {
+	raw, err := env.ReadInput(path)
 	if err != nil {
 		return err
 	}
@@ -108,7 +109,7 @@ func (r *envImport) read(env *Env, path string, values map[string]string) error 
 	lines := map[string]int{}
 	for _, entry := range entries {
 		note := func(to *[]envNote, line int, format string, args ...any) {
-			*to = append(*to, envNote{inputName(path), line, fmt.Sprintf(format, args...)})
+			*to = append(*to, envNote{cli.InputName(path), line, fmt.Sprintf(format, args...)})
 		}
 		if reason := skipReason(entry); reason != "" {
 			note(&r.Skipped, entry.Line, "%s", reason)
@@ -167,7 +168,7 @@ func (r *envImport) compare(scope *configpb.Scope, values map[string]string, cur
 	return request
 }
 
-func (r *envImport) write(env *Env, scope *configpb.Scope, dryRun bool) error {
+func (r *envImport) write(env *cli.Env, scope *configpb.Scope, dryRun bool) error {
 	for _, note := range r.Skipped {
 		fmt.Fprintf(output.Escaping(env.Stderr), "Skipped %s:%d: %s.\n", note.File, note.Line, note.Message)
 	}
@@ -181,7 +182,7 @@ func (r *envImport) write(env *Env, scope *configpb.Scope, dryRun bool) error {
 	for _, name := range r.Changed {
 		b.WriteString("~ " + name + "\n")
 	}
-	fmt.Fprintf(&b, "For %s: %d added, %d changed, %d unchanged, %d skipped.\n", formatScope(scope), len(r.Added), len(r.Changed), len(r.Unchanged), len(r.Skipped))
+	fmt.Fprintf(&b, "For %s: %d added, %d changed, %d unchanged, %d skipped.\n", output.ConfigScope(scope), len(r.Added), len(r.Changed), len(r.Unchanged), len(r.Skipped))
 	if dryRun {
 		b.WriteString("Nothing was set, because of -dry-run.\n")
 	}

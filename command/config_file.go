@@ -9,19 +9,20 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/api/configpb"
+	"waypoint/command/cli"
 	"waypoint/internal/amount"
 	"waypoint/runner/projectfile"
 )
 
 // configFile holds the flags that write a variable to a file.
 type configFile struct {
-	flags *flags
+	flags *cli.Flags
 	path  string
 	mode  string
 	owner string
 }
 
-func (f *flags) configFile() *configFile {
+func configFileFlags(f *cli.Flags) *configFile {
 	c := &configFile{flags: f}
 	f.String(&c.path, "file", "", complete.PredictAnything, "write the variable to a file with this absolute `path` in each instance instead of its environment")
 	f.String(&c.mode, "mode", "", complete.PredictSet("0400", "0440", "0444", "0600", "0640", "0644"), "octal `mode` of that file; default: 0600")
@@ -33,21 +34,21 @@ func (f *flags) configFile() *configFile {
 func (c *configFile) resolve(args []string) (*configpb.File, error) {
 	if !c.flags.IsSet("file") {
 		if c.flags.IsSet("mode") || c.flags.IsSet("owner") {
-			return nil, usagef("-mode and -owner need -file")
+			return nil, cli.Usagef("-mode and -owner need -file")
 		}
 		return nil, nil
 	}
 	file := &configpb.File{Path: c.path, Owner: c.owner}
 	if len(args) > 1 {
-		return nil, usagef("-file takes one variable at a time, got %d", len(args))
+		return nil, cli.Usagef("-file takes one variable at a time, got %d", len(args))
 	}
 	if !projectfile.ValidFilePath(c.path) {
-		return nil, usagef("-file=%s: use an absolute path without \"..\", \"//\" or a trailing \"/\"", c.path)
+		return nil, cli.Usagef("-file=%s: use an absolute path without \"..\", \"//\" or a trailing \"/\"", c.path)
 	}
 	if c.flags.IsSet("mode") {
 		var ok bool
 		if file.Mode, ok = projectfile.ParseFileMode(c.mode); !ok {
-			return nil, usagef("-mode=%s: use octal permissions from 0001 to 0777, such as 0640", c.mode)
+			return nil, cli.Usagef("-mode=%s: use octal permissions from 0001 to 0777, such as 0640", c.mode)
 		}
 	}
 	return file, nil

@@ -7,12 +7,14 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
 	"waypoint/api/deploymentpb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
 	"waypoint/runner/projectfile"
 )
 
 // warnOverridden says which apps do not use variables that were just set for their whole project, because their
 // project file sets them too. The variables are set in any case, so errors do not matter.
-func warnOverridden(ctx context.Context, env *Env, cc Conn, set []*configpb.Variable) {
+func warnOverridden(ctx context.Context, env *cli.Env, cc cli.Conn, set []*configpb.Variable) {
 	if len(set) == 0 {
 		return
 	}
@@ -39,7 +41,7 @@ func warnOverridden(ctx context.Context, env *Env, cc Conn, set []*configpb.Vari
 		}
 		for _, v := range used.GetVariables() {
 			if names[v.GetName()] && v.GetScope().GetDeployment() != "" {
-				fmt.Fprintf(env.Stderr, "%s keeps its own %s, from its %s. To replace that too, add -app=%s.\n", appPath(app), v.GetName(), projectfile.FileName, app.GetApp())
+				fmt.Fprintf(env.Stderr, "%s keeps its own %s, from its %s. To replace that too, add -app=%s.\n", output.AppPath(app), v.GetName(), projectfile.FileName, app.GetApp())
 			}
 		}
 	}

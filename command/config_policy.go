@@ -11,19 +11,20 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/runner/projectfile"
 )
 
 // policyFlags holds the flags that change a policy.
 type policyFlags struct {
-	flags          *flags
+	flags          *cli.Flags
 	reload         string
 	signal         string
 	maxUnavailable string
 }
 
-func (f *flags) policy() *policyFlags {
+func newPolicyFlags(f *cli.Flags) *policyFlags {
 	p := &policyFlags{flags: f}
 	f.String(&p.reload, "reload", "", complete.PredictSet(projectfile.ReloadNames()...), "the `action` when the configuration changes: restart, signal or next-start")
 	f.String(&p.signal, "signal", "", complete.PredictSet("HUP", "USR1", "USR2"), "with -reload=signal: the `signal`, a name or number, that makes the app reload its files")
@@ -33,7 +34,7 @@ func (f *flags) policy() *policyFlags {
 
 func (p *policyFlags) check() error {
 	if p.flags.IsSet("reload") && !slices.Contains(projectfile.ReloadNames(), p.reload) {
-		return usagef("-reload=%s: use one of %s", p.reload, strings.Join(projectfile.ReloadNames(), ", "))
+		return cli.Usagef("-reload=%s: use one of %s", p.reload, strings.Join(projectfile.ReloadNames(), ", "))
 	}
 	return nil
 }
@@ -58,12 +59,12 @@ func (p *policyFlags) apply(policy *configpb.Policy) {
 	}
 }
 
-func configPolicyCommand() *Command {
-	f := newFlags()
-	scope := appScopeFlags(f)
-	change := f.policy()
-	conn := f.callFlags()
-	return &Command{
+func configPolicyCommand() *cli.Command {
+	f := cli.NewFlags()
+	scope := cli.AppScopeFlags(f)
+	change := newPolicyFlags(f)
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Show or change how an app applies configuration changes",
 		Help: `Without flags it shows the policy. -reload, -signal and -max-unavailable change it; what you omit stays the same. An app has the same policy in all workspaces.
 
@@ -74,22 +75,22 @@ If the config block of the project file sets any part of the policy, each "waypo
 			waypoint config policy -app=web -reload=signal -signal=HUP
 			waypoint config policy -app=web -reload=restart -max-unavailable=1`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			if err := noArgs(args); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
 			if err := change.check(); err != nil {
 				return err
 			}
-			sel, err := scope.target(env)
+			sel, err := scope.Select(env)
 			if err != nil {
 				return err
 			}
-			ref, err := sel.oneApp()
+			ref, err := sel.OneApp()
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				return runPolicy(ctx, env, configpb.NewConfigClient(cc), conn, ref, change)
 			})
 		},
@@ -98,7 +99,7 @@ If the config block of the project file sets any part of the policy, each "waypo
 
 // runPolicy changes the policy if there are flags, and shows it. It leaves fields
 // unset that nobody has set, so that they keep following the default.
-func runPolicy(ctx context.Context, env *Env, api configpb.ConfigClient, conn *connection, ref *apppb.Ref, change *policyFlags) error {
+func runPolicy(ctx context.Context, env *cli.Env, api configpb.ConfigClient, conn *cli.Connection, ref *apppb.Ref, change *policyFlags) error {
 	was, err := api.GetPolicy(ctx, &configpb.GetPolicyRequest{Project: ref.GetProject(), App: ref.GetApp()})
 	if err != nil {
 		return fmt.Errorf("get the policy of %s/%s: %w", ref.GetProject(), ref.GetApp(), err)
@@ -107,7 +108,7 @@ func runPolicy(ctx context.Context, env *Env, api configpb.ConfigClient, conn *c
 		return func(w io.Writer) error { return showPolicy(w, ref, policy) }
 	}
 	if !change.any() {
-		return conn.show(env, was, human(was.GetPolicy()))
+		return conn.Show(env, was, human(was.GetPolicy()))
 	}
 	policy := was.GetSet()
 	if policy == nil {
@@ -119,7 +120,7 @@ func runPolicy(ctx context.Context, env *Env, api configpb.ConfigClient, conn *c
 	if err != nil {
 		return fmt.Errorf("change the policy of %s/%s: %w", ref.GetProject(), ref.GetApp(), err)
 	}
-	return conn.show(env, now, human(now.GetPolicy()))
+	return conn.Show(env, now, human(now.GetPolicy()))
 }
 
 func showPolicy(w io.Writer, ref *apppb.Ref, policy *configpb.Policy) error {

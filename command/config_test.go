@@ -9,6 +9,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
 	"waypoint/api/deploymentpb"
+	"waypoint/command/cli"
 	"waypoint/errs"
 )
 
@@ -20,8 +21,8 @@ const (
 
 func TestConfigSetWritesVariableToFile(t *testing.T) {
 	w := newTestEnv(t)
-	w.file("key.pem", "-----BEGIN-----\r\n\x00\n\n")
-	w.cluster.answer(configSet, &configpb.SetResponse{Variables: []*configpb.Variable{
+	w.WriteFile("key.pem", "-----BEGIN-----\r\n\x00\n\n")
+	w.Cluster.Answer(configSet, &configpb.SetResponse{Variables: []*configpb.Variable{
 		{Name: "KEY", Scope: &configpb.Scope{}, Version: 2, File: &configpb.File{Path: "/etc/key.pem", Mode: 0o640}},
 	}})
 	for _, c := range []struct {
@@ -34,9 +35,9 @@ func TestConfigSetWritesVariableToFile(t *testing.T) {
 		{[]string{"-file=/etc/key.pem", "KEY=@@x"}, &configpb.Change{Value: "@x", File: &configpb.File{Path: "/etc/key.pem"}}},
 		{[]string{"KEY=back"}, &configpb.Change{Value: "back"}},
 	} {
-		w.prints("Set KEY for all projects as file /etc/key.pem (version 2).\n", append([]string{"config", "set", "-global"}, c.args...)...)
+		w.Prints("Set KEY for all projects as file /etc/key.pem (version 2).\n", append([]string{"config", "set", "-global"}, c.args...)...)
 		c.want.Name, c.want.Scope = "KEY", &configpb.Scope{}
-		if got := w.cluster.request(configSet).(*configpb.SetRequest).GetChanges()[0]; !proto.Equal(got, c.want) {
+		if got := w.Cluster.Request(configSet).(*configpb.SetRequest).GetChanges()[0]; !proto.Equal(got, c.want) {
 			t.Errorf("%v asks for %v, want %v", c.args, got, c.want)
 		}
 	}
@@ -44,7 +45,7 @@ func TestConfigSetWritesVariableToFile(t *testing.T) {
 
 func TestConfigSetRejectsInvalidFiles(t *testing.T) {
 	w := newTestEnv(t)
-	w.file("binary", "\xff\xd8")
+	w.WriteFile("binary", "\xff\xd8")
 	for _, c := range []struct{ args, says string }{
 		{"-mode=0640 K=1", "need -file"},
 		{"-owner=app K=1", "need -file"},
@@ -60,39 +61,39 @@ func TestConfigSetRejectsInvalidFiles(t *testing.T) {
 		{"-file=/a", "NAME=VALUE is missing"},
 		{"-file=/a K", "use NAME=VALUE"},
 	} {
-		w.fails(codeUsage, c.says, append([]string{"config", "set", "-global"}, strings.Fields(c.args)...)...)
+		w.Fails(cli.ExitUsage, c.says, append([]string{"config", "set", "-global"}, strings.Fields(c.args)...)...)
 	}
-	w.fails(codeFailed, "set K: the value is not valid UTF-8", "config", "set", "-global", "-file=/a", "K=@binary")
-	w.fails(codeFailed, "or encode it with base64", "config", "set", "-global", "K=@binary")
-	w.fails(codeFailed, "read the value", "config", "set", "-global", "-file=/a", "K=@missing")
-	if n := w.cluster.called(configSet); n != 0 {
+	w.Fails(cli.ExitFailure, "set K: the value is not valid UTF-8", "config", "set", "-global", "-file=/a", "K=@binary")
+	w.Fails(cli.ExitFailure, "or encode it with base64", "config", "set", "-global", "K=@binary")
+	w.Fails(cli.ExitFailure, "read the value", "config", "set", "-global", "-file=/a", "K=@missing")
+	if n := w.Cluster.Called(configSet); n != 0 {
 		t.Errorf("the cluster was called %d times", n)
 	}
 }
 
 func TestConfigGetHidesValues(t *testing.T) {
 	w := newTestEnv(t)
-	w.project("shop", "web", "worker")
-	w.cluster.answer(configGet, &configpb.GetResponse{Variables: []*configpb.Variable{
+	w.WriteProject("shop", "web", "worker")
+	w.Cluster.Answer(configGet, &configpb.GetResponse{Variables: []*configpb.Variable{
 		{Name: "PASSWORD", Value: "s3cret", Version: 1, Scope: &configpb.Scope{Project: "shop", App: "web"}},
 	}})
-	w.prints(`
+	w.Prints(`
 NAME      FOR       TARGET       FROM  VERSION  CHANGED  VALUE
 PASSWORD  shop/web  environment  set   1        -        (hidden)
 `, "config", "get")
 	want := &configpb.GetRequest{Scope: &configpb.Scope{Project: "shop"}, IncludeNarrower: true}
-	if got := w.cluster.request(configGet); !proto.Equal(got, want) {
+	if got := w.Cluster.Request(configGet); !proto.Equal(got, want) {
 		t.Errorf("asked for %v, want %v", got, want)
 	}
-	if _, stdout, _ := w.run("config", "get", "-json"); !strings.Contains(stdout, `"name": "PASSWORD"`) || strings.Contains(stdout, `"value"`) {
+	if _, stdout, _ := w.Run("config", "get", "-json"); !strings.Contains(stdout, `"name": "PASSWORD"`) || strings.Contains(stdout, `"value"`) {
 		t.Error(stdout)
 	}
-	if _, stdout, _ := w.run("config", "get", "-json", "-show"); !strings.Contains(stdout, `"value": "s3cret"`) {
+	if _, stdout, _ := w.Run("config", "get", "-json", "-show"); !strings.Contains(stdout, `"value": "s3cret"`) {
 		t.Error(stdout)
 	}
 	for _, args := range []string{"-exact", "-effective -app=web"} {
-		w.run(append([]string{"config", "get"}, strings.Fields(args)...)...)
-		if got := w.cluster.request(configGet).(*configpb.GetRequest); got.GetIncludeNarrower() {
+		w.Run(append([]string{"config", "get"}, strings.Fields(args)...)...)
+		if got := w.Cluster.Request(configGet).(*configpb.GetRequest); got.GetIncludeNarrower() {
 			t.Errorf("%s: asked for %v", args, got)
 		}
 	}
@@ -100,15 +101,15 @@ PASSWORD  shop/web  environment  set   1        -        (hidden)
 
 func TestConfigPolicyShowsCurrentPolicy(t *testing.T) {
 	w := newTestEnv(t)
-	w.project("shop", "web")
+	w.WriteProject("shop", "web")
 	policy := &configpb.Policy{Reload: configpb.Reload_RELOAD_NEXT_START, MaxUnavailable: "25%"}
 	set := &configpb.Policy{Reload: configpb.Reload_RELOAD_NEXT_START}
-	w.cluster.answer(getPolicy, &configpb.GetPolicyResponse{Policy: policy, Set: set})
-	w.prints("App              shop/web\nReload           next-start\nMax unavailable  25%\n", "config", "policy")
-	if got := w.cluster.request(getPolicy); !proto.Equal(got, &configpb.GetPolicyRequest{Project: "shop", App: "web"}) {
+	w.Cluster.Answer(getPolicy, &configpb.GetPolicyResponse{Policy: policy, Set: set})
+	w.Prints("App              shop/web\nReload           next-start\nMax unavailable  25%\n", "config", "policy")
+	if got := w.Cluster.Request(getPolicy); !proto.Equal(got, &configpb.GetPolicyRequest{Project: "shop", App: "web"}) {
 		t.Errorf("asked for %v", got)
 	}
-	w.prints(`
+	w.Prints(`
 {
   "policy": {
     "reload": "RELOAD_NEXT_START",
@@ -122,9 +123,9 @@ func TestConfigPolicyShowsCurrentPolicy(t *testing.T) {
   }
 }
 `, "config", "policy", "-json")
-	w.cluster.refuse(getPolicy, errs.NotFound, "there is no project \"other\"")
-	w.fails(codeFailed, "get the policy of other/api: there is no project", "config", "policy", "-project=other", "-app=api")
-	if n := w.cluster.called(setPolicy); n != 0 {
+	w.Cluster.Refuse(getPolicy, errs.NotFound, "there is no project \"other\"")
+	w.Fails(cli.ExitFailure, "get the policy of other/api: there is no project", "config", "policy", "-project=other", "-app=api")
+	if n := w.Cluster.Called(setPolicy); n != 0 {
 		t.Errorf("it was set %d times", n)
 	}
 }
@@ -132,8 +133,8 @@ func TestConfigPolicyShowsCurrentPolicy(t *testing.T) {
 func TestConfigPolicyChangesOnlyGivenFields(t *testing.T) {
 	const restart, signal, nextStart = configpb.Reload_RELOAD_RESTART, configpb.Reload_RELOAD_SIGNAL, configpb.Reload_RELOAD_NEXT_START
 	w := newTestEnv(t)
-	w.project("shop", "web")
-	w.cluster.answer(setPolicy, &configpb.SetPolicyResponse{Policy: &configpb.Policy{Reload: signal, Signal: "USR1", MaxUnavailable: "2"}})
+	w.WriteProject("shop", "web")
+	w.Cluster.Answer(setPolicy, &configpb.SetPolicyResponse{Policy: &configpb.Policy{Reload: signal, Signal: "USR1", MaxUnavailable: "2"}})
 	for _, c := range []struct {
 		was  *configpb.Policy
 		args string
@@ -155,38 +156,38 @@ func TestConfigPolicyChangesOnlyGivenFields(t *testing.T) {
 	} {
 		filled := &configpb.Policy{Reload: restart, MaxUnavailable: "25%"}
 		proto.Merge(filled, c.was)
-		w.cluster.answer(getPolicy, &configpb.GetPolicyResponse{Policy: filled, Set: c.was})
-		w.prints("App              shop/web\nReload           signal\nSignal           USR1\nMax unavailable  2\n",
+		w.Cluster.Answer(getPolicy, &configpb.GetPolicyResponse{Policy: filled, Set: c.was})
+		w.Prints("App              shop/web\nReload           signal\nSignal           USR1\nMax unavailable  2\n",
 			append([]string{"config", "policy"}, strings.Fields(c.args)...)...)
 		want := &configpb.SetPolicyRequest{Project: "shop", App: "web", Policy: c.want}
-		if got := w.cluster.request(setPolicy); !proto.Equal(got, want) {
+		if got := w.Cluster.Request(setPolicy); !proto.Equal(got, want) {
 			t.Errorf("%v and %s: asked for %v, want %v", c.was, c.args, got, want)
 		}
 	}
-	w.cluster.answer(getPolicy, &configpb.GetPolicyResponse{Policy: &configpb.Policy{Reload: signal, Signal: "HUP", MaxUnavailable: "25%"}})
-	_, stdout, _ := w.run("config", "policy", "-signal=USR1", "-json")
+	w.Cluster.Answer(getPolicy, &configpb.GetPolicyResponse{Policy: &configpb.Policy{Reload: signal, Signal: "HUP", MaxUnavailable: "25%"}})
+	_, stdout, _ := w.Run("config", "policy", "-signal=USR1", "-json")
 	if !strings.Contains(stdout, `"signal": "USR1"`) {
 		t.Error(stdout)
 	}
 	older := &configpb.Policy{Reload: signal, Signal: "USR1", MaxUnavailable: "25%"}
-	if got := w.cluster.request(setPolicy).(*configpb.SetPolicyRequest).GetPolicy(); !proto.Equal(got, older) {
+	if got := w.Cluster.Request(setPolicy).(*configpb.SetPolicyRequest).GetPolicy(); !proto.Equal(got, older) {
 		t.Errorf("of an older server's answer: asked for %v", got)
 	}
-	w.cluster.refuse(setPolicy, errs.Invalid, "signal \"KILL\" ends the app")
-	w.fails(codeFailed, "change the policy of shop/web: signal \"KILL\"", "config", "policy", "-reload=signal", "-signal=KILL")
-	w.project("shop", "web", "worker")
-	w.fails(codeUsage, "several apps", "config", "policy")
-	w.fails(codeUsage, "has no app \"none\"", "config", "policy", "-app=none")
+	w.Cluster.Refuse(setPolicy, errs.Invalid, "signal \"KILL\" ends the app")
+	w.Fails(cli.ExitFailure, "change the policy of shop/web: signal \"KILL\"", "config", "policy", "-reload=signal", "-signal=KILL")
+	w.WriteProject("shop", "web", "worker")
+	w.Fails(cli.ExitUsage, "several apps", "config", "policy")
+	w.Fails(cli.ExitUsage, "has no app \"none\"", "config", "policy", "-app=none")
 }
 
 func TestConfigSetNamesAppsThatKeepTheirOwnValue(t *testing.T) {
 	w := newTestEnv(t)
-	w.project("shop", "web", "worker")
+	w.WriteProject("shop", "web", "worker")
 	project := &configpb.Scope{Project: "shop"}
-	w.cluster.answer(configSet, &configpb.SetResponse{Variables: []*configpb.Variable{{Name: "NAME", Scope: project, Version: 1}}})
-	w.cluster.answer("waypoint.deployment.DeploymentService/Status", &deploymentpb.StatusResponse{Apps: []*deploymentpb.AppStatus{{App: &apppb.Ref{Project: "shop", App: "web", Workspace: "default"}}}})
-	w.cluster.answer("waypoint.config.Config/ListNames", &configpb.GetResponse{Variables: []*configpb.Variable{{Name: "NAME", Scope: &configpb.Scope{Project: "shop", App: "web", Deployment: "x"}}}})
-	_, _, stderr := w.run("config", "set", "NAME=x")
+	w.Cluster.Answer(configSet, &configpb.SetResponse{Variables: []*configpb.Variable{{Name: "NAME", Scope: project, Version: 1}}})
+	w.Cluster.Answer("waypoint.deployment.DeploymentService/Status", &deploymentpb.StatusResponse{Apps: []*deploymentpb.AppStatus{{App: &apppb.Ref{Project: "shop", App: "web", Workspace: "default"}}}})
+	w.Cluster.Answer("waypoint.config.Config/ListNames", &configpb.GetResponse{Variables: []*configpb.Variable{{Name: "NAME", Scope: &configpb.Scope{Project: "shop", App: "web", Deployment: "x"}}}})
+	_, _, stderr := w.Run("config", "set", "NAME=x")
 	if want := "shop/web keeps its own NAME, from its waypoint.hcl. To replace that too, add -app=web.\n"; stderr != want {
 		t.Errorf("got %q, want %q", stderr, want)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/posener/complete"
 
+	"waypoint/command/cli"
 	"waypoint/command/contexts"
 	"waypoint/command/output"
 	"waypoint/errs"
@@ -34,17 +35,17 @@ func showContext(store *contexts.Store, name string) (*contextOutput, error) {
 	return &contextOutput{Name: name, Default: name == selected, Addrs: c.Addrs, CA: c.CA, Token: c.Token != "", File: store.Path(name)}, nil
 }
 
-func contextListCommand() *Command {
-	f := newFlags()
+func contextListCommand() *cli.Command {
+	f := cli.NewFlags()
 	var asJSON bool
-	f.jsonFlag(&asJSON)
-	return &Command{
+	cli.JSONFlag(f, &asJSON)
+	return &cli.Command{
 		Synopsis: "List contexts",
 		Help:     `The star marks the default, which commands use without -context and WAYPOINT_CONTEXT.`,
 		Examples: `waypoint context list`,
 		Flags:    f,
-		Run: func(_ context.Context, env *Env, args []string) error {
-			if err := noArgs(args); err != nil {
+		Run: func(_ context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
 			store, err := contexts.New(env.Getenv)
@@ -56,7 +57,7 @@ func contextListCommand() *Command {
 	}
 }
 
-func listContexts(env *Env, store *contexts.Store, asJSON bool) error {
+func listContexts(env *cli.Env, store *contexts.Store, asJSON bool) error {
 	names, err := store.Names()
 	if err != nil {
 		return err
@@ -75,7 +76,7 @@ func listContexts(env *Env, store *contexts.Store, asJSON bool) error {
 		if c.Default {
 			mark = "*"
 		}
-		table.Row(mark, c.Name, strings.Join(c.Addrs, ","), shortCA(c.CA))
+		table.Row(mark, c.Name, strings.Join(c.Addrs, ","), output.ShortCA(c.CA))
 	}
 	if asJSON {
 		return output.Value(env.Stdout, map[string]any{"contexts": list})
@@ -87,22 +88,11 @@ func listContexts(env *Env, store *contexts.Store, asJSON bool) error {
 	return table.Write(env.Stdout)
 }
 
-// shortCA shortens a fingerprint to what a person can compare.
-func shortCA(ca string) string {
-	if strings.HasPrefix(ca, "sha256:") {
-		if len(ca) > 19 {
-			return ca[:19] + "..."
-		}
-		return ca
-	}
-	return "PEM"
-}
-
 // changeContext returns the Run function of a command that changes the context NAME
 // and then prints done.
-func changeContext(change func(*contexts.Store, string) error, done string) func(context.Context, *Env, []string) error {
-	return func(_ context.Context, env *Env, args []string) error {
-		name, err := oneArg(args, "NAME")
+func changeContext(change func(*contexts.Store, string) error, done string) func(context.Context, *cli.Env, []string) error {
+	return func(_ context.Context, env *cli.Env, args []string) error {
+		name, err := cli.OneArg(args, "NAME")
 		if err != nil {
 			return err
 		}
@@ -118,19 +108,19 @@ func changeContext(change func(*contexts.Store, string) error, done string) func
 	}
 }
 
-func contextUseCommand() *Command {
-	return &Command{
+func contextUseCommand() *cli.Command {
+	return &cli.Command{
 		Synopsis: "Select the default context",
 		Args:     "NAME",
 		Examples: `waypoint context use staging`,
-		Flags:    newFlags(),
-		Predict:  predictContexts(),
+		Flags:    cli.NewFlags(),
+		Predict:  cli.PredictContexts(),
 		Run:      changeContext((*contexts.Store).Use, "Selected context %q.\n"),
 	}
 }
 
-func contextCreateCommand() *Command {
-	f := newFlags()
+func contextCreateCommand() *cli.Command {
+	f := cli.NewFlags()
 	var addr, ca, token string
 	var replace, use bool
 	f.String(&addr, "addr", "", complete.PredictAnything, "comma-separated `addresses` (host:port) of servers")
@@ -138,25 +128,25 @@ func contextCreateCommand() *Command {
 	f.String(&token, "token", "", complete.PredictAnything, "user `token`; @file reads it from a file, @- from standard input")
 	f.Bool(&replace, "replace", "replace an existing context with that name")
 	f.Bool(&use, "use", "make it the default")
-	return &Command{
+	return &cli.Command{
 		Synopsis: "Create a context without connecting",
 		Args:     "NAME",
 		Help:     `Use it in scripts that provision a machine. "waypoint login" also checks the token. The first context becomes the default.`,
 		Examples: `waypoint context create ci -addr=10.0.0.1:9701 -ca=sha256:4f6c... -token=@token.txt`,
 		Flags:    f,
-		Run: func(_ context.Context, env *Env, args []string) error {
-			name, err := oneArg(args, "NAME")
+		Run: func(_ context.Context, env *cli.Env, args []string) error {
+			name, err := cli.OneArg(args, "NAME")
 			if err != nil {
 				return err
 			}
 			if addr == "" || ca == "" {
-				return usagef("-addr and -ca are required")
+				return cli.Usagef("-addr and -ca are required")
 			}
-			c := &contexts.Context{Addrs: splitList(addr)}
-			if c.CA, err = readTrimmed(env, ca); err != nil {
+			c := &contexts.Context{Addrs: cli.SplitList(addr)}
+			if c.CA, err = cli.ReadTrimmed(env, ca); err != nil {
 				return err
 			}
-			if c.Token, err = readTrimmed(env, token); err != nil {
+			if c.Token, err = cli.ReadTrimmed(env, token); err != nil {
 				return err
 			}
 			return createContext(env, name, c, replace, use)
@@ -164,7 +154,7 @@ func contextCreateCommand() *Command {
 	}
 }
 
-func createContext(env *Env, name string, c *contexts.Context, replace, use bool) error {
+func createContext(env *cli.Env, name string, c *contexts.Context, replace, use bool) error {
 	store, err := contexts.New(env.Getenv)
 	if err != nil {
 		return err
@@ -187,30 +177,30 @@ func createContext(env *Env, name string, c *contexts.Context, replace, use bool
 	return err
 }
 
-func contextDeleteCommand() *Command {
-	return &Command{
+func contextDeleteCommand() *cli.Command {
+	return &cli.Command{
 		Synopsis: "Delete a context",
 		Args:     "NAME",
 		Help:     `The token in it stays valid until you revoke it with "waypoint token revoke".`,
 		Examples: `waypoint context delete staging`,
-		Flags:    newFlags(),
-		Predict:  predictContexts(),
+		Flags:    cli.NewFlags(),
+		Predict:  cli.PredictContexts(),
 		Run:      changeContext((*contexts.Store).Delete, "Deleted context %q.\n"),
 	}
 }
 
-func contextInspectCommand() *Command {
-	f := newFlags()
+func contextInspectCommand() *cli.Command {
+	f := cli.NewFlags()
 	var asJSON bool
-	f.jsonFlag(&asJSON)
-	return &Command{
+	cli.JSONFlag(f, &asJSON)
+	return &cli.Command{
 		Synopsis: "Show a context",
 		Args:     "[NAME]",
 		Help:     `It shows the default context unless you pass a NAME. The token is not shown; it is in the listed file.`,
 		Examples: `waypoint context inspect staging -json`,
 		Flags:    f,
-		Predict:  predictContexts(),
-		Run: func(_ context.Context, env *Env, args []string) error {
+		Predict:  cli.PredictContexts(),
+		Run: func(_ context.Context, env *cli.Env, args []string) error {
 			store, err := contexts.New(env.Getenv)
 			if err != nil {
 				return err
@@ -225,7 +215,7 @@ func contextInspectCommand() *Command {
 				}
 				args = []string{name}
 			}
-			name, err := oneArg(args, "NAME")
+			name, err := cli.OneArg(args, "NAME")
 			if err != nil {
 				return err
 			}

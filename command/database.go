@@ -10,6 +10,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/databasepb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/database/engines"
 	"waypoint/errs"
@@ -19,7 +20,7 @@ import (
 // databaseHelp says which database a command is about.
 const databaseHelp = `NAME may be left out if the project has one database, or its file names one.`
 
-func databaseNames(ctx context.Context, cc Conn, ref *apppb.Ref) []string {
+func databaseNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) []string {
 	list, _ := listDatabases(ctx, cc, ref)
 	return namesOfDatabases(list)
 }
@@ -31,7 +32,7 @@ func namesOfDatabases(list []*databasepb.Status) (names []string) {
 	return names
 }
 
-func listDatabases(ctx context.Context, cc Conn, ref *apppb.Ref) ([]*databasepb.Status, error) {
+func listDatabases(ctx context.Context, cc cli.Conn, ref *apppb.Ref) ([]*databasepb.Status, error) {
 	reply, err := databasepb.NewDatabaseServiceClient(cc).ListDatabases(ctx, &databasepb.ListDatabasesRequest{App: ref})
 	if err != nil {
 		return nil, fmt.Errorf("list databases: %w", err)
@@ -40,17 +41,17 @@ func listDatabases(ctx context.Context, cc Conn, ref *apppb.Ref) ([]*databasepb.
 }
 
 // withDatabase connects and runs fn with the database that the arguments name, or the only one.
-func (c *connection) withDatabase(ctx context.Context, env *Env, where *scope, args []string,
-	fn func(ctx context.Context, cc Conn, sel *selection, status *databasepb.Status) error) error {
+func withDatabase(c *cli.Connection, ctx context.Context, env *cli.Env, where *cli.Scope, args []string,
+	fn func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error) error {
 	if len(args) > 1 {
-		return usagef("name one database, not %d", len(args))
+		return cli.Usagef("name one database, not %d", len(args))
 	}
-	sel, err := where.target(env)
+	sel, err := where.Select(env)
 	if err != nil {
 		return err
 	}
-	return c.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
-		list, err := listDatabases(ctx, cc, &apppb.Ref{Project: sel.project, Workspace: sel.workspace})
+	return c.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+		list, err := listDatabases(ctx, cc, &apppb.Ref{Project: sel.Project, Workspace: sel.Workspace})
 		if err != nil {
 			return err
 		}
@@ -62,32 +63,32 @@ func (c *connection) withDatabase(ctx context.Context, env *Env, where *scope, a
 	})
 }
 
-func chooseDatabase(list []*databasepb.Status, sel *selection, name string) (*databasepb.Status, error) {
+func chooseDatabase(list []*databasepb.Status, sel *cli.Selection, name string) (*databasepb.Status, error) {
 	names := strings.Join(namesOfDatabases(list), ", ")
 	switch {
 	case len(list) == 0:
-		return nil, errs.New(errs.NotFound, "project %s has no database in workspace %s: add a database block to its file and run \"waypoint up\"", sel.project, sel.workspace)
+		return nil, errs.New(errs.NotFound, "project %s has no database in workspace %s: add a database block to its file and run \"waypoint up\"", sel.Project, sel.Workspace)
 	case name != "":
 	case len(list) == 1:
 		return list[0], nil
-	case sel.file != nil && len(sel.file.Databases) == 1:
-		name = sel.file.Databases[0]
+	case sel.File != nil && len(sel.File.Databases) == 1:
+		name = sel.File.Databases[0]
 	default:
-		return nil, usagef("project %s has several databases: name one (%s)", sel.project, names)
+		return nil, cli.Usagef("project %s has several databases: name one (%s)", sel.Project, names)
 	}
 	for _, s := range list {
 		if s.GetDatabase().Name() == name {
 			return s, nil
 		}
 	}
-	return nil, errs.New(errs.NotFound, "project %s has no database %q in workspace %s; its databases: %s", sel.project, name, sel.workspace, names)
+	return nil, errs.New(errs.NotFound, "project %s has no database %q in workspace %s; its databases: %s", sel.Project, name, sel.Workspace, names)
 }
 
-func databaseStatusCommand() *Command {
-	f := newFlags()
-	where := projectScope(f)
-	conn := f.readFlags()
-	return &Command{
+func databaseStatusCommand() *cli.Command {
+	f := cli.NewFlags()
+	where := cli.ProjectScopeFlags(f)
+	conn := cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "Show the members and backups of databases",
 		Args:     "[NAME]",
 		Help: filterHelp + ` LAG is how much of the primary's log a replica has not received yet.
@@ -96,17 +97,17 @@ The exit code is 0 also if a database needs attention: with -json, look at "heal
 		Examples: `waypoint database status
 			waypoint database status db -json`,
 		Flags:    f,
-		Complete: f.known(databaseNames),
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Complete: f.FromCluster(databaseNames),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if len(args) > 1 {
-				return usagef("name one database, not %d", len(args))
+				return cli.Usagef("name one database, not %d", len(args))
 			}
-			ref, err := where.filter(env)
+			ref, err := where.Filter(env)
 			if err != nil {
 				return err
 			}
 			ref.App = strings.Join(args, "")
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				list, err := listDatabases(ctx, cc, ref)
 				if err != nil {
 					return err
@@ -114,22 +115,22 @@ The exit code is 0 also if a database needs attention: with -json, look at "heal
 				if len(list) == 0 && ref.App != "" {
 					return errs.New(errs.NotFound, "there is no database %q: see \"waypoint database status\"", ref.App)
 				}
-				return conn.show(env, &databasepb.ListDatabasesResponse{Databases: list}, func(w io.Writer) error { return showDatabases(w, env, list) })
+				return conn.Show(env, &databasepb.ListDatabasesResponse{Databases: list}, func(w io.Writer) error { return showDatabases(w, env, list) })
 			})
 		},
 	}
 }
 
-func showDatabases(w io.Writer, env *Env, list []*databasepb.Status) error {
+func showDatabases(w io.Writer, env *cli.Env, list []*databasepb.Status) error {
 	if len(list) == 0 {
-		return printf("No databases. Add a database block to the project file and run \"waypoint up\".")(w)
+		return output.Linef("No databases. Add a database block to the project file and run \"waypoint up\".")(w)
 	}
 	for i, s := range list {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
 		db := s.GetDatabase()
-		fmt.Fprintf(w, "%s %s in workspace %s: %s\n", databaseMark(s), appPath(db.GetApp()), db.GetApp().GetWorkspace(), s.GetSummary())
+		fmt.Fprintf(w, "%s %s in workspace %s: %s\n", databaseMark(s), output.AppPath(db.GetApp()), db.GetApp().GetWorkspace(), s.GetSummary())
 		if err := databaseFields(env, s).Write(w, "  "); err != nil {
 			return err
 		}
@@ -156,7 +157,7 @@ func databaseMark(s *databasepb.Status) string {
 	return "!"
 }
 
-func databaseFields(env *Env, s *databasepb.Status) *output.Fields {
+func databaseFields(env *cli.Env, s *databasepb.Status) *output.Fields {
 	spec, backups := s.GetDatabase().GetSpec(), s.GetDatabase().GetBackups().GetStatus()
 	var fields output.Fields
 	fields.Add("Image", fmt.Sprintf("%s (%s)", spec.GetBaseImage(), spec.GetFormat()))
@@ -181,14 +182,14 @@ func databaseFields(env *Env, s *databasepb.Status) *output.Fields {
 	return &fields
 }
 
-func agoOr(env *Env, t *timestamppb.Timestamp, otherwise string) string {
+func agoOr(env *cli.Env, t *timestamppb.Timestamp, otherwise string) string {
 	if t == nil {
 		return otherwise
 	}
 	return output.Ago(env.Now(), t)
 }
 
-func restoredAt(env *Env, origin *databasepb.Origin, snapshots bool) string {
+func restoredAt(env *cli.Env, origin *databasepb.Origin, snapshots bool) string {
 	if origin.GetAt() == nil {
 		return ""
 	}
@@ -206,7 +207,7 @@ func showDatabaseLines(w io.Writer, list []*databasepb.Status) {
 			fmt.Fprintln(w)
 		}
 		db := s.GetDatabase()
-		fmt.Fprintf(w, "%s database %s in workspace %s: %s\n", databaseMark(s), appPath(db.GetApp()), db.GetApp().GetWorkspace(), s.GetSummary())
+		fmt.Fprintf(w, "%s database %s in workspace %s: %s\n", databaseMark(s), output.AppPath(db.GetApp()), db.GetApp().GetWorkspace(), s.GetSummary())
 		if s.GetBackupAlarm() != "" {
 			fmt.Fprintf(w, "  %s\n", s.GetBackupAlarm())
 		}

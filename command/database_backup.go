@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"waypoint/api/databasepb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
@@ -16,13 +17,13 @@ const (
 	databaseProgress = 30 * time.Second // between lines that say that the work goes on
 )
 
-func databaseBackupCommand() *Command {
-	f := newFlags()
+func databaseBackupCommand() *cli.Command {
+	f := cli.NewFlags()
 	var test bool
 	f.Bool(&test, "test", "make no backup, but restore the newest one beside the database and check it")
-	where := projectScope(f)
-	conn := f.callFlags()
-	return &Command{
+	where := cli.ProjectScopeFlags(f)
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Back up a database now, or test its backups",
 		Args:     "[NAME]",
 		Help: `Backups follow a schedule, and each week a restore is tested; PostgreSQL also archives changes all the time. This does one now and waits for it. The servers do the work, so it goes on after Ctrl-C.
@@ -31,9 +32,9 @@ func databaseBackupCommand() *Command {
 		Examples: `waypoint database backup
 			waypoint database backup db -test`,
 		Flags:    f,
-		Complete: f.known(databaseNames),
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			return conn.withDatabase(ctx, env, where, args, func(ctx context.Context, cc Conn, _ *selection, status *databasepb.Status) error {
+		Complete: f.FromCluster(databaseNames),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			return withDatabase(conn, ctx, env, where, args, func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
 				began := env.Now()
 				status, err := requestBackup(ctx, env, cc, status, test)
 				if err != nil {
@@ -41,16 +42,16 @@ func databaseBackupCommand() *Command {
 				}
 				db, took := status.GetDatabase(), amount.Took(env.Now().Sub(began))
 				if test {
-					return conn.show(env, status, printf("Restored and checked the backups of %s in %s.", db.Name(), took))
+					return conn.Show(env, status, output.Linef("Restored and checked the backups of %s in %s.", db.Name(), took))
 				}
-				return conn.show(env, status, printf("Backed up %s in %s. Its backups are %s.", db.Name(), took, db.GetSpec().Whereabouts()))
+				return conn.Show(env, status, output.Linef("Backed up %s in %s. Its backups are %s.", db.Name(), took, db.GetSpec().Whereabouts()))
 			})
 		},
 	}
 }
 
 // requestBackup asks for a backup or a restore test, and waits for its end.
-func requestBackup(ctx context.Context, env *Env, cc Conn, status *databasepb.Status, test bool) (*databasepb.Status, error) {
+func requestBackup(ctx context.Context, env *cli.Env, cc cli.Conn, status *databasepb.Status, test bool) (*databasepb.Status, error) {
 	db, what := status.GetDatabase(), "back up "
 	if test {
 		what = "test the backups of "
@@ -84,7 +85,7 @@ func requestBackup(ctx context.Context, env *Env, cc Conn, status *databasepb.St
 }
 
 // awaitDatabase looks at a database until done says so.
-func awaitDatabase(ctx context.Context, env *Env, cc Conn, db *databasepb.Database, what string, done func(*databasepb.Status) bool) (*databasepb.Status, error) {
+func awaitDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, db *databasepb.Database, what string, done func(*databasepb.Status) bool) (*databasepb.Status, error) {
 	tick := time.NewTicker(databasePoll)
 	defer tick.Stop()
 	for began, told := env.Now(), env.Now().Add(2*time.Second-databaseProgress); ; {

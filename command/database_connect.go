@@ -15,19 +15,20 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/api/execpb"
+	"waypoint/command/cli"
 	"waypoint/database"
 	"waypoint/database/engines"
 )
 
-func databaseConnectCommand() *Command {
-	f := newFlags()
+func databaseConnectCommand() *cli.Command {
+	f := cli.NewFlags()
 	var admin bool
 	var port uint
 	f.Bool(&admin, "admin", "connect as the superuser, not as the apps do")
 	f.Uint(&port, "port", 0, "start no client: forward this local `port` and print its URL, with the password, until Ctrl-C")
-	where := projectScope(f)
-	conn := f.connFlags()
-	return &Command{
+	where := cli.ProjectScopeFlags(f)
+	conn := cli.ConnectionFlags(f)
+	return &cli.Command{
 		Synopsis: "Open a client on a database, or forward a port to it",
 		Args:     "[NAME] [-- ARG...]",
 		Help: `It starts this machine's client, psql or redis-cli, and connects it to the primary through the cluster. If there is none, the client runs in the primary. The exit code is the client's.
@@ -38,23 +39,23 @@ func databaseConnectCommand() *Command {
 			waypoint database connect -port=5432`,
 		Flags:    f,
 		Signals:  true,
-		Complete: f.known(databaseNames),
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Complete: f.FromCluster(databaseNames),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			var rest []string
-			if at := slices.Index(f.args, "--"); at >= 0 {
-				rest = f.args[at+1:]
+			if at := slices.Index(f.Args, "--"); at >= 0 {
+				rest = f.Args[at+1:]
 			}
 			if port > 65535 || port != 0 && len(rest) > 0 {
-				return usagef("-port must be at most 65535, and takes no arguments for a client")
+				return cli.Usagef("-port must be at most 65535, and takes no arguments for a client")
 			}
-			return conn.withDatabase(ctx, env, where, args[:len(args)-len(rest)], func(ctx context.Context, cc Conn, _ *selection, status *databasepb.Status) error {
+			return withDatabase(conn, ctx, env, where, args[:len(args)-len(rest)], func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
 				return connectDatabase(ctx, env, cc, status, admin, int(port), rest)
 			})
 		},
 	}
 }
 
-func connectDatabase(ctx context.Context, env *Env, cc Conn, status *databasepb.Status, admin bool, port int, args []string) error {
+func connectDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, status *databasepb.Status, admin bool, port int, args []string) error {
 	db, user := status.GetDatabase(), "app"
 	if admin {
 		user = "admin"
@@ -91,21 +92,21 @@ func connectDatabase(ctx context.Context, env *Env, cc Conn, status *databasepb.
 		return runClient(ctx, env, program, engine.Traits(), address, args)
 	}
 	fmt.Fprintln(env.Stdout, address)
-	waiting, stop := env.interruptible(ctx, os.Interrupt, syscall.SIGTERM)
+	waiting, stop := env.Interruptible(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	<-waiting.Done()
 	return nil
 }
 
 // runClient runs a database's client. The password is in its environment, since other users see its arguments.
-func runClient(ctx context.Context, env *Env, program string, traits database.Traits, address string, args []string) error {
+func runClient(ctx context.Context, env *cli.Env, program string, traits database.Traits, address string, args []string) error {
 	u, err := url.Parse(address)
 	if err != nil {
 		return err
 	}
 	password, _ := u.User.Password()
 	u.User = url.User(u.User.Username())
-	ctx, stop := env.interruptible(ctx, syscall.SIGTERM, syscall.SIGHUP)
+	ctx, stop := env.Interruptible(ctx, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	_, ignore := env.Signals(os.Interrupt) // the terminal sends it to the client too, which cancels a query
 	defer ignore()
@@ -118,7 +119,7 @@ func runClient(ctx context.Context, env *Env, program string, traits database.Tr
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = env.Stdin, env.Stdout, env.Stderr
 	var exited *exec.ExitError
 	if err = cmd.Run(); errors.As(err, &exited) {
-		return exitCode(max(exited.ExitCode(), codeFailed))
+		return cli.ExitCode(max(exited.ExitCode(), cli.ExitFailure))
 	}
 	return err
 }

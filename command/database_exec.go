@@ -8,6 +8,8 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/api/execpb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
 	"waypoint/database"
 	"waypoint/database/engines"
 	"waypoint/errs"
@@ -39,11 +41,11 @@ func onPrimary(status *databasepb.Status, action string, args ...string) (*execp
 	return &execpb.Open{SessionId: ids.New(), App: status.GetDatabase().GetApp(), InstanceId: primary.GetInstanceId(), Argv: database.Command(action, args...)}, nil
 }
 
-func databaseSwitchoverCommand() *Command {
-	f := newFlags()
-	where := projectScope(f)
-	conn := f.callFlags()
-	return &Command{
+func databaseSwitchoverCommand() *cli.Command {
+	f := cli.NewFlags()
+	where := cli.ProjectScopeFlags(f)
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Make a replica the primary of a database",
 		Args:     "[NAME]",
 		Help: `Use it before you switch off the primary's machine. A replica that has all writes takes over within seconds. Connections are cut, and new ones wait.
@@ -52,21 +54,21 @@ func databaseSwitchoverCommand() *Command {
 		Examples: `waypoint database switchover`,
 		Flags:    f,
 		Signals:  true,
-		Complete: f.known(databaseNames),
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			return conn.withDatabase(ctx, env, where, args, func(ctx context.Context, cc Conn, _ *selection, before *databasepb.Status) error {
+		Complete: f.FromCluster(databaseNames),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			return withDatabase(conn, ctx, env, where, args, func(ctx context.Context, cc cli.Conn, _ *cli.Selection, before *databasepb.Status) error {
 				after, err := switchOver(ctx, env, cc, before)
 				if err != nil {
 					return err
 				}
 				primary := after.With(databasepb.Role_ROLE_PRIMARY).GetMember()
-				return conn.show(env, after, printf("%s on %s is the primary of %s.", primary.GetName(), primary.GetHost(), after.GetDatabase().Name()))
+				return conn.Show(env, after, output.Linef("%s on %s is the primary of %s.", primary.GetName(), primary.GetHost(), after.GetDatabase().Name()))
 			})
 		},
 	}
 }
 
-func switchOver(ctx context.Context, env *Env, cc Conn, before *databasepb.Status) (*databasepb.Status, error) {
+func switchOver(ctx context.Context, env *cli.Env, cc cli.Conn, before *databasepb.Status) (*databasepb.Status, error) {
 	db, old := before.GetDatabase(), before.With(databasepb.Role_ROLE_PRIMARY).GetMember().GetName()
 	open, err := onPrimary(before, database.ActionSwitchover)
 	if err != nil {
@@ -87,14 +89,14 @@ func switchOver(ctx context.Context, env *Env, cc Conn, before *databasepb.Statu
 	})
 }
 
-func databaseImportCommand() *Command {
-	f := newFlags()
+func databaseImportCommand() *cli.Command {
+	f := cli.NewFlags()
 	var replace, allowEmpty bool
 	f.Bool(&replace, "replace", "drop what the database has; without it, nothing is dropped, and the database must have no tables or keys")
 	f.Bool(&allowEmpty, "allow-empty", "with -replace: go on although the source has no objects or keys")
-	where := projectScope(f)
-	conn := f.connFlags()
-	return &Command{
+	where := cli.ProjectScopeFlags(f)
+	conn := cli.ConnectionFlags(f)
+	return &cli.Command{
 		Synopsis: "Copy another database or a dump into a database",
 		Args:     "[NAME] [URL]",
 		Help: `With a URL, the primary reads the other database, which must not have a newer major version. @FILE reads the URL from a file. Without one, standard input is a dump of pg_dump: plain SQL, -Fc or -Ft, also compressed with gzip.
@@ -108,20 +110,20 @@ For Redis, the URL is redis:// or rediss://, and a dump is an RDB file. It is ch
 			waypoint database import db -replace <shop.dump`,
 		Flags:    f,
 		Signals:  true,
-		Complete: f.known(databaseNames),
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Complete: f.FromCluster(databaseNames),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if allowEmpty && !replace {
-				return usagef("-allow-empty needs -replace")
+				return cli.Usagef("-allow-empty needs -replace")
 			}
 			input, kind := *env, []string{"dump"}
-			if last := len(args) - 1; last >= 0 && (strings.Contains(args[last], "://") || isFile(args[last])) {
-				url, err := readTrimmed(env, args[last])
+			if last := len(args) - 1; last >= 0 && (strings.Contains(args[last], "://") || cli.NamesFile(args[last])) {
+				url, err := cli.ReadTrimmed(env, args[last])
 				if err != nil {
 					return err
 				}
 				input.Stdin, kind[0], args = strings.NewReader(url+"\n"), "url", args[:last]
 			} else if env.Terminal.Is(env.Stdin) {
-				return usagef("give the URL of the other database, or a dump on standard input")
+				return cli.Usagef("give the URL of the other database, or a dump on standard input")
 			}
 			if replace {
 				kind = append(kind, "replace")
@@ -129,7 +131,7 @@ For Redis, the URL is redis:// or rediss://, and a dump is an RDB file. It is ch
 			if allowEmpty {
 				kind = append(kind, "allow-empty")
 			}
-			return conn.withDatabase(ctx, env, where, args, func(ctx context.Context, cc Conn, _ *selection, status *databasepb.Status) error {
+			return withDatabase(conn, ctx, env, where, args, func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
 				open, err := onPrimary(status, database.ActionImport, kind...)
 				if err != nil {
 					return err
@@ -139,7 +141,7 @@ For Redis, the URL is redis:// or rediss://, and a dump is an RDB file. It is ch
 				if err := runExec(ctx, &input, cc, open); err != nil {
 					return err
 				}
-				return printf("Imported into %s in %s.", status.GetDatabase().Name(), amount.Took(env.Now().Sub(began)))(env.Stdout)
+				return output.Linef("Imported into %s in %s.", status.GetDatabase().Name(), amount.Took(env.Now().Sub(began)))(env.Stdout)
 			})
 		},
 	}

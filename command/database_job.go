@@ -11,17 +11,19 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
 	"waypoint/runner/projectfile"
 )
 
 // databaseJob is flags.job for the commands that create, replace or remove a database. They need no project file.
-func databaseJob(f *flags) *jobFlags {
-	o := &jobFlags{scope: projectScope(f)}
+func databaseJob(f *cli.Flags) *jobFlags {
+	o := &jobFlags{scope: cli.ProjectScopeFlags(f)}
 	f.Bool(&o.remote, "remote", "run the job on a runner of the cluster")
 	f.Bool(&o.detach, "detach", "with -remote: print the job's ID and do not wait")
 	f.String(&o.entrypoint, "entrypoint", "", complete.PredictFiles("*"), "`path` of waypoint-entrypoint; default: next to this program, then in PATH")
-	o.log = f.logging("error")
-	o.conn = f.callFlags()
+	o.log = cli.LogFlags(f, "error")
+	o.conn = cli.CallFlags(f)
 	return o
 }
 
@@ -34,9 +36,9 @@ func hostOfRunning(status *databasepb.Status) string {
 }
 
 // submitForDatabase runs a job about a database on a host, or on any for "".
-func (o *jobFlags) submitForDatabase(ctx context.Context, env *Env, cc Conn, sel *selection, host string, op jobpb.Operation, work *jobpb.DatabaseWork) error {
+func (o *jobFlags) submitForDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, host string, op jobpb.Operation, work *jobpb.DatabaseWork) error {
 	withoutFile := *sel
-	withoutFile.file = nil // its variables need no values
+	withoutFile.File = nil // its variables need no values
 	here := o.on(env, host)
 	spec, err := here.spec(env, op, &withoutFile)
 	if err != nil {
@@ -46,15 +48,15 @@ func (o *jobFlags) submitForDatabase(ctx context.Context, env *Env, cc Conn, sel
 	return here.submit(ctx, env, cc, &withoutFile, spec)
 }
 
-func databaseRestoreCommand() *Command {
-	f := newFlags()
+func databaseRestoreCommand() *cli.Command {
+	f := cli.NewFlags()
 	var at, as, from, image string
 	f.String(&as, "as", "", complete.PredictAnything, "`name` of the new database; required")
 	atFlag(f, &at, "the `time` to go back to")
 	f.String(&image, "image", "", complete.PredictAnything, "base `image` of the new database, such as \"redis:8.0\"; default: that of the old one")
 	f.String(&from, "from", "", complete.PredictAnything, "use the backups of a lost or destroyed database at this `location` in the same store, such as s3://acme/shop/default/db-01JC...")
 	o := databaseJob(f)
-	return &Command{
+	return &cli.Command{
 		Synopsis: "Restore a database's backups into a new one",
 		Args:     "[NAME]",
 		Help: `It never replaces a database. The new one has the settings of the old one, and passwords and backups of its own. For the apps to use it, run "waypoint database replace".
@@ -66,10 +68,10 @@ Redis has only snapshots: -at goes to the newest backup before that time.
 			waypoint database restore db -as=db2 -from=s3://acme/shop/default/db-01JC4Z7M8N9P0Q1R2S3T4V5W6X`,
 		Flags:    f,
 		Signals:  true,
-		Complete: f.known(databaseNames),
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Complete: f.FromCluster(databaseNames),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if !projectfile.ValidDatabaseName(as) {
-				return usagef("-as names the new database, and %s", projectfile.DatabaseNameRule)
+				return cli.Usagef("-as names the new database, and %s", projectfile.DatabaseNameRule)
 			}
 			work := &jobpb.DatabaseWork{As: as, From: from, Image: image}
 			t, err := parseRestoreTime(at, env.Now())
@@ -78,31 +80,31 @@ Redis has only snapshots: -at goes to the newest backup before that time.
 			}
 			if !t.IsZero() {
 				work.At = timestamppb.New(t)
-				if !o.conn.json {
+				if !o.conn.JSON {
 					fmt.Fprintf(env.Stderr, "Restoring to %s.\n", t.Format(restoreTimeLayout))
 				}
 			}
-			return o.conn.withDatabase(ctx, env, o.scope, args, func(ctx context.Context, cc Conn, sel *selection, status *databasepb.Status) error {
+			return withDatabase(o.conn, ctx, env, o.scope, args, func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
 				work.Name = status.GetDatabase().Name()
-				if err := o.submitForDatabase(ctx, env, cc, sel, hostOfRunning(status), jobpb.Operation_OPERATION_DATABASE_RESTORE, work); err != nil || o.conn.json || o.detach {
+				if err := o.submitForDatabase(ctx, env, cc, sel, hostOfRunning(status), jobpb.Operation_OPERATION_DATABASE_RESTORE, work); err != nil || o.conn.JSON || o.detach {
 					return err
 				}
 				where := scopeArguments(sel)
-				return printf("Look at it with \"waypoint database connect %s%s\". For the apps to use it, run \"waypoint database replace %s -with=%[1]s%[2]s\".",
+				return output.Linef("Look at it with \"waypoint database connect %s%s\". For the apps to use it, run \"waypoint database replace %s -with=%[1]s%[2]s\".",
 					as, where, work.GetName())(env.Stdout)
 			})
 		},
 	}
 }
 
-func databaseDestroyCommand() *Command {
-	f := newFlags()
+func databaseDestroyCommand() *cli.Command {
+	f := cli.NewFlags()
 	var confirmed string
 	var force bool
 	f.Bool(&force, "force", "destroy it although apps use it")
 	f.String(&confirmed, "confirm", "", complete.PredictNothing, "the database's `name` again, instead of the question; required without a terminal")
 	o := databaseJob(f)
-	return &Command{
+	return &cli.Command{
 		Synopsis: "Destroy a database and its data",
 		Args:     "[NAME]",
 		Help: `It asks for the database's name, then deletes its data and the backups on its machines. Backups in a bucket stay. A machine that is off deletes its part when it returns.
@@ -112,9 +114,9 @@ It refuses while an app that serves or runs uses the database. "waypoint destroy
 			waypoint database destroy db2 -confirm=db2`,
 		Flags:    f,
 		Signals:  true,
-		Complete: f.known(databaseNames),
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			return o.conn.withDatabase(ctx, env, o.scope, args, func(ctx context.Context, cc Conn, sel *selection, status *databasepb.Status) error {
+		Complete: f.FromCluster(databaseNames),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			return withDatabase(o.conn, ctx, env, o.scope, args, func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
 				db := status.GetDatabase()
 				if err := confirmDatabase(env, db, confirmed); err != nil {
 					return err
@@ -127,14 +129,14 @@ It refuses while an app that serves or runs uses the database. "waypoint destroy
 }
 
 // confirmDatabase asks for the name of a database that is to be destroyed, unless it is given.
-func confirmDatabase(env *Env, db *databasepb.Database, given string) error {
-	warning := fmt.Sprintf("This deletes all data of %s in workspace %s, and all its backups.", appPath(db.GetApp()), db.GetApp().GetWorkspace())
+func confirmDatabase(env *cli.Env, db *databasepb.Database, given string) error {
+	warning := fmt.Sprintf("This deletes all data of %s in workspace %s, and all its backups.", output.AppPath(db.GetApp()), db.GetApp().GetWorkspace())
 	if db.GetSpec().Location() != "" {
 		warning = strings.Replace(warning, ", and all its backups.", "; its backups stay in the bucket.", 1)
 	}
 	if given == "" {
 		if !env.Terminal.Is(env.Stdin) {
-			return usagef("%s There is no terminal to confirm on: pass -confirm=%s", warning, db.Name())
+			return cli.Usagef("%s There is no terminal to confirm on: pass -confirm=%s", warning, db.Name())
 		}
 		fmt.Fprintf(env.Stderr, "%s\nType its name to go on: ", warning)
 		given, _ = bufio.NewReader(env.Stdin).ReadString('\n') // without an answer, it is not the name

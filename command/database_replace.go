@@ -9,21 +9,23 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
 	"waypoint/runner/projectfile"
 )
 
-func switchDatabaseFlag(f *flags, p *bool) {
+func switchDatabaseFlag(f *cli.Flags, p *bool) {
 	f.Bool(p, "switch-database", "let apps leave their data for an empty database, or for the one that an older deployment uses")
 }
 
-func databaseReplaceCommand() *Command {
-	f := newFlags()
+func databaseReplaceCommand() *cli.Command {
+	f := cli.NewFlags()
 	work := &jobpb.DatabaseWork{}
-	f.String(&work.With, "with", "", f.known(databaseNames), "`name` of the database that takes its place, such as a restored copy; required")
+	f.String(&work.With, "with", "", f.FromCluster(databaseNames), "`name` of the database that takes its place, such as a restored copy; required")
 	f.String(&work.As, "keep-as", "", complete.PredictAnything, "new `name` of the former database; default: NAME-old, or NAME-old2 and so on")
 	f.Bool(&work.Force, "force", "go on although the other database has no primary, or apps use it under its own name")
 	o := databaseJob(f)
-	return &Command{
+	return &cli.Command{
 		Synopsis: "Put a restored copy in a database's place",
 		Args:     "[NAME]",
 		Help: `The copy gets the database's name and URL, in this workspace only. All versions of the apps use it without a deployment, and the project file stays as it is. Connections are cut, and apps have no database while its members restart.
@@ -35,15 +37,15 @@ If the command is interrupted, repeat it: that never undoes it. ` + databaseHelp
 			waypoint database replace db -with=db-old -keep-as=db2`,
 		Flags:    f,
 		Signals:  true,
-		Complete: f.known(databaseNames),
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Complete: f.FromCluster(databaseNames),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if work.GetWith() == "" {
-				return usagef("-with names the database that takes the place: make one with \"waypoint database restore\"")
+				return cli.Usagef("-with names the database that takes the place: make one with \"waypoint database restore\"")
 			}
 			if work.GetAs() != "" && !projectfile.ValidDatabaseName(work.GetAs()) {
-				return usagef("the name in -keep-as %s", projectfile.DatabaseNameRule)
+				return cli.Usagef("the name in -keep-as %s", projectfile.DatabaseNameRule)
 			}
-			return o.conn.withDatabase(ctx, env, o.scope, args, func(ctx context.Context, cc Conn, sel *selection, status *databasepb.Status) error {
+			return withDatabase(o.conn, ctx, env, o.scope, args, func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
 				work.Name = status.GetDatabase().Name()
 				return o.replaceDatabase(ctx, env, cc, sel, status, work)
 			})
@@ -52,8 +54,8 @@ If the command is interrupted, repeat it: that never undoes it. ` + databaseHelp
 }
 
 // replaceDatabase runs the job where the successor is, since the host of the former database may be lost.
-func (o *jobFlags) replaceDatabase(ctx context.Context, env *Env, cc Conn, sel *selection, status *databasepb.Status, work *jobpb.DatabaseWork) error {
-	workspace := &apppb.Ref{Project: sel.project, Workspace: sel.workspace}
+func (o *jobFlags) replaceDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, status *databasepb.Status, work *jobpb.DatabaseWork) error {
+	workspace := &apppb.Ref{Project: sel.Project, Workspace: sel.Workspace}
 	list, err := listDatabases(ctx, cc, workspace)
 	if err != nil {
 		return err
@@ -66,7 +68,7 @@ func (o *jobFlags) replaceDatabase(ctx context.Context, env *Env, cc Conn, sel *
 		return err
 	}
 	host := successor.GetDatabase().GetSpec().GetPlacement().GetRunnerHost()
-	if err := o.submitForDatabase(ctx, env, cc, sel, host, jobpb.Operation_OPERATION_DATABASE_REPLACE, work); err != nil || o.conn.json || o.detach {
+	if err := o.submitForDatabase(ctx, env, cc, sel, host, jobpb.Operation_OPERATION_DATABASE_REPLACE, work); err != nil || o.conn.JSON || o.detach {
 		return err
 	}
 	if list, err = listDatabases(ctx, cc, workspace); err != nil {
@@ -85,7 +87,7 @@ func showFormerDatabase(w io.Writer, list []*databasepb.Status, name, where stri
 	}
 	for _, s := range list {
 		if former := s.GetDatabase(); former.GetId() == formerID {
-			return printf("The former database is %s. Go back with \"waypoint database replace %s -with=%[1]s%[3]s\", or destroy it when you no longer need it.",
+			return output.Linef("The former database is %s. Go back with \"waypoint database replace %s -with=%[1]s%[3]s\", or destroy it when you no longer need it.",
 				former.Name(), name, where)(w)
 		}
 	}
@@ -94,13 +96,13 @@ func showFormerDatabase(w io.Writer, list []*databasepb.Status, name, where stri
 
 // scopeArguments returns the flags with which a command that is suggested to users acts on the same project and
 // workspace. Without them, advice for staging would change production.
-func scopeArguments(sel *selection) string {
+func scopeArguments(sel *cli.Selection) string {
 	var text string
-	if sel.file == nil {
-		text = " -project=" + sel.project
+	if sel.File == nil {
+		text = " -project=" + sel.Project
 	}
-	if sel.workspace != projectfile.DefaultWorkspace {
-		text += " -workspace=" + sel.workspace
+	if sel.Workspace != projectfile.DefaultWorkspace {
+		text += " -workspace=" + sel.Workspace
 	}
 	return text
 }

@@ -11,6 +11,8 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/backuppb"
 	"waypoint/api/databasepb"
+	"waypoint/command/cli"
+	"waypoint/test/clitest"
 )
 
 const listDatabasesMethod = "waypoint.database.DatabaseService/ListDatabases"
@@ -24,7 +26,7 @@ func databaseStatus(name string) *databasepb.Status {
 				Engine: "postgres", BaseImage: "postgres:17", Format: "PostgreSQL 17, glibc 2.41", Placement: &databasepb.Placement{Members: members},
 				BackupEvery: durationpb.New(24 * time.Hour), BackupKeep: durationpb.New(14 * 24 * time.Hour),
 			},
-			Backups: &databasepb.Backups{Status: &backuppb.Status{BackedUpAt: ago(3 * time.Hour)}},
+			Backups: &databasepb.Backups{Status: &backuppb.Status{BackedUpAt: clitest.Ago(3 * time.Hour)}},
 		},
 		Members: []*databasepb.MemberStatus{
 			{Member: members[0], State: "down"},
@@ -37,8 +39,8 @@ func databaseStatus(name string) *databasepb.Status {
 
 func TestDatabaseStatusShowsMembersAndBackups(t *testing.T) {
 	w := newTestEnv(t)
-	w.cluster.answer(listDatabasesMethod, &databasepb.ListDatabasesResponse{Databases: []*databasepb.Status{databaseStatus("db")}})
-	w.prints(`! shop/db in workspace default: 2 of 3 members, primary on n2; db-1 on n1: down
+	w.Cluster.Answer(listDatabasesMethod, &databasepb.ListDatabasesResponse{Databases: []*databasepb.Status{databaseStatus("db")}})
+	w.Prints(`! shop/db in workspace default: 2 of 3 members, primary on n2; db-1 on n1: down
   Image           postgres:17 (PostgreSQL 17, glibc 2.41)
   Backups         every 1d, kept 14d, on the members' machines: no help if all are lost or broken into
   Newest backup   3h ago
@@ -54,20 +56,20 @@ db-3    n3       synchronous replica  running  2 KiB  A3YN1A
 
 func TestDatabaseCommandsNeverGuess(t *testing.T) {
 	w := newTestEnv(t)
-	w.project("shop", "web")
-	w.cluster.answer(listDatabasesMethod, &databasepb.ListDatabasesResponse{})
-	w.fails(codeFailed, "add a database block", "database", "backup")
-	w.cluster.answer(listDatabasesMethod, &databasepb.ListDatabasesResponse{Databases: []*databasepb.Status{databaseStatus("db"), databaseStatus("db2")}})
-	w.fails(codeUsage, "name one (db, db2)", "database", "destroy")
-	w.fails(codeFailed, "its databases: db, db2", "database", "connect", "db3")
-	w.fails(codeUsage, "and all its backups. There is no terminal to confirm on: pass -confirm=db2", "database", "destroy", "db2")
-	w.fails(codeFailed, "nothing was destroyed", "database", "destroy", "db2", "-confirm=db")
-	w.fails(codeUsage, "-as names the new database", "database", "restore", "db")
-	w.fails(codeUsage, "-with names the database", "database", "replace", "db")
-	w.fails(codeUsage, "name one (db, db2)", "database", "replace", "-with=db2")
-	w.fails(codeFailed, "its databases: db, db2", "database", "replace", "db", "-with=db3")
-	w.fails(codeUsage, "the name in -keep-as must", "database", "replace", "db", "-with=db2", "-keep-as=Old")
-	if w.cluster.called(jobs+"Submit") > 0 {
+	w.WriteProject("shop", "web")
+	w.Cluster.Answer(listDatabasesMethod, &databasepb.ListDatabasesResponse{})
+	w.Fails(cli.ExitFailure, "add a database block", "database", "backup")
+	w.Cluster.Answer(listDatabasesMethod, &databasepb.ListDatabasesResponse{Databases: []*databasepb.Status{databaseStatus("db"), databaseStatus("db2")}})
+	w.Fails(cli.ExitUsage, "name one (db, db2)", "database", "destroy")
+	w.Fails(cli.ExitFailure, "its databases: db, db2", "database", "connect", "db3")
+	w.Fails(cli.ExitUsage, "and all its backups. There is no terminal to confirm on: pass -confirm=db2", "database", "destroy", "db2")
+	w.Fails(cli.ExitFailure, "nothing was destroyed", "database", "destroy", "db2", "-confirm=db")
+	w.Fails(cli.ExitUsage, "-as names the new database", "database", "restore", "db")
+	w.Fails(cli.ExitUsage, "-with names the database", "database", "replace", "db")
+	w.Fails(cli.ExitUsage, "name one (db, db2)", "database", "replace", "-with=db2")
+	w.Fails(cli.ExitFailure, "its databases: db, db2", "database", "replace", "db", "-with=db3")
+	w.Fails(cli.ExitUsage, "the name in -keep-as must", "database", "replace", "db", "-with=db2", "-keep-as=Old")
+	if w.Cluster.Called(jobs+"Submit") > 0 {
 		t.Error("a job was submitted")
 	}
 }
@@ -110,7 +112,7 @@ func TestDatabasesAndVolumesReadTheSameTimes(t *testing.T) {
 }
 
 func TestAdviceAboutADatabaseStaysInItsWorkspace(t *testing.T) {
-	if got := scopeArguments(&selection{project: "shop", workspace: "staging"}); got != " -project=shop -workspace=staging" {
+	if got := scopeArguments(&cli.Selection{Project: "shop", Workspace: "staging"}); got != " -project=shop -workspace=staging" {
 		t.Errorf("got %q", got)
 	}
 }

@@ -9,17 +9,19 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
 	"waypoint/internal/amount"
 	"waypoint/runner"
 )
 
-func destroyCommand() *Command {
-	f := newFlags()
+func destroyCommand() *cli.Command {
+	f := cli.NewFlags()
 	var chosen []string
-	f.List(&chosen, "deployment", f.known(deploymentVersions), "only this `deployment`: a version like v3, or an ID; may be repeated")
-	approve := f.autoApprove()
-	o := f.job()
-	return &Command{
+	f.List(&chosen, "deployment", f.FromCluster(deploymentVersions), "only this `deployment`: a version like v3, or an ID; may be repeated")
+	approve := cli.AutoApproveFlag(f)
+	o := newJobFlags(f)
+	return &cli.Command{
 		Synopsis: "Destroy deployments and their instances",
 		Help: `Without -deployment it destroys all deployments of the project (or -app) in the workspace. It keeps records, artifacts and configuration.
 
@@ -28,31 +30,31 @@ A deployment on another machine is destroyed by a runner on that machine.` + "\n
 			waypoint destroy -app=web -deployment=v3 -auto-approve`,
 		Flags:   f,
 		Signals: true,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			if err := noArgs(args); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			sel, err := o.scope.target(env)
+			sel, err := o.scope.Select(env)
 			if err != nil {
 				return err
 			}
 			if err := o.check(); err != nil {
 				return err
 			}
-			return o.conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
-				targets, err := deploymentsToDestroy(ctx, cc, sel.ref(), chosen)
+			return o.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				targets, err := deploymentsToDestroy(ctx, cc, sel.Ref(), chosen)
 				if err != nil {
 					return err
 				}
 				if len(targets) == 0 {
 					to := env.Stdout
-					if o.conn.json {
+					if o.conn.JSON {
 						to = env.Stderr
 					}
-					_, err := fmt.Fprintf(to, "%s has no deployments in workspace %s.\n", appPath(sel.ref()), sel.workspace)
+					_, err := fmt.Fprintf(to, "%s has no deployments in workspace %s.\n", output.AppPath(sel.Ref()), sel.Workspace)
 					return err
 				}
-				if err := approve.confirm(env, destroyQuestion(sel, targets)); err != nil {
+				if err := approve.Confirm(env, destroyQuestion(sel, targets)); err != nil {
 					return err
 				}
 				return o.destroy(ctx, env, cc, sel, targets)
@@ -61,7 +63,7 @@ A deployment on another machine is destroyed by a runner on that machine.` + "\n
 	}
 }
 
-func deploymentsToDestroy(ctx context.Context, cc Conn, ref *apppb.Ref, chosen []string) ([]*deploymentpb.Deployment, error) {
+func deploymentsToDestroy(ctx context.Context, cc cli.Conn, ref *apppb.Ref, chosen []string) ([]*deploymentpb.Deployment, error) {
 	api := deploymentpb.NewDeploymentServiceClient(cc)
 	reply, err := api.ListDeployments(ctx, &deploymentpb.ListDeploymentsRequest{App: ref})
 	if err != nil {
@@ -89,12 +91,12 @@ func deploymentsToDestroy(ctx context.Context, cc Conn, ref *apppb.Ref, chosen [
 	return targets, nil
 }
 
-func destroyQuestion(sel *selection, targets []*deploymentpb.Deployment) string {
+func destroyQuestion(sel *cli.Selection, targets []*deploymentpb.Deployment) string {
 	names := make([]string, len(targets))
 	for i, d := range targets {
-		names[i] = d.GetApp().GetApp() + " " + formatVersion(d.GetSequence())
+		names[i] = d.GetApp().GetApp() + " " + output.Version(d.GetSequence())
 	}
-	return fmt.Sprintf("Destroy %s of project %s in workspace %s (%s)?", amount.Count(len(targets), "deployment"), sel.project, sel.workspace, strings.Join(names, ", "))
+	return fmt.Sprintf("Destroy %s of project %s in workspace %s (%s)?", amount.Count(len(targets), "deployment"), sel.Project, sel.Workspace, strings.Join(names, ", "))
 }
 
 // destroyGroup identifies the deployments that one job can destroy.
@@ -102,7 +104,7 @@ type destroyGroup struct{ host, plugin string }
 
 // destroy submits one job for each host and platform. The project file, which names
 // the platform, may no longer exist.
-func (o *jobFlags) destroy(ctx context.Context, env *Env, cc Conn, sel *selection, targets []*deploymentpb.Deployment) error {
+func (o *jobFlags) destroy(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, targets []*deploymentpb.Deployment) error {
 	var order []destroyGroup
 	parts := map[destroyGroup][]string{}
 	for _, d := range targets {

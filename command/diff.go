@@ -10,17 +10,18 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
 	"waypoint/api/deploymentpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/internal/shorten"
 )
 
-func deploymentDiffCommand() *Command {
-	f := newFlags()
-	where := f.scope("the `app`; required if the project has several", "the `workspace`; default: \"default\"")
+func deploymentDiffCommand() *cli.Command {
+	f := cli.NewFlags()
+	where := cli.ScopeFlags(f, "the `app`; required if the project has several", "the `workspace`; default: \"default\"")
 	var show bool
 	f.Bool(&show, "show", "show the values of variables, which can be passwords")
-	conn := f.readFlags()
-	return &Command{
+	conn := cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "Show what changed between two deployments",
 		Args:     "OLD NEW",
 		Help: `OLD and NEW are versions like v3, or IDs. It compares the Git commits, the builds, the number of instances and the config blocks of the project files. The config blocks of destroyed deployments are kept for the latest ten.
@@ -29,19 +30,19 @@ Variables from "waypoint config set" are not compared: they reach all deployment
 		Examples: `waypoint deployment diff v11 v12
 			waypoint deployment diff -show v11 v12`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if len(args) != 2 {
-				return usagef("select two deployments, for example: waypoint deployment diff v11 v12")
+				return cli.Usagef("select two deployments, for example: waypoint deployment diff v11 v12")
 			}
-			sel, err := where.target(env)
+			sel, err := where.Select(env)
 			if err != nil {
 				return err
 			}
-			ref, err := sel.oneApp()
+			ref, err := sel.OneApp()
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				older, err := readSnapshot(ctx, cc, ref, args[0])
 				if err != nil {
 					return err
@@ -54,7 +55,7 @@ Variables from "waypoint config set" are not compared: they reach all deployment
 				if !show {
 					c.hideValues()
 				}
-				if conn.json {
+				if conn.JSON {
 					return output.Value(env.Stdout, c)
 				}
 				return c.show(env.Stdout)
@@ -83,7 +84,7 @@ type snapshot struct {
 	variables  map[string]string // of its config block
 }
 
-func readSnapshot(ctx context.Context, cc Conn, ref *apppb.Ref, text string) (*snapshot, error) {
+func readSnapshot(ctx context.Context, cc cli.Conn, ref *apppb.Ref, text string) (*snapshot, error) {
 	api := deploymentpb.NewDeploymentServiceClient(cc)
 	id, err := deploymentID(ctx, api, ref, text)
 	if err != nil {
@@ -101,7 +102,7 @@ func readSnapshot(ctx context.Context, cc Conn, ref *apppb.Ref, text string) (*s
 		return nil, fmt.Errorf("get the configuration of deployment %s: %w", text, err)
 	}
 	v := &snapshot{
-		name: formatVersion(d.GetSequence()), commit: build.GetSource().GetCommit(), variables: map[string]string{},
+		name: output.Version(d.GetSequence()), commit: build.GetSource().GetCommit(), variables: map[string]string{},
 		properties: map[string]string{
 			"build":     fmt.Sprintf("#%d", build.GetSequence()),
 			"commit":    formatSource(build.GetSource()),

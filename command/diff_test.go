@@ -10,12 +10,13 @@ import (
 
 	"waypoint/api/configpb"
 	"waypoint/api/deploymentpb"
+	"waypoint/command/cli"
 	"waypoint/errs"
 )
 
 func TestDeploymentDiffShowsWhatChanged(t *testing.T) {
 	w := newTestEnv(t)
-	w.project("shop", "web")
+	w.WriteProject("shop", "web")
 	source := func(digit string, modified bool) *deploymentpb.Source {
 		return &deploymentpb.Source{Commit: strings.Repeat(digit, 40), Modified: modified}
 	}
@@ -29,20 +30,20 @@ func TestDeploymentDiffShowsWhatChanged(t *testing.T) {
 		idA: {{Name: "COLOR", Value: "blue"}, {Name: "OLD", Value: "x"}, {Name: "SAME", Value: "1"}},
 		idB: {{Name: "COLOR", Value: "green"}, {Name: "NEW", Value: strings.Repeat("y", 100), File: &configpb.File{Path: "/etc/x", Mode: 0o600}}, {Name: "SAME", Value: "1"}},
 	}
-	w.cluster.answer(deployments+"ListDeployments", &deploymentpb.ListDeploymentsResponse{Deployments: []*deploymentpb.Deployment{
+	w.Cluster.Answer(deployments+"ListDeployments", &deploymentpb.ListDeploymentsResponse{Deployments: []*deploymentpb.Deployment{
 		versions[idB].GetDeployment(), versions[idA].GetDeployment(),
 	}})
-	w.cluster.answers[deployments+"GetDeployment"] = func(_ context.Context, request proto.Message) (proto.Message, error) {
+	w.Cluster.Answers[deployments+"GetDeployment"] = func(_ context.Context, request proto.Message) (proto.Message, error) {
 		return versions[request.(*deploymentpb.GetDeploymentRequest).GetId()], nil
 	}
-	w.cluster.answers["waypoint.config.Config/Get"] = func(_ context.Context, request proto.Message) (proto.Message, error) {
+	w.Cluster.Answers["waypoint.config.Config/Get"] = func(_ context.Context, request proto.Message) (proto.Message, error) {
 		r := request.(*configpb.GetRequest)
 		if !r.GetExact() || r.GetScope().GetWorkspace() != "default" {
 			return nil, errs.New(errs.Invalid, "asked for %v", r)
 		}
 		return &configpb.GetResponse{Variables: variables[r.GetScope().GetDeployment()]}, nil
 	}
-	w.prints(`
+	w.Prints(`
 CHANGED    v11         v12
 build      #7          #8
 commit     aaaaaaaaaa  bbbbbbbbbb (modified)
@@ -53,7 +54,7 @@ OLD        x           -
 
 For the commits, run "git log aaaaaaaaaa..bbbbbbbbbb".
 `, "deployment", "diff", "-show", "v11", "v12")
-	w.prints(`
+	w.Prints(`
 CHANGED    v11         v12
 build      #7          #8
 commit     aaaaaaaaaa  bbbbbbbbbb (modified)
@@ -64,14 +65,14 @@ OLD        (hidden)    -
 
 For the commits, run "git log aaaaaaaaaa..bbbbbbbbbb".
 `, "deployment", "diff", "v11", "v12")
-	w.prints("v11 and v11 do not differ.\n", "deployment", "diff", "v11", idA)
+	w.Prints("v11 and v11 do not differ.\n", "deployment", "diff", "v11", idA)
 
-	_, stdout, _ := w.run("deployment", "diff", "-show", "-json", "v11", "v12")
+	_, stdout, _ := w.Run("deployment", "diff", "-show", "-json", "v11", "v12")
 	var got comparison
 	if err := json.Unmarshal([]byte(stdout), &got); err != nil || len(got.Properties) != 3 || len(got.Variables) != 3 ||
 		got.Variables[1].From != nil || !strings.HasSuffix(*got.Variables[1].To, variables[idB][1].GetValue()) {
 		t.Errorf("%v: %s", err, stdout)
 	}
-	w.fails(codeUsage, "select two deployments", "deployment", "diff", "v11")
-	w.fails(codeFailed, "no deployment v9", "deployment", "diff", "v9", "v11")
+	w.Fails(cli.ExitUsage, "select two deployments", "deployment", "diff", "v11")
+	w.Fails(cli.ExitFailure, "no deployment v9", "deployment", "diff", "v9", "v11")
 }

@@ -15,6 +15,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
 	"waypoint/client/exec"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/ids"
@@ -27,41 +28,41 @@ type execFlags struct {
 	both       bool
 	instance   string
 	deployment string
-	where      *scope
-	conn       *connection
+	where      *cli.Scope
+	conn       *cli.Connection
 }
 
 // newExecFlags adds the flags of commands that run something in an instance. The text says
 // which deployment is the default.
-func newExecFlags(f *flags, deployment string) *execFlags {
+func newExecFlags(f *cli.Flags, deployment string) *execFlags {
 	e := &execFlags{}
 	f.Bool(&e.stdin, "i", "forward standard input")
 	f.Bool(&e.tty, "t", "allocate a terminal")
 	f.Bool(&e.both, "it", "same as -i -t")
-	f.String(&e.deployment, "deployment", "", f.known(deploymentVersions), "in an instance of this `deployment`: a version like v3, or an ID; default: the "+deployment)
-	f.String(&e.instance, "instance", "", f.known(instanceIDs), "in the `instance` with this ID, or the end of an ID")
-	e.where = f.scope("the `app`; required if the project has several", "the `workspace`; default: \"default\"")
-	e.conn = f.connFlags()
+	f.String(&e.deployment, "deployment", "", f.FromCluster(deploymentVersions), "in an instance of this `deployment`: a version like v3, or an ID; default: the "+deployment)
+	f.String(&e.instance, "instance", "", f.FromCluster(instanceIDs), "in the `instance` with this ID, or the end of an ID")
+	e.where = cli.ScopeFlags(f, "the `app`; required if the project has several", "the `workspace`; default: \"default\"")
+	e.conn = cli.ConnectionFlags(f)
 	return e
 }
 
 // run runs a command in an instance. find returns the deployment if the flags name
 // neither it nor the instance; "" means the serving one.
-func (e *execFlags) run(ctx context.Context, env *Env, args []string, find func(context.Context, deploymentpb.DeploymentServiceClient, *apppb.Ref) (string, error)) error {
+func (e *execFlags) run(ctx context.Context, env *cli.Env, args []string, find func(context.Context, deploymentpb.DeploymentServiceClient, *apppb.Ref) (string, error)) error {
 	if len(args) == 0 {
-		return usagef("the command is missing after \"--\"")
+		return cli.Usagef("the command is missing after \"--\"")
 	}
-	sel, err := e.where.target(env)
+	sel, err := e.where.Select(env)
 	if err != nil {
 		return err
 	}
-	ref := sel.ref()
+	ref := sel.Ref()
 	if e.instance == "" {
-		if ref, err = sel.oneApp(); err != nil {
+		if ref, err = sel.OneApp(); err != nil {
 			return err
 		}
 	}
-	return e.conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+	return e.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 		api := deploymentpb.NewDeploymentServiceClient(cc)
 		open := &execpb.Open{SessionId: ids.New(), App: ref, Argv: args, Stdin: e.stdin || e.both, Tty: e.tty || e.both}
 		if open.InstanceId, err = instanceID(ctx, api, ref, e.instance); err != nil {
@@ -79,10 +80,10 @@ func (e *execFlags) run(ctx context.Context, env *Env, args []string, find func(
 	})
 }
 
-func execCommand() *Command {
-	f := newFlags()
+func execCommand() *cli.Command {
+	f := cli.NewFlags()
 	e := newExecFlags(f, "one that serves")
-	return &Command{
+	return &cli.Command{
 		Synopsis: "Run a command inside an instance",
 		Args:     "-- COMMAND [ARG...]",
 		Help: `The command runs with the app's environment and PATH. The exit code is that of the command, 128 plus the signal number if a signal killed it, or 1 if it could not run.
@@ -94,14 +95,14 @@ Signals are forwarded. Without a terminal, a third Ctrl-C closes the session. If
 		Flags:    f,
 		Signals:  true,
 		Verbatim: true,
-		Run:      func(ctx context.Context, env *Env, args []string) error { return e.run(ctx, env, args, nil) },
+		Run:      func(ctx context.Context, env *cli.Env, args []string) error { return e.run(ctx, env, args, nil) },
 	}
 }
 
-func runCommand() *Command {
-	f := newFlags()
+func runCommand() *cli.Command {
+	f := cli.NewFlags()
 	e := newExecFlags(f, "newest, released or not")
-	return &Command{
+	return &cli.Command{
 		Synopsis: "Run a task in an instance of the newest version",
 		Args:     "-- COMMAND [ARG...]",
 		Help: `It does by hand what before_release does in the project file: for example, it migrates the database between "waypoint deploy" and "waypoint release". The exit code is that of the command.
@@ -111,7 +112,7 @@ func runCommand() *Command {
 		Flags:    f,
 		Signals:  true,
 		Verbatim: true,
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			return e.run(ctx, env, args, newestDeployment)
 		},
 	}
@@ -128,12 +129,12 @@ func newestDeployment(ctx context.Context, api deploymentpb.DeploymentServiceCli
 			return d.GetId(), nil
 		}
 	}
-	return "", errs.New(errs.NotFound, "%s has no deployment in workspace %s; create one with \"waypoint deploy\"", appPath(ref), ref.GetWorkspace())
+	return "", errs.New(errs.NotFound, "%s has no deployment in workspace %s; create one with \"waypoint deploy\"", output.AppPath(ref), ref.GetWorkspace())
 }
 
 // runExec runs a command in an instance. A nonzero exit code is returned as an
 // error.
-func runExec(ctx context.Context, env *Env, cc Conn, open *execpb.Open) error {
+func runExec(ctx context.Context, env *cli.Env, cc cli.Conn, open *execpb.Open) error {
 	cfg := exec.Config{Open: open, Stdin: env.Stdin, Stdout: env.Stdout, Stderr: env.Stderr}
 	sigs := []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2}
 	if open.GetTty() {
@@ -156,13 +157,13 @@ func runExec(ctx context.Context, env *Env, cc Conn, open *execpb.Open) error {
 	cfg.Signals = signals
 	code, err := exec.Run(ctx, execpb.NewExecClient(cc), cfg)
 	if err == nil && code != 0 {
-		return exitCode(code)
+		return cli.ExitCode(code)
 	}
 	return err
 }
 
 // windowSize returns the size of the terminal, or 24x80 without one.
-func windowSize(env *Env) *execpb.WindowSize {
+func windowSize(env *cli.Env) *execpb.WindowSize {
 	rows, columns, err := env.Terminal.Size(env.Stdout)
 	if err != nil || rows <= 0 || columns <= 0 {
 		return &execpb.WindowSize{Rows: 24, Columns: 80}
@@ -170,22 +171,22 @@ func windowSize(env *Env) *execpb.WindowSize {
 	return &execpb.WindowSize{Rows: uint32(rows), Columns: uint32(columns)}
 }
 
-func execListCommand() *Command {
+func execListCommand() *cli.Command {
 	f, list := newListFlags()
 	var instance string
 	var running bool
-	f.String(&instance, "instance", "", f.known(instanceIDs), "only in the `instance` with this ID, or the end of an ID")
+	f.String(&instance, "instance", "", f.FromCluster(instanceIDs), "only in the `instance` with this ID, or the end of an ID")
 	f.Bool(&running, "running", "only running sessions")
 	list.limited(f)
-	return &Command{
+	return &cli.Command{
 		Synopsis: "List exec sessions, newest first",
 		Help: filterHelp + ` WHO is the subject of the user's token. To run a program named "list", use "waypoint exec -- list".
 
 EXIT is empty while the command runs, and "?" if its exit code is unknown; -json shows the reason.`,
 		Examples: `waypoint exec list -app=web -running`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			return list.filtered(ctx, env, args, func(ctx context.Context, cc Conn, ref *apppb.Ref) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
 				req := &execpb.ListSessionsRequest{App: ref, Running: running, PageSize: uint32(list.limit)}
 				var err error
 				if req.InstanceId, err = instanceID(ctx, deploymentpb.NewDeploymentServiceClient(cc), ref, instance); err != nil {
@@ -195,13 +196,13 @@ EXIT is empty while the command runs, and "?" if its exit code is unknown; -json
 				if err != nil {
 					return fmt.Errorf("list exec sessions: %w", err)
 				}
-				return list.conn.show(env, reply, orHint(execTable(env, reply.GetSessions()), "No exec sessions. Run \"waypoint exec\" to open one."))
+				return list.conn.Show(env, reply, output.TableOrHint(execTable(env, reply.GetSessions()), "No exec sessions. Run \"waypoint exec\" to open one."))
 			})
 		},
 	}
 }
 
-func execTable(env *Env, sessions []*execpb.Session) *output.Table {
+func execTable(env *cli.Env, sessions []*execpb.Session) *output.Table {
 	table := output.NewTable("APP", "INSTANCE", "WHO", "STARTED", "DURATION", "EXIT", "COMMAND")
 	for _, s := range sessions {
 		end, exit := env.Now(), ""
@@ -211,7 +212,7 @@ func execTable(env *Env, sessions []*execpb.Session) *output.Table {
 		if s.GetExit() != nil {
 			exit = fmt.Sprint(s.GetExit().GetCode())
 		}
-		table.Row(appPath(s.GetApp()), output.ShortID(s.GetInstanceId()), cmp.Or(s.GetSubject(), s.GetTokenId()),
+		table.Row(output.AppPath(s.GetApp()), output.ShortID(s.GetInstanceId()), cmp.Or(s.GetSubject(), s.GetTokenId()),
 			output.Ago(env.Now(), s.GetStartedAt()), end.Sub(s.GetStartedAt().AsTime()).Round(time.Second).String(), exit, commandLine(s))
 	}
 	return table

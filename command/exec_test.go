@@ -15,14 +15,16 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/errpb"
 	"waypoint/api/execpb"
+	"waypoint/command/cli"
 	"waypoint/errs"
+	"waypoint/test/clitest"
 )
 
 const execStart = "waypoint.exec.Exec/Start"
 
 // serves makes the cluster handle exec with fn, which receives the first message.
-func (f *fakeCluster) serves(fn func(open *execpb.Open, receive func() (*execpb.Input, error), send func(*execpb.Output) error) error) {
-	f.streams[execStart] = func(stream grpc.ServerStream) error {
+func serves(f *clitest.Cluster, fn func(open *execpb.Open, receive func() (*execpb.Input, error), send func(*execpb.Output) error) error) {
+	f.Streams[execStart] = func(stream grpc.ServerStream) error {
 		receive := func() (*execpb.Input, error) {
 			in := &execpb.Input{}
 			err := stream.RecvMsg(in)
@@ -49,10 +51,10 @@ func exit(code int32) *execpb.Output {
 	return &execpb.Output{Kind: &execpb.Output_Exit{Exit: &execpb.Exit{Code: code}}}
 }
 
-func execWorld(t *testing.T) *testEnv {
+func execWorld(t *testing.T) *clitest.Fixture {
 	t.Helper()
 	w := newTestEnv(t)
-	w.project("shop", "web")
+	w.WriteProject("shop", "web")
 	return w
 }
 
@@ -60,11 +62,11 @@ func TestExecReturnsTheCommandsExitCode(t *testing.T) {
 	w := execWorld(t)
 	for _, code := range []int{0, 7, 137, 2} {
 		var got *execpb.Open
-		w.cluster.serves(func(open *execpb.Open, _ func() (*execpb.Input, error), send func(*execpb.Output) error) error {
+		serves(w.Cluster, func(open *execpb.Open, _ func() (*execpb.Input, error), send func(*execpb.Output) error) error {
 			got = open
 			return errors.Join(send(stdoutOf("out\n")), send(&execpb.Output{Kind: &execpb.Output_Stderr{Stderr: []byte("err\n")}}), send(exit(int32(code))))
 		})
-		gave, stdout, stderr := w.run("exec", "--", "ls", "-h", "-json")
+		gave, stdout, stderr := w.Run("exec", "--", "ls", "-h", "-json")
 		if gave != code || stdout != "out\n" || stderr != "err\n" {
 			t.Errorf("exit code %d, want %d; %q, %q", gave, code, stdout, stderr)
 		}
@@ -77,28 +79,28 @@ func TestExecReturnsTheCommandsExitCode(t *testing.T) {
 
 func TestRunUsesTheNewestDeployment(t *testing.T) {
 	w := execWorld(t)
-	w.cluster.answer(deployments+"ListDeployments", &deploymentpb.ListDeploymentsResponse{Deployments: []*deploymentpb.Deployment{
+	w.Cluster.Answer(deployments+"ListDeployments", &deploymentpb.ListDeploymentsResponse{Deployments: []*deploymentpb.Deployment{
 		{Id: "failed", App: web(), Sequence: 4, Status: deploymentpb.Status_STATUS_FAILED},
 		{Id: idB, App: web(), Sequence: 3, Status: deploymentpb.Status_STATUS_SUCCEEDED},
 		{Id: idA, App: web(), Sequence: 2, Status: deploymentpb.Status_STATUS_SUCCEEDED},
 	}})
 	for _, c := range []struct{ args, want string }{{"run -- rake db:migrate", idB}, {"run -deployment=v2 -- rake db:migrate", idA}} {
-		w.cluster.serves(func(open *execpb.Open, _ func() (*execpb.Input, error), send func(*execpb.Output) error) error {
+		serves(w.Cluster, func(open *execpb.Open, _ func() (*execpb.Input, error), send func(*execpb.Output) error) error {
 			if open.GetDeploymentId() != c.want {
 				return errs.New(errs.Invalid, "opened %v", open)
 			}
 			return errors.Join(send(stdoutOf("done\n")), send(exit(0)))
 		})
-		w.prints("done\n", strings.Fields(c.args)...)
+		w.Prints("done\n", strings.Fields(c.args)...)
 	}
-	w.cluster.answer(deployments+"ListDeployments", &deploymentpb.ListDeploymentsResponse{})
-	w.fails(codeFailed, "shop/web has no deployment in workspace default", "run", "--", "ls")
+	w.Cluster.Answer(deployments+"ListDeployments", &deploymentpb.ListDeploymentsResponse{})
+	w.Fails(cli.ExitFailure, "shop/web has no deployment in workspace default", "run", "--", "ls")
 }
 
 func TestExecSendsAllOfStandardInput(t *testing.T) {
 	w := execWorld(t)
 	w.Stdin = strings.NewReader(strings.Repeat("x", 31<<10+5))
-	w.cluster.serves(func(open *execpb.Open, receive func() (*execpb.Input, error), send func(*execpb.Output) error) error {
+	serves(w.Cluster, func(open *execpb.Open, receive func() (*execpb.Input, error), send func(*execpb.Output) error) error {
 		var total uint64
 		if err := send(begun()); err != nil {
 			return err
@@ -116,7 +118,7 @@ func TestExecSendsAllOfStandardInput(t *testing.T) {
 			total += uint64(len(in.GetStdin()))
 		}
 	})
-	w.prints(strings.Repeat(".", 31), "exec", "-i", "cat")
+	w.Prints(strings.Repeat(".", 31), "exec", "-i", "cat")
 }
 
 func TestExecWithTerminalUsesRawModeAndSendsResizes(t *testing.T) {
@@ -124,94 +126,92 @@ func TestExecWithTerminalUsesRawModeAndSendsResizes(t *testing.T) {
 	in, unblock := io.Pipe()
 	defer unblock.Close()
 	w.Stdin = in
-	w.terminal.of = map[any]bool{in: true, w.out: true}
+	w.TTY.Streams = map[any]bool{in: true, w.Out: true}
 	w.Environ = append(w.Environ, "TERM=xterm")
-	w.cluster.serves(func(open *execpb.Open, receive func() (*execpb.Input, error), send func(*execpb.Output) error) error {
+	serves(w.Cluster, func(open *execpb.Open, receive func() (*execpb.Input, error), send func(*execpb.Output) error) error {
 		if !open.GetTty() || !open.GetStdin() || open.GetTerm() != "xterm" || open.GetSize().GetRows() != 40 || open.GetSize().GetColumns() != 100 {
 			return errs.New(errs.Invalid, "opened %v", open)
 		}
 		if err := send(begun()); err != nil {
 			return err
 		}
-		w.signals <- syscall.SIGWINCH
+		w.Interrupts <- syscall.SIGWINCH
 		message, err := receive()
 		if err != nil || message.GetSize().GetColumns() != 100 {
 			return errs.New(errs.Invalid, "size: %v, %v", message, err)
 		}
-		w.signals <- syscall.SIGTERM
+		w.Interrupts <- syscall.SIGTERM
 		message, err = receive()
 		if err != nil || message.GetSignal() != int32(syscall.SIGTERM) {
 			return errs.New(errs.Invalid, "signal: %v, %v", message, err)
 		}
-		w.terminal.mu.Lock()
-		raw := w.terminal.raw
-		w.terminal.mu.Unlock()
+		raw := w.TTY.RawMode()
 		if raw != 1 {
 			return errs.New(errs.Invalid, "the terminal is not raw")
 		}
 		return send(exit(3))
 	})
-	if code, _, stderr := w.run("exec", "-it", "--", "sh"); code != 3 {
+	if code, _, stderr := w.Run("exec", "-it", "--", "sh"); code != 3 {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
-	if w.terminal.raw != 0 {
+	if w.TTY.RawMode() != 0 {
 		t.Error("the terminal stays raw")
 	}
 }
 
 func TestThirdInterruptClosesExecSession(t *testing.T) {
 	w := execWorld(t)
-	w.cluster.serves(func(_ *execpb.Open, receive func() (*execpb.Input, error), send func(*execpb.Output) error) error {
+	serves(w.Cluster, func(_ *execpb.Open, receive func() (*execpb.Input, error), send func(*execpb.Output) error) error {
 		if err := send(begun()); err != nil {
 			return err
 		}
 		for range 2 {
-			w.signals <- syscall.SIGINT
+			w.Interrupts <- syscall.SIGINT
 			if in, err := receive(); err != nil || in.GetSignal() != int32(syscall.SIGINT) {
 				return errs.New(errs.Invalid, "got %v, %v", in, err)
 			}
 		}
-		w.signals <- syscall.SIGINT
+		w.Interrupts <- syscall.SIGINT
 		for {
 			if _, err := receive(); err != nil {
 				return err
 			}
 		}
 	})
-	w.fails(codeFailed, "interrupted", "exec", "--", "sleep", "1000")
+	w.Fails(cli.ExitFailure, "interrupted", "exec", "--", "sleep", "1000")
 }
 
 func TestExecReportsWhySessionFailed(t *testing.T) {
 	w := execWorld(t)
-	w.cluster.serves(func(_ *execpb.Open, _ func() (*execpb.Input, error), send func(*execpb.Output) error) error {
+	serves(w.Cluster, func(_ *execpb.Open, _ func() (*execpb.Input, error), send func(*execpb.Output) error) error {
 		return send(&execpb.Output{Kind: &execpb.Output_Refused{Refused: &errpb.Error{Kind: errs.NotFound, Message: "no such program: shh"}}})
 	})
-	w.fails(codeFailed, "exec: no such program: shh", "exec", "shh")
-	w.cluster.serves(func(*execpb.Open, func() (*execpb.Input, error), func(*execpb.Output) error) error {
+	w.Fails(cli.ExitFailure, "exec: no such program: shh", "exec", "shh")
+	serves(w.Cluster, func(*execpb.Open, func() (*execpb.Input, error), func(*execpb.Output) error) error {
 		return errs.New(errs.Unavailable, "exec: no instance of web v3 is attached now")
 	})
-	w.fails(codeFailed, "Error: exec: no instance of web v3 is attached now\n", "exec", "sh")
-	w.cluster.serves(func(*execpb.Open, func() (*execpb.Input, error), func(*execpb.Output) error) error { return nil })
-	w.fails(codeFailed, "without an exit code", "exec", "sh")
+	w.Fails(cli.ExitFailure, "Error: exec: no instance of web v3 is attached now\n", "exec", "sh")
+	serves(w.Cluster, func(*execpb.Open, func() (*execpb.Input, error), func(*execpb.Output) error) error { return nil })
+	w.Fails(cli.ExitFailure, "without an exit code", "exec", "sh")
 }
 
 func TestExecRequiresAnApp(t *testing.T) {
 	w := newTestEnv(t)
-	w.project("shop", "web", "worker")
-	w.fails(codeUsage, "select one with -app (web, worker)", "exec", "sh")
-	w.fails(codeUsage, "select an app with -app", "exec", "-p=other", "sh")
-	w.cluster.answer(deployments+"ListInstances", &deploymentpb.ListInstancesResponse{Instances: []*deploymentpb.Instance{{Id: idA}}})
-	w.cluster.serves(func(open *execpb.Open, _ func() (*execpb.Input, error), send func(*execpb.Output) error) error {
+	w.WriteProject("shop", "web", "worker")
+	w.Fails(cli.ExitUsage, "select one with -app (web, worker)", "exec", "sh")
+	w.Fails(cli.ExitUsage, "select an app with -app", "exec", "-p=other", "sh")
+	w.Cluster.Answer(deployments+"ListInstances", &deploymentpb.ListInstancesResponse{Instances: []*deploymentpb.Instance{{Id: idA}}})
+	serves(w.Cluster, func(open *execpb.Open, _ func() (*execpb.Input, error), send func(*execpb.Output) error) error {
 		return errors.Join(send(stdoutOf(open.GetInstanceId())), send(exit(0)))
 	})
-	w.prints(idA, "exec", "-instance=0000A", "sh")
+	w.Prints(idA, "exec", "-instance=0000A", "sh")
 }
 
 func TestExecResumesBrokenStream(t *testing.T) {
 	w := execWorld(t)
-	w.terminal.of = map[any]bool{w.err: true}
+	w.TTY.Streams = map[any]bool{w.Err: true}
 	streams := 0
-	w.cluster.serves(func(open *execpb.Open, receive func() (*execpb.Input, error), send func(*execpb.Output) error) error {
+	serves(w.Cluster, func(open *execpb.Open, receive func() (*execpb.Input, error), send func(*execpb.Output) error) error {
 		streams++
 		if streams == 1 {
 			return errors.Join(send(begun()), send(stdoutOf("hello ")), errs.New(errs.Unavailable, "the node is lost"))
@@ -230,7 +230,7 @@ func TestExecResumesBrokenStream(t *testing.T) {
 			}
 		}
 	})
-	if code, stdout, stderr := w.run("exec", "--", "greet"); code != 4 || stdout != "hello world\n" || stderr != "" {
+	if code, stdout, stderr := w.Run("exec", "--", "greet"); code != 4 || stdout != "hello world\n" || stderr != "" {
 		t.Errorf("exit code %d; %q, %q", code, stdout, stderr)
 	}
 }
@@ -238,13 +238,13 @@ func TestExecResumesBrokenStream(t *testing.T) {
 func TestExecListShowsSessions(t *testing.T) {
 	w := execWorld(t)
 	at := func(before time.Duration) *timestamppb.Timestamp { return timestamppb.New(w.Now().Add(-before)) }
-	w.cluster.answer("waypoint.exec.Exec/ListSessions", &execpb.ListSessionsResponse{Sessions: []*execpb.Session{
+	w.Cluster.Answer("waypoint.exec.Exec/ListSessions", &execpb.ListSessionsResponse{Sessions: []*execpb.Session{
 		{Id: "S1", App: web(), InstanceId: idA, Subject: "alice", Argv: []string{"sh", "-c", "echo a  b"}, StartedAt: at(time.Minute)},
 		{Id: "S2", App: web(), InstanceId: idA, TokenId: "T", Argv: []string{strings.Repeat("x", 80)}, StartedAt: at(time.Hour), EndedAt: at(50 * time.Minute), Exit: &execpb.Exit{Code: 137}},
 		{Id: "S3", App: web(), InstanceId: idA, Subject: "bob", Argv: []string{"ls"}, ArgvCut: true, StartedAt: at(time.Hour), EndedAt: at(time.Hour), Error: "its end is not known"},
 	}})
-	code, stdout, _ := w.run("exec", "list", "-instance="+idA, "-running", "-limit=5")
-	request := w.cluster.request("waypoint.exec.Exec/ListSessions").(*execpb.ListSessionsRequest)
+	code, stdout, _ := w.Run("exec", "list", "-instance="+idA, "-running", "-limit=5")
+	request := w.Cluster.Request("waypoint.exec.Exec/ListSessions").(*execpb.ListSessionsRequest)
 	if code != 0 || request.GetInstanceId() != idA || !request.GetRunning() || request.GetPageSize() != 5 || request.GetApp().GetProject() != "shop" {
 		t.Errorf("exit code %d, asked for %v", code, request)
 	}
@@ -253,17 +253,17 @@ func TestExecListShowsSessions(t *testing.T) {
 			t.Errorf("%q is not in\n%s", want, stdout)
 		}
 	}
-	if code, stdout, _ := w.run("exec", "list", "-json"); code != 0 || !strings.Contains(stdout, `"its end is not known"`) {
+	if code, stdout, _ := w.Run("exec", "list", "-json"); code != 0 || !strings.Contains(stdout, `"its end is not known"`) {
 		t.Errorf("exit code %d: %s", code, stdout)
 	}
 }
 
 func TestExecRunsProgramNamedList(t *testing.T) {
 	w := execWorld(t)
-	w.cluster.serves(func(open *execpb.Open, _ func() (*execpb.Input, error), send func(*execpb.Output) error) error {
+	serves(w.Cluster, func(open *execpb.Open, _ func() (*execpb.Input, error), send func(*execpb.Output) error) error {
 		return errors.Join(send(stdoutOf(strings.Join(open.GetArgv(), "|"))), send(exit(0)))
 	})
-	w.prints("list", "exec", "--", "list")
-	w.prints("list|x", "exec", "-app=web", "list", "x")
-	w.prints("list|x", "exec", "--", "list", "x")
+	w.Prints("list", "exec", "--", "list")
+	w.Prints("list|x", "exec", "-app=web", "list", "x")
+	w.Prints("list|x", "exec", "--", "list", "x")
 }

@@ -10,6 +10,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/uploadpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
@@ -26,26 +27,26 @@ const sendTries = 5
 
 // chooseSource decides where a remote job gets the project from. The repository is used if the user
 // asks for it or selects the project by name, and the directory otherwise.
-func (o *jobFlags) chooseSource(ctx context.Context, cc Conn, sel *selection, spec *jobpb.Spec) error {
+func (o *jobFlags) chooseSource(ctx context.Context, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
 	o.sends = o.remote && o.folder == ""
-	if !o.sends || o.ref == "" && sel.file != nil && !o.scope.byName() {
+	if !o.sends || o.ref == "" && sel.File != nil && !o.scope.ByName() {
 		return nil
 	}
-	reply, err := projectpb.NewProjectServiceClient(cc).GetProject(ctx, &projectpb.GetProjectRequest{Name: sel.project})
+	reply, err := projectpb.NewProjectServiceClient(cc).GetProject(ctx, &projectpb.GetProjectRequest{Name: sel.Project})
 	if err != nil && !errs.Is(err, errs.NotFound) {
-		return fmt.Errorf("get project %s: %w", sel.project, err)
+		return fmt.Errorf("get project %s: %w", sel.Project, err)
 	}
 	source := reply.GetProject().GetSource()
 	if source == nil && o.ref != "" {
-		return errs.New(errs.NotFound, "project %s has no Git repository: name it with \"waypoint project apply %s -git=URL\"", sel.project, sel.project)
+		return errs.New(errs.NotFound, "project %s has no Git repository: name it with \"waypoint project apply %s -git=URL\"", sel.Project, sel.Project)
 	}
 	if source == nil {
 		return nil
 	}
-	o.sends, sel.file = false, nil
+	o.sends, sel.File = false, nil
 	spec.Source = &deploymentpb.Source{Url: source.GetUrl(), Path: source.GetPath(), Ref: o.ref}
 	for _, b := range source.GetBranches() {
-		if o.ref == "" && b.GetWorkspace() == sel.workspace {
+		if o.ref == "" && b.GetWorkspace() == sel.Workspace {
 			spec.Source.Ref = b.GetRef()
 		}
 	}
@@ -56,18 +57,18 @@ func (o *jobFlags) chooseSource(ctx context.Context, cc Conn, sel *selection, sp
 }
 
 // sendFolder sends the project's folder to the cluster, for a job on another machine.
-func (o *jobFlags) sendFolder(ctx context.Context, env *Env, cc Conn, sel *selection, spec *jobpb.Spec) error {
-	from, err := folder.Read(ctx, sel.file.Dir, o.needs...)
+func (o *jobFlags) sendFolder(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
+	from, err := folder.Read(ctx, sel.File.Dir, o.needs...)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
-	if len(from.Needed) > 0 && !o.conn.json {
+	if len(from.Needed) > 0 && !o.conn.JSON {
 		fmt.Fprintf(env.Stderr, "Sending ignored files too, because the project reads them: %s\n", output.Escape(strings.Join(from.Needed, ", ")))
 	}
-	spec.Source = runner.FindSource(ctx, sel.file.Dir)
+	spec.Source = runner.FindSource(ctx, sel.File.Dir)
 	send := upload.Folder{Files: from.Files, Open: from.Open}
-	if !o.conn.json {
+	if !o.conn.JSON {
 		send.Sending = func(files int, bytes int64) {
 			fmt.Fprintf(env.Stderr, "Sending %s (%s) to the cluster.\n", amount.Count(files, "file"), amount.Bytes(uint64(bytes)))
 		}

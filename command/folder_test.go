@@ -12,8 +12,10 @@ import (
 	"google.golang.org/grpc"
 
 	"waypoint/api/uploadpb"
+	"waypoint/command/cli"
 	"waypoint/errs"
 	"waypoint/internal/upload"
+	"waypoint/test/clitest"
 	"waypoint/test/must"
 )
 
@@ -22,9 +24,9 @@ const folderID = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcd
 
 // takesFolders makes the fake cluster take folders, of which it has no file yet. It returns a
 // channel with the paths of each one.
-func (f *fakeCluster) takesFolders(failures ...error) <-chan []string {
+func takesFolders(f *clitest.Cluster, failures ...error) <-chan []string {
 	taken := make(chan []string, 9)
-	f.streams["waypoint.upload.UploadService/Put"] = func(stream grpc.ServerStream) error {
+	f.Streams["waypoint.upload.UploadService/Put"] = func(stream grpc.ServerStream) error {
 		if len(failures) > 0 {
 			err := failures[0]
 			failures = failures[1:]
@@ -65,30 +67,30 @@ func (f *fakeCluster) takesFolders(failures ...error) <-chan []string {
 
 func TestRemoteJobGetsTheProjectsFolder(t *testing.T) {
 	w, _ := ready(t)
-	taken := w.cluster.takesFolders(errs.New(errs.Unavailable, "node lost"))
-	w.file(".gitignore", "*.log\n")
-	w.file("a.log", "")
+	taken := takesFolders(w.Cluster, errs.New(errs.Unavailable, "node lost"))
+	w.WriteFile(".gitignore", "*.log\n")
+	w.WriteFile("a.log", "")
 	below := filepath.Join(w.Dir, "src")
 	must.NoError(t, os.Mkdir(below, 0o700))
-	w.file("src/main.go", "package main")
+	w.WriteFile("src/main.go", "package main")
 	w.Dir = below // the project's folder is above
-	if code, _, stderr := w.run("up", "-remote", "-detach"); code != 0 || !strings.Contains(stderr, "Sending 3 files (") {
+	if code, _, stderr := w.Run("up", "-remote", "-detach"); code != 0 || !strings.Contains(stderr, "Sending 3 files (") {
 		t.Errorf("exit code %d\n%s", code, stderr)
 	}
 	if got := <-taken; !slices.Equal(got, []string{".gitignore", "src/main.go", "waypoint.hcl"}) {
 		t.Errorf("sent %v", got)
 	}
-	if got := w.spec(); got.GetUploadId() != folderID || got.GetFolder() != "" {
+	if got := submittedSpec(w); got.GetUploadId() != folderID || got.GetFolder() != "" {
 		t.Errorf("submitted %v", got)
 	}
-	w.cluster.takesFolders(errs.New(errs.Exhausted, "the node has no room"))
-	if code, _, stderr := w.run("up", "-remote"); code != codeFailed || !strings.Contains(stderr, "send the project's folder: the node has no room") {
+	takesFolders(w.Cluster, errs.New(errs.Exhausted, "the node has no room"))
+	if code, _, stderr := w.Run("up", "-remote"); code != cli.ExitFailure || !strings.Contains(stderr, "send the project's folder: the node has no room") {
 		t.Errorf("exit code %d\n%s", code, stderr)
 	}
 }
 
 func TestAppsOutsideOfTheFolderCannotBeSent(t *testing.T) {
 	w, _ := ready(t)
-	w.file("waypoint.hcl", "project = \"shop\"\napp \"web\" {\n  path = \"../web\"\n}\n")
-	w.fails(codeFailed, "outside of the project's folder", "up", "-remote")
+	w.WriteFile("waypoint.hcl", "project = \"shop\"\napp \"web\" {\n  path = \"../web\"\n}\n")
+	w.Fails(cli.ExitFailure, "outside of the project's folder", "up", "-remote")
 }

@@ -9,17 +9,18 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/hostnamepb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 )
 
-func hostnameAddCommand() *Command {
-	f := newFlags()
+func hostnameAddCommand() *cli.Command {
+	f := cli.NewFlags()
 	var redirect string
 	f.String(&redirect, "redirect", "", complete.PredictAnything, "send visitors on to the same path at this `domain`, with status 308")
-	scope := f.scope("the `app`; default: the project's only app", "the `workspace`; default: \"default\"")
-	conn := f.callFlags()
-	return &Command{
+	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", "the `workspace`; default: \"default\"")
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Serve an app under your own domain",
 		Args:     "DOMAIN[/PATH]",
 		Help: `Point the domain to the servers with a DNS record: "waypoint operator url check" says which. Every server serves the domain.
@@ -32,88 +33,88 @@ Run it again to change a redirect, or the app of a path.`,
 			waypoint hostname add -app=web -redirect=shop.example.com www.shop.example.com
 			waypoint hostname add -app=api shop.example.com/api`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			name, err := oneArg(args, "DOMAIN")
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			name, err := cli.OneArg(args, "DOMAIN")
 			if err != nil {
 				return err
 			}
-			sel, err := scope.target(env)
+			sel, err := scope.Select(env)
 			if err != nil {
 				return err
 			}
-			ref, err := sel.oneApp()
+			ref, err := sel.OneApp()
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := hostnamepb.NewHostnameServiceClient(cc).AddHostname(ctx, &hostnamepb.AddHostnameRequest{Name: name, App: ref, Redirect: redirect})
 				if err != nil {
 					return fmt.Errorf("add hostname %s: %w", name, err)
 				}
 				h := reply.GetHostname()
 				if redirect == "" && h.GetUrl() == "" {
-					return conn.show(env, reply, printf("Added %s for %s, but nothing serves it now: see \"waypoint operator url\" and \"waypoint status\".", h.GetName()+h.GetPath(), appPath(ref)))
+					return conn.Show(env, reply, output.Linef("Added %s for %s, but nothing serves it now: see \"waypoint operator url\" and \"waypoint status\".", h.GetName()+h.GetPath(), output.AppPath(ref)))
 				}
 				if redirect == "" {
-					return conn.show(env, reply, printf("Added %s for %s: %s", h.GetName()+h.GetPath(), appPath(ref), h.GetUrl()))
+					return conn.Show(env, reply, output.Linef("Added %s for %s: %s", h.GetName()+h.GetPath(), output.AppPath(ref), h.GetUrl()))
 				}
 				if h.GetRedirect() == "" {
 					return errs.New(errs.Unimplemented, "%s was added and serves the app: redirects need release 0.2 on all servers", name)
 				}
-				return conn.show(env, reply, printf("Added %s for %s: it redirects to %s.", h.GetName(), appPath(ref), h.GetRedirect()))
+				return conn.Show(env, reply, output.Linef("Added %s for %s: it redirects to %s.", h.GetName(), output.AppPath(ref), h.GetRedirect()))
 			})
 		},
 	}
 }
 
-func hostnameDeleteCommand() *Command {
-	f := newFlags()
-	conn := f.callFlags()
-	return &Command{
+func hostnameDeleteCommand() *cli.Command {
+	f := cli.NewFlags()
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Stop serving an app under your own domain",
 		Args:     "DOMAIN[/PATH]",
 		Examples: `waypoint hostname delete shop.example.com
 			waypoint hostname delete shop.example.com/api`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			name, err := oneArg(args, "DOMAIN")
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			name, err := cli.OneArg(args, "DOMAIN")
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := hostnamepb.NewHostnameServiceClient(cc).DeleteHostname(ctx, &hostnamepb.DeleteHostnameRequest{Name: name})
 				if err != nil {
 					return fmt.Errorf("delete hostname %s: %w", name, err)
 				}
-				return conn.show(env, reply, printf("Deleted %s.", name))
+				return conn.Show(env, reply, output.Linef("Deleted %s.", name))
 			})
 		},
 	}
 }
 
-func hostnameListCommand() *Command {
+func hostnameListCommand() *cli.Command {
 	f, list := newListFlags()
-	list.conn = f.readFlags()
-	return &Command{
+	list.conn = cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "List the hostnames and URLs of apps",
 		Help:     filterHelp,
 		Examples: `waypoint hostname list`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			return list.filtered(ctx, env, args, func(ctx context.Context, cc Conn, ref *apppb.Ref) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
 				reply, err := hostnamepb.NewHostnameServiceClient(cc).ListHostnames(ctx, &hostnamepb.ListHostnamesRequest{App: ref})
 				if err != nil {
 					return fmt.Errorf("list hostnames: %w", err)
 				}
 				table := hostnameTable(env, reply.GetHostnames())
-				return list.conn.show(env, reply, orHint(table, "No hostnames. An app gets one with its first deployment: run \"waypoint up\"."))
+				return list.conn.Show(env, reply, output.TableOrHint(table, "No hostnames. An app gets one with its first deployment: run \"waypoint up\"."))
 			})
 		},
 	}
 }
 
 // hostnameTable has a column for notes only if there are any.
-func hostnameTable(env *Env, list []*hostnamepb.Hostname) *output.Table {
+func hostnameTable(env *cli.Env, list []*hostnamepb.Hostname) *output.Table {
 	note := func(h *hostnamepb.Hostname) string {
 		if h.GetRedirect() != "" {
 			return "redirects to " + h.GetRedirect()
@@ -126,7 +127,7 @@ func hostnameTable(env *Env, list []*hostnamepb.Hostname) *output.Table {
 	}
 	table := output.NewTable(columns...)
 	for _, h := range list {
-		cells := []string{h.GetName() + h.GetPath(), appPath(h.GetApp()), h.GetApp().GetWorkspace(), output.Ago(env.Now(), h.GetCreatedAt()), h.GetUrl(), note(h)}
+		cells := []string{h.GetName() + h.GetPath(), output.AppPath(h.GetApp()), h.GetApp().GetWorkspace(), output.Ago(env.Now(), h.GetCreatedAt()), h.GetUrl(), note(h)}
 		table.Row(cells[:len(columns)]...)
 	}
 	return table

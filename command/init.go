@@ -14,18 +14,22 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/api/projectpb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/internal/hclfile"
 	"waypoint/runner/projectfile"
+	"waypoint/runner/projectfile/compose"
 )
 
-func initCommand() *Command {
-	f := newFlags()
+func initCommand() *cli.Command {
+	f := cli.NewFlags()
 	var name, workspace string
 	f.String(&name, "name", "", complete.PredictAnything, "`name` of the project in a new file; default: the directory's name")
 	f.String(&workspace, "workspace", "", complete.PredictAnything, "check the file for this `workspace`; default: \"default\"")
 	f.Alias("w", "workspace")
-	conn := f.connFlags()
-	return &Command{
+	conn := cli.ConnectionFlags(f)
+	return &cli.Command{
 		Synopsis: "Create or check a project file, register the project",
 		Help: `If there is no waypoint.hcl in this directory or its parents, this command writes one: for the Compose files or the Dockerfile that are here, or else with an example app. It reports what "waypoint up" would refuse in the file, with line and column, and exits with 1 if the file has a mistake or none of its apps can run.
 
@@ -34,12 +38,12 @@ Unless the file has a mistake, it then registers the project and its apps with t
 			waypoint init -name=shop
 			waypoint init -workspace=production`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			if err := noArgs(args); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
 			if name != "" && !projectfile.ValidName(name) {
-				return usagef("-name=%s: a name %s", name, projectfile.NameRule)
+				return cli.Usagef("-name=%s: a name %s", name, projectfile.NameRule)
 			}
 			file, err := projectFile(env, name, workspace)
 			if err != nil {
@@ -60,7 +64,7 @@ Unless the file has a mistake, it then registers the project and its apps with t
 }
 
 // projectFile reads the project file. If there is none, it writes one first.
-func projectFile(env *Env, name, workspace string) (*projectfile.Outline, error) {
+func projectFile(env *cli.Env, name, workspace string) (*projectfile.Outline, error) {
 	path, err := projectfile.FindProject(env.Dir)
 	if errs.Is(err, errs.NotFound) && projectfile.Misnamed(env.Dir) == "" {
 		path, err = writeTemplate(env, name)
@@ -73,7 +77,7 @@ func projectFile(env *Env, name, workspace string) (*projectfile.Outline, error)
 		return nil, err
 	}
 	if name != "" && file.Name != name {
-		return nil, usagef("%s belongs to project %s, not %s: omit -name, or edit the file", path, file.Name, name)
+		return nil, cli.Usagef("%s belongs to project %s, not %s: omit -name, or edit the file", path, file.Name, name)
 	}
 	return file, nil
 }
@@ -88,7 +92,7 @@ func projectTemplate(dir, name string) (text, about string) {
 	return projectfile.Template(name, name), "with a working example app. Edit it for your own."
 }
 
-func writeTemplate(env *Env, name string) (string, error) {
+func writeTemplate(env *cli.Env, name string) (string, error) {
 	text, about, err := composeTemplate(env, name)
 	if err != nil {
 		return "", err
@@ -123,13 +127,13 @@ func projectName(dir string) string {
 	return name
 }
 
-func register(ctx context.Context, env *Env, conn *connection, found *findings, workspace string) error {
-	if _, err := conn.target(env); errs.Is(err, errs.Invalid) {
+func register(ctx context.Context, env *cli.Env, conn *cli.Connection, found *findings, workspace string) error {
+	if _, err := conn.Target(env); errs.Is(err, errs.Invalid) {
 		unset := showMissing(env, found.missing, nil)
 		_, err := fmt.Fprintf(env.Stdout, "Project not registered: no cluster configured. Next: waypoint login, then %s\n", found.next(workspace, unset))
 		return err
 	}
-	return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+	return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 		reply, err := projectpb.NewProjectServiceClient(cc).ApplyProject(ctx, &projectpb.ApplyProjectRequest{Name: found.file.Name, Apps: found.file.Apps})
 		if err != nil {
 			return fmt.Errorf("register project %s: %w", found.file.Name, err)
@@ -139,4 +143,23 @@ func register(ctx context.Context, env *Env, conn *connection, found *findings, 
 		_, err = fmt.Fprintf(env.Stdout, "Registered project %s with %s. Next: %s\n", project.GetName(), describeApps(project), found.next(workspace, unset))
 		return err
 	})
+}
+
+// composeTemplate is projectTemplate for the Compose files in the command's directory. The text is empty if there are none.
+func composeTemplate(env *cli.Env, name string) (text, about string, err error) {
+	values := projectfile.ShellValues(env.Environ, nil)
+	if !compose.Exists(env.Dir, values) {
+		return "", "", nil
+	}
+	if name != "" {
+		values[compose.EnvName] = name
+	}
+	translated, files, warnings, err := projectfile.FromCompose(env.Dir, values)
+	if err != nil {
+		return "", "", fmt.Errorf("cannot translate the Compose files (see docs/guides/compose.md):\n%w", err)
+	}
+	for _, warning := range warnings {
+		fmt.Fprintf(env.Stderr, "Warning: %s\n", output.Escape(hclfile.Mistakes{warning}.Error()))
+	}
+	return string(translated), "from " + output.Escape(strings.Join(files, " and ")) + ". From now on, only this file counts.", nil
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"waypoint/api/jobpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/hclfile"
@@ -31,8 +32,8 @@ type findings struct {
 }
 
 // checkProject evaluates the file and checks its stages. Constants that are wrong are an error.
-func checkProject(env *Env, file *projectfile.Outline, workspace string) (*findings, error) {
-	vars, err := (&scope{}).values(env, file.Path)
+func checkProject(env *cli.Env, file *projectfile.Outline, workspace string) (*findings, error) {
+	vars, err := (&cli.Scope{}).Variables(env, file.Path)
 	if err == nil {
 		err = checkEnviron(env, file, vars)
 	}

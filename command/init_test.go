@@ -8,14 +8,16 @@ import (
 	"testing"
 
 	"waypoint/api/projectpb"
+	"waypoint/command/cli"
 	"waypoint/runner/projectfile"
+	"waypoint/test/clitest"
 	"waypoint/test/must"
 )
 
 // newInitEnv returns an environment whose cluster registers the project shop.
-func newInitEnv(t *testing.T) *testEnv {
+func newInitEnv(t *testing.T) *clitest.Fixture {
 	w := newTestEnv(t)
-	w.cluster.answer(projects+"ApplyProject", &projectpb.ApplyProjectResponse{Project: &projectpb.Project{Name: "shop", Apps: []*projectpb.App{{Name: "web"}}}})
+	w.Cluster.Answer(projects+"ApplyProject", &projectpb.ApplyProjectResponse{Project: &projectpb.Project{Name: "shop", Apps: []*projectpb.App{{Name: "web"}}}})
 	return w
 }
 
@@ -29,13 +31,13 @@ app "api" {
   }
 }
 `
-	path := w.file("waypoint.hcl", lacking)
-	w.fails(codeFailed, "waypoint.hcl cannot run with this version (see docs/guides/from-waypoint.md):\nwaypoint.hcl:5,24: Values from other systems", "init")
-	if _, stdout, _ := w.run("init"); stdout != "Registered project shop with app web. Next: replace the parts that cannot run\n" {
+	path := w.WriteFile("waypoint.hcl", lacking)
+	w.Fails(cli.ExitFailure, "waypoint.hcl cannot run with this version (see docs/guides/from-waypoint.md):\nwaypoint.hcl:5,24: Values from other systems", "init")
+	if _, stdout, _ := w.Run("init"); stdout != "Registered project shop with app web. Next: replace the parts that cannot run\n" {
 		t.Errorf("the project is not registered as by release 0.1: %s", stdout)
 	}
-	w.file("waypoint.hcl", lacking+`app "web" {}`)
-	w.prints(path+` can run only in part: project shop with api, web.
+	w.WriteFile("waypoint.hcl", lacking+`app "web" {}`)
+	w.Prints(path+` can run only in part: project shop with api, web.
 These parts do not work with this version (see docs/guides/from-waypoint.md):
   waypoint.hcl:5,24: Values from other systems are not supported: remove this one, and set it with "waypoint config set".
 These parts have no effect:
@@ -46,9 +48,9 @@ Registered project shop with app web. Next: waypoint up -app=web
 
 func TestInitTellsConstantsFromValuesThatMayChange(t *testing.T) {
 	w := newInitEnv(t)
-	w.file("Dockerfile", "")
+	w.WriteFile("Dockerfile", "")
 	write := func(attribute string) string {
-		return w.file("waypoint.hcl", `project = "shop"
+		return w.WriteFile("waypoint.hcl", `project = "shop"
 variable "n" { default = { default = 0, staging = 2 }[workspace.name] }
 variable "unset" {}
 variable "secret" {
@@ -66,21 +68,21 @@ app "web" {
 }`)
 	}
 	write("replicas = 0")
-	w.fails(codeFailed, `waypoint.hcl:14,9: use "docker": replicas must be from 1 to 1000, not 0`, "init")
+	w.Fails(cli.ExitFailure, `waypoint.hcl:14,9: use "docker": replicas must be from 1 to 1000, not 0`, "init")
 	const unset = "Note: variable unset has no value: set it with -var unset=..., -var-file, WP_VAR_unset or \"waypoint project apply -var\"\n"
 	path := write("replicas = var.n * 1")
-	w.prints(path+` cannot run yet: project shop with web.
+	w.Prints(path+` cannot run yet: project shop with web.
 With the variables and files that are here, these parts would fail:
   waypoint.hcl:14,9: use "docker": replicas must be from 1 to 1000, not 0
 `+unset+"Registered project shop with app web. Next: correct those parts or their variables, then waypoint up\n", "init")
 	valid := path + " is valid: project shop with web.\n" + unset + "Registered project shop with app web. Next: set the variables, then waypoint up"
-	w.prints(valid+" -workspace=staging\n", "init", "-workspace=staging")
+	w.Prints(valid+" -workspace=staging\n", "init", "-workspace=staging")
 	for _, attribute := range []string{"restart = var.unset", "restart = var.secret"} {
 		write(attribute)
-		w.prints(valid+"\n", "init")
+		w.Prints(valid+"\n", "init")
 	}
 	write(`user = file("user")`)
-	if code, stdout, _ := w.run("init"); code != 0 || !strings.Contains(stdout, "cannot run yet") || !strings.Contains(stdout, "user: no such file") {
+	if code, stdout, _ := w.Run("init"); code != 0 || !strings.Contains(stdout, "cannot run yet") || !strings.Contains(stdout, "user: no such file") {
 		t.Errorf("exit code %d\n%s", code, stdout)
 	}
 }
@@ -92,12 +94,12 @@ func TestInitWritesNothingBesideMisnamedFile(t *testing.T) {
 		"Waypoint.HCL":      `"Waypoint.HCL" is not read: rename it`,
 	} {
 		w := newInitEnv(t)
-		w.file(name, `project = "real"`)
+		w.WriteFile(name, `project = "real"`)
 		if _, err := os.Stat(filepath.Join(w.Dir, projectfile.FileName)); err == nil {
 			continue // the file system ignores case, so the file is read
 		}
-		w.fails(codeFailed, advice, "init")
-		w.fails(codeFailed, advice, "up")
+		w.Fails(cli.ExitFailure, advice, "init")
+		w.Fails(cli.ExitFailure, advice, "up")
 		if entries, err := os.ReadDir(w.Dir); err != nil || len(entries) != 1 {
 			t.Errorf("beside %s: %v, %v", name, entries, err)
 		}
@@ -107,9 +109,9 @@ func TestInitWritesNothingBesideMisnamedFile(t *testing.T) {
 func TestInitUsesTheDockerfile(t *testing.T) {
 	for name, want := range map[string]string{"Dockerfile": "", "Containerfile": "Containerfile"} {
 		w := newInitEnv(t)
-		w.file(name, "FROM scratch\n")
+		w.WriteFile(name, "FROM scratch\n")
 		path := filepath.Join(w.Dir, projectfile.FileName)
-		w.prints("Wrote "+path+" with an app that is built from the "+name+".\n"+
+		w.Prints("Wrote "+path+" with an app that is built from the "+name+".\n"+
 			path+" is valid: project shop with shop.\nRegistered project shop with app web. Next: waypoint up\n", "init", "-name=shop")
 		project, err := projectfile.LoadProject(path, projectfile.Options{})
 		must.NoError(t, err)
@@ -126,24 +128,47 @@ func TestInitUsesTheDockerfile(t *testing.T) {
 
 func TestEnvironmentForNoVariableIsNamed(t *testing.T) {
 	w := newInitEnv(t)
-	w.file("waypoint.hcl", "project = \"shop\"\nvariable \"image-tag\" { default = \"v1\" }\napp \"web\" {}\n")
+	w.WriteFile("waypoint.hcl", "project = \"shop\"\nvariable \"image-tag\" { default = \"v1\" }\napp \"web\" {}\n")
 	environ := slices.Clip(w.Environ)
 	for _, name := range []string{"WP_VAR_IMAGE_TAG", "WP_VAR_image_tag", "wp_var_image-tag"} {
 		w.Environ = append(environ, name+"=secret")
-		w.fails(codeFailed, name+" sets no variable of waypoint.hcl: write WP_VAR_image-tag, or unset it", "build")
+		w.Fails(cli.ExitFailure, name+" sets no variable of waypoint.hcl: write WP_VAR_image-tag, or unset it", "build")
 	}
 	w.Environ = append(environ, "WP_VAR_imag=secret", "WP_VAR_image-tag=v2", "WP_VAR_IMAGE_TAG=secret")
 	const want = "Warning: WP_VAR_IMAGE_TAG is ignored: waypoint.hcl has no such variable; did you mean WP_VAR_image-tag?\n" +
 		"Warning: WP_VAR_imag is ignored: waypoint.hcl has no such variable; did you mean WP_VAR_image-tag?\n"
-	if code, _, stderr := w.run("init"); code != 0 || stderr != want {
+	if code, _, stderr := w.Run("init"); code != 0 || stderr != want {
 		t.Errorf("exit code %d\n%s", code, stderr)
 	}
-	if _, _, stderr := w.run("up", "-project=other"); !strings.Contains(stderr, "Warning: WP_VAR_imag is ignored, because the project file is not here") {
+	if _, _, stderr := w.Run("up", "-project=other"); !strings.Contains(stderr, "Warning: WP_VAR_imag is ignored, because the project file is not here") {
 		t.Errorf("for a project that is elsewhere:\n%s", stderr)
 	}
-	w.file("waypoint.hcl", "project = \"shop\"\nvariable \"tag\" { env = [\"WP_VAR_TAG\"] }\napp \"web\" {}\n")
+	w.WriteFile("waypoint.hcl", "project = \"shop\"\nvariable \"tag\" { env = [\"WP_VAR_TAG\"] }\napp \"web\" {}\n")
 	w.Environ = append(environ, "WP_VAR_TAG=v2")
-	if code, _, stderr := w.run("init"); code != 0 || stderr != "" {
+	if code, _, stderr := w.Run("init"); code != 0 || stderr != "" {
 		t.Errorf("for a name in env: exit code %d\n%s", code, stderr)
+	}
+}
+
+func TestInitWritesChecksAndRegistersProject(t *testing.T) {
+	w := newTestEnv(t)
+	w.Cluster.Answer(projects+"ApplyProject", &projectpb.ApplyProjectResponse{Project: &projectpb.Project{Name: "shop", Apps: []*projectpb.App{{Name: "shop"}}}})
+	path := filepath.Join(w.Dir, "waypoint.hcl")
+	w.Prints("Wrote "+path+" with a working example app. Edit it for your own.\n"+
+		path+" is valid: project shop with shop.\nRegistered project shop with app shop. Next: waypoint up\n", "init", "-name=shop")
+	w.Prints(path+" is valid: project shop with shop.\nRegistered project shop with app shop. Next: waypoint up\n", "init")
+	w.Fails(cli.ExitUsage, "belongs to project shop, not other", "init", "-name=other")
+	w.WriteFile("waypoint.hcl", "project = \"shop\"\nap \"web\" {}\n")
+	w.Fails(cli.ExitFailure, "waypoint.hcl:2,1", "init")
+}
+
+func TestInitWithoutClusterWritesFile(t *testing.T) {
+	w := newTestEnv(t)
+	w.Environ = []string{"XDG_CONFIG_HOME=" + t.TempDir()}
+	w.Dir = filepath.Join(w.Dir, "My App")
+	must.NoError(t, os.Mkdir(w.Dir, 0o700))
+	code, stdout, stderr := w.Run("init")
+	if code != 0 || !strings.Contains(stdout, "is valid: project my-app with my-app.\nProject not registered: no cluster configured") {
+		t.Errorf("exit code %d\n%s%s", code, stdout, stderr)
 	}
 }

@@ -5,20 +5,21 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"waypoint/api/configpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/logspb"
+	"waypoint/command/cli"
 	"waypoint/errs"
+	"waypoint/test/clitest"
 	"waypoint/test/must"
 	"waypoint/test/saved"
 )
 
 // lastSet returns the variables of the last request to set some.
-func (w *testEnv) lastSet() string {
+func lastSet(w *clitest.Fixture) string {
 	var list []string
-	for _, change := range w.cluster.request(configSet).(*configpb.SetRequest).GetChanges() {
+	for _, change := range w.Cluster.Request(configSet).(*configpb.SetRequest).GetChanges() {
 		list = append(list, change.GetName()+"="+change.GetValue())
 	}
 	return strings.Join(list, "|")
@@ -27,77 +28,45 @@ func (w *testEnv) lastSet() string {
 func TestValuesAsEditorsSaveThem(t *testing.T) {
 	const addCertificate = "waypoint.hostname.HostnameService/AddCertificate"
 	w := newTestEnv(t)
-	w.cluster.answer(configSet, &configpb.SetResponse{})
-	w.cluster.answer(addCertificate, &hostnamepb.AddCertificateResponse{})
+	w.Cluster.Answer(configSet, &configpb.SetResponse{})
+	w.Cluster.Answer(addCertificate, &hostnamepb.AddCertificateResponse{})
 	for form, raw := range saved.Readable("für\nalle\n") {
-		w.file("a", raw)
-		if w.prints("", "config", "set", "-global", "K=@a"); w.lastSet() != "K=für\nalle" {
-			t.Errorf("%s: set %q", form, w.lastSet())
+		w.WriteFile("a", raw)
+		if w.Prints("", "config", "set", "-global", "K=@a"); lastSet(w) != "K=für\nalle" {
+			t.Errorf("%s: set %q", form, lastSet(w))
 		}
-		w.run("operator", "certificate", "add", "-cert=a", "-key=a")
-		if req := w.cluster.request(addCertificate).(*hostnamepb.AddCertificateRequest); string(req.GetChain())+string(req.GetKey()) != "für\nalle\nfür\nalle\n" {
+		w.Run("operator", "certificate", "add", "-cert=a", "-key=a")
+		if req := w.Cluster.Request(addCertificate).(*hostnamepb.AddCertificateRequest); string(req.GetChain())+string(req.GetKey()) != "für\nalle\nfür\nalle\n" {
 			t.Errorf("%s: added %v", form, req)
 		}
 	}
 	for says, raw := range saved.Unreadable("für\n") {
 		w.Stdin = strings.NewReader(raw)
-		w.fails(codeFailed, says, "config", "set", "-global", "K=@-")
+		w.Fails(cli.ExitFailure, says, "config", "set", "-global", "K=@-")
 	}
 	for raw, says := range map[string]string{"": "K is empty", "pw \n": "ends with spaces", "pw\r\n\r\n": "empty lines"} {
-		w.file("a", raw)
-		if w.prints("", "config", "set", "-global", "K=@a"); !strings.Contains(w.err.String(), says) {
-			t.Errorf("%q: %s", raw, w.err)
+		w.WriteFile("a", raw)
+		if w.Prints("", "config", "set", "-global", "K=@a"); !strings.Contains(w.Err.String(), says) {
+			t.Errorf("%q: %s", raw, w.Err)
 		}
 	}
-	w.file("a", strings.Repeat("a", maxInput+1))
-	w.fails(codeFailed, "from a: the file is larger than", "config", "set", "-global", "K=@a")
+	w.WriteFile("a", strings.Repeat("a", cli.MaxInput+1))
+	w.Fails(cli.ExitFailure, "from a: the file is larger than", "config", "set", "-global", "K=@a")
 }
 
 func TestTokensAsEditorsSaveThem(t *testing.T) {
 	w := newTestEnv(t)
-	f := newFlags()
-	conn := f.connFlags()
-	_, err := f.parse([]string{"-addr=a:1", "-ca=\ufeffsha256:1\r", "-token=@token"}, false)
+	f := cli.NewFlags()
+	conn := cli.ConnectionFlags(f)
+	_, err := f.Parse([]string{"-addr=a:1", "-ca=\ufeffsha256:1\r", "-token=@token"}, false)
 	must.NoError(t, err)
 	for form, raw := range saved.Readable("wp1_abc \n\n") {
-		w.file("token", raw)
-		target, err := conn.target(w.Env)
+		w.WriteFile("token", raw)
+		target, err := conn.Target(w.Env)
 		w.Stdin = strings.NewReader(raw)
 		piped, _ := readToken(w.Env)
 		if err != nil || target.Token != "wp1_abc" || target.CA != "sha256:1" || piped != "wp1_abc" {
 			t.Errorf("%s: %q, %q, %v", form, target, piped, err)
-		}
-	}
-}
-
-func TestSettingsAsEditorsSaveThem(t *testing.T) {
-	w := newTestEnv(t)
-	for form, raw := range saved.Readable("state_limit = \"2GB\"\narchive_every = \"1d\"\n") {
-		s := newServerSettings()
-		if err := s.readFiles(w.Env, []string{w.file("server.hcl", raw)}); err != nil || s.node.StateLimit != 2048 || s.node.Archives.Every != 24*time.Hour {
-			t.Errorf("%s: %v, %v, %v", form, s.node.StateLimit, s.node.Archives.Every, err)
-		}
-	}
-}
-
-func TestVersionFileAsEditorsSaveIt(t *testing.T) {
-	w := newTestEnv(t)
-	for form, raw := range saved.Readable("{}\n") {
-		if text, err := readVersionFile(w.file("version.json", raw)); err != nil || string(text) != "{}" {
-			t.Errorf("%s: %q, %v", form, text, err)
-		}
-	}
-}
-
-func TestFlagsTakeUnits(t *testing.T) {
-	for arg, want := range map[string]string{
-		"archive-every=30d": "720h0m0s", "state-limit=512MB": "512", "state-limit=1.5GiB": "1536", "audit-log-size=7": "7", "archive-keep=010": "10",
-	} {
-		s := newServerSettings()
-		_, err := s.parse([]string{"-" + arg}, false)
-		name, _, _ := strings.Cut(arg, "=")
-		if got := s.set.Lookup(name).Value.String(); err != nil || got != want {
-			t.Errorf("-%s: %s, %v", arg, got, err)
 		}
 	}
 }
@@ -120,23 +89,23 @@ func TestWrongUsageSaysWhatToWrite(t *testing.T) {
 		"logs -x":                     "unknown flag -x\n",
 		"config set -dry-run A=1":     "needs -env-file",
 	} {
-		w.fails(codeUsage, says, strings.Fields(args)...)
+		w.Fails(cli.ExitUsage, says, strings.Fields(args)...)
 	}
 }
 
 func TestEnvFileSetsWhatDiffers(t *testing.T) {
 	w := newTestEnv(t)
-	w.project("shop", "web")
+	w.WriteProject("shop", "web")
 	w.Environ = append(w.Environ, "REGION=eu", "WAYPOINT_SERVER_X=secret")
-	w.file(".env", "SAME=1\nOLD=0\nexport OLD=\"a\nb\"\nURL=$REGION${WAYPOINT_SERVER_X}\nUNSET\nsecret\nA[0]=1\nWAYPOINT_SERVER_TOKEN=secret\nARG=1\n")
-	w.cluster.answer(configGet, &configpb.GetResponse{Variables: []*configpb.Variable{{Name: "SAME", Value: "1"}, {Name: "OLD", Value: "0"}, {Name: "OTHER"}}})
-	w.cluster.answer(configSet, &configpb.SetResponse{})
+	w.WriteFile(".env", "SAME=1\nOLD=0\nexport OLD=\"a\nb\"\nURL=$REGION${WAYPOINT_SERVER_X}\nUNSET\nsecret\nA[0]=1\nWAYPOINT_SERVER_TOKEN=secret\nARG=1\n")
+	w.Cluster.Answer(configGet, &configpb.GetResponse{Variables: []*configpb.Variable{{Name: "SAME", Value: "1"}, {Name: "OLD", Value: "0"}, {Name: "OTHER"}}})
+	w.Cluster.Answer(configSet, &configpb.SetResponse{})
 	const summary = "+ ARG\n+ URL\n~ OLD\nFor shop/web: 2 added, 1 changed, 1 unchanged, 5 skipped.\n"
-	if w.prints(summary+"Nothing was set, because of -dry-run.\n", "config", "set", "-env-file=.env", "-dry-run"); w.cluster.called(configSet) > 0 {
+	if w.Prints(summary+"Nothing was set, because of -dry-run.\n", "config", "set", "-env-file=.env", "-dry-run"); w.Cluster.Called(configSet) > 0 {
 		t.Error("-dry-run has set variables")
 	}
-	if w.prints(summary, "config", "set", "-env-file=.env", "ARG=2"); w.lastSet() != "ARG=2|OLD=a\nb|URL=eu" {
-		t.Errorf("set %q", w.lastSet())
+	if w.Prints(summary, "config", "set", "-env-file=.env", "ARG=2"); lastSet(w) != "ARG=2|OLD=a\nb|URL=eu" {
+		t.Errorf("set %q", lastSet(w))
 	}
 	if want := `Skipped .env:2: OLD is set again in line 3.
 Skipped .env:6: UNSET has no "=" and is not set in this shell.
@@ -145,23 +114,23 @@ Skipped .env:8: "A[0]" cannot be a name: use A-Z, a-z, digits and "_".
 Skipped .env:9: WAYPOINT_SERVER_TOKEN is for the waypoint command, not for apps.
 Warning: .env:5: URL lacks a part: its "$" refers to a variable that is not set. Single quotes keep a "$".
 Warning: .env:5: URL has the value of $REGION in this shell.
-`; w.err.String() != want {
-		t.Errorf("standard error:\n%s", w.err)
+`; w.Err.String() != want {
+		t.Errorf("standard error:\n%s", w.Err)
 	}
 	w.Stdin = strings.NewReader("SAME=1")
-	_, stdout, _ := w.run("config", "set", "-env-file=-", "-json")
+	_, stdout, _ := w.Run("config", "set", "-env-file=-", "-json")
 	if got := strings.Join(strings.Fields(stdout), ""); got != `{"variables":[],"added":[],"changed":[],"unchanged":["SAME"],"skipped":[],"warnings":[]}` {
 		t.Error(got)
 	}
-	w.file(".env", "A=1\nB='")
-	if w.fails(codeFailed, "read .env: line 2 lacks a closing quote", "config", "set", "-env-file=.env"); w.cluster.called(configSet) != 1 {
+	w.WriteFile(".env", "A=1\nB='")
+	if w.Fails(cli.ExitFailure, "read .env: line 2 lacks a closing quote", "config", "set", "-env-file=.env"); w.Cluster.Called(configSet) != 1 {
 		t.Error("a file without changes or with an error has set variables")
 	}
 }
 
 func TestConfigGetShowsLinesAsLines(t *testing.T) {
 	w := newTestEnv(t)
-	w.cluster.answer(configGet, &configpb.GetResponse{Variables: []*configpb.Variable{
+	w.Cluster.Answer(configGet, &configpb.GetResponse{Variables: []*configpb.Variable{
 		{Name: "A", Value: "one\n\ttwo\x1b\n"}, {Name: "B", Value: "x\ny", File: &configpb.File{Path: "/b"}},
 	}})
 	const table = `
@@ -171,8 +140,8 @@ A     all projects  environment  set   0        -        (2 lines)
     	two\x1b
 B     all projects  /b 0000      set   0        -        (3 B)
 `
-	w.prints(table, "config", "get", "-global", "-show")
-	w.prints(table+"    x\n    y\n", "config", "get", "-global", "-show", "B")
+	w.Prints(table, "config", "get", "-global", "-show")
+	w.Prints(table+"    x\n    y\n", "config", "get", "-global", "-show", "B")
 }
 
 func TestLogsJSONHasWholeLines(t *testing.T) {
@@ -182,12 +151,12 @@ func TestLogsJSONHasWholeLines(t *testing.T) {
 		l.Partial = true
 		return l
 	}
-	w.cluster.tells(asked,
+	tells(w.Cluster, asked,
 		[]any{batch(idA, part(1, "a\xc3")), batch(idB, line(1, "other")), errs.New(errs.Unavailable, "node lost")},
 		[]any{batch(idA, part(1, "a\xc3"), part(2, "\xbcb"), line(3, "c"), part(4, "cut")),
 			&logspb.StreamResponse{Batches: []*logspb.Batch{{InstanceId: idA, Gap: &logspb.Gap{Lines: 1}, Lines: []*logspb.Line{line(6, "next"), part(7, "open")}}}}},
 	)
-	_, stdout, _ := w.run("logs", "-json")
+	_, stdout, _ := w.Run("logs", "-json")
 	var got []string
 	for text := range strings.Lines(stdout) {
 		var object struct {

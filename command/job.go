@@ -11,25 +11,26 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/jobpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/internal/amount"
 )
 
-func jobListCommand() *Command {
+func jobListCommand() *cli.Command {
 	f, list := newListFlags()
 	var states []string
 	f.List(&states, "state", complete.PredictSet("queued", "running", "succeeded", "failed", "canceled"), "only jobs in this `state`: queued, running, succeeded, failed or canceled; may be repeated")
 	var all bool
 	f.Bool(&all, "all", "include the jobs of all projects and those of the cluster itself, also in a project's directory")
 	list.limited(f)
-	return &Command{
+	return &cli.Command{
 		Synopsis: "List jobs, newest first",
 		Help:     filterHelp + ` With -app, it includes the jobs for the whole project that concern the app.`,
 		Examples: `waypoint job list -all
 			waypoint job list -state=queued -state=running`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			if err := noArgs(args); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
 			ref, err := jobFilter(env, list.scope, all)
@@ -40,17 +41,17 @@ func jobListCommand() *Command {
 			for _, name := range states {
 				state, ok := jobpb.State_value["STATE_"+strings.ToUpper(name)]
 				if !ok || state == 0 {
-					return usagef("-state=%s: use queued, running, succeeded, failed or canceled", name)
+					return cli.Usagef("-state=%s: use queued, running, succeeded, failed or canceled", name)
 				}
 				request.States = append(request.States, jobpb.State(state))
 			}
-			return list.conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return list.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := jobpb.NewJobServiceClient(cc).List(ctx, request)
 				if err != nil {
 					return fmt.Errorf("list jobs: %w", err)
 				}
-				err = list.show(env, reply, orHint(jobTable(env, reply.GetJobs()), "No jobs. Run \"waypoint up\" to start one."))
-				if err == nil && !list.conn.json && ref.GetProject() != "" && list.scope.project == "" {
+				err = list.show(env, reply, output.TableOrHint(jobTable(env, reply.GetJobs()), "No jobs. Run \"waypoint up\" to start one."))
+				if err == nil && !list.conn.JSON && ref.GetProject() != "" && list.scope.Project == "" {
 					fmt.Fprintf(env.Stderr, "Only jobs of project %s are listed. Add -all for other projects and the swarm.\n", output.Escape(ref.GetProject()))
 				}
 				return err
@@ -60,17 +61,17 @@ func jobListCommand() *Command {
 }
 
 // jobFilter returns what "job list" selects.
-func jobFilter(env *Env, s *scope, all bool) (*apppb.Ref, error) {
+func jobFilter(env *cli.Env, s *cli.Scope, all bool) (*apppb.Ref, error) {
 	switch {
 	case !all:
-		return s.filter(env)
-	case s.project != "" || s.app != "":
-		return nil, usagef("-all lists the jobs of all projects: leave out -project and -app")
+		return s.Filter(env)
+	case s.Project != "" || s.App != "":
+		return nil, cli.Usagef("-all lists the jobs of all projects: leave out -project and -app")
 	}
-	return &apppb.Ref{Workspace: s.workspace}, nil
+	return &apppb.Ref{Workspace: s.Workspace}, nil
 }
 
-func jobTable(env *Env, jobs []*jobpb.Job) *output.Table {
+func jobTable(env *cli.Env, jobs []*jobpb.Job) *output.Table {
 	table := output.NewTable("ID", "OPERATION", "APP", "WORKSPACE", "STATE", "CREATED", "BY", "TOOK", "NOTE")
 	for _, j := range jobs {
 		note := j.GetError()
@@ -87,33 +88,33 @@ func jobTable(env *Env, jobs []*jobpb.Job) *output.Table {
 	return table.Optional("BY")
 }
 
-func jobInspectCommand() *Command {
-	f := newFlags()
-	conn := f.readFlags()
-	return &Command{
+func jobInspectCommand() *cli.Command {
+	f := cli.NewFlags()
+	conn := cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "Show a job and its stages",
 		Args:     "ID",
 		Help:     `Use "waypoint job watch" for its output.`,
 		Examples: `waypoint job inspect 01J9ZQ6V8N0000000000000000`,
 		Flags:    f,
-		Complete: f.known(jobIDs()),
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			id, err := oneArg(args, "job ID")
+		Complete: f.FromCluster(jobIDs()),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			id, err := cli.OneArg(args, "job ID")
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := jobpb.NewJobServiceClient(cc).Get(ctx, &jobpb.GetRequest{Id: id})
 				if err != nil {
 					return fmt.Errorf("inspect job %s: %w", id, err)
 				}
-				return conn.show(env, reply, func(w io.Writer) error { return showJob(w, env, reply.GetJob()) })
+				return conn.Show(env, reply, func(w io.Writer) error { return showJob(w, env, reply.GetJob()) })
 			})
 		},
 	}
 }
 
-func showJob(w io.Writer, env *Env, j *jobpb.Job) error {
+func showJob(w io.Writer, env *cli.Env, j *jobpb.Job) error {
 	spec := j.GetSpec()
 	fields := &output.Fields{}
 	fields.Add("ID", j.GetId())
@@ -155,27 +156,27 @@ func showJob(w io.Writer, env *Env, j *jobpb.Job) error {
 	return table.Write(w)
 }
 
-func jobCancelCommand() *Command {
-	f := newFlags()
-	conn := f.callFlags()
-	return &Command{
+func jobCancelCommand() *cli.Command {
+	f := cli.NewFlags()
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Cancel a job",
 		Args:     "ID",
 		Help:     `A queued job is canceled immediately. A running job needs time to stop; follow it with "waypoint job watch".`,
 		Examples: `waypoint job cancel 01J9ZQ6V8N0000000000000000`,
 		Flags:    f,
-		Complete: f.known(jobIDs(jobpb.State_STATE_QUEUED, jobpb.State_STATE_RUNNING)),
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			id, err := oneArg(args, "job ID")
+		Complete: f.FromCluster(jobIDs(jobpb.State_STATE_QUEUED, jobpb.State_STATE_RUNNING)),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			id, err := cli.OneArg(args, "job ID")
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := jobpb.NewJobServiceClient(cc).Cancel(ctx, &jobpb.CancelRequest{Id: id})
 				if err != nil {
 					return fmt.Errorf("cancel job %s: %w", id, err)
 				}
-				return conn.show(env, reply, func(w io.Writer) error {
+				return conn.Show(env, reply, func(w io.Writer) error {
 					text := "Canceling job %s.\n"
 					if ended(reply.GetJob()) {
 						text = "Job %s " + formatState(reply.GetJob().GetState()) + ".\n"

@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/posener/complete"
 
 	"waypoint/api/authpb"
-	"waypoint/api/versionpb"
+	"waypoint/command/cli"
 	"waypoint/command/contexts"
 	"waypoint/command/output"
 	"waypoint/errs"
@@ -20,16 +19,16 @@ import (
 
 const defaultContext = "default"
 
-func loginCommand() *Command {
-	f := newFlags()
+func loginCommand() *cli.Command {
+	f := cli.NewFlags()
 	var addr, ca, token, name string
 	f.String(&addr, "addr", "", complete.PredictAnything, "comma-separated `addresses` (host:port) of servers; pass several to survive the failure of one")
 	f.String(&ca, "ca", "", complete.PredictFiles("*"), "the cluster's certificate authority: sha256:`fingerprint`, or @file to read PEM")
 	f.String(&token, "token", "", complete.PredictAnything, "user `token`; @file reads it from a file; default: single sign-on or a prompt, or standard input without a terminal")
-	f.String(&name, "context", "", predictContexts(), "`name` of the context to create or replace; default: \"default\", or the selected one unless you pass both -addr and -ca")
+	f.String(&name, "context", "", cli.PredictContexts(), "`name` of the context to create or replace; default: \"default\", or the selected one unless you pass both -addr and -ca")
 	var single ssoLoginFlags
 	single.define(f)
-	return &Command{
+	return &cli.Command{
 		Synopsis: "Log in to a cluster and save it as a context",
 		Help: `The first node of a cluster prints this command with its flags when it starts. Login checks the token, saves it with the server addresses in a file that only you can read, and makes the context the default.
 
@@ -43,12 +42,12 @@ It also saves the addresses of the cluster's other servers. After adding nodes, 
 			waypoint login -addr=10.0.0.1:9701,10.0.0.2:9701 -ca=sha256:4f6c...
 			waypoint login -addr=10.0.0.1:9701 -ca=sha256:4f6c... -context=staging <token.txt`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			if err := noArgs(args); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
 			if token != "" && single.forced() {
-				return usagef("-token excludes -sso and -no-browser")
+				return cli.Usagef("-token excludes -sso and -no-browser")
 			}
 			t, saved, err := resolveLogin(env, addr, ca, token, name)
 			if err != nil {
@@ -58,7 +57,7 @@ It also saves the addresses of the cluster's other servers. After adding nodes, 
 				name = cmp.Or(saved, defaultContext)
 			}
 			if err := contexts.CheckName(name); err != nil {
-				return usagef("%v", err)
+				return cli.Usagef("%v", err)
 			}
 			given := token != "" || env.Getenv("WAYPOINT_SERVER_TOKEN") != ""
 			err = loginWithAnyToken(ctx, env, t, name, given, &single)
@@ -72,36 +71,36 @@ It also saves the addresses of the cluster's other servers. After adding nodes, 
 
 // resolveLogin returns the cluster to log in to. Without addresses or without a certificate authority that is a
 // saved context, whose name it returns. Its token is safe at new addresses, because they must prove that authority.
-func resolveLogin(env *Env, addr, ca, token, name string) (t Target, context string, err error) {
-	t = Target{Addrs: splitList(addr), CA: ca, Token: token}
-	t.fill(Target{
-		Addrs: splitList(env.Getenv("WAYPOINT_SERVER_ADDR")),
+func resolveLogin(env *cli.Env, addr, ca, token, name string) (t cli.Target, context string, err error) {
+	t = cli.Target{Addrs: cli.SplitList(addr), CA: ca, Token: token}
+	t.FillFrom(cli.Target{
+		Addrs: cli.SplitList(env.Getenv("WAYPOINT_SERVER_ADDR")),
 		CA:    env.Getenv("WAYPOINT_SERVER_CA"),
 		Token: env.Getenv("WAYPOINT_SERVER_TOKEN"),
 	})
 	if len(t.Addrs) == 0 || t.CA == "" {
-		var saved Target
-		if saved, context, err = savedContext(env, name); err != nil && !errs.Is(err, errs.NotFound) {
+		var saved cli.Target
+		if saved, context, err = cli.SavedContext(env, name); err != nil && !errs.Is(err, errs.NotFound) {
 			return t, "", err
 		}
-		t.fill(saved)
+		t.FillFrom(saved)
 	}
 	if len(t.Addrs) == 0 {
-		return t, "", usagef("-addr is missing: the addresses of one or more servers")
+		return t, "", cli.Usagef("-addr is missing: the addresses of one or more servers")
 	}
 	if t.CA == "" {
-		return t, "", usagef("-ca is missing: the first node prints it when it starts")
+		return t, "", cli.Usagef("-ca is missing: the first node prints it when it starts")
 	}
-	if t.CA, err = readTrimmed(env, t.CA); err != nil {
+	if t.CA, err = cli.ReadTrimmed(env, t.CA); err != nil {
 		return t, "", err
 	}
-	t.Token, err = readTrimmed(env, t.Token)
+	t.Token, err = cli.ReadTrimmed(env, t.Token)
 	return t, context, err
 }
 
 // loginWithAnyToken logs in with the target's token. It gets a new one if there is none, or if the cluster rejects a
 // saved one, as opposed to one that the user has given.
-func loginWithAnyToken(ctx context.Context, env *Env, t Target, name string, given bool, single *ssoLoginFlags) (err error) {
+func loginWithAnyToken(ctx context.Context, env *cli.Env, t cli.Target, name string, given bool, single *ssoLoginFlags) (err error) {
 	var rejected error
 	if t.Token != "" && !single.forced() {
 		if rejected = login(ctx, env, t, name); given || !errs.Is(rejected, errs.PermissionDenied) {
@@ -121,7 +120,7 @@ func loginWithAnyToken(ctx context.Context, env *Env, t Target, name string, giv
 }
 
 // readToken reads the token from the terminal without echo, or from standard input.
-func readToken(env *Env) (string, error) {
+func readToken(env *cli.Env) (string, error) {
 	var text string
 	if env.Terminal.Is(env.Stdin) {
 		fmt.Fprint(env.Stderr, "Token: ")
@@ -132,24 +131,24 @@ func readToken(env *Env) (string, error) {
 		}
 		text = secret
 	} else {
-		raw, err := textfile.Read(env.Stdin, maxInput)
+		raw, err := textfile.Read(env.Stdin, cli.MaxInput)
 		if err != nil {
 			return "", fmt.Errorf("read the token from standard input: %w", err)
 		}
 		text = string(raw)
 	}
 	if text = strings.TrimSpace(text); text == "" {
-		return "", usagef("the token is missing: pass -token or -sso, or enter it at the prompt or on standard input")
+		return "", cli.Usagef("the token is missing: pass -token or -sso, or enter it at the prompt or on standard input")
 	}
 	return text, nil
 }
 
-func login(ctx context.Context, env *Env, t Target, name string) error {
+func login(ctx context.Context, env *cli.Env, t cli.Target, name string) error {
 	store, err := contexts.New(env.Getenv)
 	if err != nil {
 		return err
 	}
-	cc, err := env.connect(t)
+	cc, err := env.Connect(t)
 	if err != nil {
 		return err
 	}
@@ -161,7 +160,7 @@ func login(ctx context.Context, env *Env, t Target, name string) error {
 	if err != nil {
 		return fmt.Errorf("log in: %w", err)
 	}
-	addServers(ctx, cc, &t)
+	cli.AddServers(ctx, cc, &t)
 	if err := store.Put(name, &contexts.Context{Addrs: t.Addrs, CA: t.CA, Token: t.Token}); err != nil {
 		return err
 	}
@@ -170,20 +169,6 @@ func login(ctx context.Context, env *Env, t Target, name string) error {
 	}
 	fmt.Fprintf(env.Stdout, "Logged in as %s. Selected context %q: %s\n", output.Escape(describeCaller(who)), name, strings.Join(t.Addrs, ", "))
 	return nil
-}
-
-// addServers adds the addresses of the cluster's other servers to t. Login works
-// without them, so it ignores errors.
-func addServers(ctx context.Context, cc Conn, t *Target) {
-	reply, err := versionpb.NewVersionClient(cc).Get(ctx, &versionpb.GetRequest{})
-	if err != nil {
-		return
-	}
-	for _, addr := range reply.GetServers() {
-		if !slices.Contains(t.Addrs, addr) {
-			t.Addrs = append(t.Addrs, addr)
-		}
-	}
 }
 
 func describeCaller(who *authpb.WhoAmIResponse) string {

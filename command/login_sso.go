@@ -19,6 +19,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/ssopb"
 	"waypoint/client"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/sso"
@@ -31,13 +32,13 @@ const maxTypos = 2
 
 // ssoLoginFlags are those of "login" for single sign-on.
 type ssoLoginFlags struct {
-	flags     *flags
+	flags     *cli.Flags
 	on        bool
 	noBrowser bool
 	port      uint
 }
 
-func (s *ssoLoginFlags) define(f *flags) {
+func (s *ssoLoginFlags) define(f *cli.Flags) {
 	s.flags = f
 	f.Bool(&s.on, "sso", "log in through the cluster's provider even with a valid token or without a terminal; -sso=false asks for a token")
 	f.Bool(&s.noBrowser, "no-browser", "like -sso, but open no browser: get a code on another device, and type it here")
@@ -49,12 +50,12 @@ func (s *ssoLoginFlags) forced() bool { return s.on || s.noBrowser }
 
 // login returns a token from single sign-on. It returns "" if the user has not asked for that, and either the cluster
 // has none or nobody is there to use it.
-func (s *ssoLoginFlags) login(ctx context.Context, env *Env, t Target) (string, error) {
+func (s *ssoLoginFlags) login(ctx context.Context, env *cli.Env, t cli.Target) (string, error) {
 	if !s.forced() && (s.flags.IsSet("sso") || !env.Terminal.Is(env.Stdin)) {
 		return "", nil
 	}
 	if s.port > math.MaxUint16 {
-		return "", usagef("-callback-port=%d: use at most %d", s.port, math.MaxUint16)
+		return "", cli.Usagef("-callback-port=%d: use at most %d", s.port, math.MaxUint16)
 	}
 	t.Token = ""
 	l := ssoLogin{env: env, target: t, secret: token.New()}
@@ -77,7 +78,7 @@ func (s *ssoLoginFlags) login(ctx context.Context, env *Env, t Target) (string, 
 }
 
 // hasBrowser reports whether a browser would open where the user sits.
-func hasBrowser(env *Env) bool {
+func hasBrowser(env *cli.Env) bool {
 	for _, name := range []string{"BROWSER", "DISPLAY", "WAYLAND_DISPLAY", "WSL_DISTRO_NAME"} {
 		if env.Getenv(name) != "" {
 			return true
@@ -88,8 +89,8 @@ func hasBrowser(env *Env) bool {
 
 // ssoLogin is one login through the provider.
 type ssoLogin struct {
-	env      *Env
-	target   Target
+	env      *cli.Env
+	target   cli.Target
 	provider *ssopb.GetProviderResponse
 	secret   token.Secret
 }
@@ -199,7 +200,7 @@ func (l ssoLogin) finish(ctx context.Context, started *ssopb.StartLoginResponse,
 
 // callSSO makes a call on a connection of its own: servers end those without a token while people take their time.
 func callSSO[Q, A any](ctx context.Context, l ssoLogin, method func(ssopb.SSOServiceClient, context.Context, Q, ...grpc.CallOption) (A, error), request Q) (answer A, err error) {
-	cc, err := l.env.connect(l.target)
+	cc, err := l.env.Connect(l.target)
 	if err != nil {
 		return answer, err
 	}

@@ -13,14 +13,15 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/logspb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/logs"
 	"waypoint/internal/resume"
 )
 
-func logsCommand() *Command {
-	f := newFlags()
+func logsCommand() *cli.Command {
+	f := cli.NewFlags()
 	var deployment, instance string
 	request := &logspb.StreamRequest{}
 	var tail uint
@@ -39,10 +40,10 @@ func logsCommand() *Command {
 	f.Alias("t", "timestamps")
 	f.Bool(&options.Raw, "raw", "print control characters in lines as they are, such as colors")
 	deploymentFlag(f, &deployment)
-	f.String(&instance, "instance", "", f.known(instanceIDs), "only the `instance` with this ID, or the end of an ID, as in the prefix of the lines")
-	where := f.scope("only this `app`; default: all apps of the project", "the `workspace`; default: \"default\"")
-	conn := f.callFlags()
-	return &Command{
+	f.String(&instance, "instance", "", f.FromCluster(instanceIDs), "only the `instance` with this ID, or the end of an ID, as in the prefix of the lines")
+	where := cli.ScopeFlags(f, "only this `app`; default: all apps of the project", "the `workspace`; default: \"default\"")
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Show the logs of an app",
 		Help: `Lines of all instances are merged by time. The prefix is the app and the end of the instance's ID; "*" marks messages of the entrypoint itself, and ">" requests at the app's URLs: method, path, status, duration, size and client. -source=app hides them. Control characters in lines are shown like \x1b, unless you pass -raw. Lost lines are reported on standard error with their number and size. If the server fails, the command continues with another one and repeats no line.
 
@@ -56,12 +57,12 @@ With -json it prints one object for each line, with its whole "text"; "partial" 
 			waypoint logs -source=edge -json
 			waypoint logs -app=web -deployment=v3 -n=100`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) (err error) {
-			if err := noArgs(args); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) (err error) {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
 			if since < 0 {
-				return usagef("-since=%s: use a positive duration", since)
+				return cli.Usagef("-since=%s: use a positive duration", since)
 			}
 			if since > 0 {
 				from := env.Now().Add(-since)
@@ -72,13 +73,13 @@ With -json it prints one object for each line, with its whole "text"; "partial" 
 				return err
 			}
 			request.Text = []byte(filter.text[:min(len(filter.text), logs.MaxSearch)])
-			where.databases = true
-			sel, err := where.target(env)
+			where.AllowDatabases = true
+			sel, err := where.Select(env)
 			if err != nil {
 				return err
 			}
-			request.App, request.Tail = sel.ref(), uint32(tail)
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			request.App, request.Tail = sel.Ref(), uint32(tail)
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				api := deploymentpb.NewDeploymentServiceClient(cc)
 				if request.DeploymentId, err = deploymentID(ctx, api, request.App, deployment); err != nil {
 					return err
@@ -88,9 +89,9 @@ With -json it prints one object for each line, with its whole "text"; "partial" 
 				} else if err != nil {
 					return err
 				}
-				options.JSON = conn.json
+				options.JSON = conn.JSON
 				r := &logReader{cc: cc, request: request, filter: filter,
-					screen: output.NewLogs(env.Stdout, env.Stderr, env.style(env.Stdout), env.style(env.Stderr), options)}
+					screen: output.NewLogs(env.Stdout, env.Stderr, env.Style(env.Stdout), env.Style(env.Stderr), options)}
 				return r.run(ctx)
 			})
 		},
@@ -115,20 +116,20 @@ func instanceID(ctx context.Context, api deploymentpb.DeploymentServiceClient, r
 		switch {
 		case !strings.HasSuffix(i.GetId(), text):
 		case found != "":
-			return "", usagef("several instance IDs end with %s: use more of the ID", text)
+			return "", cli.Usagef("several instance IDs end with %s: use more of the ID", text)
 		default:
 			found = i.GetId()
 		}
 	}
 	if found == "" {
-		return "", errs.New(errs.NotFound, "no instance of %s has an ID that ends with %s; list instances with \"waypoint instance list -all\"", appPath(ref), text)
+		return "", errs.New(errs.NotFound, "no instance of %s has an ID that ends with %s; list instances with \"waypoint instance list -all\"", output.AppPath(ref), text)
 	}
 	return found, nil
 }
 
 // logReader reads log lines and reconnects when the stream breaks.
 type logReader struct {
-	cc      Conn
+	cc      cli.Conn
 	request *logspb.StreamRequest
 	filter  *logFilter
 	screen  *output.Logs
@@ -145,7 +146,7 @@ func (r *logReader) run(ctx context.Context) error {
 		policy.Limit = streamRetryLimit
 	}
 	switch err := policy.Run(ctx, r.readStream); {
-	case errors.Is(context.Cause(ctx), errInterrupted) && r.request.GetFollow():
+	case errors.Is(context.Cause(ctx), cli.ErrInterrupted) && r.request.GetFollow():
 		return nil // -follow has no other end
 	case err == nil:
 		return nil
@@ -158,7 +159,7 @@ func (r *logReader) run(ctx context.Context) error {
 
 // retry reports whether to continue with another server, and tells the user once.
 func (r *logReader) retry(err error) bool {
-	if !streamBroken(err) || !r.received {
+	if !cli.StreamBroken(err) || !r.received {
 		return false
 	}
 	r.cc.Avoid(r.node)

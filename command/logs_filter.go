@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"waypoint/api/logspb"
+	"waypoint/command/cli"
 	"waypoint/internal/logs"
 )
 
@@ -27,7 +28,7 @@ func parseSources(names []string) ([]logspb.Source, error) {
 		case "edge":
 			list = append(list, logspb.Source_SOURCE_EDGE)
 		default:
-			return nil, usagef("-source=%s: use %s", name, strings.Join(logSources(), ", "))
+			return nil, cli.Usagef("-source=%s: use %s", name, strings.Join(logSources(), ", "))
 		}
 	}
 	return list, nil

@@ -11,7 +11,9 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/logspb"
+	"waypoint/command/cli"
 	"waypoint/errs"
+	"waypoint/test/clitest"
 )
 
 const logsStream = "waypoint.logs.Logs/Stream"
@@ -20,8 +22,8 @@ const logsStream = "waypoint.logs.Logs/Stream"
 type open struct{}
 
 // tells sets the streams for successive calls of Stream.
-func (f *fakeCluster) tells(asked chan<- *logspb.StreamRequest, streams ...[]any) {
-	f.streams[logsStream] = scripted(asked, streams)
+func tells(f *clitest.Cluster, asked chan<- *logspb.StreamRequest, streams ...[]any) {
+	f.Streams[logsStream] = scripted(asked, streams)
 }
 
 func line(seq uint64, text string) *logspb.Line {
@@ -32,10 +34,10 @@ func batch(id string, lines ...*logspb.Line) *logspb.StreamResponse {
 	return &logspb.StreamResponse{Batches: []*logspb.Batch{{InstanceId: id, Lines: lines}}}
 }
 
-func logsWorld(t *testing.T) (*testEnv, chan *logspb.StreamRequest) {
+func logsWorld(t *testing.T) (*clitest.Fixture, chan *logspb.StreamRequest) {
 	t.Helper()
 	w := newTestEnv(t)
-	w.project("shop", "web")
+	w.WriteProject("shop", "web")
 	return w, make(chan *logspb.StreamRequest, 9)
 }
 
@@ -43,15 +45,15 @@ func TestLogsHavePrefixPerInstance(t *testing.T) {
 	w, asked := logsWorld(t)
 	entry := line(2, "started again")
 	entry.Source = logspb.Source_SOURCE_ENTRYPOINT
-	w.cluster.tells(asked, []any{
+	tells(w.Cluster, asked, []any{
 		&logspb.StreamResponse{Notice: "waiting for instances"},
 		batch(idA, line(1, "hello"), entry), batch(idB, line(1, "there")),
 		&logspb.StreamResponse{Heartbeat: true},
 		&logspb.StreamResponse{Batches: []*logspb.Batch{{InstanceId: idB, Gap: &logspb.Gap{Lines: 120, Bytes: 8 << 10, Reason: "ring overwritten"}, Lines: []*logspb.Line{line(122, "later")}}}},
 	})
-	w.prints("\n00000A | hello\n00000A * started again\n00000B | there\n00000B | later\n", "logs", "-n=10")
-	if want := "--- waiting for instances ---\n00000B | --- 120 lines (8 KiB) lost: ring overwritten ---\n"; w.err.String() != want {
-		t.Errorf("standard error:\n%s\nwant:\n%s", w.err, want)
+	w.Prints("\n00000A | hello\n00000A * started again\n00000B | there\n00000B | later\n", "logs", "-n=10")
+	if want := "--- waiting for instances ---\n00000B | --- 120 lines (8 KiB) lost: ring overwritten ---\n"; w.Err.String() != want {
+		t.Errorf("standard error:\n%s\nwant:\n%s", w.Err, want)
 	}
 	want := &logspb.StreamRequest{App: &apppb.Ref{Project: "shop", Workspace: "default"}, Tail: 10, Sources: []logspb.Source{
 		logspb.Source_SOURCE_STDOUT, logspb.Source_SOURCE_STDERR, logspb.Source_SOURCE_ENTRYPOINT, logspb.Source_SOURCE_EDGE,
@@ -59,7 +61,7 @@ func TestLogsHavePrefixPerInstance(t *testing.T) {
 	if got := <-asked; !proto.Equal(got, want) {
 		t.Errorf("asked for %v, want %v", got, want)
 	}
-	w.prints("\n1970-01-01T00:00:01.000Z 00000A | hello\n1970-01-01T00:00:02.000Z 00000A * started again\n1970-01-01T00:00:01.000Z 00000B | there\n1970-01-01T00:02:02.000Z 00000B | later\n", "logs", "-t")
+	w.Prints("\n1970-01-01T00:00:01.000Z 00000A | hello\n1970-01-01T00:00:02.000Z 00000A * started again\n1970-01-01T00:00:01.000Z 00000B | there\n1970-01-01T00:02:02.000Z 00000B | later\n", "logs", "-t")
 }
 
 func TestPartialLinesAreJoinedUnlessInterleaved(t *testing.T) {
@@ -69,20 +71,20 @@ func TestPartialLinesAreJoinedUnlessInterleaved(t *testing.T) {
 		l.Partial = true
 		return l
 	}
-	w.cluster.tells(asked, []any{batch(idA, partial(1, "one, "), line(2, "two"), partial(3, "three")), batch(idB, line(1, "x")), batch(idA, partial(4, "end"))})
-	w.prints("\n00000A | one, two\n00000A | three\n00000B | x\n00000A | end\n", "logs")
+	tells(w.Cluster, asked, []any{batch(idA, partial(1, "one, "), line(2, "two"), partial(3, "three")), batch(idB, line(1, "x")), batch(idA, partial(4, "end"))})
+	w.Prints("\n00000A | one, two\n00000A | three\n00000B | x\n00000A | end\n", "logs")
 }
 
 func TestLogsResumeOnAnotherNodeWithoutDuplicates(t *testing.T) {
 	w, asked := logsWorld(t)
-	w.cluster.tells(asked,
+	tells(w.Cluster, asked,
 		[]any{batch(idA, line(1, "one"), line(2, "two")), errs.New(errs.Unavailable, "node lost")},
 		[]any{errs.New(errs.Unavailable, "no leader yet")},
 		[]any{batch(idA, line(2, "two"), line(3, "three")), batch(idB, line(1, "new"))},
 	)
-	w.prints("\n00000A | one\n00000A | two\n00000A | three\n00000B | new\n", "logs")
-	if want := "--- lost the connection to 10.0.0.1:9701; continuing with another server ---\n"; w.err.String() != want {
-		t.Errorf("standard error: %s", w.err)
+	w.Prints("\n00000A | one\n00000A | two\n00000A | three\n00000B | new\n", "logs")
+	if want := "--- lost the connection to 10.0.0.1:9701; continuing with another server ---\n"; w.Err.String() != want {
+		t.Errorf("standard error: %s", w.Err)
 	}
 	<-asked
 	for range 2 {
@@ -94,11 +96,11 @@ func TestLogsResumeOnAnotherNodeWithoutDuplicates(t *testing.T) {
 
 func TestLogsJSONHasEachLineOnce(t *testing.T) {
 	w, asked := logsWorld(t)
-	w.cluster.tells(asked,
+	tells(w.Cluster, asked,
 		[]any{batch(idA, line(1, "one")), &logspb.StreamResponse{Heartbeat: true}, errs.New(errs.Unavailable, "node lost")},
 		[]any{batch(idA, line(1, "one"), line(2, "two"))},
 	)
-	_, stdout, _ := w.run("logs", "-json")
+	_, stdout, _ := w.Run("logs", "-json")
 	lines := strings.Split(strings.TrimSpace(stdout), "\n")
 	if len(lines) != 2 {
 		t.Fatalf("%d objects: %s", len(lines), stdout)
@@ -117,9 +119,9 @@ func TestLogsNameTheApp(t *testing.T) {
 	w, asked := logsWorld(t)
 	first, second := batch(idA, line(1, "one")), batch(idA, line(2, "two"))
 	first.GetBatches()[0].App = web()
-	w.cluster.tells(asked, []any{first, second})
-	w.prints("web 00000A | one\nweb 00000A | two\n", "logs")
-	if _, stdout, _ := w.run("logs", "-json"); strings.Count(stdout, `"app":{"project":"shop","app":"web","workspace":"default"}`) != 2 {
+	tells(w.Cluster, asked, []any{first, second})
+	w.Prints("web 00000A | one\nweb 00000A | two\n", "logs")
+	if _, stdout, _ := w.Run("logs", "-json"); strings.Count(stdout, `"app":{"project":"shop","app":"web","workspace":"default"}`) != 2 {
 		t.Error(stdout)
 	}
 }
@@ -136,58 +138,58 @@ func TestLogsShowRequests(t *testing.T) {
 		request(2, &logspb.Request{Method: "POST", Path: "/pay", Status: 503, DurationNs: 30e9, Client: "192.0.2.7", Failure: "no_instance_ready"}),
 		request(3, &logspb.Request{Method: "GET", Path: "/slow", DurationNs: 999, Client: "192.0.2.7", InstanceId: idB}))
 	served.GetBatches()[0].App, served.GetBatches()[0].Node, served.GetBatches()[0].Gap = web(), "n1", &logspb.Gap{Lines: 7, Reason: "ring overwritten"}
-	w.cluster.tells(asked, []any{served})
-	w.prints("\nweb 00000A > GET /cart 200 3.1ms 1.2 KiB 192.0.2.7\nweb > POST /pay 503 30s 0 B 192.0.2.7 (no instance ready)\n"+
+	tells(w.Cluster, asked, []any{served})
+	w.Prints("\nweb 00000A > GET /cart 200 3.1ms 1.2 KiB 192.0.2.7\nweb > POST /pay 503 30s 0 B 192.0.2.7 (no instance ready)\n"+
 		"web 00000B > GET /slow canceled 1µs 0 B 192.0.2.7\n", "logs", "-source=edge")
-	if want := "web > --- 7 lines lost: ring overwritten ---\n"; w.err.String() != want {
-		t.Errorf("standard error: %s", w.err)
+	if want := "web > --- 7 lines lost: ring overwritten ---\n"; w.Err.String() != want {
+		t.Errorf("standard error: %s", w.Err)
 	}
 	if got := (<-asked).GetSources(); len(got) != 1 || got[0] != logspb.Source_SOURCE_EDGE {
 		t.Errorf("asked for %v", got)
 	}
-	w.prints("web 00000B > GET /slow canceled 1µs 0 B 192.0.2.7\n", "logs", "-grep=slow")
-	_, stdout, _ := w.run("logs", "-json")
+	w.Prints("web 00000B > GET /slow canceled 1µs 0 B 192.0.2.7\n", "logs", "-grep=slow")
+	_, stdout, _ := w.Run("logs", "-json")
 	want := `{"node":"n1","app":{"project":"shop","app":"web","workspace":"default"},"seq":1,"time":"1970-01-01T00:00:01Z","source":"SOURCE_EDGE","partial":false,` +
 		`"text":"GET /cart 200 3.1ms 1.2 KiB 192.0.2.7","request":{"method":"GET","host":"","path":"/cart","status":200,"bytes":1229,` +
 		`"durationNs":3141592,"client":"192.0.2.7","instanceId":"` + idA + `","failure":""}}`
 	if lines := strings.Split(stdout, "\n"); len(lines) != 5 || lines[1] != want {
 		t.Errorf("got %s\nwant %s", stdout, want)
 	}
-	w.fails(codeUsage, "use app, stdout, stderr, edge", "logs", "-source=nginx")
+	w.Fails(cli.ExitUsage, "use app, stdout, stderr, edge", "logs", "-source=nginx")
 }
 
 func TestLogsAreSelectedByTimeAndText(t *testing.T) {
 	w, asked := logsWorld(t)
 	at := func(seq uint64, before time.Duration, text string, partial bool) *logspb.Line {
 		l := line(seq, text)
-		l.Time, l.Partial = testTime.Add(-before).UnixNano(), partial
+		l.Time, l.Partial = clitest.Now.Add(-before).UnixNano(), partial
 		return l
 	}
-	w.cluster.tells(asked, []any{batch(idA, at(1, 2*time.Hour, "old error", false), at(2, time.Minute, "fine", false), at(3, time.Minute, "an err", true)),
+	tells(w.Cluster, asked, []any{batch(idA, at(1, 2*time.Hour, "old error", false), at(2, time.Minute, "fine", false), at(3, time.Minute, "an err", true)),
 		batch(idA, at(4, time.Minute, "or in a long ", true), at(5, time.Minute, "line", false), at(6, time.Second, "an error", false)), batch(idB, at(1, time.Second, "fine", false))})
-	w.prints("00000A | an error in a long line\n00000A | an error\n", "logs", "-since=10m", "-grep=error")
-	w.prints("00000A | old error\n00000A | an error in a long line\n00000A | an error\n", "logs", "-grep=error")
-	w.prints("00000A | an error\n00000B | fine\n", "logs", "-since=30s")
-	w.fails(codeUsage, "use a positive duration", "logs", "-since=-1m")
+	w.Prints("00000A | an error in a long line\n00000A | an error\n", "logs", "-since=10m", "-grep=error")
+	w.Prints("00000A | old error\n00000A | an error in a long line\n00000A | an error\n", "logs", "-grep=error")
+	w.Prints("00000A | an error\n00000B | fine\n", "logs", "-since=30s")
+	w.Fails(cli.ExitUsage, "use a positive duration", "logs", "-since=-1m")
 }
 
 func TestGrepFindsTextAcrossColors(t *testing.T) {
 	w, asked := logsWorld(t)
 	begun := line(3, "\x1b[33mWARN\x1b[")
 	begun.Partial = true
-	w.cluster.tells(asked, []any{batch(idA, line(1, "\x1b[1;33mWARN\x1b[0m disk full"), line(2, "WARN no disk"), begun, line(4, "0m disk slow"))})
-	w.prints("00000A | \x1b[1;33mWARN\x1b[0m disk full\n00000A | \x1b[33mWARN\x1b[0m disk slow\n", "logs", "-raw", "-grep=WARN disk")
+	tells(w.Cluster, asked, []any{batch(idA, line(1, "\x1b[1;33mWARN\x1b[0m disk full"), line(2, "WARN no disk"), begun, line(4, "0m disk slow"))})
+	w.Prints("00000A | \x1b[1;33mWARN\x1b[0m disk full\n00000A | \x1b[33mWARN\x1b[0m disk slow\n", "logs", "-raw", "-grep=WARN disk")
 }
 
 func TestInterruptedFollowSucceeds(t *testing.T) {
 	w, asked := logsWorld(t)
-	w.out.wrote = make(chan struct{}, 9)
-	w.cluster.tells(asked, []any{batch(idA, line(1, "one")), open{}})
+	w.Out.Wrote = make(chan struct{}, 9)
+	tells(w.Cluster, asked, []any{batch(idA, line(1, "one")), open{}})
 	go func() {
-		<-w.out.wrote
-		w.signals <- syscall.SIGINT
+		<-w.Out.Wrote
+		w.Interrupts <- syscall.SIGINT
 	}()
-	w.prints("00000A | one\n", "logs", "-f")
+	w.Prints("00000A | one\n", "logs", "-f")
 	if got := <-asked; !got.GetFollow() {
 		t.Errorf("asked for %v", got)
 	}
@@ -195,19 +197,19 @@ func TestInterruptedFollowSucceeds(t *testing.T) {
 
 func TestLogsSelectInstanceByEndOfID(t *testing.T) {
 	w, asked := logsWorld(t)
-	w.cluster.answer(deployments+"ListInstances", &deploymentpb.ListInstancesResponse{Instances: []*deploymentpb.Instance{{Id: idA}, {Id: idB}}})
-	w.cluster.tells(asked, []any{batch(idA, line(1, "one"))})
-	w.run("logs", "-instance=00000a")
+	w.Cluster.Answer(deployments+"ListInstances", &deploymentpb.ListInstancesResponse{Instances: []*deploymentpb.Instance{{Id: idA}, {Id: idB}}})
+	tells(w.Cluster, asked, []any{batch(idA, line(1, "one"))})
+	w.Run("logs", "-instance=00000a")
 	if got := <-asked; got.GetInstanceId() != idA {
 		t.Errorf("asked for %v", got)
 	}
-	w.fails(codeFailed, "no instance of shop has an ID that ends with ZZ", "logs", "-instance=zz")
+	w.Fails(cli.ExitFailure, "no instance of shop has an ID that ends with ZZ", "logs", "-instance=zz")
 }
 
 func TestLogsFailIfNothingCanBeRead(t *testing.T) {
 	w, asked := logsWorld(t)
-	w.cluster.tells(asked, []any{errs.New(errs.Unavailable, "a:9701: refused; b:9701: refused")})
-	w.fails(codeFailed, "read logs: a:9701: refused", "logs", "-f")
-	w.cluster.tells(asked, []any{errs.New(errs.NotFound, "there is no app shop/web")})
-	w.fails(codeFailed, "there is no app", "logs")
+	tells(w.Cluster, asked, []any{errs.New(errs.Unavailable, "a:9701: refused; b:9701: refused")})
+	w.Fails(cli.ExitFailure, "read logs: a:9701: refused", "logs", "-f")
+	tells(w.Cluster, asked, []any{errs.New(errs.NotFound, "there is no app shop/web")})
+	w.Fails(cli.ExitFailure, "there is no app", "logs")
 }

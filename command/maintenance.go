@@ -8,13 +8,15 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"waypoint/api/hostnamepb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
 )
 
-func maintenanceOnCommand() *Command {
-	f := newFlags()
+func maintenanceOnCommand() *cli.Command {
+	f := cli.NewFlags()
 	var retryAfter time.Duration
 	f.Duration(&retryAfter, "retry-after", 5*time.Minute, "the `time` after which visitors and search engines should try again")
-	return &Command{
+	return &cli.Command{
 		Synopsis: "Show visitors a maintenance page",
 		Help: `The app's URLs answer with status 503 and the maintenance_page of its url block, or a plain one, until "waypoint maintenance off". ` +
 			`The app keeps running and can be deployed. The URLs of single deployments still lead to it: see "waypoint open -deployment".`,
@@ -27,9 +29,9 @@ func maintenanceOnCommand() *Command {
 	}
 }
 
-func maintenanceOffCommand() *Command {
-	f := newFlags()
-	return &Command{
+func maintenanceOffCommand() *cli.Command {
+	f := cli.NewFlags()
+	return &cli.Command{
 		Synopsis: "Let visitors reach an app again",
 		Examples: `waypoint maintenance off`,
 		Flags:    f,
@@ -38,29 +40,29 @@ func maintenanceOffCommand() *Command {
 }
 
 // setMaintenance adds the flags that both commands have, and returns what they run. Done is a format for the app.
-func setMaintenance(f *flags, done string, fill func(*hostnamepb.SetMaintenanceRequest)) func(context.Context, *Env, []string) error {
-	scope := f.scope("the `app`; default: the project's only app", "the `workspace`; default: \"default\"")
-	conn := f.callFlags()
-	return func(ctx context.Context, env *Env, args []string) error {
-		if err := noArgs(args); err != nil {
+func setMaintenance(f *cli.Flags, done string, fill func(*hostnamepb.SetMaintenanceRequest)) func(context.Context, *cli.Env, []string) error {
+	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", "the `workspace`; default: \"default\"")
+	conn := cli.CallFlags(f)
+	return func(ctx context.Context, env *cli.Env, args []string) error {
+		if err := cli.NoArgs(args); err != nil {
 			return err
 		}
-		sel, err := scope.target(env)
+		sel, err := scope.Select(env)
 		if err != nil {
 			return err
 		}
-		ref, err := sel.oneApp()
+		ref, err := sel.OneApp()
 		if err != nil {
 			return err
 		}
 		req := &hostnamepb.SetMaintenanceRequest{App: ref}
 		fill(req)
-		return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+		return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 			reply, err := hostnamepb.NewSiteServiceClient(cc).SetMaintenance(ctx, req)
 			if err != nil {
-				return fmt.Errorf("switch the maintenance of %s: %w", appPath(ref), err)
+				return fmt.Errorf("switch the maintenance of %s: %w", output.AppPath(ref), err)
 			}
-			return conn.show(env, reply, printf(done, inWorkspace(appPath(ref), ref.GetWorkspace())))
+			return conn.Show(env, reply, output.Linef(done, inWorkspace(output.AppPath(ref), ref.GetWorkspace())))
 		})
 	}
 }

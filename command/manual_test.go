@@ -11,22 +11,16 @@ import (
 
 func TestManualHasTheHelpOfEachCommand(t *testing.T) {
 	w := newTestEnv(t)
-	w.prints("", "help", "-man=man1")
+	w.Prints("", "help", "-man=man1")
 	plain := strings.NewReplacer(`\-`, "-", `\(aq`, "'", `\(ga`, "`", `\(ti`, "~", `\(ha`, "^", `\e`, `\`, `\&`, "")
 	for _, e := range commands() {
-		page, err := os.ReadFile(filepath.Join(w.Dir, "man1", "waypoint-"+strings.ReplaceAll(e.name, " ", "-")+".1"))
+		page, err := os.ReadFile(filepath.Join(w.Dir, "man1", "waypoint-"+strings.ReplaceAll(e.Name, " ", "-")+".1"))
 		must.NoError(t, err)
 		text := strings.ToLower(plain.Replace(string(page)))
-		for word := range strings.FieldsSeq(strings.TrimPrefix(e.build().help(e.name), "Usage:")) {
+		for word := range strings.FieldsSeq(strings.TrimPrefix(e.New().HelpText(e.Name), "Usage:")) {
 			if !strings.Contains(text, strings.ToLower(strings.TrimSuffix(word, ":"))) {
-				t.Errorf("the page of %q lacks %q", e.name, word)
+				t.Errorf("the page of %q lacks %q", e.Name, word)
 			}
 		}
-	}
-}
-
-func TestManualEscapesRequestsAndHyphens(t *testing.T) {
-	if got := roff(`.env -x \n`); got != `\&.env \-x \en` {
-		t.Errorf("escaped: %s", got)
 	}
 }

@@ -12,22 +12,23 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/notifypb"
 	"waypoint/client"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
 )
 
-func notifyAddCommand() *Command {
-	f := newFlags()
+func notifyAddCommand() *cli.Command {
+	f := cli.NewFlags()
 	request := &notifypb.AddTargetRequest{}
 	var to string
 	var events []string
 	f.String(&to, "to", "", complete.PredictAnything, "the `URL`, or @FILE with it; @- is standard input")
 	f.String(&request.Name, "name", "", complete.PredictAnything, "a `name` for the target; default: that of its service")
-	f.String(&request.Project, "project", "", projectNames(f), "only events of this `project`; default: those of all, and of the cluster")
+	f.String(&request.Project, "project", "", cli.CompleteProjects(f), "only events of this `project`; default: those of all, and of the cluster")
 	f.List(&events, "event", complete.PredictSet(notifypb.Types()...), "only this `type` of events: "+strings.Join(notifypb.Types(), ", ")+"; may be repeated")
-	conn := f.callFlags()
-	return &Command{
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Send notifications to a chat, by email or to a webhook",
 		Help: `The URL is that of a webhook of Slack, Discord or Teams, of a topic at ntfy.sh, or of a mail server. Any other gets JSON, unless slack+, discord+, teams+ or ntfy+ stands before it. The URL is stored encrypted and never shown again.
 
@@ -36,21 +37,21 @@ Developers add targets for their projects, with TLS and on the public internet. 
 			waypoint notify add -to=ntfy+https://ntfy.example.com/shop -project=shop -event=deployment,app
 			waypoint notify add -to='smtp://USER:PASSWORD@mail.example.com?from=waypoint@example.com&to=ops@example.com'`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) (err error) {
+		Run: func(ctx context.Context, env *cli.Env, args []string) (err error) {
 			if len(args) > 0 || to == "" { // an argument may be the secret
-				return usagef("give the URL with -to, and no arguments")
+				return cli.Usagef("give the URL with -to, and no arguments")
 			}
-			if request.Url, err = readTrimmed(env, to); err != nil {
+			if request.Url, err = cli.ReadTrimmed(env, to); err != nil {
 				return err
 			}
-			request.Events = splitList(strings.Join(events, ","))
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			request.Events = cli.SplitList(strings.Join(events, ","))
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := notifypb.NewNotifyServiceClient(cc).AddTarget(ctx, request)
 				if err != nil {
 					return notifyError("add the target", err)
 				}
 				t := reply.GetTarget()
-				return conn.show(env, reply, printf("Added target %s (%s at %s). Try it with \"waypoint notify test %[1]s\".", targetName(t), t.GetService(), t.GetHost()))
+				return conn.Show(env, reply, output.Linef("Added target %s (%s at %s). Try it with \"waypoint notify test %[1]s\".", targetName(t), t.GetService(), t.GetHost()))
 			})
 		},
 	}
@@ -68,32 +69,32 @@ func targetName(t *notifypb.Target) string {
 	return strings.TrimPrefix(t.GetProject()+"/"+t.GetName(), "/")
 }
 
-func notifyListCommand() *Command {
-	f := newFlags()
+func notifyListCommand() *cli.Command {
+	f := cli.NewFlags()
 	request := &notifypb.ListTargetsRequest{}
-	f.String(&request.Project, "project", "", projectNames(f), "only the targets of this `project`")
-	conn := f.readFlags()
-	return &Command{
+	f.String(&request.Project, "project", "", cli.CompleteProjects(f), "only the targets of this `project`")
+	conn := cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "List the targets of notifications",
 		Help:     `Those that get no messages are marked with "!" and explained below the table.`,
 		Examples: `waypoint notify list`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			if err := noArgs(args); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := notifypb.NewNotifyServiceClient(cc).ListTargets(ctx, request)
 				if err != nil {
 					return notifyError("list targets", err)
 				}
-				return conn.show(env, reply, func(w io.Writer) error { return showTargets(w, env, reply.GetTargets()) })
+				return conn.Show(env, reply, func(w io.Writer) error { return showTargets(w, env, reply.GetTargets()) })
 			})
 		},
 	}
 }
 
-func showTargets(w io.Writer, env *Env, targets []*notifypb.Target) error {
+func showTargets(w io.Writer, env *cli.Env, targets []*notifypb.Target) error {
 	table := output.NewTable("", "TARGET", "SERVICE", "HOST", "EVENTS", "DELIVERED", "ADDED BY")
 	var warnings []string
 	for _, t := range targets {
@@ -107,28 +108,28 @@ func showTargets(w io.Writer, env *Env, targets []*notifypb.Target) error {
 		table.Row(mark, targetName(t), t.GetService(), t.GetHost(), cmp.Or(strings.Join(t.GetEvents(), ","), "all"),
 			output.Ago(env.Now(), status.GetDeliveredAt()), t.GetActor().Text())
 	}
-	if err := orHint(table, `No targets. Add one with "waypoint notify add -to=URL".`)(w); err != nil {
+	if err := output.TableOrHint(table, `No targets. Add one with "waypoint notify add -to=URL".`)(w); err != nil {
 		return err
 	}
 	return showWarnings(w, warnings)
 }
 
 // targetCommand completes a command that takes the name of a target.
-func targetCommand(c *Command, conn *connection, run func(context.Context, *Env, notifypb.NotifyServiceClient, *notifypb.Target) error) *Command {
+func targetCommand(c *cli.Command, conn *cli.Connection, run func(context.Context, *cli.Env, notifypb.NotifyServiceClient, *notifypb.Target) error) *cli.Command {
 	c.Args = "[PROJECT/]NAME"
-	c.Complete = c.Flags.known(func(ctx context.Context, cc Conn, _ *apppb.Ref) (names []string) {
+	c.Complete = c.Flags.FromCluster(func(ctx context.Context, cc cli.Conn, _ *apppb.Ref) (names []string) {
 		reply, _ := notifypb.NewNotifyServiceClient(cc).ListTargets(ctx, &notifypb.ListTargetsRequest{}) // then there are none
 		for _, t := range reply.GetTargets() {
 			names = append(names, targetName(t))
 		}
 		return names
 	})
-	c.Run = func(ctx context.Context, env *Env, args []string) error {
-		name, err := oneArg(args, "name of the target")
+	c.Run = func(ctx context.Context, env *cli.Env, args []string) error {
+		name, err := cli.OneArg(args, "name of the target")
 		if err != nil {
 			return err
 		}
-		return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+		return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 			api := notifypb.NewNotifyServiceClient(cc)
 			reply, err := api.ListTargets(ctx, &notifypb.ListTargetsRequest{})
 			if err != nil {
@@ -145,32 +146,32 @@ func targetCommand(c *Command, conn *connection, run func(context.Context, *Env,
 	return c
 }
 
-func notifyRemoveCommand() *Command {
-	c := &Command{
+func notifyRemoveCommand() *cli.Command {
+	c := &cli.Command{
 		Synopsis: "Remove a target of notifications",
 		Help:     "Messages that wait for it are dropped.",
 		Examples: `waypoint notify remove shop/slack`,
-		Flags:    newFlags(),
+		Flags:    cli.NewFlags(),
 	}
-	conn := c.Flags.callFlags()
-	return targetCommand(c, conn, func(ctx context.Context, env *Env, api notifypb.NotifyServiceClient, t *notifypb.Target) error {
+	conn := cli.CallFlags(c.Flags)
+	return targetCommand(c, conn, func(ctx context.Context, env *cli.Env, api notifypb.NotifyServiceClient, t *notifypb.Target) error {
 		reply, err := api.RemoveTarget(ctx, &notifypb.RemoveTargetRequest{Id: t.GetId()})
 		if err != nil {
 			return notifyError("remove target "+targetName(t), err)
 		}
-		return conn.show(env, reply, printf("Removed target %s.", targetName(t)))
+		return conn.Show(env, reply, output.Linef("Removed target %s.", targetName(t)))
 	})
 }
 
-func notifyTestCommand() *Command {
-	c := &Command{
+func notifyTestCommand() *cli.Command {
+	c := &cli.Command{
 		Synopsis: "Send a test message to a target",
 		Help:     "The leader sends it, together with what waits for the target. The exit code is 1 if it is not accepted.",
 		Examples: `waypoint notify test slack`,
-		Flags:    newFlags(),
+		Flags:    cli.NewFlags(),
 	}
-	conn := c.Flags.callFlags()
-	return targetCommand(c, conn, func(ctx context.Context, env *Env, api notifypb.NotifyServiceClient, t *notifypb.Target) error {
+	conn := cli.CallFlags(c.Flags)
+	return targetCommand(c, conn, func(ctx context.Context, env *cli.Env, api notifypb.NotifyServiceClient, t *notifypb.Target) error {
 		reply, err := api.TestTarget(ctx, &notifypb.TestTargetRequest{Id: t.GetId()}, client.Waits(notifypb.TestWait))
 		if problem := reply.GetTarget().Problem(); problem != "" {
 			err = errs.New(errs.Unavailable, "%s", problem)
@@ -178,6 +179,6 @@ func notifyTestCommand() *Command {
 		if err != nil {
 			return notifyError("test target "+targetName(t), err)
 		}
-		return conn.show(env, reply, printf("Target %s has accepted the test message.", targetName(t)))
+		return conn.Show(env, reply, output.Linef("Target %s has accepted the test message.", targetName(t)))
 	})
 }

@@ -1,51 +1,52 @@
 package command
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"os/exec"
-	"runtime"
+	"net/url"
+	"strings"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 )
 
-func openCommand() *Command {
-	f := newFlags()
-	scope := f.scope("the `app`; default: the project's only app", "the `workspace`; default: \"default\"")
+func openCommand() *cli.Command {
+	f := cli.NewFlags()
+	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", "the `workspace`; default: \"default\"")
 	var deployment string
 	deploymentFlag(f, &deployment)
-	conn := f.callFlags()
-	return &Command{
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Open the URL of an app in a browser",
 		Help:     `It prints the URL. On a terminal it also opens it in your browser.`,
 		Examples: `waypoint open
 			waypoint open -app=web -deployment=v3`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			if err := noArgs(args); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			sel, err := scope.target(env)
+			sel, err := scope.Select(env)
 			if err != nil {
 				return err
 			}
-			ref, err := sel.oneApp()
+			ref, err := sel.OneApp()
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				id, err := deploymentID(ctx, deploymentpb.NewDeploymentServiceClient(cc), ref, deployment)
 				if err != nil {
 					return err
 				}
 				reply, err := hostnamepb.NewHostnameServiceClient(cc).GetURL(ctx, &hostnamepb.GetURLRequest{App: ref, DeploymentId: id})
 				if err != nil {
-					return fmt.Errorf("open %s: %w", appPath(ref), err)
+					return fmt.Errorf("open %s: %w", output.AppPath(ref), err)
 				}
-				if err := conn.show(env, reply, printf("%s", reply.GetUrl())); err != nil || conn.json || !env.Terminal.Is(env.Stdout) {
+				if err := conn.Show(env, reply, output.Linef("%s", reply.GetUrl())); err != nil || conn.JSON || !env.Terminal.Is(env.Stdout) {
 					return err
 				}
 				fmt.Fprint(env.Stderr, output.Escape(localhostHint(reply.GetUrl())))
@@ -55,18 +56,12 @@ func openCommand() *Command {
 	}
 }
 
-// openBrowser opens a URL in the user's browser, if there is one.
-func openBrowser(ctx context.Context, url string) error {
-	program := "xdg-open"
-	if runtime.GOOS == "darwin" {
-		program = "open"
+// localhostHint returns a command for programs that cannot resolve a URL below localhost, or "" for another URL.
+func localhostHint(text string) string {
+	to, err := url.Parse(text)
+	if err != nil || to.Scheme != "http" || to.RequestURI() != "/" || !strings.HasSuffix(to.Hostname(), ".localhost") {
+		return ""
 	}
-	err := exec.CommandContext(ctx, program, url).Run()
-	if errors.Is(err, exec.ErrNotFound) {
-		return nil // the URL was printed
-	}
-	if err != nil {
-		return fmt.Errorf("open a browser: %s: %w", program, err)
-	}
-	return nil
+	return fmt.Sprintf("Browsers and curl resolve *.localhost. Other programs need the header: curl -H 'Host: %s' http://127.0.0.1:%s/\n",
+		to.Hostname(), cmp.Or(to.Port(), "80"))
 }

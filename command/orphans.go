@@ -1,14 +1,10 @@
 package command
 
 import (
-	"context"
-	"fmt"
 	"slices"
-	"strings"
 
-	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
-	"waypoint/api/projectpb"
+	"waypoint/command/cli"
 	"waypoint/errs"
 	"waypoint/runner"
 )
@@ -18,12 +14,12 @@ import (
 const orphansHelp = `Apps and databases that were renamed or removed in the project file keep running, with their schedules, and the command names them. With -remove-orphans it destroys the deployments of such apps in this workspace, after all builds and before the first new deployment. Their volumes, variables and hostnames stay. Databases are only named: see "waypoint database destroy".`
 
 // removeOrphansFlag adds -remove-orphans. The function that it returns adds the flag's value to a job.
-func removeOrphansFlag(f *flags) func(*jobpb.Spec) error {
+func removeOrphansFlag(f *cli.Flags) func(*jobpb.Spec) error {
 	var remove bool
 	f.Bool(&remove, "remove-orphans", "first destroy the deployments of apps that the project file no longer has; their data stays")
 	return func(spec *jobpb.Spec) error {
 		if remove && spec.GetApp() != "" {
-			return usagef(`-remove-orphans is for the whole project: leave out -app and -artifact, or end one app with "waypoint destroy -app=NAME"`)
+			return cli.Usagef(`-remove-orphans is for the whole project: leave out -app and -artifact, or end one app with "waypoint destroy -app=NAME"`)
 		}
 		spec.RemoveOrphans = remove
 		return nil
@@ -37,35 +33,4 @@ func checkOrphansRemoved(job *jobpb.Job) error {
 		return errs.New(errs.Unimplemented, `the apps are deployed, but their runner is too old for -remove-orphans: upgrade it, or use "waypoint destroy -app=NAME"`)
 	}
 	return nil
-}
-
-// notInFile returns the error for a selected app that the project file does not have, or nil.
-func (s *selection) notInFile() error {
-	if s.app == "" || s.file == nil || s.file.Has(s.app) {
-		return nil
-	}
-	return usagef("project %s has no app %q; its apps: %s", s.project, s.app, strings.Join(s.file.Apps, ", "))
-}
-
-// checkOrphan refuses a selected app that neither the project file nor the cluster has. The scope may be nil.
-func (s *scope) checkOrphan(ctx context.Context, cc Conn) error {
-	if s == nil || s.orphan == nil {
-		return nil
-	}
-	sel := s.orphan
-	reply, err := projectpb.NewProjectServiceClient(cc).GetProject(ctx, &projectpb.GetProjectRequest{Name: sel.project})
-	if err != nil && !errs.Is(err, errs.NotFound) && !errs.Is(err, errs.Unimplemented) {
-		return fmt.Errorf("look up app %s: %w", sel.app, err)
-	}
-	if slices.Contains(appNames(reply.GetProject()), sel.app) {
-		return nil
-	}
-	if s.databases {
-		request := &databasepb.ListDatabasesRequest{App: sel.ref()}
-		reply, err := databasepb.NewDatabaseServiceClient(cc).ListDatabases(ctx, request)
-		if err == nil && len(reply.GetDatabases()) > 0 {
-			return nil
-		}
-	}
-	return sel.notInFile()
 }

@@ -14,16 +14,17 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
 	"waypoint/client/exec"
+	"waypoint/command/cli"
 )
 
-func portForwardCommand() *Command {
-	f := newFlags()
+func portForwardCommand() *cli.Command {
+	f := cli.NewFlags()
 	var instance, address string
-	f.String(&instance, "instance", "", f.known(instanceIDs), "the `instance` with this ID, or the end of an ID; default: one of the serving deployment, for each connection")
+	f.String(&instance, "instance", "", f.FromCluster(instanceIDs), "the `instance` with this ID, or the end of an ID; default: one of the serving deployment, for each connection")
 	f.String(&address, "address", "127.0.0.1", complete.PredictAnything, "local `address` to listen on")
-	where := projectScope(f)
-	conn := f.connFlags()
-	return &Command{
+	where := cli.ProjectScopeFlags(f)
+	conn := cli.ConnectionFlags(f)
+	return &cli.Command{
 		Synopsis: "Forward local ports to an instance",
 		Args:     "APP [LOCAL:]PORT...",
 		Help: `It listens on each local port and connects to PORT inside an instance of the app, through the cluster: the instance needs no port that is open to the network. LOCAL defaults to PORT; 0 chooses a free port.
@@ -32,27 +33,27 @@ Ctrl-C ends it. If a server fails, open connections end and new ones use another
 		Examples: `waypoint port-forward web 5432
 			waypoint port-forward web 8080:80 9229`,
 		Flags:    f,
-		Complete: appsOf(f),
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Complete: cli.CompleteApps(f),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if len(args) < 2 {
-				return usagef("use APP and at least one PORT")
+				return cli.Usagef("use APP and at least one PORT")
 			}
 			ports, err := parsePorts(args[1:])
 			if err != nil {
 				return err
 			}
-			where.app = args[0]
-			sel, err := where.target(env)
+			where.App = args[0]
+			sel, err := where.Select(env)
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				// Without an ID the server chooses an instance for each connection.
-				id, err := instanceID(ctx, deploymentpb.NewDeploymentServiceClient(cc), sel.ref(), instance)
+				id, err := instanceID(ctx, deploymentpb.NewDeploymentServiceClient(cc), sel.Ref(), instance)
 				if err != nil {
 					return err
 				}
-				return forwardPorts(ctx, env, execpb.NewExecClient(cc), &execpb.ForwardOpen{App: sel.ref(), InstanceId: id}, address, ports)
+				return forwardPorts(ctx, env, execpb.NewExecClient(cc), &execpb.ForwardOpen{App: sel.Ref(), InstanceId: id}, address, ports)
 			})
 		},
 	}
@@ -71,7 +72,7 @@ func parsePorts(args []string) ([]portPair, error) {
 		from, err1 := strconv.ParseUint(local, 10, 16)
 		to, err2 := strconv.ParseUint(remote, 10, 16)
 		if err1 != nil || err2 != nil || to == 0 {
-			return nil, usagef("%q is not a port from 1 to 65535, or LOCAL:PORT", arg)
+			return nil, cli.Usagef("%q is not a port from 1 to 65535, or LOCAL:PORT", arg)
 		}
 		pairs = append(pairs, portPair{uint16(from), uint16(to)})
 	}
@@ -79,7 +80,7 @@ func parsePorts(args []string) ([]portPair, error) {
 }
 
 // forwardPorts listens on all local ports and forwards connections until ctx ends.
-func forwardPorts(ctx context.Context, env *Env, api execpb.ExecClient, open *execpb.ForwardOpen, address string, ports []portPair) error {
+func forwardPorts(ctx context.Context, env *cli.Env, api execpb.ExecClient, open *execpb.ForwardOpen, address string, ports []portPair) error {
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -99,7 +100,7 @@ func forwardPorts(ctx context.Context, env *Env, api execpb.ExecClient, open *ex
 }
 
 // forwardFrom forwards the connections of one listener until that is closed.
-func forwardFrom(ctx context.Context, env *Env, api execpb.ExecClient, open *execpb.ForwardOpen, listener net.Listener) {
+func forwardFrom(ctx context.Context, env *cli.Env, api execpb.ExecClient, open *execpb.ForwardOpen, listener net.Listener) {
 	defer context.AfterFunc(ctx, func() { listener.Close() })()
 	var connections sync.WaitGroup
 	defer connections.Wait()

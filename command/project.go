@@ -7,23 +7,24 @@ import (
 	"strings"
 
 	"waypoint/api/projectpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/runner/projectfile"
 )
 
-func projectListCommand() *Command {
-	f := newFlags()
-	conn := f.readFlags()
-	return &Command{
+func projectListCommand() *cli.Command {
+	f := cli.NewFlags()
+	conn := cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "List projects",
 		Examples: `waypoint project list`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			if err := noArgs(args); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := projectpb.NewProjectServiceClient(cc).ListProjects(ctx, &projectpb.ListProjectsRequest{})
 				if err != nil {
 					return fmt.Errorf("list projects: %w", err)
@@ -34,45 +35,45 @@ func projectListCommand() *Command {
 					if p.GetSource().GetProblem() != "" {
 						from = "cannot poll " + from
 					}
-					table.Row(p.GetName(), strings.Join(appNames(p), ", "), output.Ago(env.Now(), p.GetCreatedAt()), output.Ago(env.Now(), p.GetUpdatedAt()), from)
+					table.Row(p.GetName(), strings.Join(cli.AppNames(p), ", "), output.Ago(env.Now(), p.GetCreatedAt()), output.Ago(env.Now(), p.GetUpdatedAt()), from)
 				}
-				return conn.show(env, reply, orHint(table, "No projects. Run \"waypoint init\" in a project's directory to create one."))
+				return conn.Show(env, reply, output.TableOrHint(table, "No projects. Run \"waypoint init\" in a project's directory to create one."))
 			})
 		},
 	}
 }
 
-func projectInspectCommand() *Command {
-	f := newFlags()
-	conn := f.readFlags()
-	return &Command{
+func projectInspectCommand() *cli.Command {
+	f := cli.NewFlags()
+	conn := cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "Show a project",
 		Args:     "[NAME]",
 		Help:     `The default is the project of the current directory.`,
 		Examples: `waypoint project inspect hello`,
 		Flags:    f,
-		Complete: projectNames(f),
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Complete: cli.CompleteProjects(f),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			name, err := projectArg(env, args)
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := projectpb.NewProjectServiceClient(cc).GetProject(ctx, &projectpb.GetProjectRequest{Name: name})
 				if err != nil {
 					return fmt.Errorf("inspect project %s: %w", name, err)
 				}
-				return conn.show(env, reply, func(w io.Writer) error { return showProject(w, env, reply.GetProject(), reply.GetPredecessor()) })
+				return conn.Show(env, reply, func(w io.Writer) error { return showProject(w, env, reply.GetProject(), reply.GetPredecessor()) })
 			})
 		},
 	}
 }
 
-func showProject(w io.Writer, env *Env, p *projectpb.Project, predecessor *projectpb.Predecessor) error {
+func showProject(w io.Writer, env *cli.Env, p *projectpb.Project, predecessor *projectpb.Predecessor) error {
 	fields := &output.Fields{}
 	fields.Add("Name", p.GetName())
 	fields.Add("Version", fmt.Sprint(p.GetVersion()))
-	fields.Add("Apps", strings.Join(appNames(p), ", "))
+	fields.Add("Apps", strings.Join(cli.AppNames(p), ", "))
 	var variables []string
 	for _, v := range p.GetVariables() {
 		variables = append(variables, v.GetName())
@@ -95,24 +96,24 @@ func showProject(w io.Writer, env *Env, p *projectpb.Project, predecessor *proje
 }
 
 // projectArg returns the name in args, or the project of the current directory.
-func projectArg(env *Env, args []string) (string, error) {
+func projectArg(env *cli.Env, args []string) (string, error) {
 	if len(args) > 0 {
-		return oneArg(args, "NAME")
+		return cli.OneArg(args, "NAME")
 	}
-	sel, err := (&scope{}).target(env)
+	sel, err := (&cli.Scope{}).Select(env)
 	if err != nil {
 		return "", err
 	}
-	return sel.project, nil
+	return sel.Project, nil
 }
 
-func projectDestroyCommand() *Command {
-	f := newFlags()
+func projectDestroyCommand() *cli.Command {
+	f := cli.NewFlags()
 	var app string
-	f.String(&app, "app", "", appsOf(f), "delete only this `app`, in all workspaces")
-	approve := f.autoApprove()
-	conn := f.callFlags()
-	return &Command{
+	f.String(&app, "app", "", cli.CompleteApps(f), "delete only this `app`, in all workspaces")
+	approve := cli.AutoApproveFlag(f)
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Delete a project, or one of its apps",
 		Args:     "NAME",
 		Help: `This also deletes the project's records, its configuration variables and the passwords of its backups. It fails while the project has deployments: run "waypoint destroy" first.
@@ -123,35 +124,35 @@ With -app, only that app is deleted, with its records, variables and hostnames; 
 		Examples: `waypoint project destroy hello
 			waypoint project destroy shop -app=example`,
 		Flags:    f,
-		Complete: projectNames(f),
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			name, err := oneArg(args, "NAME")
+		Complete: cli.CompleteProjects(f),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			name, err := cli.OneArg(args, "NAME")
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				if f.IsSet("app") { // also if a script's variable is empty
 					return destroyApp(ctx, env, cc, conn, approve, &projectpb.DestroyAppRequest{Project: name, App: projectfile.CanonicalName(app)})
 				}
-				if err := approve.confirm(env, fmt.Sprintf("%sDelete project %s?", passwordWarning(ctx, cc, name), name)); err != nil {
+				if err := approve.Confirm(env, fmt.Sprintf("%sDelete project %s?", passwordWarning(ctx, cc, name), name)); err != nil {
 					return err
 				}
 				reply, err := projectpb.NewProjectServiceClient(cc).DestroyProject(ctx, &projectpb.DestroyProjectRequest{Name: name})
 				if err != nil {
 					return fmt.Errorf("delete project %s: %w", name, err)
 				}
-				return conn.show(env, reply, func(w io.Writer) error { return showDestroyed(w, name, reply.GetPredecessor()) })
+				return conn.Show(env, reply, func(w io.Writer) error { return showDestroyed(w, name, reply.GetPredecessor()) })
 			})
 		},
 	}
 }
 
-func destroyApp(ctx context.Context, env *Env, cc Conn, conn *connection, approve *approveFlag, request *projectpb.DestroyAppRequest) error {
+func destroyApp(ctx context.Context, env *cli.Env, cc cli.Conn, conn *cli.Connection, approve *cli.Approval, request *projectpb.DestroyAppRequest) error {
 	if request.GetApp() == "" {
-		return usagef("-app is empty: name an app, or leave it out to delete the whole project")
+		return cli.Usagef("-app is empty: name an app, or leave it out to delete the whole project")
 	}
 	what := fmt.Sprintf("app %s of project %s", request.GetApp(), request.GetProject())
-	if err := approve.confirm(env, "Delete "+what+"?"); err != nil {
+	if err := approve.Confirm(env, "Delete "+what+"?"); err != nil {
 		return err
 	}
 	reply, err := projectpb.NewProjectServiceClient(cc).DestroyApp(ctx, request)
@@ -161,19 +162,11 @@ func destroyApp(ctx context.Context, env *Env, cc Conn, conn *connection, approv
 	if err != nil {
 		return fmt.Errorf("delete %s: %w", what, err)
 	}
-	return conn.show(env, reply, printf("Deleted %s.", what))
-}
-
-func appNames(p *projectpb.Project) []string {
-	names := make([]string, 0, len(p.GetApps()))
-	for _, app := range p.GetApps() {
-		names = append(names, app.GetName())
-	}
-	return names
+	return conn.Show(env, reply, output.Linef("Deleted %s.", what))
 }
 
 func describeApps(p *projectpb.Project) string {
-	switch names := appNames(p); len(names) {
+	switch names := cli.AppNames(p); len(names) {
 	case 0:
 		return "no apps"
 	case 1:
@@ -183,22 +176,22 @@ func describeApps(p *projectpb.Project) string {
 	}
 }
 
-func workspaceListCommand() *Command {
-	f := newFlags()
+func workspaceListCommand() *cli.Command {
+	f := cli.NewFlags()
 	var project string
-	f.String(&project, "project", "", projectNames(f), "only workspaces of the project with this `name`")
+	f.String(&project, "project", "", cli.CompleteProjects(f), "only workspaces of the project with this `name`")
 	f.Alias("p", "project")
-	conn := f.readFlags()
-	return &Command{
+	conn := cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "List workspaces",
 		Help:     `The first operation in a workspace creates it: "waypoint up -workspace=staging".`,
 		Examples: `waypoint workspace list -project=hello`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			if err := noArgs(args); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := projectpb.NewProjectServiceClient(cc).ListWorkspaces(ctx, &projectpb.ListWorkspacesRequest{Project: project})
 				if err != nil {
 					return fmt.Errorf("list workspaces: %w", err)
@@ -207,7 +200,7 @@ func workspaceListCommand() *Command {
 				for _, w := range reply.GetWorkspaces() {
 					table.Row(w.GetName(), strings.Join(w.GetProjects(), ", "), output.Ago(env.Now(), w.GetActiveAt()))
 				}
-				return conn.show(env, reply, orHint(table, "No workspaces. Run \"waypoint up\" to create the workspace \"default\"."))
+				return conn.Show(env, reply, output.TableOrHint(table, "No workspaces. Run \"waypoint up\" to create the workspace \"default\"."))
 			})
 		},
 	}

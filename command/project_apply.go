@@ -10,12 +10,13 @@ import (
 
 	"waypoint/api/gitpb"
 	"waypoint/api/projectpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/runner/projectfile"
 )
 
-func projectApplyCommand() *Command {
-	f := newFlags()
+func projectApplyCommand() *cli.Command {
+	f := cli.NewFlags()
 	var apps, vars, varFiles, deleted, inherit []string
 	f.List(&apps, "app", complete.PredictAnything, "`app` to register; may be repeated")
 	f.List(&vars, "var", complete.PredictAnything, "`name=value` for a variable of the project file, to store in the cluster; may be repeated")
@@ -23,8 +24,8 @@ func projectApplyCommand() *Command {
 	f.List(&deleted, "delete-var", complete.PredictAnything, "delete the stored value of the variable with this `name`; may be repeated")
 	f.List(&inherit, "inherit", complete.PredictSet("tokens", "volumes"), "`what` to take over from the destroyed project of this name: tokens, volumes, or both")
 	source := newSourceFlags(f)
-	conn := f.callFlags()
-	return &Command{
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Register a project and store its variables",
 		Args:     "[NAME]",
 		Help: `Without a name, it registers the project and apps of the project file. It removes no apps: "waypoint project destroy -app" does.
@@ -42,28 +43,28 @@ The cluster keeps the values of -var and -var-file encrypted. Only runners get t
 			waypoint project apply shop -workspace=staging -branch=develop
 			waypoint project apply shop -webhook-secret=new`,
 		Flags:    f,
-		Complete: projectNames(f),
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Complete: cli.CompleteProjects(f),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			request := &projectpb.ApplyProjectRequest{Apps: apps, DeleteVariables: deleted, Variables: map[string]string{}}
 			if err := askToInherit(request, inherit); err != nil {
 				return err
 			}
 			var file *projectfile.Outline
 			if len(args) > 0 {
-				name, err := oneArg(args, "NAME")
+				name, err := cli.OneArg(args, "NAME")
 				if err != nil {
 					return err
 				}
 				request.Name = name
 			} else {
-				sel, err := (&scope{}).target(env)
+				sel, err := (&cli.Scope{}).Select(env)
 				if err != nil {
 					return err
 				}
-				file, request.Name, request.Apps = sel.file, sel.project, append(sel.file.Apps, apps...)
+				file, request.Name, request.Apps = sel.File, sel.Project, append(sel.File.Apps, apps...)
 			}
 			for _, file := range varFiles {
-				values, err := projectfile.ReadVarFile(env.path(file))
+				values, err := projectfile.ReadVarFile(env.Path(file))
 				if err != nil {
 					return err
 				}
@@ -74,7 +75,7 @@ The cluster keeps the values of -var and -var-file encrypted. Only runners get t
 				return err
 			}
 			maps.Copy(request.Variables, values)
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				if err := source.add(ctx, env, cc, request, file); err != nil {
 					return err
 				}
@@ -92,12 +93,12 @@ The cluster keeps the values of -var and -var-file encrypted. Only runners get t
 }
 
 // showApplied shows a project that has been registered, with the secret of its webhook if that is new.
-func showApplied(ctx context.Context, env *Env, cc Conn, conn *connection, reply *projectpb.ApplyProjectResponse, secret string) error {
+func showApplied(ctx context.Context, env *cli.Env, cc cli.Conn, conn *cli.Connection, reply *projectpb.ApplyProjectResponse, secret string) error {
 	project := reply.GetProject()
 	if secret != "" {
 		project.Source.Credentials = &gitpb.Credentials{Webhook: secret} // nobody can ask for it later
 	}
-	return conn.show(env, reply, func(w io.Writer) error {
+	return conn.Show(env, reply, func(w io.Writer) error {
 		text := fmt.Sprintf("Registered project %s with %s.\n", project.GetName(), describeApps(project))
 		if p := reply.GetPredecessor(); p != nil {
 			text += "A project of this name was " + output.Escape(describePredecessor(env, p)) + ".\n"

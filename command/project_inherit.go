@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"waypoint/api/projectpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
@@ -23,7 +24,7 @@ func askToInherit(request *projectpb.ApplyProjectRequest, values []string) error
 			case "volumes":
 				request.InheritVolumes = true
 			default:
-				return usagef("-inherit=%s: use tokens, volumes, or both", what)
+				return cli.Usagef("-inherit=%s: use tokens, volumes, or both", what)
 			}
 		}
 	}
@@ -39,7 +40,7 @@ func checkInherited(request *projectpb.ApplyProjectRequest, reply *projectpb.App
 }
 
 // describePredecessor says when the last project of a name was destroyed, and what the next one has of it.
-func describePredecessor(env *Env, p *projectpb.Predecessor) string {
+func describePredecessor(env *cli.Env, p *projectpb.Predecessor) string {
 	var inherited []string
 	if p.GetInheritance().GetTokensSince() <= p.GetGeneration() {
 		inherited = append(inherited, "tokens")

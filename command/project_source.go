@@ -18,6 +18,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/gitpb"
 	"waypoint/api/projectpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
@@ -27,7 +28,7 @@ import (
 
 // sourceFlags are the flags about the repository of a project.
 type sourceFlags struct {
-	*flags
+	*cli.Flags
 	url, branch, workspace, path string
 	poll                         time.Duration
 	submodules, onlyPath         bool
@@ -42,13 +43,13 @@ const gitGroup = "Git flags"
 
 const sourceHelp = `With -git, or a runner block in the project file, runners can build the project from its Git repository: "waypoint up -remote -project=NAME" needs no directory then. With -poll, the cluster looks for new commits and deploys them; so it does when a webhook tells it to. Flags that are not given leave their settings as they are.`
 
-func newSourceFlags(f *flags) *sourceFlags {
-	s := &sourceFlags{flags: f}
-	own := f.group
-	f.group = gitGroup
+func newSourceFlags(f *cli.Flags) *sourceFlags {
+	s := &sourceFlags{Flags: f}
+	own := f.Group
+	f.Group = gitGroup
 	f.String(&s.url, "git", "", complete.PredictAnything, "`url` of the repository: https://HOST/PATH or git@HOST:PATH; \"off\": none")
 	f.String(&s.branch, "branch", "", complete.PredictAnything, "`branch` or tag that the workspace follows; default: the repository's default branch")
-	f.String(&s.workspace, "workspace", "", f.known(workspaceNames), "the `workspace` that follows the branch; default: \"default\"")
+	f.String(&s.workspace, "workspace", "", f.FromCluster(cli.WorkspaceNames), "the `workspace` that follows the branch; default: \"default\"")
 	f.Alias("w", "workspace")
 	f.String(&s.path, "path", "", complete.PredictAnything, "`directory` of the project in the repository; default: its root")
 	f.Duration(&s.poll, "poll", 0, "deploy new commits, and look for them after each `interval`, like 1m; 0: do not look")
@@ -60,15 +61,15 @@ func newSourceFlags(f *flags) *sourceFlags {
 	f.String(&s.passphrase, "ssh-passphrase", "", complete.PredictAnything, "`passphrase` of the key; @file reads it from a file")
 	f.List(&s.hostKeys, "ssh-host-key", complete.PredictAnything, "public `key` of the SSH server, like \"ssh-ed25519 AAAA...\"; may be repeated; default: the one that it has now")
 	f.String(&s.webhook, "webhook-secret", "", complete.PredictAnything, "`secret` that webhooks must know; @file reads it from a file; \"new\": make one and print it")
-	f.group = own
+	f.Group = own
 	return s
 }
 
 // given reports whether a flag about the repository was given.
 func (s *sourceFlags) given() bool {
 	found := false
-	s.set.VisitAll(func(fl *flag.Flag) {
-		if s.groupOf(fl.Name) == gitGroup && s.IsSet(fl.Name) {
+	s.FlagSet.VisitAll(func(fl *flag.Flag) {
+		if s.GroupOf(fl.Name) == gitGroup && s.IsSet(fl.Name) {
 			found = true
 		}
 	})
@@ -77,7 +78,7 @@ func (s *sourceFlags) given() bool {
 
 // add adds the repository to a request: what the cluster has, changed by the project file (nil: there is
 // none) and then by the flags.
-func (s *sourceFlags) add(ctx context.Context, env *Env, cc Conn, request *projectpb.ApplyProjectRequest, file *projectfile.Outline) error {
+func (s *sourceFlags) add(ctx context.Context, env *cli.Env, cc cli.Conn, request *projectpb.ApplyProjectRequest, file *projectfile.Outline) error {
 	if s.url == "off" {
 		request.DeleteSource = true
 		return nil
@@ -141,14 +142,14 @@ func (s *sourceFlags) follow(source *gitpb.Source, ref string) {
 }
 
 // fromFlags takes what the flags say.
-func (s *sourceFlags) fromFlags(env *Env, source *gitpb.Source) (err error) {
+func (s *sourceFlags) fromFlags(env *cli.Env, source *gitpb.Source) (err error) {
 	if s.url != "" {
 		var user, password string
 		source.Url, user, password = remote.SplitPassword(s.url)
 		source.Username, source.Credentials.Password = cmp.Or(user, source.GetUsername()), cmp.Or(password, source.Credentials.GetPassword())
 	}
 	if source.GetUrl() == "" {
-		return usagef("the project has no repository: pass its URL with -git")
+		return cli.Usagef("the project has no repository: pass its URL with -git")
 	}
 	if s.IsSet("branch") || len(source.GetBranches()) == 0 {
 		s.follow(source, s.branch)
@@ -173,12 +174,12 @@ func (s *sourceFlags) fromFlags(env *Env, source *gitpb.Source) (err error) {
 }
 
 // secrets reads the secrets that flags have, or name files with.
-func (s *sourceFlags) secrets(env *Env, to *gitpb.Credentials) error {
+func (s *sourceFlags) secrets(env *cli.Env, to *gitpb.Credentials) error {
 	for _, secret := range []struct {
 		flag string
 		to   *string
 	}{{s.password, &to.Password}, {s.key, &to.SshKey}, {s.passphrase, &s.passphrase}, {s.webhook, &to.Webhook}} {
-		text, err := readValue(env, secret.flag)
+		text, err := cli.ReadValue(env, secret.flag)
 		if err != nil {
 			return err
 		}
@@ -196,7 +197,7 @@ func (s *sourceFlags) secrets(env *Env, to *gitpb.Credentials) error {
 }
 
 // pinHostKey asks an SSH server for its key if nobody has said which one it must have.
-func pinHostKey(ctx context.Context, env *Env, source *gitpb.Source) error {
+func pinHostKey(ctx context.Context, env *cli.Env, source *gitpb.Source) error {
 	url, err := remote.ParseURL(source.GetUrl())
 	if err != nil || url.Scheme != "ssh" || len(source.GetHostKeys()) > 0 {
 		return err
@@ -211,7 +212,7 @@ func pinHostKey(ctx context.Context, env *Env, source *gitpb.Source) error {
 }
 
 // showWebhook prints where webhooks are sent, and the secret if it is new. Nobody can read that later.
-func showWebhook(ctx context.Context, w io.Writer, cc Conn, project, secret string) error {
+func showWebhook(ctx context.Context, w io.Writer, cc cli.Conn, project, secret string) error {
 	base := "https://HOST/"
 	status, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: &apppb.Ref{Project: project}})
 	for _, app := range status.GetApps() {

@@ -14,6 +14,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/entrypointpb"
 	"waypoint/api/usagepb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 )
@@ -26,26 +27,26 @@ const (
 
 // listFlags holds the flags of the commands that list records.
 type listFlags struct {
-	scope *scope
+	scope *cli.Scope
 	limit uint
-	conn  *connection
+	conn  *cli.Connection
 }
 
-func newListFlags() (*flags, *listFlags) {
-	f := newFlags()
-	l := &listFlags{scope: f.scope(filterApp, filterWorkspace)}
+func newListFlags() (*cli.Flags, *listFlags) {
+	f := cli.NewFlags()
+	l := &listFlags{scope: cli.ScopeFlags(f, filterApp, filterWorkspace)}
 	return f, l
 }
 
-func (l *listFlags) limited(f *flags) {
+func (l *listFlags) limited(f *cli.Flags) {
 	f.Uint(&l.limit, "limit", 100, "the maximum `number` of entries; 0: all")
-	l.conn = f.readFlags()
+	l.conn = cli.ReadFlags(f)
 }
 
 // show prints a list, and says on standard error if -limit has cut it short.
-func (l *listFlags) show(env *Env, reply pagedReply, human func(io.Writer) error) error {
-	err := l.conn.show(env, reply, human)
-	if err == nil && !l.conn.json && reply.GetNextPageToken() != "" {
+func (l *listFlags) show(env *cli.Env, reply pagedReply, human func(io.Writer) error) error {
+	err := l.conn.Show(env, reply, human)
+	if err == nil && !l.conn.JSON && reply.GetNextPageToken() != "" {
 		fmt.Fprintf(env.Stderr, "These are the newest %d. List all with -limit=0.\n", l.limit)
 	}
 	return err
@@ -57,56 +58,56 @@ type pagedReply interface {
 }
 
 // filtered connects and runs fn with the filter from the flags.
-func (l *listFlags) filtered(ctx context.Context, env *Env, args []string, fn func(ctx context.Context, cc Conn, ref *apppb.Ref) error) error {
-	if err := noArgs(args); err != nil {
+func (l *listFlags) filtered(ctx context.Context, env *cli.Env, args []string, fn func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error) error {
+	if err := cli.NoArgs(args); err != nil {
 		return err
 	}
-	ref, err := l.scope.filter(env)
+	ref, err := l.scope.Filter(env)
 	if err != nil {
 		return err
 	}
-	return l.conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+	return l.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 		return fn(ctx, cc, ref)
 	})
 }
 
-func buildListCommand() *Command {
+func buildListCommand() *cli.Command {
 	f, list := newListFlags()
 	list.limited(f)
-	return &Command{
+	return &cli.Command{
 		Synopsis: "List builds, newest first",
 		Help:     filterHelp,
 		Examples: `waypoint build list -app=web`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			return list.filtered(ctx, env, args, func(ctx context.Context, cc Conn, ref *apppb.Ref) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
 				reply, err := deploymentpb.NewDeploymentServiceClient(cc).ListBuilds(ctx, &deploymentpb.ListBuildsRequest{App: ref, PageSize: uint32(list.limit)})
 				if err != nil {
 					return fmt.Errorf("list builds: %w", err)
 				}
 				table := output.NewTable("BUILD", "APP", "WORKSPACE", "PLUGIN", "STATUS", "STARTED", "BY", "COMMIT", "ARTIFACT", "ERROR")
 				for _, b := range reply.GetBuilds() {
-					table.Row(fmt.Sprintf("#%d", b.GetSequence()), appPath(b.GetApp()), b.GetApp().GetWorkspace(), b.GetPlugin(), formatStatus(b.GetStatus()),
+					table.Row(fmt.Sprintf("#%d", b.GetSequence()), output.AppPath(b.GetApp()), b.GetApp().GetWorkspace(), b.GetPlugin(), formatStatus(b.GetStatus()),
 						output.Ago(env.Now(), b.GetCreatedAt()), b.GetActor().Text(), formatSource(b.GetSource()), b.GetArtifactId(), b.GetError())
 				}
-				return list.show(env, reply, orHint(table.Optional("BY"), "No builds. Run \"waypoint build\" to create one."))
+				return list.show(env, reply, output.TableOrHint(table.Optional("BY"), "No builds. Run \"waypoint build\" to create one."))
 			})
 		},
 	}
 }
 
-func deploymentListCommand() *Command {
+func deploymentListCommand() *cli.Command {
 	f, list := newListFlags()
 	var all bool
 	f.Bool(&all, "all", "include destroyed deployments")
 	list.limited(f)
-	return &Command{
+	return &cli.Command{
 		Synopsis: "List deployments, newest first",
 		Help:     filterHelp,
 		Examples: `waypoint deployment list -all`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			return list.filtered(ctx, env, args, func(ctx context.Context, cc Conn, ref *apppb.Ref) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
 				reply, err := deploymentpb.NewDeploymentServiceClient(cc).ListDeployments(ctx, &deploymentpb.ListDeploymentsRequest{App: ref, Destroyed: all, PageSize: uint32(list.limit)})
 				if err != nil {
 					return fmt.Errorf("list deployments: %w", err)
@@ -117,54 +118,54 @@ func deploymentListCommand() *Command {
 					if slices.Contains(reply.GetServing(), d.GetId()) {
 						status = "serving"
 					}
-					table.Row(formatVersion(d.GetSequence()), appPath(d.GetApp()), d.GetApp().GetWorkspace(), d.GetPlugin(), status,
+					table.Row(output.Version(d.GetSequence()), output.AppPath(d.GetApp()), d.GetApp().GetWorkspace(), d.GetPlugin(), status,
 						output.Ago(env.Now(), d.GetCreatedAt()), d.GetActor().Text(), fmt.Sprint(d.GetInstances()), output.ShortID(d.GetId()), d.GetUrl(), d.GetError())
 				}
-				return list.show(env, reply, orHint(table.Optional("BY"), "No deployments. Run \"waypoint up\" to create one."))
+				return list.show(env, reply, output.TableOrHint(table.Optional("BY"), "No deployments. Run \"waypoint up\" to create one."))
 			})
 		},
 	}
 }
 
-func releaseListCommand() *Command {
+func releaseListCommand() *cli.Command {
 	f, list := newListFlags()
 	list.limited(f)
-	return &Command{
+	return &cli.Command{
 		Synopsis: "List releases, newest first",
 		Help:     filterHelp,
 		Examples: `waypoint release list -workspace=staging`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			return list.filtered(ctx, env, args, func(ctx context.Context, cc Conn, ref *apppb.Ref) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
 				reply, err := deploymentpb.NewDeploymentServiceClient(cc).ListReleases(ctx, &deploymentpb.ListReleasesRequest{App: ref, PageSize: uint32(list.limit)})
 				if err != nil {
 					return fmt.Errorf("list releases: %w", err)
 				}
 				table := output.NewTable("RELEASE", "APP", "WORKSPACE", "OF", "STATUS", "STARTED", "BY", "URL", "ERROR")
 				for _, r := range reply.GetReleases() {
-					table.Row(fmt.Sprintf("#%d", r.GetSequence()), appPath(r.GetApp()), r.GetApp().GetWorkspace(), formatVersion(r.GetDeploymentSequence()),
+					table.Row(fmt.Sprintf("#%d", r.GetSequence()), output.AppPath(r.GetApp()), r.GetApp().GetWorkspace(), output.Version(r.GetDeploymentSequence()),
 						formatStatus(r.GetStatus()), output.Ago(env.Now(), r.GetCreatedAt()), r.GetActor().Text(), r.GetUrl(), r.GetError())
 				}
-				return list.show(env, reply, orHint(table.Optional("BY"), "No releases. Run \"waypoint release\" to release the latest deployment."))
+				return list.show(env, reply, output.TableOrHint(table.Optional("BY"), "No releases. Run \"waypoint release\" to release the latest deployment."))
 			})
 		},
 	}
 }
 
-func instanceListCommand() *Command {
+func instanceListCommand() *cli.Command {
 	f, list := newListFlags()
 	var all bool
 	var deployment string
 	f.Bool(&all, "all", "include exited instances")
 	deploymentFlag(f, &deployment)
-	list.conn = f.readFlags()
-	return &Command{
+	list.conn = cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "List the running instances of apps",
 		Help:     filterHelp + ` An instance that is connected to a server is starting, ready, unready or restarting; REASON says why. CPU and MEMORY are those of "waypoint top". MACHINE is where it runs, NODE the server that it is connected to, and HOST its own hostname. STARTS is how often its entrypoint has started the app. CONFIG is "restart queued" while the instance waits to restart with a new configuration.`,
 		Examples: `waypoint instance list -deployment=v3`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			return list.filtered(ctx, env, args, func(ctx context.Context, cc Conn, ref *apppb.Ref) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
 				api := deploymentpb.NewDeploymentServiceClient(cc)
 				id, err := deploymentID(ctx, api, ref, deployment)
 				if err != nil {
@@ -174,18 +175,18 @@ func instanceListCommand() *Command {
 				if err != nil {
 					return fmt.Errorf("list instances: %w", err)
 				}
-				if list.conn.json {
+				if list.conn.JSON {
 					return output.Message(env.Stdout, reply)
 				}
 				usage := usageByInstance(ctx, cc, &usagepb.ListRequest{App: ref, DeploymentId: id})
 				table := instanceTable(env, reply.GetInstances(), usage, nodeNames(ctx, cc))
-				return list.conn.show(env, reply, orHint(table, "No running instances. Run \"waypoint up\" to start some, or use -all to list exited ones."))
+				return list.conn.Show(env, reply, output.TableOrHint(table, "No running instances. Run \"waypoint up\" to start some, or use -all to list exited ones."))
 			})
 		},
 	}
 }
 
-func instanceTable(env *Env, instances []*deploymentpb.Instance, usage map[string]*entrypointpb.Usage, nodeName func(string) string) *output.Table {
+func instanceTable(env *cli.Env, instances []*deploymentpb.Instance, usage map[string]*entrypointpb.Usage, nodeName func(string) string) *output.Table {
 	table := output.NewTable("ID", "APP", "WORKSPACE", "VERSION", "STATE", "CPU", "MEMORY", "MACHINE", "NODE", "HOST", "STARTS", "CONFIG", "STARTED", "VOLUMES", "REASON")
 	for _, i := range instances {
 		state := output.Enum(i.GetState(), "INSTANCE_STATE_")
@@ -196,7 +197,7 @@ func instanceTable(env *Env, instances []*deploymentpb.Instance, usage map[strin
 			state = i.GetPhase().Text()
 		}
 		cpu, memory := formatUsage(usage[i.GetId()])
-		table.Row(output.ShortID(i.GetId()), appPath(i.GetApp()), i.GetApp().GetWorkspace(), formatVersion(i.GetDeploymentSequence()), state, cpu, memory,
+		table.Row(output.ShortID(i.GetId()), output.AppPath(i.GetApp()), i.GetApp().GetWorkspace(), output.Version(i.GetDeploymentSequence()), state, cpu, memory,
 			i.GetMachine(), nodeName(i.GetNodeId()), i.GetHost(), fmt.Sprint(i.GetChildStarts()), formatConfigState(i),
 			output.Ago(env.Now(), i.GetStartedAt()), formatVolumes(i.GetVolumes()), i.GetPhaseReason())
 	}
@@ -219,21 +220,6 @@ func formatConfigState(i *deploymentpb.Instance) string {
 	return ""
 }
 
-// appPath returns "project/app".
-func appPath(ref *apppb.Ref) string {
-	if ref.GetApp() == "" {
-		return ref.GetProject()
-	}
-	return ref.GetProject() + "/" + ref.GetApp()
-}
-
-func formatVersion(sequence uint64) string {
-	if sequence == 0 {
-		return ""
-	}
-	return fmt.Sprintf("v%d", sequence)
-}
-
 func formatStatus(s deploymentpb.Status) string { return output.Enum(s, "STATUS_") }
 
 var errManyDeployments = errors.New("several deployments match")
@@ -251,7 +237,7 @@ func deploymentID(ctx context.Context, api deploymentpb.DeploymentServiceClient,
 	found := ""
 	for _, d := range reply.GetDeployments() {
 		switch {
-		case !strings.EqualFold(text, formatVersion(d.GetSequence())) && !strings.EqualFold(text, output.ShortID(d.GetId())):
+		case !strings.EqualFold(text, output.Version(d.GetSequence())) && !strings.EqualFold(text, output.ShortID(d.GetId())):
 		case found != "":
 			return "", fmt.Errorf("find deployment %s: %w: select project, app and workspace, or use its ID", text, errManyDeployments)
 		default:
@@ -259,7 +245,7 @@ func deploymentID(ctx context.Context, api deploymentpb.DeploymentServiceClient,
 		}
 	}
 	if found == "" {
-		return "", errs.New(errs.NotFound, "no deployment %s of %s; list deployments with \"waypoint deployment list -all\"", text, appPath(ref))
+		return "", errs.New(errs.NotFound, "no deployment %s of %s; list deployments with \"waypoint deployment list -all\"", text, output.AppPath(ref))
 	}
 	return found, nil
 }

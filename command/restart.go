@@ -7,6 +7,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
@@ -22,15 +23,15 @@ const (
 	restartAway = 10 * time.Second
 )
 
-func restartCommand() *Command {
-	f := newFlags()
+func restartCommand() *cli.Command {
+	f := cli.NewFlags()
 	var deployment string
 	var detach bool
 	f.Bool(&detach, "detach", "do not wait until the instances have restarted")
 	deploymentFlag(f, &deployment)
-	where := f.scope("only this `app`; default: all apps of the project", "the `workspace`; default: \"default\"")
-	conn := f.callFlags()
-	return &Command{
+	where := cli.ScopeFlags(f, "only this `app`; default: all apps of the project", "the `workspace`; default: \"default\"")
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Do a rolling restart of apps",
 		Help: `It restarts the apps' processes as a change of their configuration does: at most "max_unavailable" instances at a time ("waypoint config policy"), and no more of them if the first ones do not come back. Without -deployment it restarts the deployments that serve.
 
@@ -40,23 +41,23 @@ Ctrl-C ends the command; the restart continues.`,
 		Examples: `waypoint restart
 			waypoint restart -app=web -deployment=v3 -detach`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			if err := noArgs(args); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			sel, err := where.target(env)
+			sel, err := where.Select(env)
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				api := deploymentpb.NewDeploymentServiceClient(cc)
-				targets, err := deploymentsToRestart(ctx, api, sel.ref(), deployment)
+				targets, err := deploymentsToRestart(ctx, api, sel.Ref(), deployment)
 				if err != nil {
 					return err
 				}
 				reply := &deploymentpb.ListDeploymentsResponse{}
 				for _, d := range targets {
-					r := &restart{env: env, api: api, instanceAPI: deploymentpb.NewInstanceServiceClient(cc), quiet: conn.json}
+					r := &restart{env: env, api: api, instanceAPI: deploymentpb.NewInstanceServiceClient(cc), quiet: conn.JSON}
 					if d, err = r.start(ctx, d); err != nil {
 						return err
 					}
@@ -67,7 +68,7 @@ Ctrl-C ends the command; the restart continues.`,
 					}
 					reply.Deployments = append(reply.Deployments, d)
 				}
-				if conn.json {
+				if conn.JSON {
 					return output.Message(env.Stdout, reply)
 				}
 				return nil
@@ -97,14 +98,14 @@ func deploymentsToRestart(ctx context.Context, api deploymentpb.DeploymentServic
 		}
 	}
 	if len(list) == 0 {
-		return nil, errs.New(errs.NotFound, "%s has no deployment with the entrypoint in workspace %s", appPath(ref), ref.GetWorkspace())
+		return nil, errs.New(errs.NotFound, "%s has no deployment with the entrypoint in workspace %s", output.AppPath(ref), ref.GetWorkspace())
 	}
 	return list, nil
 }
 
 // restart follows the restart of a deployment's instances.
 type restart struct {
-	env   *Env
+	env   *cli.Env
 	api   deploymentpb.DeploymentServiceClient
 	quiet bool
 
@@ -115,7 +116,7 @@ type restart struct {
 func (r *restart) instances(ctx context.Context, d *deploymentpb.Deployment) ([]*deploymentpb.Instance, error) {
 	reply, err := r.api.ListInstances(ctx, &deploymentpb.ListInstancesRequest{DeploymentId: d.GetId()})
 	if err != nil {
-		return nil, fmt.Errorf("list the instances of %s %s: %w", appPath(d.GetApp()), formatVersion(d.GetSequence()), err)
+		return nil, fmt.Errorf("list the instances of %s %s: %w", output.AppPath(d.GetApp()), output.Version(d.GetSequence()), err)
 	}
 	return reply.GetInstances(), nil
 }
@@ -131,7 +132,7 @@ func (r *restart) start(ctx context.Context, d *deploymentpb.Deployment) (*deplo
 	}
 	reply, err := r.instanceAPI.Restart(ctx, &deploymentpb.RestartRequest{DeploymentId: d.GetId()})
 	if err != nil {
-		return nil, fmt.Errorf("restart %s: %w", appPath(d.GetApp()), err)
+		return nil, fmt.Errorf("restart %s: %w", output.AppPath(d.GetApp()), err)
 	}
 	return reply.GetDeployment(), nil
 }
@@ -155,7 +156,7 @@ func (r *restart) wait(ctx context.Context, d *deploymentpb.Deployment) error {
 				done++
 			}
 		}
-		text := fmt.Sprintf("%s %s: %d of %s restarted", appPath(d.GetApp()), formatVersion(d.GetSequence()), done, amount.Count(len(list)-len(left), "instance"))
+		text := fmt.Sprintf("%s %s: %d of %s restarted", output.AppPath(d.GetApp()), output.Version(d.GetSequence()), done, amount.Count(len(list)-len(left), "instance"))
 		if text != shown {
 			shown = text
 			stall.Reset(restartStall)
@@ -205,7 +206,7 @@ func (r *restart) end(d *deploymentpb.Deployment, done int, left []*deploymentpb
 	}
 	if done == 0 {
 		return errs.New(errs.Unavailable, "no instance of %s %s is connected, so none has restarted: see \"waypoint instance list\"",
-			appPath(d.GetApp()), formatVersion(d.GetSequence()))
+			output.AppPath(d.GetApp()), output.Version(d.GetSequence()))
 	}
 	for _, i := range left {
 		r.print(fmt.Sprintf("left out: instance %s on %s, which is %s; it restarts if it comes back",

@@ -9,17 +9,19 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/deploymentpb"
+	"waypoint/command/cli"
 	"waypoint/errs"
+	"waypoint/test/clitest"
 )
 
 const restartMethod = "waypoint.deployment.InstanceService/Restart"
 
 // restarting makes the cluster restart one more instance of a deployment whenever
 // somebody lists them after the request.
-func restarting(w *testEnv, d *deploymentpb.Deployment, instances int) {
+func restarting(w *clitest.Fixture, d *deploymentpb.Deployment, instances int) {
 	var mu sync.Mutex
 	done := -1 // no restart was requested
-	w.cluster.answers[deployments+"ListInstances"] = func(context.Context, proto.Message) (proto.Message, error) {
+	w.Cluster.Answers[deployments+"ListInstances"] = func(context.Context, proto.Message) (proto.Message, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		reply := &deploymentpb.ListInstancesResponse{}
@@ -38,7 +40,7 @@ func restarting(w *testEnv, d *deploymentpb.Deployment, instances int) {
 		}
 		return reply, nil
 	}
-	w.cluster.answers[restartMethod] = func(context.Context, proto.Message) (proto.Message, error) {
+	w.Cluster.Answers[restartMethod] = func(context.Context, proto.Message) (proto.Message, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		done = instances - 1
@@ -48,15 +50,15 @@ func restarting(w *testEnv, d *deploymentpb.Deployment, instances int) {
 
 func TestRestartWaitsForTheServingInstances(t *testing.T) {
 	w := newTestEnv(t)
-	w.project("shop", "web")
+	w.WriteProject("shop", "web")
 	serving := &deploymentpb.Deployment{Id: idA, App: web(), Sequence: 2, Entrypoint: true, Status: deploymentpb.Status_STATUS_SUCCEEDED}
 	newest := &deploymentpb.Deployment{Id: idB, App: web(), Sequence: 3, Entrypoint: true, Status: deploymentpb.Status_STATUS_SUCCEEDED}
-	w.cluster.answer(deployments+"Status", &deploymentpb.StatusResponse{Apps: []*deploymentpb.AppStatus{{App: web(), Deployment: serving}}})
+	w.Cluster.Answer(deployments+"Status", &deploymentpb.StatusResponse{Apps: []*deploymentpb.AppStatus{{App: web(), Deployment: serving}}})
 	requested := func() string {
-		return w.cluster.request(restartMethod).(*deploymentpb.RestartRequest).GetDeploymentId()
+		return w.Cluster.Request(restartMethod).(*deploymentpb.RestartRequest).GetDeploymentId()
 	}
 	restarting(w, serving, 3)
-	w.prints(`
+	w.Prints(`
 shop/web v2: 2 of 3 instances restarted
 shop/web v2: 3 of 3 instances restarted
 `, "restart")
@@ -64,22 +66,22 @@ shop/web v2: 3 of 3 instances restarted
 		t.Errorf("restarted %s", got)
 	}
 
-	w.cluster.answer(deployments+"GetDeployment", &deploymentpb.GetDeploymentResponse{Deployment: newest})
+	w.Cluster.Answer(deployments+"GetDeployment", &deploymentpb.GetDeploymentResponse{Deployment: newest})
 	restarting(w, newest, 1)
-	w.prints("", "restart", "-deployment="+idB, "-detach")
+	w.Prints("", "restart", "-deployment="+idB, "-detach")
 	if got := requested(); got != idB {
 		t.Errorf("restarted %s", got)
 	}
-	w.cluster.refuse(restartMethod, errs.Conflict, "v3 is destroyed")
-	w.fails(codeFailed, "restart shop/web: v3 is destroyed", "restart", "-deployment="+idB)
-	w.cluster.answer(deployments+"Status", &deploymentpb.StatusResponse{})
-	w.fails(codeFailed, "shop has no deployment", "restart")
+	w.Cluster.Refuse(restartMethod, errs.Conflict, "v3 is destroyed")
+	w.Fails(cli.ExitFailure, "restart shop/web: v3 is destroyed", "restart", "-deployment="+idB)
+	w.Cluster.Answer(deployments+"Status", &deploymentpb.StatusResponse{})
+	w.Fails(cli.ExitFailure, "shop has no deployment", "restart")
 }
 
 // away adds instances of a machine that is lost to the answers.
-func away(w *testEnv, hosts ...string) {
-	list := w.cluster.answers[deployments+"ListInstances"]
-	w.cluster.answers[deployments+"ListInstances"] = func(ctx context.Context, req proto.Message) (proto.Message, error) {
+func away(w *clitest.Fixture, hosts ...string) {
+	list := w.Cluster.Answers[deployments+"ListInstances"]
+	w.Cluster.Answers[deployments+"ListInstances"] = func(ctx context.Context, req proto.Message) (proto.Message, error) {
 		reply, err := list(ctx, req)
 		for _, host := range hosts {
 			all := reply.(*deploymentpb.ListInstancesResponse)
@@ -94,14 +96,14 @@ func away(w *testEnv, hosts ...string) {
 func TestRestartDoesNotWaitForLostInstances(t *testing.T) {
 	t.Parallel()
 	w := newTestEnv(t)
-	w.project("shop", "web")
-	now := testTime
+	w.WriteProject("shop", "web")
+	now := clitest.Now
 	w.Now = func() time.Time { now = now.Add(restartAway / 2); return now }
 	serving := &deploymentpb.Deployment{Id: idA, App: web(), Sequence: 2, Entrypoint: true, Status: deploymentpb.Status_STATUS_SUCCEEDED}
-	w.cluster.answer(deployments+"Status", &deploymentpb.StatusResponse{Apps: []*deploymentpb.AppStatus{{App: web(), Deployment: serving}}})
+	w.Cluster.Answer(deployments+"Status", &deploymentpb.StatusResponse{Apps: []*deploymentpb.AppStatus{{App: web(), Deployment: serving}}})
 	restarting(w, serving, 2)
 	away(w, "n3")
-	w.prints(`
+	w.Prints(`
 shop/web v2: 1 of 3 instances restarted
 shop/web v2: 2 of 3 instances restarted
 shop/web v2: 2 of 2 instances restarted
@@ -110,5 +112,5 @@ left out: instance OF-N3 on n3, which is lost; it restarts if it comes back
 
 	restarting(w, serving, 0)
 	away(w, "n2", "n3")
-	w.fails(codeFailed, "no instance of shop/web v2 is connected", "restart")
+	w.Fails(cli.ExitFailure, "no instance of shop/web v2 is connected", "restart")
 }

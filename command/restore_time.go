@@ -7,6 +7,7 @@ import (
 	"github.com/posener/complete"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"waypoint/command/cli"
 	"waypoint/internal/amount"
 )
 
@@ -14,7 +15,7 @@ import (
 const restoreTimeLayout = "2006-01-02 15:04:05 MST"
 
 // atFlag adds -at, whose usage begins with what the command does with the `time`.
-func atFlag(f *flags, p *string, usage string) {
+func atFlag(f *cli.Flags, p *string, usage string) {
 	f.String(p, "at", "", complete.PredictAnything, usage+`: "10:30" (the last one), "2026-03-01 10:30:15" or "2026-03-01" (its end) `+
 		`in this machine's time zone, RFC 3339, or "15m" ago; default: the newest`)
 }
@@ -33,7 +34,7 @@ const (
 func parseAt(text string, now time.Time) (time.Time, precision, error) {
 	if ago, err := amount.ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
 		if ago < 0 {
-			return time.Time{}, toSecond, usagef("-at: %s is in the future", text)
+			return time.Time{}, toSecond, cli.Usagef("-at: %s is in the future", text)
 		}
 		return now.Add(-ago), toSecond, nil
 	}
@@ -62,7 +63,7 @@ func parseAt(text string, now time.Time) (time.Time, precision, error) {
 			return t, unit, nil
 		}
 	}
-	return time.Time{}, toSecond, usagef(`-at: %q is not a time like "10:30", "2026-03-01", "2026-03-01 10:30:15", "2026-03-01T10:30:15Z" or "15m"`, text)
+	return time.Time{}, toSecond, cli.Usagef(`-at: %q is not a time like "10:30", "2026-03-01", "2026-03-01 10:30:15", "2026-03-01T10:30:15Z" or "15m"`, text)
 }
 
 // parseRestoreTime returns the moment to which a database goes back. It is zero for the newest, as for today's date.
@@ -77,7 +78,7 @@ func parseRestoreTime(text string, now time.Time) (time.Time, error) {
 	case unit == toDay && t.Format(time.DateOnly) == now.In(t.Location()).Format(time.DateOnly):
 		return time.Time{}, nil
 	}
-	return t, usagef("-at: %s is in the future", t.Format(restoreTimeLayout))
+	return t, cli.Usagef("-at: %s is in the future", t.Format(restoreTimeLayout))
 }
 
 // parseBackupTime returns the time until which the backups of a volume count, or nil for all. A time without seconds

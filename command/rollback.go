@@ -4,14 +4,15 @@ import (
 	"context"
 
 	"waypoint/api/jobpb"
+	"waypoint/command/cli"
 )
 
-func rollbackCommand() *Command {
-	f := newFlags()
+func rollbackCommand() *cli.Command {
+	f := cli.NewFlags()
 	var switchDatabase bool
 	switchDatabaseFlag(f, &switchDatabase)
-	o := f.job().startsInstances(f)
-	return &Command{
+	o := newJobFlags(f).startsInstances(f)
+	return &cli.Command{
 		Synopsis: "Go back to the deployment released before",
 		Help: `It releases, for each app of the project (or -app), the newest deployment that was released before and is older than the serving one. That deployment still runs, or its containers are started again, with the configuration from its own project file, so this takes seconds. It refuses if that deployment uses another database than the serving one.
 
@@ -22,21 +23,21 @@ It does not need the project's directory: select another project with -p.
 			waypoint rollback -p=shop -app=web`,
 		Flags:   f,
 		Signals: true,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			if err := noArgs(args); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			sel, err := o.scope.target(env)
+			sel, err := o.scope.Select(env)
 			if err != nil {
 				return err
 			}
-			sel.file = nil // its variables need no values
+			sel.File = nil // its variables need no values
 			spec, err := o.spec(env, jobpb.Operation_OPERATION_ROLLBACK, sel)
 			if err != nil {
 				return err
 			}
 			spec.SwitchDatabase = switchDatabase
-			return o.conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return o.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				return o.submit(ctx, env, cc, sel, spec)
 			})
 		},

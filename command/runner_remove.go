@@ -6,6 +6,7 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
+	"waypoint/command/cli"
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/protocol"
@@ -14,10 +15,10 @@ import (
 // removesMachines is the first release whose runners remove lost machines.
 const removesMachines = "0.2.0"
 
-func runnerRemoveCommand() *Command {
-	f := newFlags()
-	conn := f.callFlags()
-	return &Command{
+func runnerRemoveCommand() *cli.Command {
+	f := cli.NewFlags()
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Remove a lost machine from the Docker swarm",
 		Args:     "HOST",
 		Help: `For a machine with "waypoint runner agent -swarm" that does not come back. A runner whose Docker engine manages the swarm removes it, whether it was a manager or a worker, and names the volumes and database members that are lost with it. Get its volumes back with "waypoint volume restore -host=HOST", or give them up with "waypoint up -volumes-here".
@@ -26,12 +27,12 @@ A machine that was removed and comes back after all needs "docker swarm leave --
 		Examples: `waypoint runner remove n3`,
 		Flags:    f,
 		Signals:  true,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			host, err := oneArg(args, "host of the lost machine")
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			host, err := cli.OneArg(args, "host of the lost machine")
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				manager, err := swarmManager(ctx, cc, host)
 				if err != nil {
 					return err
@@ -43,7 +44,7 @@ A machine that was removed and comes back after all needs "docker swarm leave --
 					return fmt.Errorf("submit the job: %w", err)
 				}
 				id := reply.GetJob().GetId()
-				job, err := (&jobView{env: env, cc: cc, id: id, json: conn.json, interrupt: detachOnInterrupt(id)}).run(ctx)
+				job, err := (&jobView{env: env, cc: cc, id: id, json: conn.JSON, interrupt: detachOnInterrupt(id)}).run(ctx)
 				if err != nil {
 					return err
 				}
@@ -54,7 +55,7 @@ A machine that was removed and comes back after all needs "docker swarm leave --
 }
 
 // swarmManager returns a connected runner that can remove a machine from the swarm.
-func swarmManager(ctx context.Context, cc Conn, lost string) (*runnerpb.Runner, error) {
+func swarmManager(ctx context.Context, cc cli.Conn, lost string) (*runnerpb.Runner, error) {
 	reply, err := runnerpb.NewRunnerServiceClient(cc).List(ctx, &runnerpb.ListRequest{})
 	if err != nil {
 		return nil, fmt.Errorf("find a manager of the swarm: %w", err)

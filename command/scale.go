@@ -8,15 +8,17 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/runner/projectfile"
 )
 
-func scaleCommand() *Command {
-	f := newFlags()
-	approve := f.autoApprove()
-	o := f.job().startsInstances(f)
-	return &Command{
+func scaleCommand() *cli.Command {
+	f := cli.NewFlags()
+	approve := cli.AutoApproveFlag(f)
+	o := newJobFlags(f).startsInstances(f)
+	return &cli.Command{
 		Synopsis: "Change the number of instances of apps",
 		Args:     "APP=NUMBER...",
 		Help: `It starts or stops instances of the deployment that serves, and waits until all of them are ready. The next deployment has as many instances as the project file says.
@@ -30,19 +32,19 @@ The platform must support it, as "local" does.
 			waypoint scale web=5 worker=2 -workspace=staging`,
 		Flags:   f,
 		Signals: true,
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			targets, err := parseScale(args)
 			if err != nil {
 				return err
 			}
-			sel, err := o.scope.target(env)
+			sel, err := o.scope.Select(env)
 			if err != nil {
 				return err
 			}
-			if sel.app != "" {
-				return usagef("select the apps by their names: waypoint scale %s=3", sel.app)
+			if sel.App != "" {
+				return cli.Usagef("select the apps by their names: waypoint scale %s=3", sel.App)
 			}
-			return o.conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return o.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				for _, target := range targets {
 					if err := o.scale(ctx, env, cc, *sel, target, approve); err != nil {
 						return err
@@ -62,14 +64,14 @@ type scaleTarget struct {
 
 func parseScale(args []string) ([]scaleTarget, error) {
 	if len(args) == 0 {
-		return nil, usagef("APP=NUMBER is missing, for example: waypoint scale web=3")
+		return nil, cli.Usagef("APP=NUMBER is missing, for example: waypoint scale web=3")
 	}
 	var targets []scaleTarget
 	for _, arg := range args {
 		app, number, _ := strings.Cut(arg, "=")
 		n, err := strconv.ParseUint(number, 10, 32)
 		if app == "" || err != nil || n > deploymentpb.MaxInstances {
-			return nil, usagef("%q is not APP=NUMBER with a number up to %d", arg, deploymentpb.MaxInstances)
+			return nil, cli.Usagef("%q is not APP=NUMBER with a number up to %d", arg, deploymentpb.MaxInstances)
 		}
 		targets = append(targets, scaleTarget{projectfile.CanonicalName(app), uint32(n)})
 	}
@@ -77,9 +79,9 @@ func parseScale(args []string) ([]scaleTarget, error) {
 }
 
 // scale submits a job for the app's deployment, on the host on which its instances run.
-func (o *jobFlags) scale(ctx context.Context, env *Env, cc Conn, sel selection, target scaleTarget, approve *approveFlag) error {
-	sel.app, sel.file = target.app, nil // the job needs no project file
-	reply, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: sel.ref()})
+func (o *jobFlags) scale(ctx context.Context, env *cli.Env, cc cli.Conn, sel cli.Selection, target scaleTarget, approve *cli.Approval) error {
+	sel.App, sel.File = target.app, nil // the job needs no project file
+	reply, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: sel.Ref()})
 	if err != nil {
 		return fmt.Errorf("find the deployment of %s: %w", target.app, err)
 	}
@@ -88,11 +90,11 @@ func (o *jobFlags) scale(ctx context.Context, env *Env, cc Conn, sel selection, 
 		d = a.GetDeployment()
 	}
 	if d == nil {
-		return errs.New(errs.NotFound, "%s has no deployment in workspace %s; create one with \"waypoint up\"", appPath(sel.ref()), sel.workspace)
+		return errs.New(errs.NotFound, "%s has no deployment in workspace %s; create one with \"waypoint up\"", output.AppPath(sel.Ref()), sel.Workspace)
 	}
 	conflict := d.Conflict(target.instances)
 	if conflict != "" {
-		if err := approve.confirm(env, conflict+". Scale anyway?"); err != nil {
+		if err := approve.Confirm(env, conflict+". Scale anyway?"); err != nil {
 			return err
 		}
 	}
@@ -102,6 +104,6 @@ func (o *jobFlags) scale(ctx context.Context, env *Env, cc Conn, sel selection, 
 		return err
 	}
 	spec.DeploymentIds, spec.Instances, spec.Plugin = []string{d.GetId()}, target.instances, d.GetPlugin()
-	spec.ShareStorage = approve.auto || conflict != ""
+	spec.ShareStorage = approve.Given || conflict != ""
 	return here.submit(ctx, env, cc, &sel, spec)
 }

@@ -10,33 +10,34 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/schedulepb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
 )
 
-func scheduleListCommand() *Command {
+func scheduleListCommand() *cli.Command {
 	f, list := newListFlags()
-	list.conn = f.readFlags()
-	return &Command{
+	list.conn = cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "List schedules and their last runs",
 		Help:     filterHelp + ` These are the schedule blocks of the versions that serve. Those that need attention are marked with "!" and explained below the table.`,
 		Examples: `waypoint schedule list
 			waypoint schedule list -workspace=staging -json`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			return list.filtered(ctx, env, args, func(ctx context.Context, cc Conn, ref *apppb.Ref) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
 				reply, err := listSchedules(ctx, cc, ref)
 				if err != nil {
 					return err
 				}
-				return list.conn.show(env, reply, func(w io.Writer) error { return showSchedules(w, env, reply.GetSchedules()) })
+				return list.conn.Show(env, reply, func(w io.Writer) error { return showSchedules(w, env, reply.GetSchedules()) })
 			})
 		},
 	}
 }
 
-func listSchedules(ctx context.Context, cc Conn, ref *apppb.Ref) (*schedulepb.ListResponse, error) {
+func listSchedules(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (*schedulepb.ListResponse, error) {
 	reply, err := schedulepb.NewScheduleServiceClient(cc).List(ctx, &schedulepb.ListRequest{App: ref})
 	if errs.Is(err, errs.Unimplemented) {
 		return nil, errs.New(errs.Unimplemented, "schedules need release 0.2 on all servers: see \"waypoint operator upgrade check\"")
@@ -47,28 +48,28 @@ func listSchedules(ctx context.Context, cc Conn, ref *apppb.Ref) (*schedulepb.Li
 	return reply, nil
 }
 
-func showSchedules(w io.Writer, env *Env, schedules []*schedulepb.Status) error {
+func showSchedules(w io.Writer, env *cli.Env, schedules []*schedulepb.Status) error {
 	table := output.NewTable("", "APP", "WORKSPACE", "SCHEDULE", "CRON", "ZONE", "NEXT", "LAST", "RESULT")
 	var warnings []string
 	for _, s := range schedules {
 		app, spec, mark, result := s.GetApp(), s.GetSpec(), "+", ""
 		if s.GetProblem() != "" {
-			mark, warnings = "!", append(warnings, inWorkspace(appPath(app), app.GetWorkspace())+": schedule "+spec.GetName()+": "+s.GetProblem())
+			mark, warnings = "!", append(warnings, inWorkspace(output.AppPath(app), app.GetWorkspace())+": schedule "+spec.GetName()+": "+s.GetProblem())
 		}
 		if s.GetLastRun() != nil {
 			result = s.GetLastRun().GetState().Text()
 		}
-		table.Row(mark, appPath(app), app.GetWorkspace(), spec.GetName(), spec.GetCron(), spec.GetTimeZone(),
+		table.Row(mark, output.AppPath(app), app.GetWorkspace(), spec.GetName(), spec.GetCron(), spec.GetTimeZone(),
 			output.Ago(env.Now(), s.GetNextAt()), output.Ago(env.Now(), s.GetLastRun().GetDueAt()), result)
 	}
-	if err := orHint(table, `No schedules. Add a schedule block to an app, and run "waypoint up".`)(w); err != nil {
+	if err := output.TableOrHint(table, `No schedules. Add a schedule block to an app, and run "waypoint up".`)(w); err != nil {
 		return err
 	}
 	return showWarnings(w, warnings)
 }
 
 // scheduleNames completes the names of schedules.
-func scheduleNames(ctx context.Context, cc Conn, ref *apppb.Ref) (names []string) {
+func scheduleNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []string) {
 	reply, _ := listSchedules(ctx, cc, ref) // then there are none
 	for _, s := range reply.GetSchedules() {
 		names = append(names, s.GetSpec().GetName())
@@ -85,18 +86,18 @@ type namedSchedule struct {
 }
 
 // withSchedule adds the flags that select the app of a schedule, and returns what a command runs that takes its name.
-func withSchedule(f *flags, conn *connection, fn func(ctx context.Context, env *Env, s namedSchedule) error) func(context.Context, *Env, []string) error {
-	where := f.scope("the `app`; default: the one that has the schedule", "the `workspace`; default: \"default\"")
-	return func(ctx context.Context, env *Env, args []string) error {
-		name, err := oneArg(args, "name of the schedule")
+func withSchedule(f *cli.Flags, conn *cli.Connection, fn func(ctx context.Context, env *cli.Env, s namedSchedule) error) func(context.Context, *cli.Env, []string) error {
+	where := cli.ScopeFlags(f, "the `app`; default: the one that has the schedule", "the `workspace`; default: \"default\"")
+	return func(ctx context.Context, env *cli.Env, args []string) error {
+		name, err := cli.OneArg(args, "name of the schedule")
 		if err != nil {
 			return err
 		}
-		sel, err := where.target(env)
+		sel, err := where.Select(env)
 		if err != nil {
 			return err
 		}
-		return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+		return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 			app, err := appOfSchedule(ctx, cc, sel, name)
 			if err != nil {
 				return err
@@ -107,8 +108,8 @@ func withSchedule(f *flags, conn *connection, fn func(ctx context.Context, env *
 }
 
 // appOfSchedule returns the app that was selected or has the schedule. The only app may have had it.
-func appOfSchedule(ctx context.Context, cc Conn, sel *selection, name string) (*apppb.Ref, error) {
-	reply, err := listSchedules(ctx, cc, sel.ref())
+func appOfSchedule(ctx context.Context, cc cli.Conn, sel *cli.Selection, name string) (*apppb.Ref, error) {
+	reply, err := listSchedules(ctx, cc, sel.Ref())
 	if err != nil {
 		return nil, err
 	}
@@ -118,39 +119,39 @@ func appOfSchedule(ctx context.Context, cc Conn, sel *selection, name string) (*
 			apps = append(apps, s.GetApp().GetApp())
 		}
 	}
-	switch only, err := sel.oneApp(); {
+	switch only, err := sel.OneApp(); {
 	case len(apps) > 1:
-		return nil, usagef("several apps have a schedule %q: select one with -app (%s)", name, strings.Join(apps, ", "))
+		return nil, cli.Usagef("several apps have a schedule %q: select one with -app (%s)", name, strings.Join(apps, ", "))
 	case len(apps) == 1:
-		return &apppb.Ref{Project: sel.project, App: apps[0], Workspace: sel.workspace}, nil
+		return &apppb.Ref{Project: sel.Project, App: apps[0], Workspace: sel.Workspace}, nil
 	case err == nil:
 		return only, nil
 	}
-	return nil, errs.New(errs.NotFound, "project %s has no schedule %q in workspace %s: see \"waypoint schedule list\"", sel.project, name, sel.workspace)
+	return nil, errs.New(errs.NotFound, "project %s has no schedule %q in workspace %s: see \"waypoint schedule list\"", sel.Project, name, sel.Workspace)
 }
 
-func scheduleHistoryCommand() *Command {
-	f := newFlags()
-	conn := f.readFlags()
-	run := withSchedule(f, conn, func(ctx context.Context, env *Env, s namedSchedule) error {
+func scheduleHistoryCommand() *cli.Command {
+	f := cli.NewFlags()
+	conn := cli.ReadFlags(f)
+	run := withSchedule(f, conn, func(ctx context.Context, env *cli.Env, s namedSchedule) error {
 		reply, err := s.api.ListRuns(ctx, &schedulepb.ListRunsRequest{App: s.app, Name: s.name})
 		if err != nil {
 			return fmt.Errorf("list runs: %w", err)
 		}
-		return conn.show(env, reply, orHint(runTable(env, reply.GetRuns()), "No runs yet. Start one with \"waypoint schedule run\"."))
+		return conn.Show(env, reply, output.TableOrHint(runTable(env, reply.GetRuns()), "No runs yet. Start one with \"waypoint schedule run\"."))
 	})
-	return &Command{
+	return &cli.Command{
 		Synopsis: "List the last 20 runs of a schedule",
 		Args:     "NAME",
 		Help:     `BY is the subject of the token that started a run by hand. "waypoint schedule logs" prints the output of a run.`,
 		Examples: `waypoint schedule history report`,
 		Flags:    f,
-		Complete: f.known(scheduleNames),
+		Complete: f.FromCluster(scheduleNames),
 		Run:      run,
 	}
 }
 
-func runTable(env *Env, runs []*schedulepb.Run) *output.Table {
+func runTable(env *cli.Env, runs []*schedulepb.Run) *output.Table {
 	table := output.NewTable("RUN", "DUE", "BY", "STATE", "TOOK", "DEPLOYMENT", "INSTANCE", "DETAILS")
 	for _, r := range runs {
 		took, details := "", r.GetReason()
@@ -164,7 +165,7 @@ func runTable(env *Env, runs []*schedulepb.Run) *output.Table {
 			details = strings.TrimPrefix(details+"; "+amount.Count(r.GetMissed(), "earlier time")+" passed without a leader", "; ")
 		}
 		table.Row(fmt.Sprint(r.GetSequence()), output.Ago(env.Now(), r.GetDueAt()), cmp.Or(r.GetStartedBy(), "cron"), r.GetState().Text(), took,
-			formatVersion(r.GetDeploymentSequence()), output.ShortID(r.GetInstanceId()), details)
+			output.Version(r.GetDeploymentSequence()), output.ShortID(r.GetInstanceId()), details)
 	}
 	return table
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"waypoint/api/schedulepb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
@@ -19,23 +20,23 @@ const (
 	stopWait = 90 * time.Second
 )
 
-func scheduleRunCommand() *Command {
-	f := newFlags()
+func scheduleRunCommand() *cli.Command {
+	f := cli.NewFlags()
 	var detach bool
 	f.Bool(&detach, "detach", "do not wait for the run")
-	conn := f.callFlags()
-	run := withSchedule(f, conn, func(ctx context.Context, env *Env, s namedSchedule) error {
+	conn := cli.CallFlags(f)
+	run := withSchedule(f, conn, func(ctx context.Context, env *cli.Env, s namedSchedule) error {
 		started, err := s.api.Start(ctx, &schedulepb.StartRequest{App: s.app, Name: s.name})
 		if err != nil {
 			return fmt.Errorf("start %s: %w", s.name, err)
 		}
 		sequence := started.GetRun().GetSequence()
 		if detach {
-			return conn.show(env, started, printf("Queued run %d of %s. Follow it with \"waypoint schedule logs -follow -run=%[1]d %s\".", sequence, s.name))
+			return conn.Show(env, started, output.Linef("Queued run %d of %s. Follow it with \"waypoint schedule logs -follow -run=%[1]d %s\".", sequence, s.name))
 		}
-		ended, err := s.print(ctx, env, sequence, true, conn.json)
+		ended, err := s.print(ctx, env, sequence, true, conn.JSON)
 		if err != nil {
-			if !conn.json && !errs.Is(err, errs.NotFound) {
+			if !conn.JSON && !errs.Is(err, errs.NotFound) {
 				fmt.Fprintf(env.Stderr, "Run %d goes on. End it with \"waypoint schedule stop %s\".\n", sequence, s.name)
 			}
 			return err
@@ -45,11 +46,11 @@ func scheduleRunCommand() *Command {
 		}
 		failed := errs.New(errs.Conflict, "schedule %s: %s", s.name, ended.Summary())
 		if code := ended.GetExitCode(); code > 0 && code < 256 {
-			return withExitCode(failed, int(code))
+			return cli.WithExitCode(failed, int(code))
 		}
 		return failed
 	})
-	return &Command{
+	return &cli.Command{
 		Synopsis: "Run the command of a schedule now",
 		Args:     "NAME",
 		Help: `The run is like one that is due: it has the schedule's timeout and overlap policy, and its result counts in "waypoint status". ` +
@@ -59,40 +60,40 @@ Standard output and standard error are printed together. The exit code is that o
 		Examples: `waypoint schedule run report
 			waypoint schedule run -detach -json report`,
 		Flags:    f,
-		Complete: f.known(scheduleNames),
+		Complete: f.FromCluster(scheduleNames),
 		Run:      run,
 	}
 }
 
-func scheduleLogsCommand() *Command {
-	f := newFlags()
+func scheduleLogsCommand() *cli.Command {
+	f := cli.NewFlags()
 	var sequence uint
 	var follow bool
 	f.Uint(&sequence, "run", 0, "the `number` of the run; default: the newest that has started")
 	f.Bool(&follow, "follow", "keep printing until the run ends")
 	f.Alias("f", "follow")
-	conn := f.readFlags()
-	run := withSchedule(f, conn, func(ctx context.Context, env *Env, s namedSchedule) error {
-		run, err := s.print(ctx, env, uint64(sequence), follow, conn.json)
-		if err == nil && !conn.json {
+	conn := cli.ReadFlags(f)
+	run := withSchedule(f, conn, func(ctx context.Context, env *cli.Env, s namedSchedule) error {
+		run, err := s.print(ctx, env, uint64(sequence), follow, conn.JSON)
+		if err == nil && !conn.JSON {
 			fmt.Fprintln(env.Stderr, output.Escape(s.name+": "+run.Summary()))
 		}
 		return err
 	})
-	return &Command{
+	return &cli.Command{
 		Synopsis: "Print the output of a schedule's run",
 		Args:     "NAME",
 		Help:     `The last 32 KiB of standard output and standard error are kept. The state of the run is printed to standard error.`,
 		Examples: `waypoint schedule logs report
 			waypoint schedule logs -run=12 -json report`,
 		Flags:    f,
-		Complete: f.known(scheduleNames),
+		Complete: f.FromCluster(scheduleNames),
 		Run:      run,
 	}
 }
 
 // print prints the output of a run, with follow until that ends. As JSON, it prints once.
-func (s namedSchedule) print(ctx context.Context, env *Env, sequence uint64, follow, asJSON bool) (*schedulepb.Run, error) {
+func (s namedSchedule) print(ctx context.Context, env *cli.Env, sequence uint64, follow, asJSON bool) (*schedulepb.Run, error) {
 	req, waiting := &schedulepb.GetRunRequest{App: s.app, Name: s.name, Sequence: sequence}, ""
 	for {
 		reply, err := s.api.GetRun(ctx, req)
@@ -131,10 +132,10 @@ func pauseForRun(ctx context.Context) error {
 	return nil
 }
 
-func scheduleStopCommand() *Command {
-	f := newFlags()
-	conn := f.callFlags()
-	run := withSchedule(f, conn, func(ctx context.Context, env *Env, s namedSchedule) error {
+func scheduleStopCommand() *cli.Command {
+	f := cli.NewFlags()
+	conn := cli.CallFlags(f)
+	run := withSchedule(f, conn, func(ctx context.Context, env *cli.Env, s namedSchedule) error {
 		reply, err := s.api.Stop(ctx, &schedulepb.StopRequest{App: s.app, Name: s.name})
 		if err == nil {
 			err = s.awaitStopped(ctx)
@@ -142,15 +143,15 @@ func scheduleStopCommand() *Command {
 		if err != nil {
 			return fmt.Errorf("stop %s: %w", s.name, err)
 		}
-		return conn.show(env, reply, printf("Stopped %s. It runs again when it is due.", s.name))
+		return conn.Show(env, reply, output.Linef("Stopped %s. It runs again when it is due.", s.name))
 	})
-	return &Command{
+	return &cli.Command{
 		Synopsis: "End the runs of a schedule that wait or run",
 		Args:     "NAME",
 		Help:     `A command gets SIGTERM, and SIGKILL after 5s. To turn a schedule off, remove its block and run "waypoint up".`,
 		Examples: `waypoint schedule stop report`,
 		Flags:    f,
-		Complete: f.known(scheduleNames),
+		Complete: f.FromCluster(scheduleNames),
 		Run:      run,
 	}
 }

@@ -10,26 +10,27 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 )
 
-func statusCommand() *Command {
+func statusCommand() *cli.Command {
 	f, list := newListFlags()
-	list.conn = f.readFlags()
-	return &Command{
+	list.conn = cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "Show the status of the apps and databases",
 		Help:     filterHelp + ` MACHINES are those that an app's connected instances run on. For a deployment that runs without the entrypoint, the status comes from its platform.`,
 		Examples: `waypoint status
 			waypoint status -app=web -json`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			return list.filtered(ctx, env, args, func(ctx context.Context, cc Conn, ref *apppb.Ref) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
 				reply, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: ref})
 				if err != nil {
 					return fmt.Errorf("get status: %w", err)
 				}
-				return list.conn.show(env, reply, func(w io.Writer) error {
+				return list.conn.Show(env, reply, func(w io.Writer) error {
 					databases, err := listDatabases(ctx, cc, &apppb.Ref{Project: ref.GetProject(), Workspace: ref.GetWorkspace()})
 					if err != nil && !errs.Is(err, errs.Unimplemented) { // servers of release 0.1 have none
 						return err
@@ -42,12 +43,12 @@ func statusCommand() *Command {
 	}
 }
 
-func showStatus(w io.Writer, env *Env, apps []*deploymentpb.AppStatus) error {
+func showStatus(w io.Writer, env *cli.Env, apps []*deploymentpb.AppStatus) error {
 	table := output.NewTable("", "APP", "WORKSPACE", "DEPLOYMENT", "RELEASED", "INSTANCES", "CHANGED", "STATUS", "MACHINES", "VOLUMES")
 	var warnings []string
 	for _, a := range apps {
 		for _, warning := range a.GetWarnings() {
-			warnings = append(warnings, inWorkspace(appPath(a.GetApp()), a.GetApp().GetWorkspace())+": "+warning)
+			warnings = append(warnings, inWorkspace(output.AppPath(a.GetApp()), a.GetApp().GetWorkspace())+": "+warning)
 		}
 		mark := "!"
 		if a.GetHealthy() {
@@ -56,7 +57,7 @@ func showStatus(w io.Writer, env *Env, apps []*deploymentpb.AppStatus) error {
 		if a.GetDeployment() == nil {
 			mark = " "
 		}
-		deployment := formatVersion(a.GetDeployment().GetSequence())
+		deployment := output.Version(a.GetDeployment().GetSequence())
 		if d := a.GetDeployment(); d != nil && d.GetStatus() != deploymentpb.Status_STATUS_SUCCEEDED {
 			deployment += " " + formatStatus(d.GetStatus())
 		}
@@ -64,7 +65,7 @@ func showStatus(w io.Writer, env *Env, apps []*deploymentpb.AppStatus) error {
 		if changed == nil {
 			changed = a.GetBuild().GetCreatedAt()
 		}
-		table.Row(mark, appPath(a.GetApp()), a.GetApp().GetWorkspace(), deployment, released(a),
+		table.Row(mark, output.AppPath(a.GetApp()), a.GetApp().GetWorkspace(), deployment, released(a),
 			formatInstances(a), output.Ago(env.Now(), changed), a.GetSummary(), strings.Join(a.GetMachines(), ", "), formatVolumes(a.GetVolumes()))
 	}
 	if table.Len() == 0 {
@@ -104,7 +105,7 @@ func released(a *deploymentpb.AppStatus) string {
 	if a.GetReleased().GetStatus() == deploymentpb.Status_STATUS_DESTROYED {
 		return ""
 	}
-	return formatVersion(a.GetReleased().GetSequence())
+	return output.Version(a.GetReleased().GetSequence())
 }
 
 // showURLs prints where the apps are served, one line for each URL.
@@ -112,7 +113,7 @@ func showURLs(w io.Writer, apps []*deploymentpb.AppStatus) error {
 	var lines strings.Builder
 	for _, a := range apps {
 		for i, url := range slices.Concat(a.GetUrls(), platformURL(a)) {
-			fmt.Fprintf(&lines, "\n%s: %s", appPath(a.GetApp()), url)
+			fmt.Fprintf(&lines, "\n%s: %s", output.AppPath(a.GetApp()), url)
 			if access := a.GetSite().Access(); access != "" && i < len(a.GetUrls()) {
 				fmt.Fprintf(&lines, " (%s)", access)
 			}

@@ -4,200 +4,185 @@ import (
 	"context"
 	"slices"
 	"strings"
+
+	"waypoint/command/cli"
+	"waypoint/command/daemon"
+	"waypoint/command/operator"
 )
 
-// entry is one command in the table.
-type entry struct {
-	name  string
-	group string // heading in the overview; empty: not listed there
-	build func() *Command
-}
-
+// The headings under which the overview lists commands.
 const (
-	groupStart   = "Getting started"
-	groupDeploy  = "Build and deploy"
-	groupRunning = "Running apps"
-	groupRecords = "Records"
-	groupCluster = "Cluster"
+	headingStart   = "Getting started"
+	headingDeploy  = "Build and deploy"
+	headingRunning = "Running apps"
+	headingRecords = "Records"
+	headingCluster = "Cluster"
 )
 
 // commands returns the table of all commands.
-func commands() []entry { return slices.Concat(appCommands(), recordCommands(), clusterCommands()) }
+func commands() cli.Table { return slices.Concat(appCommands(), recordCommands(), clusterCommands()) }
 
-func appCommands() []entry {
-	return []entry{
-		{"login", groupStart, loginCommand},
-		{"init", groupStart, initCommand},
-		{"help", groupStart, helpCommand},
-		{"context", groupStart, group("context", "Manage saved cluster connections", "waypoint context list")},
-		{"context list", "", contextListCommand},
-		{"context use", "", contextUseCommand},
-		{"context create", "", contextCreateCommand},
-		{"context delete", "", contextDeleteCommand},
-		{"context inspect", "", contextInspectCommand},
+func appCommands() cli.Table {
+	return cli.Table{
+		{Name: "login", Heading: headingStart, New: loginCommand},
+		{Name: "init", Heading: headingStart, New: initCommand},
+		{Name: "help", Heading: headingStart, New: helpCommand},
+		group(headingStart, "context", "Manage saved cluster connections", "waypoint context list"),
+		{Name: "context list", New: contextListCommand},
+		{Name: "context use", New: contextUseCommand},
+		{Name: "context create", New: contextCreateCommand},
+		{Name: "context delete", New: contextDeleteCommand},
+		{Name: "context inspect", New: contextInspectCommand},
 
-		{"up", groupDeploy, upCommand},
-		{"build", groupDeploy, buildCommand},
-		{"build list", "", buildListCommand},
-		{"deploy", groupDeploy, deployCommand},
-		{"release", groupDeploy, releaseCommand},
-		{"release list", "", releaseListCommand},
-		{"rollback", groupDeploy, rollbackCommand},
-		{"run", groupDeploy, runCommand},
-		{"destroy", groupDeploy, destroyCommand},
+		{Name: "up", Heading: headingDeploy, New: upCommand},
+		{Name: "build", Heading: headingDeploy, New: buildCommand},
+		{Name: "build list", New: buildListCommand},
+		{Name: "deploy", Heading: headingDeploy, New: deployCommand},
+		{Name: "release", Heading: headingDeploy, New: releaseCommand},
+		{Name: "release list", New: releaseListCommand},
+		{Name: "rollback", Heading: headingDeploy, New: rollbackCommand},
+		{Name: "run", Heading: headingDeploy, New: runCommand},
+		{Name: "destroy", Heading: headingDeploy, New: destroyCommand},
 
-		{"status", groupRunning, statusCommand},
-		{"top", groupRunning, topCommand},
-		{"restart", groupRunning, restartCommand},
-		{"scale", groupRunning, scaleCommand},
-		{"logs", groupRunning, logsCommand},
-		{"exec", groupRunning, execCommand},
-		{"exec list", "", execListCommand},
-		{"port-forward", groupRunning, portForwardCommand},
-		{"open", groupRunning, openCommand},
-		{"ui", groupRunning, uiCommand},
-		{"database", groupRunning, group("database", "Look after the project's databases", "waypoint database status")},
-		{"database status", "", databaseStatusCommand},
-		{"database connect", "", databaseConnectCommand},
-		{"database backup", "", databaseBackupCommand},
-		{"database restore", "", databaseRestoreCommand},
-		{"database replace", "", databaseReplaceCommand},
-		{"database switchover", "", databaseSwitchoverCommand},
-		{"database import", "", databaseImportCommand},
-		{"database destroy", "", databaseDestroyCommand},
-		{"hostname", groupRunning, group("hostname", "Manage the hostnames of apps", "waypoint hostname list")},
-		{"hostname add", "", hostnameAddCommand},
-		{"hostname delete", "", hostnameDeleteCommand},
-		{"hostname list", "", hostnameListCommand},
-		{"maintenance", groupRunning, group("maintenance", "Switch an app's maintenance page on or off", "waypoint maintenance on")},
-		{"maintenance off", "", maintenanceOffCommand},
-		{"maintenance on", "", maintenanceOnCommand},
-		{"config", groupRunning, group("config", "Manage configuration variables", "waypoint config set GREETING=hello")},
-		{"config set", "", configSetCommand},
-		{"config get", "", configGetCommand},
-		{"config delete", "", configDeleteCommand},
-		{"config policy", "", configPolicyCommand},
-		{"schedule", groupRunning, group("schedule", "List and run the scheduled commands of apps", "waypoint schedule list")},
-		{"schedule list", "", scheduleListCommand},
-		{"schedule run", "", scheduleRunCommand},
-		{"schedule history", "", scheduleHistoryCommand},
-		{"schedule logs", "", scheduleLogsCommand},
-		{"schedule stop", "", scheduleStopCommand},
-		{"volume", groupRunning, group("volume", "List, back up and restore volumes", "waypoint volume list")},
-		{"volume list", "", volumeListCommand},
-		{"volume backup", "", volumeBackupCommand},
-		{"volume restore", "", volumeRestoreCommand},
-		{"volume password", "", volumePasswordCommand},
+		{Name: "status", Heading: headingRunning, New: statusCommand},
+		{Name: "top", Heading: headingRunning, New: topCommand},
+		{Name: "restart", Heading: headingRunning, New: restartCommand},
+		{Name: "scale", Heading: headingRunning, New: scaleCommand},
+		{Name: "logs", Heading: headingRunning, New: logsCommand},
+		{Name: "exec", Heading: headingRunning, New: execCommand},
+		{Name: "exec list", New: execListCommand},
+		{Name: "port-forward", Heading: headingRunning, New: portForwardCommand},
+		{Name: "open", Heading: headingRunning, New: openCommand},
+		{Name: "ui", Heading: headingRunning, New: uiCommand},
+		group(headingRunning, "database", "Look after the project's databases", "waypoint database status"),
+		{Name: "database status", New: databaseStatusCommand},
+		{Name: "database connect", New: databaseConnectCommand},
+		{Name: "database backup", New: databaseBackupCommand},
+		{Name: "database restore", New: databaseRestoreCommand},
+		{Name: "database replace", New: databaseReplaceCommand},
+		{Name: "database switchover", New: databaseSwitchoverCommand},
+		{Name: "database import", New: databaseImportCommand},
+		{Name: "database destroy", New: databaseDestroyCommand},
+		group(headingRunning, "hostname", "Manage the hostnames of apps", "waypoint hostname list"),
+		{Name: "hostname add", New: hostnameAddCommand},
+		{Name: "hostname delete", New: hostnameDeleteCommand},
+		{Name: "hostname list", New: hostnameListCommand},
+		group(headingRunning, "maintenance", "Switch an app's maintenance page on or off", "waypoint maintenance on"),
+		{Name: "maintenance off", New: maintenanceOffCommand},
+		{Name: "maintenance on", New: maintenanceOnCommand},
+		group(headingRunning, "config", "Manage configuration variables", "waypoint config set GREETING=hello"),
+		{Name: "config set", New: configSetCommand},
+		{Name: "config get", New: configGetCommand},
+		{Name: "config delete", New: configDeleteCommand},
+		{Name: "config policy", New: configPolicyCommand},
+		group(headingRunning, "schedule", "List and run the scheduled commands of apps", "waypoint schedule list"),
+		{Name: "schedule list", New: scheduleListCommand},
+		{Name: "schedule run", New: scheduleRunCommand},
+		{Name: "schedule history", New: scheduleHistoryCommand},
+		{Name: "schedule logs", New: scheduleLogsCommand},
+		{Name: "schedule stop", New: scheduleStopCommand},
+		group(headingRunning, "volume", "List, back up and restore volumes", "waypoint volume list"),
+		{Name: "volume list", New: volumeListCommand},
+		{Name: "volume backup", New: volumeBackupCommand},
+		{Name: "volume restore", New: volumeRestoreCommand},
+		{Name: "volume password", New: volumePasswordCommand},
 	}
 }
 
-func recordCommands() []entry {
-	return []entry{
-		{"project", groupRecords, group("project", "Manage projects and their apps", "waypoint project list")},
-		{"project list", "", projectListCommand},
-		{"project inspect", "", projectInspectCommand},
-		{"project apply", "", projectApplyCommand},
-		{"project destroy", "", projectDestroyCommand},
-		{"workspace", groupRecords, group("workspace", "List workspaces", "waypoint workspace list")},
-		{"workspace list", "", workspaceListCommand},
-		{"deployment", groupRecords, group("deployment", "List and compare deployments", "waypoint deployment list")},
-		{"deployment list", "", deploymentListCommand},
-		{"deployment diff", "", deploymentDiffCommand},
-		{"instance", groupRecords, group("instance", "List running instances", "waypoint instance list")},
-		{"instance list", "", instanceListCommand},
-		{"job", groupRecords, group("job", "Inspect, watch and cancel jobs", "waypoint job list")},
-		{"job list", "", jobListCommand},
-		{"job inspect", "", jobInspectCommand},
-		{"job watch", "", jobWatchCommand},
-		{"job cancel", "", jobCancelCommand},
+func recordCommands() cli.Table {
+	return cli.Table{
+		group(headingRecords, "project", "Manage projects and their apps", "waypoint project list"),
+		{Name: "project list", New: projectListCommand},
+		{Name: "project inspect", New: projectInspectCommand},
+		{Name: "project apply", New: projectApplyCommand},
+		{Name: "project destroy", New: projectDestroyCommand},
+		group(headingRecords, "workspace", "List workspaces", "waypoint workspace list"),
+		{Name: "workspace list", New: workspaceListCommand},
+		group(headingRecords, "deployment", "List and compare deployments", "waypoint deployment list"),
+		{Name: "deployment list", New: deploymentListCommand},
+		{Name: "deployment diff", New: deploymentDiffCommand},
+		group(headingRecords, "instance", "List running instances", "waypoint instance list"),
+		{Name: "instance list", New: instanceListCommand},
+		group(headingRecords, "job", "Inspect, watch and cancel jobs", "waypoint job list"),
+		{Name: "job list", New: jobListCommand},
+		{Name: "job inspect", New: jobInspectCommand},
+		{Name: "job watch", New: jobWatchCommand},
+		{Name: "job cancel", New: jobCancelCommand},
 	}
 }
 
-func clusterCommands() []entry {
-	return []entry{
-		{"server", groupCluster, group("server", "Run and add server nodes", "waypoint server run -bootstrap -data-dir=n1")},
-		{"server run", "", serverRunCommand},
-		{"server validate-config", "", serverValidateConfigCommand},
-		{"server join-token", "", serverJoinTokenCommand},
-		{"server migrate-log", "", serverMigrateLogCommand},
-		{"server recover", "", serverRecoverCommand},
-		{"runner", groupCluster, group("runner", "Run and list runners, which execute jobs", "waypoint runner list")},
-		{"runner agent", "", runnerAgentCommand},
-		{"runner validate-config", "", runnerValidateConfigCommand},
-		{"runner list", "", runnerListCommand},
-		{"runner remove", "", runnerRemoveCommand},
-		{"notify", groupCluster, group("notify", "Be told of problems in a chat, by email or a webhook", "waypoint notify list")},
-		{"notify add", "", notifyAddCommand},
-		{"notify list", "", notifyListCommand},
-		{"notify test", "", notifyTestCommand},
-		{"notify remove", "", notifyRemoveCommand},
-		{"operator", groupCluster, group("operator", "Tools for cluster operators", "waypoint operator members")},
-		{"operator members", "", operatorMembersCommand},
-		{"operator raft", "", group("operator raft", "Inspect and change the Raft configuration", "waypoint operator raft list-peers")},
-		{"operator raft list-peers", "", operatorRaftListPeersCommand},
-		{"operator raft remove-peer", "", operatorRaftRemovePeerCommand},
-		{"operator raft transfer-leader", "", operatorRaftTransferLeaderCommand},
-		{"operator clock", "", group("operator clock", "Correct the cluster's time", "waypoint operator clock accept")},
-		{"operator clock accept", "", operatorClockAcceptCommand},
-		{"operator ca", "", group("operator ca", "Replace the certificate authority of the cluster", "waypoint operator ca list")},
-		{"operator ca list", "", authorityListCommand},
-		{"operator ca rotate", "", authorityRotateCommand},
-		{"operator keyring", "", group("operator keyring", "Manage the keys that encrypt the secrets of the cluster", "waypoint operator keyring list -data-dir=n1")},
-		{"operator keyring list", "", keyringListCommand},
-		{"operator keyring rotate", "", keyringRotateCommand},
-		{"operator keyring export", "", keyringExportCommand},
-		{"operator keyring import", "", keyringImportCommand},
-		{"operator snapshot", "", group("operator snapshot", "Save, check and restore snapshots of the cluster", "waypoint operator snapshot save waypoint.snapshot")},
-		{"operator snapshot save", "", operatorSnapshotSaveCommand},
-		{"operator snapshot inspect", "", operatorSnapshotInspectCommand},
-		{"operator snapshot verify", "", operatorSnapshotVerifyCommand},
-		{"operator snapshot restore", "", operatorSnapshotRestoreCommand},
-		{"operator sso", "", operatorSSOCommand},
-		{"operator token", "", group("operator token", "Recover access from a node's host", "waypoint operator token recover -data-dir=n1")},
-		{"operator token recover", "", operatorTokenRecoverCommand},
-		{"operator url", "", operatorURLCommand},
-		{"operator url check", "", operatorURLCheckCommand},
-		{"operator certificate", "", group("operator certificate", "Manage the certificates of URLs", "waypoint operator certificate list")},
-		{"operator certificate add", "", operatorCertificateAddCommand},
-		{"operator certificate delete", "", operatorCertificateDeleteCommand},
-		{"operator certificate list", "", operatorCertificateListCommand},
-		{"operator upgrade", "", group("operator upgrade", "Prepare and perform upgrades of the servers", "waypoint operator upgrade check")},
-		{"operator upgrade check", "", upgradeCheckCommand},
-		{"operator upgrade plan", "", upgradePlanCommand},
-		{"operator upgrade drain", "", upgradeDrainCommand},
-		{"token", groupCluster, group("token", "Manage tokens for users and runners", "waypoint token list")},
-		{"token create", "", tokenCreateCommand},
-		{"token list", "", tokenListCommand},
-		{"token revoke", "", tokenRevokeCommand},
-		{"version", groupCluster, versionCommand},
+func clusterCommands() cli.Table {
+	return cli.Table{
+		group(headingCluster, "server", "Run and add server nodes", "waypoint server run -bootstrap -data-dir=n1"),
+		{Name: "server run", New: daemon.ServerRunCommand},
+		{Name: "server validate-config", New: daemon.ServerValidateConfigCommand},
+		{Name: "server join-token", New: daemon.ServerJoinTokenCommand},
+		{Name: "server migrate-log", New: daemon.ServerMigrateLogCommand},
+		{Name: "server recover", New: daemon.ServerRecoverCommand},
+		group(headingCluster, "runner", "Run and list runners, which execute jobs", "waypoint runner list"),
+		{Name: "runner agent", New: daemon.RunnerAgentCommand},
+		{Name: "runner validate-config", New: daemon.RunnerValidateConfigCommand},
+		{Name: "runner list", New: runnerListCommand},
+		{Name: "runner remove", New: runnerRemoveCommand},
+		group(headingCluster, "notify", "Be told of problems in a chat, by email or a webhook", "waypoint notify list"),
+		{Name: "notify add", New: notifyAddCommand},
+		{Name: "notify list", New: notifyListCommand},
+		{Name: "notify test", New: notifyTestCommand},
+		{Name: "notify remove", New: notifyRemoveCommand},
+		group(headingCluster, "operator", "Tools for cluster operators", "waypoint operator members"),
+		{Name: "operator members", New: operator.MembersCommand},
+		group("", "operator raft", "Inspect and change the Raft configuration", "waypoint operator raft list-peers"),
+		{Name: "operator raft list-peers", New: operator.RaftListPeersCommand},
+		{Name: "operator raft remove-peer", New: operator.RaftRemovePeerCommand},
+		{Name: "operator raft transfer-leader", New: operator.RaftTransferLeaderCommand},
+		group("", "operator clock", "Correct the cluster's time", "waypoint operator clock accept"),
+		{Name: "operator clock accept", New: operator.ClockAcceptCommand},
+		group("", "operator ca", "Replace the certificate authority of the cluster", "waypoint operator ca list"),
+		{Name: "operator ca list", New: operator.CAListCommand},
+		{Name: "operator ca rotate", New: operator.CARotateCommand},
+		group("", "operator keyring", "Manage the keys that encrypt the secrets of the cluster", "waypoint operator keyring list -data-dir=n1"),
+		{Name: "operator keyring list", New: operator.KeyringListCommand},
+		{Name: "operator keyring rotate", New: operator.KeyringRotateCommand},
+		{Name: "operator keyring export", New: operator.KeyringExportCommand},
+		{Name: "operator keyring import", New: operator.KeyringImportCommand},
+		group("", "operator snapshot", "Save, check and restore snapshots of the cluster", "waypoint operator snapshot save waypoint.snapshot"),
+		{Name: "operator snapshot save", New: operator.SnapshotSaveCommand},
+		{Name: "operator snapshot inspect", New: operator.SnapshotInspectCommand},
+		{Name: "operator snapshot verify", New: operator.SnapshotVerifyCommand},
+		{Name: "operator snapshot restore", New: operator.SnapshotRestoreCommand},
+		{Name: "operator sso", New: operator.SSOCommand},
+		group("", "operator token", "Recover access from a node's host", "waypoint operator token recover -data-dir=n1"),
+		{Name: "operator token recover", New: operator.TokenRecoverCommand},
+		{Name: "operator url", New: operator.URLCommand},
+		{Name: "operator url check", New: operator.URLCheckCommand},
+		group("", "operator certificate", "Manage the certificates of URLs", "waypoint operator certificate list"),
+		{Name: "operator certificate add", New: operator.CertificateAddCommand},
+		{Name: "operator certificate delete", New: operator.CertificateDeleteCommand},
+		{Name: "operator certificate list", New: operator.CertificateListCommand},
+		group("", "operator upgrade", "Prepare and perform upgrades of the servers", "waypoint operator upgrade check"),
+		{Name: "operator upgrade check", New: operator.UpgradeCheckCommand},
+		{Name: "operator upgrade plan", New: operator.UpgradePlanCommand},
+		{Name: "operator upgrade drain", New: operator.UpgradeDrainCommand},
+		group(headingCluster, "token", "Manage tokens for users and runners", "waypoint token list"),
+		{Name: "token create", New: operator.TokenCreateCommand},
+		{Name: "token list", New: operator.TokenListCommand},
+		{Name: "token revoke", New: operator.TokenRevokeCommand},
+		{Name: "version", Heading: headingCluster, New: versionCommand},
 	}
 }
 
-const groupArgs = "COMMAND"
-
-// group returns a command that only has subcommands.
-func group(name, synopsis, example string) func() *Command {
-	return func() *Command {
-		return &Command{
+// group returns the entry of a command that only has subcommands.
+func group(heading, name, synopsis, example string) cli.Entry {
+	newCommand := func() *cli.Command {
+		return &cli.Command{
 			Synopsis: synopsis,
-			Args:     groupArgs,
+			Args:     cli.GroupArgs,
 			Examples: example,
-			Flags:    newFlags(),
-			Run: func(context.Context, *Env, []string) error {
-				return usagef("%s needs a subcommand: %s", name, strings.Join(subcommands(name), ", "))
+			Flags:    cli.NewFlags(),
+			Run: func(context.Context, *cli.Env, []string) error {
+				return cli.Usagef("%s needs a subcommand: %s", name, strings.Join(commands().Subcommands(name), ", "))
 			},
 		}
 	}
-}
-
-// subcommands returns the names of the commands directly below a group.
-func subcommands(name string) []string {
-	var members []string
-	for _, e := range commands() {
-		member, ok := strings.CutPrefix(e.name, name+" ")
-		if ok && !strings.Contains(member, " ") {
-			members = append(members, member)
-		}
-	}
-	return members
+	return cli.Entry{Name: name, Heading: heading, New: newCommand}
 }

@@ -6,42 +6,43 @@ import (
 	"testing"
 
 	"waypoint/api/clusterpb"
+	"waypoint/command/cli"
 	"waypoint/errs"
 	"waypoint/test/must"
 )
 
 func TestCommandsHaveSynopsisAndValidExamples(t *testing.T) {
 	for _, e := range commands() {
-		cmd := e.build()
+		cmd := e.New()
 		if cmd.Synopsis == "" || len(cmd.Synopsis) > 60 || strings.HasSuffix(cmd.Synopsis, ".") {
-			t.Errorf("%s: synopsis %q", e.name, cmd.Synopsis)
+			t.Errorf("%s: synopsis %q", e.Name, cmd.Synopsis)
 		}
 		if cmd.Run == nil || cmd.Flags == nil {
-			t.Errorf("%s is incomplete", e.name)
+			t.Errorf("%s is incomplete", e.Name)
 		}
 		found := false
 		for _, line := range strings.Split(strings.TrimSpace(cmd.Examples), "\n") {
 			words := strings.Fields(strings.TrimSpace(line))
 			if len(words) < 2 || words[0] != "waypoint" {
-				t.Errorf("%s: example %q is no command line of waypoint", e.name, line)
+				t.Errorf("%s: example %q is no command line of waypoint", e.Name, line)
 				continue
 			}
-			rest, ok := strings.CutPrefix(strings.Join(words[1:], " "), e.name)
+			rest, ok := strings.CutPrefix(strings.Join(words[1:], " "), e.Name)
 			found = found || ok
 			if !ok {
-				t.Errorf("%s: example %q is of another command", e.name, line)
+				t.Errorf("%s: example %q is of another command", e.Name, line)
 				continue
 			}
 			// A member of a group is the group's best example.
-			if len(subcommands(e.name)) > 0 && len(strings.Fields(rest)) > 0 && !strings.HasPrefix(strings.TrimSpace(rest), "-") {
+			if len(commands().Subcommands(e.Name)) > 0 && len(strings.Fields(rest)) > 0 && !strings.HasPrefix(strings.TrimSpace(rest), "-") {
 				continue
 			}
-			if _, err := e.build().Flags.parse(strings.Fields(rest), cmd.Verbatim); err != nil {
-				t.Errorf("%s: example %q: %v", e.name, line, err)
+			if _, err := e.New().Flags.Parse(strings.Fields(rest), cmd.Verbatim); err != nil {
+				t.Errorf("%s: example %q: %v", e.Name, line, err)
 			}
 		}
 		if !found {
-			t.Errorf("%s has no example", e.name)
+			t.Errorf("%s has no example", e.Name)
 		}
 	}
 }
@@ -50,9 +51,9 @@ func TestHelpGoesToStandardOutput(t *testing.T) {
 	w := newTestEnv(t)
 	for _, e := range commands() {
 		for _, flag := range []string{"-h", "-help", "--help"} {
-			args := append(strings.Fields(e.name), flag)
-			code, stdout, stderr := w.run(args...)
-			if code != 0 || stderr != "" || !strings.HasPrefix(stdout, "Usage: waypoint "+e.name) || !strings.Contains(stdout, "Examples:\n  waypoint ") {
+			args := append(strings.Fields(e.Name), flag)
+			code, stdout, stderr := w.Run(args...)
+			if code != 0 || stderr != "" || !strings.HasPrefix(stdout, "Usage: waypoint "+e.Name) || !strings.Contains(stdout, "Examples:\n  waypoint ") {
 				t.Errorf("waypoint %s: exit code %d\n%s%s", strings.Join(args, " "), code, stdout, stderr)
 			}
 			for _, line := range strings.Split(stdout, "\n") {
@@ -66,22 +67,22 @@ func TestHelpGoesToStandardOutput(t *testing.T) {
 
 func TestOverviewListsEveryCommand(t *testing.T) {
 	w := newTestEnv(t)
-	code, bare, _ := w.run()
+	code, bare, _ := w.Run()
 	if code != 0 {
 		t.Errorf("waypoint alone: exit code %d", code)
 	}
 	for _, flag := range []string{"-h", "--help"} {
-		if code, stdout, _ := w.run(flag); code != 0 || stdout != bare {
+		if code, stdout, _ := w.Run(flag); code != 0 || stdout != bare {
 			t.Errorf("waypoint %s: exit code %d and another text than waypoint alone:\n%s", flag, code, stdout)
 		}
 	}
 	for _, e := range commands() {
-		top, _, _ := strings.Cut(e.name, " ")
+		top, _, _ := strings.Cut(e.Name, " ")
 		if !strings.Contains(bare, "\n  "+top+" ") {
 			t.Errorf("%s is not in the overview", top)
 		}
 	}
-	if code, stdout, _ := w.run("--version"); code != 0 || !strings.HasPrefix(stdout, "waypoint ") {
+	if code, stdout, _ := w.Run("--version"); code != 0 || !strings.HasPrefix(stdout, "waypoint ") {
 		t.Errorf("--version: exit code %d: %s", code, stdout)
 	}
 }
@@ -122,24 +123,7 @@ func TestWrongUsageExitsWithCodeTwo(t *testing.T) {
 		{[]string{"job", "list", "-state=done"}, "use queued, running"},
 	}
 	for _, c := range cases {
-		w.fails(codeUsage, c.says, c.args...)
-	}
-}
-
-func TestFlagsMayFollowArguments(t *testing.T) {
-	f := newFlags()
-	var asJSON bool
-	f.jsonFlag(&asJSON)
-	rest, err := f.parse([]string{"a", "-json", "b", "--", "-c"}, false)
-	if err != nil || !asJSON || strings.Join(rest, " ") != "a b -c" {
-		t.Errorf("got %q, json %v, %v", rest, asJSON, err)
-	}
-	f = newFlags()
-	asJSON = false
-	f.jsonFlag(&asJSON)
-	rest, err = f.parse([]string{"a", "-json"}, true)
-	if err != nil || asJSON || strings.Join(rest, " ") != "a -json" {
-		t.Errorf("verbatim: got %q, json %v, %v", rest, asJSON, err)
+		w.Fails(cli.ExitUsage, c.says, c.args...)
 	}
 }
 
@@ -154,8 +138,8 @@ func TestCompletion(t *testing.T) {
 		"waypoint operator upgrade drain n":     "n2",
 	} {
 		w := newTestEnv(t)
-		w.cluster.answer("waypoint.cluster.Cluster/Members", &clusterpb.MembersResponse{Members: []*clusterpb.Member{{Node: &clusterpb.Node{Name: "n2"}}}})
-		if got := w.completes(line); got != want {
+		w.Cluster.Answer("waypoint.cluster.Cluster/Members", &clusterpb.MembersResponse{Members: []*clusterpb.Member{{Node: &clusterpb.Node{Name: "n2"}}}})
+		if got := completes(w, line); got != want {
 			t.Errorf("%q is completed with %q, want %q", line, got, want)
 		}
 	}
@@ -163,30 +147,30 @@ func TestCompletion(t *testing.T) {
 
 func TestErrorsAreJSONWithJSONFlag(t *testing.T) {
 	w := newTestEnv(t)
-	w.cluster.refuse(projects+"GetProject", errs.NotFound, "there is no project \"x\"\x1b")
+	w.Cluster.Refuse(projects+"GetProject", errs.NotFound, "there is no project \"x\"\x1b")
 	for _, c := range []struct {
 		args string
 		code int
 		want string
 	}{
-		{"project inspect x -json", codeFailed, `{"error":{"kind":"KIND_NOT_FOUND","message":"inspect project x: there is no project \"x\"\u001b","id":""}}`},
-		{"project inspect -json x y", codeUsage, `{"error":{"kind":"KIND_INVALID","message":"unexpected argument \"y\"","id":""}}`},
-		{"status -none -json", codeUsage, `{"error":{"kind":"KIND_INVALID","message":"unknown flag -none","id":""}}`},
+		{"project inspect x -json", cli.ExitFailure, `{"error":{"kind":"KIND_NOT_FOUND","message":"inspect project x: there is no project \"x\"\u001b","id":""}}`},
+		{"project inspect -json x y", cli.ExitUsage, `{"error":{"kind":"KIND_INVALID","message":"unexpected argument \"y\"","id":""}}`},
+		{"status -none -json", cli.ExitUsage, `{"error":{"kind":"KIND_INVALID","message":"unknown flag -none","id":""}}`},
 	} {
-		if code, stdout, stderr := w.run(strings.Fields(c.args)...); code != c.code || stdout != "" || stderr != c.want+"\n" {
+		if code, stdout, stderr := w.Run(strings.Fields(c.args)...); code != c.code || stdout != "" || stderr != c.want+"\n" {
 			t.Errorf("waypoint %s: exit code %d, want %d\n%s%swant %s", c.args, code, c.code, stdout, stderr, c.want)
 		}
 	}
-	w.fails(codeFailed, `there is no project "x"\x1b`, "project", "inspect", "x")
+	w.Fails(cli.ExitFailure, `there is no project "x"\x1b`, "project", "inspect", "x")
 }
 
 func TestHelpCommandIsTheSameAsTheFlag(t *testing.T) {
 	w := newTestEnv(t)
 	for _, name := range []string{"", "config", "config set", "operator raft"} {
-		_, want, _ := w.run(append(strings.Fields(name), "-h")...)
-		w.prints(want, append([]string{"help"}, strings.Fields(name)...)...)
+		_, want, _ := w.Run(append(strings.Fields(name), "-h")...)
+		w.Prints(want, append([]string{"help"}, strings.Fields(name)...)...)
 	}
-	w.fails(codeUsage, `unknown command "none"`, "help", "none")
+	w.Fails(cli.ExitUsage, `unknown command "none"`, "help", "none")
 }
 
 // capture returns what fn writes to the process's standard output.

@@ -15,6 +15,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/entrypointpb"
 	"waypoint/api/usagepb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
@@ -22,15 +23,15 @@ import (
 
 const topRefresh = 2 * time.Second
 
-func topCommand() *Command {
+func topCommand() *cli.Command {
 	f, list := newListFlags()
 	var deployment, order string
 	var once bool
 	deploymentFlag(f, &deployment)
 	f.String(&order, "sort", "cpu", complete.PredictSet("cpu", "memory", "app"), "the `column` to sort by: cpu, memory or app")
 	f.Bool(&once, "once", "print the table once, also on a terminal")
-	list.conn = f.readFlags()
-	return &Command{
+	list.conn = cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "Show the CPU and memory of instances",
 		Help: filterHelp + ` On a terminal, the table stays current until Ctrl-C. Instances measure every 15 s. CPU is the average over that time, and 100% is one core. ` +
 			`In a container, MEMORY is what "docker stats" shows; elsewhere it is the resident memory of the app's processes. "!" marks memory above 90% of its limit.`,
@@ -38,12 +39,12 @@ func topCommand() *Command {
 			waypoint top -app=web -sort=memory
 			waypoint top -json`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			compare := topOrder(order)
 			if compare == nil {
-				return usagef("-sort=%s: choose cpu, memory or app", order)
+				return cli.Usagef("-sort=%s: choose cpu, memory or app", order)
 			}
-			return list.filtered(ctx, env, args, func(ctx context.Context, cc Conn, ref *apppb.Ref) error {
+			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
 				id, err := deploymentID(ctx, deploymentpb.NewDeploymentServiceClient(cc), ref, deployment)
 				if err != nil {
 					return err
@@ -53,10 +54,10 @@ func topCommand() *Command {
 				if err != nil {
 					return err
 				}
-				if !once && !list.conn.json && env.Terminal.Is(env.Stdout) && env.Getenv("TERM") != "dumb" {
+				if !once && !list.conn.JSON && env.Terminal.Is(env.Stdout) && env.Getenv("TERM") != "dumb" {
 					return t.follow(ctx, reply)
 				}
-				return list.conn.show(env, reply, func(w io.Writer) error {
+				return list.conn.Show(env, reply, func(w io.Writer) error {
 					fmt.Fprint(env.Stderr, topNotes(reply))
 					return writeTop(w, reply)
 				})
@@ -84,7 +85,7 @@ func topOrder(column string) func(a, b *usagepb.Instance) int {
 
 // top reads the figures of some instances.
 type top struct {
-	env     *Env
+	env     *cli.Env
 	api     usagepb.UsageServiceClient
 	request *usagepb.ListRequest
 	compare func(a, b *usagepb.Instance) int
@@ -124,7 +125,7 @@ func (t *top) follow(ctx context.Context, reply *usagepb.ListResponse) error {
 			return nil
 		case err == nil:
 			reply, problem, read = newer, "", t.env.Now()
-		case streamBroken(err) || errs.Is(err, errs.Deadline) || errs.Is(err, errs.Unimplemented): // the latter during an upgrade
+		case cli.StreamBroken(err) || errs.Is(err, errs.Deadline) || errs.Is(err, errs.Unimplemented): // the latter during an upgrade
 			problem = fmt.Sprintf("Not current, retrying: %v\n", err)
 		default:
 			return err
@@ -146,9 +147,9 @@ func writeTop(w io.Writer, reply *usagepb.ListResponse) error {
 		if u.NearMemoryLimit() {
 			mark = "!"
 		}
-		table.Row(mark, output.ShortID(i.GetId()), appPath(i.GetApp()), i.GetApp().GetWorkspace(), formatVersion(i.GetDeploymentSequence()), cpu, memory, i.GetMachine())
+		table.Row(mark, output.ShortID(i.GetId()), output.AppPath(i.GetApp()), i.GetApp().GetWorkspace(), output.Version(i.GetDeploymentSequence()), cpu, memory, i.GetMachine())
 	}
-	return orHint(table, "No running instances. Run \"waypoint up\" to start some.")(w)
+	return output.TableOrHint(table, "No running instances. Run \"waypoint up\" to start some.")(w)
 }
 
 // topNotes returns lines that say why figures are missing.
@@ -171,7 +172,7 @@ func formatUsage(u *entrypointpb.Usage) (cpu, memory string) {
 }
 
 // usageByInstance returns figures by instance ID. They are an addition to a list, so an error only leaves them out.
-func usageByInstance(ctx context.Context, cc Conn, req *usagepb.ListRequest) map[string]*entrypointpb.Usage {
+func usageByInstance(ctx context.Context, cc cli.Conn, req *usagepb.ListRequest) map[string]*entrypointpb.Usage {
 	reply, _ := usagepb.NewUsageServiceClient(cc).List(ctx, req)
 	byID := map[string]*entrypointpb.Usage{}
 	for _, i := range reply.GetInstances() {

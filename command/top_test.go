@@ -13,6 +13,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/entrypointpb"
 	"waypoint/api/usagepb"
+	"waypoint/command/cli"
 	"waypoint/errs"
 	"waypoint/internal/wait"
 )
@@ -30,23 +31,23 @@ func someUsage() *usagepb.ListResponse {
 
 func TestTopPrintsOnceWithoutATerminal(t *testing.T) {
 	w := newTestEnv(t)
-	w.fails(codeFailed, "older than release 0.2", "top")
-	w.fails(codeUsage, "choose cpu, memory or app", "top", "-sort=disk")
-	w.cluster.answer(listUsage, someUsage())
-	w.prints(`
+	w.Fails(cli.ExitFailure, "older than release 0.2", "top")
+	w.Fails(cli.ExitUsage, "choose cpu, memory or app", "top", "-sort=disk")
+	w.Cluster.Answer(listUsage, someUsage())
+	w.Prints(`
    ID      APP       WORKSPACE  VERSION  CPU          MEMORY                    MACHINE
    00000B  shop/web  default    v3       150%         12 MiB                    m2
 !  00000A  shop/web  default    v3       0.4% of 50%  240 MiB of 256 MiB (94%)  m1
    00000C  shop/web  default    v2       -            -                         m3
 `, "top")
-	if !strings.Contains(w.err.String(), "without figures") {
-		t.Errorf("standard error: %q", w.err)
+	if !strings.Contains(w.Err.String(), "without figures") {
+		t.Errorf("standard error: %q", w.Err)
 	}
-	w.terminal.of[w.out] = true
-	if _, out, _ := w.run("top", "-once", "-sort=memory"); !strings.Contains(out, "MACHINE\n!") {
+	w.TTY.Streams[w.Out] = true
+	if _, out, _ := w.Run("top", "-once", "-sort=memory"); !strings.Contains(out, "MACHINE\n!") {
 		t.Errorf("by memory:\n%s", out)
 	}
-	if _, out, _ := w.run("top", "-json"); !strings.Contains(out, `"memoryLimitBytes": 268435456`) {
+	if _, out, _ := w.Run("top", "-json"); !strings.Contains(out, `"memoryLimitBytes": 268435456`) {
 		t.Errorf("JSON:\n%s", out)
 	}
 }
@@ -54,9 +55,9 @@ func TestTopPrintsOnceWithoutATerminal(t *testing.T) {
 func TestTopOnATerminalFitsAndOutlastsFailures(t *testing.T) {
 	t.Parallel()
 	w := newTestEnv(t)
-	w.terminal.of[w.out], w.terminal.rows, w.terminal.columns = true, 7, 60
+	w.TTY.Streams[w.Out], w.TTY.Rows, w.TTY.Columns = true, 7, 60
 	var calls atomic.Int32
-	w.cluster.answers[listUsage] = func(context.Context, proto.Message) (proto.Message, error) {
+	w.Cluster.Answers[listUsage] = func(context.Context, proto.Message) (proto.Message, error) {
 		if calls.Add(1) > 1 {
 			return nil, errs.New(errs.Unavailable, "no quorum\x1b[2J")
 		}
@@ -64,9 +65,9 @@ func TestTopOnATerminalFitsAndOutlastsFailures(t *testing.T) {
 	}
 	ended := make(chan int)
 	go func() { ended <- Main(t.Context(), w.Env, []string{"top"}) }()
-	wait.For(t, time.Minute, "a second table", func() bool { return strings.Contains(w.out.String(), "retrying") })
-	w.signals <- os.Interrupt
-	got := strings.NewReplacer("\x1b[K", "", "\x1b[J", "").Replace(strings.Split(w.out.String(), "\x1b[H")[2])
+	wait.For(t, time.Minute, "a second table", func() bool { return strings.Contains(w.Out.String(), "retrying") })
+	w.Interrupts <- os.Interrupt
+	got := strings.NewReplacer("\x1b[K", "", "\x1b[J", "").Replace(strings.Split(w.Out.String(), "\x1b[H")[2])
 	want := `3 instances at 12:00:00; Ctrl-C ends
 Not current, retrying: get CPU and memory: no quorum\x1b[2J
 Instances without figures are new, not on Linux, or under an
@@ -81,11 +82,11 @@ Instances without figures are new, not on Linux, or under an
 
 func TestInstanceListHasCPUAndMemory(t *testing.T) {
 	w := newTestEnv(t)
-	w.cluster.answer(listUsage, someUsage())
-	w.cluster.answer(deployments+"ListInstances", &deploymentpb.ListInstancesResponse{Instances: []*deploymentpb.Instance{
+	w.Cluster.Answer(listUsage, someUsage())
+	w.Cluster.Answer(deployments+"ListInstances", &deploymentpb.ListInstancesResponse{Instances: []*deploymentpb.Instance{
 		{Id: idA, App: web(), DeploymentSequence: 3, State: deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED, Phase: deploymentpb.Phase_PHASE_READY, Machine: "m1", ChildStarts: 1},
 	}})
-	w.prints(`
+	w.Prints(`
 ID      APP       WORKSPACE  VERSION  STATE  CPU   MEMORY   MACHINE  NODE  HOST  STARTS  CONFIG
 00000A  shop/web  default    v3       ready  0.4%  240 MiB  m1       -     -     1       -
 `, "instance", "list")

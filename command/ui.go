@@ -12,16 +12,17 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/agent/web/ui"
+	"waypoint/command/cli"
 )
 
-func uiCommand() *Command {
-	f := newFlags()
+func uiCommand() *cli.Command {
+	f := cli.NewFlags()
 	var address string
 	var print bool
 	f.String(&address, "address", "127.0.0.1:0", complete.PredictAnything, "local `address` to listen on; port 0 chooses a free one")
 	f.Bool(&print, "no-open", "only print the link, and open no browser")
-	conn := f.connFlags()
-	return &Command{
+	conn := cli.ConnectionFlags(f)
+	return &cli.Command{
 		Synopsis: "Open the web UI",
 		Help: `It serves the web UI on this machine, with the rights of the selected context, and opens it in your browser. The link works once. Ctrl-C ends it.
 
@@ -29,15 +30,15 @@ Each server also has the UI at its HTTPS port, 9702 unless configured otherwise.
 		Examples: `waypoint ui
 			waypoint ui -no-open -address=127.0.0.1:8080`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			if err := noArgs(args); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			to, err := conn.target(env)
+			to, err := conn.Target(env)
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				local := ui.NewLocal(to.Token)
 				pages, err := ui.New(ui.Config{Conn: cc, Local: local, Now: env.Now, Logger: hclog.NewNullLogger()})
 				if err != nil {

@@ -7,52 +7,53 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/command/cli"
 )
 
 // defaultRetain is how many released deployments are kept.
 const defaultRetain = 2
 
-func (f *flags) retain(p *uint) {
+func retainFlag(f *cli.Flags, p *uint) {
 	f.Uint(p, "prune-retain", defaultRetain, "keep this `number` of released deployments and destroy older ones; 0 keeps all")
 }
 
-func keepFailedFlag(f *flags, p *bool) {
+func keepFailedFlag(f *cli.Flags, p *bool) {
 	f.Bool(p, "keep-failed", "do not destroy the new deployment if its instances do not become ready or before_release fails")
 }
 
-func volumesHereFlag(f *flags, p *bool) {
+func volumesHereFlag(f *cli.Flags, p *bool) {
 	f.Bool(p, "volumes-here", "use the volumes of the machine that deploys, and new, empty ones, although those of the project are missing or on another machine")
 }
 
 // run returns the Run function of an operation on a project; complete sets
 // the fields that only this operation has.
-func (o *jobFlags) run(op jobpb.Operation, complete func(ctx context.Context, cc Conn, sel *selection, spec *jobpb.Spec) error) func(context.Context, *Env, []string) error {
-	return func(ctx context.Context, env *Env, args []string) error {
-		if err := noArgs(args); err != nil {
+func (o *jobFlags) run(op jobpb.Operation, complete func(ctx context.Context, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error) func(context.Context, *cli.Env, []string) error {
+	return func(ctx context.Context, env *cli.Env, args []string) error {
+		if err := cli.NoArgs(args); err != nil {
 			return err
 		}
-		sel, err := o.scope.target(env)
+		sel, err := o.scope.Select(env)
 		if err == nil {
-			err = sel.notInFile()
+			err = sel.CheckAppInFile()
 		}
 		if err != nil {
 			return err
 		}
 		spec, err := o.spec(env, op, sel)
-		if err == nil && sel.file == nil {
-			spec.Variables, err = o.scope.values(env, "")
+		if err == nil && sel.File == nil {
+			spec.Variables, err = o.scope.Variables(env, "")
 		}
 		if err == nil {
-			err = checkEnviron(env, sel.file, spec.GetVariables())
+			err = checkEnviron(env, sel.File, spec.GetVariables())
 		}
 		if err != nil {
 			return err
 		}
-		return o.conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
+		return o.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 			if err := o.chooseSource(ctx, cc, sel, spec); err != nil {
 				return err
 			}
-			if sel.missing, err = o.checkFile(ctx, env, sel, spec); err != nil {
+			if sel.MissingVariables, err = o.checkFile(ctx, env, sel, spec); err != nil {
 				return err
 			}
 			if o.project != nil {
@@ -66,29 +67,29 @@ func (o *jobFlags) run(op jobpb.Operation, complete func(ctx context.Context, cc
 	}
 }
 
-func forceFlag(f *flags, p *bool) {
+func forceFlag(f *cli.Flags, p *bool) {
 	f.Bool(p, "force", "deploy also apps that have not changed and have to stop for a new version")
 }
 
-func skipStoreCheckFlag(f *flags) *bool {
+func skipStoreCheckFlag(f *cli.Flags) *bool {
 	skip := new(bool)
 	f.Bool(skip, "skip-store-check", "keep new keys and settings of backups without trying their bucket, as when the runner cannot reach it")
 	return skip
 }
 
-func upCommand() *Command {
-	f := newFlags()
+func upCommand() *cli.Command {
+	f := cli.NewFlags()
 	var retain uint
 	var keep, here, force, switchDatabase bool
-	f.retain(&retain)
+	retainFlag(f, &retain)
 	keepFailedFlag(f, &keep)
 	volumesHereFlag(f, &here)
 	switchDatabaseFlag(f, &switchDatabase)
 	forceFlag(f, &force)
 	skipStoreCheck := skipStoreCheckFlag(f)
 	removeOrphans := removeOrphansFlag(f)
-	o := f.projectJob().startsInstances(f)
-	return &Command{
+	o := newProjectJobFlags(f).startsInstances(f)
+	return &cli.Command{
 		Synopsis: "Build, deploy and release the project's apps",
 		Help:     readyHelp + "\n\n" + orphansHelp + "\n\n" + operationHelp,
 		Examples: `waypoint up
@@ -98,7 +99,7 @@ func upCommand() *Command {
 			waypoint up -remote -project=shop -ref=v1.2`,
 		Flags:   f,
 		Signals: true,
-		Run: o.run(jobpb.Operation_OPERATION_UP, func(_ context.Context, _ Conn, _ *selection, spec *jobpb.Spec) error {
+		Run: o.run(jobpb.Operation_OPERATION_UP, func(_ context.Context, _ cli.Conn, _ *cli.Selection, spec *jobpb.Spec) error {
 			spec.PruneRetain, spec.KeepFailed, spec.VolumesHere, spec.Force = uint32(retain), keep, here, force
 			spec.SkipStoreCheck = *skipStoreCheck
 			spec.SwitchDatabase = switchDatabase
@@ -112,21 +113,21 @@ const readyHelp = `A new version gets traffic only when all of its instances are
 
 An app that must stop before its new version can start, because both use a volume or a fixed port, is left alone if its image, configuration and settings have not changed. With -force it is deployed anyway.`
 
-func buildCommand() *Command {
-	f := newFlags()
-	o := f.projectJob()
-	return &Command{
+func buildCommand() *cli.Command {
+	f := cli.NewFlags()
+	o := newProjectJobFlags(f)
+	return &cli.Command{
 		Synopsis: "Build the project's apps",
 		Help:     "It builds and pushes artifacts, which \"waypoint deploy\" can deploy.\n\n" + operationHelp,
 		Examples: `waypoint build -app=web`,
 		Flags:    f,
 		Signals:  true,
-		Run:      o.run(jobpb.Operation_OPERATION_BUILD, func(context.Context, Conn, *selection, *jobpb.Spec) error { return nil }),
+		Run:      o.run(jobpb.Operation_OPERATION_BUILD, func(context.Context, cli.Conn, *cli.Selection, *jobpb.Spec) error { return nil }),
 	}
 }
 
-func deployCommand() *Command {
-	f := newFlags()
+func deployCommand() *cli.Command {
+	f := cli.NewFlags()
 	var artifact string
 	var keep, here, force, switchDatabase bool
 	keepFailedFlag(f, &keep)
@@ -136,21 +137,21 @@ func deployCommand() *Command {
 	skipStoreCheck := skipStoreCheckFlag(f)
 	removeOrphans := removeOrphansFlag(f)
 	f.String(&artifact, "artifact", "", complete.PredictAnything, "the artifact with this `ID` from \"waypoint build list\"; default: the latest")
-	o := f.projectJob().startsInstances(f)
-	return &Command{
+	o := newProjectJobFlags(f).startsInstances(f)
+	return &cli.Command{
 		Synopsis: "Deploy the latest build",
 		Help:     "The new deployment runs next to existing ones. It gets traffic after \"waypoint release\". The command fails if the instances do not become ready, and destroys them.\n\n" + operationHelp,
 		Examples: `waypoint deploy -app=web`,
 		Flags:    f,
 		Signals:  true,
-		Run: o.run(jobpb.Operation_OPERATION_DEPLOY, func(_ context.Context, _ Conn, sel *selection, spec *jobpb.Spec) error {
+		Run: o.run(jobpb.Operation_OPERATION_DEPLOY, func(_ context.Context, _ cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
 			spec.KeepFailed, spec.VolumesHere, spec.Force = keep, here, force
 			spec.SkipStoreCheck = *skipStoreCheck
 			spec.SwitchDatabase = switchDatabase
 			if artifact == "" {
 				return removeOrphans(spec)
 			}
-			ref, err := sel.oneApp()
+			ref, err := sel.OneApp()
 			if err != nil {
 				return err
 			}
@@ -160,32 +161,32 @@ func deployCommand() *Command {
 	}
 }
 
-func deploymentFlag(f *flags, p *string) {
-	f.String(p, "deployment", "", f.known(deploymentVersions), "the `deployment`: a version like v3, or an ID")
+func deploymentFlag(f *cli.Flags, p *string) {
+	f.String(p, "deployment", "", f.FromCluster(deploymentVersions), "the `deployment`: a version like v3, or an ID")
 }
 
-func releaseCommand() *Command {
-	f := newFlags()
+func releaseCommand() *cli.Command {
+	f := cli.NewFlags()
 	var deployment string
 	var retain uint
 	var switchDatabase bool
 	deploymentFlag(f, &deployment)
-	f.retain(&retain)
+	retainFlag(f, &retain)
 	switchDatabaseFlag(f, &switchDatabase)
-	o := f.projectJob().startsInstances(f)
-	return &Command{
+	o := newProjectJobFlags(f).startsInstances(f)
+	return &cli.Command{
 		Synopsis: "Release the latest deployment",
 		Help:     "A release directs the app's traffic to a deployment. To roll back, release an older one.\n\n" + operationHelp,
 		Examples: `waypoint release
 			waypoint release -app=web -deployment=v3`,
 		Flags:   f,
 		Signals: true,
-		Run: o.run(jobpb.Operation_OPERATION_RELEASE, func(ctx context.Context, cc Conn, sel *selection, spec *jobpb.Spec) error {
+		Run: o.run(jobpb.Operation_OPERATION_RELEASE, func(ctx context.Context, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
 			spec.PruneRetain, spec.SwitchDatabase = uint32(retain), switchDatabase
 			if deployment == "" {
 				return nil
 			}
-			ref, err := sel.oneApp()
+			ref, err := sel.OneApp()
 			if err != nil {
 				return err
 			}

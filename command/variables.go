@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"waypoint/api/projectpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/runner/projectfile"
@@ -24,7 +25,7 @@ func withoutValue(missing []string, project *projectpb.Project) []string {
 }
 
 // showMissing prints these messages, and reports whether there are any.
-func showMissing(env *Env, missing []string, project *projectpb.Project) bool {
+func showMissing(env *cli.Env, missing []string, project *projectpb.Project) bool {
 	messages := withoutValue(missing, project)
 	for _, message := range messages {
 		fmt.Fprintf(env.Stdout, "Note: %s\n", message)
@@ -34,7 +35,7 @@ func showMissing(env *Env, missing []string, project *projectpb.Project) bool {
 
 // checkEnviron warns of WP_VAR_ variables that have no effect: they may be for another project. It refuses one that differs only in
 // spelling from a variable for which no value is given. Without a file, the project file is elsewhere.
-func checkEnviron(env *Env, file *projectfile.Outline, given map[string]string) error {
+func checkEnviron(env *cli.Env, file *projectfile.Outline, given map[string]string) error {
 	spelling := func(name string) string { return strings.ToUpper(strings.ReplaceAll(name, "-", "_")) }
 	for _, entry := range slices.Sorted(slices.Values(env.Environ)) {
 		full, _, _ := strings.Cut(entry, "=")
@@ -54,7 +55,7 @@ func checkEnviron(env *Env, file *projectfile.Outline, given map[string]string) 
 				return errs.New(errs.Invalid, "%s sets no variable of %s: write %s%s, or unset it", full, projectfile.FileName, projectfile.EnvPrefix, declared)
 			}
 		}
-		advice := didYouMean(projectfile.EnvPrefix+"%s", nearest(name, file.Variables))
+		advice := cli.DidYouMean(projectfile.EnvPrefix+"%s", cli.Nearest(name, file.Variables))
 		fmt.Fprintf(env.Stderr, "Warning: %s is ignored: %s has no such variable%s\n", output.Escape(full), projectfile.FileName, output.Escape(advice))
 	}
 	return nil

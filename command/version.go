@@ -5,12 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"waypoint/api/versionpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
-	"waypoint/protocol"
 	"waypoint/version"
 )
 
@@ -18,19 +17,19 @@ import (
 // return quickly when no server is reachable.
 const versionTimeout = 3 * time.Second
 
-func versionCommand() *Command {
-	f := newFlags()
+func versionCommand() *cli.Command {
+	f := cli.NewFlags()
 	var own bool
 	f.Bool(&own, "client", "do not ask the server")
-	conn := f.callFlags()
-	return &Command{
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Show the versions of this program and the server",
 		Help:     `It also shows the protocol versions that each side supports: both work together if the ranges overlap. -json prints this program's version, with that of the server as "server", or in "serverError" why it is unknown.`,
 		Examples: `waypoint version
 			waypoint version -client -json`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			if err := noArgs(args); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
 			if own {
@@ -47,12 +46,12 @@ type versions struct {
 	err    error
 }
 
-func serverVersion(ctx context.Context, env *Env, conn *connection) *versions {
-	if conn.timeout == 0 {
-		conn.timeout = versionTimeout
+func serverVersion(ctx context.Context, env *cli.Env, conn *cli.Connection) *versions {
+	if conn.Timeout == 0 {
+		conn.Timeout = versionTimeout
 	}
 	v := &versions{}
-	v.err = conn.withConn(ctx, env, func(ctx context.Context, cc Conn) (err error) {
+	v.err = conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) (err error) {
 		if v.server, err = versionpb.NewVersionClient(cc).Get(ctx, &versionpb.GetRequest{}); err != nil {
 			return fmt.Errorf("get the server's version: %w", err)
 		}
@@ -62,22 +61,22 @@ func serverVersion(ctx context.Context, env *Env, conn *connection) *versions {
 }
 
 // showVersion prints the versions. An unreachable server is not a failure.
-func showVersion(env *Env, conn *connection, v *versions) error {
-	if conn.json {
+func showVersion(env *cli.Env, conn *cli.Connection, v *versions) error {
+	if conn.JSON {
 		return v.showJSON(env)
 	}
-	text := fmt.Sprintf("waypoint  %s\n", describeBuild(version.Build()))
+	text := fmt.Sprintf("waypoint  %s\n", output.Build(version.Build()))
 	if v.err != nil {
 		text += fmt.Sprintf("server    unknown: %v\n", v.err)
 	} else if v.server != nil {
-		text += fmt.Sprintf("server    %s, node %s\n", describeBuild(v.server.GetBuild()), v.server.GetNodeId())
+		text += fmt.Sprintf("server    %s, node %s\n", output.Build(v.server.GetBuild()), v.server.GetNodeId())
 	}
 	_, err := io.WriteString(env.Stdout, output.Escape(text))
 	return err
 }
 
 // showJSON prints the build of this program, with the server's version as a field.
-func (v *versions) showJSON(env *Env) error {
+func (v *versions) showJSON(env *cli.Env) error {
 	raw, err := output.JSON{Message: version.Build()}.MarshalJSON()
 	if err != nil {
 		return err
@@ -92,10 +91,4 @@ func (v *versions) showJSON(env *Env) error {
 		fields["server"] = output.JSON{Message: v.server}
 	}
 	return output.Value(env.Stdout, fields)
-}
-
-// describeBuild formats a build on one line.
-func describeBuild(b *versionpb.Build) string {
-	ranges := strings.ReplaceAll(protocol.EncodeRanges(b.GetRanges()), ",", ", ")
-	return fmt.Sprintf("%s (%s), protocols %s", b.GetRelease(), b.GetCommit(), ranges)
 }

@@ -7,32 +7,33 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/volumepb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/internal/amount"
 )
 
-func volumeListCommand() *Command {
+func volumeListCommand() *cli.Command {
 	f, list := newListFlags()
-	list.conn = f.readFlags()
-	return &Command{
+	list.conn = cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "List volumes and their backups",
 		Help:     filterHelp + ` BACKUP is the age of the newest backup, TESTED that of the last restore test, and SIZE that of the files in the newest backup. Volumes that are missing and backups that need attention are marked with "!" and explained below the table.`,
 		Examples: `waypoint volume list
 			waypoint volume list -workspace=staging -json`,
 		Flags: f,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			return list.filtered(ctx, env, args, func(ctx context.Context, cc Conn, ref *apppb.Ref) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
 				reply, err := volumepb.NewVolumeServiceClient(cc).List(ctx, &volumepb.ListRequest{App: ref})
 				if err != nil {
 					return fmt.Errorf("list volumes: %w", err)
 				}
-				return list.conn.show(env, reply, func(w io.Writer) error { return showVolumes(w, env, reply.GetVolumes()) })
+				return list.conn.Show(env, reply, func(w io.Writer) error { return showVolumes(w, env, reply.GetVolumes()) })
 			})
 		},
 	}
 }
 
-func showVolumes(w io.Writer, env *Env, volumes []*volumepb.Volume) error {
+func showVolumes(w io.Writer, env *cli.Env, volumes []*volumepb.Volume) error {
 	table := output.NewTable("", "VOLUME", "WORKSPACE", "HOST", "EVERY", "BACKUP", "TESTED", "SIZE", "KEPT", "TO")
 	var warnings []string
 	for _, v := range volumes {
@@ -57,7 +58,7 @@ func showVolumes(w io.Writer, env *Env, volumes []*volumepb.Volume) error {
 		table.Row(mark, name, v.GetVolume().GetWorkspace(), host, every,
 			output.Ago(env.Now(), b.GetStatus().GetBackedUpAt()), output.Ago(env.Now(), b.GetStatus().GetTestedAt()), size, kept, to)
 	}
-	if err := orHint(table, `No volumes. Apps get them with "volumes" in their use "docker" block.`)(w); err != nil {
+	if err := output.TableOrHint(table, `No volumes. Apps get them with "volumes" in their use "docker" block.`)(w); err != nil {
 		return err
 	}
 	return showWarnings(w, warnings)
@@ -86,7 +87,7 @@ func showWarnings(w io.Writer, warnings []string) error {
 }
 
 // volumeNames completes the names of volumes that have backups.
-func volumeNames(ctx context.Context, cc Conn, ref *apppb.Ref) (names []string) {
+func volumeNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []string) {
 	reply, _ := volumepb.NewVolumeServiceClient(cc).List(ctx, &volumepb.ListRequest{App: ref}) // then there are none
 	for _, v := range reply.GetVolumes() {
 		if v.GetBackups() != nil {
@@ -96,34 +97,34 @@ func volumeNames(ctx context.Context, cc Conn, ref *apppb.Ref) (names []string) 
 	return names
 }
 
-func volumePasswordCommand() *Command {
-	f := newFlags()
-	where := projectScope(f)
-	conn := f.readFlags()
-	return &Command{
+func volumePasswordCommand() *cli.Command {
+	f := cli.NewFlags()
+	where := cli.ProjectScopeFlags(f)
+	conn := cli.ReadFlags(f)
+	return &cli.Command{
 		Synopsis: "Print the password of a volume's backups",
 		Args:     "VOLUME",
 		Help:     `Backups are encrypted with it, and cannot be read without it. Keep it outside of the cluster: if the cluster or the project is gone, set it as "password" in the backup block, or give it to restic. The repository is printed to standard error.`,
 		Examples: `waypoint volume password uploads >uploads.password`,
 		Flags:    f,
-		Complete: f.known(volumeNames),
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			name, err := oneArg(args, "name of the volume")
+		Complete: f.FromCluster(volumeNames),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			name, err := cli.OneArg(args, "name of the volume")
 			if err != nil {
 				return err
 			}
-			sel, err := where.target(env)
+			sel, err := where.Select(env)
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
-				reply, err := volumepb.NewVolumeServiceClient(cc).GetPassword(ctx, &volumepb.GetPasswordRequest{Project: sel.project, Workspace: sel.workspace, Name: name})
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				reply, err := volumepb.NewVolumeServiceClient(cc).GetPassword(ctx, &volumepb.GetPasswordRequest{Project: sel.Project, Workspace: sel.Workspace, Name: name})
 				if err != nil {
 					return fmt.Errorf("get the password: %w", err)
 				}
-				return conn.show(env, reply, func(w io.Writer) error {
+				return conn.Show(env, reply, func(w io.Writer) error {
 					fmt.Fprintf(env.Stderr, "Repository: %s\n", output.Escape(reply.GetRepository()))
-					return printf("%s", reply.GetPassword())(w)
+					return output.Linef("%s", reply.GetPassword())(w)
 				})
 			})
 		},
@@ -131,7 +132,7 @@ func volumePasswordCommand() *Command {
 }
 
 // passwordWarning returns a sentence and a space if the cluster has passwords of a project's backups.
-func passwordWarning(ctx context.Context, cc Conn, project string) string {
+func passwordWarning(ctx context.Context, cc cli.Conn, project string) string {
 	if len(volumeNames(ctx, cc, &apppb.Ref{Project: project})) == 0 {
 		return ""
 	}

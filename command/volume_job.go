@@ -14,6 +14,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/volumepb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
@@ -26,16 +27,16 @@ const backsUpVolumes = "0.2.0"
 const volumeJobHelp = `The job runs on "waypoint runner agent" on the volume's machine, where Ctrl-C leaves it running. Without such a runner, run this command on that machine.`
 
 // volumeJob adds the flags of commands that submit jobs about volumes.
-func volumeJob(f *flags) *jobFlags {
-	return &jobFlags{scope: projectScope(f), log: f.logging("error"), conn: f.callFlags()}
+func volumeJob(f *cli.Flags) *jobFlags {
+	return &jobFlags{scope: cli.ProjectScopeFlags(f), log: cli.LogFlags(f, "error"), conn: cli.CallFlags(f)}
 }
 
-func volumeBackupCommand() *Command {
-	f := newFlags()
+func volumeBackupCommand() *cli.Command {
+	f := cli.NewFlags()
 	var test bool
 	f.Bool(&test, "test", "then restore the backup into a scratch volume and check it, as the weekly test does")
 	o := volumeJob(f)
-	return &Command{
+	return &cli.Command{
 		Synopsis: "Back up volumes now",
 		Args:     "[VOLUME...]",
 		Help: `A volume needs a backup block in the project file, which says where its backups go. The default is all that have one. Their apps keep running.
@@ -44,9 +45,9 @@ func volumeBackupCommand() *Command {
 		Examples: `waypoint volume backup
 			waypoint volume backup -test uploads`,
 		Flags:    f,
-		Complete: f.known(volumeNames),
+		Complete: f.FromCluster(volumeNames),
 		Signals:  true,
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			operations := []jobpb.Operation{jobpb.Operation_OPERATION_VOLUME_BACKUP}
 			if test {
 				operations = append(operations, jobpb.Operation_OPERATION_VOLUME_TEST)
@@ -67,17 +68,17 @@ func volumeBackupCommand() *Command {
 	}
 }
 
-func volumeRestoreCommand() *Command {
-	f := newFlags()
+func volumeRestoreCommand() *cli.Command {
+	f := cli.NewFlags()
 	var at, host string
 	atFlag(f, &at, "use the last backup until this `time`")
-	f.String(&host, "host", "", f.known(func(ctx context.Context, cc Conn, _ *apppb.Ref) []string {
+	f.String(&host, "host", "", f.FromCluster(func(ctx context.Context, cc cli.Conn, _ *apppb.Ref) []string {
 		hosts, _ := agentHosts(ctx, cc) // then there are none
 		return hosts
 	}), "move the volume to this `host`, as when its machine is lost")
-	approve := f.autoApprove()
+	approve := cli.AutoApproveFlag(f)
 	o := volumeJob(f)
-	return &Command{
+	return &cli.Command{
 		Synopsis: "Restore volumes from their backups",
 		Args:     "VOLUME...",
 		Help: `The backup is downloaded and verified first. Then the apps with the volume stop, its files are copied to a new Docker volume and replaced, and the apps start again. Remove that copy with "docker volume rm" when you no longer need it.
@@ -89,11 +90,11 @@ With -host, apps in a swarm follow the volume to that machine once all of their 
 			waypoint volume restore -at="2026-03-01 10:30" uploads
 			waypoint volume restore -host=n2 uploads`,
 		Flags:    f,
-		Complete: f.known(volumeNames),
+		Complete: f.FromCluster(volumeNames),
 		Signals:  true,
-		Run: func(ctx context.Context, env *Env, args []string) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if len(args) == 0 {
-				return usagef("the name of the volume is missing: see \"waypoint volume list\"")
+				return cli.Usagef("the name of the volume is missing: see \"waypoint volume list\"")
 			}
 			until, err := parseBackupTime(at, env.Now())
 			if err != nil {
@@ -104,7 +105,7 @@ With -host, apps in a swarm follow the volume to that machine once all of their 
 				if !jobs.reaches(target) {
 					return jobs.unreachable(v, target)
 				}
-				if err := approve.confirm(env, restoreQuestion(v, target, until, env.Now())); err != nil {
+				if err := approve.Confirm(env, restoreQuestion(v, target, until, env.Now())); err != nil {
 					return err
 				}
 				asked := cmp.Or(until, v.GetBackups().GetStatus().GetBackedUpAt()) // not one that was made during the question
@@ -134,19 +135,19 @@ func restoreQuestion(v *volumepb.Volume, host string, until *timestamppb.Timesta
 // volumeJobs submits jobs about the volumes of a workspace.
 type volumeJobs struct {
 	flags  *jobFlags
-	env    *Env
-	cc     Conn
+	env    *cli.Env
+	cc     cli.Conn
 	agents []string // hosts
 }
 
 // withVolumes calls fn for each of the named volumes, or without names for all that have a schedule.
-func withVolumes(ctx context.Context, env *Env, o *jobFlags, names []string, fn func(context.Context, *volumeJobs, *volumepb.Volume) error) error {
-	sel, err := o.scope.target(env)
+func withVolumes(ctx context.Context, env *cli.Env, o *jobFlags, names []string, fn func(context.Context, *volumeJobs, *volumepb.Volume) error) error {
+	sel, err := o.scope.Select(env)
 	if err != nil {
 		return err
 	}
-	return o.conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
-		reply, err := volumepb.NewVolumeServiceClient(cc).List(ctx, &volumepb.ListRequest{App: sel.ref()})
+	return o.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+		reply, err := volumepb.NewVolumeServiceClient(cc).List(ctx, &volumepb.ListRequest{App: sel.Ref()})
 		if err != nil {
 			return fmt.Errorf("list volumes: %w", err)
 		}
@@ -167,12 +168,12 @@ func withVolumes(ctx context.Context, env *Env, o *jobFlags, names []string, fn 
 	})
 }
 
-func chooseVolumes(all []*volumepb.Volume, names []string, sel *selection) (chosen []*volumepb.Volume, err error) {
+func chooseVolumes(all []*volumepb.Volume, names []string, sel *cli.Selection) (chosen []*volumepb.Volume, err error) {
 	const remedy = `add backup { volume = "%s" } to its app in the project file, and run "waypoint up"`
 	for _, name := range names {
 		at := slices.IndexFunc(all, func(v *volumepb.Volume) bool { return v.GetVolume().GetName() == name })
 		if at < 0 {
-			return nil, errs.New(errs.NotFound, "project %s has no volume %q in workspace %s: see \"waypoint volume list\"", sel.project, name, sel.workspace)
+			return nil, errs.New(errs.NotFound, "project %s has no volume %q in workspace %s: see \"waypoint volume list\"", sel.Project, name, sel.Workspace)
 		}
 		if all[at].GetBackups() == nil {
 			return nil, errs.New(errs.NotFound, "volume %s has no backups: "+remedy, name, name)
@@ -183,13 +184,13 @@ func chooseVolumes(all []*volumepb.Volume, names []string, sel *selection) (chos
 		chosen = slices.DeleteFunc(all, func(v *volumepb.Volume) bool { return !v.GetBackups().On() })
 	}
 	if len(chosen) == 0 {
-		return nil, errs.New(errs.NotFound, "no volume of project %s has backups in workspace %s: "+remedy, sel.project, sel.workspace, "NAME")
+		return nil, errs.New(errs.NotFound, "no volume of project %s has backups in workspace %s: "+remedy, sel.Project, sel.Workspace, "NAME")
 	}
 	return chosen, nil
 }
 
 // agentHosts returns the hosts with a runner that can back up and restore volumes, sorted.
-func agentHosts(ctx context.Context, cc Conn) (hosts []string, err error) {
+func agentHosts(ctx context.Context, cc cli.Conn) (hosts []string, err error) {
 	reply, err := runnerpb.NewRunnerServiceClient(cc).List(ctx, &runnerpb.ListRequest{})
 	if err != nil {
 		return nil, fmt.Errorf("list runners: %w", err)
@@ -226,5 +227,5 @@ func (j *volumeJobs) run(ctx context.Context, v *volumepb.Volume, host string, s
 	o := *j.flags
 	o.remote = slices.Contains(j.agents, host)
 	spec.Project, spec.Workspace, spec.Volume, spec.Target = v.GetProject(), v.GetVolume().GetWorkspace(), v.GetVolume().GetName(), &jobpb.Target{Host: host}
-	return o.submit(ctx, j.env, j.cc, &selection{project: spec.GetProject(), workspace: spec.GetWorkspace()}, spec)
+	return o.submit(ctx, j.env, j.cc, &cli.Selection{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}, spec)
 }

@@ -12,35 +12,37 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/api/versionpb"
 	"waypoint/api/volumepb"
+	"waypoint/command/cli"
+	"waypoint/test/clitest"
 )
 
 const volumeService = "waypoint.volume.VolumeService/"
 
-// withVolumes gives the project shop two volumes on n1, which has no runner, and one of them backups.
-func (w *testEnv) withVolumes() {
-	w.project("shop", "web")
+// answerVolumes gives the project shop two volumes on n1, which has no runner, and one of them backups.
+func answerVolumes(w *clitest.Fixture) {
+	w.WriteProject("shop", "web")
 	on := func(name string) *deploymentpb.Volume {
 		return &deploymentpb.Volume{Name: name, Workspace: "default", Host: "n1"}
 	}
-	w.cluster.answer(volumeService+"List", &volumepb.ListResponse{Volumes: []*volumepb.Volume{
+	w.Cluster.Answer(volumeService+"List", &volumepb.ListResponse{Volumes: []*volumepb.Volume{
 		{Project: "shop", Volume: on("cache")},
 		{Project: "shop", Volume: on("uploads"), Problem: "no backup for 3h (due every 1h)", Backups: &volumepb.Backups{
 			Schedule: &volumepb.Schedule{Every: durationpb.New(time.Hour)},
-			Status:   &backuppb.Status{BackedUpAt: ago(3 * time.Hour), TestedAt: ago(50 * time.Hour)},
-			Contents: &volumepb.Contents{Bytes: 3 << 20, Count: 48, OldestAt: ago(50 * time.Hour)},
-			Keepers:  []*volumepb.Keeper{{Host: "n2", BackedUpAt: ago(3 * time.Hour)}, {Host: "n3", BackedUpAt: ago(9 * time.Hour)}},
+			Status:   &backuppb.Status{BackedUpAt: clitest.Ago(3 * time.Hour), TestedAt: clitest.Ago(50 * time.Hour)},
+			Contents: &volumepb.Contents{Bytes: 3 << 20, Count: 48, OldestAt: clitest.Ago(50 * time.Hour)},
+			Keepers:  []*volumepb.Keeper{{Host: "n2", BackedUpAt: clitest.Ago(3 * time.Hour)}, {Host: "n3", BackedUpAt: clitest.Ago(9 * time.Hour)}},
 		}},
 	}})
 	agent := func(host, release string) *runnerpb.Runner {
 		return &runnerpb.Runner{Host: host, State: runnerpb.State_STATE_ATTACHED, Build: &versionpb.Build{Release: release}}
 	}
-	w.cluster.answer("waypoint.runner.RunnerService/List", &runnerpb.ListResponse{Runners: []*runnerpb.Runner{agent("n2", "0.2.0"), agent("n3", "0.1.0")}})
+	w.Cluster.Answer("waypoint.runner.RunnerService/List", &runnerpb.ListResponse{Runners: []*runnerpb.Runner{agent("n2", "0.2.0"), agent("n3", "0.1.0")}})
 }
 
 func TestVolumeListExplainsWhatNeedsAttention(t *testing.T) {
 	w := newTestEnv(t)
-	w.withVolumes()
-	w.prints(`
+	answerVolumes(w)
+	w.Prints(`
    VOLUME        WORKSPACE  HOST  EVERY  BACKUP  TESTED  SIZE   KEPT               TO
    shop/cache    default    n1    never  -       -       -      -                  -
 !  shop/uploads  default    n1    1h     3h ago  2d ago  3 MiB  48, oldest 2d ago  n2
@@ -51,21 +53,21 @@ func TestVolumeListExplainsWhatNeedsAttention(t *testing.T) {
 
 func TestVolumeRestoreMovesOnlyWhenTold(t *testing.T) {
 	w := newTestEnv(t)
-	w.withVolumes()
-	w.fails(codeFailed, `add backup { volume = "cache" }`, "volume", "restore", "cache")
-	w.fails(codeFailed, `no volume "other"`, "volume", "restore", "other")
-	w.fails(codeFailed, "where no runner is connected", "volume", "backup")
-	w.fails(codeFailed, "on another one with -host=n2\n", "volume", "restore", "uploads")
-	w.fails(codeFailed, "no runner is connected on n3", "volume", "restore", "-host=n3", "uploads")
-	w.fails(codeUsage, "Volume uploads moves to n2, with the files of its newest backup, which is 3h old.", "volume", "restore", "-host=n2", "uploads")
+	answerVolumes(w)
+	w.Fails(cli.ExitFailure, `add backup { volume = "cache" }`, "volume", "restore", "cache")
+	w.Fails(cli.ExitFailure, `no volume "other"`, "volume", "restore", "other")
+	w.Fails(cli.ExitFailure, "where no runner is connected", "volume", "backup")
+	w.Fails(cli.ExitFailure, "on another one with -host=n2\n", "volume", "restore", "uploads")
+	w.Fails(cli.ExitFailure, "no runner is connected on n3", "volume", "restore", "-host=n3", "uploads")
+	w.Fails(cli.ExitUsage, "Volume uploads moves to n2, with the files of its newest backup, which is 3h old.", "volume", "restore", "-host=n2", "uploads")
 
-	w.cluster.watches(make(chan *jobpb.WatchRequest, 9), []any{&jobpb.WatchResponse{Job: upJob(jobpb.State_STATE_SUCCEEDED)}})
-	w.cluster.answer(jobs+"Submit", &jobpb.SubmitResponse{Job: &jobpb.Job{Id: idA}})
-	if code, _, stderr := w.run("volume", "restore", "-host=n2", "-at=1d", "-auto-approve", "uploads"); code != 0 {
+	watches(w.Cluster, make(chan *jobpb.WatchRequest, 9), []any{&jobpb.WatchResponse{Job: upJob(jobpb.State_STATE_SUCCEEDED)}})
+	w.Cluster.Answer(jobs+"Submit", &jobpb.SubmitResponse{Job: &jobpb.Job{Id: idA}})
+	if code, _, stderr := w.Run("volume", "restore", "-host=n2", "-at=1d", "-auto-approve", "uploads"); code != 0 {
 		t.Fatal(stderr)
 	}
-	spec := w.cluster.request(jobs + "Submit").(*jobpb.SubmitRequest).GetSpec()
-	if spec.Verb() != "volume restore" || spec.GetVolume() != "uploads" || spec.GetTarget().GetHost() != "n2" || !spec.GetBackupAt().AsTime().Equal(testTime.Add(-24*time.Hour)) {
+	spec := w.Cluster.Request(jobs + "Submit").(*jobpb.SubmitRequest).GetSpec()
+	if spec.Verb() != "volume restore" || spec.GetVolume() != "uploads" || spec.GetTarget().GetHost() != "n2" || !spec.GetBackupAt().AsTime().Equal(clitest.Now.Add(-24*time.Hour)) {
 		t.Errorf("submitted %v", spec)
 	}
 }

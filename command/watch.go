@@ -5,11 +5,13 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/signal"
 	"slices"
 	"syscall"
 	"time"
 
 	"waypoint/api/jobpb"
+	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/resume"
@@ -23,16 +25,10 @@ const (
 	streamRetryLimit = 2 * time.Minute
 )
 
-// streamBroken reports whether the stream has failed, not the request, so that the
-// stream can be resumed.
-func streamBroken(err error) bool {
-	return errs.Is(err, errs.Unavailable) || errs.Is(err, errs.OutcomeUnknown)
-}
-
 // jobWatcher receives the updates of a job and resumes broken streams.
 type jobWatcher struct {
 	api     jobpb.JobServiceClient
-	cc      Conn
+	cc      cli.Conn
 	updates chan<- *jobpb.WatchResponse
 	id      string
 	attempt uint32
@@ -51,7 +47,7 @@ func (f *jobWatcher) run(ctx context.Context) error {
 
 // retry reports whether to continue with another server.
 func (f *jobWatcher) retry(err error) bool {
-	if !streamBroken(err) {
+	if !cli.StreamBroken(err) {
 		return false
 	}
 	f.cc.Avoid(f.cc.Current())
@@ -102,8 +98,8 @@ func (f *jobWatcher) dropSeen(u *jobpb.WatchResponse) {
 
 // jobView shows a job until it has ended.
 type jobView struct {
-	env    *Env
-	cc     Conn
+	env    *cli.Env
+	cc     cli.Conn
 	id     string
 	json   bool
 	runner <-chan error // receives the result of the local runner; nil without one
@@ -123,8 +119,8 @@ func (w *jobView) run(ctx context.Context) (*jobpb.Job, error) {
 	signals, stopSignals := w.env.Signals(append(jobSignals(), syscall.SIGPIPE)...)
 	defer stopSignals()
 	w.out = newAudience(w.env.Stdout)
-	live := !w.json && w.env.style(w.env.Stdout).On // the spinner needs escape codes
-	w.screen = output.NewJob(w.out, w.env.style(w.env.Stdout), live, w.env.Now)
+	live := !w.json && w.env.Style(w.env.Stdout).On // the spinner needs escape codes
+	w.screen = output.NewJob(w.out, w.env.Style(w.env.Stdout), live, w.env.Now)
 	defer w.screen.Close()
 
 	updates := make(chan *jobpb.WatchResponse)
@@ -243,24 +239,24 @@ func jobError(j *jobpb.Job) error {
 	}
 }
 
-func jobWatchCommand() *Command {
-	f := newFlags()
-	conn := f.callFlags()
-	return &Command{
+func jobWatchCommand() *cli.Command {
+	f := cli.NewFlags()
+	conn := cli.CallFlags(f)
+	return &cli.Command{
 		Synopsis: "Follow a job and its output",
 		Args:     "ID",
 		Help:     `For a job that has ended, it shows the stored output. The exit code is 0 if the job succeeds, otherwise 1. Ctrl-C leaves the job running.`,
 		Examples: `waypoint job watch 01J9ZQ6V8N0000000000000000`,
 		Flags:    f,
-		Complete: f.known(jobIDs()),
+		Complete: f.FromCluster(jobIDs()),
 		Signals:  true,
-		Run: func(ctx context.Context, env *Env, args []string) error {
-			id, err := oneArg(args, "job ID")
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			id, err := cli.OneArg(args, "job ID")
 			if err != nil {
 				return err
 			}
-			return conn.withConn(ctx, env, func(ctx context.Context, cc Conn) error {
-				w := &jobView{env: env, cc: cc, id: id, json: conn.json, interrupt: detachOnInterrupt(id)}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				w := &jobView{env: env, cc: cc, id: id, json: conn.JSON, interrupt: detachOnInterrupt(id)}
 				job, err := w.run(ctx)
 				if err != nil {
 					return err
@@ -276,4 +272,14 @@ func detachOnInterrupt(id string) func(int, func(string)) error {
 	return func(int, func(string)) error {
 		return errs.New(errs.Canceled, "interrupted; the job is still running: follow it with \"waypoint job watch %s\", stop it with \"waypoint job cancel %s\"", id, id)
 	}
+}
+
+// jobSignals returns the signals that end a command which runs a job, after it has canceled that. The end of
+// its terminal or SSH connection is one, unless the command was started with nohup.
+func jobSignals() []os.Signal {
+	all := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) {
+		all = append(all, syscall.SIGHUP)
+	}
+	return all
 }

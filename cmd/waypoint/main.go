@@ -8,12 +8,13 @@ import (
 	"os"
 
 	"waypoint/command"
+	"waypoint/command/cli"
 	"waypoint/internal/memlimit"
 )
 
 func main() {
 	memlimit.Set()
-	env, err := command.NewEnv()
+	env, err := cli.NewEnv()
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "Error: start: %v\n", err)
 		os.Exit(1)

@@ -1,0 +1,33 @@
+// Package cli has what every command of the waypoint command line is made of: the Command itself, its flags, help, man
+// page and shell completion, the selection of a project (Scope), the connection to a cluster (Connection), and the
+// environment of the process (Env). A Table runs a command line, through mitchellh/cli.
+//
+// The package must not know any particular command.
+package cli
+
+import (
+	"context"
+
+	"github.com/posener/complete"
+)
+
+// Command is one command, such as "config set".
+type Command struct {
+	Synopsis string // one line, at most 60 characters
+	Args     string // the arguments in the usage line: "NAME=VALUE..."
+	Help     string // what a user needs to know beyond the synopsis
+	Examples string // one command line per line, at least one; each begins with "waypoint"
+	Flags    *Flags
+
+	// Run runs the command. The first interrupt cancels the context, unless
+	// Signals is set.
+	Run func(ctx context.Context, env *Env, args []string) error
+	// Predict completes the arguments, Complete those that only the cluster knows.
+	Predict  complete.Predictor
+	Complete func(ctx context.Context, env *Env) []string
+	// Signals means that Run handles signals itself.
+	Signals bool
+	// Verbatim means that the first argument ends the flags: the rest is the
+	// command line of another program.
+	Verbatim bool
+}

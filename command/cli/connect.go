@@ -1,0 +1,253 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/posener/complete"
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/versionpb"
+	"waypoint/client"
+	"waypoint/command/contexts"
+	"waypoint/command/output"
+	"waypoint/errs"
+)
+
+// Target is the address of a cluster and the credentials for it.
+type Target struct {
+	Addrs []string
+	CA    string
+	Token string
+}
+
+// Connection holds the flags of a command that connects to a cluster.
+type Connection struct {
+	flags   *Flags // all of the command; nil in tests
+	context string
+	addr    string
+	ca      string
+	token   string
+	Timeout time.Duration
+	stale   bool
+	JSON    bool
+
+	tokenSource string // where target found the token, for error messages
+	Dialed      Target // by dial
+}
+
+// ConnectionFlags adds the flags that all commands share that connect to a cluster.
+func ConnectionFlags(f *Flags) *Connection {
+	c := &Connection{flags: f}
+	f.conn = c
+	own := f.Group
+	f.Group = ConnectionGroup
+	f.String(&c.context, "context", "", PredictContexts(), "use the context with this `name` and ignore the WAYPOINT_SERVER_ variables")
+	f.String(&c.addr, "addr", "", complete.PredictAnything, "comma-separated `addresses` (host:port) of servers")
+	f.String(&c.ca, "ca", "", complete.PredictFiles("*"), "the cluster's certificate authority: sha256:`fingerprint`, or @file to read PEM")
+	f.String(&c.token, "token", "", complete.PredictAnything, "user `token`; @file reads it from a file")
+	f.Duration(&c.Timeout, "timeout", 0, "maximum `duration`, like 10s; default: 15s for a call, unlimited for a stream")
+	f.Group = own
+	return c
+}
+
+// ReadFlags adds the connection flags, -stale and -json.
+func ReadFlags(f *Flags) *Connection {
+	c := ConnectionFlags(f)
+	f.Bool(&c.stale, "stale", "accept slightly outdated data; works without a leader")
+	JSONFlag(f, &c.JSON)
+	return c
+}
+
+// CallFlags adds the connection flags and -json.
+func CallFlags(f *Flags) *Connection {
+	c := ConnectionFlags(f)
+	JSONFlag(f, &c.JSON)
+	return c
+}
+
+// JSONFlag adds -json.
+func JSONFlag(f *Flags, p *bool) {
+	f.Bool(p, "json", "print JSON")
+}
+
+// Target resolves the cluster to connect to from the flags, then (without
+// -context) the environment, then the context.
+func (c *Connection) Target(env *Env) (Target, error) {
+	t := Target{Addrs: SplitList(c.addr), CA: c.ca, Token: c.token}
+	c.tokenSource = "the token is from -token"
+	name := c.context
+	if name == "" {
+		t.FillFrom(Target{
+			Addrs: SplitList(env.Getenv("WAYPOINT_SERVER_ADDR")),
+			CA:    env.Getenv("WAYPOINT_SERVER_CA"),
+			Token: env.Getenv("WAYPOINT_SERVER_TOKEN"),
+		})
+		name = env.Getenv("WAYPOINT_CONTEXT")
+	}
+	if c.token == "" {
+		c.tokenSource = "the token is from WAYPOINT_SERVER_TOKEN"
+	}
+	if len(t.Addrs) == 0 || t.CA == "" || t.Token == "" {
+		saved, name, err := SavedContext(env, name)
+		if err != nil {
+			return Target{}, err
+		}
+		if t.Token == "" {
+			c.tokenSource = fmt.Sprintf("the token is from context %q; replace it with \"waypoint login -token=...\" or \"waypoint login -sso\"", name)
+		}
+		t.FillFrom(saved)
+	}
+	if t.Token == "" {
+		c.tokenSource = "no token: run \"waypoint login\", pass -token or set WAYPOINT_SERVER_TOKEN"
+	}
+	var err error
+	if t.CA, err = ReadTrimmed(env, t.CA); err != nil {
+		return Target{}, err
+	}
+	if t.Token, err = ReadTrimmed(env, t.Token); err != nil {
+		return Target{}, err
+	}
+	switch {
+	case len(t.Addrs) == 0:
+		return Target{}, errs.New(errs.Invalid, "no cluster configured: run \"waypoint login -addr=HOST:9701 -ca=sha256:...\", or set WAYPOINT_SERVER_ADDR, WAYPOINT_SERVER_CA and WAYPOINT_SERVER_TOKEN")
+	case t.CA == "":
+		return Target{}, errs.New(errs.Invalid, "no certificate authority configured: pass -ca=sha256:... or set WAYPOINT_SERVER_CA; the first node prints the fingerprint when it starts")
+	}
+	return t, nil
+}
+
+// FillFrom sets the fields that are still empty to the values in from.
+func (t *Target) FillFrom(from Target) {
+	if len(t.Addrs) == 0 {
+		t.Addrs = from.Addrs
+	}
+	if t.CA == "" {
+		t.CA = from.CA
+	}
+	if t.Token == "" {
+		t.Token = from.Token
+	}
+}
+
+// SavedContext returns the named context, or the default one, and its name. Both
+// are empty if there is none.
+func SavedContext(env *Env, name string) (Target, string, error) {
+	store, err := contexts.New(env.Getenv)
+	if err != nil {
+		if name == "" {
+			return Target{}, "", nil
+		}
+		return Target{}, "", err
+	}
+	if name == "" {
+		if name, err = store.Default(); err != nil || name == "" {
+			return Target{}, "", err
+		}
+	}
+	saved, err := store.Get(name)
+	if err != nil {
+		return Target{}, "", err
+	}
+	return Target{Addrs: saved.Addrs, CA: saved.CA, Token: saved.Token}, name, nil
+}
+
+// dial connects. The caller closes the connection.
+func (c *Connection) dial(env *Env) (Conn, error) {
+	t, err := c.Target(env)
+	if err != nil {
+		return nil, err
+	}
+	c.Dialed = t
+	return env.Connect(t)
+}
+
+// Run connects and runs fn with a context that carries -timeout and -stale.
+func (c *Connection) Run(ctx context.Context, env *Env, fn func(ctx context.Context, cc Conn) error) error {
+	cc, err := c.dial(env)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := c.callContext(ctx)
+	defer cancel()
+	defer cc.Close()
+	if c.flags != nil {
+		err = c.flags.scope.checkOrphan(ctx, cc)
+	}
+	if err == nil {
+		err = fn(ctx, cc)
+	}
+	if errs.Is(err, errs.Unauthenticated) && cc.Current() != "" { // without a node in use, it was the client that rejected the server
+		return fmt.Errorf("%w (%s)", err, c.tokenSource)
+	}
+	return err
+}
+
+func (c *Connection) callContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	if c.stale {
+		ctx = client.WithStale(ctx)
+	}
+	if c.Timeout > 0 {
+		return context.WithTimeout(ctx, c.Timeout)
+	}
+	return context.WithCancel(ctx)
+}
+
+// Show prints a reply: as JSON with -json, otherwise with the given function.
+func (c *Connection) Show(env *Env, reply proto.Message, human func(w io.Writer) error) error {
+	if c.JSON {
+		return output.Message(env.Stdout, reply)
+	}
+	return human(output.Escaping(env.Stdout))
+}
+
+// SplitList splits a text at commas. It trims the parts, and drops empty ones.
+func SplitList(text string) []string {
+	var list []string
+	for _, part := range strings.Split(text, ",") {
+		if part = strings.TrimSpace(part); part != "" {
+			list = append(list, part)
+		}
+	}
+	return list
+}
+
+// PredictContexts completes the names of the user's saved contexts.
+func PredictContexts() complete.Predictor {
+	return complete.PredictFunc(func(complete.Args) []string {
+		store, err := contexts.New(os.Getenv)
+		if err != nil {
+			return nil
+		}
+		names, err := store.Names()
+		if err != nil {
+			return nil
+		}
+		return names
+	})
+}
+
+// AddServers adds the addresses of the cluster's other servers to t. Login works
+// without them, so it ignores errors.
+func AddServers(ctx context.Context, cc Conn, t *Target) {
+	reply, err := versionpb.NewVersionClient(cc).Get(ctx, &versionpb.GetRequest{})
+	if err != nil {
+		return
+	}
+	for _, addr := range reply.GetServers() {
+		if !slices.Contains(t.Addrs, addr) {
+			t.Addrs = append(t.Addrs, addr)
+		}
+	}
+}
+
+// StreamBroken reports whether the stream has failed, not the request, so that the
+// stream can be resumed.
+func StreamBroken(err error) bool {
+	return errs.Is(err, errs.Unavailable) || errs.Is(err, errs.OutcomeUnknown)
+}

@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+)
+
+// The exit codes of the program.
+const (
+	ExitSuccess = 0
+	ExitFailure = 1
+	ExitUsage   = 2
+	// codeSettings is EX_CONFIG of sysexits.h. Service managers do not restart an agent that
+	// exits with it. 2 is also the code of Go programs that crash.
+	ExitSettings = 78
+)
+
+// ExitCode is the error of a command that has already printed everything: the
+// process only has to exit with this code.
+type ExitCode int
+
+func (c ExitCode) Error() string { return fmt.Sprintf("exit with code %d", int(c)) }
+
+// codedError is an error with its own exit code.
+type codedError struct {
+	error
+	code int
+}
+
+func (e *codedError) Unwrap() error { return e.error }
+
+// WithExitCode returns an error that is printed like err, and with which the process exits with code.
+func WithExitCode(err error, code int) error { return &codedError{error: err, code: code} }
+
+// usageError is an error in the arguments or flags.
+type usageError struct{ text string }
+
+func (e *usageError) Error() string { return e.text }
+
+// Usagef returns an error in the arguments or flags. It is printed with the command's usage line, and the exit code
+// is ExitUsage.
+func Usagef(format string, args ...any) error {
+	return &usageError{text: fmt.Sprintf(format, args...)}
+}
+
+// InvalidSettings is an error in the files or the environment of an agent.
+func InvalidSettings(err error) error { return WithExitCode(Usagef("%v", err), ExitSettings) }
+
+// ErrInterrupted is the cause of a context that an interrupt canceled.
+var ErrInterrupted = errors.New("interrupted")
+
+// NoArgs returns an error if there are arguments.
+func NoArgs(args []string) error {
+	if len(args) > 0 {
+		return Usagef("unexpected argument %q", args[0])
+	}
+	return nil
+}
+
+// OneArg returns the only argument; what names it in errors.
+func OneArg(args []string, what string) (string, error) {
+	switch {
+	case len(args) == 0 || args[0] == "":
+		return "", Usagef("%s is missing", what)
+	case len(args) > 1:
+		return "", Usagef("unexpected argument %q", args[1])
+	}
+	return args[0], nil
+}

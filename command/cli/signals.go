@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"syscall"
+)
+
+// notify delivers signals until stop is called.
+func notify(sigs ...os.Signal) (<-chan os.Signal, func()) {
+	ch := make(chan os.Signal, 8)
+	signal.Notify(ch, sigs...)
+	return ch, func() { signal.Stop(ch) }
+}
+
+// OnSignal calls handle for each of these signals until stop is called.
+func (e *Env) OnSignal(handle func(os.Signal), sigs ...os.Signal) (stop func()) {
+	signals, stopSignals := e.Signals(sigs...)
+	stopped := make(chan struct{})
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for {
+			select {
+			case s := <-signals:
+				handle(s)
+			case <-stopped:
+				return
+			}
+		}
+	}()
+	return func() {
+		stopSignals()
+		close(stopped)
+		<-done
+	}
+}
+
+// Interruptible returns a context that the first of these signals cancels with
+// errInterrupted. The second one exits the process immediately, except that SIGHUP comes several
+// times when a terminal ends. The caller must call the returned function, which stops
+// handling the signals.
+func (e *Env) Interruptible(ctx context.Context, sigs ...os.Signal) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	interrupted := false
+	stop := e.OnSignal(func(s os.Signal) {
+		if interrupted && s != syscall.SIGHUP {
+			e.Exit(ExitFailure)
+		}
+		interrupted = interrupted || s != syscall.SIGHUP
+		cancel(ErrInterrupted)
+	}, sigs...)
+	return ctx, func() {
+		stop()
+		cancel(nil)
+	}
+}

@@ -1,0 +1,75 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"waypoint/api/clusterpb"
+	"waypoint/client"
+	"waypoint/internal/task"
+)
+
+const (
+	slowCall           = 2 * time.Second
+	leaderQueryTimeout = time.Second
+)
+
+// Connect dials. On a terminal, slow calls print what they are waiting for.
+func (e *Env) Connect(t Target) (Conn, error) {
+	cc, err := e.Dial(t)
+	if err != nil || e.SlowCall == 0 || !e.Terminal.Is(e.Stderr) {
+		return cc, err
+	}
+	return &slowCallConn{Conn: cc, env: e}, nil
+}
+
+// slowCallConn tells the user what a slow call is waiting for.
+type slowCallConn struct {
+	Conn
+	env *Env
+}
+
+func (p *slowCallConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	waiting, done := context.WithCancel(ctx)
+	explained := make(chan struct{})
+	go func() {
+		defer close(explained)
+		p.explain(waiting)
+	}()
+	err := p.Conn.Invoke(ctx, method, args, reply, opts...)
+	done()
+	<-explained
+	return err
+}
+
+func (p *slowCallConn) explain(ctx context.Context) {
+	if task.Sleep(ctx, p.env.SlowCall) != nil {
+		return
+	}
+	if text := p.reason(ctx); ctx.Err() == nil {
+		fmt.Fprintln(p.env.Stderr, p.env.Style(p.env.Stderr).Dim(text))
+	}
+}
+
+// reason asks any node whether there is a leader.
+func (p *slowCallConn) reason(ctx context.Context) string {
+	queryCtx, cancel := context.WithTimeout(client.WithStale(ctx), leaderQueryTimeout)
+	defer cancel()
+	reply, err := clusterpb.NewClusterClient(p.Conn).Members(queryCtx, &clusterpb.MembersRequest{})
+	if err != nil {
+		return "no server is responding; retrying ..."
+	}
+	alive := 0
+	for _, m := range reply.GetMembers() {
+		if m.GetLeader() {
+			return "waiting for a response ..."
+		}
+		if m.GetGossip() == "alive" {
+			alive++
+		}
+	}
+	return fmt.Sprintf("waiting for a leader (%d of %d servers up) ...", alive, len(reply.GetMembers()))
+}

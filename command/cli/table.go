@@ -1,0 +1,92 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	mcli "github.com/mitchellh/cli"
+
+	"waypoint/command/output"
+	"waypoint/version"
+)
+
+// Table lists the commands of a program, in the order of its help.
+type Table []Entry
+
+// Run runs the command line args (without the program's name) and returns the
+// exit code of the process: 0 success, 1 failure, 2 wrong usage, 78 invalid settings of an
+// agent; "exec" returns the remote command's.
+func (t Table) Run(ctx context.Context, env *Env, args []string) int {
+	c := mcli.NewCLI("waypoint", "waypoint "+output.Build(version.Build()))
+	c.Args = args
+	c.HelpWriter = env.Stdout
+	c.ErrorWriter = env.Stderr
+	c.HelpFunc = func(map[string]mcli.CommandFactory) string { return strings.TrimRight(t.overview(), "\n") }
+	c.Commands = make(map[string]mcli.CommandFactory, len(t))
+	for _, e := range t {
+		c.Commands[e.Name] = func() (mcli.Command, error) {
+			return &adapter{ctx: ctx, env: env, table: t, name: e.Name, cmd: e.New()}, nil
+		}
+	}
+	if code, done := t.checkUsage(c, env, args); done {
+		return code
+	}
+	code, err := c.Run()
+	if err != nil {
+		fmt.Fprintf(env.Stderr, "Error: %v\n", err)
+		return ExitFailure
+	}
+	return code
+}
+
+// checkUsage handles the cases for which mitchellh/cli has other exit codes: no
+// command, an unknown command, and flags before the command. It also handles the flags
+// for shell completion: the library ignores HOME and does not say what it changes.
+func (t Table) checkUsage(c *mcli.CLI, env *Env, args []string) (code int, done bool) {
+	if env.Getenv("COMP_LINE") != "" || c.IsHelp() && c.Subcommand() == "" || c.IsVersion() {
+		return 0, false
+	}
+	if len(args) == 0 {
+		fmt.Fprint(env.Stdout, t.overview())
+		return ExitSuccess, true
+	}
+	if first := args[0]; strings.HasPrefix(first, "-") {
+		if name := strings.TrimLeft(first, "-"); name == installFlag || name == uninstallFlag {
+			if err := changeCompletion(env, name == installFlag); err != nil {
+				fmt.Fprintf(env.Stderr, "Error: %v\n", err)
+				return ExitFailure, true
+			}
+			return ExitSuccess, true
+		}
+		fmt.Fprintf(env.Stderr, "Error: flags go after the command: waypoint COMMAND %s\n\nSee \"waypoint -h\".\n", first)
+		return ExitUsage, true
+	}
+	if _, ok := c.Commands[c.Subcommand()]; !ok {
+		fmt.Fprintf(env.Stderr, "Error: %s\n\nSee \"waypoint -h\".\n", t.unknownCommand("", args[0]))
+		return ExitUsage, true
+	}
+	return 0, false
+}
+
+// Entry is one command in the table.
+type Entry struct {
+	Name    string
+	Heading string // heading in the overview; empty: not listed there
+	New     func() *Command
+}
+
+// GroupArgs is Command.Args of a command that only has subcommands.
+const GroupArgs = "COMMAND"
+
+// Subcommands returns the names of the commands directly below a group.
+func (t Table) Subcommands(name string) []string {
+	var members []string
+	for _, e := range t {
+		member, ok := strings.CutPrefix(e.Name, name+" ")
+		if ok && !strings.Contains(member, " ") {
+			members = append(members, member)
+		}
+	}
+	return members
+}

@@ -1,0 +1,59 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/clusterpb"
+	"waypoint/command/cli"
+)
+
+const clockAcceptHelp = `Cluster time follows the clocks of most servers, but not if they are more than a day ahead: that is more likely a mistake, and cluster time never goes backwards. The leader then logs a warning. Use this command if the clocks are right. If they are wrong, set them instead.
+
+It is not needed after all servers were stopped.`
+
+// ClockAcceptCommand returns the command "operator clock accept".
+func ClockAcceptCommand() *cli.Command {
+	f := cli.NewFlags()
+	request := &clusterpb.AcceptClockRequest{}
+	f.Bool(&request.Check, "check", "only show the times")
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Synopsis: "Set cluster time to that of the servers' clocks",
+		Help:     clockAcceptHelp,
+		Examples: `waypoint operator clock accept -check
+			waypoint operator clock accept`,
+		Flags: f,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
+				return err
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				reply, err := clusterpb.NewClusterClient(cc).AcceptClock(ctx, request)
+				if err != nil {
+					return fmt.Errorf("set cluster time: %w", err)
+				}
+				return conn.Show(env, reply, func(w io.Writer) error { return showClock(w, reply, request.GetCheck()) })
+			})
+		},
+	}
+}
+
+func showClock(w io.Writer, reply *clusterpb.AcceptClockResponse, check bool) error {
+	format := "Cluster time was %s. It is %s now.\n"
+	if check {
+		format = "Cluster time is %s, but the clocks of most servers say %s. If they are right, run \"waypoint operator clock accept\".\n"
+	}
+	if !reply.GetHeld() {
+		_, err := fmt.Fprintf(w, "Cluster time is %s and follows the clocks of the servers. There is nothing to accept.\n", utc(reply.GetClusterTime()))
+		return err
+	}
+	_, err := fmt.Fprintf(w, format, utc(reply.GetClusterTime()), utc(reply.GetClocks()))
+	return err
+}
+
+func utc(t *timestamppb.Timestamp) string { return t.AsTime().Format(time.DateTime + " MST") }

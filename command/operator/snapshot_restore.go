@@ -1,0 +1,128 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/posener/complete"
+
+	"waypoint/api/clusterpb"
+	"waypoint/api/configpb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+	"waypoint/internal/amount"
+)
+
+const snapshotRestoreHelp = `The command sets what users have configured back to what it was when the snapshot was saved: projects, configuration variables, domains, and the settings of the URL service. Deleted projects come back with their builds; deploy them again. The command shows the changes and asks first.
+
+Everything else stays: servers, tokens, jobs, deployments and releases. Revoked tokens stay revoked. Applications keep running and stay connected; they get changed variables as after "waypoint config set". Projects, apps and workspaces that are newer than the snapshot keep their configuration.
+
+If all servers are lost, start a new one with "waypoint server run -restore" instead.`
+
+// SnapshotRestoreCommand returns the command "operator snapshot restore".
+func SnapshotRestoreCommand() *cli.Command {
+	f := cli.NewFlags()
+	approved := cli.ApprovalFlag(f, "yes")
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Synopsis: "Set the configuration back to that in a snapshot",
+		Args:     "FILE",
+		Help:     snapshotRestoreHelp,
+		Examples: `waypoint operator snapshot restore waypoint.snapshot`,
+		Flags:    f,
+		Predict:  complete.PredictFiles("*"),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			path, err := cli.OneArg(args, "FILE")
+			if err != nil {
+				return err
+			}
+			file, err := os.Open(env.Path(path))
+			if err != nil {
+				return errs.New(errs.Invalid, "restore snapshot: %w", err)
+			}
+			defer file.Close()
+			if _, err := openArchive(file); err != nil {
+				return fmt.Errorf("restore snapshot %s: %w", path, err)
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				return restoreSnapshot(ctx, env, conn, clusterpb.NewClusterClient(cc), file, approved)
+			})
+		},
+	}
+}
+
+func restoreSnapshot(ctx context.Context, env *cli.Env, conn *cli.Connection, client clusterpb.ClusterClient, file *os.File, approved *cli.Approval) error {
+	plan, err := sendSnapshot(ctx, client, file, true)
+	if err != nil {
+		return fmt.Errorf("check snapshot: %w", err)
+	}
+	if len(plan.GetChanges()) == 0 {
+		return conn.Show(env, plan, output.Linef("The configuration is the same as in the snapshot. There is nothing to restore."))
+	}
+	if !conn.JSON {
+		if err := showRestore(output.Escaping(env.Stdout), plan); err != nil {
+			return err
+		}
+	}
+	if err := approved.Confirm(env, "Restore the configuration?"); err != nil {
+		return err
+	}
+	done, err := sendSnapshot(ctx, client, file, false)
+	if err != nil {
+		return fmt.Errorf("restore snapshot: %w", err)
+	}
+	return conn.Show(env, done, output.Linef("\nRestored the configuration (%s).", amount.Count(len(done.GetChanges()), "change")))
+}
+
+// sendSnapshot sends the archive and returns what is different in the cluster. Unless check is
+// set, that is restored.
+func sendSnapshot(ctx context.Context, client clusterpb.ClusterClient, file *os.File, check bool) (*clusterpb.RestoreSnapshotResponse, error) {
+	if _, err := file.Seek(0, io.SeekStart); err != nil {
+		return nil, err
+	}
+	stream, err := client.RestoreSnapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		data := make([]byte, 64<<10)
+		n, err := file.Read(data)
+		if errors.Is(err, io.EOF) {
+			return stream.CloseAndRecv()
+		}
+		if err != nil {
+			return nil, err
+		}
+		err = stream.Send(&clusterpb.RestoreSnapshotRequest{Data: data[:n], Check: check})
+		if errors.Is(err, io.EOF) { // the answer says why
+			return stream.CloseAndRecv()
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+func showRestore(w io.Writer, plan *clusterpb.RestoreSnapshotResponse) error {
+	fields := &output.Fields{}
+	fields.Add("Snapshot", fmt.Sprintf("%s (entry %d)", plan.GetArchive().GetTime().AsTime().Format(time.RFC3339), plan.GetArchive().GetIndex()))
+	fields.Add("Cluster now", fmt.Sprintf("%s (entry %d)", plan.GetTime().AsTime().Format(time.RFC3339), plan.GetIndex()))
+	if err := fields.Write(w, ""); err != nil {
+		return err
+	}
+	fmt.Fprint(w, "\nThese objects go back to what they were in the snapshot. Everything else stays, and what runs keeps running.\n\n")
+	table := output.NewTable("ACTION", "KIND", "NAME", "SCOPE", "DETAIL")
+	for _, c := range plan.GetChanges() {
+		where := ""
+		if app := c.GetApp(); app != nil {
+			where = output.ConfigScope(&configpb.Scope{Project: app.GetProject(), App: app.GetApp(), Workspace: app.GetWorkspace()})
+		}
+		table.Row(c.GetAction(), c.GetKind(), c.GetName(), where, c.GetDetail())
+	}
+	return table.Write(w)
+}

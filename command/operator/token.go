@@ -1,0 +1,213 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/posener/complete"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"waypoint/api/authpb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/internal/access"
+	"waypoint/internal/token"
+)
+
+// newToken holds the flags that describe a new token.
+type newToken struct {
+	kind        string
+	subject     string
+	description string
+	lifetime    time.Duration
+	host        string
+	labels      map[string]string
+	role        string
+	projects    []string
+}
+
+func (n *newToken) request() (*authpb.CreateTokenRequest, error) {
+	kinds := map[string]authpb.TokenKind{"user": authpb.TokenKind_TOKEN_KIND_USER, "runner": authpb.TokenKind_TOKEN_KIND_RUNNER}
+	kind, ok := kinds[n.kind]
+	if !ok {
+		return nil, cli.Usagef("-kind=%s: use user or runner", n.kind)
+	}
+	if n.subject == "" {
+		return nil, cli.Usagef("-subject is missing: the name of the user or runner that the token is for")
+	}
+	if n.lifetime < 0 {
+		return nil, cli.Usagef("-lifetime=%s: use a positive duration", n.lifetime)
+	}
+	if n.kind != "runner" && (n.host != "" || len(n.labels) > 0) {
+		return nil, cli.Usagef("-host and -label are for -kind=runner")
+	}
+	role := access.RoleNamed(n.role)
+	if n.role != "" && role == authpb.Role_ROLE_UNSPECIFIED {
+		return nil, cli.Usagef("-role=%s: use viewer, developer or admin", n.role)
+	}
+	request := &authpb.CreateTokenRequest{Kind: kind, Subject: n.subject, Description: n.description, Role: role, Projects: n.projects, Host: n.host, Labels: n.labels}
+	if n.lifetime > 0 {
+		request.Lifetime = durationpb.New(n.lifetime)
+	}
+	return request, nil
+}
+
+func (n *newToken) lifetimeFlag(f *cli.Flags) {
+	f.Duration(&n.lifetime, "lifetime", 0, "the `duration` until the token expires, like 24h; default: it does not expire")
+}
+
+// TokenCreateCommand returns the command "token create".
+func TokenCreateCommand() *cli.Command {
+	f := cli.NewFlags()
+	var n newToken
+	f.String(&n.kind, "kind", "user", complete.PredictSet("user", "runner"), "`kind` of token: user or runner")
+	f.String(&n.subject, "subject", "", complete.PredictAnything, "`name` of the user or runner")
+	f.String(&n.description, "description", "", complete.PredictAnything, "a `text` for \"waypoint token list\"")
+	f.String(&n.host, "host", "", complete.PredictAnything, "`name` of the machine that a runner token is for; default: that of the first runner with the token")
+	f.Map(&n.labels, "label", "label (`key=value`) of the runners with the token, which jobs can select; may be repeated")
+	f.String(&n.role, "role", "", complete.PredictSet("viewer", "developer", "admin"), "`role` of the user: viewer, developer or admin; default: developer")
+	f.List(&n.projects, "project", cli.CompleteProjects(f), "`name` of a project that the user may work on; may be repeated; default: all that you may")
+	n.lifetimeFlag(f)
+	var format string
+	formats := []string{formatToken, formatCommand, formatEnv}
+	f.String(&format, "format", formatToken, complete.PredictSet(formats...), "`what` to print: token; command, which logs in or starts a runner with it; or env, the WAYPOINT_SERVER_ variables")
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Synopsis: "Create a token for a user or a runner",
+		Help: `A viewer sees everything but the values of variables. A developer also deploys, configures and destroys apps, reads the values, and runs commands in instances. An admin also manages the cluster, its runners, all tokens, and the configuration of all projects.
+
+You cannot create a token that allows more than yours. It is printed only once. A terminal also shows the whole command with which a colleague logs in; in a pipe or file, there is only what -format selects.
+
+Runners with a runner token get the jobs for its host and its labels. Create one for each machine.`,
+		Examples: `waypoint token create -subject=alice -project=shop -project=blog
+			waypoint token create -subject=bob -format=command >for-bob.txt
+			waypoint token create -subject=ci -project=shop -lifetime=2160h -format=env
+			waypoint token create -subject=prometheus -role=viewer
+			waypoint token create -kind=runner -subject=build-1 -label=zone=a -lifetime=720h`,
+		Flags: f,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
+				return err
+			}
+			if !slices.Contains(formats, format) || conn.JSON && format != formatToken {
+				return cli.Usagef("-format=%s: use token, command or env, and not with -json", format)
+			}
+			request, err := n.request()
+			if err != nil {
+				return err
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				reply, err := token.Create(ctx, authpb.NewAuthClient(cc), request)
+				if err != nil {
+					return fmt.Errorf("create token: %w", err)
+				}
+				return conn.Show(env, reply, func(w io.Writer) error { return newInvitation(ctx, cc, conn.Dialed, reply).show(w, env, format) })
+			})
+		},
+	}
+}
+
+// showNewToken prints a text with the token to standard output, so that it can be piped, and
+// everything else to standard error.
+func showNewToken(w io.Writer, env *cli.Env, reply *authpb.CreateTokenResponse, text string) error {
+	expires := "does not expire"
+	if at := reply.GetToken().GetExpiresAt(); at != nil {
+		expires = "expires " + output.Ago(env.Now(), at)
+	}
+	fmt.Fprintf(env.Stderr, "Token %s %s. Copy it now, it is not shown again:\n", reply.GetToken().GetId(), expires)
+	_, err := fmt.Fprintln(w, text)
+	return err
+}
+
+// TokenListCommand returns the command "token list".
+func TokenListCommand() *cli.Command {
+	f := cli.NewFlags()
+	var all bool
+	f.Bool(&all, "all", "include revoked and expired tokens")
+	conn := cli.ReadFlags(f)
+	return &cli.Command{
+		Synopsis: "List tokens",
+		Help:     `It lists IDs, not the tokens themselves, which are not stored.`,
+		Examples: `waypoint token list -all`,
+		Flags:    f,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
+				return err
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				reply, err := authpb.NewAuthClient(cc).ListTokens(ctx, &authpb.ListTokensRequest{All: all})
+				if err != nil {
+					return fmt.Errorf("list tokens: %w", err)
+				}
+				table := output.NewTable("ID", "ROLE", "SUBJECT", "PROJECTS", "STATE", "CREATED", "DESCRIPTION")
+				for _, t := range reply.GetTokens() {
+					role, projects := tokenRights(t)
+					table.Row(t.GetId(), role, t.GetSubject(), projects, tokenState(env.Now(), t), output.Ago(env.Now(), t.GetCreatedAt()), t.GetDescription())
+				}
+				return conn.Show(env, reply, output.TableOrHint(table, "No valid tokens. Use -all to list revoked and expired ones."))
+			})
+		},
+	}
+}
+
+// tokenRights returns the role of a user, or the kind of another token, and the projects that it is for.
+func tokenRights(t *authpb.Token) (role, projects string) {
+	if t.GetKind() != authpb.TokenKind_TOKEN_KIND_USER {
+		return output.Enum(t.GetKind(), "TOKEN_KIND_"), ""
+	}
+	if len(t.GetProjects()) == 0 {
+		return access.RoleName(access.RoleOf(t)), "all"
+	}
+	return access.RoleName(access.RoleOf(t)), access.ListProjects(t.GetProjects(), access.DestroyedProjectsOf(t))
+}
+
+func tokenState(now time.Time, t *authpb.Token) string {
+	switch {
+	case t.GetRevokedAt() != nil:
+		return "revoked"
+	case t.GetJoinUsedAt() != nil:
+		return "used"
+	case t.GetExpiresAt() == nil:
+		return "valid"
+	case now.After(t.GetExpiresAt().AsTime()):
+		return "expired"
+	default:
+		return "expires " + output.Ago(now, t.GetExpiresAt())
+	}
+}
+
+// TokenRevokeCommand returns the command "token revoke".
+func TokenRevokeCommand() *cli.Command {
+	f := cli.NewFlags()
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Synopsis: "Revoke a token",
+		Args:     "ID",
+		Help:     `This disconnects everything that uses the token. You cannot undo it.`,
+		Examples: `waypoint token revoke 01J9ZQ6V8N0000000000000000`,
+		Flags:    f,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			id, err := cli.OneArg(args, "token ID")
+			if err != nil {
+				return err
+			}
+			if strings.HasPrefix(id, "wp1_") {
+				return cli.Usagef("that is the token itself; pass its ID from \"waypoint token list\"")
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				reply, err := authpb.NewAuthClient(cc).RevokeToken(ctx, &authpb.RevokeTokenRequest{Id: id})
+				if err != nil {
+					return fmt.Errorf("revoke token %s: %w", id, err)
+				}
+				return conn.Show(env, reply, func(w io.Writer) error {
+					_, err := fmt.Fprintf(w, "Revoked token %s.\n", id)
+					return err
+				})
+			})
+		},
+	}
+}

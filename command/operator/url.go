@@ -1,0 +1,116 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/posener/complete"
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/hostnamepb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+)
+
+// letsEncrypt is the ACME directory that most use.
+const letsEncrypt = "https://acme-v02.api.letsencrypt.org/directory"
+
+// URLCommand returns the command "operator url".
+func URLCommand() *cli.Command {
+	f := cli.NewFlags()
+	var domain, acme, email string
+	var off bool
+	f.String(&domain, "domain", "", complete.PredictAnything, "serve each app at APP.`DOMAIN`, which needs the DNS records that \"waypoint operator url check\" lists; \"localhost\" needs none")
+	var public publicFlags
+	public.define(f)
+	f.Bool(&off, "off", "give no app a URL")
+	f.String(&acme, "acme", "", complete.PredictSet("letsencrypt", "off"), "order certificates for HTTPS from this ACME `server`: letsencrypt, to whose terms of service you agree, the URL of another one's directory, or off")
+	f.String(&email, "acme-email", "", complete.PredictAnything, "`address` for messages of the ACME server")
+	var binding bindingFlags
+	binding.define(f)
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Synopsis: "Show or change the settings of the apps' URLs",
+		Help: `Without flags it shows the settings. They are the same on all servers. The address that a server listens on for URLs is -url-addr of "waypoint server run".
+
+With -acme, servers that answer DNS for the domain get one wildcard certificate. For other hosts the ACME server connects to port 80 or 443: see -url-http-addr of "waypoint server run".
+
+When -acme changes, all certificates are ordered again. Each old one serves until its successor is there.`,
+		Examples: `waypoint operator url
+			waypoint operator url -domain=apps.example.com
+			waypoint operator url -public=https://:443 -caa=letsencrypt.org
+			waypoint operator url -acme=letsencrypt -acme-email=ops@example.com
+			waypoint operator url -acme=https://acme.zerossl.com/v2/DV90 -acme-eab-id=f8Xk2 -acme-eab-key=@eab.key
+			waypoint operator url -off`,
+		Flags: f,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
+				return err
+			}
+			if off && domain != "" {
+				return cli.Usagef("-off and -domain exclude each other")
+			}
+			change := &hostnamepb.Settings{}
+			if off || domain != "" {
+				change.Off = &off
+			}
+			if domain != "" {
+				change.Domain = &domain
+			}
+			public.apply(change)
+			if email != "" {
+				change.AcmeEmail = &email
+			}
+			switch acme {
+			case "":
+			case "letsencrypt":
+				change.AcmeDirectory = new(letsEncrypt)
+			case "off":
+				change.AcmeDirectory = new("")
+			default:
+				change.AcmeDirectory = &acme
+			}
+			req, err := binding.request(env, change)
+			if err != nil {
+				return err
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				now, err := urlSettings(ctx, hostnamepb.NewHostnameServiceClient(cc), req)
+				if err != nil {
+					return err
+				}
+				if change.GetPublic() != "" && now.GetPublic() == "" || change.GetCaa() != "" && now.GetCaa() == "" {
+					return errs.New(errs.Unimplemented, "the server has ignored -public and -caa, which need release 0.2: see \"waypoint operator upgrade check\"")
+				}
+				if now.GetOff() {
+					return conn.Show(env, now, output.Linef("URLs are off. Turn them on with \"waypoint operator url -domain=DOMAIN\"."))
+				}
+				text := fmt.Sprintf("Apps are served at APP.%s.", now.GetDomain()) + describePublic(now)
+				if from := now.GetAcmeDirectory(); from != "" {
+					text += "\nCertificates are ordered from " + from + describeBinding(now) + "."
+				}
+				return conn.Show(env, now, output.Linef("%s", text))
+			})
+		},
+	}
+}
+
+// urlSettings changes the settings that are set, and returns all of them.
+func urlSettings(ctx context.Context, api hostnamepb.HostnameServiceClient, req *hostnamepb.SetSettingsRequest) (*hostnamepb.Settings, error) {
+	if proto.Size(req.GetSettings()) == 0 && req.GetAcmeEabId() == "" {
+		reply, err := api.GetSettings(ctx, &hostnamepb.GetSettingsRequest{})
+		if err != nil {
+			return nil, fmt.Errorf("get the settings of URLs: %w", err)
+		}
+		return reply.GetSettings(), nil
+	}
+	reply, err := api.SetSettings(ctx, req)
+	if err != nil {
+		return nil, fmt.Errorf("change the settings of URLs: %w", err)
+	}
+	if req.GetAcmeEabId() != "" && reply.GetSettings().GetAcmeEabId() == "" {
+		return nil, errs.New(errs.Unimplemented, "the server has ignored the External Account Binding, which needs release 0.2: see \"waypoint operator upgrade check\"")
+	}
+	return reply.GetSettings(), nil
+}

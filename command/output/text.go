@@ -1,0 +1,39 @@
+package output
+
+import (
+	"fmt"
+	"io"
+	"strings"
+)
+
+// TableOrHint writes a table, or the hint if it has no rows.
+func TableOrHint(table *Table, hint string) func(io.Writer) error {
+	return func(w io.Writer) error {
+		if table.Len() == 0 {
+			_, err := fmt.Fprintln(w, hint)
+			return err
+		}
+		return table.Write(w)
+	}
+}
+
+// Linef writes one line.
+func Linef(format string, args ...any) func(io.Writer) error {
+	return func(w io.Writer) error {
+		_, err := fmt.Fprintf(w, format+"\n", args...)
+		return err
+	}
+}
+
+// Paragraph breaks a paragraph into indented lines of at most width characters. It
+// leaves a paragraph alone that begins with a space.
+func Paragraph(text, indent string, width int) string {
+	if strings.HasPrefix(text, " ") {
+		var b strings.Builder
+		for _, line := range strings.Split(text, "\n") {
+			b.WriteString(indent + line + "\n")
+		}
+		return b.String()
+	}
+	return Wrap(strings.Join(strings.Fields(text), " "), indent, width)
+}
