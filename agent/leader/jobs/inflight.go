@@ -21,21 +21,27 @@ type assignment struct {
 	runner string
 }
 
-// inflight are the commands about jobs that have not been answered yet, at most
-// one about each job.
+// inflight tracks the commands about jobs that have not been answered yet. It allows at most
+// one command for each job.
 type inflight struct {
-	lead   leader.Term
+	term   leader.Term
 	sealer Sealer
 	logger hclog.Logger
-	done   chan struct{} // holds a token after one was answered
+	done   chan struct{} // receives a value when a command has been answered
 	tasks  sync.WaitGroup
 
 	mu    sync.Mutex
-	byJob map[string]assignment // empty: another command
+	byJob map[string]assignment // by job ID; the zero value stands for a command that is not an assignment
 }
 
-func newInflight(lead leader.Term, sealer Sealer, logger hclog.Logger) *inflight {
-	return &inflight{lead: lead, sealer: sealer, logger: logger, done: make(chan struct{}, 1), byJob: map[string]assignment{}}
+func newInflight(term leader.Term, sealer Sealer, logger hclog.Logger) *inflight {
+	return &inflight{
+		term:   term,
+		sealer: sealer,
+		logger: logger,
+		done:   make(chan struct{}, 1),
+		byJob:  map[string]assignment{},
+	}
 }
 
 // assignments returns the jobs that are being assigned, by id.
@@ -59,13 +65,16 @@ func (f *inflight) assign(ctx context.Context, a assignment) {
 		f.logger.Error("cannot encrypt the credential of a job", "job", a.job.GetId(), "error", err)
 		return
 	}
-	f.start(ctx, a.job.GetId(), a, &commandpb.Command{Kind: &commandpb.Command_JobAssign{JobAssign: &commandpb.JobAssign{
-		Id: a.job.GetId(), RunnerId: a.runner, Credential: &jobpb.Credential{SecretHash: secret.Hash(), SealedSecret: sealed},
-	}}})
+	assign := &commandpb.JobAssign{
+		Id:         a.job.GetId(),
+		RunnerId:   a.runner,
+		Credential: &jobpb.Credential{SecretHash: secret.Hash(), SealedSecret: sealed},
+	}
+	f.start(ctx, a.job.GetId(), a, &commandpb.Command{Kind: &commandpb.Command_JobAssign{JobAssign: assign}})
 }
 
-// start sends a command about a job. It returns false if one about the same job,
-// or too many others, have not been answered.
+// start sends a command about a job in the background. It sends nothing and returns false while a
+// command about the same job, or too many other commands, are unanswered.
 func (f *inflight) start(ctx context.Context, job string, a assignment, cmd *commandpb.Command) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -86,10 +95,10 @@ func (f *inflight) start(ctx context.Context, job string, a assignment, cmd *com
 	return true
 }
 
-// apply applies a command once. A refusal means that the job has changed since;
-// after another failure it waits, so that the job is not tried again at once.
+// apply applies a command once. A refusal means that the job has changed since the state was read.
+// After any other failure apply pauses, so that the job is not tried again at once.
 func (f *inflight) apply(ctx context.Context, cmd *commandpb.Command) {
-	_, err := f.lead.Apply(ctx, cmd)
+	_, err := f.term.Apply(ctx, cmd)
 	switch errs.KindOf(err) {
 	case errs.Conflict, errs.NotFound, errs.AlreadyExists:
 		return

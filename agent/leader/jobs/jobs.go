@@ -3,8 +3,8 @@
 // prunes old rows.
 //
 // It must not know how commands reach the cluster nor what a job does. It reads
-// runners and jobs from the state. Only the leases are in its memory: a new leader
-// starts all of them again.
+// runners and jobs from the state. Only the leases are in its memory, so a new leader
+// gives every running job a new lease.
 package jobs
 
 import (
@@ -23,7 +23,7 @@ import (
 	"waypoint/protocol"
 )
 
-// Sealer seals the credentials of attempts; internal/seal's Keyring is one.
+// Sealer seals the credentials of attempts. The Keyring of internal/seal implements it.
 type Sealer interface {
 	Seal(plaintext, aad []byte, salt string) ([]byte, error)
 }
@@ -35,10 +35,10 @@ type Config struct {
 	Logger hclog.Logger
 
 	Lease        time.Duration // how long a runner may work without a renewal; 15 s
-	Margin       time.Duration // how much longer the leader waits; 2 s
-	PruneEvery   time.Duration // 1 min
-	JobsKeep     uint32        // ended jobs kept; 1,000
-	SessionsKeep uint32        // records of exec sessions kept; 10,000
+	Margin       time.Duration // how long after a lease's end the leader ends the attempt; 2 s
+	PruneEvery   time.Duration // how often old rows are removed; 1 min
+	JobsKeep     uint32        // how many ended jobs are kept; 1,000
+	SessionsKeep uint32        // how many records of exec sessions are kept; 10,000
 	InstanceAge  time.Duration // how long rows of ended instances and runners are kept; 1 h
 	// OperationsKeep is how many old builds, deployments and releases of an app in a workspace
 	// are kept; 100.
@@ -46,9 +46,9 @@ type Config struct {
 }
 
 const (
-	maxInflight = 256             // commands at a time
-	retryPause  = time.Second     // after a failure that is not a refusal
-	maxWait     = 5 * time.Minute // without a change or an expired lease
+	maxInflight = 256             // unanswered commands at a time
+	retryPause  = time.Second     // the pause after a failure that is not a refusal
+	maxWait     = 5 * time.Minute // the longest time between two reads of the state
 )
 
 func (c Config) withDefaults() Config {
@@ -79,17 +79,17 @@ func New(config Config) *Jobs {
 
 // Run works as the leader until ctx ends. It is called once per term, never
 // twice at a time.
-func (j *Jobs) Run(ctx context.Context, lead leader.Term) error {
+func (j *Jobs) Run(ctx context.Context, term leader.Term) error {
 	j.leases.start()
 	defer j.leases.stop()
 	return task.Run(ctx,
-		func(ctx context.Context) error { return j.match(ctx, lead) },
-		func(ctx context.Context) error { return j.prune(ctx, lead) },
+		func(ctx context.Context) error { return j.match(ctx, term) },
+		func(ctx context.Context) error { return j.prune(ctx, term) },
 	)
 }
 
-// Renew renews the leases of attempts that are still current and reports for each
-// whether it did. It returns nil, which says nothing about any attempt, if this
+// Renew renews the leases of attempts that are still current, and reports for each renewal
+// whether it was granted. It returns nil, which says nothing about any attempt, if this
 // node is not the leader or lags behind the caller for longer than a second.
 func (j *Jobs) Renew(ctx context.Context, renewals []*nodepb.Renewal) []bool {
 	if !j.leases.isLeading() || !j.leases.awaitAttempts(ctx, renewals) {
@@ -100,27 +100,32 @@ func (j *Jobs) Renew(ctx context.Context, renewals []*nodepb.Renewal) []bool {
 
 // match assigns jobs and expires attempts whenever something changes. It does not
 // wait until its commands are answered.
-func (j *Jobs) match(ctx context.Context, lead leader.Term) error {
-	f := newInflight(lead, j.config.Sealer, j.config.Logger)
-	defer f.wait()
+func (j *Jobs) match(ctx context.Context, term leader.Term) error {
+	commands := newInflight(term, j.config.Sealer, j.config.Logger)
+	defer commands.wait()
 	for {
-		assigning := f.assignments() // before the state is read, so that none is missing from both
+		// The assignments in flight are read before the state. In the other order, an assignment that is
+		// answered between the two reads would be missing from both.
+		assigning := commands.assignments()
 		watch := state.NewWatchSet()
-		watch.Also(f.done)
+		watch.Also(commands.done)
 		tx := j.config.Store.Read().Watch(watch)
+
 		running := tx.Jobs(inState(jobpb.State_STATE_RUNNING))
-		next := j.leases.sync(tx, running, time.Now())
+		nextExpiry := j.leases.sync(tx, running, time.Now())
 		for _, end := range j.leases.expired(tx, time.Now()) {
-			j.expire(ctx, f, end)
+			j.expire(ctx, commands, end)
 		}
+
 		free := freeSlots(tx, running, assigning)
 		free.silent = j.leases.silentRunners(tx)
 		for _, a := range assign(tx.QueuedJobs(), free, newOperations(running, assigning), assigning) {
-			f.assign(ctx, a)
+			commands.assign(ctx, a)
 		}
+
 		wait := maxWait
-		if next > 0 {
-			wait = min(wait, next)
+		if nextExpiry > 0 {
+			wait = min(wait, nextExpiry)
 		}
 		watch.WaitTimeout(ctx, wait)
 		if err := ctx.Err(); err != nil {
@@ -130,9 +135,11 @@ func (j *Jobs) match(ctx context.Context, lead leader.Term) error {
 }
 
 // expire ends an attempt whose lease has expired.
-func (j *Jobs) expire(ctx context.Context, f *inflight, end *commandpb.JobExpire) {
+func (j *Jobs) expire(ctx context.Context, commands *inflight, end *commandpb.JobExpire) {
 	fence := end.GetFence()
-	if f.start(ctx, fence.GetJobId(), assignment{}, &commandpb.Command{Kind: &commandpb.Command_JobExpire{JobExpire: end}}) {
-		j.config.Logger.Warn("lease expired", "job", fence.GetJobId(), "attempt", fence.GetAttempt(), "reason", end.GetReason())
+	cmd := &commandpb.Command{Kind: &commandpb.Command_JobExpire{JobExpire: end}}
+	if commands.start(ctx, fence.GetJobId(), assignment{}, cmd) {
+		j.config.Logger.Warn("lease expired",
+			"job", fence.GetJobId(), "attempt", fence.GetAttempt(), "reason", end.GetReason())
 	}
 }

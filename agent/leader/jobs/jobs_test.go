@@ -52,7 +52,7 @@ func newBench(t *testing.T, config jobs.Config) *bench {
 }
 
 // lead runs the task until the returned function or the test's end.
-func (b *bench) lead(failures *atomic.Int64) (stop func()) {
+func (b *bench) term(failures *atomic.Int64) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -114,7 +114,7 @@ func TestOldestJobIsAssignedFirstAndJobsAreSpread(t *testing.T) {
 	b := newBench(t, jobs.Config{})
 	first, second, third := b.submit(nil), b.submit(nil), b.submit(nil)
 	one, two := b.attach("one", nil), b.attach("two", nil)
-	b.lead(new(atomic.Int64))
+	b.term(new(atomic.Int64))
 	a, c := b.running(first), b.running(second)
 	if a.GetRunnerId() == c.GetRunnerId() {
 		t.Errorf("both jobs are with %s of %s and %s", a.GetRunnerId(), one, two)
@@ -137,7 +137,7 @@ func TestJobsGoOnlyToTheirTargets(t *testing.T) {
 	worker := b.attach("worker", func(r *runnerpb.Runner) {
 		r.Host, r.Slots, r.SwarmRole = "worker", 10, runnerpb.SwarmRole_SWARM_ROLE_WORKER
 	})
-	b.lead(new(atomic.Int64))
+	b.term(new(atomic.Int64))
 	for want, target := range map[string]*jobpb.Target{
 		host: {Host: "far"}, label: {Labels: map[string]string{"gpu": "yes"}}, local: {RunnerId: local}, worker: {Host: "worker"},
 	} {
@@ -156,7 +156,7 @@ func TestAttemptEndsUnlessItsLeaseIsRenewed(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, jobs.Config{Lease: 2 * time.Second, Margin: 50 * time.Millisecond})
 	b.attach("r", func(r *runnerpb.Runner) { r.Slots = 2 })
-	b.lead(new(atomic.Int64))
+	b.term(new(atomic.Int64))
 	kept, lost := b.running(b.submit(nil)), b.running(b.submit(nil))
 	wait.For(t, patience, "a second attempt of the lost one", func() bool {
 		if granted := b.jobs.Renew(b.Context(), renewal(kept)); !granted[0] {
@@ -183,13 +183,13 @@ func TestOnlyTheLeaderRenewsLeases(t *testing.T) {
 	if b.jobs.Renew(b.Context(), nil) != nil {
 		t.Error("a node that does not lead answers")
 	}
-	stop := b.lead(new(atomic.Int64))
+	stop := b.term(new(atomic.Int64))
 	job := b.running(b.submit(nil))
 	stop()
 	if b.jobs.Renew(b.Context(), renewal(job)) != nil {
 		t.Error("a node that no longer leads answers")
 	}
-	b.lead(new(atomic.Int64))
+	b.term(new(atomic.Int64))
 	wait.For(t, patience, "the new leader's answer", func() bool {
 		granted := b.jobs.Renew(b.Context(), renewal(job))
 		return len(granted) == 1 && granted[0]
@@ -203,7 +203,7 @@ func TestFailedCommandsAreRetried(t *testing.T) {
 	failures.Store(1)
 	b.attach("r", nil)
 	id := b.submit(nil)
-	b.lead(&failures)
+	b.term(&failures)
 	b.running(id)
 	if failures.Load() >= 0 {
 		t.Error("nothing has failed")
@@ -218,7 +218,7 @@ func TestOldRecordsOfExecSessionsArePruned(t *testing.T) {
 		}})
 		must.NoError(t, err)
 	}
-	b.lead(new(atomic.Int64))
+	b.term(new(atomic.Int64))
 	wait.For(t, patience, "two records to be left", func() bool { return len(b.Store.Read().ExecSessions(nil, "", false, 0)) == 2 })
 }
 
@@ -243,7 +243,7 @@ func TestWaitingReason(t *testing.T) {
 	check(nil, "")
 	check(&jobpb.Target{Host: "far"}, "waiting for a runner on host far to connect")
 	check(&jobpb.Target{Labels: map[string]string{"b": "2", "a": "1"}}, "waiting for a runner with label a=1, b=2 to connect")
-	b.lead(new(atomic.Int64))
+	b.term(new(atomic.Int64))
 	b.running(b.submit(nil))
 	check(nil, "waiting for runner one, which is busy")
 	b.attach("two", nil)

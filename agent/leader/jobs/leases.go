@@ -17,24 +17,26 @@ import (
 // leases holds the lease of each running attempt.
 type leases struct {
 	store  *state.Store
-	length time.Duration // with the margin
+	length time.Duration // how long a lease lasts, including Config.Margin
 
 	mu      sync.Mutex
 	leading bool
-	synced  bool // in this term
+	synced  bool // sync has been called in this term
 	byJob   map[string]*lease
-	silent  map[string]uint64 // generations of the runners that have not started their last job, by ID
+	silent  map[string]uint64 // by runner ID, the generation of each runner that has not started its last job
 }
 
 type lease struct {
 	attempt uint32
 	expires time.Time
-	expired bool // for good: it is not renewed anymore
-	// unstarted means that the attempt began in this term and was never renewed. A runner does nothing before its first renewal.
+	expired bool // the lease has expired and can never be renewed again
+	// unstarted means that the attempt began in this term and was never renewed. A runner does nothing before
+	// its first renewal.
 	unstarted bool
 }
 
-// startShare is the part of a lease, 1/startShare, in which a runner must start a job that another one could take.
+// startShare shortens the first lease of a job that another runner could take: its runner must start the job
+// within 1/startShare of a normal lease.
 const startShare = 3
 
 func newLeases(store *state.Store, length time.Duration) *leases {
@@ -44,17 +46,22 @@ func newLeases(store *state.Store, length time.Duration) *leases {
 func (l *leases) start() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.leading, l.synced, l.byJob, l.silent = true, false, map[string]*lease{}, map[string]uint64{}
+	l.leading = true
+	l.synced = false
+	l.byJob = map[string]*lease{}
+	l.silent = map[string]uint64{}
 }
 
 func (l *leases) stop() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.leading, l.byJob, l.silent = false, nil, nil
+	l.leading = false
+	l.byJob = nil
+	l.silent = nil
 }
 
-// sync starts a lease for each running attempt without one and removes the leases
-// of all others. It returns the time until the next one expires, or 0.
+// sync starts a lease for each running attempt that has none, and removes the leases of attempts that
+// no longer run. It returns the time until the next lease expires, or 0 if no attempt runs.
 func (l *leases) sync(tx *state.Tx, running []*jobpb.Job, now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -64,8 +71,11 @@ func (l *leases) sync(tx *state.Tx, running []*jobpb.Job, now time.Time) time.Du
 		held := l.byJob[job.GetId()]
 		if held == nil || held.attempt != job.GetAttempt() {
 			held = &lease{attempt: job.GetAttempt(), expires: now.Add(l.length)}
-			if l.synced && tx.MayReassign(job) { // an earlier leader may have renewed those of the first call
-				held.unstarted, held.expires = true, now.Add(l.length/startShare)
+			// The attempts that the first sync of a term finds get a full lease, because an earlier leader
+			// may have renewed them.
+			if l.synced && tx.MayReassign(job) {
+				held.unstarted = true
+				held.expires = now.Add(l.length / startShare)
 			}
 		}
 		current[job.GetId()] = held
@@ -73,13 +83,16 @@ func (l *leases) sync(tx *state.Tx, running []*jobpb.Job, now time.Time) time.Du
 			next = left
 		}
 	}
+	// A renewal may have seen a newer state than tx. Its lease must not be forgotten.
 	latest := l.store.Read()
-	for id, held := range l.byJob { // a renewal may be ahead of tx, and must not be forgotten
-		if job := latest.Job(id); job.GetState() == jobpb.State_STATE_RUNNING && job.GetAttempt() == held.attempt {
+	for id, held := range l.byJob {
+		job := latest.Job(id)
+		if job.GetState() == jobpb.State_STATE_RUNNING && job.GetAttempt() == held.attempt {
 			current[id] = held
 		}
 	}
-	l.byJob, l.synced = current, true
+	l.byJob = current
+	l.synced = true
 	return next
 }
 
@@ -93,8 +106,10 @@ func (l *leases) expired(tx *state.Tx, now time.Time) (ends []*commandpb.JobExpi
 		}
 		held.expired = true
 		end := &commandpb.JobExpire{
-			Fence: &deploymentpb.Fence{JobId: id, Attempt: held.attempt}, RestoreId: ids.New(), Unstarted: held.unstarted,
-			Reason: fmt.Sprintf("lost contact with the runner %s ago", l.length),
+			Fence:     &deploymentpb.Fence{JobId: id, Attempt: held.attempt},
+			RestoreId: ids.New(),
+			Unstarted: held.unstarted,
+			Reason:    fmt.Sprintf("lost contact with the runner %s ago", l.length),
 		}
 		if held.unstarted {
 			end.Reason = "the runner did not start the job"
@@ -106,8 +121,8 @@ func (l *leases) expired(tx *state.Tx, now time.Time) (ends []*commandpb.JobExpi
 	return ends
 }
 
-// silentRunners returns the IDs of the runners that have not started their last job, nor connected again since. If its
-// server has died with it, a runner looks attached for some time.
+// silentRunners returns the IDs of the runners that have not started their last job, nor connected again since.
+// Such a runner may be dead: if its server has died with it, the state shows it as attached for some time.
 func (l *leases) silentRunners(tx *state.Tx) map[string]bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -127,18 +142,22 @@ const lagLimit = time.Second
 
 // awaitAttempts waits until the state has every attempt that is to be renewed: a
 // follower may apply an assignment, and its runner renew the lease, before the
-// leader itself has applied it. It returns false if that takes too long.
+// leader itself has applied the assignment. It returns false after lagLimit.
 func (l *leases) awaitAttempts(ctx context.Context, renewals []*nodepb.Renewal) bool {
 	bounded, cancel := context.WithTimeout(ctx, lagLimit)
 	defer cancel()
 	for {
-		changes, known := state.NewWatchSet(), true
+		changes := state.NewWatchSet()
 		tx := l.store.Read().Watch(changes)
+		allKnown := true
 		for _, renewal := range renewals {
-			job := tx.Job(renewal.GetFence().GetJobId()) // nil: it was pruned
-			known = known && (job == nil || job.GetAttempt() >= renewal.GetFence().GetAttempt())
+			fence := renewal.GetFence()
+			job := tx.Job(fence.GetJobId()) // The job is nil if it was pruned.
+			if job != nil && job.GetAttempt() < fence.GetAttempt() {
+				allKnown = false
+			}
 		}
-		if known {
+		if allKnown {
 			return true
 		}
 		if changes.Wait(bounded) != nil {
@@ -164,8 +183,8 @@ func (l *leases) renew(renewals []*nodepb.Renewal, now time.Time) []bool {
 	for i, renewal := range renewals {
 		fence := renewal.GetFence()
 		job := tx.Job(fence.GetJobId())
-		if job.GetState() != jobpb.State_STATE_RUNNING || job.GetAttempt() != fence.GetAttempt() ||
-			job.GetRunnerId() != renewal.GetRunnerId() {
+		isCurrent := job.GetState() == jobpb.State_STATE_RUNNING && job.GetAttempt() == fence.GetAttempt()
+		if !isCurrent || job.GetRunnerId() != renewal.GetRunnerId() {
 			continue
 		}
 		held := l.byJob[job.GetId()]
@@ -174,7 +193,9 @@ func (l *leases) renew(renewals []*nodepb.Renewal, now time.Time) []bool {
 			l.byJob[job.GetId()] = held
 		}
 		if !held.expired {
-			held.expires, held.unstarted, granted[i] = now.Add(l.length), false, true
+			held.expires = now.Add(l.length)
+			held.unstarted = false
+			granted[i] = true
 			delete(l.silent, renewal.GetRunnerId())
 		}
 	}

@@ -23,7 +23,7 @@ import (
 // leader has applied it.
 func TestLeaderThatLagsDoesNotRefuseNewAttempts(t *testing.T) {
 	b := newBench(t, jobs.Config{})
-	b.lead(new(atomic.Int64))
+	b.term(new(atomic.Int64))
 	wait.For(t, patience, "the leader", func() bool { return b.jobs.Renew(t.Context(), nil) != nil })
 	runner := ids.New()
 	id := b.submit(&jobpb.Target{RunnerId: runner})
@@ -50,7 +50,7 @@ func TestJobThatItsRunnerDoesNotStartGoesToAnother(t *testing.T) {
 	b.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "p", Apps: []string{"web"}}})
 	dead := b.attach("dead", func(r *runnerpb.Runner) { r.Slots = 8 })
 	alive := b.attach("alive", func(r *runnerpb.Runner) { r.Slots = 2 })
-	b.lead(new(atomic.Int64))
+	b.term(new(atomic.Int64))
 	up := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "p", Workspace: "default"}
 	id := b.submitSpec(up)
 	if got := b.running(id).GetRunnerId(); got != dead {
@@ -80,7 +80,7 @@ func TestJobOfAnEarlierLeaderMayHaveStarted(t *testing.T) {
 		Kind: &commandpb.Command_JobAssign{JobAssign: &commandpb.JobAssign{Id: id, RunnerId: runner}},
 	})
 	must.NoError(t, err)
-	b.lead(new(atomic.Int64))
+	b.term(new(atomic.Int64))
 	wait.For(t, patience, "the job to end", func() bool { return state.JobEnded(b.job(id)) })
 	if got := b.job(id); got.GetAttempt() != 1 {
 		t.Errorf("the job was repeated: %v", got)

@@ -13,14 +13,13 @@ func inState(s jobpb.State) state.JobFilter { return state.JobFilter{States: []j
 // capacity is how many free slots the attached runners have.
 type capacity struct {
 	tx      *state.Tx
-	runners []*runnerpb.Runner // attached, with free slots or without
-	free    map[string]int     // by runner id
-	total   int
-	silent  map[string]bool // by runner id: it has not started its last job
+	runners []*runnerpb.Runner // all attached runners, also those without free slots
+	free    map[string]int     // the number of free slots, by runner ID
+	total   int                // the number of free slots of all runners
+	silent  map[string]bool    // the IDs of the runners that have not started their last job
 }
 
-// freeSlots subtracts the running jobs from the runners' slots, and those that are
-// being assigned.
+// freeSlots subtracts from the runners' slots the jobs that run and the jobs that are being assigned.
 func freeSlots(tx *state.Tx, running []*jobpb.Job, assigning map[string]assignment) capacity {
 	busy := make(map[string]int)
 	for _, job := range running {
@@ -49,9 +48,11 @@ func slots(runner *runnerpb.Runner) int { return int(max(runner.GetSlots(), 1)) 
 
 // assign selects runners for queued jobs: the oldest job first, each to the runner
 // with the most free slots. It stops when there is no free slot left. Jobs that
-// exclude each other run in the order in which they were queued, except that none
-// waits for one that has no free runner.
-func assign(queued iter.Seq[*jobpb.Job], c capacity, ops operations, assigning map[string]assignment) (selected []assignment) {
+// exclude each other run in the order in which they were queued, except that no job
+// waits for an older job that has no free runner.
+func assign(
+	queued iter.Seq[*jobpb.Job], c capacity, ops operations, assigning map[string]assignment,
+) (selected []assignment) {
 	if c.total == 0 {
 		return nil
 	}
@@ -65,15 +66,16 @@ func assign(queued iter.Seq[*jobpb.Job], c capacity, ops operations, assigning m
 		}
 		selected = append(selected, assignment{job, runner})
 		c.free[runner]--
-		if c.total--; c.total == 0 {
+		c.total--
+		if c.total == 0 {
 			break
 		}
 	}
 	return selected
 }
 
-// best returns the id of the runner with the most free slots that may take the job, or
-// "" if there is none. A silent runner is the last resort.
+// best returns the ID of the runner with the most free slots that may take the job, or
+// "" if there is no such runner. A silent runner is the last resort.
 func (c capacity) best(job *jobpb.Job) (best string) {
 	for _, runner := range c.runners {
 		id := runner.GetId()
@@ -92,14 +94,19 @@ func (c capacity) best(job *jobpb.Job) (best string) {
 // takes only jobs that name it.
 func mayTake(runner *runnerpb.Runner, job *jobpb.Job) bool {
 	target := job.GetSpec().GetTarget()
-	if id := target.GetRunnerId(); id != runner.GetId() && (id != "" || runner.GetLocal()) {
+	named := target.GetRunnerId() == runner.GetId()
+	needsName := target.GetRunnerId() != "" || runner.GetLocal()
+	if needsName && !named {
 		return false
 	}
-	return onHost(runner, target) && hasLabels(runner, target) && inSwarm(runner, target) && state.Understands(runner, job.GetSpec())
+	return onHost(runner, target) &&
+		hasLabels(runner, target) &&
+		inSwarm(runner, target) &&
+		state.Understands(runner, job.GetSpec())
 }
 
-// inSwarm reports whether the runner's engine can make services, if it has to, or the target
-// names the runner or its host.
+// inSwarm reports whether the runner's role in the swarm allows it to take a job. A runner whose Docker engine
+// would have to create services but is no manager takes only jobs whose target names a runner or a host.
 func inSwarm(runner *runnerpb.Runner, target *jobpb.Target) bool {
 	switch runner.GetSwarmRole() {
 	case runnerpb.SwarmRole_SWARM_ROLE_NONE, runnerpb.SwarmRole_SWARM_ROLE_WORKER:

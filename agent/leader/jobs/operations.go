@@ -5,12 +5,14 @@ import (
 	"waypoint/fsm/state"
 )
 
-// operations are the apps that jobs work on or wait for.
-type operations map[place]map[string]bool // the names of the apps; "": all of the project
+// operations holds the names of the apps and volumes that jobs work on or wait for. The name ""
+// stands for all apps of the project.
+type operations map[scope]map[string]bool
 
-type place struct {
+// scope is a namespace of operations: the apps or the volumes of a project in one workspace.
+type scope struct {
 	project, workspace string
-	volumes            bool // the names are those of volumes
+	volumes            bool // the names in this scope are those of volumes
 }
 
 // newOperations returns the apps of the running jobs and of those that are being
@@ -31,18 +33,25 @@ func (ops operations) add(spec *jobpb.Spec) bool {
 	if !state.Exclusive(spec) {
 		return true
 	}
-	free := !spec.AboutVolume() || ops.take(place{spec.GetProject(), spec.GetWorkspace(), true}, spec.GetVolume())
-	return (spec.BesideApps() || ops.take(place{spec.GetProject(), spec.GetWorkspace(), false}, spec.GetApp())) && free
+	apps := scope{project: spec.GetProject(), workspace: spec.GetWorkspace()}
+	volumes := scope{project: spec.GetProject(), workspace: spec.GetWorkspace(), volumes: true}
+	// The job takes its app even if its volume is not free, so that newer jobs do not overtake it.
+	volumeFree := !spec.AboutVolume() || ops.take(volumes, spec.GetVolume())
+	appFree := spec.BesideApps() || ops.take(apps, spec.GetApp())
+	return volumeFree && appFree
 }
 
 // take adds a name and reports whether it was free.
-func (ops operations) take(at place, name string) bool {
-	apps := ops[at]
-	if apps == nil {
-		apps = map[string]bool{}
-		ops[at] = apps
+func (ops operations) take(in scope, name string) bool {
+	taken := ops[in]
+	if taken == nil {
+		taken = map[string]bool{}
+		ops[in] = taken
 	}
-	free := !apps[""] && !apps[name] && (name != "" || len(apps) == 0)
-	apps[name] = true
+	free := !taken[""] && !taken[name]
+	if name == "" {
+		free = len(taken) == 0
+	}
+	taken[name] = true
 	return free
 }

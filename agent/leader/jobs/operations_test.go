@@ -37,7 +37,7 @@ func TestOperationsOnAnAppRunInOrder(t *testing.T) {
 	b.attach("r", func(r *runnerpb.Runner) { r.Slots = 10 })
 	elsewhere := b.submitSpec(operation("web", &jobpb.Target{Host: "elsewhere"})) // holds up nobody
 	first, all, last := b.submitSpec(operation("web", nil)), b.submitSpec(operation("", nil)), b.submitSpec(operation("api", nil))
-	b.lead(new(atomic.Int64))
+	b.term(new(atomic.Int64))
 	running := b.running(first)
 	b.running(b.submit(nil)) // the leader has looked at all jobs by now
 	b.mustBeQueued(all)
@@ -73,7 +73,7 @@ func TestQueuedOperationSaysWhichJobItIsWaitingFor(t *testing.T) {
 	b.attach("r", nil)
 	want := "waiting for job " + first + " to end (up web, started by alice on laptop)"
 	waiting(second, want)
-	b.lead(new(atomic.Int64))
+	b.term(new(atomic.Int64))
 	running := b.running(first)
 	waiting(second, want)
 	third := b.submitSpec(operation("api", nil))

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	pruneRows = 500 // of each table that one command removes
-	pruneApps = 20  // whose operations one command looks at
+	pruneRows = 500 // the most rows that one command removes from each table
+	pruneApps = 20  // the most apps whose operations one command looks at
 )
 
 // prune removes old rows periodically.
-func (j *Jobs) prune(ctx context.Context, lead leader.Term) error {
+func (j *Jobs) prune(ctx context.Context, term leader.Term) error {
 	ticker := time.NewTicker(j.config.PruneEvery)
 	defer ticker.Stop()
 	for {
@@ -25,25 +25,31 @@ func (j *Jobs) prune(ctx context.Context, lead leader.Term) error {
 			return ctx.Err()
 		case <-ticker.C:
 		}
-		if err := j.pruneAll(ctx, lead); err != nil && ctx.Err() == nil {
+		if err := j.pruneAll(ctx, term); err != nil && ctx.Err() == nil {
 			j.config.Logger.Warn("cannot prune", "error", err)
 		}
 	}
 }
 
-// pruneAll removes all old rows. Each of its commands is short, so that others need not
+// pruneAll removes all old rows. Each of its commands is short, so that other commands need not
 // wait for long.
-func (j *Jobs) pruneAll(ctx context.Context, lead leader.Term) error {
+func (j *Jobs) pruneAll(ctx context.Context, term leader.Term) error {
 	for {
 		apps := j.config.Store.Read().AppsWithSurplus(int(j.config.OperationsKeep), pruneApps)
-		result, err := lead.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_Prune{Prune: &commandpb.Prune{
-			Max: pruneRows, InstanceAge: durationpb.New(j.config.InstanceAge), JobsKeep: j.config.JobsKeep,
-			ExecSessionsKeep: j.config.SessionsKeep, Apps: apps, OperationsKeep: j.config.OperationsKeep,
-		}}})
+		prune := &commandpb.Prune{
+			Max:              pruneRows,
+			InstanceAge:      durationpb.New(j.config.InstanceAge),
+			JobsKeep:         j.config.JobsKeep,
+			ExecSessionsKeep: j.config.SessionsKeep,
+			Apps:             apps,
+			OperationsKeep:   j.config.OperationsKeep,
+		}
+		result, err := term.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_Prune{Prune: prune}})
 		if err != nil {
 			return err
 		}
-		if !result.GetMore() && (len(apps) < pruneApps || result.GetUnchanged()) {
+		moreApps := len(apps) >= pruneApps && !result.GetUnchanged()
+		if !result.GetMore() && !moreApps {
 			return nil
 		}
 	}

@@ -26,15 +26,15 @@ func (c *counting) Apply(ctx context.Context, cmd *commandpb.Command) (*commandp
 }
 
 func TestAllOldRowsArePrunedAtOnce(t *testing.T) {
-	lead := &counting{Fixture: rpctest.New(t)}
+	term := &counting{Fixture: rpctest.New(t)}
 	for range 2*pruneRows + 10 {
 		id := ids.New()
-		lead.Do(&commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: id, Spec: &jobpb.Spec{Operation: jobpb.Operation_OPERATION_NOOP}}})
-		lead.Do(&commandpb.Command_JobCancel{JobCancel: &commandpb.JobCancel{Id: id}})
+		term.Do(&commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: id, Spec: &jobpb.Spec{Operation: jobpb.Operation_OPERATION_NOOP}}})
+		term.Do(&commandpb.Command_JobCancel{JobCancel: &commandpb.JobCancel{Id: id}})
 	}
-	j := New(Config{Store: lead.Store, JobsKeep: 5})
-	must.NoError(t, j.pruneAll(t.Context(), lead))
-	if left := len(lead.Store.Read().Jobs(state.JobFilter{})); left != 5 || lead.commands != 3 {
-		t.Errorf("%d jobs are left after %d commands", left, lead.commands)
+	j := New(Config{Store: term.Store, JobsKeep: 5})
+	must.NoError(t, j.pruneAll(t.Context(), term))
+	if left := len(term.Store.Read().Jobs(state.JobFilter{})); left != 5 || term.commands != 3 {
+		t.Errorf("%d jobs are left after %d commands", left, term.commands)
 	}
 }

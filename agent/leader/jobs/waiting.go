@@ -37,24 +37,26 @@ func Waiting(tx *state.Tx, job *jobpb.Job) string {
 
 // waitingForJob names the job that has to end first and who started it.
 func waitingForJob(tx *state.Tx, job *jobpb.Job) string {
-	what := strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(job.GetSpec().GetOperation().String(), "OPERATION_")), "_", " ")
+	operation := strings.TrimPrefix(job.GetSpec().GetOperation().String(), "OPERATION_")
+	what := strings.ReplaceAll(strings.ToLower(operation), "_", " ")
 	if app := job.GetSpec().GetApp(); app != "" {
 		what += " " + app
 	}
 	if who := tx.Token(job.GetCreatedBy()).GetSubject(); who != "" {
 		what += ", started by " + who
 	}
-	if runner := tx.Runner(cmp.Or(job.GetRunnerId(), job.GetSpec().GetTarget().GetRunnerId())); runner.GetLocal() {
+	runnerID := cmp.Or(job.GetRunnerId(), job.GetSpec().GetTarget().GetRunnerId())
+	if runner := tx.Runner(runnerID); runner.GetLocal() {
 		what += " on " + runner.GetHost()
 	}
 	return fmt.Sprintf("waiting for job %s to end (%s)", job.GetId(), what)
 }
 
-// waitingForRunner is empty if there is a free runner.
+// waitingForRunner says what kind of runner a job lacks. It returns "" if a runner is free for the job.
 func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 	target := job.GetSpec().GetTarget()
 	if id := target.GetRunnerId(); id != "" {
-		return waitingForOne(tx, id)
+		return waitingForNamedRunner(tx, id)
 	}
 	attached := slices.DeleteFunc(tx.Runners(), func(r *runnerpb.Runner) bool {
 		return r.GetState() != runnerpb.State_STATE_ATTACHED || r.GetLocal()
@@ -74,7 +76,9 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 	if len(attached) == 0 {
 		return "waiting for a runner whose Docker engine is a manager of the swarm: see \"waypoint runner list\""
 	}
-	attached = slices.DeleteFunc(attached, func(r *runnerpb.Runner) bool { return !state.Understands(r, job.GetSpec()) })
+	attached = slices.DeleteFunc(attached, func(r *runnerpb.Runner) bool {
+		return !state.Understands(r, job.GetSpec())
+	})
 	if len(attached) == 0 {
 		return "waiting for a runner of release 0.2 or newer: see \"waypoint runner list\""
 	}
@@ -89,7 +93,7 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 	return fmt.Sprintf("waiting for a free runner: all %d are busy", len(attached))
 }
 
-func waitingForOne(tx *state.Tx, id string) string {
+func waitingForNamedRunner(tx *state.Tx, id string) string {
 	runner := tx.Runner(id)
 	switch {
 	case runner == nil || runner.GetState() != runnerpb.State_STATE_ATTACHED:

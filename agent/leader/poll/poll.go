@@ -34,20 +34,23 @@ type Config struct {
 	Logger hclog.Logger
 	Client remote.Client
 
-	MinInterval time.Duration // between two polls of a repository, also if webhooks ask for more; default: 2 s
-	// Again is when a repository is polled again after a webhook, because hosts such as GitHub may
-	// show the new commit only after it; default: 5 s, 15 s and 1 min.
+	// MinInterval is the shortest time between two polls of a repository, even if webhooks ask for more.
+	// The default is 2 s.
+	MinInterval time.Duration
+	// Again lists the delays after a webhook at which the repository is polled again, because hosts such as
+	// GitHub may show the new commit only after they have sent the webhook. The default is 5 s, 15 s and 1 min.
 	Again []time.Duration
 }
 
 const (
-	maxPolls    = 8 // at a time
+	maxPolls    = 8 // polls at a time
 	pollTimeout = 30 * time.Second
-	// After a failure, a repository is polled again after firstRetry, and after twice as long with
-	// each further one, up to maxRetry.
+	// After a failure, a repository is polled again after firstRetry. The pause doubles with each
+	// further failure, up to maxRetry.
 	firstRetry = 10 * time.Second
 	maxRetry   = time.Hour
-	idle       = time.Hour // between two polls, unless a project wants more
+	// idleInterval is the time between two polls of a repository unless a project asks for a shorter interval.
+	idleInterval = time.Hour
 )
 
 // Poll is the task. Every node has one, and the leader runs it.
@@ -62,20 +65,20 @@ func New(cfg Config) *Poll {
 	return &Poll{cfg: cfg}
 }
 
-// repository is what one term knows of a URL.
+// repository is what the poller knows of one URL.
 type repository struct {
-	versions string    // of its projects: a change may have corrected the URL's credentials
+	versions string    // the versions of its projects; a changed project may have corrected the credentials
 	polled   time.Time // when the last poll began; zero: never
-	asked    time.Time // when the last one began that a webhook has asked for
-	failures int       // since the last success
-	busy     bool
+	asked    time.Time // when the last poll began that a webhook had asked for
+	failures int       // failed polls since the last successful poll
+	busy     bool      // a poll is running
 }
 
-// term is the task in one leader's term.
-type term struct {
+// poller is the task during one term of the leader.
+type poller struct {
 	*Poll
-	lead  leader.Term
-	ended chan struct{} // has a value after a poll
+	term  leader.Term
+	ended chan struct{} // receives a value when a poll has ended
 	polls sync.WaitGroup
 
 	mu    sync.Mutex
@@ -83,13 +86,14 @@ type term struct {
 }
 
 // Run works as the leader until ctx ends.
-func (p *Poll) Run(ctx context.Context, lead leader.Term) error {
-	t := &term{Poll: p, lead: lead, ended: make(chan struct{}, 1), repos: map[string]*repository{}}
-	defer t.polls.Wait()
+func (p *Poll) Run(ctx context.Context, term leader.Term) error {
+	polling := &poller{Poll: p, term: term, ended: make(chan struct{}, 1), repos: map[string]*repository{}}
+	defer polling.polls.Wait()
 	for {
 		watch := state.NewWatchSet()
-		watch.Also(t.ended)
-		wait := t.begin(ctx, byURL(p.cfg.Store.Read().Watch(watch).Projects()), time.Now())
+		watch.Also(polling.ended)
+		projects := p.cfg.Store.Read().Watch(watch).Projects()
+		wait := polling.begin(ctx, byURL(projects), time.Now())
 		watch.WaitTimeout(ctx, wait)
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -97,60 +101,68 @@ func (p *Poll) Run(ctx context.Context, lead leader.Term) error {
 	}
 }
 
-// byURL returns the projects for which a repository is polled: those that want it, and those that
-// have had a webhook, because the next one may be lost.
+// byURL returns the projects whose repositories are polled, by the repository's URL. These are the projects
+// that ask for polling, and the projects that have had a webhook, because their next webhook may be lost.
 func byURL(projects []*projectpb.Project) map[string][]*projectpb.Project {
 	all := map[string][]*projectpb.Project{}
-	for _, p := range projects {
-		if s := p.GetSource(); len(s.GetBranches()) > 0 && (s.GetPoll() != nil || s.GetAsked() > 0) {
-			all[s.GetUrl()] = append(all[s.GetUrl()], p)
+	for _, project := range projects {
+		source := project.GetSource()
+		polled := source.GetPoll() != nil || source.GetAsked() > 0
+		if polled && len(source.GetBranches()) > 0 {
+			all[source.GetUrl()] = append(all[source.GetUrl()], project)
 		}
 	}
 	return all
 }
 
-// begin starts the polls that are due, and returns the time until the next one.
-func (t *term) begin(ctx context.Context, all map[string][]*projectpb.Project, now time.Time) time.Duration {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+// begin starts the polls that are due, and returns the time until the next poll is due.
+func (p *poller) begin(ctx context.Context, all map[string][]*projectpb.Project, now time.Time) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	busy := 0
-	for url, r := range t.repos {
-		if r.busy {
+	for url, repo := range p.repos {
+		if repo.busy {
 			busy++
 		} else if all[url] == nil {
-			delete(t.repos, url)
+			delete(p.repos, url)
 		}
 	}
-	next := idle
+	next := idleInterval
 	for _, url := range slices.Sorted(maps.Keys(all)) {
-		r, versions := t.repos[url], versionsOf(all[url])
-		if r == nil || !r.busy && r.versions != versions {
-			r = &repository{versions: versions}
-			t.repos[url] = r
+		projects := all[url]
+		versions := versionsOf(projects)
+		repo := p.repos[url]
+		if repo == nil || (!repo.busy && repo.versions != versions) {
+			repo = &repository{versions: versions}
+			p.repos[url] = repo
 		}
-		wait := r.polled.Add(t.interval(r, all[url])).Sub(now)
+		wait := repo.polled.Add(p.interval(repo, projects)).Sub(now)
 		switch {
-		case r.busy || wait <= 0 && busy == maxPolls: // the end of a poll wakes the loop
+		case repo.busy: // The end of its poll wakes the loop.
 		case wait > 0:
 			next = min(next, wait)
+		case busy == maxPolls: // The end of any poll wakes the loop.
 		default:
 			busy++
-			r.start(all[url], now)
-			t.polls.Go(func() { t.poll(ctx, r, all[url]) })
+			repo.start(projects, now)
+			p.polls.Go(func() { p.poll(ctx, repo, projects) })
 		}
 	}
 	return next
 }
 
-// start notes that a poll begins. The leader of the term before may have been asked for the first
-// one, and not have seen the commit yet.
+// start notes that a poll begins. The first poll of a term counts as asked for if a project has ever had a
+// webhook: the previous leader may have answered the webhook before the host showed the new commit.
 func (r *repository) start(projects []*projectpb.Project, now time.Time) {
-	for _, p := range projects {
-		if s := p.GetSource(); isAsked(s) || r.polled.IsZero() && s.GetAsked() > 0 {
+	first := r.polled.IsZero()
+	for _, project := range projects {
+		source := project.GetSource()
+		if isAsked(source) || (first && source.GetAsked() > 0) {
 			r.asked = now
 		}
 	}
-	r.busy, r.polled = true, now
+	r.busy = true
+	r.polled = now
 }
 
 func versionsOf(projects []*projectpb.Project) string {
@@ -162,57 +174,63 @@ func versionsOf(projects []*projectpb.Project) string {
 }
 
 // interval returns the time between two polls of a repository.
-func (t *term) interval(r *repository, projects []*projectpb.Project) time.Duration {
-	interval := idle
-	for _, p := range projects {
-		s := p.GetSource()
-		if s.GetPoll() != nil {
-			interval = min(interval, s.GetPoll().AsDuration())
+func (p *poller) interval(repo *repository, projects []*projectpb.Project) time.Duration {
+	interval := idleInterval
+	for _, project := range projects {
+		source := project.GetSource()
+		if source.GetPoll() != nil {
+			interval = min(interval, source.GetPoll().AsDuration())
 		}
-		if isAsked(s) {
+		if isAsked(source) {
 			interval = 0
 		}
 	}
-	for _, delay := range t.cfg.Again {
-		if after := r.asked.Add(delay).Sub(r.polled); after > 0 {
+	for _, delay := range p.cfg.Again {
+		if after := repo.asked.Add(delay).Sub(repo.polled); after > 0 {
 			interval = min(interval, after)
 		}
 	}
-	if r.failures > 0 {
-		interval = max(interval, min(firstRetry<<min(r.failures-1, 10), maxRetry))
+	if repo.failures > 0 {
+		retry := firstRetry << min(repo.failures-1, 10)
+		interval = max(interval, min(retry, maxRetry))
 	}
-	return max(interval, t.cfg.MinInterval)
+	return max(interval, p.cfg.MinInterval)
 }
 
+// isAsked reports whether a webhook has asked for a poll that has not been made yet.
 func isAsked(s *gitpb.Source) bool { return s.GetAsked() > s.GetAnswered() }
 
-// poll asks a repository once, and reports to each of its projects.
-func (t *term) poll(ctx context.Context, r *repository, projects []*projectpb.Project) {
-	refs, err := t.list(ctx, projects)
-	for _, p := range projects {
-		if report := newReport(p, refs, err); report != nil {
-			_, failure := t.lead.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_SourceReport{SourceReport: &commandpb.SourceReport{Report: report}}})
-			if failure != nil && ctx.Err() == nil {
-				t.cfg.Logger.Warn("cannot record what a repository has", "project", p.GetName(), "error", failure)
-			}
+// poll asks a repository once, and records the result for each of its projects.
+func (p *poller) poll(ctx context.Context, repo *repository, projects []*projectpb.Project) {
+	refs, listErr := p.list(ctx, projects)
+	for _, project := range projects {
+		report := newReport(project, refs, listErr)
+		if report == nil {
+			continue
+		}
+		kind := &commandpb.Command_SourceReport{SourceReport: &commandpb.SourceReport{Report: report}}
+		_, err := p.term.Apply(ctx, &commandpb.Command{Kind: kind})
+		if err != nil && ctx.Err() == nil {
+			p.cfg.Logger.Warn("cannot record what a repository has", "project", project.GetName(), "error", err)
 		}
 	}
-	t.mu.Lock()
-	if r.busy = false; err != nil {
-		r.failures++
+	p.mu.Lock()
+	repo.busy = false
+	if listErr != nil {
+		repo.failures++
 	} else {
-		r.failures = 0
+		repo.failures = 0
 	}
-	t.mu.Unlock()
+	p.mu.Unlock()
 	select {
-	case t.ended <- struct{}{}:
+	case p.ended <- struct{}{}:
 	default:
 	}
 }
 
-// list asks for the branches of all projects, with the credentials of one of them: the next ones are
-// tried only if the server does not accept those.
-func (t *term) list(ctx context.Context, projects []*projectpb.Project) (refs remote.Refs, err error) {
+// list asks the repository for the branches of all its projects. It uses the credentials of the first
+// project, and tries those of the next project only if the server rejects them.
+func (p *poller) list(ctx context.Context, projects []*projectpb.Project) (refs remote.Refs, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	url, err := remote.ParseURL(projects[0].GetSource().GetUrl())
@@ -220,22 +238,22 @@ func (t *term) list(ctx context.Context, projects []*projectpb.Project) (refs re
 		return nil, err
 	}
 	var wanted []string
-	for _, p := range projects {
-		for _, b := range p.GetSource().GetBranches() {
-			wanted = append(wanted, b.GetRef())
+	for _, project := range projects {
+		for _, branch := range project.GetSource().GetBranches() {
+			wanted = append(wanted, branch.GetRef())
 		}
 	}
 	slices.Sort(wanted)
 	wanted = slices.Compact(wanted)
 	tried := map[string]bool{}
-	for _, p := range projects {
-		credentials, openErr := Credentials(p, t.cfg.Open)
+	for _, project := range projects {
+		credentials, openErr := Credentials(project, p.cfg.Open)
 		key := credentials.Username + "\n" + credentials.Password + "\n" + credentials.Key
 		if openErr != nil {
 			err = openErr
 		} else if !tried[key] {
 			tried[key] = true
-			refs, err = t.cfg.Client.List(ctx, url, credentials, wanted)
+			refs, err = p.cfg.Client.List(ctx, url, credentials, wanted)
 		}
 		if err == nil || !errs.Is(err, errs.Unauthenticated) {
 			return refs, err

@@ -16,47 +16,53 @@ import (
 
 const maxProblem = 500 // bytes of an error that is recorded
 
-// Credentials returns those of a project's repository, using open for what is sealed.
+// Credentials returns the credentials of a project's repository. It calls open for the sealed password or key.
 func Credentials(p *projectpb.Project, open func(envelope, aad []byte) ([]byte, error)) (remote.Credentials, error) {
-	s := p.GetSource()
-	all := remote.Credentials{Username: s.GetUsername(), HostKeys: s.GetHostKeys()}
-	if len(s.GetSealed()) == 0 {
-		return all, nil
+	source := p.GetSource()
+	credentials := remote.Credentials{Username: source.GetUsername(), HostKeys: source.GetHostKeys()}
+	if len(source.GetSealed()) == 0 {
+		return credentials, nil
 	}
-	plain, err := open(s.GetSealed(), state.SourceAAD(p.GetName()))
+	plain, err := open(source.GetSealed(), state.SourceAAD(p.GetName()))
 	if err != nil {
-		return all, errs.New(errs.Internal, "open the credentials of project %s: %w", p.GetName(), err)
+		return credentials, errs.New(errs.Internal, "open the credentials of project %s: %w", p.GetName(), err)
 	}
 	var secret gitpb.Credentials
 	if err := proto.Unmarshal(plain, &secret); err != nil {
-		return all, errs.New(errs.Internal, "read the credentials of project %s: %w", p.GetName(), err)
+		return credentials, errs.New(errs.Internal, "read the credentials of project %s: %w", p.GetName(), err)
 	}
-	all.Password, all.Key = secret.GetPassword(), secret.GetSshKey()
-	return all, nil
+	credentials.Password = secret.GetPassword()
+	credentials.Key = secret.GetSshKey()
+	return credentials, nil
 }
 
-// newReport returns what is news for a project, nil if nothing is.
+// newReport returns the report of a poll for one project, or nil if the poll has found nothing new for it.
 func newReport(p *projectpb.Project, refs remote.Refs, failure error) *gitpb.Report {
-	s := p.GetSource()
-	report := &gitpb.Report{Project: p.GetName(), Url: s.GetUrl()}
+	source := p.GetSource()
+	report := &gitpb.Report{Project: p.GetName(), Url: source.GetUrl()}
 	if failure != nil {
 		report.Problem = failure.Error()
 	} else {
-		report.Answered = s.GetAsked()
-		for _, b := range s.GetBranches() {
-			switch commit := refs.Find(b.GetRef()); commit {
+		report.Answered = source.GetAsked()
+		for _, branch := range source.GetBranches() {
+			commit := refs.Find(branch.GetRef())
+			switch commit {
 			case "":
-				report.Problem = fmt.Sprintf("the repository has no branch or tag %q, which workspace %s follows", b.GetRef(), b.GetWorkspace())
-			case b.GetCommit():
+				report.Problem = fmt.Sprintf("the repository has no branch or tag %q, which workspace %s follows",
+					branch.GetRef(), branch.GetWorkspace())
+			case branch.GetCommit(): // The branch has not moved.
 			default:
 				report.Moves = append(report.Moves, &gitpb.Move{
-					Branch: &gitpb.Branch{Workspace: b.GetWorkspace(), Ref: b.GetRef(), Commit: commit}, JobId: ids.New(),
+					Branch: &gitpb.Branch{Workspace: branch.GetWorkspace(), Ref: branch.GetRef(), Commit: commit},
+					JobId:  ids.New(),
 				})
 			}
 		}
 	}
 	report.Problem = strings.ToValidUTF8(report.Problem[:min(len(report.Problem), maxProblem)], "?")
-	if report.GetProblem() == s.GetProblem() && len(report.GetMoves()) == 0 && report.GetAnswered() <= s.GetAnswered() {
+	newProblem := report.GetProblem() != source.GetProblem()
+	answersWebhook := report.GetAnswered() > source.GetAnswered()
+	if !newProblem && !answersWebhook && len(report.GetMoves()) == 0 {
 		return nil
 	}
 	return report

@@ -25,9 +25,13 @@ import (
 
 // Timing says how long things may take. Zero values mean the defaults.
 type Timing struct {
-	MinHealthy time.Duration // a child that has run for so long counts as available; 3 s
-	Canary     time.Duration // the same for the first ones with a new configuration; 10 s
-	Deadline   time.Duration // for an instance to come back from a restart; at least its start timeout; 2 min
+	// MinHealthy is how long the child of an instance must have run to count as available. The default is 3 s.
+	MinHealthy time.Duration
+	// Canary replaces MinHealthy for the first instances with a new configuration. The default is 10 s.
+	Canary time.Duration
+	// Deadline is how long an instance may take to come back from a restart. The default is 2 min. It is
+	// raised for a deployment whose start timeout needs more.
+	Deadline time.Duration
 }
 
 // Config configures the task.
@@ -39,11 +43,11 @@ type Config struct {
 }
 
 const (
-	debounce   = 50 * time.Millisecond // minimum between two reads of the state
-	retryPause = time.Second           // after a failure that is not a refusal
+	debounce   = 50 * time.Millisecond // the shortest time between two reads of the state
+	retryPause = time.Second           // the pause after a failure that is not a refusal
 
-	// startMargin is for the end of the child before: an instance may take that and its
-	// start timeout to come back.
+	// startMargin is the time that the previous child may take to end. An instance may take this margin
+	// plus its start timeout to come back.
 	startMargin = 30 * time.Second
 )
 
@@ -68,9 +72,9 @@ type Rollout struct {
 
 // progress is what the log says about the rollout of a deployment.
 type progress struct {
-	wanted        string    // configurations that instances wait for
-	failed        string    // those of them that have stopped the rollout
-	blocked       time.Time // since when no restart can be granted for another reason; zero: one can
+	wanted        string    // the configurations that instances wait for
+	failed        string    // the wanted configurations that have stopped the rollout
+	blocked       time.Time // since when no restart can be granted although none has failed; zero if not blocked
 	blockedLogged bool
 }
 
@@ -79,13 +83,13 @@ func New(config Config) *Rollout { return &Rollout{config: config.withDefaults()
 
 // Run works as the leader until ctx ends. It is called once per term, never
 // twice at a time. It sleeps while no instance wants to restart.
-func (r *Rollout) Run(ctx context.Context, lead leader.Term) error {
+func (r *Rollout) Run(ctx context.Context, term leader.Term) error {
 	r.logged = map[string]progress{}
 	for {
 		watch := state.NewWatchSet()
 		tx := r.config.Store.Read().Watch(watch)
 		cmds, next := r.plan(tx, r.now(tx))
-		if !r.applyAll(ctx, lead, cmds) {
+		if !r.applyAll(ctx, term, cmds) {
 			next = retryPause
 		}
 		if err := task.Sleep(ctx, debounce); err != nil {
@@ -101,7 +105,7 @@ func (r *Rollout) Run(ctx context.Context, lead leader.Term) error {
 	}
 }
 
-// now is the time that an entry would get now.
+// now returns the time that a log entry would get now, which is never before the time of the last entry.
 func (r *Rollout) now(tx *state.Tx) time.Time {
 	now := r.config.Now()
 	if last := tx.Meta().Time; last.After(now) {
@@ -110,8 +114,8 @@ func (r *Rollout) now(tx *state.Tx) time.Time {
 	return now
 }
 
-// plan returns the commands to apply now, and when to plan again even if nothing
-// changes; 0 is never.
+// plan returns the commands to apply now, and the time after which to plan again even if nothing
+// changes. A time of 0 means never.
 func (r *Rollout) plan(tx *state.Tx, now time.Time) (cmds []*commandpb.Command, next time.Duration) {
 	wanting := tx.DeploymentsWantingRestarts()
 	for _, id := range wanting {
@@ -141,11 +145,13 @@ func (r *Rollout) plan(tx *state.Tx, now time.Time) (cmds []*commandpb.Command, 
 // grants returns the commands that grant the instances their restart.
 func grants(deploymentID string, instances []*deploymentpb.Instance) []*commandpb.Command {
 	var cmds []*commandpb.Command
-	for some := range slices.Chunk(instances, state.MaxRestartGrants) {
+	for batch := range slices.Chunk(instances, state.MaxRestartGrants) {
 		grant := &commandpb.RestartGrant{DeploymentId: deploymentID}
-		for _, i := range some {
+		for _, instance := range batch {
 			grant.Instances = append(grant.Instances, &commandpb.RestartGrant_Instance{
-				InstanceId: i.GetId(), Starts: i.GetChildStarts(), Config: i.GetRestartWanted(),
+				InstanceId: instance.GetId(),
+				Starts:     instance.GetChildStarts(),
+				Config:     instance.GetRestartWanted(),
 			})
 		}
 		cmds = append(cmds, &commandpb.Command{Kind: &commandpb.Command_RestartGrant{RestartGrant: grant}})
@@ -154,16 +160,17 @@ func grants(deploymentID string, instances []*deploymentpb.Instance) []*commandp
 }
 
 // applyAll applies the commands and returns false if they should be retried. A
-// refusal means that the state has changed since.
-func (r *Rollout) applyAll(ctx context.Context, lead leader.Term, cmds []*commandpb.Command) bool {
+// refusal means that the state has changed since it was read.
+func (r *Rollout) applyAll(ctx context.Context, term leader.Term, cmds []*commandpb.Command) bool {
 	for _, cmd := range cmds {
-		_, err := lead.Apply(ctx, cmd)
+		_, err := term.Apply(ctx, cmd)
 		switch {
 		case err == nil || errs.KindOf(err) == errs.NotFound:
 		case ctx.Err() != nil:
 			return false
 		default:
-			r.config.Logger.Warn("cannot grant restarts: retrying", "deployment", cmd.GetRestartGrant().GetDeploymentId(), "error", err)
+			r.config.Logger.Warn("cannot grant restarts: retrying",
+				"deployment", cmd.GetRestartGrant().GetDeploymentId(), "error", err)
 			return false
 		}
 	}
@@ -174,41 +181,52 @@ func (r *Rollout) applyAll(ctx context.Context, lead leader.Term, cmds []*comman
 // has stopped, and once that it has been blocked for a long time.
 func (r *Rollout) log(d *deploymentpb.Deployment, s *status, granted int) {
 	before, known := r.logged[d.GetId()]
-	now := progress{wanted: names(s.wanted)}
+	current := progress{wanted: names(s.wanted)}
 	switch {
 	case s.stopped(granted):
-		now.failed = names(s.failedConfigs)
+		current.failed = names(s.failedConfigs)
 	case granted == 0:
-		now.failed = before.failed
+		current.failed = before.failed
 	}
-	now.updateBlocked(before, s, granted)
-	r.logged[d.GetId()] = now
-	fields := []any{"deployment", d.GetId(), "project", d.GetApp().GetProject(), "app", d.GetApp().GetApp(),
-		"workspace", d.GetApp().GetWorkspace(), "waiting", s.waiting(), "max_unavailable", s.budget}
+	current.updateBlocked(before, s, granted)
+	r.logged[d.GetId()] = current
+	fields := []any{
+		"deployment", d.GetId(),
+		"project", d.GetApp().GetProject(),
+		"app", d.GetApp().GetApp(),
+		"workspace", d.GetApp().GetWorkspace(),
+		"waiting", s.waiting(),
+		"max_unavailable", s.budget,
+	}
+	startLogged := known && before.wanted == current.wanted
 	switch {
-	case now.failed != "" && now.failed != before.failed:
-		r.config.Logger.Warn("rolling restart stopped: instances that restarted with the new configuration did not come back. "+
+	case current.failed != "" && current.failed != before.failed:
+		r.config.Logger.Warn("rolling restart stopped: "+
+			"instances that restarted with the new configuration did not come back. "+
 			"It continues when the configuration changes or new instances have replaced them",
 			append(fields, "missing", s.stuck+s.missing())...)
-	case now.blockedLogged && !before.blockedLogged:
+	case current.blockedLogged && !before.blockedLogged:
 		r.config.Logger.Warn("rolling restart blocked: too many instances are unavailable. "+
 			"Find out why they end (\"waypoint instance list -all\", the platform's events), or raise the limit "+
 			"(\"waypoint config policy -max-unavailable\")",
-			append(fields, "unavailable", s.unavailable, "since", now.blocked.UTC().Format(time.RFC3339))...)
-	case now.failed == "" && !(known && before.wanted == now.wanted):
+			append(fields, "unavailable", s.unavailable, "since", current.blocked.UTC().Format(time.RFC3339))...)
+	case current.failed == "" && !startLogged:
 		r.config.Logger.Info("configuration changed: rolling restart started", fields...)
 	}
 }
 
-// updateBlocked sets since when instances wait and no restart can be granted,
-// although no restart has failed, and whether that has lasted for Deadline.
+// updateBlocked sets p.blocked and p.blockedLogged. A rollout is blocked while instances wait and no restart
+// can be granted, although no restart has failed. It is logged once it has been blocked for Deadline.
 func (p *progress) updateBlocked(before progress, s *status, granted int) {
 	p.blockedLogged = before.blockedLogged && p.wanted == before.wanted
 	if granted > 0 || s.waiting() == 0 || s.stopped(granted) {
 		return
 	}
-	if p.blocked = before.blocked; p.blocked.IsZero() {
+	p.blocked = before.blocked
+	if p.blocked.IsZero() {
 		p.blocked = s.now
 	}
-	p.blockedLogged = !s.within(s.Deadline, p.blocked) || p.blockedLogged
+	if !s.within(s.Deadline, p.blocked) {
+		p.blockedLogged = true
+	}
 }

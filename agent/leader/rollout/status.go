@@ -10,54 +10,62 @@ import (
 	"waypoint/fsm/state"
 )
 
-// status is how the instances of a deployment are at one moment. It follows only
+// status is the condition of a deployment's instances at one moment. It follows only
 // from their rows and the time.
 //
 // An instance is available if it is attached and ready, its child has run for MinHealthy,
 // and it has no restart grant that it may be using. The first instances that
 // restarted with a new configuration are canaries: they must run for Canary,
-// until any instance has run for so long with that configuration.
+// until some instance has run for Canary with that configuration.
 //
 // An instance that has been away for Deadline is gone: the platform has replaced
 // it or does not want it anymore. It has failed if it went away within Deadline
 // of its restart grant without being asked to, because the configuration may be
-// the reason. While others wait for the same configuration, a failed instance
+// the reason. While other instances wait for the same configuration, a failed instance
 // counts as unavailable, and so does one that has not used its grant within
 // Deadline.
 //
-// An instance that went away without having tried such a configuration, as with its machine,
-// does not count any more once a newer one serves in its place.
+// An instance that went away without having tried such a configuration, for example because its
+// machine died, no longer counts once a newer instance serves in its place.
 //
-// A newer instance replaces a failed one once it has run for Deadline. If that
-// took less, a platform that restarts failed instances again and again would let
-// the rollout go through all of them.
+// A newer instance replaces a failed instance once it has run for Deadline. With a shorter
+// time, a platform that restarts failed instances again and again would let the rollout
+// go through all instances.
 type status struct {
 	Timing
 	now time.Time
 
-	wanted        map[string]bool // configurations that attached instances wait for
-	proven        map[string]bool // those of them with which an instance has run for Canary
-	failedConfigs map[string]bool // those of them that the stuck and the failed have tried
+	wanted        map[string]bool // the configurations that attached instances wait for
+	proven        map[string]bool // the wanted configurations with which an instance has run for Canary
+	failedConfigs map[string]bool // the wanted configurations that stuck or failed instances have tried
 
 	present      int       // instances that are neither gone nor failed
-	unavailable  int       // of those
-	stuck        int       // of those, available but with a grant that was not used in time
-	failed       int       // instances
-	firstFailure time.Time // when the first of them got its grant
-	newer        int       // present instances that started after that
-	replacements int       // those of them that replace a failed one
+	unavailable  int       // present instances that are not available
+	stuck        int       // present instances that serve, but have not used their grant within Deadline
+	failed       int       // instances that have failed
+	firstFailure time.Time // when the first failed instance got its grant
+	newer        int       // present instances that started after firstFailure
+	replacements int       // newer instances that replace a failed instance
 
-	regrant  []*deploymentpb.Instance // want a grant and may be using one for another configuration
-	ready    []*deploymentpb.Instance // want a grant and are available
-	notReady []*deploymentpb.Instance // want a grant and are not available
-	unready  []*deploymentpb.Instance // want a grant and fail their health check
-	budget   int                      // how many may be unavailable at a time
-	next     time.Duration            // until the status changes without a change of the rows; 0: never
+	// Each instance that waits for a grant is in one of these lists.
+	regrant   []*deploymentpb.Instance // may be using a grant for another configuration
+	ready     []*deploymentpb.Instance // are available
+	notReady  []*deploymentpb.Instance // are not available
+	unhealthy []*deploymentpb.Instance // fail their health check
+
+	budget int           // how many instances may be unavailable at a time
+	next   time.Duration // the time until the status changes without a change of the rows; 0: never
 }
 
 // newStatus returns the status of the instances of one deployment.
 func newStatus(rows []*deploymentpb.Instance, now time.Time, timing Timing) *status {
-	s := &status{Timing: timing, now: now, wanted: map[string]bool{}, proven: map[string]bool{}, failedConfigs: map[string]bool{}}
+	s := &status{
+		Timing:        timing,
+		now:           now,
+		wanted:        map[string]bool{},
+		proven:        map[string]bool{},
+		failedConfigs: map[string]bool{},
+	}
 	for _, i := range rows {
 		if attached(i) && len(i.GetRestartWanted()) > 0 {
 			s.wanted[string(i.GetRestartWanted())] = true
@@ -65,7 +73,9 @@ func newStatus(rows []*deploymentpb.Instance, now time.Time, timing Timing) *sta
 	}
 	var present []*deploymentpb.Instance
 	for _, i := range rows {
-		if config := string(i.GetChildConfig()); serves(i) && s.wanted[config] && now.Sub(i.GetChildSince().AsTime()) >= s.Canary {
+		config := string(i.GetChildConfig())
+		running := now.Sub(i.GetChildSince().AsTime())
+		if serves(i) && s.wanted[config] && running >= s.Canary {
 			s.proven[config] = true
 		}
 		if s.isPresent(i) {
@@ -78,15 +88,15 @@ func newStatus(rows []*deploymentpb.Instance, now time.Time, timing Timing) *sta
 	return s
 }
 
-// withoutReplaced removes the instances that are away, have not tried a configuration that others wait for, and have
-// a replacement: an instance that started later, and serves. Each one replaces only one.
+// withoutReplaced removes the instances that are away, have not tried a wanted configuration, and have a
+// replacement. A replacement is an instance that started later and serves. It replaces only one instance.
 func (s *status) withoutReplaced(present []*deploymentpb.Instance) []*deploymentpb.Instance {
 	var away, newest []*deploymentpb.Instance
 	for _, i := range present {
 		switch {
 		case serves(i):
 			newest = append(newest, i)
-		case !attached(i) && !s.wanted[string(i.GetChildConfig())] && !s.wanted[string(state.RestartTried(i))]:
+		case !attached(i) && !s.triedWanted(i):
 			away = append(away, i)
 		}
 	}
@@ -102,10 +112,16 @@ func (s *status) withoutReplaced(present []*deploymentpb.Instance) []*deployment
 	replaced := map[*deploymentpb.Instance]bool{}
 	for _, i := range away {
 		if len(newest) > 0 && newest[0].GetStartedAt().AsTime().After(i.GetChangedAt().AsTime()) {
-			replaced[i], newest = true, newest[1:]
+			replaced[i] = true
+			newest = newest[1:]
 		}
 	}
 	return slices.DeleteFunc(present, func(i *deploymentpb.Instance) bool { return replaced[i] })
+}
+
+// triedWanted reports whether an instance has run, or tried to start with, a configuration that instances wait for.
+func (s *status) triedWanted(i *deploymentpb.Instance) bool {
+	return s.wanted[string(i.GetChildConfig())] || s.wanted[string(state.RestartTried(i))]
 }
 
 func attached(i *deploymentpb.Instance) bool {
@@ -120,8 +136,8 @@ func serves(i *deploymentpb.Instance) bool {
 	return runs(i) && i.GetPhase() == deploymentpb.Phase_PHASE_READY
 }
 
-// isPresent reports whether an instance runs or is expected back. It counts those
-// that have failed.
+// isPresent reports whether an instance runs or is expected back. If the instance
+// has failed, isPresent also records the failure in s.
 func (s *status) isPresent(i *deploymentpb.Instance) bool {
 	if runs(i) {
 		return true
@@ -133,8 +149,10 @@ func (s *status) isPresent(i *deploymentpb.Instance) bool {
 	if i.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_EXITED && s.within(s.Deadline, left) {
 		return true
 	}
-	granted, tried := i.GetRestartGrant().GetAt().AsTime(), string(state.RestartTried(i))
-	if i.GetRestartGrant() == nil || i.GetAskedToEnd() || !s.wanted[tried] || left.Sub(granted) >= s.Deadline {
+	granted := i.GetRestartGrant().GetAt().AsTime()
+	tried := string(state.RestartTried(i))
+	leftSoonAfterGrant := i.GetRestartGrant() != nil && left.Sub(granted) < s.Deadline
+	if !leftSoonAfterGrant || i.GetAskedToEnd() || !s.wanted[tried] {
 		return false
 	}
 	if s.failed == 0 || granted.Before(s.firstFailure) {
@@ -153,7 +171,7 @@ func (s *status) count(i *deploymentpb.Instance) {
 	available := serves(i)
 	switch {
 	case !available:
-	case !i.RestartDue() || !wants: // it ignores a grant if it no longer wants to restart
+	case !i.RestartDue() || !wants: // An instance ignores its grant if it no longer wants to restart.
 		available = !s.within(s.minHealthy(i), i.GetChildSince().AsTime())
 	case s.within(s.Deadline, grant.GetAt().AsTime()):
 		available = false
@@ -166,19 +184,20 @@ func (s *status) count(i *deploymentpb.Instance) {
 	}
 	if s.failed > 0 && i.GetStartedAt().AsTime().After(s.firstFailure) {
 		s.newer++
-		if available && s.wanted[string(i.GetChildConfig())] && !s.within(s.Deadline, i.GetChildSince().AsTime()) {
+		runsWanted := available && s.wanted[string(i.GetChildConfig())]
+		if runsWanted && !s.within(s.Deadline, i.GetChildSince().AsTime()) {
 			s.replacements++
 		}
 	}
 	switch {
 	case !wants:
-	case i.RestartDue() && string(grant.GetConfig()) == string(i.GetRestartWanted()):
+	case i.RestartDue() && string(grant.GetConfig()) == string(i.GetRestartWanted()): // It already has its grant.
 	case available:
 		s.ready = append(s.ready, i)
 	case i.RestartDue():
 		s.regrant = append(s.regrant, i)
 	case i.GetPhase() == deploymentpb.Phase_PHASE_UNREADY:
-		s.unready = append(s.unready, i)
+		s.unhealthy = append(s.unhealthy, i)
 	default:
 		s.notReady = append(s.notReady, i)
 	}
@@ -193,7 +212,8 @@ func (s *status) minHealthy(i *deploymentpb.Instance) time.Duration {
 	return s.MinHealthy
 }
 
-// within reports whether t is less than d ago, and records when that changes.
+// within reports whether t is less than d ago. If so, it makes sure that s.next is not after the moment
+// at which this answer changes.
 func (s *status) within(d time.Duration, t time.Time) bool {
 	left := t.Add(d).Sub(s.now)
 	if left <= 0 {
@@ -208,15 +228,15 @@ func (s *status) within(d time.Duration, t time.Time) bool {
 // missing is how many failed instances have no replacement.
 func (s *status) missing() int { return max(0, s.failed-s.replacements) }
 
-// selectInstances returns the instances to grant a restart. Those that have run
+// selectInstances returns the instances to grant a restart. The instances that have run
 // longest come first, since they are the most likely to keep running if the
 // configuration is good.
 //
 // An instance that is unavailable already does not use up the budget, but it comes
-// last: it may be one that fails with any configuration, and would make this one
-// look bad. It gets no grant while more than the budget are unavailable, because
-// they may all have just started. One that fails its health check always gets one: it serves
-// nothing, and this configuration may be what repairs it.
+// last: it may fail with any configuration, and would make the new configuration
+// look bad. It gets no grant while more instances are unavailable than the budget allows,
+// because they may all have just started. An instance that fails its health check always gets
+// a grant: it serves nothing, and the new configuration may be what repairs it.
 func (s *status) selectInstances(limit func(size int) int) []*deploymentpb.Instance {
 	s.budget = limit(s.present + max(0, s.failed-s.newer))
 	slices.SortStableFunc(s.ready, func(a, b *deploymentpb.Instance) int {
@@ -225,16 +245,16 @@ func (s *status) selectInstances(limit func(size int) int) []*deploymentpb.Insta
 	left := s.budget - s.unavailable - s.stuck - s.missing()
 	switch {
 	case left < 0:
-		return s.unready
+		return s.unhealthy
 	case left < len(s.ready):
-		return slices.Concat(s.unready, s.regrant, s.ready[:left])
+		return slices.Concat(s.unhealthy, s.regrant, s.ready[:left])
 	}
-	return slices.Concat(s.unready, s.regrant, s.ready, s.notReady)
+	return slices.Concat(s.unhealthy, s.regrant, s.ready, s.notReady)
 }
 
 // waiting is how many instances want a restart grant.
 func (s *status) waiting() int {
-	return len(s.unready) + len(s.regrant) + len(s.ready) + len(s.notReady)
+	return len(s.unhealthy) + len(s.regrant) + len(s.ready) + len(s.notReady)
 }
 
 // stopped reports whether no restart is granted because earlier ones have failed.

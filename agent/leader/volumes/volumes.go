@@ -1,5 +1,5 @@
 // Package volumes queues the jobs that back up volumes and test their backups when these are due, as a task of
-// the leader. All that it needs is in the state, so a new leader goes on where the last one stopped.
+// the leader. All that it needs is in the state, so a new leader goes on where the previous leader stopped.
 //
 // It must not know how commands reach the cluster, nor how backups are made.
 package volumes
@@ -23,19 +23,22 @@ import (
 	"waypoint/internal/ids"
 )
 
-// Scheduler is the task. Every node has one, and the leader runs it.
+// Scheduler is the task. Every node has one, and the leader runs it. It has the fields of a leader.Loop.
 type Scheduler leader.Loop
 
 const (
 	// A failed job is repeated after half of the time for which it is overdue, within these bounds.
-	minRetry, maxRetry = time.Minute, time.Hour
-	maxTestRetry       = 12 * time.Hour // a test downloads the whole volume
-	maxWait            = time.Hour      // the cluster's time may jump
+	minRetry     = time.Minute
+	maxRetry     = time.Hour
+	maxTestRetry = 12 * time.Hour // Restore tests are repeated less often, because they download the whole volume.
+
+	// maxWait is the longest time between two plans, because the cluster's time may jump.
+	maxWait = time.Hour
 )
 
 // Run works as the leader until ctx ends. Without backups it only watches the projects.
-func (s Scheduler) Run(ctx context.Context, lead leader.Term) error {
-	return leader.Loop(s).Run(ctx, lead, func(tx *state.Tx, now time.Time) ([]commandpb.Kind, time.Duration) {
+func (s Scheduler) Run(ctx context.Context, term leader.Term) error {
+	return leader.Loop(s).Run(ctx, term, func(tx *state.Tx, now time.Time) ([]commandpb.Kind, time.Duration) {
 		kind, wait := next(tx, now)
 		if kind == nil {
 			return nil, wait
@@ -44,92 +47,121 @@ func (s Scheduler) Run(ctx context.Context, lead leader.Term) error {
 	})
 }
 
-// task is a job that is due at some time.
-type task struct {
+// plannedJob is a backup or a restore test that is due at some time.
+type plannedJob struct {
 	operation jobpb.Operation
 	due       time.Time
 	volume    *deploymentpb.Volume
 	backups   *volumepb.Backups
 }
 
-// next returns the command to apply now, or else how long there is none unless the state changes. A machine gets one
-// job at a time, which leaves its runner free for deployments.
+// next returns the command to apply now. If no command is due, it returns how long none will be due unless the
+// state changes. A machine gets one job at a time, which leaves its runner free for deployments.
 func next(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
-	tasks, found := tasksIn(tx)
-	if !found {
+	planned, anyBackups := plannedJobs(tx)
+	if !anyBackups {
 		return nil, maxWait
 	}
-	busy := map[string]bool{} // by host
-	for _, job := range tx.Jobs(state.JobFilter{States: []jobpb.State{jobpb.State_STATE_QUEUED, jobpb.State_STATE_RUNNING}}) {
-		spec := job.GetSpec()
-		if !spec.AboutVolume() {
+	busyHosts := map[string]bool{}
+	active := state.JobFilter{States: []jobpb.State{jobpb.State_STATE_QUEUED, jobpb.State_STATE_RUNNING}}
+	for _, job := range tx.Jobs(active) {
+		if !job.GetSpec().AboutVolume() {
 			continue
 		}
 		if orphaned(tx, job) {
 			return &commandpb.Command_JobCancel{JobCancel: &commandpb.JobCancel{Id: job.GetId()}}, 0
 		}
-		if job.GetState() == jobpb.State_STATE_RUNNING || job.GetCreatedBy() == "" { // that of a user may wait for ever
-			busy[tx.Project(spec.GetProject()).Volume(spec.GetWorkspace(), spec.GetVolume()).Agent()] = true
+		// A job that a user has queued may wait forever, so it occupies its machine only while it runs.
+		if job.GetState() == jobpb.State_STATE_RUNNING || job.GetCreatedBy() == "" {
+			busyHosts[volumeHost(tx, job.GetSpec())] = true
 		}
 	}
-	for _, t := range tasks {
-		if busy[t.volume.Agent()] || tx.BackupObstacle(t.volume, t.backups) != "" {
+	for _, job := range planned {
+		if busyHosts[job.volume.Agent()] || tx.BackupObstacle(job.volume, job.backups) != "" {
 			continue
 		}
-		if wait := t.due.Sub(now); wait > 0 {
+		if wait := job.due.Sub(now); wait > 0 {
 			return nil, min(wait, maxWait)
 		}
-		app := t.backups.GetApp()
-		return &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: ids.New(), Spec: &jobpb.Spec{
-			Operation: t.operation, Project: app.GetProject(), App: app.GetApp(), Workspace: app.GetWorkspace(),
-			Volume: t.volume.GetName(), Target: &jobpb.Target{Host: t.volume.Agent()},
-		}}}, 0
+		return job.submit(), 0
 	}
 	return nil, maxWait
 }
 
-// orphaned reports whether a scheduled job waits for a runner that is gone, or a machine that its volume has left.
+// submit returns the command that queues the job.
+func (j plannedJob) submit() commandpb.Kind {
+	app := j.backups.GetApp()
+	spec := &jobpb.Spec{
+		Operation: j.operation,
+		Project:   app.GetProject(),
+		App:       app.GetApp(),
+		Workspace: app.GetWorkspace(),
+		Volume:    j.volume.GetName(),
+		Target:    &jobpb.Target{Host: j.volume.Agent()},
+	}
+	return &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: ids.New(), Spec: spec}}
+}
+
+// volumeHost returns the host of the runners on the machine that now has the volume of a job.
+func volumeHost(tx *state.Tx, spec *jobpb.Spec) string {
+	return tx.Project(spec.GetProject()).Volume(spec.GetWorkspace(), spec.GetVolume()).Agent()
+}
+
+// orphaned reports whether a job that this task has queued waits for a runner that is gone, or for a machine
+// that its volume has left.
 func orphaned(tx *state.Tx, job *jobpb.Job) bool {
 	if job.GetState() != jobpb.State_STATE_QUEUED || job.GetCreatedBy() != "" {
 		return false
 	}
-	spec := job.GetSpec()
-	host := spec.GetTarget().GetHost()
-	return tx.Project(spec.GetProject()).Volume(spec.GetWorkspace(), spec.GetVolume()).Agent() != host ||
-		!slices.ContainsFunc(tx.VolumeAgents(), func(r *runnerpb.Runner) bool { return r.GetHost() == host })
+	host := job.GetSpec().GetTarget().GetHost()
+	if volumeHost(tx, job.GetSpec()) != host {
+		return true
+	}
+	return !slices.ContainsFunc(tx.VolumeAgents(), func(r *runnerpb.Runner) bool { return r.GetHost() == host })
 }
 
-// tasksIn returns the next backup and test of each volume, the earliest first, and whether any volume has or had backups.
-func tasksIn(tx *state.Tx) (tasks []task, found bool) {
-	for _, p := range tx.Projects() {
-		for _, b := range p.GetBackups() {
-			if found = true; !b.On() {
+// plannedJobs returns the next backup and the next restore test of each volume, the earliest first. It also
+// reports whether any volume has or had backups.
+func plannedJobs(tx *state.Tx) (planned []plannedJob, anyBackups bool) {
+	for _, project := range tx.Projects() {
+		for _, backups := range project.GetBackups() {
+			anyBackups = true
+			if !backups.On() {
 				continue
 			}
-			v, status := p.Volume(b.GetApp().GetWorkspace(), b.GetSchedule().GetVolume()), b.GetStatus()
-			every := b.GetSchedule().GetEvery().AsDuration()
-			tasks = append(tasks, task{jobpb.Operation_OPERATION_VOLUME_BACKUP, due(b, status.GetBackedUpAt(), status.GetBackupFailure(), every, min(every, maxRetry)), v, b})
+			volume := project.Volume(backups.GetApp().GetWorkspace(), backups.GetSchedule().GetVolume())
+			status := backups.GetStatus()
+			every := backups.GetSchedule().GetEvery().AsDuration()
+
+			backupDue := due(backups, status.GetBackedUpAt(), status.GetBackupFailure(), every, min(every, maxRetry))
+			planned = append(planned, plannedJob{jobpb.Operation_OPERATION_VOLUME_BACKUP, backupDue, volume, backups})
 			if status.GetBackedUpAt() != nil {
-				tasks = append(tasks, task{jobpb.Operation_OPERATION_VOLUME_TEST, due(b, status.GetTestedAt(), status.GetTestFailure(), backup.TestEvery, maxTestRetry), v, b})
+				testDue := due(backups, status.GetTestedAt(), status.GetTestFailure(), backup.TestEvery, maxTestRetry)
+				planned = append(planned, plannedJob{jobpb.Operation_OPERATION_VOLUME_TEST, testDue, volume, backups})
 			}
 		}
 	}
-	slices.SortStableFunc(tasks, func(a, b task) int { return a.due.Compare(b.due) })
-	return tasks, found
+	slices.SortStableFunc(planned, func(a, b plannedJob) int { return a.due.Compare(b.due) })
+	return planned, anyBackups
 }
 
-// due returns when the next job follows the last success and the last failure. A change of the schedule may have
-// corrected what has failed.
-func due(b *volumepb.Backups, succeeded *timestamppb.Timestamp, failure *backuppb.Failure, every, longestRetry time.Duration) time.Time {
-	regular, failed := b.GetStatus().GetSince().AsTime(), failure.GetAt().AsTime()
+// due returns when the next backup or restore test is due, given its last success and its last failure.
+func due(
+	backups *volumepb.Backups, succeeded *timestamppb.Timestamp, failure *backuppb.Failure,
+	every, longestRetry time.Duration,
+) time.Time {
+	regular := backups.GetStatus().GetSince().AsTime()
 	if succeeded != nil {
 		regular = succeeded.AsTime().Add(every)
 	}
-	switch {
-	case failure == nil || failed.Before(succeeded.AsTime()):
+	failedAt := failure.GetAt().AsTime()
+	if failure == nil || failedAt.Before(succeeded.AsTime()) {
 		return regular
-	case failed.Before(b.GetChangedAt().AsTime()):
-		return failed
 	}
-	return failed.Add(min(max(failed.Sub(regular).Abs()/2, minRetry), longestRetry))
+	if failedAt.Before(backups.GetChangedAt().AsTime()) {
+		// The settings have changed since the failure and may have corrected it, so the job is due at once.
+		return failedAt
+	}
+	overdue := failedAt.Sub(regular).Abs()
+	return failedAt.Add(min(max(overdue/2, minRetry), longestRetry))
 }
