@@ -1,6 +1,6 @@
-// Package archiver saves a snapshot archive of the cluster at each interval, keeps the
-// newest ones in a folder, and runs a command with each, such as one that sends it away.
-// It must not know how the other nodes do that, nor Raft.
+// Package archiver saves a snapshot archive of the cluster at each interval, keeps the newest
+// archives in a folder, and runs a command with each archive, for example to copy it to another machine.
+// It must not know Raft, nor what the other nodes have archived.
 //
 // An archive gets its name, waypoint-CLUSTER-TIME-SERVER.snapshot, only after it was read back.
 package archiver
@@ -25,8 +25,8 @@ import (
 )
 
 const (
-	// recheck is the longest time between two looks at the folder, and so until what has
-	// failed is tried again.
+	// recheck is the longest time between two looks at the folder. It is therefore also the
+	// longest time until a failed archive or command is tried again.
 	recheck = 5 * time.Minute
 	// commandLimit is the longest time that the command may take.
 	commandLimit = time.Hour
@@ -36,9 +36,9 @@ const (
 
 // Settings are what an operator chooses.
 type Settings struct {
-	Dir   string        // of the archives; created if missing; empty: none are saved
+	Dir   string        // the folder of the archives, which is created if missing; empty: no archives are saved
 	Every time.Duration // positive
-	Keep  uint          // the newest archives of this node that stay in Dir; at least 1
+	Keep  uint          // how many of this node's newest archives stay in Dir; at least 1
 	// Command is run with each archive. It is a program, which gets the path as its argument,
 	// or, if it has a space, a shell command. Both find the path in WAYPOINT_ARCHIVE.
 	Command string
@@ -54,23 +54,23 @@ type Config struct {
 	ReadBarrier func(ctx context.Context) error
 	// Write writes an archive of the node's state.
 	Write func(w io.Writer) error
-	// Position returns the node's place among all nodes, from 0, and their number.
-	Position func() (place, nodes int)
+	// Position returns the node's index among all nodes, from 0, and the number of nodes.
+	Position func() (index, nodes int)
 	Now      func() time.Time // the cluster's time
 	Logger   hclog.Logger
 }
 
 // Archiver saves archives. Make it with New and run it once.
 type Archiver struct {
-	cfg    Config
-	folder folder
-	done   saved // the newest archive with which the command has succeeded
+	cfg       Config
+	folder    folder
+	completed savedArchive // the newest archive for which the command has succeeded
 
 	mu     sync.Mutex
 	status *clusterpb.ArchiveStatus
 }
 
-// New returns an archiver, which does nothing without a folder.
+// New returns an archiver. If cfg.Dir is empty, the archiver does nothing.
 func New(cfg Config) *Archiver {
 	a := &Archiver{cfg: cfg, folder: folder{cfg.Dir, cfg.ClusterID, cfg.NodeName}}
 	if cfg.Dir != "" {
@@ -104,41 +104,44 @@ func (a *Archiver) Run(ctx context.Context) error {
 			return nil
 		}
 		a.report(err)
-		next := a.due(now).Add(a.cfg.Every) // may have passed meanwhile
-		if task.Sleep(ctx, max(min(next.Sub(a.cfg.Now()), recheck), time.Second)) != nil {
+		next := a.due(now).Add(a.cfg.Every)
+		// The next time may have passed during the update, so the pause has a lower bound too.
+		pause := max(min(next.Sub(a.cfg.Now()), recheck), time.Second)
+		if task.Sleep(ctx, pause) != nil {
 			return nil
 		}
 	}
 }
 
-// update saves an archive if one is due, and runs the command with the newest one unless
-// that has succeeded. After a restart the command runs again: the node may have ended
-// before it was complete.
+// update saves an archive if one is due, and runs the command with the newest archive unless
+// the command has already succeeded for it. After a restart the command runs again, because the
+// node may have ended before the command was complete.
 func (a *Archiver) update(ctx context.Context, now time.Time) (err error) {
 	if a.folder.newest(now).at.Before(a.due(now)) {
 		err = a.save(ctx, now)
 	}
 	newest := a.folder.newest(now)
-	if newest.path == "" || newest == a.done {
+	if newest.path == "" || newest == a.completed {
 		return err
 	}
 	if commandErr := a.runCommand(ctx, newest.path); commandErr != nil {
 		return errors.Join(err, commandErr)
 	}
-	a.done = newest
+	a.completed = newest
 	return err
 }
 
-// due returns the newest time at which this node was to save an archive. The nodes do so in
-// turn, at equal distances.
+// due returns the latest time, up to now, at which this node was to save an archive. The nodes take
+// turns, spread evenly over the interval.
 func (a *Archiver) due(now time.Time) time.Time {
-	place, nodes := a.cfg.Position()
-	offset := a.cfg.Every * time.Duration(place) / time.Duration(nodes)
-	return now.Add(-offset).Truncate(a.cfg.Every).Add(offset).Truncate(time.Second) // as in names
+	index, nodes := a.cfg.Position()
+	offset := a.cfg.Every * time.Duration(index) / time.Duration(nodes)
+	due := now.Add(-offset).Truncate(a.cfg.Every).Add(offset)
+	return due.Truncate(time.Second) // The names of archives have whole seconds.
 }
 
 func (a *Archiver) save(ctx context.Context, now time.Time) error {
-	// A node that is cut off would replace its archives by ones of the same old state.
+	// Without the barrier, a node that is cut off would replace all its archives by copies of one old state.
 	if err := a.cfg.ReadBarrier(ctx); err != nil {
 		return fmt.Errorf("save snapshot archive: %w", err)
 	}
@@ -165,7 +168,12 @@ func (a *Archiver) runCommand(ctx context.Context, path string) error {
 		args = []string{"sh", "-c", a.cfg.Command, "sh", path}
 	}
 	output := headtail.New(maxOutput)
-	err := subprocess.Run(ctx, subprocess.Command{Args: args, Name: args[0], Env: map[string]string{"WAYPOINT_ARCHIVE": path}, Output: output})
+	err := subprocess.Run(ctx, subprocess.Command{
+		Args:   args,
+		Name:   args[0],
+		Env:    map[string]string{"WAYPOINT_ARCHIVE": path},
+		Output: output,
+	})
 	if text, _ := output.Bytes(maxOutput); len(text) > 0 {
 		a.cfg.Logger.Info("output of archive_command", "output", strings.TrimSpace(string(text)))
 	}
@@ -178,8 +186,8 @@ func (a *Archiver) runCommand(ctx context.Context, path string) error {
 // report logs an error and updates the status.
 func (a *Archiver) report(err error) {
 	status := &clusterpb.ArchiveStatus{Every: durationpb.New(a.cfg.Every)}
-	if a.done.path != "" {
-		status.CompletedAt = timestamppb.New(a.done.at)
+	if a.completed.path != "" {
+		status.CompletedAt = timestamppb.New(a.completed.at)
 	}
 	if err != nil {
 		a.cfg.Logger.Error("archiving failed: it will be tried again", "error", err)

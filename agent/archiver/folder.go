@@ -21,49 +21,51 @@ const (
 	timeFormat  = "20060102T150405Z"
 	timePattern = "????????T??????Z"
 	// reserve is the space that an archive leaves free, in bytes: the node's data may be on
-	// the same disk, and a full one ends the node.
+	// the same disk, and a full disk ends the node.
 	reserve = 256 << 20
 )
 
-// folder holds the archives of one node of one cluster. Others may share it: the names tell
-// them apart.
+// folder holds the archives of one node of one cluster. Other nodes and clusters may use the same
+// directory, because the name of an archive contains its cluster and its node.
 type folder struct{ dir, clusterID, node string }
 
-// saved is an archive in the folder.
-type saved struct {
+// savedArchive is an archive in the folder.
+type savedArchive struct {
 	path string
-	at   time.Time // to the second; zero: after now
+	at   time.Time // when it was saved, to the second; zero if its name has a time in the future
 }
 
 func (f folder) name(at string) string {
 	return "waypoint-" + f.clusterID + "-" + at + "-" + f.node + ".snapshot"
 }
 
-// list returns the archives, oldest first. Those from after now, which a clock that was
-// wrong has left behind, count as the oldest.
-func (f folder) list(now time.Time) []saved {
-	names, _ := fs.Glob(os.DirFS(f.dir), f.name(timePattern)) // save returns what is wrong with the folder
-	var future, past []saved
-	for _, name := range names { // in alphabetical order
+// list returns the archives, oldest first. Archives with a time in the future, which a wrong clock
+// has left behind, count as the oldest.
+func (f folder) list(now time.Time) []savedArchive {
+	// Errors are ignored here, because save reports what is wrong with the folder.
+	names, _ := fs.Glob(os.DirFS(f.dir), f.name(timePattern))
+	var future, past []savedArchive
+	for _, name := range names { // Glob sorts the names, which sorts the archives by time.
 		start := strings.Index(f.name(timePattern), timePattern)
 		at, err := time.Parse(timeFormat, name[start:start+len(timeFormat)])
-		switch path := filepath.Join(f.dir, name); {
-		case err != nil: // not one of ours
+		path := filepath.Join(f.dir, name)
+		switch {
+		case err != nil: // The name has no valid time, so the file is not an archive of this node.
 		case at.After(now):
-			future = append(future, saved{path, time.Time{}})
+			future = append(future, savedArchive{path, time.Time{}})
 		default:
-			past = append(past, saved{path, at})
+			past = append(past, savedArchive{path, at})
 		}
 	}
 	return append(future, past...)
 }
 
 // newest returns the newest archive, or the zero value if there is none.
-func (f folder) newest(now time.Time) saved {
+func (f folder) newest(now time.Time) savedArchive {
 	if all := f.list(now); len(all) > 0 && !all[len(all)-1].at.IsZero() {
 		return all[len(all)-1]
 	}
-	return saved{}
+	return savedArchive{}
 }
 
 // prune removes all archives but the newest ones.
@@ -74,8 +76,8 @@ func (f folder) prune(now time.Time, keep uint) (err error) {
 	return err
 }
 
-// save writes an archive and returns its path. It has been read back from its file, and is
-// durable, before it gets its name.
+// save writes an archive and returns its path. The file gets its name only after it has been read back
+// and is durable.
 func (f folder) save(ctx context.Context, now time.Time, write func(io.Writer) error) (path string, err error) {
 	if err := os.MkdirAll(f.dir, 0o700); err != nil {
 		return "", err
@@ -93,11 +95,11 @@ func (f folder) save(ctx context.Context, now time.Time, write func(io.Writer) e
 	})
 }
 
-// removeIncomplete removes what is left of an archive that was written when the node ended.
+// removeIncomplete removes the remains of archives that were being written when the node ended.
 func (f folder) removeIncomplete() {
 	names, _ := fs.Glob(os.DirFS(f.dir), "."+f.name(timePattern)+".*.tmp")
 	for _, name := range names {
-		_ = os.Remove(filepath.Join(f.dir, name)) // or the next time
+		_ = os.Remove(filepath.Join(f.dir, name)) // If this fails, the next save tries again.
 	}
 }
 
@@ -113,7 +115,8 @@ func (f folder) checkSpace(now time.Time) error {
 		return fmt.Errorf("read the free space of %s: %w", f.dir, err)
 	}
 	if disk.Free < need {
-		return fmt.Errorf("the disk of %s is nearly full: %d MiB are free, and %d MiB must be", f.dir, disk.Free>>20, need>>20)
+		return fmt.Errorf("the disk of %s is nearly full: %d MiB are free, and %d MiB must be",
+			f.dir, disk.Free>>20, need>>20)
 	}
 	return nil
 }
@@ -131,7 +134,7 @@ func verify(ctx context.Context, file *os.File) error {
 	return state.VerifySnapshot(written.Snapshot())
 }
 
-// interruptible is a file that fails when the context ends.
+// interruptible is a file whose reads and writes fail once the context has ended.
 type interruptible struct {
 	ctx  context.Context
 	file *os.File

@@ -16,12 +16,13 @@ import (
 type client struct {
 	*execution
 	ctx     context.Context
-	start   bool            // it starts the command
-	closing <-chan struct{} // nil once Recv has asked the command to end
-	closed  atomic.Bool     // likewise, for Send
+	start   bool            // this connection starts the command instead of resuming it
+	closing <-chan struct{} // closed when the command is to end; nil once Recv has asked it to end
+	closed  atomic.Bool     // Recv has asked the command to end; Send reads this from another goroutine
 }
 
-// Recv returns the next message for the instance. That forgets the exit code only when the state has it.
+// Recv returns the next message for the instance. It acknowledges the exit code only after Raft has
+// recorded the code, because the entrypoint then discards it.
 func (c *client) Recv() (*execpb.Input, error) {
 	select {
 	case <-c.output.ackDue:
@@ -41,45 +42,62 @@ func (c *client) Recv() (*execpb.Input, error) {
 func (c *client) Send(out *execpb.Output) error {
 	switch kind := out.GetKind().(type) {
 	case *execpb.Output_Stdout:
-		c.output.add(0, out.GetOffset(), kind.Stdout)
+		c.output.add(stdout, out.GetOffset(), kind.Stdout)
 	case *execpb.Output_Stderr:
-		c.output.add(1, out.GetOffset(), kind.Stderr)
+		c.output.add(stderr, out.GetOffset(), kind.Stderr)
 	case *execpb.Output_Exit:
 		c.end(c.exited(kind.Exit.GetCode(), c.closed.Load()))
 	case *execpb.Output_Refused:
 		if c.start {
 			c.end(&commandpb.ScheduleReport{State: schedulepb.State_STATE_FAILED, Reason: kind.Refused.GetMessage()})
 		} else {
-			c.end(&commandpb.ScheduleReport{State: schedulepb.State_STATE_LOST, Reason: "its instance lost its server, and no longer has the command"})
+			c.end(&commandpb.ScheduleReport{
+				State:  schedulepb.State_STATE_LOST,
+				Reason: "its instance lost its server, and no longer has the command",
+			})
 		}
 	}
 	return nil
 }
 
-// unacked is how many bytes of each stream the instance keeps at least, so that the next node gets the end of the output
-// that is not in the state yet.
+// unacked is how many bytes of each stream stay unacknowledged, so that the instance keeps them. If the
+// instance moves, its next node then gets the end of the output that is not in the state yet.
 const unacked = 2 * schedulepb.MaxOutput
 
-// output is the end of a command's output. Its arrays have standard output and standard error.
-type output struct {
-	ackDue chan struct{} // one slot
+// The streams of a command, as indexes into the arrays of output.
+const (
+	stdout = iota
+	stderr
+)
 
-	mu              sync.Mutex
-	tail            []byte
-	received, acked [2]uint64
+// output keeps the end of a command's output.
+type output struct {
+	ackDue chan struct{} // receives a value when acked has grown
+
+	mu       sync.Mutex
+	tail     []byte    // the last bytes of both streams together
+	received [2]uint64 // the number of bytes received of each stream
+	acked    [2]uint64 // the number of bytes of each stream that the instance may discard
 }
 
 func newOutput(saved *schedulepb.Output) *output {
-	received := [2]uint64{saved.GetStdout(), saved.GetStderr()}
-	return &output{ackDue: make(chan struct{}, 1), tail: slices.Clone(saved.GetTail()), received: received, acked: received}
+	received := [2]uint64{stdout: saved.GetStdout(), stderr: saved.GetStderr()}
+	return &output{
+		ackDue:   make(chan struct{}, 1),
+		tail:     slices.Clone(saved.GetTail()),
+		received: received,
+		acked:    received,
+	}
 }
 
-// add adds what is new of data.
+// add appends the bytes of data that have not been received before. Data begins at offset in its stream.
 func (o *output) add(stream int, offset uint64, data []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if offset > o.received[stream] { // an earlier node got the rest
-		o.tail, o.received[stream] = nil, offset
+	if offset > o.received[stream] {
+		// An earlier node has acknowledged the bytes in between, so the tail would have a gap.
+		o.tail = nil
+		o.received[stream] = offset
 	}
 	data = data[min(o.received[stream]-offset, uint64(len(data))):]
 	o.received[stream] += uint64(len(data))
@@ -97,18 +115,18 @@ func (o *output) add(stream int, offset uint64, data []byte) {
 func (o *output) ack() *execpb.Ack {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return &execpb.Ack{Stdout: o.acked[0], Stderr: o.acked[1]}
+	return &execpb.Ack{Stdout: o.acked[stdout], Stderr: o.acked[stderr]}
 }
 
 func (o *output) resume() *execpb.Resume {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return &execpb.Resume{Stdout: o.received[0], Stderr: o.received[1], Skip: true}
+	return &execpb.Resume{Stdout: o.received[stdout], Stderr: o.received[stderr], Skip: true}
 }
 
-// kept returns a copy for the state.
+// kept returns a copy of the output, to be recorded in the state.
 func (o *output) kept() *schedulepb.Output {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return &schedulepb.Output{Tail: slices.Clone(o.tail), Stdout: o.received[0], Stderr: o.received[1]}
+	return &schedulepb.Output{Tail: slices.Clone(o.tail), Stdout: o.received[stdout], Stderr: o.received[stderr]}
 }

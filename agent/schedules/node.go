@@ -18,11 +18,13 @@ import (
 )
 
 const (
-	// lookEvery is how often a node looks at runs. Without a quorum, the state does not show that an instance has come.
-	lookEvery  = 250 * time.Millisecond
-	retryPause = time.Second
-	// claimAge is how old a claim may be when the command starts. Its answer can wait long for a quorum.
-	claimAge = 30 * time.Second
+	// checkInterval is how often a node checks the active runs. It cannot just watch the state, which without a
+	// quorum does not show that an instance has attached.
+	checkInterval = 250 * time.Millisecond
+	retryPause    = time.Second
+	// maxClaimAge is how old a claim may be when the command starts. The answer to a claim can be late,
+	// because it waits for a quorum.
+	maxClaimAge = 30 * time.Second
 )
 
 // Node runs the commands in the instances that are attached to one node.
@@ -31,7 +33,7 @@ type Node struct {
 	Store *state.Store
 	// Apply applies a command to the cluster's state.
 	Apply func(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error)
-	// Attached reports whether an instance is attached here, also if the state does not say so yet.
+	// Attached reports whether an instance is attached to this node, even if the state does not show that yet.
 	Attached func(instanceID string) bool
 	// Carry is exec.Commands.Carry.
 	Carry  func(ctx context.Context, open *execpb.Open, client exec.Client) (reached bool, err error)
@@ -39,13 +41,14 @@ type Node struct {
 	Logger hclog.Logger
 }
 
-// Run works until ctx ends. Commands go on after that, for the next homes of their instances.
+// Run works until ctx ends. Running commands then go on, and the next home nodes of their instances take them over.
 func (n Node) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
-	var busy sync.Map // by the ID of the run
+	var busy sync.Map // the IDs of the runs that a goroutine works on
 	for ctx.Err() == nil {
-		changes, tx := state.NewWatchSet(), n.Store.Read()
+		changes := state.NewWatchSet()
+		tx := n.Store.Read()
 		runs := tx.Watch(changes).ActiveRuns(nil, "")
 		for _, run := range runs {
 			if _, taken := busy.Load(run.GetId()); taken {
@@ -58,7 +61,8 @@ func (n Node) Run(ctx context.Context) error {
 			busy.Store(run.GetId(), true)
 			running.Go(func() {
 				defer busy.Delete(run.GetId())
-				if err := task.Protect(func() error { return n.work(ctx, run, instance) }); err != nil && ctx.Err() == nil {
+				err := task.Protect(func() error { return n.work(ctx, run, instance) })
+				if err != nil && ctx.Err() == nil {
 					n.Logger.Debug("cannot work on a run", "run", run.GetId(), "error", err)
 				}
 				_ = task.Sleep(ctx, retryPause)
@@ -67,7 +71,7 @@ func (n Node) Run(ctx context.Context) error {
 		if len(runs) == 0 {
 			_ = changes.Wait(ctx)
 		} else {
-			_ = task.Sleep(ctx, lookEvery)
+			_ = task.Sleep(ctx, checkInterval)
 		}
 	}
 	return nil
@@ -89,21 +93,25 @@ func (n Node) work(ctx context.Context, run *schedulepb.Run, instance string) er
 		return newExecution(n, run).follow(ctx, false)
 	}
 	claim := &commandpb.ScheduleClaim{Id: run.GetId(), InstanceId: instance, SessionId: ids.New()}
-	if err := n.insist(ctx, &commandpb.Command_ScheduleClaim{ScheduleClaim: claim}); err != nil {
+	if err := n.applyUntilAnswered(ctx, &commandpb.Command_ScheduleClaim{ScheduleClaim: claim}); err != nil {
 		return err
 	}
 	run = n.Store.Read().ScheduleRun(run.GetId())
-	if run.GetState() != schedulepb.State_STATE_RUNNING || run.GetExecution().GetSessionId() != claim.GetSessionId() ||
-		n.Now().Sub(run.GetStartedAt().AsTime()) > claimAge {
-		return n.insist(ctx, &commandpb.Command_ScheduleReport{ScheduleReport: &commandpb.ScheduleReport{
-			Id: claim.GetId(), SessionId: claim.GetSessionId(), State: schedulepb.State_STATE_PENDING,
-		}})
+	claimAge := n.Now().Sub(run.GetStartedAt().AsTime())
+	if !runsInSession(run, claim.GetSessionId()) || claimAge > maxClaimAge {
+		// The claim has failed or is too old. Giving it back lets the run be claimed again.
+		release := &commandpb.ScheduleReport{
+			Id:        claim.GetId(),
+			SessionId: claim.GetSessionId(),
+			State:     schedulepb.State_STATE_PENDING,
+		}
+		return n.applyUntilAnswered(ctx, &commandpb.Command_ScheduleReport{ScheduleReport: release})
 	}
 	return newExecution(n, run).follow(ctx, true)
 }
 
-// insist applies a command until it is applied or refused. It must be one that can be repeated.
-func (n Node) insist(ctx context.Context, kind commandpb.Kind) error {
+// applyUntilAnswered repeats a command until it is applied or refused. The command must be safe to repeat.
+func (n Node) applyUntilAnswered(ctx context.Context, kind commandpb.Kind) error {
 	for {
 		err := n.apply(ctx, kind)
 		unanswered := errs.Is(err, errs.Unavailable) || errs.Is(err, errs.OutcomeUnknown) || errs.Is(err, errs.Deadline)
@@ -113,9 +121,10 @@ func (n Node) insist(ctx context.Context, kind commandpb.Kind) error {
 	}
 }
 
-// apply returns when this node has applied the command.
+// apply applies a command, and returns when this node's own state shows the result.
 func (n Node) apply(ctx context.Context, kind commandpb.Kind) error {
-	result, err := n.Apply(ctx, &commandpb.Command{RequestId: ids.At(n.Now()), TokenId: commandpb.NodeTokenID(n.ID), Kind: kind})
+	cmd := &commandpb.Command{RequestId: ids.At(n.Now()), TokenId: commandpb.NodeTokenID(n.ID), Kind: kind}
+	result, err := n.Apply(ctx, cmd)
 	if err != nil {
 		return err
 	}
