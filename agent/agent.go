@@ -1,6 +1,6 @@
-// Package agent is one server node: it reads the configuration, makes the parts
-// and joins them up, runs them, and stops them in order. It is the only place
-// that knows all of them. It must hold no logic of its own beyond that.
+// Package agent is one server node: it reads the configuration, creates the node's parts,
+// connects them, runs them, and stops them in order. It is the only package that knows all
+// of the parts. It must hold no logic of its own beyond this assembly.
 package agent
 
 import (
@@ -24,6 +24,8 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm"
 	"waypoint/fsm/state"
+	"waypoint/internal/logfile"
+	"waypoint/internal/logs/collect"
 	"waypoint/internal/task"
 	uploads "waypoint/internal/upload/store"
 	rpchostname "waypoint/rpc/hostname"
@@ -40,48 +42,52 @@ import (
 // Agent is one node. Make it with New and run it once.
 type Agent struct {
 	logger    hclog.Logger
-	userToken string
-	nodeLogs
+	userToken string // set only if this process has bootstrapped the cluster
 	cluster   *cluster.Cluster
-	server    *serve.Server
+	server    *serve.Server // serves the gRPC API
 	jobs      *jobs.Jobs
-	instances *instance.Registry
-	execs     *exec.Sessions
-	runners   *runner.Registry
-	tunnels   *tunnel.Tunnels
 	edge      *edge.Edge
 	hostnames *rpchostname.Service
 	uploads   *uploads.Store
 	images    *rpcimage.Service
 	archives  *archiver.Archiver
+	lock      lockService
+	audit     *logfile.Log       // nil if the audit log is off
+	appLogs   *collect.Collector // keeps the log lines of apps and sends them to log drains
 	urls      urlPorts
 	http      httpPort
-	leaving   atomic.Bool
-	node      attach.Node // what sessions know of this node
 
-	endSessions context.CancelCauseFunc // ends what is attached to this node
+	// Sessions are the streams of the instances, runners and users that are attached to this node.
+	node        attach.Node // what the sessions know of this node
+	instances   *instance.Registry
+	execs       *exec.Sessions
+	runners     *runner.Registry
+	tunnels     *tunnel.Tunnels
+	endSessions context.CancelCauseFunc
+
+	leaving atomic.Bool // the context of Run has ended
 }
 
-// Info is what there is to know about a node that is ready.
+// Info describes a node that is ready.
 type Info struct {
 	NodeID        string
 	Name          string
 	Addr          string // advertised host:port
-	URLAddr       string // of the URL service, host:port; "" if the node serves no URLs
-	URLProblem    string // why it serves none although that is not off
-	DNSAddr       string // at which the node answers for the cluster's domain, host:port; "" if it does not
-	HTTPAddr      string // of health checks and metrics, host:port; "" if the node has no such port
-	HTTPProblem   string // why it has none although it is not off
+	URLAddr       string // host:port of the URL service; "" if the node serves no URLs
+	URLProblem    string // why the node serves no URLs although their port is not turned off
+	DNSAddr       string // host:port at which the node answers for the cluster's domain; "" if it answers no queries
+	HTTPAddr      string // host:port of health checks and metrics; "" if the node has no HTTPS port
+	HTTPProblem   string // why the node has no HTTPS port although the port is not turned off
 	ClusterID     string
 	CAFingerprint string // "sha256:<hex>"
-	UserToken     string // of the node that bootstrapped, in that process only
+	UserToken     string // the first user's token; set only in the process that has bootstrapped the cluster
 }
 
-// joinLimit bounds joining a cluster.
-const joinLimit = time.Minute
+// joinTimeout bounds bootstrapping, restoring or joining a cluster.
+const joinTimeout = time.Minute
 
-// New opens the node that lies in cfg.DataDir, after making a new cluster,
-// restoring or joining one if cfg says so; ctx bounds that. Nothing is served before Run.
+// New opens the node whose data is in cfg.DataDir. If cfg says so, it first bootstraps, restores or
+// joins a cluster. The context bounds only New. Nothing is served before Run.
 func New(ctx context.Context, cfg Config, logger hclog.Logger) (*Agent, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -91,13 +97,26 @@ func New(ctx context.Context, cfg Config, logger hclog.Logger) (*Agent, error) {
 	machine := fsm.New(store, logger.Named("fsm"))
 	machine.MaxState = int64(cmp.Or(cfg.StateLimit, DefaultStateLimit)) << 20
 	settings := cluster.Config{
-		DataDir: cfg.DataDir, Name: cfg.Name, Profile: cfg.Profile, LogStore: cfg.LogStore,
-		Snapshots:  cluster.Snapshots{SnapshotAfter: uint64(cfg.SnapshotAfter), SnapshotEvery: cfg.SnapshotEvery},
-		ListenAddr: cfg.Addr, AdvertiseAddr: cfg.Advertise, Ports: cfg.ports(),
-		GossipAddr: cfg.GossipAddr, GossipAdvertise: cfg.GossipAdvertise, RetryJoin: cfg.RetryJoin,
-		Build: version.Build(), Logger: logger.Named("cluster"),
-		Store: store, FSM: machine,
-		BeforeLeave: a.beforeLeave, Fatal: cfg.Fatal,
+		DataDir:  cfg.DataDir,
+		Name:     cfg.Name,
+		Profile:  cfg.Profile,
+		LogStore: cfg.LogStore,
+		Snapshots: cluster.Snapshots{
+			SnapshotAfter: uint64(cfg.SnapshotAfter),
+			SnapshotEvery: cfg.SnapshotEvery,
+		},
+		ListenAddr:      cfg.Addr,
+		AdvertiseAddr:   cfg.Advertise,
+		Ports:           cfg.ports(),
+		GossipAddr:      cfg.GossipAddr,
+		GossipAdvertise: cfg.GossipAdvertise,
+		RetryJoin:       cfg.RetryJoin,
+		Build:           version.Build(),
+		Logger:          logger.Named("cluster"),
+		Store:           store,
+		FSM:             machine,
+		BeforeLeave:     a.beforeLeave,
+		Fatal:           cfg.Fatal,
 	}
 	if err := a.initialize(ctx, cfg, settings); err != nil {
 		return nil, err
@@ -106,44 +125,51 @@ func New(ctx context.Context, cfg Config, logger hclog.Logger) (*Agent, error) {
 	if a.cluster, err = cluster.Open(ctx, settings); err != nil {
 		return nil, err
 	}
-	if err = a.openPorts(ctx); err == nil {
-		a.uploads, err = openUploads(cfg.DataDir, store, a.logger)
-	}
-	if err == nil {
-		a.audit, err = cfg.Audit.open(cfg.DataDir, a.logger)
-	}
-	if err == nil {
-		err = a.assemble(cfg, store)
-	}
-	if err == nil {
-		err = a.newHTTP(cfg.HTTP, store)
-	}
-	if err != nil {
+	if err := a.openParts(ctx, cfg, store); err != nil {
 		return nil, errors.Join(err, a.closePorts(), a.cluster.Close())
 	}
 	return a, nil
 }
 
-// initialize fills an empty data directory. That is done once, and shows a user
-// token once, so what would stop the node right after it is found out before.
+// openParts opens the node's ports and files, and creates everything that works on top of the cluster.
+func (a *Agent) openParts(ctx context.Context, cfg Config, store *state.Store) (err error) {
+	if err := a.openPorts(ctx); err != nil {
+		return err
+	}
+	if a.uploads, err = openUploads(cfg.DataDir, store, a.logger); err != nil {
+		return err
+	}
+	if a.audit, err = cfg.Audit.open(cfg.DataDir, a.logger); err != nil {
+		return err
+	}
+	if err := a.assemble(cfg, store); err != nil {
+		return err
+	}
+	return a.newHTTP(cfg.HTTP, store)
+}
+
+// initialize fills an empty data directory. A directory can be filled only once, and the user token is
+// shown only once, so initialize first checks for problems that would stop the node right afterward.
 func (a *Agent) initialize(ctx context.Context, cfg Config, settings cluster.Config) error {
 	if cfg.Bootstrap || cfg.JoinToken != "" || cfg.Restore != "" {
 		if err := cfg.checkFirstStart(ctx); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, joinLimit)
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	switch {
 	case cfg.Bootstrap:
-		made, err := cluster.Bootstrap(ctx, settings)
+		bootstrapped, err := cluster.Bootstrap(ctx, settings)
 		if err != nil {
 			return err
 		}
-		a.userToken = made.UserToken
+		a.userToken = bootstrapped.UserToken
 	case cfg.Restore != "":
+		// The node's own store must stay empty until cluster.Open loads the restored data into it.
 		scratch := state.New()
-		settings.Store, settings.FSM = scratch, fsm.New(scratch, a.logger.Named("fsm"))
+		settings.Store = scratch
+		settings.FSM = fsm.New(scratch, a.logger.Named("fsm"))
 		if err := cluster.Restore(ctx, settings, cfg.Restore, cfg.Keyring); err != nil {
 			return err
 		}
@@ -158,53 +184,71 @@ func (a *Agent) initialize(ctx context.Context, cfg Config, settings cluster.Con
 // Ready is closed when the node serves and has caught up.
 func (a *Agent) Ready() <-chan struct{} { return a.cluster.Membership.Ready() }
 
-// Info tells about the node. It is complete once the node is ready.
+// Info describes the node. The description is complete once the node is ready.
 func (a *Agent) Info() Info {
+	self := a.cluster.Self
 	return Info{
-		NodeID: a.cluster.Self.GetId(), Name: a.cluster.Self.GetName(), Addr: a.cluster.Self.GetAddr(),
-		URLAddr: a.urls.addr(a.cluster.Self.GetAddr()), URLProblem: a.urls.problem, DNSAddr: a.cluster.Self.GetDnsAddr(),
-		HTTPAddr: a.http.addr(a.cluster.Self.GetAddr()), HTTPProblem: a.http.problem,
-		ClusterID: a.cluster.Identity.ClusterID, CAFingerprint: a.cluster.CAFingerprint(), UserToken: a.userToken,
+		NodeID:        self.GetId(),
+		Name:          self.GetName(),
+		Addr:          self.GetAddr(),
+		URLAddr:       a.urls.addr(self.GetAddr()),
+		URLProblem:    a.urls.problem,
+		DNSAddr:       self.GetDnsAddr(),
+		HTTPAddr:      a.http.addr(self.GetAddr()),
+		HTTPProblem:   a.http.problem,
+		ClusterID:     a.cluster.Identity.ClusterID,
+		CAFingerprint: a.cluster.CAFingerprint(),
+		UserToken:     a.userToken,
 	}
 }
 
 // ServiceInfo lists the services that the node offers, by full name.
 func (a *Agent) ServiceInfo() map[string]grpc.ServiceInfo { return a.server.GetServiceInfo() }
 
-// Run serves until ctx ends, then leaves well and returns nil; or it returns
-// the error that ended the node.
+// Run serves until ctx ends, then leaves the cluster gracefully and returns nil. If the node
+// fails first, Run returns the error that ended the node.
 func (a *Agent) Run(ctx context.Context) error {
+	// Sessions and logs outlive ctx, because the node goes on serving while it leaves.
 	sessions, endSessions := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer endSessions(nil)
 	a.endSessions = endSessions
-	defer context.AfterFunc(ctx, func() { a.leaving.Store(true) })()
-	audited, endAudit := context.WithCancel(context.WithoutCancel(ctx))
-	defer endAudit()
-	left := make(chan struct{}) // closed when the cluster part has ended
+	stopWatching := context.AfterFunc(ctx, func() { a.leaving.Store(true) })
+	defer stopWatching()
+	logging, endLogging := context.WithCancel(context.WithoutCancel(ctx))
+	defer endLogging()
+
+	clusterEnded := make(chan struct{})
 	group := task.NewGroup(context.WithoutCancel(ctx))
-	group.Go("cluster", func(failed context.Context) error {
-		defer close(left)
+	group.Go("cluster", func(groupCtx context.Context) error {
+		defer close(clusterEnded)
+		// The node leaves when ctx ends, and also when another task of the group fails.
 		running, stop := context.WithCancelCause(ctx)
 		defer stop(nil)
-		defer context.AfterFunc(failed, func() { stop(context.Cause(failed)) })()
+		stopWatching := context.AfterFunc(groupCtx, func() { stop(context.Cause(groupCtx)) })
+		defer stopWatching()
 		return unlessCanceled(a.cluster.Run(running))
 	})
 	group.Go("api", func(context.Context) error { return a.serve() })
 	group.Go("http", func(context.Context) error { return a.http.serve() })
 	group.Go("end of the api", func(ctx context.Context) error {
-		<-left
+		<-clusterEnded
 		a.server.Stop()
-		endAudit() // there are no more calls
-		return errors.Join(a.edge.Close(), a.http.stop(context.WithoutCancel(ctx)))
+		endLogging() // There are no more calls to audit.
+		edgeErr := a.edge.Close()
+		a.lock.server.EndWatches()
+		return errors.Join(edgeErr, a.http.stop(context.WithoutCancel(ctx)))
 	})
 	if a.audit != nil {
-		group.Go("audit log", func(context.Context) error { return a.audit.Run(audited) })
+		group.Go("audit log", func(context.Context) error { return a.audit.Run(logging) })
 	}
-	group.Go("log lines", func(context.Context) error { return a.lines.Run(audited) })
+	group.Go("log lines", func(context.Context) error { return a.appLogs.Run(logging) })
 	group.Go("instances", func(context.Context) error { return unlessCanceled(a.instances.Run(sessions)) })
 	group.Go("exec sessions", func(context.Context) error { return unlessCanceled(a.execs.Run(sessions)) })
 	group.Go("tunnels", func(context.Context) error { return a.tunnels.Run(sessions, a.cluster.AcceptData) })
-	group.Go("direct connections", func(context.Context) error { a.tunnels.RunDirect(sessions); return nil })
+	group.Go("direct connections", func(context.Context) error {
+		a.tunnels.RunDirect(sessions)
+		return nil
+	})
 	group.Go("urls", func(context.Context) error { return a.serveURLs(sessions) })
 	group.Go("zone", func(context.Context) error { return a.serveZone(sessions) })
 	group.Go("uploads", func(context.Context) error { return a.uploads.Run(sessions) })
@@ -213,17 +257,19 @@ func (a *Agent) Run(ctx context.Context) error {
 	group.Go("schedules", func(context.Context) error { return a.runSchedules(sessions) })
 	group.Go("images", func(context.Context) error { return a.images.Run(sessions) })
 	group.Go("runners", func(context.Context) error { return unlessCanceled(a.runners.Run(sessions)) })
-	group.Go("streams of users", func(context.Context) error { return unlessCanceled(a.node.WhileDrained(sessions, a.server.MoveUsers)) })
+	group.Go("streams of users", func(context.Context) error {
+		return unlessCanceled(a.node.WhileDrained(sessions, a.server.MoveUsers))
+	})
 	group.Go("sessions", func(context.Context) error {
-		<-left
+		<-clusterEnded
 		endSessions(errLeaving)
 		return nil
 	})
 	return group.Wait()
 }
 
-// serve answers calls until the server is stopped, or the cluster part has
-// ended and closed its listener; why it did is for that part to say.
+// serve answers calls until the server is stopped, or until package cluster has ended and closed
+// the listener. A closed listener is no error here, because Cluster.Run reports why it has ended.
 func (a *Agent) serve() error {
 	err := a.server.Serve(a.cluster.GRPCListener())
 	if errors.Is(err, grpc.ErrServerStopped) || errors.Is(err, net.ErrClosed) {
@@ -234,53 +280,70 @@ func (a *Agent) serve() error {
 
 var errLeaving = errs.New(errs.Unavailable, "this node is leaving: use another one")
 
+// How long the steps of leaving may take.
 const (
-	drainShare  = 2 // of the time to leave, half is for sessions to move
-	callsBound  = 3 * time.Second
-	flushBound  = time.Second
-	drainMostly = 8 * time.Second
+	moveShare    = 2               // Sessions get 1/moveShare of the time for leaving to move to other nodes.
+	maxMoveTime  = 8 * time.Second // Sessions never get more time than this to move.
+	flushTimeout = time.Second     // for copying the log lines of apps to other nodes
+	callsTimeout = 3 * time.Second // for the calls in flight to finish
 )
 
-// beforeLeave is the part of leaving that concerns clients, in this order:
-// sessions are asked to move while the node still serves them, and requests for
-// URLs finish; then what is left is cut; then calls in flight finish while Raft
-// still runs.
+// beforeLeave is the part of leaving that concerns clients. It takes these steps in order:
+//
+//  1. Sessions are asked to move while the node still serves them, and requests for URLs finish.
+//  2. The sessions that have not moved are ended.
+//  3. The log lines of apps are flushed while the other nodes can still be reached.
+//  4. Calls in flight finish while Raft still runs.
 func (a *Agent) beforeLeave(ctx context.Context) {
-	limit := drainMostly
+	moveTime := maxMoveTime
 	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Until(deadline)/drainShare)
+		moveTime = min(moveTime, time.Until(deadline)/moveShare)
 	}
-	moving, cancel := context.WithTimeout(ctx, limit)
+	moving, cancel := context.WithTimeout(ctx, moveTime)
 	defer cancel()
-	var instances, runners int
-	_ = task.Run(moving, // none fails
-		func(ctx context.Context) error { instances = a.instances.Drain(ctx); return nil },
-		func(ctx context.Context) error { runners = a.runners.Drain(ctx); return nil },
-		func(ctx context.Context) error { a.edge.Shutdown(ctx); return nil },
+	var instancesLeft, runnersLeft int
+	_ = task.Run(moving, // None of these functions returns an error.
+		func(ctx context.Context) error {
+			instancesLeft = a.instances.Drain(ctx)
+			return nil
+		},
+		func(ctx context.Context) error {
+			runnersLeft = a.runners.Drain(ctx)
+			return nil
+		},
+		func(ctx context.Context) error {
+			a.edge.Shutdown(ctx)
+			return nil
+		},
 	)
-	if instances+runners > 0 {
-		a.logger.Warn("not everything has moved to other nodes", "instances", instances, "runners", runners)
+	if instancesLeft+runnersLeft > 0 {
+		a.logger.Warn("not everything has moved to other nodes", "instances", instancesLeft, "runners", runnersLeft)
 	}
+
 	a.endSessions(errLeaving)
-	flushing, cancel := context.WithTimeout(ctx, flushBound)
+
+	flushing, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
-	a.lines.Flush(flushing) // while the other nodes can still be reached
-	finishing, cancel := context.WithTimeout(ctx, callsBound)
+	a.appLogs.Flush(flushing)
+
+	finishing, cancel := context.WithTimeout(ctx, callsTimeout)
 	defer cancel()
-	defer context.AfterFunc(finishing, a.server.Stop)()
+	cancelHardStop := context.AfterFunc(finishing, a.server.Stop)
+	defer cancelHardStop()
 	a.server.GracefulStop()
 }
 
-// renewLeases asks the leader, which may be this node.
+// renewLeases asks the leader, which may be this node, to renew the leases of jobs.
 func (a *Agent) renewLeases(ctx context.Context, renewals []*nodepb.Renewal) ([]bool, error) {
 	var granted []bool
-	if a.cluster.Consensus.Leading() != nil {
-		granted = a.jobs.Renew(ctx, renewals)
-	} else if err := a.cluster.Consensus.TryLeader(ctx, func(ctx context.Context, leader nodepb.NodeServiceClient) error {
+	askLeader := func(ctx context.Context, leader nodepb.NodeServiceClient) error {
 		resp, err := leader.RenewLeases(ctx, &nodepb.RenewLeasesRequest{Renewals: renewals})
 		granted = resp.GetGranted()
 		return errs.FromStatus(err)
-	}); err != nil {
+	}
+	if a.cluster.Consensus.Leading() != nil {
+		granted = a.jobs.Renew(ctx, renewals)
+	} else if err := a.cluster.Consensus.TryLeader(ctx, askLeader); err != nil {
 		return nil, fmt.Errorf("renew leases: %w", err)
 	}
 	if len(granted) != len(renewals) {

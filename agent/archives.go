@@ -14,8 +14,8 @@ import (
 	"waypoint/version"
 )
 
-// How often a node saves a snapshot archive by itself, and how many it keeps: those of a
-// long weekend.
+// How often a node saves a snapshot archive by itself, and how many archives it keeps. The
+// defaults cover a long weekend.
 const (
 	DefaultArchiveEvery = time.Hour
 	DefaultArchiveKeep  = 72
@@ -25,13 +25,19 @@ const (
 func (a *Agent) newArchiver(settings archiver.Settings, store *state.Store) *archiver.Archiver {
 	c := a.cluster
 	return archiver.New(archiver.Config{
-		Settings: settings, ClusterID: c.Identity.ClusterID, NodeName: c.Self.GetName(),
-		Ready: a.Ready(), ReadBarrier: c.Consensus.ReadBarrier, Now: c.Consensus.Clock.Now, Logger: a.logger.Named("archiver"),
-		Write: func(w io.Writer) error { return a.writeArchive(w, store) },
-		Position: func() (place, nodes int) {
+		Settings:    settings,
+		ClusterID:   c.Identity.ClusterID,
+		NodeName:    c.Self.GetName(),
+		Ready:       a.Ready(),
+		ReadBarrier: c.Consensus.ReadBarrier,
+		Now:         c.Consensus.Clock.Now,
+		Logger:      a.logger.Named("archiver"),
+		Write:       func(w io.Writer) error { return a.writeArchive(w, store) },
+		Position: func() (index, nodes int) {
 			all := store.Read().Nodes()
-			place = slices.IndexFunc(all, func(n *clusterpb.Node) bool { return n.GetId() == c.Self.GetId() })
-			return max(place, 0), max(len(all), 1) // it may have been removed
+			index = slices.IndexFunc(all, func(n *clusterpb.Node) bool { return n.GetId() == c.Self.GetId() })
+			// This node is not in the list if it has been removed from the cluster.
+			return max(index, 0), max(len(all), 1)
 		},
 	})
 }
@@ -50,7 +56,9 @@ func (c Config) archiveMistakes(wrong func(flag, value, problem string)) {
 		}
 		return
 	}
-	if inside, err := filepath.Rel(c.DataDir, s.Dir); err == nil && inside != ".." && !strings.HasPrefix(inside, "../") {
+	relative, err := filepath.Rel(c.DataDir, s.Dir)
+	insideDataDir := err == nil && relative != ".." && !strings.HasPrefix(relative, "../")
+	if insideDataDir {
 		wrong("archive-dir", s.Dir, "the archives would be lost with the data directory: use one outside of it")
 	}
 	if s.Every < time.Minute {

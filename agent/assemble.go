@@ -9,6 +9,7 @@ import (
 
 	"waypoint/agent/edge/certs"
 	"waypoint/agent/edge/zone/probe"
+	"waypoint/agent/leader"
 	"waypoint/agent/leader/jobs"
 	"waypoint/agent/leader/notify/send"
 	"waypoint/agent/leader/poll"
@@ -58,62 +59,35 @@ type service interface {
 }
 
 // assemble makes everything that works on top of the cluster.
-func (a *Agent) assemble(cfg Config, store *state.Store) error {
+func (a *Agent) assemble(cfg Config, store *state.Store) (err error) {
 	c := a.cluster
-	node := attach.Node{
-		ID: c.Self.GetId(), BootID: c.Self.GetBootId(), Store: store, Applier: c.Consensus,
-		Servers: c.Membership.Roster.Servers, OtherServers: a.otherServers,
-		Now: c.Consensus.Clock.Now, Logger: a.logger.Named("session"),
-	}
-	a.node, a.lines = node, newCollector(cfg, c, store, a.logger.Named("logs"))
-	checker := &health.Checker{Store: store}
-	a.instances = instance.New(instance.Config{
-		Node: node, Open: c.Secrets.Keyring.Open, MemberConfig: memberConfig(c.Secrets.Keyring.Open), Check: checker.Check, Collect: a.lines.Add,
-		Probe: func(id string, refused func(string)) error { return a.tunnels.Probe(id, refused) },
-		Drain: func(ctx context.Context, row *deploymentpb.Instance, stopping bool) {
-			a.hostnames.DrainInstance(ctx, row, stopping)
-		},
-	})
-	a.execs = exec.New(exec.Config{Node: node, Instances: a.instances})
-	a.runners = runner.New(runner.Config{Node: node, RenewLeases: a.renewLeases, Open: c.Secrets.Keyring.Open, Seal: c.Secrets.Keyring.Seal})
-	a.tunnels = tunnel.New(tunnel.Config{
-		NodeID: c.Self.GetId(), Addr: c.Self.GetAddr(), Instances: a.instances,
-		Ask: a.askNode, Dial: c.Peers.DialData, Logger: a.logger.Named("tunnel"),
-	})
-	checker.Connect, checker.Run = a.tunnels.Connect, exec.Commands{Sessions: a.execs}.Run
-	var err error
+	a.appLogs = newCollector(cfg, c, store, a.logger.Named("logs"))
+	a.newSessions(store)
 	if a.edge, err = a.newEdge(store); err != nil {
 		return err
 	}
 	if err := a.newZone(store); err != nil {
 		return err
 	}
-	a.jobs = jobs.New(jobs.Config{Store: store, Sealer: c.Secrets.Keyring, Logger: a.logger.Named("jobs")})
-	c.Consensus.WhileLeader("jobs", func(ctx context.Context, term *consensus.LeaderTerm) error { return a.jobs.Run(ctx, term) })
-	orders := certs.New(certs.Config{Store: store, Sealer: c.Secrets.Keyring, Account: a.acmeAccount, Now: c.Consensus.Clock.Now, Logger: a.logger.Named("certs")})
-	c.Consensus.WhileLeader("certificates", func(ctx context.Context, term *consensus.LeaderTerm) error { return orders.Run(ctx, term) })
-	polls := poll.New(poll.Config{Store: store, Open: c.Secrets.Keyring.Open, Logger: a.logger.Named("git")})
-	c.Consensus.WhileLeader("repositories", func(ctx context.Context, term *consensus.LeaderTerm) error { return polls.Run(ctx, term) })
-	restarts := rollout.New(rollout.Config{Timing: cfg.Restarts, Store: store, Now: c.Consensus.Clock.Now, Logger: a.logger.Named("rollout")})
-	c.Consensus.WhileLeader("rollout", func(ctx context.Context, term *consensus.LeaderTerm) error { return restarts.Run(ctx, term) })
-	a.http.lock = a.newLock(cfg.HTTP, store)
-	backups := volumes.Scheduler{Store: store, Now: c.Consensus.Clock.Now, Logger: a.logger.Named("volumes")}
-	c.Consensus.WhileLeader("volumes", func(ctx context.Context, term *consensus.LeaderTerm) error { return backups.Run(ctx, term) })
-	crons := schedules.Scheduler{Store: store, Now: c.Consensus.Clock.Now, Logger: a.logger.Named("schedules")}
-	c.Consensus.WhileLeader("schedules", func(ctx context.Context, term *consensus.LeaderTerm) error { return crons.Run(ctx, term) })
-	a.notifyWhileLeader(store, cfg.DataDir)
+	a.newLeaderTasks(cfg, store)
 	a.archives = a.newArchiver(cfg.Archives, store)
 
-	served := serve.Config{
-		Store: store, ReadBarrier: c.Consensus.ReadBarrier, Peers: c.Peers,
-		Credentials: c.GRPCCredentials(), NodeName: c.Self.GetName(),
-		Ranges: protocol.Current(), Now: c.Consensus.Clock.Now, Logger: a.logger.Named("api"), UIKey: a.http.uiKey,
-		TokenCalls: int(cfg.TokenCalls),
+	serverConfig := serve.Config{
+		Store:       store,
+		ReadBarrier: c.Consensus.ReadBarrier,
+		Peers:       c.Peers,
+		Credentials: c.GRPCCredentials(),
+		NodeName:    c.Self.GetName(),
+		Ranges:      protocol.Current(),
+		Now:         c.Consensus.Clock.Now,
+		Logger:      a.logger.Named("api"),
+		UIKey:       a.http.uiKey,
+		TokenCalls:  int(cfg.TokenCalls),
 	}
 	if a.audit != nil {
-		served.Audit = a.audit.Add
+		serverConfig.Audit = a.audit.Add
 	}
-	if a.server, err = serve.New(served); err != nil {
+	if a.server, err = serve.New(serverConfig); err != nil {
 		return err
 	}
 	for _, s := range a.services(cfg, store) {
@@ -122,50 +96,260 @@ func (a *Agent) assemble(cfg Config, store *state.Store) error {
 	return a.server.Check()
 }
 
-// services is every service of a node. Each gets what it needs and no more.
+// newSessions makes the parts that serve the instances and runners that attach to this node.
+func (a *Agent) newSessions(store *state.Store) {
+	c := a.cluster
+	keyring := c.Secrets.Keyring
+	a.node = attach.Node{
+		ID:           c.Self.GetId(),
+		BootID:       c.Self.GetBootId(),
+		Store:        store,
+		Applier:      c.Consensus,
+		Servers:      c.Membership.Roster.Servers,
+		OtherServers: a.otherServers,
+		Now:          c.Consensus.Clock.Now,
+		Logger:       a.logger.Named("session"),
+	}
+	checker := &health.Checker{Store: store}
+	a.instances = instance.New(instance.Config{
+		Node:         a.node,
+		Open:         keyring.Open,
+		MemberConfig: memberConfig(keyring.Open),
+		Check:        checker.Check,
+		Collect:      a.appLogs.Add,
+		// These two are closures because a.tunnels and a.hostnames do not exist yet.
+		Probe: func(id string, refused func(string)) error { return a.tunnels.Probe(id, refused) },
+		Drain: func(ctx context.Context, row *deploymentpb.Instance, stopping bool) {
+			a.hostnames.DrainInstance(ctx, row, stopping)
+		},
+	})
+	a.execs = exec.New(exec.Config{Node: a.node, Instances: a.instances})
+	a.runners = runner.New(runner.Config{
+		Node:        a.node,
+		RenewLeases: a.renewLeases,
+		Open:        keyring.Open,
+		Seal:        keyring.Seal,
+	})
+	a.tunnels = tunnel.New(tunnel.Config{
+		NodeID:    c.Self.GetId(),
+		Addr:      c.Self.GetAddr(),
+		Instances: a.instances,
+		Ask:       a.askToConnect,
+		Dial:      c.Peers.DialData,
+		Logger:    a.logger.Named("tunnel"),
+	})
+	checker.Connect = a.tunnels.Connect
+	checker.Run = exec.Commands{Sessions: a.execs}.Run
+}
+
+// newLeaderTasks makes the tasks that this node runs while it leads.
+func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
+	keyring := a.cluster.Secrets.Keyring
+	now := a.cluster.Consensus.Clock.Now
+
+	a.jobs = jobs.New(jobs.Config{Store: store, Sealer: keyring, Logger: a.logger.Named("jobs")})
+	a.whileLeader("jobs", a.jobs.Run)
+
+	certificates := certs.New(certs.Config{
+		Store:   store,
+		Sealer:  keyring,
+		Account: a.acmeAccount,
+		Now:     now,
+		Logger:  a.logger.Named("certs"),
+	})
+	a.whileLeader("certificates", certificates.Run)
+
+	polls := poll.New(poll.Config{Store: store, Open: keyring.Open, Logger: a.logger.Named("git")})
+	a.whileLeader("repositories", polls.Run)
+
+	restarts := rollout.New(rollout.Config{
+		Timing: cfg.Restarts,
+		Store:  store,
+		Now:    now,
+		Logger: a.logger.Named("rollout"),
+	})
+	a.whileLeader("rollout", restarts.Run)
+
+	a.lock = a.newLock(cfg.HTTP, store)
+
+	backups := volumes.Scheduler{Store: store, Now: now, Logger: a.logger.Named("volumes")}
+	a.whileLeader("volumes", backups.Run)
+
+	scheduler := schedules.Scheduler{Store: store, Now: now, Logger: a.logger.Named("schedules")}
+	a.whileLeader("schedules", scheduler.Run)
+
+	a.whileLeader("notifications", a.newNotifier(store, cfg.DataDir).Run)
+}
+
+// whileLeader registers a task that runs in each term in which this node leads.
+func (a *Agent) whileLeader(name string, run func(context.Context, leader.Term) error) {
+	a.cluster.Consensus.WhileLeader(name, func(ctx context.Context, term *consensus.LeaderTerm) error {
+		return run(ctx, term)
+	})
+}
+
+// services returns every service of a node. Each service gets what it needs and no more.
 func (a *Agent) services(cfg Config, store *state.Store) []service {
-	c, m, peer := a.cluster.Consensus, a.cluster.Membership, a.cluster.Peers.Peer
-	id, replicated := a.cluster.Self.GetId(), call.NewState(store, c)
-	local := rpcnode.Local{Store: store, Callers: a.server, Instances: a.instances, Runners: a.runners, Archives: a.archives.Status,
-		Authority: a.cluster.Authority.Status, Visited: a.edge.Visits.Recent, Logs: a.lines.Status, Vitals: func() *nodepb.Vitals { return a.vitals(cfg.DataDir) }}
-	a.hostnames = rpchostname.New(rpchostname.Config{State: replicated, NodeID: id, Edge: a.edge,
-		Sealer: a.cluster.Secrets.Keyring, Now: c.Clock.Now, Peer: peer, Logger: a.logger.Named("hostname")})
-	a.images = rpcimage.New(rpcimage.Config{State: replicated, NodeID: id, Peer: peer, Logger: a.logger.Named("image")})
+	replicated := call.NewState(store, a.cluster.Consensus)
+	return slices.Concat(
+		a.stateServices(replicated),
+		a.forwardingServices(replicated, store),
+		a.clusterServices(replicated, store, cfg.DataDir),
+	)
+}
+
+// stateServices returns the services that answer from the replicated state and from this node alone.
+func (a *Agent) stateServices(replicated *call.State) []service {
+	keyring := a.cluster.Secrets.Keyring
+	servers := a.cluster.Membership.Roster.Servers
+	now := a.cluster.Consensus.Clock.Now
 	return []service{
-		rpcversion.New(rpcversion.Config{State: replicated, NodeID: id, Servers: m.Roster.Servers}),
+		rpcversion.New(rpcversion.Config{State: replicated, NodeID: a.cluster.Self.GetId(), Servers: servers}),
 		rpcauth.New(rpcauth.Config{State: replicated}),
 		a.newSSO(replicated),
-		rpcproject.New(rpcproject.Config{State: replicated, Sealer: a.cluster.Secrets.Keyring}),
-		rpcconfig.New(rpcconfig.Config{State: replicated, Sealer: a.cluster.Secrets.Keyring}),
-		rpcdeployment.New(rpcdeployment.Config{State: replicated,
-			Servers: m.Roster.Servers, URL: a.edge.URL, Now: c.Clock.Now}),
-		rpcdatabase.New(rpcdatabase.Config{State: replicated, Keyring: a.cluster.Secrets.Keyring, Servers: m.Roster.Servers, Lock: lockOf, Now: c.Clock.Now}),
-		a.hostnames,
-		a.images,
-		rpcjob.New(rpcjob.Config{Sealer: a.cluster.Secrets.Keyring, State: replicated, NodeID: id, Outputs: a.runners,
-			Peer: peer, Waiting: jobs.Waiting, Logger: a.logger.Named("job")}),
-		rpcrunner.New(rpcrunner.Config{Keyring: a.cluster.Secrets.Keyring, State: replicated, Runners: a.runners}),
-		rpcupload.New(rpcupload.Config{Folders: a.uploads, State: store, NodeID: id, Peer: peer, Logger: a.logger.Named("upload")}),
-		rpcvolume.New(rpcvolume.Config{State: replicated, Keyring: a.cluster.Secrets.Keyring, Now: c.Clock.Now, NodeID: id, Peer: peer, Send: a.runners.Send}),
-		rpcschedule.New(rpcschedule.Config{State: replicated, Now: c.Clock.Now}),
-		rpcusage.New(rpcusage.Config{State: replicated, NodeID: id, Local: a.instances.Usage, Peer: peer}),
-		rpcnotify.New(rpcnotify.Config{State: replicated, Sealer: a.cluster.Secrets.Keyring, ParseURL: send.Describe}),
+		rpcproject.New(rpcproject.Config{State: replicated, Sealer: keyring}),
+		rpcconfig.New(rpcconfig.Config{State: replicated, Sealer: keyring}),
+		rpcdeployment.New(rpcdeployment.Config{State: replicated, Servers: servers, URL: a.edge.URL, Now: now}),
+		rpcdatabase.New(rpcdatabase.Config{
+			State:   replicated,
+			Keyring: keyring,
+			Servers: servers,
+			Lock:    lockOf,
+			Now:     now,
+		}),
+		rpcrunner.New(rpcrunner.Config{Keyring: keyring, State: replicated, Runners: a.runners}),
+		rpcschedule.New(rpcschedule.Config{State: replicated, Now: now}),
+		rpcnotify.New(rpcnotify.Config{State: replicated, Sealer: keyring, ParseURL: send.Describe}),
 		rpcentrypoint.New(a.instances, a.execs),
-		rpclogs.New(rpclogs.Config{State: replicated, NodeID: id, Local: a.instances, Edge: a.edge, History: a.lines, Peer: peer,
-			Logger: a.logger.Named("logs")}),
-		rpcexec.New(rpcexec.Config{State: replicated, NodeID: id, Local: a.execs, Row: a.instances.Row, Peer: peer, Connect: a.tunnels.Connect, Now: c.Clock.Now}),
-		rpccluster.New(rpccluster.Config{State: replicated, NodeID: id, Roster: m.Roster, Admission: m.Admission,
-			Removal: m.Removal, Leadership: m.Leadership, Clock: consensus.ClockSteps{Consensus: c}, Status: local.Status, Peer: peer, Now: c.Clock.Now,
-			Archive: func(w io.Writer) error { return a.writeArchive(w, store) }, TempFile: a.uploads.TempFile,
-			RootKeys: a.cluster.Secrets.Keyring.IDs, FreeMemory: memlimit.Free, Logger: a.logger.Named("snapshot")}),
-		rpcnode.New(rpcnode.Config{Consensus: c, Clock: c.Clock, Removal: m.Removal, Leadership: m.Leadership,
-			Leases: a.jobs, Lock: a.http.lock.leases, Instances: a.instances, Sessions: a.execs, Tunnels: a.tunnels, Edge: a.edge, Requests: a.edge, Outputs: a.runners, Local: local,
-			GossipKey: m.GossipKeys.Current, RootKeys: a.cluster.RootKeys.Answer, ProbeURL: probe.URL}),
 	}
 }
 
-// askNode asks another node to connect an instance of it with this node.
-func (a *Agent) askNode(ctx context.Context, nodeID string, req *nodepb.ConnectRequest) error {
+// forwardingServices returns the services that also call other nodes, because sessions, logs and files
+// are not replicated. It sets a.hostnames and a.images.
+func (a *Agent) forwardingServices(replicated *call.State, store *state.Store) []service {
+	nodeID := a.cluster.Self.GetId()
+	peer := a.cluster.Peers.Peer
+	keyring := a.cluster.Secrets.Keyring
+	now := a.cluster.Consensus.Clock.Now
+	a.hostnames = rpchostname.New(rpchostname.Config{
+		State:  replicated,
+		NodeID: nodeID,
+		Edge:   a.edge,
+		Sealer: keyring,
+		Now:    now,
+		Peer:   peer,
+		Logger: a.logger.Named("hostname"),
+	})
+	a.images = rpcimage.New(rpcimage.Config{
+		State:  replicated,
+		NodeID: nodeID,
+		Peer:   peer,
+		Logger: a.logger.Named("image"),
+	})
+	return []service{
+		a.hostnames,
+		a.images,
+		rpcjob.New(rpcjob.Config{
+			Sealer:  keyring,
+			State:   replicated,
+			NodeID:  nodeID,
+			Outputs: a.runners,
+			Peer:    peer,
+			Waiting: jobs.Waiting,
+			Logger:  a.logger.Named("job"),
+		}),
+		rpcupload.New(rpcupload.Config{
+			Folders: a.uploads,
+			State:   store,
+			NodeID:  nodeID,
+			Peer:    peer,
+			Logger:  a.logger.Named("upload"),
+		}),
+		rpcvolume.New(rpcvolume.Config{
+			State:   replicated,
+			Keyring: keyring,
+			Now:     now,
+			NodeID:  nodeID,
+			Peer:    peer,
+			Send:    a.runners.Send,
+		}),
+		rpcusage.New(rpcusage.Config{State: replicated, NodeID: nodeID, Local: a.instances.Usage, Peer: peer}),
+		rpclogs.New(rpclogs.Config{
+			State:   replicated,
+			NodeID:  nodeID,
+			Local:   a.instances,
+			Edge:    a.edge,
+			History: a.appLogs,
+			Peer:    peer,
+			Logger:  a.logger.Named("logs"),
+		}),
+		rpcexec.New(rpcexec.Config{
+			State:   replicated,
+			NodeID:  nodeID,
+			Local:   a.execs,
+			Row:     a.instances.Row,
+			Peer:    peer,
+			Connect: a.tunnels.Connect,
+			Now:     now,
+		}),
+	}
+}
+
+// clusterServices returns the service for operators of the cluster, and the service that nodes offer each other.
+func (a *Agent) clusterServices(replicated *call.State, store *state.Store, dataDir string) []service {
+	c := a.cluster
+	local := rpcnode.Local{
+		Store:     store,
+		Callers:   a.server,
+		Instances: a.instances,
+		Runners:   a.runners,
+		Archives:  a.archives.Status,
+		Authority: c.Authority.Status,
+		Visited:   a.edge.Visits.Recent,
+		Logs:      a.appLogs.Status,
+		Vitals:    func() *nodepb.Vitals { return a.vitals(dataDir) },
+	}
+	return []service{
+		rpccluster.New(rpccluster.Config{
+			State:      replicated,
+			NodeID:     c.Self.GetId(),
+			Roster:     c.Membership.Roster,
+			Admission:  c.Membership.Admission,
+			Removal:    c.Membership.Removal,
+			Leadership: c.Membership.Leadership,
+			Clock:      consensus.ClockSteps{Consensus: c.Consensus},
+			Status:     local.Status,
+			Peer:       c.Peers.Peer,
+			Now:        c.Consensus.Clock.Now,
+			Archive:    func(w io.Writer) error { return a.writeArchive(w, store) },
+			TempFile:   a.uploads.TempFile,
+			RootKeys:   c.Secrets.Keyring.IDs,
+			FreeMemory: memlimit.Free,
+			Logger:     a.logger.Named("snapshot"),
+		}),
+		rpcnode.New(rpcnode.Config{
+			Consensus:  c.Consensus,
+			Clock:      c.Consensus.Clock,
+			Removal:    c.Membership.Removal,
+			Leadership: c.Membership.Leadership,
+			Leases:     a.jobs,
+			Lock:       a.lock.leases,
+			Instances:  a.instances,
+			Sessions:   a.execs,
+			Tunnels:    a.tunnels,
+			Edge:       a.edge,
+			Requests:   a.edge,
+			Outputs:    a.runners,
+			Local:      local,
+			GossipKey:  c.Membership.GossipKeys.Current,
+			RootKeys:   c.RootKeys.Answer,
+			ProbeURL:   probe.URL,
+		}),
+	}
+}
+
+// askToConnect asks the home node of an instance to make the instance open a tunnel to this node.
+func (a *Agent) askToConnect(ctx context.Context, nodeID string, req *nodepb.ConnectRequest) error {
 	conn, err := a.cluster.Peers.Peer(nodeID)
 	if err != nil {
 		return err
@@ -177,5 +361,6 @@ func (a *Agent) askNode(ctx context.Context, nodeID string, req *nodepb.ConnectR
 // otherServers returns the addresses of the members that are not this node.
 func (a *Agent) otherServers() []string {
 	own := a.cluster.Self.GetAddr()
-	return slices.DeleteFunc(slices.Clone(a.cluster.Membership.Roster.Servers()), func(addr string) bool { return addr == own })
+	servers := slices.Clone(a.cluster.Membership.Roster.Servers())
+	return slices.DeleteFunc(servers, func(addr string) bool { return addr == own })
 }

@@ -30,11 +30,13 @@ func (c AuditConfig) open(dataDir string, logger hclog.Logger) (*logfile.Log, er
 	}
 	log, err := logfile.Open(logfile.Config{
 		Path:    cmp.Or(c.Log, filepath.Join(dataDir, "audit.log")),
-		MaxSize: int64(cmp.Or(c.Size, DefaultAuditLogSize)) << 20, Keep: int(c.Files),
-		Logger: logger.Named("audit"),
+		MaxSize: int64(cmp.Or(c.Size, DefaultAuditLogSize)) << 20,
+		Keep:    int(c.Files),
+		Logger:  logger.Named("audit"),
 	})
 	if err != nil {
-		return nil, errs.New(errs.Unavailable, "cannot write the audit log: choose another file with -audit-log, or %q: %w", AuditOff, err)
+		return nil, errs.New(errs.Unavailable,
+			"cannot write the audit log: choose another file with -audit-log, or %q: %w", AuditOff, err)
 	}
 	return log, nil
 }

@@ -19,6 +19,7 @@ import (
 	"waypoint/cluster"
 	"waypoint/errs"
 	"waypoint/fsm"
+	"waypoint/internal/logs/history"
 	"waypoint/rpc/serve"
 )
 
@@ -30,52 +31,52 @@ const (
 	DefaultProfile    = "lan"
 )
 
-// Config says how a node runs. Addresses are host:port; an empty host listens
-// on every interface, port 0 lets the system choose. What is left empty is as
-// at the node's last start, or the default at its first.
+// Config says how a node runs. Addresses are host:port. An empty host listens on every
+// interface, and port 0 lets the system choose. A setting that is left empty has the value
+// of the node's last start, or the default at its first start.
 type Config struct {
-	DataDir         string
-	Name            string // for people; unique in the cluster; the host's name at first
-	Addr            string // listens: API, node to node calls and Raft
-	Advertise       string // what others dial, if it is not Addr
-	GossipAddr      string // listens: gossip, tcp and udp
-	GossipAdvertise string // what others dial, if it is not GossipAddr
-	RetryJoin       string // where other nodes may be that have new addresses: of their APIs, with commas between them
+	DataDir string
+	Name    string // the node's name for people, unique in the cluster; at first the host's name
+
+	Addr            string // where the node listens for the API, for calls of other nodes and for Raft
+	Advertise       string // the address that others dial, if it is not Addr
+	GossipAddr      string // where the node listens for gossip, by TCP and UDP
+	GossipAdvertise string // the address that others dial for gossip, if it is not GossipAddr
+	RetryJoin       string // API addresses, separated by commas, at which to look for nodes whose addresses changed
 	URL             URLConfig
 	HTTP            HTTPConfig
-	Profile         string // timers: "lan" or "wan"
-	LogStore        string // what the Raft log is kept in, of LogStores
-	StateConfig
-	LogConfig
-	TokenCalls uint   // calls per second that the node takes from each token; 0: DefaultTokenCalls
-	Bootstrap  bool   // make a new cluster in an empty data directory
-	JoinToken  string // join a cluster from an empty data directory
-	RestoreConfig
-	Archives archiver.Settings // of the snapshot archives that the node saves by itself
-	// Fatal hears of the error after which this process must not go on. Run returns it
-	// too, if it still can. Fatal must not block.
+	TokenCalls      uint // calls per second that the node takes from each token; 0: DefaultTokenCalls
+
+	Profile  string // the timers of the cluster: "lan" or "wan"
+	LogStore string // what the Raft log is kept in: one of LogStores
+	// StateLimit is the size of the state, in MiB, from which on this node accepts no new objects
+	// while it leads. Zero means DefaultStateLimit.
+	StateLimit    uint
+	SnapshotAfter uint // log entries after which a snapshot is taken; at first 16,384
+	// SnapshotEvery is how often the node checks whether the log has SnapshotAfter new entries. Each check
+	// comes after this time, or after up to twice this time. At first it is 2 minutes.
+	SnapshotEvery time.Duration
+	Archives      archiver.Settings // the snapshot archives that the node saves by itself
+
+	Audit   AuditConfig
+	History history.Limits // how much the node keeps of the log lines of apps
+	Drains  DrainConfig
+
+	// Bootstrap, JoinToken and Restore are the three ways to fill an empty data directory.
+	Bootstrap bool   // make a new cluster
+	JoinToken string // join the cluster that has issued this token
+	Restore   string // restore a cluster of which no node is left from this snapshot archive
+	Keyring   string // the file with the root keyring that opens the secrets in Restore
+
+	// Fatal is called with an error after which this process must not go on. Run returns the error
+	// too, if Run can still return. Fatal must not block.
 	Fatal func(error)
-	// Restarts is the timing of restarts for a new configuration. It is for tests,
-	// which give it to all nodes.
+	// Restarts is the timing of restarts for a new configuration. Only tests set it, to the same
+	// value on all nodes.
 	Restarts rollout.Timing
 }
 
-// RestoreConfig is the part of Config about a cluster of which no node is left.
-type RestoreConfig struct {
-	Restore string // restore the cluster of this snapshot archive in an empty data directory
-	Keyring string // file with the root keyring that opens the archive's secrets
-}
-
-// StateConfig is the part of Config about the replicated state.
-type StateConfig struct {
-	StateLimit    uint // MiB from which on the node, while it leads, accepts no new objects; 0: DefaultStateLimit
-	SnapshotAfter uint // log entries after which a snapshot is taken; 16,384 at first
-	// SnapshotEvery is how often the node looks whether there are so many: after that
-	// time, or up to twice that; 2 min at first.
-	SnapshotEvery time.Duration
-}
-
-// DefaultStateLimit is the default of StateConfig.StateLimit.
+// DefaultStateLimit is the default of Config.StateLimit.
 const DefaultStateLimit = fsm.DefaultMaxState >> 20
 
 // DefaultTokenCalls is the default of Config.TokenCalls.
@@ -84,23 +85,28 @@ const DefaultTokenCalls = serve.DefaultTokenCalls
 // Profiles lists the timing profiles.
 func Profiles() []string { return []string{"lan", "wan"} }
 
-// LogStores lists what the Raft log can be kept in, the default of a new node
-// first.
+// LogStores lists what the Raft log can be kept in. The first entry is the default of a new node.
 func LogStores() []string { return cluster.LogStores() }
 
 // SettingError is a wrong value of one setting.
 type SettingError struct {
-	Flag    string // of "waypoint server run", without the dash
+	Flag    string // the flag of "waypoint server run", without the dash
 	Value   string
-	Problem string // and what to do
+	Problem string // what is wrong, and what to do
 }
 
 func (e *SettingError) Error() string { return fmt.Sprintf("-%s=%s: %s", e.Flag, e.Value, e.Problem) }
 
-// ports are the settings of the ports that the cluster does not use itself.
+// ports returns the settings of the ports that package cluster remembers but does not use itself.
 func (c Config) ports() cluster.Ports {
-	return cluster.Ports{HTTP: c.HTTP.Addr, URL: c.URL.Addr, URLHTTP: c.URL.HTTPAddr, URLProxies: c.URL.Proxies,
-		DNS: c.URL.DNSAddr, PublicAddrs: c.URL.PublicAddrs}
+	return cluster.Ports{
+		HTTP:        c.HTTP.Addr,
+		URL:         c.URL.Addr,
+		URLHTTP:     c.URL.HTTPAddr,
+		URLProxies:  c.URL.Proxies,
+		DNS:         c.URL.DNSAddr,
+		PublicAddrs: c.URL.PublicAddrs,
+	}
 }
 
 // Validate returns every mistake in c, joined into one error.
@@ -130,10 +136,12 @@ func (c Config) Mistakes() []*SettingError {
 		wrong("bootstrap", "true", "-bootstrap makes a new cluster and -join-token joins one: give only one of them")
 	}
 	if c.Restore != "" && (c.Bootstrap || c.JoinToken != "") {
-		wrong("restore", c.Restore, "-restore makes the first node of a restored cluster: leave -bootstrap and -join-token out")
+		wrong("restore", c.Restore,
+			"-restore makes the first node of a restored cluster: leave -bootstrap and -join-token out")
 	}
 	if (c.Restore == "") != (c.Keyring == "") {
-		wrong("keyring", c.Keyring, "restoring needs both the archive (-restore) and root.keyring from the data directory of one of its nodes (-keyring)")
+		wrong("keyring", c.Keyring, "restoring needs both the archive (-restore) and root.keyring "+
+			"from the data directory of one of its nodes (-keyring)")
 	}
 	if c.Profile != "" && !slices.Contains(Profiles(), c.Profile) {
 		wrong("profile", c.Profile, "use "+strings.Join(Profiles(), " or "))
@@ -177,8 +185,8 @@ func (c Config) Mistakes() []*SettingError {
 	return mistakes
 }
 
-// checkFirstStart reports whether the node could listen. It does not check a data
-// directory that is not empty: Bootstrap and Join do.
+// checkFirstStart returns an error if the node could not load its certificate, write its audit log or listen
+// on its ports. It checks nothing if the data directory is not empty, because Bootstrap and Join report that mistake.
 func (c Config) checkFirstStart(ctx context.Context) error {
 	if entries, err := os.ReadDir(c.DataDir); err == nil && len(entries) > 0 {
 		return nil
@@ -191,17 +199,23 @@ func (c Config) checkFirstStart(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, a := range []struct{ flag, value string }{
-		{"-addr", cmp.Or(c.Addr, DefaultAddr)}, {"-gossip-addr", cmp.Or(c.GossipAddr, DefaultGossipAddr)}, {"-http-addr", c.HTTP.Addr}, {"-url-addr", c.URL.Addr}, {"-url-http-addr", c.URL.HTTPAddr},
-	} {
-		if a.value == "" || a.value == PortOff {
+	addrs := []struct{ flag, value string }{
+		{"-addr", cmp.Or(c.Addr, DefaultAddr)},
+		{"-gossip-addr", cmp.Or(c.GossipAddr, DefaultGossipAddr)},
+		{"-http-addr", c.HTTP.Addr},
+		{"-url-addr", c.URL.Addr},
+		{"-url-http-addr", c.URL.HTTPAddr},
+	}
+	for _, addr := range addrs {
+		if addr.value == "" || addr.value == PortOff {
 			continue
 		}
-		listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", a.value)
+		listener, err := listen(ctx, addr.value)
 		if err != nil {
-			return errs.New(errs.Unavailable, "cannot use %s=%s, so nothing was made: %w", a.flag, a.value, err)
+			return errs.New(errs.Unavailable, "cannot use %s=%s, so nothing was made: %w", addr.flag, addr.value, err)
 		}
-		defer listener.Close() // after the others, which must not have the same address
+		// The listener stays open until the end, so that two settings with the same address fail.
+		defer listener.Close()
 	}
 	port, err := listenDNS(ctx, c.URL.DNSAddr)
 	if err != nil {

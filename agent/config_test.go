@@ -33,7 +33,7 @@ func TestNothingIsMadeWhereTheNodeCouldNotListen(t *testing.T) {
 		t.Errorf("without the certificate for HTTPS: %v", err)
 	}
 	unwritable := AuditConfig{Log: filepath.Join(dir, "none", "audit.log")}
-	if err := (Config{DataDir: dir, LogConfig: LogConfig{Audit: unwritable}, Bootstrap: true}).checkFirstStart(t.Context()); !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "-audit-log") {
+	if err := (Config{DataDir: dir, Audit: unwritable, Bootstrap: true}).checkFirstStart(t.Context()); !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "-audit-log") {
 		t.Errorf("without a directory for the audit log: %v", err)
 	}
 	free := Config{DataDir: dir, Addr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", Bootstrap: true}

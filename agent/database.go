@@ -26,19 +26,23 @@ func memberConfig(open members.Open) func(*state.Tx, string) (*entrypointpb.Conf
 	}
 }
 
-// maintainDatabases backs up the databases whose members are attached here, until ctx ends.
+// maintainDatabases backs up the databases whose members are attached to this node, until ctx ends.
 func (a *Agent) maintainDatabases(ctx context.Context) error {
 	return maintenance.Run(ctx, maintenance.Config{
-		NodeID: a.node.ID, Store: a.node.Store, Apply: a.cluster.Consensus.Apply, Exec: memberCommands{Sessions: a.execs}.run,
-		Now: a.node.Now, Logger: a.logger.Named("database"),
+		NodeID: a.node.ID,
+		Store:  a.node.Store,
+		Apply:  a.cluster.Consensus.Apply,
+		Exec:   a.runInMember,
+		Now:    a.node.Now,
+		Logger: a.logger.Named("database"),
 	})
 }
 
-// memberCommands runs commands in the members of databases that are attached here.
-type memberCommands exec.Commands
-
-func (c memberCommands) run(ctx context.Context, instanceID string, argv []string, limit time.Duration) (maintenance.Result, error) {
-	result, err := exec.Commands(c).Run(ctx, instanceID, argv, limit)
+// runInMember runs a command in a member of a database that is attached to this node.
+func (a *Agent) runInMember(
+	ctx context.Context, instanceID string, argv []string, limit time.Duration,
+) (maintenance.Result, error) {
+	result, err := exec.Commands{Sessions: a.execs}.Run(ctx, instanceID, argv, limit)
 	if err != nil {
 		return maintenance.Result{}, err
 	}

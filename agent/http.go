@@ -18,8 +18,8 @@ const DefaultHTTPPort = "9702"
 
 // HTTPConfig configures the HTTPS port for the web UI, health checks, metrics and the lock of databases.
 type HTTPConfig struct {
-	// Addr is host:port, or PortOff. If it is empty, now and at the last start, it is port
-	// 9702 of the host in Config.Addr, and a node that cannot use that port runs without.
+	// Addr is host:port, or PortOff. If it is empty, now and at the last start, it is port 9702
+	// of the host in Config.Addr. A node that cannot use this default port runs without an HTTPS port.
 	Addr        string
 	Cert, Key   string // PEM files; default: the node's own certificate and key
 	OpenMetrics bool   // anybody may read the metrics; default: only users, with a token
@@ -34,33 +34,45 @@ type httpPort struct {
 	server  *web.Server
 	handler http.Handler
 	ui      *ui.Server
-	calls   *ownCalls // of the UI
-	uiKey   string    // proves these calls
-	lock    lockService
+	uiConn  *uiConn
+	uiKey   string // the secret by which the API recognizes the calls of this node's web UI
 }
 
-// newHTTP makes the server of the port.
+// newHTTP makes the server of the HTTPS port, with the web UI.
 func (a *Agent) newHTTP(cfg HTTPConfig, store *state.Store) (err error) {
 	a.http.server, err = web.New(web.Config{
-		Certificate: a.cluster.Identity.Certificate, Files: cfg.files(), Logger: a.logger.Named("http"),
+		Certificate: a.cluster.Identity.Certificate,
+		Files:       cfg.files(),
+		Logger:      a.logger.Named("http"),
 		Choose: func(hello *tls.ClientHelloInfo, usual *tls.Certificate) *tls.Certificate {
 			return a.lockCertificate(store, hello, usual)
 		},
 	})
-	if err == nil {
-		err = a.newUI()
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		a.http.handler, err = a.httpHandler(cfg, store)
+	if err := a.newUI(); err != nil {
+		return err
 	}
+	a.http.handler, err = a.httpHandler(cfg, store)
 	return err
 }
 
-// httpHandler has the routes of the port.
+// httpHandler returns the routes of the HTTPS port.
 func (a *Agent) httpHandler(cfg HTTPConfig, store *state.Store) (http.Handler, error) {
 	sources := metrics.Config{
-		Cluster: a.cluster, Store: store, Now: a.cluster.Consensus.Clock.Now, Instances: a.instances, Runners: a.runners, Execs: a.execs, Archives: a.archives.Status, Logs: a.lines.Status,
-		Calls: a.server.Durations, URLs: a.edge.Metrics(), Certificate: a.http.server.Certificate, Logger: a.logger.Named("metrics"),
+		Cluster:     a.cluster,
+		Store:       store,
+		Now:         a.cluster.Consensus.Clock.Now,
+		Instances:   a.instances,
+		Runners:     a.runners,
+		Execs:       a.execs,
+		Archives:    a.archives.Status,
+		Logs:        a.appLogs.Status,
+		Calls:       a.server.Durations,
+		URLs:        a.edge.Metrics(),
+		Certificate: a.http.server.Certificate,
+		Logger:      a.logger.Named("metrics"),
 	}
 	if a.audit != nil {
 		sources.AuditDropped = a.audit.Dropped
@@ -76,24 +88,28 @@ func (a *Agent) httpHandler(cfg HTTPConfig, store *state.Store) (http.Handler, e
 	routes.HandleFunc("GET /healthz", health.Live)
 	routes.Handle("GET /readyz", health.Ready(readiness{a}))
 	routes.Handle("GET /metrics", handler)
-	a.http.lock.server.Register(routes)
+	a.lock.server.Register(routes)
 	routes.Handle("/", a.http.ui)
 	return routes, nil
 }
 
 // newUI makes the web UI.
 func (a *Agent) newUI() (err error) {
-	a.http.calls = &ownCalls{addr: a.cluster.Self.GetAddr(), ca: a.cluster.CAFingerprint}
-	a.http.ui, err = ui.New(ui.Config{Conn: a.http.calls, Key: a.http.uiKey, Now: a.cluster.Consensus.Clock.Now, Logger: a.logger.Named("ui")})
+	a.http.uiConn = &uiConn{addr: a.cluster.Self.GetAddr(), ca: a.cluster.CAFingerprint}
+	a.http.ui, err = ui.New(ui.Config{
+		Conn:   a.http.uiConn,
+		Key:    a.http.uiKey,
+		Now:    a.cluster.Consensus.Clock.Now,
+		Logger: a.logger.Named("ui"),
+	})
 	return err
 }
 
-// stop finishes the running requests, and ends the pages that are kept up to date.
+// stop finishes the running requests, and ends the live updates of open pages.
 func (p *httpPort) stop(ctx context.Context) error {
-	p.lock.server.EndWatches()
-	err := p.server.Stop(ctx) // no page can be opened after that
+	err := p.server.Stop(ctx) // The server stops first, so that no page is opened while the UI closes.
 	p.ui.Close()
-	return errors.Join(err, p.calls.close())
+	return errors.Join(err, p.uiConn.close())
 }
 
 // serve answers requests until the server is stopped.
@@ -104,19 +120,19 @@ func (p *httpPort) serve() error {
 	return p.server.Serve(p.listener, p.handler)
 }
 
-// readiness is what health checks ask of a node.
-type readiness struct{ *Agent }
+// readiness answers the questions that health checks ask about a node.
+type readiness struct{ agent *Agent }
 
 // InService implements health.Node.
-func (r readiness) InService() bool { return !r.leaving.Load() && !r.instances.Moving() }
+func (r readiness) InService() bool { return !r.agent.leaving.Load() && !r.agent.instances.Moving() }
 
 // IsMember implements health.Node.
-func (r readiness) IsMember() bool { return r.cluster.Membership.IsMember() }
+func (r readiness) IsMember() bool { return r.agent.cluster.Membership.IsMember() }
 
 // HasLeader implements health.Node.
-func (r readiness) HasLeader() bool { return r.cluster.Consensus.LeaderID() != "" }
+func (r readiness) HasLeader() bool { return r.agent.cluster.Consensus.LeaderID() != "" }
 
 // ReadBarrier implements health.Node.
 func (r readiness) ReadBarrier(ctx context.Context) error {
-	return r.cluster.Consensus.ReadBarrier(ctx)
+	return r.agent.cluster.Consensus.ReadBarrier(ctx)
 }

@@ -8,36 +8,28 @@ import (
 
 	"waypoint/cluster"
 	"waypoint/fsm/state"
-	"waypoint/internal/logfile"
 	"waypoint/internal/logs/collect"
 	"waypoint/internal/logs/drain"
 	"waypoint/internal/logs/history"
 	rpclogs "waypoint/rpc/logs"
 )
 
-// LogConfig is the part of Config about the logs that a node keeps: the audit log, and the lines of apps.
-type LogConfig struct {
-	Audit   AuditConfig
-	History history.Limits
-	Drains  DrainConfig
-}
-
-// DrainConfig has the URLs to which a node sends the lines of apps. They may hold secrets.
+// DrainConfig has the URLs of the log drains, to which a node sends the lines of apps. The URLs may hold secrets.
 type DrainConfig struct {
 	Loki, OTLP, Syslog string
-	Buffer             uint // MiB for each; 0: drain.DefaultBuffer
+	Buffer             uint // MiB for each log drain; 0: drain.DefaultBuffer
 }
 
-// nodeLogs are the logs that a node keeps.
-type nodeLogs struct {
-	audit *logfile.Log // nil: off
-	lines *collect.Collector
-}
-
-// targets returns the valid targets, and calls wrong for the others.
+// targets returns the valid targets, and calls wrong for each URL that is not valid.
 func (c DrainConfig) targets(wrong func(flag, value, problem string)) (list []*drain.Target) {
-	for _, d := range []struct{ kind, url string }{{drain.Loki, c.Loki}, {drain.OTLP, c.OTLP}, {drain.Syslog, c.Syslog}} {
-		if d.url == "" || strings.HasPrefix(d.url, "@") { // a file that only a start reads
+	drains := []struct{ kind, url string }{
+		{drain.Loki, c.Loki},
+		{drain.OTLP, c.OTLP},
+		{drain.Syslog, c.Syslog},
+	}
+	for _, d := range drains {
+		// "@FILE" names a file with the URL. Only a server that starts reads the file, a mere check does not.
+		if d.url == "" || strings.HasPrefix(d.url, "@") {
 			continue
 		}
 		if target, err := drain.Parse(d.kind, d.url); err != nil {
@@ -50,7 +42,7 @@ func (c DrainConfig) targets(wrong func(flag, value, problem string)) (list []*d
 }
 
 // logMistakes calls wrong for each mistake in the settings of the history and of drains.
-func (c LogConfig) logMistakes(wrong func(flag, value, problem string)) {
+func (c Config) logMistakes(wrong func(flag, value, problem string)) {
 	if _, err := c.History.Duration(); err != nil {
 		wrong("log-history", c.History.Age, err.Error())
 	}
@@ -63,10 +55,21 @@ func (c LogConfig) logMistakes(wrong func(flag, value, problem string)) {
 // newCollector makes the part that keeps the lines of apps and sends them to drains.
 func newCollector(cfg Config, c *cluster.Cluster, store *state.Store, logger hclog.Logger) *collect.Collector {
 	catalog := rpclogs.Catalog{Store: store, Self: c.Self, ReadBarrier: c.Consensus.ReadBarrier}
+	targets := cfg.Drains.targets(func(flag, _, problem string) {
+		logger.Error("a log drain is off", "setting", flag, "error", problem)
+	})
 	return collect.New(collect.Config{
-		DataDir: cfg.DataDir, History: cfg.History, Buffer: cfg.Drains.Buffer,
-		Targets: cfg.Drains.targets(func(flag, _, problem string) { logger.Error("a log drain is off", "setting", flag, "error", problem) }),
-		Self:    c.Self, Others: catalog.Others, Peer: c.Peers.Peer, Describe: catalog.Describe, Destroyed: catalog.Destroyed, Exists: catalog.Exists,
-		Now: c.Consensus.Clock.Now, Logger: logger,
+		DataDir:   cfg.DataDir,
+		History:   cfg.History,
+		Buffer:    cfg.Drains.Buffer,
+		Targets:   targets,
+		Self:      c.Self,
+		Others:    catalog.Others,
+		Peer:      c.Peers.Peer,
+		Describe:  catalog.Describe,
+		Destroyed: catalog.Destroyed,
+		Exists:    catalog.Exists,
+		Now:       c.Consensus.Clock.Now,
+		Logger:    logger,
 	})
 }

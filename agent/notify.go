@@ -11,25 +11,28 @@ import (
 	"waypoint/agent/leader/notify/send"
 	"waypoint/api/nodepb"
 	"waypoint/api/runnerpb"
-	"waypoint/cluster/consensus"
 	"waypoint/fsm/state"
 	"waypoint/internal/diskspace"
 )
 
-// notifyWhileLeader makes the node send notifications while it leads.
-func (a *Agent) notifyWhileLeader(store *state.Store, dataDir string) {
+// newNotifier makes the leader's task that sends notifications.
+func (a *Agent) newNotifier(store *state.Store, dataDir string) notify.Notifier {
 	c := a.cluster
-	n := notify.Notifier{
-		Store: store, Now: c.Consensus.Clock.Now, Open: c.Secrets.Keyring.Open, Send: send.Sender{Server: c.Self.GetName()}.Send,
-		Members: c.Membership.Roster.Members, Answers: func(id string) bool { return c.Consensus.Replica.InContact(id, time.Now()) },
+	return notify.Notifier{
+		Store:   store,
+		Now:     c.Consensus.Clock.Now,
+		Open:    c.Secrets.Keyring.Open,
+		Send:    send.Sender{Server: c.Self.GetName()}.Send,
+		Members: c.Membership.Roster.Members,
+		Answers: func(id string) bool { return c.Consensus.Replica.InContact(id, time.Now()) },
 		Status: func(ctx context.Context, id string) (*nodepb.StatusResponse, error) {
 			return a.askVitals(ctx, id, dataDir)
 		},
 		Logger: a.logger.Named("notify"),
 	}
-	c.Consensus.WhileLeader("notifications", func(ctx context.Context, term *consensus.LeaderTerm) error { return n.Run(ctx, term) })
 }
 
+// askVitals asks a node, which may be this one, for its vitals and the status of its archives.
 func (a *Agent) askVitals(ctx context.Context, nodeID, dataDir string) (*nodepb.StatusResponse, error) {
 	if nodeID == a.cluster.Self.GetId() {
 		return &nodepb.StatusResponse{Archives: a.archives.Status(), Vitals: a.vitals(dataDir)}, nil
@@ -41,21 +44,25 @@ func (a *Agent) askVitals(ctx context.Context, nodeID, dataDir string) (*nodepb.
 	return nodepb.NewNodeServiceClient(conn).Status(ctx, &nodepb.StatusRequest{Vitals: true})
 }
 
-// vitals returns what may run out on this node and its runners.
+// vitals returns what may run out on this node and its runners: disk space and the validity of certificates.
 func (a *Agent) vitals(dataDir string) *nodepb.Vitals {
 	v := &nodepb.Vitals{Runners: a.runners.Disks(), Certificates: map[string]*nodepb.Validity{}}
 	for _, u := range diskspace.Of(dataDir) {
 		v.Disks = append(v.Disks, &runnerpb.Disk{Path: "its data directory", Used: u.Used, Free: u.Free})
 	}
 	add := func(use string, c *x509.Certificate) {
-		v.Certificates[use] = &nodepb.Validity{NotBefore: timestamppb.New(c.NotBefore), NotAfter: timestamppb.New(c.NotAfter)}
+		v.Certificates[use] = &nodepb.Validity{
+			NotBefore: timestamppb.New(c.NotBefore),
+			NotAfter:  timestamppb.New(c.NotAfter),
+		}
 	}
 	own := a.cluster.Identity.Certificate().Leaf
 	add("node", own)
 	if https := a.http.server.Certificate(); !https.Equal(own) {
 		add("https", https)
 	}
-	if ca, err := x509.ParseCertificate(a.cluster.Identity.CA()); err == nil { // it was checked at the start
+	// The authority's certificate was checked when the node started, so parsing it does not fail.
+	if ca, err := x509.ParseCertificate(a.cluster.Identity.CA()); err == nil {
 		add("ca", ca)
 	}
 	return v

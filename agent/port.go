@@ -17,7 +17,7 @@ const PortOff = "off"
 // nodePort is a port of the node beside that of its API.
 type nodePort struct {
 	listener net.Listener // nil: the node has no such port
-	problem  string       // why it has none although it is not off
+	problem  string       // why the node has no such port although the port is not turned off
 }
 
 // urlPorts are the ports of the URL service.
@@ -27,8 +27,8 @@ type urlPorts struct {
 	dns      *zone.Port // nil: the node answers no DNS queries
 }
 
-// openPorts opens the ports, first those that were set: no default may take their place.
-// Nothing is answered before Run.
+// openPorts opens the node's ports. It opens the configured ports before the default ones, so that no
+// default takes a configured address. Nothing is answered before Run.
 func (a *Agent) openPorts(ctx context.Context) (err error) {
 	s := a.cluster.Settings()
 	host, _, err := net.SplitHostPort(s.Listen)
@@ -43,25 +43,27 @@ func (a *Agent) openPorts(ctx context.Context) (err error) {
 	}
 	ports := []struct {
 		*nodePort
-		flag, set, usual string
+		flag        string
+		configured  string // host:port, PortOff, or "" for the default
+		defaultPort string // "" if the node has no such port by default
 	}{
 		{&a.http.nodePort, "-http-addr", s.HTTP, DefaultHTTPPort},
 		{&a.urls.nodePort, "-url-addr", s.URL, DefaultURLPort},
 		{&a.urls.redirect, "-url-http-addr", s.URLHTTP, ""},
 	}
 	for _, p := range ports {
-		if p.set == "" || p.set == PortOff {
+		if p.configured == "" || p.configured == PortOff {
 			continue
 		}
-		if p.listener, err = listen(ctx, p.set); err != nil {
-			return errs.New(errs.Unavailable, "cannot use %s=%s: %w", p.flag, p.set, err)
+		if p.listener, err = listen(ctx, p.configured); err != nil {
+			return errs.New(errs.Unavailable, "cannot use %s=%s: %w", p.flag, p.configured, err)
 		}
 	}
 	for _, p := range ports {
-		if p.set != "" || p.usual == "" {
+		if p.configured != "" || p.defaultPort == "" {
 			continue
 		}
-		if p.listener, err = listen(ctx, net.JoinHostPort(host, p.usual)); err != nil {
+		if p.listener, err = listen(ctx, net.JoinHostPort(host, p.defaultPort)); err != nil {
 			p.problem = err.Error()
 			a.logger.Warn("cannot use a default port: set it to a free one, or to off", "flag", p.flag, "error", err)
 		}
@@ -73,22 +75,22 @@ func listen(ctx context.Context, addr string) (net.Listener, error) {
 	return (&net.ListenConfig{}).Listen(ctx, "tcp", addr)
 }
 
-// closePorts closes the ports of a node that does not start.
+// closePorts closes the ports of a node that has failed to start.
 func (a *Agent) closePorts() error {
-	var mistakes []error
+	var failures []error
 	for _, p := range []nodePort{a.http.nodePort, a.urls.nodePort, a.urls.redirect} {
 		if p.listener != nil {
-			mistakes = append(mistakes, p.listener.Close())
+			failures = append(failures, p.listener.Close())
 		}
 	}
 	if a.urls.dns != nil {
-		mistakes = append(mistakes, a.urls.dns.Close())
+		failures = append(failures, a.urls.dns.Close())
 	}
-	return errors.Join(mistakes...)
+	return errors.Join(failures...)
 }
 
-// addr returns the address at which others reach the port, "" if there is none. api is
-// that of the node's API.
+// addr returns the address at which others reach the port, or "" if the node has no such port. The
+// parameter api is the advertised address of the node's API.
 func (p *nodePort) addr(api string) string {
 	if p.listener == nil {
 		return ""
@@ -97,6 +99,6 @@ func (p *nodePort) addr(api string) string {
 	if !bound.IP.IsUnspecified() {
 		return bound.String()
 	}
-	host, _, _ := net.SplitHostPort(api) // the cluster has made it
+	host, _, _ := net.SplitHostPort(api) // Package cluster has made this address, so it is valid.
 	return net.JoinHostPort(host, strconv.Itoa(bound.Port))
 }

@@ -16,7 +16,10 @@ import (
 func OpenRecovery(ctx context.Context, dataDir string, logger hclog.Logger) (*cluster.Recovery, error) {
 	store := state.New()
 	return cluster.OpenRecovery(ctx, cluster.Config{
-		DataDir: dataDir, Build: version.Build(), Logger: logger.Named("cluster"),
-		Store: store, FSM: fsm.New(store, logger.Named("fsm")),
+		DataDir: dataDir,
+		Build:   version.Build(),
+		Logger:  logger.Named("cluster"),
+		Store:   store,
+		FSM:     fsm.New(store, logger.Named("fsm")),
 	})
 }

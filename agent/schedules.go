@@ -7,10 +7,16 @@ import (
 	"waypoint/rpc/session/exec"
 )
 
-// runSchedules runs scheduled commands in the instances that are attached here, until ctx ends.
+// runSchedules runs scheduled commands in the instances that are attached to this node, until ctx ends.
 func (a *Agent) runSchedules(ctx context.Context) error {
-	return schedules.Node{
-		ID: a.node.ID, Store: a.node.Store, Apply: a.cluster.Consensus.Apply, Carry: exec.Commands{Sessions: a.execs}.Carry,
-		Attached: func(id string) bool { return a.instances.Row(id) != nil }, Now: a.node.Now, Logger: a.logger.Named("schedules"),
-	}.Run(ctx)
+	node := schedules.Node{
+		ID:       a.node.ID,
+		Store:    a.node.Store,
+		Apply:    a.cluster.Consensus.Apply,
+		Carry:    exec.Commands{Sessions: a.execs}.Carry,
+		Attached: func(id string) bool { return a.instances.Row(id) != nil },
+		Now:      a.node.Now,
+		Logger:   a.logger.Named("schedules"),
+	}
+	return node.Run(ctx)
 }

@@ -11,7 +11,11 @@ import (
 // newSSO makes the service of single sign-on.
 func (a *Agent) newSSO(replicated *call.State) service {
 	return rpcsso.New(rpcsso.Config{
-		State: replicated, Keyring: a.cluster.Secrets.Keyring, NodeID: a.cluster.Self.GetId(), Now: a.cluster.Consensus.Clock.Now,
-		Address: func(ctx context.Context) string { return audit.Address(ctx, a.http.uiKey) }, Logger: a.logger.Named("sso"),
+		State:   replicated,
+		Keyring: a.cluster.Secrets.Keyring,
+		NodeID:  a.cluster.Self.GetId(),
+		Now:     a.cluster.Consensus.Clock.Now,
+		Address: func(ctx context.Context) string { return audit.Address(ctx, a.http.uiKey) },
+		Logger:  a.logger.Named("sso"),
 	})
 }

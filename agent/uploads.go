@@ -12,10 +12,12 @@ import (
 
 // openUploads opens the folders that users have sent to this node.
 func openUploads(dataDir string, store *state.Store, logger hclog.Logger) (*uploads.Store, error) {
+	active := state.JobFilter{States: []jobpb.State{jobpb.State_STATE_QUEUED, jobpb.State_STATE_RUNNING}}
 	return uploads.Open(uploads.Config{
-		Dir: filepath.Join(dataDir, "uploads"), Logger: logger.Named("upload"),
+		Dir:    filepath.Join(dataDir, "uploads"),
+		Logger: logger.Named("upload"),
 		InUse: func(id string) bool {
-			for _, job := range store.Read().Jobs(state.JobFilter{States: []jobpb.State{jobpb.State_STATE_QUEUED, jobpb.State_STATE_RUNNING}}) {
+			for _, job := range store.Read().Jobs(active) {
 				if job.GetSpec().GetUploadId() == id {
 					return true
 				}

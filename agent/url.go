@@ -17,23 +17,23 @@ import (
 // DefaultURLPort is the port of the URL service.
 const DefaultURLPort = "9704"
 
-// URLConfig configures the ports at which the URLs of apps are served. What is empty is as
-// at the node's last start.
+// URLConfig configures the ports at which the URLs of apps are served. A setting that is empty
+// has the value of the node's last start.
 type URLConfig struct {
-	// Addr is host:port, or PortOff. At first it is port 9704 of the host in Config.Addr, and
-	// a node that cannot use that port runs without.
+	// Addr is host:port, or PortOff. At first it is port 9704 of the host in Config.Addr. A node
+	// that cannot use this default port runs without serving URLs.
 	Addr string
 	// HTTPAddr is host:port of a second port, without TLS, that redirects to URLs with TLS,
-	// or PortOff. At first there is none.
+	// or PortOff. At first the node has no such port.
 	HTTPAddr string
-	// Proxies are the addresses and networks of proxies that are believed what they say
-	// about clients, with commas between them, or PortOff. At first there are none.
+	// Proxies are the addresses and networks of the proxies that the node trusts to name their
+	// clients, separated by commas, or PortOff. At first no proxy is trusted.
 	Proxies string
 	// DNSAddr is host:port at which the node answers for the cluster's domain, or PortOff. At
-	// first there is none.
+	// first the node has no such port.
 	DNSAddr string
-	// PublicAddrs are the IP addresses at which visitors reach the node, with commas between
-	// them, or PublicAuto, as at first.
+	// PublicAddrs are the IP addresses at which visitors reach the node, separated by commas,
+	// or PublicAuto. At first it is PublicAuto.
 	PublicAddrs string
 }
 
@@ -45,7 +45,7 @@ func parseProxies(text string) ([]netip.Prefix, error) {
 	for part := range strings.SplitSeq(text, ",") {
 		part = strings.TrimSpace(part)
 		prefix, err := netip.ParsePrefix(part)
-		if addr, noPrefix := netip.ParseAddr(part); noPrefix == nil {
+		if addr, addrErr := netip.ParseAddr(part); addrErr == nil {
 			prefix, err = addr.Prefix(addr.BitLen())
 		}
 		if err != nil {
@@ -63,19 +63,28 @@ func (a *Agent) newEdge(store *state.Store) (*edge.Edge, error) {
 		return nil, err
 	}
 	return edge.New(edge.Config{
-		Store: store, Open: a.cluster.Secrets.Keyring.Open, AccessKey: func() ([]byte, error) { return a.cluster.Secrets.Derive("url access") },
-		NodeID: a.cluster.Self.GetId(), Port: a.urlPort(), Proxies: proxies, Now: a.cluster.Consensus.Clock.Now, Logger: a.logger.Named("edge"),
+		Store:     store,
+		Open:      a.cluster.Secrets.Keyring.Open,
+		AccessKey: func() ([]byte, error) { return a.cluster.Secrets.Derive("url access") },
+		NodeID:    a.cluster.Self.GetId(),
+		Port:      a.urlPort(),
+		Proxies:   proxies,
+		Now:       a.cluster.Consensus.Clock.Now,
+		Logger:    a.logger.Named("edge"),
 		Connect: func(ctx context.Context, instance *deploymentpb.Instance) (net.Conn, error) {
+			// Prefer the row of this node's session: without a quorum, the row in the state may be older.
 			if row := a.instances.Row(instance.GetId()); row != nil {
-				instance = row // without a quorum, the state may have an older one
+				instance = row
 			}
 			return a.tunnels.Connect(ctx, instance, 0)
 		},
-		Webhooks: a.webhooks(store), Collect: a.lines.Add, CaughtUp: a.cluster.Consensus.Clock.WhenSynced(),
+		Webhooks: a.webhooks(store),
+		Collect:  a.appLogs.Add,
+		CaughtUp: a.cluster.Consensus.Clock.WhenSynced(),
 	}), nil
 }
 
-// serveURLs answers requests until the edge is shut down. Those that have begun end with ctx.
+// serveURLs answers requests until the edge is shut down. Requests that are still running end with ctx.
 func (a *Agent) serveURLs(ctx context.Context) error {
 	var ports []func(context.Context) error
 	if l := a.urls.listener; l != nil {
@@ -87,8 +96,8 @@ func (a *Agent) serveURLs(ctx context.Context) error {
 	return task.Run(ctx, ports...)
 }
 
-// urlPort returns the port that URLs have. A node without the port of its own tells the usual
-// one, which another node has.
+// urlPort returns the port in the URLs that this node shows. A node that serves no URLs returns the
+// default port, at which other nodes may serve them.
 func (a *Agent) urlPort() string {
 	if a.urls.listener == nil {
 		return DefaultURLPort

@@ -11,10 +11,11 @@ import (
 	"waypoint/internal/ids"
 )
 
-// webhooks answers those who say that something was pushed to the repository of a project.
+// webhooks returns the handler of the webhooks by which Git hosts report a push to the repository of a project.
 func (a *Agent) webhooks(store *state.Store) http.Handler {
 	return webhook.New(webhook.Config{
-		Path: edge.WebhookPath, Logger: a.logger.Named("webhook"),
+		Path:   edge.WebhookPath,
+		Logger: a.logger.Named("webhook"),
 		Secret: func(project string) ([]byte, error) {
 			sealed := store.Read().Project(project).GetSource().GetSealedWebhook()
 			if len(sealed) == 0 {
@@ -24,8 +25,9 @@ func (a *Agent) webhooks(store *state.Store) http.Handler {
 		},
 		Poll: func(ctx context.Context, project string) error {
 			_, err := a.cluster.Consensus.Apply(ctx, &commandpb.Command{
-				RequestId: ids.New(), TokenId: commandpb.NodeTokenID(a.cluster.Self.GetId()),
-				Kind: &commandpb.Command_SourceAsk{SourceAsk: &commandpb.SourceAsk{Project: project}},
+				RequestId: ids.New(),
+				TokenId:   commandpb.NodeTokenID(a.cluster.Self.GetId()),
+				Kind:      &commandpb.Command_SourceAsk{SourceAsk: &commandpb.SourceAsk{Project: project}},
 			})
 			return err
 		},

@@ -14,19 +14,19 @@ import (
 	"waypoint/agent/edge/zone/probe"
 	"waypoint/api/clusterpb"
 	"waypoint/api/nodepb"
-	"waypoint/cluster/consensus"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 )
 
-// PublicAuto is the value of URLConfig.PublicAddrs that stands for the address at which other nodes reach the URL service.
+// PublicAuto is the value of URLConfig.PublicAddrs that stands for the address at which other nodes reach
+// this node's URL service.
 const PublicAuto = "auto"
 
 // maxPublicAddrs is the limit of clusterpb.Node.PublicAddrs.
 const maxPublicAddrs = 4
 
-// catchUpWait is how long a node that starts leaves DNS queries to the others. After that it answers
-// with what it has, although it has found no leader.
+// catchUpWait is how long a starting node leaves DNS queries to the other nodes. After this time it answers
+// from the state that it has, even if it has found no leader.
 const catchUpWait = 5 * time.Second
 
 func parsePublicAddrs(text string) (addrs []string, err error) {
@@ -35,8 +35,11 @@ func parsePublicAddrs(text string) (addrs []string, err error) {
 	}
 	for part := range strings.SplitSeq(text, ",") {
 		addr, err := netip.ParseAddr(strings.TrimSpace(part))
-		if addr = addr.Unmap(); err != nil || addr.Zone() != "" || !addr.IsGlobalUnicast() && !addr.IsLoopback() {
-			return nil, fmt.Errorf("%q is not the IP address of a machine: give one like 203.0.113.11, without a port", part)
+		addr = addr.Unmap()
+		isMachine := addr.Zone() == "" && (addr.IsGlobalUnicast() || addr.IsLoopback())
+		if err != nil || !isMachine {
+			return nil, fmt.Errorf(
+				"%q is not the IP address of a machine: give one like 203.0.113.11, without a port", part)
 		}
 		addrs = append(addrs, addr.String())
 	}
@@ -46,7 +49,7 @@ func parsePublicAddrs(text string) (addrs []string, err error) {
 	return addrs, nil
 }
 
-// listenDNS opens the port for DNS, or returns nil if there is none.
+// listenDNS opens the port for DNS. It returns nil if the node has no such port.
 func listenDNS(ctx context.Context, addr string) (*zone.Port, error) {
 	if addr == "" || addr == PortOff {
 		return nil, nil
@@ -54,14 +57,15 @@ func listenDNS(ctx context.Context, addr string) (*zone.Port, error) {
 	port, err := zone.Listen(ctx, addr)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE) && addr == ":53":
-		err = fmt.Errorf("%w; if a local resolver such as systemd-resolved has the port, name an address of this machine: -dns-addr=IP:53", err)
+		err = fmt.Errorf("%w; if a local resolver such as systemd-resolved has the port, "+
+			"name an address of this machine: -dns-addr=IP:53", err)
 	case errors.Is(err, syscall.EACCES):
 		err = fmt.Errorf("%w; ports below 1024 need CAP_NET_BIND_SERVICE", err)
 	}
 	return port, err
 }
 
-// newZone has the node announce where visitors reach it, and watch the others while it leads.
+// newZone makes the node announce where visitors reach it, and probe the URL services of all nodes while it leads.
 func (a *Agent) newZone(store *state.Store) (err error) {
 	self, settings := a.cluster.Self, a.cluster.Settings()
 	if self.PublicAddrs, err = parsePublicAddrs(settings.PublicAddrs); err != nil {
@@ -77,6 +81,8 @@ func (a *Agent) newZone(store *state.Store) (err error) {
 		}
 		return port.String()
 	}
+	// Unless public addresses are configured, the node announces the IP address of its URL service, or else
+	// the IP address that it advertises.
 	own := reachable(netip.AddrPortFrom(netip.IPv4Unspecified(), 0))
 	if l := a.urls.listener; l != nil {
 		self.UrlAddr = announce(l.Addr())
@@ -94,7 +100,7 @@ func (a *Agent) newZone(store *state.Store) (err error) {
 		self.PublicAddrs = []string{own.Addr().WithZone("").String()}
 	}
 	monitor := probe.Monitor{Store: store, NodeID: self.GetId(), Ask: a.askToProbe, Logger: a.logger.Named("zone")}
-	a.cluster.Consensus.WhileLeader("zone", func(ctx context.Context, term *consensus.LeaderTerm) error { return monitor.Run(ctx, term) })
+	a.whileLeader("zone", monitor.Run)
 	return nil
 }
 
@@ -117,10 +123,17 @@ func (a *Agent) serveZone(ctx context.Context) error {
 		}
 		return zone.Stale
 	}
-	return zone.New(zone.Config{Store: a.node.Store, Self: a.cluster.Self, Freshness: freshness, Logger: a.logger.Named("zone")}).Run(ctx, a.urls.dns)
+	server := zone.New(zone.Config{
+		Store:     a.node.Store,
+		Self:      a.cluster.Self,
+		Freshness: freshness,
+		Logger:    a.logger.Named("zone"),
+	})
+	return server.Run(ctx, a.urls.dns)
 }
 
-// askToProbe has a node connect to the URL service of another.
+// askToProbe asks a witness, which may be this node, to connect to the URL service of a node. The failure says
+// why the witness could not connect. An error means that the witness itself could not be asked.
 func (a *Agent) askToProbe(ctx context.Context, witnessID string, node *clusterpb.Node) (failure string, err error) {
 	if witnessID == a.cluster.Self.GetId() {
 		if err := probe.URL(ctx, node); err != nil {

@@ -51,7 +51,7 @@ func newServerSettings() *serverSettings {
 	s.String(&cfg.Audit.Log, "audit-log", "", complete.PredictFiles("*"), "`file` for the audit log: who has changed what, read secrets or run commands in instances; or off; default: audit.log in the data directory")
 	cli.SizeFlag(s.Flags, &cfg.Audit.Size, "audit-log-size", agent.DefaultAuditLogSize, "rename the audit log to FILE.1 when it has this `size`: MiB, or like 1GB")
 	s.Uint(&cfg.Audit.Files, "audit-log-files", 4, "keep this `number` of renamed audit logs")
-	appLogFlags(s.Flags, &cfg.LogConfig, remembered)
+	appLogFlags(s.Flags, cfg, remembered)
 	s.String(&cfg.Profile, "profile", "", complete.PredictSet(agent.Profiles()...), "Raft timeouts (`profile`): lan or wan"+remembered+agent.DefaultProfile)
 	s.String(&cfg.LogStore, "log-store", "", complete.PredictSet(agent.LogStores()...), "`store` for the Raft log: "+strings.Join(agent.LogStores(), " or ")+remembered+agent.LogStores()[0]+". To change it, use \"waypoint server migrate-log\"")
 	s.Uint(&cfg.SnapshotAfter, "snapshot-after", 0, "take a snapshot after this `number` of log entries"+remembered+"16384")

@@ -11,7 +11,7 @@ import (
 
 // appLogFlags adds the settings of a server's log history and drains. remembered introduces the first value of one
 // that the server remembers.
-func appLogFlags(f *cli.Flags, cfg *agent.LogConfig, remembered string) {
+func appLogFlags(f *cli.Flags, cfg *agent.Config, remembered string) {
 	f.String(&cfg.History.Age, "log-history", "", complete.PredictSet("7d", history.Off), "keep the log lines of apps on disk for this `duration`, like 7d; off removes them"+remembered+history.Off)
 	cli.SizeFlag(f, &cfg.History.Size, "log-history-size", 0, "remove the oldest of these lines when they have this `size`: MiB, or like 1GB"+remembered+"5GB")
 	const fromFile = "; @file reads it from a file"

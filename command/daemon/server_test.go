@@ -72,8 +72,8 @@ It encrypts all secrets of the cluster.
 Press Ctrl-C to stop this node.
 `, "server", "run", "-bootstrap", "-data-dir=n1", "-name=n1", "-addr=10.0.0.1:9701", "-profile=wan", "-log-store=bolt")
 	want := agent.Config{DataDir: data, Name: "n1", Addr: "10.0.0.1:9701", Profile: "wan", LogStore: "bolt", Bootstrap: true,
-		LogConfig: agent.LogConfig{Audit: agent.AuditConfig{Size: 50, Files: 4}, Drains: agent.DrainConfig{Buffer: 256}}, Archives: archiver.Settings{Every: time.Hour, Keep: 72},
-		StateConfig: agent.StateConfig{StateLimit: agent.DefaultStateLimit}, TokenCalls: agent.DefaultTokenCalls}
+		Audit: agent.AuditConfig{Size: 50, Files: 4}, Drains: agent.DrainConfig{Buffer: 256}, Archives: archiver.Settings{Every: time.Hour, Keep: 72},
+		StateLimit: agent.DefaultStateLimit, TokenCalls: agent.DefaultTokenCalls}
 	if !reflect.DeepEqual(*cfg, want) {
 		t.Errorf("the node is %+v, want %+v", *cfg, want)
 	}

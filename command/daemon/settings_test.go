@@ -34,7 +34,7 @@ func TestFlagsOverrideEnvironmentOverridesFile(t *testing.T) {
 	if code, _, stderr := w.Run("server", "run", "-config=a.hcl", "-config=b.hcl", "-name=flag"); code != 0 {
 		t.Fatal(stderr)
 	}
-	want := agent.Config{DataDir: filepath.Join(w.Dir, "data"), Name: "flag", Addr: "127.0.0.1:2", Profile: "wan", StateConfig: agent.StateConfig{StateLimit: 512, SnapshotAfter: 7, SnapshotEvery: 3 * time.Minute},
+	want := agent.Config{DataDir: filepath.Join(w.Dir, "data"), Name: "flag", Addr: "127.0.0.1:2", Profile: "wan", StateLimit: 512, SnapshotAfter: 7, SnapshotEvery: 3 * time.Minute,
 		Archives: archiver.Settings{Dir: filepath.Join(w.Dir, "archives"), Every: time.Hour, Keep: 5}}
 	if got := *cfg; got.DataDir != want.DataDir || got.Name != want.Name || got.Addr != want.Addr || got.Profile != want.Profile ||
 		got.SnapshotAfter != want.SnapshotAfter || got.SnapshotEvery != want.SnapshotEvery || got.Archives != want.Archives {

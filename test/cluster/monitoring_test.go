@@ -131,9 +131,9 @@ func TestMetricsAreForUsers(t *testing.T) {
 
 func TestMetricsAreDocumented(t *testing.T) {
 	t.Parallel()
-	g := startConfigured(t, 3, agent.Config{StateConfig: agent.StateConfig{SnapshotAfter: 1, SnapshotEvery: time.Second}, HTTP: agent.HTTPConfig{OpenMetrics: true},
-		Archives:  archiver.Settings{Dir: t.TempDir(), Every: time.Hour, Keep: 1},
-		LogConfig: agent.LogConfig{History: history.Limits{Age: "1d"}, Drains: agent.DrainConfig{Syslog: "tcp://" + loopback.AnyPort() + "?project=none"}}})
+	g := startConfigured(t, 3, agent.Config{SnapshotAfter: 1, SnapshotEvery: time.Second, HTTP: agent.HTTPConfig{OpenMetrics: true},
+		Archives: archiver.Settings{Dir: t.TempDir(), Every: time.Hour, Keep: 1},
+		History:  history.Limits{Age: "1d"}, Drains: agent.DrainConfig{Syslog: "tcp://" + loopback.AnyPort() + "?project=none"}})
 	g.request(0)
 	g.check(harness.RecordBackups(t.Context(), g.dial(0, g.Token).Conn(), &apppb.Ref{Project: "blog", App: "web", Workspace: "default"}))
 	g.check(harness.RecordSchedule(t.Context(), g.dial(0, g.Token).Conn(), &apppb.Ref{Project: "news", App: "web", Workspace: "default"}))

@@ -59,7 +59,7 @@ type usage struct {
 
 // runNodes runs the nodes until its standard input ends.
 func runNodes(dir string) error {
-	limits := agent.Config{TokenCalls: tokenCalls, StateConfig: agent.StateConfig{StateLimit: stateLimit}}
+	limits := agent.Config{TokenCalls: tokenCalls, StateLimit: stateLimit}
 	c := &testcluster.Cluster{Dir: dir, Config: limits, Logger: func(name string) hclog.Logger {
 		return hclog.New(&hclog.LoggerOptions{Name: name, Level: hclog.Error, Output: os.Stderr})
 	}}

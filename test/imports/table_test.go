@@ -178,6 +178,8 @@ func longFunctions() map[string]string {
 // manyFields are types that may have more fields than others, and why.
 func manyFields() map[string]string {
 	return map[string]string{
+		"agent.Agent":      "a field for each part of a server",
+		"agent.Config":     "a field for each setting of a server",
 		"fsm/state.tables": "a field for each table",
 	}
 }
@@ -185,6 +187,7 @@ func manyFields() map[string]string {
 // manyMethods are types that may have more methods than others, and why.
 func manyMethods() map[string]string {
 	return map[string]string{
+		"agent.Agent":           "a method that makes each part of a server, and those by which the parts call each other",
 		"fsm/state.Tx":          "one place to read all tables; each table's queries are in its own file",
 		"fsm/state.WriteTx":     "state.Tx, and its changes",
 		"fsm.op":                "state.WriteTx, and the command that it applies",
