@@ -97,14 +97,12 @@ func New(ctx context.Context, cfg Config, logger hclog.Logger) (*Agent, error) {
 	machine := fsm.New(store, logger.Named("fsm"))
 	machine.MaxState = int64(cmp.Or(cfg.StateLimit, DefaultStateLimit)) << 20
 	settings := cluster.Config{
-		DataDir:  cfg.DataDir,
-		Name:     cfg.Name,
-		Profile:  cfg.Profile,
-		LogStore: cfg.LogStore,
-		Snapshots: cluster.Snapshots{
-			SnapshotAfter: uint64(cfg.SnapshotAfter),
-			SnapshotEvery: cfg.SnapshotEvery,
-		},
+		DataDir:         cfg.DataDir,
+		Name:            cfg.Name,
+		Profile:         cfg.Profile,
+		LogStore:        cfg.LogStore,
+		SnapshotAfter:   uint64(cfg.SnapshotAfter),
+		SnapshotEvery:   cfg.SnapshotEvery,
 		ListenAddr:      cfg.Addr,
 		AdvertiseAddr:   cfg.Advertise,
 		Ports:           cfg.ports(),

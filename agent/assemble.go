@@ -317,7 +317,7 @@ func (a *Agent) clusterServices(replicated *call.State, store *state.Store, data
 			Admission:  c.Membership.Admission,
 			Removal:    c.Membership.Removal,
 			Leadership: c.Membership.Leadership,
-			Clock:      consensus.ClockSteps{Consensus: c.Consensus},
+			Clock:      c.Consensus,
 			Status:     local.Status,
 			Peer:       c.Peers.Peer,
 			Now:        c.Consensus.Clock.Now,

@@ -10,10 +10,9 @@ import (
 	"waypoint/fsm/state"
 )
 
-// admitRaft decides about a connection of a Raft peer. While this node knows of no
-// leader, its list of members may be older than the peer, and the certificate must be
-// enough: a node that was away while all others were replaced could never catch up
-// otherwise.
+// admitRaft reports whether to accept the connection of a Raft peer. While this node knows of no
+// leader, its list of members may be older than the peer, so the peer's certificate must be
+// enough. Otherwise a node that was away while all others were replaced could never catch up.
 func (c *Cluster) admitRaft(conn tls.ConnectionState) bool {
 	id, ok := c.Identity.Peer(conn)
 	if !ok {
@@ -26,8 +25,8 @@ func (c *Cluster) admitRaft(conn tls.ConnectionState) bool {
 	return leader == "" || leader == id
 }
 
-// recheckEvery is the time between two checks of the Raft connections. One that was accepted while the list
-// of members changed is closed at the next one.
+// recheckEvery is the time between two checks of the Raft connections. A connection that was accepted while
+// the list of members changed is closed at the next check.
 const recheckEvery = 10 * time.Second
 
 // closeRemoved closes the Raft connections of nodes that are not members any more, until ctx ends.
@@ -48,8 +47,8 @@ func (c *Cluster) recheckRaft() {
 	})
 }
 
-// closeUntrusted closes connections after a change of certificates, so that they are made again: those on
-// which this node has shown an old one, and those whose other end has one that is not trusted any more.
+// closeUntrusted closes connections after a change of certificates, so that they are made again. It closes those
+// on which this node has shown an old certificate, and those whose peer's certificate is no longer trusted.
 func (c *Cluster) closeUntrusted() {
 	c.Peers.Redial()
 	c.listener.CloseUntrusted()

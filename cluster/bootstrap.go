@@ -50,8 +50,9 @@ func Bootstrap(ctx context.Context, cfg Config) (*Bootstrapped, error) {
 	}
 	now := clock.Now()
 	if now.Unix() < earliest {
-		return nil, errs.New(errs.Unavailable, "bootstrap: this machine's clock says %s: set it first, because the cluster's "+
-			"certificates get their dates from it", now.UTC().Format(time.DateTime))
+		return nil, errs.New(errs.Unavailable, "bootstrap: this machine's clock says %s: "+
+			"set it first, because the cluster's certificates get their dates from it",
+			now.UTC().Format(time.DateTime))
 	}
 	dir, err := datadir.Create(cfg.DataDir)
 	if err != nil {
@@ -66,7 +67,8 @@ func Bootstrap(ctx context.Context, cfg Config) (*Bootstrapped, error) {
 
 // create creates the cluster in dir.
 func create(ctx context.Context, cfg *Config, dir *datadir.Dir, now time.Time) (*Bootstrapped, error) {
-	clusterID, nodeID := ids.At(now), ids.At(now)
+	clusterID := ids.At(now)
+	nodeID := ids.At(now)
 	if err := dir.Begin(datadir.Pending{Operation: "bootstrap", NodeID: nodeID}); err != nil {
 		return nil, err
 	}
@@ -86,9 +88,13 @@ func create(ctx context.Context, cfg *Config, dir *datadir.Dir, now time.Time) (
 	}
 	secret := token.New()
 	user := &authpb.Token{
-		Id: ids.At(now), Kind: authpb.TokenKind_TOKEN_KIND_USER, Subject: "admin",
+		Id:          ids.At(now),
+		Kind:        authpb.TokenKind_TOKEN_KIND_USER,
+		Subject:     "admin",
 		Description: "created when the cluster was bootstrapped",
-		CreatedAt:   timestamppb.New(now), CreatedBy: "bootstrap", SecretHash: secret.Hash(),
+		CreatedAt:   timestamppb.New(now),
+		CreatedBy:   "bootstrap",
+		SecretHash:  secret.Hash(),
 	}
 	cmd, err := bootstrapCommand(cfg, m, ca, node, user)
 	if err != nil {
@@ -116,12 +122,15 @@ func create(ctx context.Context, cfg *Config, dir *datadir.Dir, now time.Time) (
 		return nil, err
 	}
 	return &Bootstrapped{
-		ClusterID: clusterID, NodeID: nodeID, CAFingerprint: protocol.Fingerprint(ca.DER),
-		UserToken: secret.Text(user.Id),
+		ClusterID:     clusterID,
+		NodeID:        nodeID,
+		CAFingerprint: protocol.Fingerprint(ca.DER),
+		UserToken:     secret.Text(user.Id),
 	}, nil
 }
 
-// certify creates the key and certificate of a cluster's first node, and enters them in its record.
+// certify creates the key and certificate of a cluster's first node. It stores them in m, and their hash
+// and serial number in the node's record.
 func certify(ca *pki.CA, m *datadir.Material, node *clusterpb.Node, now time.Time) error {
 	key, err := pki.NewKey()
 	if err != nil {
@@ -139,7 +148,9 @@ func certify(ca *pki.CA, m *datadir.Material, node *clusterpb.Node, now time.Tim
 	return err
 }
 
-func bootstrapCommand(cfg *Config, m *datadir.Material, ca *pki.CA, node *clusterpb.Node, user *authpb.Token) (*commandpb.Command, error) {
+func bootstrapCommand(
+	cfg *Config, m *datadir.Material, ca *pki.CA, node *clusterpb.Node, user *authpb.Token,
+) (*commandpb.Command, error) {
 	sealed, err := secrets.New(m.Keyring, m.GossipKey, random(deriveKeySize))
 	if err != nil {
 		return nil, err
@@ -149,9 +160,15 @@ func bootstrapCommand(cfg *Config, m *datadir.Material, ca *pki.CA, node *cluste
 		return nil, err
 	}
 	return &commandpb.Command{
-		RequestId: ids.At(clock.Now()), TokenId: commandpb.NodeTokenID(node.Id),
+		RequestId: ids.At(clock.Now()),
+		TokenId:   commandpb.NodeTokenID(node.Id),
 		Kind: &commandpb.Command_Bootstrap{Bootstrap: &commandpb.Bootstrap{
-			ClusterId: m.Node.ClusterID, Epoch: m.Node.Epoch, Node: node, Token: user, Secrets: sealed, Authority: authority,
+			ClusterId:   m.Node.ClusterID,
+			Epoch:       m.Node.Epoch,
+			Node:        node,
+			Token:       user,
+			Secrets:     sealed,
+			Authority:   authority,
 			NodeVersion: cfg.Build.GetRanges().GetNode().GetCurrent(),
 		}},
 	}, nil
@@ -169,6 +186,6 @@ func (c *Config) newLog(dir *datadir.Dir) (consensus.NewLog, error) {
 
 func random(size int) []byte {
 	b := make([]byte, size)
-	rand.Read(b) // never fails: the runtime ends the process instead
+	rand.Read(b) // It never fails: the runtime ends the process instead.
 	return b
 }

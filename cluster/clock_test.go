@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"waypoint/api/clusterpb"
-	"waypoint/cluster/consensus"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/test/must"
@@ -170,10 +169,9 @@ func TestLargeStepOfMostClocksNeedsAnOperator(t *testing.T) {
 	c.awaitComparison(lead)
 	lead.wantStamp("another leader", 0)
 
-	steps := consensus.ClockSteps{Consensus: all[2].Consensus}
 	accept := func(check bool) *clusterpb.AcceptClockResponse {
 		t.Helper()
-		resp, err := steps.AcceptClock(t.Context(), &clusterpb.AcceptClockRequest{Check: check})
+		resp, err := all[2].Consensus.AcceptClock(t.Context(), &clusterpb.AcceptClockRequest{Check: check})
 		must.NoError(t, err)
 		return resp
 	}

@@ -31,7 +31,7 @@ import (
 
 // Cluster is this node's part in the cluster.
 type Cluster struct {
-	Self       *clusterpb.Node // as this node announces itself; not changed from Run on
+	Self       *clusterpb.Node // the record that this node announces; it must not change once Run is called
 	Identity   *pki.Identity
 	Secrets    *secrets.Secrets
 	Peers      *peers.Peers
@@ -61,7 +61,7 @@ func Open(ctx context.Context, cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// open opens the parts, each after those that it needs.
+// open opens the parts, each after the parts that it needs.
 func (c *Cluster) open(ctx context.Context) error {
 	if c.cfg.Store == nil || c.cfg.FSM == nil {
 		return errs.New(errs.Invalid, "a store and a state machine are needed")
@@ -93,42 +93,98 @@ func (c *Cluster) open(ctx context.Context) error {
 		return err
 	}
 	c.Peers = peers.New(peers.Config{
-		Identity: c.Identity, Store: c.cfg.Store, Gossip: c.gossip, Saved: saved, Ranges: c.cfg.Build.GetRanges(), Dial: c.cfg.dial,
-		BootID: c.Self.GetBootId(), Addr: c.Self.GetAddr(), RetryJoin: c.cfg.RetryJoin,
+		Identity:  c.Identity,
+		Store:     c.cfg.Store,
+		Gossip:    c.gossip,
+		Saved:     saved,
+		Ranges:    c.cfg.Build.GetRanges(),
+		Dial:      c.cfg.dial,
+		BootID:    c.Self.GetBootId(),
+		Addr:      c.Self.GetAddr(),
+		RetryJoin: c.cfg.RetryJoin,
 	})
 	c.cleanup.add("peer connections", c.Peers.Close)
 	// From here on the state may be written in the form of this release.
 	if err := dir.SetRelease(&m.Node, c.cfg.Build.GetRelease()); err != nil {
 		return err
 	}
+	if err := c.openConsensus(dir); err != nil {
+		return err
+	}
+	c.addMembershipAndKeys(dir, saved, m.Node.Epoch, changes)
+	return nil
+}
+
+// openConsensus opens Raft's files and starts Raft.
+func (c *Cluster) openConsensus(dir *datadir.Dir) (err error) {
 	c.raft = raftnet.NewStream(c.Self.GetId(), c.listener.Raft(), c.Peers.DialRaft)
+	// c.Membership is still nil here, but it is set before anything runs.
+	awaitSearch := func(ctx context.Context) { c.Membership.AwaitSearch(ctx) }
 	c.Consensus, err = consensus.Open(consensus.Config{
-		NodeID: c.Self.GetId(), Dir: dir.Raft(), LogStore: c.cfg.LogStore, Store: c.cfg.Store, FSM: c.cfg.FSM,
-		Stream: c.raft, Peers: c.Peers, Gossip: c.gossip, Tuning: c.tuning.Consensus, LocalTime: c.cfg.clock, Avoid: c.isDrained,
-		BeforeLeading: func(ctx context.Context) { c.Membership.AwaitSearch(ctx) }, // which exists before anything runs
-		OnFatal:       c.cfg.Fatal, Logger: c.cfg.Logger,
+		NodeID:        c.Self.GetId(),
+		Dir:           dir.Raft(),
+		LogStore:      c.cfg.LogStore,
+		Store:         c.cfg.Store,
+		FSM:           c.cfg.FSM,
+		Stream:        c.raft,
+		Peers:         c.Peers,
+		Gossip:        c.gossip,
+		Tuning:        c.tuning.Consensus,
+		LocalTime:     c.cfg.clock,
+		Avoid:         c.isDrained,
+		BeforeLeading: awaitSearch,
+		OnFatal:       c.cfg.Fatal,
+		Logger:        c.cfg.Logger,
 	})
 	if err != nil {
 		return refusedLog(dir, err)
 	}
 	c.cleanup.add("consensus", c.Consensus.Close)
+	return nil
+}
+
+// addMembershipAndKeys creates the parts that build on consensus. They register their leader tasks with it.
+func (c *Cluster) addMembershipAndKeys(
+	dir *datadir.Dir, saved *datadir.Addresses, epoch string, changes membership.Changes,
+) {
 	c.RootKeys = rootkeys.New(rootkeys.Config{
-		Self: c.Self, Files: dir.Renewal(), Secrets: c.Secrets, Peer: c.Peers.Peer, Consensus: c.Consensus, Logger: c.cfg.Logger,
+		Self:      c.Self,
+		Dir:       dir,
+		Secrets:   c.Secrets,
+		Peer:      c.Peers.Peer,
+		Consensus: c.Consensus,
+		Logger:    c.cfg.Logger,
 	})
 	c.Authority = authority.New(authority.Config{
-		NodeID: c.Self.GetId(), ClusterID: c.Identity.ClusterID, Certificate: c.certificate, Secrets: c.Secrets,
-		Peer: c.Peers.Peer, Consensus: c.Consensus, Changed: c.closeUntrusted, Logger: c.cfg.Logger,
+		NodeID:      c.Self.GetId(),
+		ClusterID:   c.Identity.ClusterID,
+		Certificate: c.certificate,
+		Secrets:     c.Secrets,
+		Peer:        c.Peers.Peer,
+		Consensus:   c.Consensus,
+		Changed:     c.closeUntrusted,
+		Logger:      c.cfg.Logger,
 	})
 	c.Membership = membership.New(membership.Config{
-		Self: c.Self, Identity: c.Identity, Dir: dir, Store: c.cfg.Store, Gossip: c.gossip,
+		Self:     c.Self,
+		Identity: c.Identity,
+		Dir:      dir,
+		Store:    c.cfg.Store,
+		Gossip:   c.gossip,
 		Addresses: &datadir.Addresses{
-			Configured: c.cfg.configured(), Seeds: saved.Seeds, Peers: saved.Peers,
-			Self: datadir.Peer{ID: c.Self.GetId(), Addr: c.Self.GetAddr(), GossipAddr: c.Self.GetGossipAddr()},
+			Configured: c.cfg.configured(),
+			Seeds:      saved.Seeds,
+			Peers:      saved.Peers,
+			Self:       datadir.Peer{ID: c.Self.GetId(), Addr: c.Self.GetAddr(), GossipAddr: c.Self.GetGossipAddr()},
 		},
-		Peers: c.Peers, Consensus: c.Consensus, Secrets: c.Secrets,
-		Changes: changes, Epoch: m.Node.Epoch, Tuning: c.tuning.Membership, Logger: c.cfg.Logger,
+		Peers:     c.Peers,
+		Consensus: c.Consensus,
+		Secrets:   c.Secrets,
+		Changes:   changes,
+		Epoch:     epoch,
+		Tuning:    c.tuning.Membership,
+		Logger:    c.cfg.Logger,
 	})
-	return nil
 }
 
 // configure completes the configuration from the data directory.
@@ -147,21 +203,23 @@ func (c *Cluster) configure(dir *datadir.Dir, m *datadir.Material, saved *datadi
 	if err != nil {
 		return dir.Damaged("node.key", err)
 	}
-	if c.Identity, err = pki.NewIdentity(m.Node.ClusterID, m.Node.NodeID, m.Certs, m.Trusted, key); err != nil {
+	c.Identity, err = pki.NewIdentity(m.Node.ClusterID, m.Node.NodeID, m.Certs, m.Trusted, key)
+	if err != nil {
 		return dir.Damaged("node.crt", err)
 	}
 	if err := c.Identity.CheckClock(c.cfg.clock()); err != nil {
 		return errs.New(errs.Unavailable, "%w, and start again; nothing was changed and nothing is lost", err)
 	}
 	c.Secrets = &secrets.Secrets{Store: c.cfg.Store, Keyring: m.Keyring}
-	c.certificate = authority.NewCertificate(dir.Renewal(), c.Identity, c.Secrets, c.cfg.Logger)
+	c.certificate = authority.NewCertificate(dir, c.Identity, c.Secrets, c.cfg.Logger)
 	c.certificate.Renew(c.cfg.clock(), false)
 	return nil
 }
 
 // openNetwork listens on the node's addresses and announces them by gossip.
 func (c *Cluster) openNetwork(gossipKey []byte, changes membership.Changes) (err error) {
-	if c.listener, err = pki.Listen(c.cfg.ListenAddr, c.Identity, c.admitRaft, c.cfg.Logger.Named("listener")); err != nil {
+	c.listener, err = pki.Listen(c.cfg.ListenAddr, c.Identity, c.admitRaft, c.cfg.Logger.Named("listener"))
+	if err != nil {
 		return err
 	}
 	c.cleanup.add("listener", c.listener.Close)
@@ -169,21 +227,31 @@ func (c *Cluster) openNetwork(gossipKey []byte, changes membership.Changes) (err
 	if err != nil {
 		return err
 	}
-	// Port 0 means "any" there, so only the host is determined here.
+	// Gossip has not bound its port yet. Port 0 still means "any", so only the host is determined here.
 	gossipAddr, err := advertise(c.cfg.GossipAdvertise, c.cfg.GossipAddr)
 	if err != nil {
 		return err
 	}
 	c.gossip, err = gossip.Start(gossip.Config{
-		NodeID: c.Identity.NodeID, Bind: c.cfg.GossipAddr, Advertise: gossipAddr, Key: gossipKey,
-		Profile: c.tuning.Gossip, Logger: c.cfg.Logger.Named("gossip"), Changed: changes.Notify,
+		NodeID:    c.Identity.NodeID,
+		Bind:      c.cfg.GossipAddr,
+		Advertise: gossipAddr,
+		Key:       gossipKey,
+		Profile:   c.tuning.Gossip,
+		Logger:    c.cfg.Logger.Named("gossip"),
+		Changed:   changes.Notify,
 	})
 	if err != nil {
 		return err
 	}
 	c.cleanup.add("gossip", c.gossip.Stop)
 	c.Self = &clusterpb.Node{
-		Id: c.Identity.NodeID, Name: c.cfg.Name, Addr: addr, GossipAddr: c.gossip.Addr(), Build: c.cfg.Build, BootId: ids.New(),
+		Id:         c.Identity.NodeID,
+		Name:       c.cfg.Name,
+		Addr:       addr,
+		GossipAddr: c.gossip.Addr(),
+		Build:      c.cfg.Build,
+		BootId:     ids.New(),
 	}
 	return c.gossip.Announce(c.Self)
 }
@@ -205,8 +273,8 @@ func (c *Cluster) AcceptData() (conn *tls.Conn, release func(), err error) {
 // GRPCCredentials returns the credentials for a gRPC server on GRPCListener.
 func (c *Cluster) GRPCCredentials() credentials.TransportCredentials { return pki.ServerCredentials() }
 
-// Settings returns the settings of this start: those that were given and, for the others,
-// those of the last start.
+// Settings returns the settings of this start. Settings that were not given have their values
+// from the last start.
 func (c *Cluster) Settings() datadir.Configured { return c.cfg.configured() }
 
 // CAFingerprint returns "sha256:" and the hex SHA-256 of the CA that new clients pin.

@@ -21,13 +21,13 @@ import (
 	"waypoint/fsm/state"
 )
 
-// The addresses of a node that names none.
+// A node has these addresses unless it is given others.
 const (
 	defaultListen = ":9701"
 	defaultGossip = ":9703"
 )
 
-// Ports are the addresses of a node's other ports.
+// Ports are the addresses of the ports that a node serves besides those of the API and gossip.
 type Ports = datadir.Ports
 
 // Config configures a node. Empty addresses, name, profile and snapshots
@@ -35,22 +35,27 @@ type Ports = datadir.Ports
 type Config struct {
 	DataDir         string
 	Name            string // for display, unique in the cluster; default: the host's name
-	ListenAddr      string // of the API and Raft; default ":9701"; port 0: any
-	AdvertiseAddr   string // host:port that others dial; default: the bound one
-	GossipAddr      string // default ":9703"; port 0: any
+	ListenAddr      string // address of the API and Raft; default ":9701"; port 0 picks a free port
+	AdvertiseAddr   string // host:port that others dial; default: the bound address
+	GossipAddr      string // default ":9703"; port 0 picks a free port
 	GossipAdvertise string
-	// RetryJoin are addresses of other nodes' APIs, with commas between them. The node tries them as long as members are
-	// missing: they may all have new addresses.
+	// RetryJoin are addresses of other nodes' APIs, with commas between them. The node tries them as long as
+	// members are missing, because all members may have new addresses.
 	RetryJoin string
-	Ports     Ports  // of the caller: the cluster only remembers them
+	Ports     Ports  // served by the caller; this package only remembers them for the next start
 	Profile   string // "lan" (default) or "wan"
-	LogStore  string // of raftstore.Kinds; default: the kind in the data directory
-	Snapshots
+	LogStore  string // one of raftstore.Kinds; default: the kind in the data directory
+
+	// SnapshotAfter is the number of log entries after which a snapshot is taken.
+	SnapshotAfter uint64
+	// SnapshotEvery is the shortest time between two checks of that number.
+	SnapshotEvery time.Duration
+
 	Build  *versionpb.Build
 	Logger hclog.Logger
 
-	// Store and FSM are the state and what applies commands to it. Bootstrap and
-	// Join do without.
+	// Store is the state, and FSM applies commands to it. Bootstrap and
+	// Join need neither.
 	Store *state.Store
 	FSM   consensus.StateMachine
 
@@ -71,23 +76,19 @@ type Config struct {
 	clock func() time.Time
 }
 
-// Snapshots says when a snapshot is taken: after SnapshotAfter log entries. SnapshotEvery is how often, at
-// most, the node checks whether there are so many.
-type Snapshots struct {
-	SnapshotAfter uint64
-	SnapshotEvery time.Duration
-}
-
 // Tuning holds the timers and limits of a profile.
 type Tuning struct {
-	Consensus   consensus.Tuning
-	Membership  membership.Tuning
-	Gossip      string        // profile of the gossip: "lan", "wan", "local"
-	Leave       time.Duration // bounds stopping; more than Consensus.IO, which Raft waits for a peer that is off
-	BeforeLeave time.Duration // bounds BeforeLeave
+	Consensus  consensus.Tuning
+	Membership membership.Tuning
+	Gossip     string // profile of the gossip: "lan", "wan" or "local"
+	// Leave limits how long stopping takes. It must be longer than Consensus.IO, which is how long
+	// Raft waits for a peer that is down.
+	Leave time.Duration
+	// BeforeLeave limits how long Config.BeforeLeave takes.
+	BeforeLeave time.Duration
 }
 
-// LAN are the timers for nodes that are close to each other.
+// LAN returns the timers for nodes that are close to each other.
 func LAN() Tuning {
 	return Tuning{
 		Consensus: consensus.Tuning{
@@ -117,12 +118,16 @@ func LAN() Tuning {
 	}
 }
 
-// WAN are the timers for nodes in different places, and for slow machines.
+// WAN returns the timers for nodes in different places, and for slow machines.
 func WAN() Tuning {
 	t := LAN()
 	c := &t.Consensus
-	c.Heartbeat, c.Election, c.Lease = time.Second, time.Second, 750*time.Millisecond
-	c.Commit, c.IO, c.Confirm = 50*time.Millisecond, 10*time.Second, 3*time.Second
+	c.Heartbeat = time.Second
+	c.Election = time.Second
+	c.Lease = 750 * time.Millisecond
+	c.Commit = 50 * time.Millisecond
+	c.IO = 10 * time.Second
+	c.Confirm = 3 * time.Second
 	t.Membership.NoLeader = 5 * time.Second
 	t.Leave = 15 * time.Second
 	t.Gossip = "wan"
@@ -142,7 +147,7 @@ func (c *Config) tuning() (Tuning, error) {
 // CheckRetryJoin returns an error that says what is wrong with a value of Config.RetryJoin.
 func CheckRetryJoin(text string) error { return peers.CheckRetryJoin(text) }
 
-// timers returns those of the profile.
+// timers returns the timers of the configured profile.
 func (c *Config) timers() (Tuning, error) {
 	switch c.Profile {
 	case "", "lan":
@@ -188,26 +193,19 @@ func (c *Config) setDefaults() error {
 
 // setFromLastStart sets empty fields to their values at the last start.
 func (c *Config) setFromLastStart(last datadir.Configured, name string) {
-	for _, s := range []struct {
-		field    *string
-		last, or string
-	}{
-		{&c.Name, name, ""},
-		{&c.ListenAddr, last.Listen, defaultListen},
-		{&c.AdvertiseAddr, last.Advertise, ""},
-		{&c.GossipAddr, last.Gossip, defaultGossip},
-		{&c.GossipAdvertise, last.GossipAdvertise, ""},
-		{&c.RetryJoin, last.RetryJoin, ""},
-		{&c.Ports.HTTP, last.HTTP, ""},
-		{&c.Ports.URL, last.URL, ""},
-		{&c.Ports.URLHTTP, last.URLHTTP, ""},
-		{&c.Ports.URLProxies, last.URLProxies, ""},
-		{&c.Ports.DNS, last.DNS, ""},
-		{&c.Ports.PublicAddrs, last.PublicAddrs, ""},
-		{&c.Profile, last.Profile, ""},
-	} {
-		*s.field = cmp.Or(*s.field, s.last, s.or)
-	}
+	c.Name = cmp.Or(c.Name, name)
+	c.ListenAddr = cmp.Or(c.ListenAddr, last.Listen, defaultListen)
+	c.AdvertiseAddr = cmp.Or(c.AdvertiseAddr, last.Advertise)
+	c.GossipAddr = cmp.Or(c.GossipAddr, last.Gossip, defaultGossip)
+	c.GossipAdvertise = cmp.Or(c.GossipAdvertise, last.GossipAdvertise)
+	c.RetryJoin = cmp.Or(c.RetryJoin, last.RetryJoin)
+	c.Ports.HTTP = cmp.Or(c.Ports.HTTP, last.HTTP)
+	c.Ports.URL = cmp.Or(c.Ports.URL, last.URL)
+	c.Ports.URLHTTP = cmp.Or(c.Ports.URLHTTP, last.URLHTTP)
+	c.Ports.URLProxies = cmp.Or(c.Ports.URLProxies, last.URLProxies)
+	c.Ports.DNS = cmp.Or(c.Ports.DNS, last.DNS)
+	c.Ports.PublicAddrs = cmp.Or(c.Ports.PublicAddrs, last.PublicAddrs)
+	c.Profile = cmp.Or(c.Profile, last.Profile)
 	c.SnapshotAfter = cmp.Or(c.SnapshotAfter, last.SnapshotAfter)
 	c.SnapshotEvery = cmp.Or(c.SnapshotEvery, last.SnapshotEvery)
 }
@@ -215,9 +213,15 @@ func (c *Config) setFromLastStart(last datadir.Configured, name string) {
 // configured returns the settings that the next start uses by default.
 func (c *Config) configured() datadir.Configured {
 	return datadir.Configured{
-		Listen: c.ListenAddr, Advertise: c.AdvertiseAddr,
-		Gossip: c.GossipAddr, GossipAdvertise: c.GossipAdvertise, RetryJoin: c.RetryJoin, Ports: c.Ports, Profile: c.Profile,
-		SnapshotAfter: c.SnapshotAfter, SnapshotEvery: c.SnapshotEvery,
+		Listen:          c.ListenAddr,
+		Advertise:       c.AdvertiseAddr,
+		Gossip:          c.GossipAddr,
+		GossipAdvertise: c.GossipAdvertise,
+		RetryJoin:       c.RetryJoin,
+		Ports:           c.Ports,
+		Profile:         c.Profile,
+		SnapshotAfter:   c.SnapshotAfter,
+		SnapshotEvery:   c.SnapshotEvery,
 	}
 }
 
@@ -228,14 +232,14 @@ func advertise(configured, bound string) (string, error) {
 		return "", fmt.Errorf("read address: %w", err)
 	}
 	if configured != "" {
-		chosen, given, err := net.SplitHostPort(configured)
+		configuredHost, configuredPort, err := net.SplitHostPort(configured)
 		if err != nil {
 			return "", errs.New(errs.Invalid, "advertised address %q: %w", configured, err)
 		}
-		if given == "0" {
-			given = port
+		if configuredPort == "0" {
+			configuredPort = port
 		}
-		return net.JoinHostPort(chosen, given), nil
+		return net.JoinHostPort(configuredHost, configuredPort), nil
 	}
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		host = ownIP()

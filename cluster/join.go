@@ -11,11 +11,11 @@ import (
 	"waypoint/cluster/membership"
 )
 
-// Join turns the empty data directory into that of a new member: it asks the addresses
-// of the token in turn, each only after it has proved to belong to the token's
+// Join turns the empty data directory into the directory of a new member. It asks the servers at the
+// token's addresses in turn, each only after it has proved to belong to the token's
 // cluster. A join that was interrupted and is run again with the same token continues
-// as the same node. A directory that holds a node is refused with the kind
-// AlreadyExists; a token that the cluster refuses, with the cluster's error.
+// as the same node. If the directory holds a node, the error is of kind
+// AlreadyExists. If the cluster refuses the token, Join returns the cluster's error.
 func Join(ctx context.Context, cfg Config, token string) error {
 	if err := cfg.setDefaults(); err != nil {
 		return fmt.Errorf("join cluster: %w", err)
@@ -43,7 +43,8 @@ func join(ctx context.Context, cfg *Config, dir *datadir.Dir, t *membership.Join
 	if err := dir.SaveAddresses(addrs); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(dir.Raft()); err != nil { // of an interrupted attempt; this node never ran
+	// Any log here is from an interrupted attempt, because this node has never run.
+	if err := os.RemoveAll(dir.Raft()); err != nil {
 		return fmt.Errorf("remove the log of an interrupted join: %w", err)
 	}
 	log, err := cfg.newLog(dir)

@@ -22,7 +22,7 @@ func ExportKeyring(dataDir, path string) error {
 	return m.Keyring.Save(path)
 }
 
-// KeyringIDs returns the ids of the keys in a file with a root keyring, the one that seals first.
+// KeyringIDs returns the ids of the keys in a file with a root keyring. The key that seals new values comes first.
 func KeyringIDs(path string) ([]string, error) {
 	keys, err := seal.Load(path)
 	if err != nil {

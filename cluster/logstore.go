@@ -19,16 +19,18 @@ func LogStores() []string { return raftstore.Kinds() }
 func refusedLog(dir *datadir.Dir, err error) error {
 	var other *raftstore.OtherKindError
 	if errors.As(err, &other) {
-		return errs.New(errs.Conflict,
-			"data directory %s: %w; leave -log-store out, or move the log with this node stopped: waypoint server migrate-log -data-dir=%s -to=%s",
-			dir.Path(), err, dir.Path(), other.Asked)
+		return errs.New(errs.Conflict, "data directory %s: %w; "+
+			"leave -log-store out, or move the log with this node stopped: "+
+			"waypoint server migrate-log -data-dir=%s -to=%s", dir.Path(), err, dir.Path(), other.Asked)
 	}
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-		return errs.New(errs.Unavailable, "%s needs more room: %w; nothing is lost: make room and start again", dir.Raft(), err)
+		return errs.New(errs.Unavailable, "%s needs more room: %w; nothing is lost: make room and start again",
+			dir.Raft(), err)
 	}
 	if unreadable := datadir.Unreadable(dir.Raft(), err); unreadable != nil {
 		return unreadable
 	}
-	return errs.New(errs.Internal, "%s is missing or damaged: %w; nothing was changed: do not restore %s from a copy; %s",
+	return errs.New(errs.Internal,
+		"%s is missing or damaged: %w; nothing was changed: do not restore %s from a copy; %s",
 		dir.Raft(), err, dir.Raft(), datadir.ReplaceAdvice)
 }

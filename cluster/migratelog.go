@@ -23,7 +23,9 @@ type MigratedLog struct {
 // another of LogStores. progress is called regularly with the numbers of copied
 // and of all entries. If MigrateLog fails or is interrupted, even by a crash,
 // the node has a complete log in the old or the new store.
-func MigrateLog(ctx context.Context, dataDir, to string, progress func(done, entries uint64), logger hclog.Logger) (*MigratedLog, error) {
+func MigrateLog(
+	ctx context.Context, dataDir, to string, progress func(done, entries uint64), logger hclog.Logger,
+) (*MigratedLog, error) {
 	if !slices.Contains(LogStores(), to) {
 		return nil, errs.New(errs.Invalid, "log store %q: it must be one of %q", to, LogStores())
 	}
@@ -37,7 +39,8 @@ func MigrateLog(ctx context.Context, dataDir, to string, progress func(done, ent
 	}
 	guard := raftstore.NewGuard(LAN().Consensus.Disk, func(err error) { logger.Error("the disk fails", "error", err) })
 	m, err := raftstore.Migrate(ctx, dir.Raft(), to, raftstore.MigrateOptions{
-		Options: raftstore.Options{Guard: guard, Logger: logger}, Progress: progress,
+		Options:  raftstore.Options{Guard: guard, Logger: logger},
+		Progress: progress,
 	})
 	switch {
 	case errors.Is(err, context.Canceled):

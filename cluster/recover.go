@@ -26,30 +26,30 @@ import (
 // answerLimit bounds the wait for a server that may still run.
 const answerLimit = 2 * time.Second
 
-// Recovery makes a cluster of one node from the data of a node that does not run and whose
-// cluster has lost its quorum for good. Nothing changes before Commit. It must be closed.
+// Recovery makes a cluster of one node from the data of a stopped node whose cluster has lost
+// its quorum for good. Nothing changes before Commit. A Recovery must be closed.
 type Recovery struct {
 	ClusterID string
-	Node      string    // name
-	Index     uint64    // of the newest entry in the log
-	Term      uint64    // of that entry
-	Time      time.Time // of the newest change
+	Node      string    // name of the node
+	Index     uint64    // index of the newest entry in the log
+	Term      uint64    // term of the newest entry
+	Time      time.Time // time of the newest change
 	// Removed are the other members. They are refused if they come back.
 	Removed []*clusterpb.Node
-	// Unconfirmed are the newest changes of which this node does not know that they were
-	// committed. They will be.
+	// Unconfirmed are the newest changes, which may not have been committed, as far as this node
+	// knows. The recovery commits them.
 	Unconfirmed []consensus.Unconfirmed
 
 	cfg      Config
 	dir      *datadir.Dir
 	material *datadir.Material
-	self     *clusterpb.Node // its record; new if it is no member any more
+	self     *clusterpb.Node // the node's record, or a new record if the node is no longer a member
 	log      *consensus.Offline
 	cleanup  cleanup
 }
 
 // OpenRecovery loads everything that the node in cfg.DataDir has into cfg.Store. It fails
-// with the kind Conflict if this node or another one of the cluster runs, or if this one
+// with the kind Conflict if this node or another node of the cluster is running, or if this node
 // has never received the state.
 func OpenRecovery(ctx context.Context, cfg Config) (*Recovery, error) {
 	r := &Recovery{cfg: cfg}
@@ -64,7 +64,7 @@ func (r *Recovery) open(ctx context.Context) (err error) {
 		return err
 	}
 	r.cleanup.add("data directory", r.dir.Close)
-	if r.material, err = r.dir.Recovery().Load(); err != nil {
+	if r.material, err = r.dir.LoadForRecovery(); err != nil {
 		return err
 	}
 	saved, err := r.dir.Addresses()
@@ -101,17 +101,24 @@ func (r *Recovery) plan() error {
 	tx := r.cfg.Store.Read()
 	meta := tx.Meta()
 	if meta.ClusterID == "" {
-		return errs.New(errs.Conflict, "data directory %s has never received the cluster's state: recover another node", r.dir.Path())
+		return errs.New(errs.Conflict, "data directory %s has never received the cluster's state: recover another node",
+			r.dir.Path())
 	}
-	r.ClusterID, r.Node, r.Time = meta.ClusterID, r.material.Node.Name, meta.Time
-	r.Index, r.Term, r.Unconfirmed = r.log.Index, r.log.Term, r.log.Unconfirmed
+	r.ClusterID = meta.ClusterID
+	r.Node = r.material.Node.Name
+	r.Time = meta.Time
+	r.Index = r.log.Index
+	r.Term = r.log.Term
+	r.Unconfirmed = r.log.Unconfirmed
 	r.self = r.cfg.newNode(r.material.Node.NodeID)
 	interrupted, err := r.dir.Pending()
 	if err != nil {
 		return err
 	}
 	for _, node := range tx.Nodes() {
-		if node.GetId() == r.material.Node.NodeID || interrupted != nil && node.GetId() == interrupted.NodeID {
+		// An interrupted recovery may have given this node a new ID already.
+		isSelf := node.GetId() == r.material.Node.NodeID || interrupted != nil && node.GetId() == interrupted.NodeID
+		if isSelf {
 			r.self = proto.CloneOf(node)
 			continue
 		}
@@ -128,10 +135,11 @@ func addrsOf(nodes []*clusterpb.Node) (addrs []string) {
 }
 
 // checkNoneRuns fails with the kind Conflict if a server of the cluster runs at one of the
-// addresses: the cluster may be well, or be recovered already, and would be replaced by an
-// older state.
+// addresses. The cluster may then be healthy or already recovered, and an older state
+// would replace it.
 func checkNoneRuns(ctx context.Context, cfg *Config, clusterID string, authorities [][]byte, addrs []string) error {
-	var pins []string // another node may be ahead, or behind
+	// All known authorities are pinned, because another node may use a newer or an older one.
+	var pins []string
 	for _, ca := range authorities {
 		pins = append(pins, protocol.Fingerprint(ca))
 	}
@@ -151,8 +159,10 @@ func checkNoneRuns(ctx context.Context, cfg *Config, clusterID string, authoriti
 	asking.Wait()
 	select {
 	case addr := <-running:
-		return errs.New(errs.Conflict, "a server of this cluster is running at %s: if the cluster works or was recovered already, join it with an empty "+
-			"data directory (\"waypoint server join-token\"); otherwise stop that server, and recover the one with the newest data", addr)
+		return errs.New(errs.Conflict, "a server of this cluster is running at %s: "+
+			"if the cluster works or was recovered already, "+
+			"join it with an empty data directory (\"waypoint server join-token\"); "+
+			"otherwise stop that server, and recover the one with the newest data", addr)
 	default:
 		return nil
 	}
@@ -170,18 +180,22 @@ func answers(ctx context.Context, cfg *Config, addr string, config *tls.Config) 
 	return tls.Client(conn, config).HandshakeContext(ctx) == nil
 }
 
-// Commit recovers the cluster. The node gets a new id: no Raft peer from before can reach
+// Commit recovers the cluster. The node gets a new id, so that no former Raft peer can reach
 // it. If Commit is interrupted, the node does not start until it is recovered again.
 func (r *Recovery) Commit() error {
-	authority, err := (&secrets.Secrets{Store: r.cfg.Store, Keyring: r.material.Keyring}).CA()
+	sealed := &secrets.Secrets{Store: r.cfg.Store, Keyring: r.material.Keyring}
+	authority, err := sealed.CA()
 	if err != nil {
 		return fmt.Errorf("open the secrets of the cluster with the root keyring: %w", err)
 	}
-	m, meta := *r.material, r.cfg.Store.Meta()
+	m := *r.material
+	meta := r.cfg.Store.Meta()
 	now := later(clock.Now(), meta.Time)
-	m.Node.NodeID, m.Node.Epoch = ids.New(), nextEpoch(meta, now)
+	m.Node.NodeID = ids.New()
+	m.Node.Epoch = nextEpoch(meta, now)
 	m.Trusted = secrets.Trusted(r.cfg.Store.Read().Authority())
-	r.self.Id, r.self.BootId = m.Node.NodeID, ""
+	r.self.Id = m.Node.NodeID
+	r.self.BootId = ""
 	if err := certify(authority, &m, r.self, clock.Now()); err != nil {
 		return err
 	}
@@ -193,8 +207,10 @@ func (r *Recovery) Commit() error {
 	if err != nil {
 		return err
 	}
-	addrs.Self.ID, addrs.Peers, addrs.Seeds = m.Node.NodeID, nil, nil
-	if err := r.dir.Recovery().Begin(m.Node.NodeID); err != nil {
+	addrs.Self.ID = m.Node.NodeID
+	addrs.Peers = nil
+	addrs.Seeds = nil
+	if err := r.dir.BeginRecovery(m.Node.NodeID); err != nil {
 		return err
 	}
 	if err := r.log.Recover(m.Node.NodeID, entry); err != nil {
@@ -211,17 +227,19 @@ func (r *Recovery) Close() error { return r.cleanup.run() }
 
 // recoverEntry returns the log entry that makes node the only member.
 func recoverEntry(node *clusterpb.Node, epoch string, now time.Time) ([]byte, error) {
-	entry, err := proto.Marshal(&commandpb.Entry{Time: now.UnixNano(), Commands: []*commandpb.Command{{
-		RequestId: ids.At(now), TokenId: commandpb.NodeTokenID(node.GetId()),
-		Kind: &commandpb.Command_Recover{Recover: &commandpb.Recover{Epoch: epoch, Node: node}},
-	}}})
+	command := &commandpb.Command{
+		RequestId: ids.At(now),
+		TokenId:   commandpb.NodeTokenID(node.GetId()),
+		Kind:      &commandpb.Command_Recover{Recover: &commandpb.Recover{Epoch: epoch, Node: node}},
+	}
+	entry, err := proto.Marshal(&commandpb.Entry{Time: now.UnixNano(), Commands: []*commandpb.Command{command}})
 	if err != nil {
 		return nil, fmt.Errorf("encode recovery: %w", err)
 	}
 	return entry, nil
 }
 
-// nextEpoch returns an epoch after that of the state, whatever the clocks were then.
+// nextEpoch returns an epoch that is newer than the state's epoch, even if a clock was ahead back then.
 func nextEpoch(meta state.Meta, now time.Time) string {
 	if last, err := ids.Time(meta.Epoch); err == nil {
 		now = later(now, last.Add(time.Millisecond))

@@ -14,16 +14,18 @@ import (
 	"waypoint/protocol"
 )
 
-// checkStoredRelease checks that this build can open the data directory, which the release last
-// has written. Nothing has been opened or changed yet, so that release still works after an error.
+// checkStoredRelease checks that this build can open a data directory that was last written by the release
+// in last. Nothing has been opened or changed yet, so that release still works after an error.
 func checkStoredRelease(dir *datadir.Dir, last string, own *versionpb.Build) error {
 	if last == "" { // This is the first start.
 		return nil
 	}
 	err := protocol.CheckStoredData(&versionpb.Build{Release: last}, own)
 	if err != nil && protocol.CompareReleases(last, own.GetRelease()) > 0 {
-		return errs.New(errs.Conflict, "data directory %s: %w; while other servers still run release %s, this one can also return to it "+
-			"as a new node: remove it from the cluster and join again with an empty data directory", dir.Path(), err, own.GetRelease())
+		return errs.New(errs.Conflict, "data directory %s: %w; "+
+			"while other servers still run release %s, this one can also return to it as a new node: "+
+			"remove it from the cluster and join again with an empty data directory",
+			dir.Path(), err, own.GetRelease())
 	}
 	if err != nil {
 		return errs.New(errs.Conflict, "data directory %s: %w", dir.Path(), err)
@@ -32,8 +34,8 @@ func checkStoredRelease(dir *datadir.Dir, last string, own *versionpb.Build) err
 }
 
 // checkRunningReleases checks that no other server runs a release that is too old to run beside
-// this one. It asks only those that were too old when this node stopped.
-// A server that is stopped is no obstacle, and neither is one that was upgraded meanwhile.
+// this node. It asks only the servers that were too old when this node stopped.
+// A server that is stopped or has been upgraded since is no obstacle.
 func (c *Cluster) checkRunningReleases(ctx context.Context, others []datadir.Peer) error {
 	for _, other := range others {
 		if c.checkPeerRelease(other.Release) == nil {
@@ -60,9 +62,10 @@ func (c *Cluster) checkPeerRelease(release string) error {
 func (c *Cluster) runningRelease(ctx context.Context, other datadir.Peer) string {
 	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
-	conn, err := grpc.NewClient("passthrough:///"+other.Addr, grpc.WithNoProxy(),
-		grpc.WithTransportCredentials(credentials.NewTLS(c.Identity.Client(other.ID, pki.ALPNGRPC))),
-		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return c.cfg.dial(other.Addr, answerLimit) }))
+	creds := credentials.NewTLS(c.Identity.Client(other.ID, pki.ALPNGRPC))
+	dial := func(context.Context, string) (net.Conn, error) { return c.cfg.dial(other.Addr, answerLimit) }
+	conn, err := grpc.NewClient("passthrough:///"+other.Addr,
+		grpc.WithNoProxy(), grpc.WithTransportCredentials(creds), grpc.WithContextDialer(dial))
 	if err != nil {
 		return ""
 	}

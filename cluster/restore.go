@@ -58,7 +58,8 @@ func loadArchive(file *os.File, keyring string, build *versionpb.Build) (*Archiv
 		return nil, err
 	}
 	a := &Archived{Archive: opened, file: file}
-	if a.Store, err = opened.Load(build); err != nil || keyring == "" {
+	a.Store, err = opened.Load(build)
+	if err != nil || keyring == "" {
 		return a, err
 	}
 	if a.keyring, err = seal.Load(keyring); err != nil {
@@ -71,16 +72,16 @@ func loadArchive(file *os.File, keyring string, build *versionpb.Build) (*Archiv
 		a.gossipKey, err = sealed.GossipKey()
 	}
 	if err := errors.Join(err, deriveErr); err != nil {
-		return nil, errs.New(errs.Invalid, "%s does not open its secrets: use the keyring that a node of cluster %s had when the archive was made, or a newer one "+
-			"(\"waypoint operator keyring export\"): %w",
-			keyring, a.About.GetClusterId(), err)
+		return nil, errs.New(errs.Invalid, "%s does not open its secrets: "+
+			"use the keyring that a node of cluster %s had when the archive was made, "+
+			"or a newer one (\"waypoint operator keyring export\"): %w", keyring, a.About.GetClusterId(), err)
 	}
 	return a, nil
 }
 
 // Restore makes the only node of a cluster from a snapshot archive and the root keyring, in
 // an empty data directory. The cluster has the id, authority, tokens and secrets of the
-// archived one, and a newer epoch. cfg.Store and cfg.FSM must be new; they are not used
+// archived cluster, and a newer epoch. cfg.Store and cfg.FSM must be new; they are not used
 // afterwards. After an interruption it starts from the beginning.
 func Restore(ctx context.Context, cfg Config, path, keyring string) error {
 	if err := restore(ctx, &cfg, path, keyring); err != nil {
@@ -113,8 +114,15 @@ func (a *Archived) create(cfg *Config, dir *datadir.Dir) error {
 	meta := a.Store.Meta()
 	now := later(clock.Now(), meta.Time)
 	m := &datadir.Material{
-		Node:    datadir.Node{ClusterID: meta.ClusterID, NodeID: ids.New(), Name: cfg.Name, Epoch: nextEpoch(meta, now)},
-		Trusted: secrets.Trusted(a.Store.Read().Authority()), Keyring: a.keyring, GossipKey: a.gossipKey,
+		Node: datadir.Node{
+			ClusterID: meta.ClusterID,
+			NodeID:    ids.New(),
+			Name:      cfg.Name,
+			Epoch:     nextEpoch(meta, now),
+		},
+		Trusted:   secrets.Trusted(a.Store.Read().Authority()),
+		Keyring:   a.keyring,
+		GossipKey: a.gossipKey,
 	}
 	if err := dir.Begin(datadir.Pending{Operation: "restore", NodeID: m.Node.NodeID}); err != nil {
 		return err

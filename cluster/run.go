@@ -14,7 +14,7 @@ import (
 // error if a part failed or the process must exit; in that case it closes as much as it
 // can.
 func (c *Cluster) Run(ctx context.Context) error {
-	// The parts outlive ctx: leaving needs them.
+	// The parts outlive ctx, because leaving needs them.
 	group := task.NewGroup(context.WithoutCancel(ctx))
 	failed := make(chan error, 1)
 	start := func(name string, run func(context.Context) error) {
@@ -53,8 +53,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 	return errors.Join(err, c.stop(group, reported))
 }
 
-// leaveOrFail leaves in order. If a fatal error is reported meanwhile, such as a disk
-// that hangs, Raft may never answer, and it does not wait.
+// leaveOrFail leaves in order. It stops waiting if a fatal error is reported meanwhile, such as
+// a disk that hangs, because Raft may then never answer.
 func (c *Cluster) leaveOrFail(ctx context.Context) error {
 	left := make(chan struct{})
 	go func() {
@@ -71,7 +71,7 @@ func (c *Cluster) leaveOrFail(ctx context.Context) error {
 
 // leave leaves the cluster in the order that disturbs the others least.
 func (c *Cluster) leave(ctx context.Context) {
-	// Writes continue at once with the new leader, before anything here is slow.
+	// Leadership goes first, so that writes continue at the new leader while the slow steps run here.
 	if c.Consensus.Leading() != nil {
 		if err := c.Consensus.TransferLeadership(); err != nil {
 			c.cfg.Logger.Warn("leaving as the leader", "error", err)
@@ -95,8 +95,8 @@ func (c *Cluster) leave(ctx context.Context) {
 }
 
 // stop ends and closes the parts within a time limit: a disk that hangs may block
-// some of them forever, and the process ends anyway. It does not return the error that is
-// reported already.
+// some of them forever, and the process ends anyway. It leaves out the error in reported,
+// which the caller returns already.
 func (c *Cluster) stop(group *task.Group, reported error) error {
 	done := make(chan error, 1)
 	go func() {

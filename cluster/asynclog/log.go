@@ -17,7 +17,7 @@ type asyncLog struct {
 	mu      sync.Mutex
 	changed *sync.Cond  // signals a change of the fields below
 	queue   []*raft.Log // not written yet, in order
-	failed  error       // of the write that ended all writing
+	failed  error       // error of the write that ended all writing
 	closed  bool
 	writer  sync.WaitGroup
 }
@@ -34,7 +34,7 @@ func newAsyncLog(inner raft.LogStore, onAppend func(uint64)) *asyncLog {
 // Raft's main thread. Before it is set, nothing is queued.
 func (l *asyncLog) leadBy(isLeader func() bool) { l.isLeader.Store(&isLeader) }
 
-// write writes the queue, everything in it at a time, until the log is closed.
+// write writes the queued entries, as many as there are in each batch, until the log is closed.
 func (l *asyncLog) write() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,7 +54,8 @@ func (l *asyncLog) write() {
 			l.changed.Broadcast()
 			return
 		}
-		if l.queue = l.queue[len(batch):]; len(l.queue) == 0 {
+		l.queue = l.queue[len(batch):]
+		if len(l.queue) == 0 {
 			l.queue = nil
 		}
 		l.changed.Broadcast()
@@ -110,7 +111,7 @@ func (l *asyncLog) StoreLogs(entries []*raft.Log) error {
 	return l.inner.StoreLogs(entries)
 }
 
-// mayQueue reports whether these are commands of this node as leader.
+// mayQueue reports whether this node leads and all entries are commands.
 func (l *asyncLog) mayQueue(entries []*raft.Log) bool {
 	if isLeader := l.isLeader.Load(); isLeader == nil || !(*isLeader)() {
 		return false
@@ -123,7 +124,7 @@ func (l *asyncLog) mayQueue(entries []*raft.Log) bool {
 	return true
 }
 
-// enqueue reports whether the entries will be written.
+// enqueue queues the entries for writing. It reports false if the log has failed or is closed.
 func (l *asyncLog) enqueue(entries []*raft.Log) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

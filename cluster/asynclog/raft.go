@@ -37,7 +37,14 @@ type Raft struct {
 // Start starts Raft.
 func Start(cfg Config) (*Raft, error) {
 	log := newAsyncLog(cfg.Log, cfg.OnAppend)
-	library, err := raft.NewRaft(cfg.Raft, waitingFSM{cfg.FSM, log}, log, termStore{cfg.Stable, cfg.Fatal}, cfg.Snapshots, transport{cfg.Transport, log})
+	library, err := raft.NewRaft(
+		cfg.Raft,
+		waitingFSM{cfg.FSM, log},
+		log,
+		termStore{cfg.Stable, cfg.Fatal},
+		cfg.Snapshots,
+		transport{cfg.Transport, log},
+	)
 	if err != nil {
 		log.close()
 		return nil, err
@@ -97,14 +104,16 @@ func (s termStore) SetUint64(key []byte, n uint64) error {
 	return nil
 }
 
-// transport tells followers of no commit before a majority has the entry on disk.
+// transport keeps followers from learning of a commit before a majority has the entry on disk.
 type transport struct {
 	Transport
 	log *asyncLog
 }
 
 // AppendEntries implements raft.Transport.
-func (t transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t transport) AppendEntries(
+	id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	req.LeaderCommitIndex = t.log.committed(req.LeaderCommitIndex)
 	return t.Transport.AppendEntries(id, addr, req, resp)
 }
@@ -124,7 +133,9 @@ type pipeline struct {
 }
 
 // AppendEntries implements raft.AppendPipeline.
-func (p pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (p pipeline) AppendEntries(
+	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) (raft.AppendFuture, error) {
 	req.LeaderCommitIndex = p.log.committed(req.LeaderCommitIndex)
 	return p.AppendPipeline.AppendEntries(req, resp)
 }

@@ -1,13 +1,13 @@
 // Package authority keeps the certificate of this node valid, and replaces the certificate authority
-// (CA) of the cluster while everything runs. A replacement has three steps. The leader makes each one when
-// all members have confirmed the one before it, so that nodes always accept each other:
+// (CA) of the cluster while everything runs. A replacement has three steps. The leader takes each step when
+// all members have confirmed the previous step, so that nodes always accept each other:
 //
 //  1. Nodes also trust the next CA.
-//  2. Nodes get certificates from the next CA, which is the current one now.
-//  3. Nodes do not trust the CA before it any more.
+//  2. The next CA becomes the current CA, and nodes get certificates from it.
+//  3. Nodes stop trusting the former CA.
 //
-// Clients pin a CA. Nodes send them certificates with which each CA has signed the next one, so clients
-// that pin an older one need no change.
+// Clients pin a CA. Nodes send them the certificates with which each CA has signed its successor, so clients
+// that pin an older CA need no change.
 //
 // The package must not know who the clients are.
 //
@@ -40,7 +40,7 @@ type Config struct {
 	Secrets     *secrets.Secrets
 	Peer        func(nodeID string) (grpc.ClientConnInterface, error)
 	Consensus   *consensus.Consensus
-	// Changed is called when other nodes see a new certificate, or when this one trusts others than
+	// Changed is called when this node shows other nodes a new certificate, or trusts other CAs than
 	// before. It closes connections that must be made again.
 	Changed func()
 	Logger  hclog.Logger
@@ -58,7 +58,7 @@ func New(cfg Config) *Authority {
 
 // Run uses the cluster's CA, and renews this node's certificate, from when ready is closed until ctx ends.
 func (a *Authority) Run(ctx context.Context, ready <-chan struct{}) error {
-	// Until then, the state may have an older CA than the data directory.
+	// Until ready is closed, the state may have an older CA than the data directory.
 	select {
 	case <-ready:
 	case <-ctx.Done():
@@ -72,13 +72,14 @@ func (a *Authority) Run(ctx context.Context, ready <-chan struct{}) error {
 // Fingerprint returns "sha256:" and the hex SHA-256 of the CA that new clients pin.
 func (a *Authority) Fingerprint() string {
 	row := a.cfg.Secrets.Store.Read().Authority()
-	if row == nil { // this node has just joined
+	if row == nil { // This node has just joined.
 		return protocol.Fingerprint(a.cfg.Certificate.identity.CA())
 	}
 	return protocol.Fingerprint(state.Pinned(row).GetCertificate())
 }
 
-// ForAddress returns this node's certificate for an IP address; see pki.Identity.ForAddress. It must not be changed.
+// ForAddress returns this node's certificate for an IP address; see pki.Identity.ForAddress.
+// The caller must not change the certificate.
 func (a *Authority) ForAddress(ip netip.Addr) (*tls.Certificate, error) {
 	return a.cfg.Certificate.forAddress(ip)
 }

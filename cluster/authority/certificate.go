@@ -27,29 +27,32 @@ const renewEvery = time.Hour
 // Certificate keeps this node's certificate valid, and signed by the cluster's CA. The node signs it
 // itself, with the CA's key from its data directory, so it needs neither a leader nor the cluster's state.
 type Certificate struct {
-	files    datadir.Renewal
+	dir      *datadir.Dir
 	identity *pki.Identity
 	secrets  *secrets.Secrets
 	logger   hclog.Logger
 
-	mu sync.Mutex  // held while the certificate changes, until everything uses it
-	ca *datadir.CA // as in the data directory; nil: there is none
+	mu sync.Mutex  // held while the certificate changes, until everything uses the new one
+	ca *datadir.CA // the CA in the data directory, or nil if there is none
 
-	address atomic.Pointer[addressCertificate] // the last one that was asked for
+	address atomic.Pointer[addressCertificate] // caches the last result of forAddress
 }
 
-// addressCertificate is a certificate for an IP address, and the node's one that it was made from.
+// addressCertificate is a certificate for an IP address, and the node's certificate that it was made from.
 type addressCertificate struct {
 	ip         netip.Addr
 	cert, node *tls.Certificate
 }
 
-// NewCertificate makes it from the files of the data directory.
-func NewCertificate(files datadir.Renewal, identity *pki.Identity, secrets *secrets.Secrets, logger hclog.Logger) *Certificate {
-	c := &Certificate{files: files, identity: identity, secrets: secrets, logger: logger}
+// NewCertificate returns the Certificate of a node, with the CA from its data directory.
+func NewCertificate(
+	dir *datadir.Dir, identity *pki.Identity, secrets *secrets.Secrets, logger hclog.Logger,
+) *Certificate {
+	c := &Certificate{dir: dir, identity: identity, secrets: secrets, logger: logger}
 	var err error
-	if c.ca, err = files.CA(); err != nil {
-		logger.Warn("cannot read the sealed key of the certificate authority: it is written again when this node has the cluster's state", "error", err)
+	if c.ca, err = dir.CA(); err != nil {
+		logger.Warn("cannot read the sealed key of the certificate authority: "+
+			"it is written again when this node has the cluster's state", "error", err)
 	}
 	return c
 }
@@ -69,7 +72,8 @@ func (c *Certificate) Renew(now time.Time, certain bool) {
 	}
 }
 
-// forAddress signs a certificate for the address once for each certificate of the node.
+// forAddress returns a certificate for the address. It signs a new one only if the address or the node's
+// certificate has changed.
 func (c *Certificate) forAddress(ip netip.Addr) (*tls.Certificate, error) {
 	if last := c.address.Load(); last != nil && last.ip == ip && last.node == c.identity.Certificate() {
 		return last.cert, nil
@@ -109,7 +113,7 @@ func (c *Certificate) sign(now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if err := c.files.SaveCertificate(certs); err != nil {
+	if err := c.dir.SaveCertificate(certs); err != nil {
 		return err
 	}
 	if err := c.identity.SetCertificate(certs); err != nil {
@@ -119,8 +123,8 @@ func (c *Certificate) sign(now time.Time) error {
 	return nil
 }
 
-// follow uses the CAs in the state. Changed is called when other nodes see a new certificate, or when
-// this one trusts others than before.
+// follow makes this node use the CAs in the state. It calls changed when the node gets a new certificate,
+// or trusts other CAs than before.
 func (c *Certificate) follow(tx *state.Tx, now time.Time, changed func()) error {
 	row := tx.Authority()
 	if row == nil {
@@ -130,7 +134,7 @@ func (c *Certificate) follow(tx *state.Tx, now time.Time, changed func()) error 
 	defer c.mu.Unlock()
 	ca := &datadir.CA{SealedKey: row.GetCurrent().GetSealedKey(), Chain: secrets.Chain(row)}
 	if !reflect.DeepEqual(ca, c.ca) {
-		if err := c.files.SaveCA(ca); err != nil {
+		if err := c.dir.SaveCA(ca); err != nil {
 			return err
 		}
 		c.ca = ca
@@ -156,9 +160,9 @@ func (c *Certificate) follow(tx *state.Tx, now time.Time, changed func()) error 
 	return nil
 }
 
-// trust saves the CAs before it returns, so that a restart does not forget them.
+// trust makes this node trust the CAs. It saves them first, so that a restart does not forget them.
 func (c *Certificate) trust(cas [][]byte) error {
-	if err := c.files.SaveTrusted(cas); err != nil {
+	if err := c.dir.SaveTrusted(cas); err != nil {
 		return err
 	}
 	return c.identity.Trust(cas)
@@ -176,7 +180,9 @@ func (c *Certificate) Status() *clusterpb.NodeAuthority {
 }
 
 // run checks the certificate when the state's CAs change, and regularly, until ctx ends.
-func (c *Certificate) run(ctx context.Context, store *state.Store, now func() (at time.Time, certain bool), changed func()) error {
+func (c *Certificate) run(
+	ctx context.Context, store *state.Store, now func() (at time.Time, certain bool), changed func(),
+) error {
 	for {
 		changes := state.NewWatchSet()
 		at, certain := now()

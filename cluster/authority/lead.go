@@ -23,8 +23,8 @@ import (
 const (
 	// retryAfter is the pause after a failure, such as a node that is down.
 	retryAfter = 2 * time.Second
-	// soon is that pause while the nodes follow the last step.
-	soon = 100 * time.Millisecond
+	// retryWhileFollowing is the shorter pause while nodes are still following the last step.
+	retryWhileFollowing = 100 * time.Millisecond
 	// askLimit bounds a call to another node.
 	askLimit = 5 * time.Second
 )
@@ -32,25 +32,27 @@ const (
 // errFollowing says that nodes answer, but have not followed the last step yet.
 var errFollowing = errors.New("nodes have not followed the last step yet")
 
-// lead is the leader task. It makes the steps of a replacement. They are in the state, so the next leader
-// continues.
+// lead is the leader task that takes the steps of a replacement. The progress is in the state, so the next
+// leader continues where this leader stops.
 func (a *Authority) lead(ctx context.Context, term *consensus.LeaderTerm) error {
 	failures := 0
 	for ctx.Err() == nil {
 		changes := state.NewWatchSet()
 		err := a.step(ctx, term, a.cfg.Secrets.Store.Read().Watch(changes))
-		pause := time.Duration(0)
-		if err != nil {
-			pause = soon
-		}
-		if err == nil || errors.Is(err, errFollowing) {
+		pause := retryWhileFollowing
+		switch {
+		case err == nil:
 			failures = 0
-		} else if failures++; failures > 1 && ctx.Err() == nil { // nodes that follow a step close connections
-			a.cfg.Logger.Warn("cannot replace the certificate authority yet", "error", err)
-			pause = retryAfter
-		}
-		if pause <= 0 {
 			pause = state.NoTimeout
+		case errors.Is(err, errFollowing):
+			failures = 0
+		default:
+			// A single failure is expected, because nodes that follow a step close their connections.
+			failures++
+			if failures > 1 && ctx.Err() == nil {
+				a.cfg.Logger.Warn("cannot replace the certificate authority yet", "error", err)
+				pause = retryAfter
+			}
 		}
 		changes.WaitTimeout(ctx, pause)
 	}
@@ -65,12 +67,14 @@ func (a *Authority) step(ctx context.Context, term *consensus.LeaderTerm, tx *st
 	case commandpb.AuthorityStep_STEP_UNSPECIFIED:
 		return nil
 	case commandpb.AuthorityStep_STEP_TRUST:
-		if command.Next, err = a.next(tx); err != nil || command.GetNext() == nil {
+		command.Next, err = a.next(tx)
+		if err != nil || command.GetNext() == nil {
 			return err
 		}
 	case commandpb.AuthorityStep_STEP_USE:
 		next := protocol.Fingerprint(row.GetNext().GetCertificate())
-		err = a.confirm(ctx, term, func(n *clusterpb.NodeAuthority) bool { return slices.Contains(n.GetTrusted(), next) })
+		trustsNext := func(n *clusterpb.NodeAuthority) bool { return slices.Contains(n.GetTrusted(), next) }
+		err = a.confirm(ctx, term, trustsNext)
 	case commandpb.AuthorityStep_STEP_FINISH:
 		current := protocol.Fingerprint(row.GetCurrent().GetCertificate())
 		err = a.confirm(ctx, term, func(n *clusterpb.NodeAuthority) bool { return n.GetCertificate() == current })
@@ -78,7 +82,8 @@ func (a *Authority) step(ctx context.Context, term *consensus.LeaderTerm, tx *st
 	if err != nil {
 		return err
 	}
-	if _, err := term.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_AuthorityStep{AuthorityStep: command}}); err != nil {
+	_, err = term.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_AuthorityStep{AuthorityStep: command}})
+	if err != nil {
 		return fmt.Errorf("make the next step: %w", err)
 	}
 	a.cfg.Logger.Info(progress(command.GetStep()))
@@ -96,8 +101,8 @@ func progress(step commandpb.AuthorityStep_Step) string {
 	return "replaced the certificate authority: nodes do not trust the old one any more"
 }
 
-// next makes the next CA. It returns nil while other keys are replaced, of which the root key opens that of
-// the CA: the state changes when that is done.
+// next makes the next CA. It returns nil while other keys are being replaced, because the new CA's key must not
+// be sealed with the old root key. The state changes when those keys are replaced, which wakes the leader task.
 func (a *Authority) next(tx *state.Tx) (*commandpb.CA, error) {
 	for _, name := range []string{state.RootKeySecret, state.GossipKeySecret, state.DeriveKeySecret} {
 		if tx.SecretRow(name).GetReplace() {
@@ -106,7 +111,7 @@ func (a *Authority) next(tx *state.Tx) (*commandpb.CA, error) {
 	}
 	keys := a.cfg.Secrets.Keyring
 	if id := seal.KeyOf(tx.Secret(state.RootKeySecret)); id != "" && id != keys.IDs()[0] {
-		return nil, errFollowing // this node does not use the new root key yet
+		return nil, errFollowing // This node does not use the new root key yet.
 	}
 	current, err := a.cfg.Secrets.CA()
 	if err != nil {
@@ -120,7 +125,9 @@ func (a *Authority) next(tx *state.Tx) (*commandpb.CA, error) {
 }
 
 // confirm returns an error unless all members have followed the last step.
-func (a *Authority) confirm(ctx context.Context, term *consensus.LeaderTerm, follows func(*clusterpb.NodeAuthority) bool) error {
+func (a *Authority) confirm(
+	ctx context.Context, term *consensus.LeaderTerm, follows func(*clusterpb.NodeAuthority) bool,
+) error {
 	members := a.cfg.Secrets.Store.Read().Nodes()
 	var missing []string
 	following := false
@@ -128,16 +135,20 @@ func (a *Authority) confirm(ctx context.Context, term *consensus.LeaderTerm, fol
 		if node.GetError() != "" {
 			missing = append(missing, fmt.Sprintf("%s (%s)", node.GetName(), node.GetError()))
 		}
-		following = following || !follows(node)
+		if !follows(node) {
+			following = true
+		}
 	}
 	if len(missing) > 0 {
-		return errs.New(errs.Unavailable, "these nodes must confirm it: start them, or remove them: %s", strings.Join(missing, ", "))
+		return errs.New(errs.Unavailable, "these nodes must confirm it: start them, or remove them: %s",
+			strings.Join(missing, ", "))
 	}
 	if following {
 		return errFollowing
 	}
-	// A node that has joined meanwhile got its certificate from one that may not have followed then.
-	if _, err := term.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_Noop{Noop: &commandpb.Noop{}}}); err != nil {
+	// A node that has joined meanwhile may have got its certificate from a node that had not followed yet.
+	// After the no-op, the state lists every such node.
+	if _, err := term.Apply(ctx, consensus.Noop()); err != nil {
 		return err
 	}
 	sameNode := func(a, b *clusterpb.Node) bool { return a.GetId() == b.GetId() }

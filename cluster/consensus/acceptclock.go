@@ -7,17 +7,14 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/clusterpb"
-	"waypoint/api/commandpb"
 	"waypoint/api/nodepb"
 	"waypoint/errs"
 )
 
-// ClockSteps accepts large steps of the clocks, whichever node leads.
-type ClockSteps struct{ Consensus *Consensus }
-
-// AcceptClock has the leader accept a step; see Clock.AcceptAsLeader.
-func (s ClockSteps) AcceptClock(ctx context.Context, req *clusterpb.AcceptClockRequest) (resp *clusterpb.AcceptClockResponse, err error) {
-	c := s.Consensus
+// AcceptClock has the leader accept a large step of the clocks, whichever node leads; see Clock.AcceptAsLeader.
+func (c *Consensus) AcceptClock(
+	ctx context.Context, req *clusterpb.AcceptClockRequest,
+) (resp *clusterpb.AcceptClockResponse, err error) {
 	err = c.CallLeader(ctx, ApplyLimit, func(ctx context.Context) (err error) {
 		if c.leadership.awaitLeadership(ctx) != nil {
 			resp, err = c.Clock.AcceptAsLeader(ctx, req)
@@ -32,10 +29,12 @@ func (s ClockSteps) AcceptClock(ctx context.Context, req *clusterpb.AcceptClockR
 }
 
 // AcceptAsLeader compares the clocks of the voters with the cluster's time, and returns both.
-// If the time does not follow the clocks, because they are too far ahead, and req is not only
-// a check, the time then steps to theirs. If this node does not lead, the error is
+// If the clocks are so far ahead that the cluster's time does not follow them, it then steps that
+// time to theirs, unless req only asks for a check. If this node does not lead, the error is
 // Unavailable.
-func (c *Clock) AcceptAsLeader(ctx context.Context, req *clusterpb.AcceptClockRequest) (*clusterpb.AcceptClockResponse, error) {
+func (c *Clock) AcceptAsLeader(
+	ctx context.Context, req *clusterpb.AcceptClockRequest,
+) (*clusterpb.AcceptClockResponse, error) {
 	term := c.leadership.leading()
 	if term == nil {
 		return nil, errs.New(errs.Unavailable, "this node does not lead")
@@ -46,11 +45,13 @@ func (c *Clock) AcceptAsLeader(ctx context.Context, req *clusterpb.AcceptClockRe
 	now := c.Now()
 	c.mu.Lock()
 	resp := &clusterpb.AcceptClockResponse{
-		ClusterTime: timestamppb.New(now), Clocks: timestamppb.New(time.Unix(0, c.base+int64(c.at))), Held: c.held,
+		ClusterTime: timestamppb.New(now),
+		Clocks:      timestamppb.New(time.Unix(0, c.base+int64(c.at))),
+		Held:        c.held,
 	}
 	step := c.held && !req.GetCheck()
 	if step {
-		c.settled = false
+		c.settled = false // advance holds back a large step only while settled is set.
 		c.advance(c.elapsed(), unixNano(c.replica.store.Meta().Time), true)
 		c.settled = true
 	}
@@ -59,6 +60,6 @@ func (c *Clock) AcceptAsLeader(ctx context.Context, req *clusterpb.AcceptClockRe
 		return resp, nil
 	}
 	// The other nodes learn the time from entries.
-	_, err := term.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_Noop{Noop: &commandpb.Noop{}}})
+	_, err := term.Apply(ctx, Noop())
 	return resp, err
 }

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// ApplyLimit bounds a write with all its attempts: no election takes that long.
+	// ApplyLimit limits a write with all its attempts. It is longer than any election.
 	ApplyLimit = 30 * time.Second
 	// appliedLimit bounds the wait for this node to apply a committed entry.
 	appliedLimit = time.Second
@@ -18,27 +18,35 @@ const (
 
 // Apply has a command carried out, whichever node leads, and returns its result
 // with the index set. A refusal by the state machine is returned as an error of its
-// kind, beside the result. Apply tries again, with the same request id and so at
-// most once, until ctx ends or for 30 s; then the error is OutcomeUnknown if the
-// command may have been carried out, and of another kind if it was not. Before it
+// kind, beside the result. Apply tries again until ctx ends or for 30 s. All attempts have the
+// same request id, so the command takes effect at most once. If they all fail, the error is OutcomeUnknown
+// if the command may have been carried out, and of another kind if it was not. Before it
 // returns, it waits up to 1 s until this node has applied the command.
 func (c *Consensus) Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error) {
 	var result *commandpb.Result
-	var once error // why a command without a request id must not be tried again
+	var final error // an unknown outcome that ends the attempts
 	err := c.CallLeader(ctx, ApplyLimit, func(ctx context.Context) (err error) {
-		if result, err = c.propose(ctx, cmd); err != nil {
+		result, err = c.propose(ctx, cmd)
+		if err != nil {
 			c.Replica.Stats.Rejected.Add(1)
 		}
 		if cmd.GetRequestId() == "" && errs.Is(err, errs.OutcomeUnknown) {
-			once, err = err, nil
+			// Without a request id, another attempt could apply the command twice.
+			final = err
+			return nil
 		}
 		return err
 	})
-	if err != nil || once != nil {
-		return nil, cmp.Or(err, once)
+	if err != nil || final != nil {
+		return nil, cmp.Or(err, final)
 	}
 	c.WaitApplied(ctx, result.GetIndex())
 	return result, errs.FromProto(result.GetError())
+}
+
+// Noop returns a command that changes nothing. Once it is applied on a node, so is everything before it in the log.
+func Noop() *commandpb.Command {
+	return &commandpb.Command{Kind: &commandpb.Command_Noop{Noop: &commandpb.Noop{}}}
 }
 
 // propose makes one attempt, here or through the leader.
@@ -78,7 +86,9 @@ func (c *Consensus) WaitApplied(ctx context.Context, index uint64) {
 // each, in order; a result without an index means that the command was not, or not
 // certainly, carried out. If this node does not lead, nothing is done and the error
 // is Unavailable.
-func (c *Consensus) ApplyBatch(ctx context.Context, from string, cmds []*commandpb.Command) ([]*commandpb.Result, error) {
+func (c *Consensus) ApplyBatch(
+	ctx context.Context, from string, cmds []*commandpb.Command,
+) ([]*commandpb.Result, error) {
 	if c.leadership.awaitLeadership(ctx) == nil {
 		return nil, errs.New(errs.Unavailable, "this node does not lead")
 	}

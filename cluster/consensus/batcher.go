@@ -7,12 +7,12 @@ import (
 
 // readIndexBatcher lets many readers share one read index. A reader never gets an
 // index that was requested before the read began: reads that begin while a request
-// is in flight wait for the next one.
+// is in flight wait for the next request.
 type readIndexBatcher struct {
 	fetch func(ctx context.Context) (readIndex, error)
 
 	mu     sync.Mutex
-	next   *readBatch // nil: no reader waits
+	next   *readBatch // the readers that wait for the next request; nil if there are none
 	wake   chan struct{}
 	closed chan struct{}
 }

@@ -23,7 +23,7 @@ const (
 var (
 	// errShutdown ends all attempts: this node accepts nothing any more.
 	errShutdown = errs.New(errs.Unavailable, "this node is shutting down")
-	// errNoLeader is why an attempt was not made. CallLeader reports noLeader instead.
+	// errNoLeader ends an attempt that found no leader to ask. CallLeader reports Consensus.noLeader instead.
 	errNoLeader = errs.New(errs.Unavailable, "no leader is known")
 )
 
@@ -32,7 +32,7 @@ var (
 // (Unavailable, StaleAttempt, Canceled, Deadline) and when fn may have taken effect
 // (OutcomeUnknown), so what fn does must be idempotent; any other error is final.
 // If all attempts failed, the error is OutcomeUnknown if one of them may have taken
-// effect; else that of ctx if it has ended; else Unavailable, with the reason.
+// effect. Otherwise it is the error of ctx if ctx has ended, or else Unavailable, with the reason.
 func (c *Consensus) CallLeader(ctx context.Context, limit time.Duration, fn func(context.Context) error) error {
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -85,7 +85,7 @@ func waitForLeader(ctx context.Context, pause *backoff.Backoff, changed <-chan s
 }
 
 // TryLeader calls fn once with a client of the leader. The context of fn also ends
-// when that node stops leading. If there is no leader, or this node is it, the
+// when that node stops leading. If there is no leader, or this node is the leader, the
 // error is Unavailable.
 func (c *Consensus) TryLeader(ctx context.Context, fn func(context.Context, nodepb.NodeServiceClient) error) error {
 	return c.leader.call(ctx, fn)
@@ -103,14 +103,18 @@ func (c *Consensus) noLeader() error {
 			up++
 		}
 	}
-	switch need := Majority(voters); {
+	need := Majority(voters)
+	switch {
 	case voters == 0:
-		return errs.New(errs.Unavailable, "this node has not been added to the cluster yet: try another node or try again")
+		return errs.New(errs.Unavailable,
+			"this node has not been added to the cluster yet: try another node or try again")
 	case up >= need:
 		return errs.New(errs.Unavailable,
-			"no leader at the moment (%d of %d nodes up): try again, or read this node's own state with -stale", up, voters)
+			"no leader at the moment (%d of %d nodes up): try again, or read this node's own state with -stale",
+			up, voters)
 	default:
 		return errs.New(errs.Unavailable,
-			"no quorum (%d of %d nodes up, %d needed): start the others, or read this node's own state with -stale", up, voters, need)
+			"no quorum (%d of %d nodes up, %d needed): start the others, or read this node's own state with -stale",
+			up, voters, need)
 	}
 }

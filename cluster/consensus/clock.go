@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"waypoint/api/commandpb"
 	"waypoint/api/nodepb"
 )
 
@@ -21,7 +20,7 @@ const (
 	// step is more likely a mistake, such as a time server with a wrong year, and cannot be
 	// taken back.
 	maxStep = 24 * time.Hour
-	// maxSilence is how long the leader goes without a log entry: the others learn the
+	// maxSilence is the longest time that the leader goes without a log entry, because the others learn the
 	// time from entries.
 	maxSilence = 30 * time.Second
 	// While the cluster's time is ahead of the clocks, it loses one part in slowdown
@@ -48,20 +47,29 @@ type Clock struct {
 	caughtUp   chan struct{} // closed when synced is set
 
 	mu        sync.Mutex
-	lastEntry int64           // time of the newest entry that was seen
-	value     int64           // the cluster's time
-	at        time.Duration   // the monotonic time when it was that
-	base      int64           // the median of the clocks at monotonic time 0; 0: not known
-	settled   bool            // the time has agreed with a node's clock since all nodes were stopped
-	held      bool            // the time does not follow the clocks, which are too far ahead
-	warned    bool            // of that
-	skewed    map[string]bool // nodes whose clocks are known to be off
+	lastEntry int64         // time of the newest entry that was seen
+	value     int64         // the cluster's time at the monotonic time in at
+	at        time.Duration // monotonic time at which value was computed
+	base      int64         // median of the voters' clocks at monotonic time 0, or 0 if it is unknown
+	// settled says that the cluster's time has agreed with some node's clock since all nodes were last stopped.
+	// Until then, a large step may just be the time for which the cluster was down.
+	settled bool
+	held    bool            // the cluster's time does not follow the clocks, because they are too far ahead
+	warned  bool            // the value of held that logSkew saw last
+	skewed  map[string]bool // nodes whose clocks are known to be off
 }
 
 func newClock(r *Replica, l *leadership, cfg *Config) *Clock {
 	return &Clock{
-		replica: r, leadership: l, peers: cfg.Peers, local: cfg.LocalTime, tuning: cfg.Tuning, logger: cfg.Logger,
-		started: sinceBoot(), skewed: make(map[string]bool), caughtUp: make(chan struct{}),
+		replica:    r,
+		leadership: l,
+		peers:      cfg.Peers,
+		local:      cfg.LocalTime,
+		tuning:     cfg.Tuning,
+		logger:     cfg.Logger,
+		started:    sinceBoot(),
+		skewed:     make(map[string]bool),
+		caughtUp:   make(chan struct{}),
 	}
 }
 
@@ -80,10 +88,9 @@ func (c *Clock) Now() time.Time {
 	return now
 }
 
-// Compare returns the time of this node's clock, for the leader to compare. settled says
-// whether the cluster's time has agreed with the clock of some node since all nodes were
-// stopped: a node that has seen it tells the others, so that it stays known while they
-// restart in turn.
+// Compare returns the time of this node's clock, for the leader to compare. settled and known say
+// whether the leader and this node know that the cluster's time has agreed with some node's clock since
+// all nodes were last stopped. Nodes tell each other, so that the fact survives a rolling restart.
 func (c *Clock) Compare(settled bool) (local time.Time, known bool) {
 	if settled {
 		c.setSettled()
@@ -91,8 +98,8 @@ func (c *Clock) Compare(settled bool) (local time.Time, known bool) {
 	return c.local(), c.isSettled()
 }
 
-// HeldStep returns how far the clocks of most voters are ahead of the cluster's time, if that
-// does not follow them; otherwise 0. Only the leader knows.
+// HeldStep returns how far the clocks of most voters are ahead of the cluster's time, if the cluster's
+// time does not follow them. Otherwise it returns 0, as it always does on a follower.
 func (c *Clock) HeldStep() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -106,8 +113,8 @@ func (c *Clock) HeldStep() time.Duration {
 // then on only the cluster's time counts.
 func (c *Clock) Synced() bool { return c.synced.Load() }
 
-// WhenSynced returns a channel that is closed once Synced is true. Until then the state is
-// that of the last snapshot, or of any moment since.
+// WhenSynced returns a channel that is closed once Synced is true. Until then the state may be
+// as old as the last snapshot.
 func (c *Clock) WhenSynced() <-chan struct{} { return c.caughtUp }
 
 func (c *Clock) markSynced() {
@@ -120,7 +127,7 @@ func (c *Clock) markSynced() {
 func (c *Clock) elapsed() time.Duration { return sinceBoot() - c.started }
 
 func (c *Clock) read(leads bool) time.Time {
-	// Before the lock, which every call takes: a busy machine may interrupt the system call for long.
+	// The system call comes before the lock, which every call takes, because it can take long on a busy machine.
 	at := c.elapsed()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -140,16 +147,21 @@ func (c *Clock) advance(at time.Duration, lastEntry int64, leads bool) {
 			next = lastEntry
 		}
 	}
-	if median := c.base + int64(at); leads && c.base != 0 {
-		ahead := time.Duration(median - next)
-		if c.held = c.settled && ahead > maxStep; !c.held {
-			next = max(median, min(next, max(lastEntry, c.value+passed-passed/slowdown)))
+	if leads && c.base != 0 {
+		median := c.base + int64(at)
+		c.held = c.settled && time.Duration(median-next) > maxStep
+		if !c.held {
+			// A time that is behind the median steps forward to it. A time that is ahead runs
+			// slower, but does not fall behind the newest entry.
+			slowed := max(lastEntry, c.value+passed-passed/slowdown)
+			next = max(median, min(next, slowed))
 		}
 	}
-	c.value, c.at = next, max(at, c.at)
+	c.value = next
+	c.at = max(at, c.at)
 }
 
-// follow reads the time regularly, so that it knows when the newest entry came.
+// follow reads the time regularly, so that the Clock notices each new entry soon after it arrives.
 func (c *Clock) follow(ctx context.Context) error {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -176,7 +188,7 @@ func (c *Clock) runAsLeader(ctx context.Context, term *LeaderTerm) error {
 		now := c.Now()
 		c.logSkew(readings)
 		if now.Sub(c.replica.store.Meta().Time) > maxSilence {
-			if _, err := term.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_Noop{Noop: &commandpb.Noop{}}}); err != nil {
+			if _, err := term.Apply(ctx, Noop()); err != nil {
 				c.logger.Debug("cannot send the time to the other nodes", "error", err)
 			}
 		}
@@ -190,9 +202,9 @@ func (c *Clock) runAsLeader(ctx context.Context, term *LeaderTerm) error {
 }
 
 // startTerm makes sure that a new leader does not stamp entries with a time from long
-// ago. One that was in sync as a follower need not wait for the others. After all
+// ago. A leader that was in sync as a follower need not wait for the others. After all
 // nodes have restarted, the others may not have loaded the list of members yet and
-// refuse to answer: it retries with growing timeouts before it falls back to its own
+// refuse to answer. So startTerm retries with growing timeouts before it falls back to this node's
 // clock, which alone is not enough for a large step.
 func (c *Clock) startTerm(ctx context.Context) {
 	c.setBase(0)
@@ -221,7 +233,10 @@ func (c *Clock) localBase() int64 { return unixNano(c.local()) - int64(c.elapsed
 func (c *Clock) setBase(base int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.base, c.held = base, c.held && base != 0
+	c.base = base
+	if base == 0 {
+		c.held = false
+	}
 }
 
 func (c *Clock) setSettled() {
@@ -256,7 +271,10 @@ func (c *Clock) compare(ctx context.Context, all bool) []reading {
 	for _, id := range others {
 		asking.Go(func() { answers <- reading{id, c.ask(ctx, id)} })
 	}
-	for asked := len(others); asked > 0 && (all || len(readings)-1 < need); asked-- {
+	for pending := len(others); pending > 0; pending-- {
+		if !all && len(readings)-1 >= need {
+			break
+		}
 		if r := <-answers; r.base != 0 {
 			readings = append(readings, r)
 		}
@@ -268,8 +286,8 @@ func (c *Clock) compare(ctx context.Context, all bool) []reading {
 	return readings
 }
 
-// median returns the reading in the middle; of two, the earlier: a time that is
-// behind can be corrected at once, one that is ahead only by waiting.
+// median returns the reading in the middle, or the earlier of two. A time that is
+// behind can be corrected at once, but a time that is ahead only by waiting.
 func median(readings []reading) int64 {
 	sorted := slices.SortedFunc(slices.Values(readings), func(a, b reading) int { return cmp.Compare(a.base, b.base) })
 	return sorted[(len(sorted)-1)/2].base
@@ -290,30 +308,35 @@ func (c *Clock) ask(ctx context.Context, id string) int64 {
 	if resp.GetClockSettled() {
 		c.setSettled()
 	}
-	return resp.GetTime() - int64(sent+(c.elapsed()-sent)/2)
+	// The node is assumed to have read its clock halfway through the call.
+	readAt := sent + (c.elapsed()-sent)/2
+	return resp.GetTime() - int64(readAt)
 }
 
-// logSkew logs once which node's clock is off, and that a step must be accepted.
+// logSkew warns of each node whose clock has become wrong, and of a step that an operator must accept.
+// It does not repeat a warning while the cause lasts.
 func (c *Clock) logSkew(readings []reading) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	right := c.base
+	trusted := c.base // the time that the clocks are compared with, at monotonic time 0
 	if c.held {
-		right = c.value - int64(c.at)
+		trusted = c.value - int64(c.at)
 	}
 	if c.held != c.warned {
 		c.warned = c.held
 		if c.held {
-			c.logger.Warn("the clocks of most nodes are far ahead of the cluster's time, which does not follow them: set them, or if they are right, run \"waypoint operator clock accept\"",
-				"by", time.Duration(c.base-right).Round(time.Second))
+			c.logger.Warn("the clocks of most nodes are far ahead of the cluster's time, which does not follow them: "+
+				"set them, or if they are right, run \"waypoint operator clock accept\"",
+				"by", time.Duration(c.base-trusted).Round(time.Second))
 		}
 	}
 	for _, r := range readings {
-		by := time.Duration(r.base - right)
+		by := time.Duration(r.base - trusted)
 		if skewed := by.Abs() > maxSkew; skewed != c.skewed[r.id] {
 			c.skewed[r.id] = skewed
 			if skewed {
-				c.logger.Warn("a node's clock is wrong: the cluster does not depend on it, but set it", "node", r.id, "by", by.Round(time.Second))
+				c.logger.Warn("a node's clock is wrong: the cluster does not depend on it, but set it",
+					"node", r.id, "by", by.Round(time.Second))
 			}
 		}
 	}

@@ -41,8 +41,8 @@ type StateMachine interface {
 // Config configures a node's part in consensus.
 type Config struct {
 	NodeID   string
-	Dir      string // of Raft's files
-	LogStore string // of raftstore.Kinds; default: what Dir has
+	Dir      string // directory of Raft's files
+	LogStore string // one of raftstore.Kinds; default: the kind in Dir
 	Store    *state.Store
 	FSM      StateMachine // changes Store
 	Stream   raft.StreamLayer
@@ -51,8 +51,8 @@ type Config struct {
 	Tuning   Tuning
 	// Avoid reports whether a node should lead only if no other can. Default: none.
 	Avoid func(nodeID string) bool
-	// BeforeLeading is called in each new term before this node accepts changes, and returns
-	// when it may, or when its context ends, with the term. Optional.
+	// BeforeLeading is called in each new term before this node accepts changes. It returns when the node
+	// may accept them, or when its context ends, which happens at the end of the term. Optional.
 	BeforeLeading func(ctx context.Context)
 	// LocalTime is this node's clock.
 	LocalTime func() time.Time
@@ -64,18 +64,18 @@ type Config struct {
 
 // Tuning holds the timers and bounds of consensus.
 type Tuning struct {
-	Heartbeat time.Duration // followers wait that long for the leader
-	Election  time.Duration
-	Lease     time.Duration // a leader without a quorum steps down after it
-	Commit    time.Duration // an idle leader sends followers the commit index
-	IO        time.Duration // bounds one message between Raft peers
-	Confirm   time.Duration // bounds one quorum check
-	Disk      time.Duration // bounds one write of Raft's stores
-	Clocks    time.Duration // between comparisons of the voters' clocks
+	Heartbeat time.Duration // how long followers wait for the leader before an election
+	Election  time.Duration // how long a candidate waits for votes
+	Lease     time.Duration // how long a leader goes without a quorum before it steps down
+	Commit    time.Duration // how long an idle leader waits before it sends followers the commit index
+	IO        time.Duration // limit of one message between Raft peers
+	Confirm   time.Duration // limit of one quorum check
+	Disk      time.Duration // limit of one write to Raft's stores
+	Clocks    time.Duration // time between two comparisons of the voters' clocks
 
-	SnapshotAfter uint64        // log entries
-	SnapshotEvery time.Duration // at least between two checks, at most twice that
-	TrailingLogs  uint64        // log entries kept behind a snapshot
+	SnapshotAfter uint64        // number of log entries after which a snapshot is taken
+	SnapshotEvery time.Duration // shortest time between two checks of SnapshotAfter; the longest is twice as long
+	TrailingLogs  uint64        // number of log entries that are kept behind a snapshot
 }
 
 // Consensus is this node's part in the replicated state.
@@ -113,7 +113,7 @@ func Open(cfg Config) (*Consensus, error) {
 func (c *Consensus) Run(ctx context.Context) error {
 	return task.Run(ctx,
 		c.leader.run,
-		c.leadership.drainNotifications,
+		c.leadership.receiveNotifications,
 		func(ctx context.Context) error { return c.leadership.run(ctx, c.Clock, c.proposer) },
 		c.proposer.run,
 		c.forwarder.run,
@@ -139,10 +139,10 @@ func (c *Consensus) LeaderID() string { return c.Replica.leaderID() }
 // applied everything from earlier terms yet.
 func (c *Consensus) Leading() *LeaderTerm { return c.leadership.leading() }
 
-// WhileLeader registers a task that runs while this node leads. Run is called each
+// WhileLeader registers a task that runs while this node leads. The function run is called each
 // time the node has become leader and has applied everything from earlier terms,
-// with a context that ends with leadership. If it fails while the node still leads,
-// the node transfers leadership. Register before Run.
+// with a context that ends with leadership. If run fails while the node still leads,
+// the node transfers leadership. WhileLeader must be called before Consensus.Run.
 func (c *Consensus) WhileLeader(name string, run func(ctx context.Context, term *LeaderTerm) error) {
 	c.leadership.tasks = append(c.leadership.tasks, leaderTask{name, run})
 }

@@ -2,8 +2,8 @@ package consensus
 
 import "sync"
 
-// Fatal is how this node ends after an error that its process must not survive,
-// such as a failed fsync.
+// Fatal records an error that this node's process must not survive, such as a failed fsync,
+// and wakes the goroutines that wait on Done.
 type Fatal struct {
 	onFatal func(error)
 

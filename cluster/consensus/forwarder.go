@@ -20,7 +20,7 @@ const (
 	messageLimit = 10 * time.Second
 )
 
-// forwarder sends a follower's commands to the leader: those that wait at the same
+// forwarder sends a follower's commands to the leader. Commands that wait at the same
 // time go in one message.
 type forwarder struct {
 	leader *leaderWatch
@@ -38,7 +38,7 @@ func (f *forwarder) run(ctx context.Context) error {
 	defer sending.Wait()
 	slots := make(chan struct{}, messagesInflight)
 	for {
-		// First the slot: while all are taken, commands gather.
+		// The slot is taken before the batch, so that commands gather while all slots are in use.
 		select {
 		case slots <- struct{}{}:
 		case <-ctx.Done():
@@ -89,17 +89,18 @@ func forwardError(err error) error {
 	if err == nil {
 		return nil
 	}
-	switch known := errs.FromStatus(err); errs.KindOf(known) {
+	known := errs.FromStatus(err)
+	switch errs.KindOf(known) {
 	case errs.Unavailable:
 		if errs.Answered(err) {
 			return known
 		}
 	case errs.Unauthenticated, errs.PermissionDenied:
-		// This is about the node, which may have been removed and not know it yet, and
-		// not about its caller: why a command is refused is in its result.
+		// The leader refuses this node, which may have been removed without knowing it yet. A refusal
+		// of a command's caller would be in that command's result instead.
 		return errs.New(errs.Unavailable, "the leader accepts nothing from this node, use another one: %w", known)
 	case errs.Protocol, errs.Exhausted, errs.Invalid, errs.Unimplemented:
 		return known
 	}
-	return errs.New(errs.OutcomeUnknown, "the leader did not answer: %w", errs.FromStatus(err))
+	return errs.New(errs.OutcomeUnknown, "the leader did not answer: %w", known)
 }

@@ -8,8 +8,8 @@ import (
 )
 
 // replicaFSM is the state machine of a running node. It measures how long entries take,
-// and paces snapshots. When the node stops, it gives up the snapshot that it writes or
-// restores: the next start does without.
+// and paces snapshots. When the node stops, it abandons a snapshot that it is writing or
+// restoring, because the next start does not need that snapshot.
 type replicaFSM struct {
 	raft.FSM
 	stats    *Stats
@@ -34,8 +34,10 @@ func (f replicaFSM) Snapshot() (raft.FSMSnapshot, error) {
 
 // Restore implements raft.FSM.
 func (f replicaFSM) Restore(r io.ReadCloser) error {
+	// A restore does not pause. The pacer only ends it when the node stops.
+	interruptible := &pacedReader{r, &pacer{pause: func(time.Duration) {}, stopping: f.stopping}}
 	return f.FSM.Restore(struct {
 		io.Reader
 		io.Closer
-	}{&pacedReader{r, &pacer{pause: func(time.Duration) {}, stopping: f.stopping}}, r})
+	}{interruptible, r})
 }

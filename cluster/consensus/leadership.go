@@ -80,20 +80,20 @@ func (t *LeaderTerm) Confirm(ctx context.Context) error {
 
 // leadership runs the leader's tasks while this node leads.
 type leadership struct {
-	replica   *Replica
-	gossip    Gossip
-	avoid     func(nodeID string) bool // may be nil
-	ioTimeout time.Duration
-	logger    hclog.Logger
-	tasks     []leaderTask
-	reads     *reads                    // set before run
-	before    func(ctx context.Context) // Config.BeforeLeading
-	notified  chan struct{}             // Raft reported a change; one slot
-	ready     atomic.Pointer[LeaderTerm]
+	replica       *Replica
+	gossip        Gossip
+	avoid         func(nodeID string) bool // may be nil
+	ioTimeout     time.Duration
+	logger        hclog.Logger
+	tasks         []leaderTask
+	reads         *reads                     // set before run
+	beforeLeading func(ctx context.Context)  // see Config.BeforeLeading; may be nil
+	notified      chan struct{}              // wakes run when Raft has reported a change; one slot
+	ready         atomic.Pointer[LeaderTerm] // the current term, once this node is ready to lead in it
 
 	mu      sync.Mutex
-	cancel  context.CancelCauseFunc // ends the running term; nil: none
-	term    uint64                  // the running one
+	cancel  context.CancelCauseFunc // ends the running term; nil if no term runs
+	term    uint64                  // number of the running term
 	changed chan struct{}           // closed when ready changes or Raft reports a change
 }
 
@@ -104,12 +104,18 @@ type leaderTask struct {
 
 func newLeadership(r *Replica, cfg *Config) *leadership {
 	return &leadership{
-		replica: r, gossip: cfg.Gossip, avoid: cfg.Avoid, before: cfg.BeforeLeading, ioTimeout: cfg.Tuning.IO, logger: cfg.Logger,
-		notified: make(chan struct{}, 1), changed: make(chan struct{}),
+		replica:       r,
+		gossip:        cfg.Gossip,
+		avoid:         cfg.Avoid,
+		beforeLeading: cfg.BeforeLeading,
+		ioTimeout:     cfg.Tuning.IO,
+		logger:        cfg.Logger,
+		notified:      make(chan struct{}, 1),
+		changed:       make(chan struct{}),
 	}
 }
 
-// leading returns the term if this node leads and is ready to.
+// leading returns the term if this node leads and is ready to accept changes, and otherwise nil.
 func (l *leadership) leading() *LeaderTerm {
 	t := l.ready.Load()
 	if t == nil || !l.replica.isLeader(t.term) {
@@ -148,10 +154,10 @@ func (l *leadership) notifyChanged() {
 	l.changed = make(chan struct{})
 }
 
-// drainNotifications receives Raft's notifications at once, since Raft blocks until
-// they are received. It also ends a term that is over: leadership may be lost and
+// receiveNotifications receives Raft's notifications at once, since Raft blocks until
+// they are received. It also ends a term that is over, because leadership may be lost and
 // won again between two notifications.
-func (l *leadership) drainNotifications(ctx context.Context) error {
+func (l *leadership) receiveNotifications(ctx context.Context) error {
 	for {
 		select {
 		case <-l.replica.notifications:
@@ -187,7 +193,8 @@ func (l *leadership) run(ctx context.Context, clock *Clock, proposer *proposer) 
 			case errors.Is(err, raft.ErrLeadershipTransferInProgress) && stuckSince.IsZero():
 				stuckSince = time.Now()
 			case errors.Is(err, raft.ErrLeadershipTransferInProgress) && time.Since(stuckSince) > transferStuck:
-				l.replica.Fatal.Report(fmt.Errorf("a leadership transfer has been in progress for more than %v", transferStuck))
+				stuck := fmt.Errorf("a leadership transfer has been in progress for more than %v", transferStuck)
+				l.replica.Fatal.Report(stuck)
 			case errors.Is(err, errTaskFailed):
 				if err := l.transfer(); err != nil {
 					l.logger.Warn("cannot transfer leadership", "error", err)
@@ -206,13 +213,20 @@ func (l *leadership) run(ctx context.Context, clock *Clock, proposer *proposer) 
 }
 
 // runAsLeader runs the tasks for one term. It returns when the term is over and all
-// tasks have ended: nil if leadership was lost.
+// tasks have ended. The error is nil if leadership was lost.
 func (l *leadership) runAsLeader(ctx context.Context, clock *Clock, proposer *proposer) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(ErrLeadershipLost)
-	t := &LeaderTerm{term: l.replica.Raft.CurrentTerm(), since: time.Now(), ctx: ctx, proposer: proposer, reads: l.reads}
+	t := &LeaderTerm{
+		term:     l.replica.Raft.CurrentTerm(),
+		since:    time.Now(),
+		ctx:      ctx,
+		proposer: proposer,
+		reads:    l.reads,
+	}
 	l.mu.Lock()
-	l.cancel, l.term = cancel, t.term
+	l.cancel = cancel
+	l.term = t.term
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()
@@ -220,7 +234,7 @@ func (l *leadership) runAsLeader(ctx context.Context, clock *Clock, proposer *pr
 		l.ready.Store(nil)
 		l.cancel = nil
 	}()
-	// Before this, the state may lack what earlier leaders have committed.
+	// Before the barrier, the state may lack what earlier leaders have committed.
 	err := l.replica.Raft.Barrier(l.ioTimeout).Error()
 	if !l.replica.isLeader(t.term) {
 		return nil
@@ -229,8 +243,8 @@ func (l *leadership) runAsLeader(ctx context.Context, clock *Clock, proposer *pr
 		return fmt.Errorf("apply what was committed before: %w", err)
 	}
 	clock.startTerm(ctx)
-	if l.before != nil {
-		l.before(ctx)
+	if l.beforeLeading != nil {
+		l.beforeLeading(ctx)
 	}
 	l.mu.Lock()
 	if ctx.Err() == nil {
@@ -247,7 +261,9 @@ func (l *leadership) runAsLeader(ctx context.Context, clock *Clock, proposer *pr
 }
 
 // runTasks runs the tasks until the term ends or one fails.
-func (l *leadership) runTasks(ctx context.Context, cancel context.CancelCauseFunc, t *LeaderTerm, tasks []leaderTask) error {
+func (l *leadership) runTasks(
+	ctx context.Context, cancel context.CancelCauseFunc, t *LeaderTerm, tasks []leaderTask,
+) error {
 	var running sync.WaitGroup
 	for _, job := range tasks {
 		running.Go(func() {

@@ -19,7 +19,7 @@ type leaderWatch struct {
 	peers   Peers
 
 	mu      sync.Mutex
-	id      string          // of the leader; "": none that this node knows of
+	id      string          // ID of the leader, or "" if this node knows of none
 	ctx     context.Context // ends when that node stops leading
 	cancel  context.CancelCauseFunc
 	changed chan struct{} // closed at the next change
@@ -66,8 +66,8 @@ func (w *leaderWatch) run(ctx context.Context) error {
 	for {
 		w.set(ctx, w.replica.leaderID())
 		select {
-		// Raft may drop an observation, but only while the channel holds one: the
-		// leader is read from Raft after that was received.
+		// Raft drops an observation only while the channel is full. No change is missed,
+		// because the leader is read from Raft after each receive.
 		case <-observations:
 		case <-ctx.Done():
 			w.set(ctx, "")

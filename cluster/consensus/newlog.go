@@ -11,16 +11,16 @@ import (
 	"waypoint/cluster/raftstore"
 )
 
-// NewLog says where Raft's files of a node are that does not run.
+// NewLog describes the Raft files of a node that is not running.
 type NewLog struct {
 	Dir      string
-	LogStore string // of raftstore.Kinds; default: the one that Dir has, or the first
+	LogStore string // one of raftstore.Kinds; default: the kind in Dir, or raftstore.Default
 	Tuning   Tuning
 	Logger   hclog.Logger
 }
 
-// Create creates the files of a node that joins a cluster. They are empty, but a
-// start that does not find them knows that they are lost.
+// Create creates the files of a node that joins a cluster. They are empty, but they must exist,
+// so that a start without them can tell that they were lost.
 func Create(l NewLog) error {
 	stores, err := l.open(true)
 	if err != nil {
@@ -37,25 +37,24 @@ func Bootstrap(l NewLog, nodeID string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	_, trans := raft.NewInmemTransport(raft.ServerAddress(nodeID)) // needed, but nothing is sent
-	err = raft.BootstrapCluster(raftConfig(l.Logger.Named("raft"), l.Tuning, nodeID, nil), stores.Log, stores.Stable, stores.Snapshots, trans,
-		raft.Configuration{Servers: []raft.Server{raftnet.Server(nodeID, raft.Voter)}})
+	_, trans := raft.NewInmemTransport(raft.ServerAddress(nodeID)) // The library needs a transport, but sends nothing.
+	config := raftConfig(l.Logger.Named("raft"), l.Tuning, nodeID, nil)
+	err = raft.BootstrapCluster(config, stores.Log, stores.Stable, stores.Snapshots, trans, onlyVoter(nodeID))
 	if err == nil {
 		err = stores.Log.StoreLog(&raft.Log{Index: 2, Term: 1, Type: raft.LogCommand, Data: data})
 	}
 	return errors.Join(err, stores.Close())
 }
 
-// CreateFrom creates the files of the only node of a cluster whose state is in data: that
-// after the entry with that index, in that term.
+// CreateFrom creates the files of the only node of a cluster from a snapshot in data.
+// index and term are those of the last entry that the snapshot contains.
 func CreateFrom(l NewLog, nodeID string, index, term uint64, data io.Reader) error {
 	stores, err := l.open(true)
 	if err != nil {
 		return err
 	}
-	_, trans := raft.NewInmemTransport(raft.ServerAddress(nodeID)) // needed, but nothing is sent
-	sink, err := stores.Snapshots.Create(raft.SnapshotVersionMax, index, term,
-		raft.Configuration{Servers: []raft.Server{raftnet.Server(nodeID, raft.Voter)}}, index, trans)
+	_, trans := raft.NewInmemTransport(raft.ServerAddress(nodeID)) // The library needs a transport, but sends nothing.
+	sink, err := stores.Snapshots.Create(raft.SnapshotVersionMax, index, term, onlyVoter(nodeID), index, trans)
 	if err != nil {
 		return errors.Join(err, stores.Close())
 	}
@@ -63,6 +62,11 @@ func CreateFrom(l NewLog, nodeID string, index, term uint64, data io.Reader) err
 		return errors.Join(err, sink.Cancel(), stores.Close())
 	}
 	return errors.Join(sink.Close(), stores.Close())
+}
+
+// onlyVoter returns the configuration of a cluster of one node.
+func onlyVoter(nodeID string) raft.Configuration {
+	return raft.Configuration{Servers: []raft.Server{raftnet.Server(nodeID, raft.Voter)}}
 }
 
 func (l *NewLog) open(create bool) (*raftstore.Stores, error) {

@@ -9,25 +9,24 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/commandpb"
-	"waypoint/cluster/raftnet"
 	"waypoint/cluster/raftstore"
 	"waypoint/errs"
 	"waypoint/internal/task"
 )
 
-// Offline is the replicated state of a node that does not run: its snapshot and its
-// whole log, also the entries that may never have been committed.
+// Offline is the replicated state of a node that is not running: its snapshot and its
+// whole log, including entries that may never have been committed.
 type Offline struct {
-	Index uint64 // of the newest entry
-	Term  uint64 // of that entry
-	// Unconfirmed are the newest entries with commands of which this node does not know
-	// that they were committed, oldest first. A leader proposes one such entry at a time, so
-	// all before the newest one of its term were.
+	Index uint64 // index of the newest entry
+	Term  uint64 // term of the newest entry
+	// Unconfirmed are the newest entries with commands that may not have been committed, oldest
+	// first. A leader proposes one such entry at a time, so an entry is known to be committed
+	// if another entry with commands follows it in the same term.
 	Unconfirmed []Unconfirmed
 
-	fsm       StateMachine
-	stores    *raftstore.Stores
-	confirmed raft.Log // the newest entry of the current term that is no configuration
+	fsm      StateMachine
+	stores   *raftstore.Stores
+	previous raft.Log // index and term of the last applied entry that is not a configuration
 }
 
 // Unconfirmed describes an entry that may not have been committed.
@@ -85,7 +84,8 @@ func (o *Offline) restore() error {
 			err = o.fsm.Restore(data)
 		}
 		if err == nil {
-			o.Index, o.Term = meta.Index, meta.Term
+			o.Index = meta.Index
+			o.Term = meta.Term
 			return nil
 		}
 		damaged = append(damaged, fmt.Errorf("load snapshot %s: %w", meta.ID, err))
@@ -94,13 +94,14 @@ func (o *Offline) restore() error {
 }
 
 func (o *Offline) apply(entry *raft.Log) error {
-	o.Index, o.Term = entry.Index, entry.Term
+	o.Index = entry.Index
+	o.Term = entry.Term
 	if entry.Type == raft.LogConfiguration {
 		return nil
 	}
 	if entry.Type == raft.LogCommand {
-		if o.confirmed.Term == entry.Term {
-			o.confirm(o.confirmed.Index)
+		if o.previous.Term == entry.Term {
+			o.confirm(o.previous.Index)
 		}
 		described, err := describe(entry)
 		if err != nil {
@@ -109,7 +110,7 @@ func (o *Offline) apply(entry *raft.Log) error {
 		o.Unconfirmed = append(o.Unconfirmed, described)
 		o.fsm.Apply(entry)
 	}
-	o.confirmed = raft.Log{Index: entry.Index, Term: entry.Term}
+	o.previous = raft.Log{Index: entry.Index, Term: entry.Term}
 	return nil
 }
 
@@ -141,7 +142,7 @@ func describe(entry *raft.Log) (Unconfirmed, error) {
 // returns that refusal and writes nothing.
 func (o *Offline) Recover(nodeID string, data []byte) error {
 	term := max(o.Term, o.stores.Stable.Term()) + 1
-	servers := raft.Configuration{Servers: []raft.Server{raftnet.Server(nodeID, raft.Voter)}}
+	servers := onlyVoter(nodeID)
 	entries := []*raft.Log{
 		{Index: o.Index + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(servers)},
 		{Index: o.Index + 2, Term: term, Type: raft.LogCommand, Data: data},
@@ -158,7 +159,8 @@ func (o *Offline) Recover(nodeID string, data []byte) error {
 	if err := o.stores.Log.StoreLogs(entries); err != nil {
 		return err
 	}
-	o.Index, o.Term = o.Index+2, term
+	o.Index += 2
+	o.Term = term
 	return nil
 }
 

@@ -21,8 +21,8 @@ const (
 )
 
 // proposer appends commands to the leader's log. Commands that wait at the same
-// time become one entry, and one entry at a time is in flight: meanwhile commands
-// gather, as an entry costs every node more than a command in it.
+// time become one entry, and one entry at a time is in flight. Meanwhile commands
+// gather, which pays because an entry costs every node more than a command in it.
 type proposer struct {
 	replica    *Replica
 	leadership *leadership
@@ -48,8 +48,8 @@ func (p *proposer) run(ctx context.Context) error {
 	}
 }
 
-// propose appends one entry and delivers its results. Commands that a leader issued
-// in another term are refused, and those that some server may not know yet.
+// propose appends one entry and delivers its results. It refuses commands that a leader issued
+// in another term, and commands that fail the state machine's check.
 func (p *proposer) propose(batch []*proposal) {
 	term := p.leadership.leading()
 	entry := &commandpb.Entry{}
@@ -59,7 +59,8 @@ func (p *proposer) propose(batch []*proposal) {
 		case term == nil:
 			prop.fail(errs.New(errs.Unavailable, "this node does not lead"))
 		case prop.cmd.GetTerm() != 0 && prop.cmd.GetTerm() != term.term:
-			prop.fail(errs.New(errs.StaleAttempt, "this node led in term %d, now in %d", prop.cmd.GetTerm(), term.term))
+			prop.fail(errs.New(errs.StaleAttempt,
+				"this node led in term %d, now in %d", prop.cmd.GetTerm(), term.term))
 		default:
 			if err := p.check(prop.cmd, p.clock.Now()); err != nil {
 				prop.fail(err)
@@ -126,11 +127,15 @@ func (p *proposer) pushCommit(waiting []string) {
 	}
 }
 
-// outcome unwraps what Raft returns for an entry. This is the only place that does.
+// outcome translates what Raft returns for an entry into results or an error. No other code reads Raft's futures
+// of commands.
 func outcome(future raft.ApplyFuture, commands int) ([]*commandpb.Result, error) {
-	switch err := future.Error(); {
+	err := future.Error()
+	switch {
 	case err == nil:
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout):
+	case errors.Is(err, raft.ErrNotLeader),
+		errors.Is(err, raft.ErrLeadershipTransferInProgress),
+		errors.Is(err, raft.ErrEnqueueTimeout):
 		return nil, errs.New(errs.Unavailable, "this node does not lead: %w", err)
 	default:
 		return nil, errs.New(errs.OutcomeUnknown, "the change may have been made: %w", err)
@@ -140,7 +145,8 @@ func outcome(future raft.ApplyFuture, commands int) ([]*commandpb.Result, error)
 	}
 	results, ok := future.Response().([]*commandpb.Result)
 	if !ok || len(results) != commands {
-		return nil, errs.New(errs.Internal, "the state machine returned %T for %d commands", future.Response(), commands)
+		return nil, errs.New(errs.Internal, "the state machine returned %T for %d commands",
+			future.Response(), commands)
 	}
 	return results, nil
 }

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// maxEntry is the size of a log entry in bytes. Larger ones delay heartbeats and
+	// maxEntry is the largest size of a log entry in bytes. Larger entries would delay heartbeats and
 	// every entry behind them.
 	maxEntry = 512 << 10
 	// MaxCommand is the size in bytes of the largest command that is accepted.
@@ -26,7 +26,7 @@ const (
 type proposal struct {
 	cmd  *commandpb.Command
 	size int
-	from string                 // node that waits for the result; empty: this one
+	from string                 // ID of the node that waits for the result; empty for this node
 	done chan *commandpb.Result // one slot
 }
 
@@ -45,16 +45,16 @@ func (p *proposal) fail(err error) {
 // queue holds proposals until they are sent together.
 type queue struct {
 	waiting chan *proposal
-	closed  chan struct{} // when no more batches are taken
-	next    *proposal     // taken, but too large for the last batch
+	closed  chan struct{} // closed when no more batches are taken
+	next    *proposal     // a proposal that did not fit into the last batch, and begins the next
 }
 
 func newQueue() *queue {
 	return &queue{waiting: make(chan *proposal, maxQueued), closed: make(chan struct{})}
 }
 
-// submit has one command decided. An error means that the state machine has not
-// decided; if it still may, the kind is OutcomeUnknown.
+// submit queues one command and waits for its result. An error means that the state machine has not
+// applied the command. If it may still do so, the error is of kind OutcomeUnknown.
 func (q *queue) submit(ctx context.Context, p *proposal) (*commandpb.Result, error) {
 	if err := q.put(ctx, p); err != nil {
 		return nil, err
@@ -96,8 +96,8 @@ func (q *queue) wait(ctx context.Context, p *proposal) (*commandpb.Result, error
 	}
 }
 
-// batch returns the proposals that wait, within bounds, and blocks until there is
-// one; nil when ctx ends.
+// batch returns the proposals that wait, within the limits. It blocks until there is at least
+// one, and returns nil when ctx ends.
 func (q *queue) batch(ctx context.Context, maxCount, maxBytes int) []*proposal {
 	first := q.next
 	q.next = nil
@@ -108,7 +108,8 @@ func (q *queue) batch(ctx context.Context, maxCount, maxBytes int) []*proposal {
 			return nil
 		}
 	}
-	batch, bytes := []*proposal{first}, first.size
+	batch := []*proposal{first}
+	bytes := first.size
 	for len(batch) < maxCount {
 		select {
 		case p := <-q.waiting:
@@ -116,7 +117,8 @@ func (q *queue) batch(ctx context.Context, maxCount, maxBytes int) []*proposal {
 				q.next = p
 				return batch
 			}
-			batch, bytes = append(batch, p), bytes+p.size
+			batch = append(batch, p)
+			bytes += p.size
 		default:
 			return batch
 		}

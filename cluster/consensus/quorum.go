@@ -18,20 +18,20 @@ const (
 	maxPending = 2
 )
 
-// quorumCheck checks whether enough voters are in a term. It asks as many as it
-// needs, first those that answered last, and the others if one is in another term or
-// takes long: asking all of them each time would double the cost of a read. It is
-// not safe for concurrent use.
+// quorumCheck checks whether enough voters are in a term. It first asks only as many voters as it
+// needs, beginning with those that answered most recently. It asks the others if a voter is in another
+// term or takes long. Asking all of them each time would double the cost of a read.
+// A quorumCheck is not safe for concurrent use.
 type quorumCheck struct {
 	termOf func(id string, term uint64) uint64
 	hedge  time.Duration
 	checks int
-	voters []*voter // the one that answered last comes first
+	voters []*voter // ordered by their last answer, the most recent first
 }
 
 type voter struct {
 	id      string
-	pending atomic.Int32 // answers that it owes, also to earlier checks
+	pending atomic.Int32 // number of unanswered requests, including those of earlier checks
 }
 
 // newQuorumCheck returns a check that gets a node's term from termOf, which returns
@@ -49,11 +49,12 @@ type answer struct {
 // for the rest, nor longer than ctx lasts.
 func (q *quorumCheck) confirm(ctx context.Context, ids []string, need int, term uint64) bool {
 	q.setVoters(ids)
-	waiting := slices.Clone(q.voters)
-	answers := make(chan answer, len(waiting)) // room for answers that come too late
+	unasked := slices.Clone(q.voters)
+	answers := make(chan answer, len(unasked)) // The buffer takes answers that come too late.
 	pending := 0
+	// ask sends requests to up to n more voters, and skips voters that owe too many answers.
 	ask := func(n int) {
-		waiting = slices.DeleteFunc(waiting, func(v *voter) bool {
+		unasked = slices.DeleteFunc(unasked, func(v *voter) bool {
 			if n == 0 || v.pending.Load() >= maxPending {
 				return false
 			}
@@ -61,21 +62,22 @@ func (q *quorumCheck) confirm(ctx context.Context, ids []string, need int, term 
 			pending++
 			n--
 			go func() {
-				now := q.termOf(v.id, term)
+				theirTerm := q.termOf(v.id, term)
 				v.pending.Add(-1)
-				answers <- answer{v, now}
+				answers <- answer{v, theirTerm}
 			}()
 			return true
 		})
 	}
 	first := need
-	if q.checks++; q.checks%askAllEvery == 0 {
-		first = len(waiting)
+	q.checks++
+	if q.checks%askAllEvery == 0 {
+		first = len(unasked)
 	}
 	ask(first)
 	hedge := time.NewTicker(q.hedge)
 	defer hedge.Stop()
-	for need > 0 && pending+len(waiting) > 0 {
+	for need > 0 && pending+len(unasked) > 0 {
 		select {
 		case a := <-answers:
 			pending--
@@ -86,7 +88,7 @@ func (q *quorumCheck) confirm(ctx context.Context, ids []string, need int, term 
 				ask(1)
 			}
 		case <-hedge.C:
-			ask(len(waiting))
+			ask(len(unasked))
 		case <-ctx.Done():
 			return false
 		}

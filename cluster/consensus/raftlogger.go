@@ -17,9 +17,9 @@ const (
 	maxRepeats = 3
 )
 
-// raftLogger drops repeated messages. The next one that it logs has the number of those
-// that were dropped. When the node stops, warnings and errors only say that connections
-// and work end, so they are debug messages.
+// raftLogger drops repeated messages, and adds their number to the next such message that it logs.
+// While the node stops, warnings and errors only say that connections and work are ending,
+// so it logs them as debug messages.
 type raftLogger struct {
 	hclog.Logger
 	now      func() time.Time
@@ -54,13 +54,16 @@ func (l *raftLogger) log(level hclog.Level, msg string, args []any) {
 		return
 	default:
 	}
-	peer, limit := peerOf(args), maxRepeats
+	peer := peerOf(args)
+	limit := maxRepeats
 	if peer != "" && level >= hclog.Warn {
 		limit = 1
 	}
-	if dropped, ok := l.admit(msg+"\x00"+peer, limit); !ok {
+	dropped, ok := l.admit(msg+"\x00"+peer, limit)
+	if !ok {
 		return
-	} else if dropped > 0 {
+	}
+	if dropped > 0 {
 		args = append(args[:len(args):len(args)], "dropped", dropped)
 	}
 	l.Logger.Log(level, msg, args...)
@@ -80,7 +83,8 @@ func peerOf(args []any) (peer string) {
 func (l *raftLogger) admit(key string, limit int) (dropped int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now, last := l.now(), l.logged[key]
+	now := l.now()
+	last := l.logged[key]
 	if last != nil && now.Sub(last.since) < repeatAfter {
 		if last.logged == limit {
 			last.dropped++
@@ -90,7 +94,7 @@ func (l *raftLogger) admit(key string, limit int) (dropped int, ok bool) {
 		return 0, true
 	}
 	l.logged[key] = &repeats{since: now, logged: 1}
-	for k, r := range l.logged { // few: messages times peers
+	for k, r := range l.logged { // The map is small: it has an element for each message and peer.
 		if now.Sub(r.since) > 2*repeatAfter {
 			delete(l.logged, k)
 		}

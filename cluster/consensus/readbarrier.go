@@ -12,8 +12,8 @@ import (
 	"waypoint/internal/backoff"
 )
 
-// readLimit bounds ReadBarrier: less than a client waits for one answer, so that the
-// client learns why, and more than an election takes.
+// readLimit limits ReadBarrier. It is longer than an election, but shorter than a client waits for
+// one answer, so that the client learns why the read failed.
 const readLimit = 3 * time.Second
 
 // ReadBarrier returns when this node's state holds everything that was acknowledged
@@ -41,9 +41,10 @@ func (c *Consensus) readBarrier(ctx context.Context) error {
 	store := c.Replica.store
 	if err := store.WaitIndex(ctx, read.epoch, read.index); err != nil {
 		_, applied := store.Index()
-		return errs.New(errs.Unavailable, "this node lags behind (%d of %d entries applied): try again or use another node", applied, read.index)
+		return errs.New(errs.Unavailable,
+			"this node lags behind (%d of %d entries applied): try again or use another node", applied, read.index)
 	}
-	// Indexes of different epochs do not compare: a restore is in progress.
+	// Indexes of different epochs cannot be compared. The epochs differ while a restore is in progress.
 	if epoch, _ := store.Index(); epoch != read.epoch {
 		return errs.New(errs.Unavailable, "this node has not loaded the restored state yet")
 	}
@@ -70,7 +71,9 @@ func (c *Consensus) ReadIndex(ctx context.Context, from string, term uint64) (ep
 		return "", 0, errs.New(errs.Unavailable, "this node does not lead")
 	}
 	var read readIndex
-	if need, others := c.Replica.otherVoters(); need == 1 && slices.Contains(others, from) && term == c.Replica.Raft.CurrentTerm() {
+	need, others := c.Replica.otherVoters()
+	callerCompletesQuorum := need == 1 && slices.Contains(others, from) && term == c.Replica.Raft.CurrentTerm()
+	if callerCompletesQuorum {
 		read, err = c.reads.confirmed(func(t *LeaderTerm) bool { return t.term == term })
 	} else {
 		read, err = c.reads.asLeader.get(ctx)
@@ -93,17 +96,18 @@ type reads struct {
 	replica    *Replica
 	leader     *leaderWatch
 	leadership *leadership
-	limit      time.Duration // of one quorum check
+	limit      time.Duration // limit of one quorum check
 	quorum     *quorumCheck
 
-	asLeader   *readIndexBatcher // this node confirms that it leads
-	fromLeader *readIndexBatcher // this node asks the leader
+	asLeader   *readIndexBatcher // used while this node leads; it confirms that with a quorum
+	fromLeader *readIndexBatcher // used while this node follows; it asks the leader
 }
 
 func newReads(r *Replica, leader *leaderWatch, l *leadership, limit time.Duration) *reads {
 	reads := &reads{replica: r, leader: leader, leadership: l, limit: limit}
 	reads.quorum = newQuorumCheck(reads.termOf)
-	reads.asLeader, reads.fromLeader = newReadIndexBatcher(reads.confirm), newReadIndexBatcher(reads.askLeader)
+	reads.asLeader = newReadIndexBatcher(reads.confirm)
+	reads.fromLeader = newReadIndexBatcher(reads.askLeader)
 	return reads
 }
 
@@ -161,8 +165,8 @@ func (r *reads) committed() (readIndex, error) {
 	if err != nil {
 		return readIndex{}, errs.New(errs.Internal, "find the newest command: %w", err)
 	}
-	// If the log holds no command any more, the state is that of the snapshot. What
-	// is applied is a command too, and committed.
+	// If the log no longer holds a command, the newest command is in the snapshot. The applied
+	// index covers that case, because it is always the index of a committed command.
 	epoch, applied := r.replica.store.Index()
 	return readIndex{epoch, max(index, applied)}, nil
 }
@@ -170,6 +174,6 @@ func (r *reads) committed() (readIndex, error) {
 // termOf sends a heartbeat and returns the term that the node is in; 0 if it does
 // not answer, which confirms nothing.
 func (r *reads) termOf(nodeID string, term uint64) uint64 {
-	now, _ := r.replica.Transport.Beat(raft.ServerID(nodeID), term)
-	return now
+	theirTerm, _ := r.replica.Transport.Beat(raft.ServerID(nodeID), term)
+	return theirTerm
 }

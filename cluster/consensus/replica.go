@@ -37,18 +37,21 @@ type Replica struct {
 	Stores    *raftstore.Stores
 	Stats     *Stats
 	Fatal     *Fatal
-	Heartbeat time.Duration // followers wait that long for the leader
+	Heartbeat time.Duration // how long followers wait for the leader before an election
 
 	id            string
 	store         *state.Store
-	notifications chan bool // of leadership gained or lost; Raft blocks on it
+	notifications chan bool // Raft sends here when it gains or loses leadership, and blocks if it is full
 	stopping      chan struct{}
 }
 
 func openReplica(cfg *Config) (_ *Replica, err error) {
 	r := &Replica{
-		Heartbeat: cfg.Tuning.Heartbeat, id: cfg.NodeID, store: cfg.Store,
-		notifications: make(chan bool, maxNotifications), stopping: make(chan struct{}),
+		Heartbeat:     cfg.Tuning.Heartbeat,
+		id:            cfg.NodeID,
+		store:         cfg.Store,
+		notifications: make(chan bool, maxNotifications),
+		stopping:      make(chan struct{}),
 	}
 	logger := func(name string) hclog.Logger {
 		return newRaftLogger(cfg.Logger.Named(name), time.Now, r.stopping)
@@ -61,7 +64,9 @@ func openReplica(cfg *Config) (_ *Replica, err error) {
 	r.Fatal = newFatal(func(err error) { r.onFatal(cfg, err) })
 	guard := raftstore.NewGuard(cfg.Tuning.Disk, r.Fatal.Report)
 	r.Stores, err = raftstore.Open(cfg.Dir, raftstore.Options{
-		Kind: cfg.LogStore, Guard: guard, Logger: logger("raft"),
+		Kind:   cfg.LogStore,
+		Guard:  guard,
+		Logger: logger("raft"),
 		Verify: func(snapshot io.Reader) error {
 			return state.VerifySnapshot(&pacedReader{snapshot, newPacer(r.stopping)})
 		},
@@ -73,13 +78,22 @@ func openReplica(cfg *Config) (_ *Replica, err error) {
 		return nil, fmt.Errorf("list snapshots: %w", err)
 	}
 	network := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: cfg.Stream, MaxPool: pooledConns, MaxRPCsInFlight: maxInflight, Timeout: cfg.Tuning.IO, Logger: logger("raft-net"),
+		Stream:          cfg.Stream,
+		MaxPool:         pooledConns,
+		MaxRPCsInFlight: maxInflight,
+		Timeout:         cfg.Tuning.IO,
+		Logger:          logger("raft-net"),
 	})
-	r.Transport = raftnet.NewTransport(network, raftnet.Node{Quiet: r.quiet, Leads: r.leads})
+	r.Transport = raftnet.NewTransport(network, raftnet.Node{HandleIfFollowing: r.handleIfFollowing, Leads: r.leads})
 	r.Raft, err = asynclog.Start(asynclog.Config{
-		Raft: raftConfig(logger("raft"), cfg.Tuning, cfg.NodeID, r.notifications), FSM: replicaFSM{cfg.FSM, r.Stats, r.stopping},
-		Log: r.Stores.Log, Stable: r.Stores.Stable, Snapshots: timedSnapshots{r.Stores.Snapshots, r.Stats}, Transport: r.Transport,
-		OnAppend: r.Transport.Appending, Fatal: r.Fatal.Report,
+		Raft:      raftConfig(logger("raft"), cfg.Tuning, cfg.NodeID, r.notifications),
+		FSM:       replicaFSM{cfg.FSM, r.Stats, r.stopping},
+		Log:       r.Stores.Log,
+		Stable:    r.Stores.Stable,
+		Snapshots: timedSnapshots{r.Stores.Snapshots, r.Stats},
+		Transport: r.Transport,
+		OnAppend:  r.Transport.Appending,
+		Fatal:     r.Fatal.Report,
 	})
 	if err != nil {
 		return nil, err
@@ -95,7 +109,7 @@ func (r *Replica) onFatal(cfg *Config, err error) {
 	if cfg.OnFatal != nil {
 		cfg.OnFatal(err)
 	}
-	// Last: the log may go to a disk that hangs too.
+	// Logging comes last, because the log may go to a disk that hangs too.
 	cfg.Logger.Error("this node cannot go on", "error", err)
 }
 
@@ -139,7 +153,7 @@ func (r *Replica) InContact(id string, now time.Time) bool {
 	return ok && now.Sub(c.At) < r.ContactWindow()
 }
 
-// Majority returns how many of so many voters are a quorum.
+// Majority returns how many voters are a quorum among the given number of voters.
 func Majority(voters int) int { return voters/2 + 1 }
 
 // otherVoters returns the other nodes that vote, and how many of them are a
@@ -150,7 +164,8 @@ func (r *Replica) otherVoters() (need int, others []string) {
 		if s.Suffrage != raft.Voter {
 			continue
 		}
-		if voters++; string(s.ID) == r.id {
+		voters++
+		if string(s.ID) == r.id {
 			self = 1
 		} else {
 			others = append(others, string(s.ID))
@@ -169,14 +184,14 @@ func (r *Replica) isLeader(term uint64) bool {
 	return r.Raft.State() == raft.Leader && r.Raft.CurrentTerm() == term
 }
 
-// leads reports whether this node leads in that term, and the other is a member.
+// leads reports whether this node leads in the term, and the node with the id is a member.
 func (r *Replica) leads(id raft.ServerID, term uint64) bool {
 	return r.isLeader(term) && slices.ContainsFunc(r.Servers(), func(s raft.Server) bool { return s.ID == id })
 }
 
-// quiet runs handle if a heartbeat of that term changes nothing here: this node
-// already follows in that term, and stays in it while handle runs.
-func (r *Replica) quiet(term uint64, handle func()) bool {
+// handleIfFollowing runs handle if a heartbeat of the term changes nothing here, because this node
+// already follows in that term. The node stays in the term while handle runs.
+func (r *Replica) handleIfFollowing(term uint64, handle func()) bool {
 	return r.Stores.Stable.HoldTerm(term, func() bool {
 		if r.Raft.State() != raft.Follower || r.Raft.CurrentTerm() != term {
 			return false

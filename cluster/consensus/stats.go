@@ -27,7 +27,7 @@ type Stats struct {
 
 // SnapshotStat describes the newest snapshot of a node. It is zero if there is none.
 type SnapshotStat struct {
-	Index uint64 // of the last log entry that it contains
+	Index uint64 // index of the last log entry that the snapshot contains
 	At    time.Time
 }
 
@@ -80,7 +80,13 @@ type timedSnapshots struct {
 }
 
 // Create implements raft.SnapshotStore.
-func (t timedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+func (t timedSnapshots) Create(
+	version raft.SnapshotVersion,
+	index, term uint64,
+	configuration raft.Configuration,
+	configurationIndex uint64,
+	trans raft.Transport,
+) (raft.SnapshotSink, error) {
 	sink, err := t.SnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
 	if err != nil {
 		return nil, err
@@ -93,7 +99,7 @@ type timedSink struct {
 	stats *Stats
 	index uint64
 	begun time.Time
-	done  bool // the library closes a sink again after its writer has
+	done  bool // set by the first Close; the library closes a sink again after its writer has closed it
 }
 
 // Close implements raft.SnapshotSink.

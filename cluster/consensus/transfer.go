@@ -17,8 +17,8 @@ import (
 // transferAttempts bounds the nodes that leadership is offered to.
 const transferAttempts = 2
 
-// After an attempt that timed out, the library refuses others until its last message to that node
-// has failed. Ask again every transferRetry, for transferPatience.
+// After a transfer has timed out, the library refuses further transfers until its last message to that node
+// has failed. So handOver asks again every transferRetry, for at most transferPatience.
 const (
 	transferPatience = 2 * time.Second
 	transferRetry    = 20 * time.Millisecond
@@ -61,7 +61,7 @@ func (l *leadership) transferTo(id string) error {
 	}
 }
 
-// handOver returns nil once this node does not lead.
+// handOver transfers leadership to a node. It returns nil once this node does not lead.
 func (l *leadership) handOver(id raft.ServerID) error {
 	deadline := time.Now().Add(transferPatience)
 	for {
@@ -76,13 +76,13 @@ func (l *leadership) handOver(id raft.ServerID) error {
 	}
 }
 
-// candidates returns the voters that answer, the most caught-up first, and last those
-// to avoid. Raft's own choice may be one that died in an idle cluster.
+// candidates returns the voters that answer, the most caught-up first and the nodes to avoid last.
+// Raft could choose by itself, but in an idle cluster it may choose a node that has died.
 func (l *leadership) candidates(voters []string) (out []raft.ServerID) {
 	contact := make(map[raft.ServerID]raftnet.Contact)
 	for _, id := range voters {
-		// The library would wait for one that does not answer, and refuse to transfer
-		// to any other meanwhile.
+		// The library would wait for a node that does not answer, and refuse to transfer
+		// to any other node meanwhile.
 		state := l.gossip.State(id)
 		if l.replica.InContact(id, time.Now()) && (state == gossip.Alive || state == gossip.Unknown) {
 			id := raft.ServerID(id)
@@ -93,7 +93,9 @@ func (l *leadership) candidates(voters []string) (out []raft.ServerID) {
 	slices.SortFunc(out, func(a, b raft.ServerID) int {
 		return cmp.Or(
 			cmp.Compare(l.reluctance(a), l.reluctance(b)),
-			cmp.Compare(contact[b].LastLog, contact[a].LastLog), contact[b].At.Compare(contact[a].At), cmp.Compare(a, b),
+			cmp.Compare(contact[b].LastLog, contact[a].LastLog),
+			contact[b].At.Compare(contact[a].At),
+			cmp.Compare(a, b),
 		)
 	})
 	return out

@@ -15,8 +15,8 @@ type Addresses struct {
 	Seeds      []string   `json:"seeds,omitempty"` // API addresses from the join token
 }
 
-// Ports are the addresses of the ports that the cluster does not use itself: "host:port" or
-// "off"; "": the default.
+// Ports are the addresses of the ports that the cluster does not use itself. Each is "host:port",
+// "off", or empty for the default.
 type Ports struct {
 	HTTP        string `json:"http,omitempty"`         // health checks and metrics
 	URL         string `json:"url,omitempty"`          // URLs of apps
@@ -26,7 +26,7 @@ type Ports struct {
 	PublicAddrs string `json:"public_addrs,omitempty"` // IP addresses at which visitors reach URL and DNS, or "auto"
 }
 
-// Configured are the settings of the last start, the defaults of the next.
+// Configured are the settings of the last start, which are the defaults of the next start.
 type Configured struct {
 	Listen          string `json:"listen,omitempty"`
 	Advertise       string `json:"advertise,omitempty"`
@@ -45,7 +45,7 @@ type Peer struct {
 	ID         string `json:"id"`
 	Addr       string `json:"addr,omitempty"`
 	GossipAddr string `json:"gossip_addr,omitempty"`
-	Release    string `json:"release,omitempty"` // that it runs
+	Release    string `json:"release,omitempty"` // the release that the member runs
 }
 
 // Addresses reads addresses.json. It is empty if there is no file.

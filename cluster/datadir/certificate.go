@@ -14,20 +14,14 @@ import (
 // sealedKey is the type of the PEM block in ca.key.
 const sealedKey = "SEALED PRIVATE KEY"
 
-// Renewal has the files with keys and certificates that are replaced while a node runs.
-type Renewal struct{ dir *Dir }
-
-// Renewal returns them.
-func (d *Dir) Renewal() Renewal { return Renewal{d} }
-
 // SaveCertificate replaces node.crt, given in DER.
-func (r Renewal) SaveCertificate(certs [][]byte) error {
-	return writePEM(r.dir.file(fileCert), certificates(certs)...)
+func (d *Dir) SaveCertificate(certs [][]byte) error {
+	return writePEM(d.file(fileCert), certificates(certs)...)
 }
 
 // SaveTrusted replaces ca.crt, given in DER.
-func (r Renewal) SaveTrusted(cas [][]byte) error {
-	return writePEM(r.dir.file(fileCA), certificates(cas)...)
+func (d *Dir) SaveTrusted(cas [][]byte) error {
+	return writePEM(d.file(fileCA), certificates(cas)...)
 }
 
 // CA is a certificate authority as the node keeps it to renew its certificate.
@@ -37,14 +31,15 @@ type CA struct {
 }
 
 // SaveCA replaces ca.key.
-func (r Renewal) SaveCA(ca *CA) error {
-	return writePEM(r.dir.file(fileCAKey), append(certificates(ca.Chain), &pem.Block{Type: sealedKey, Bytes: ca.SealedKey})...)
+func (d *Dir) SaveCA(ca *CA) error {
+	blocks := append(certificates(ca.Chain), &pem.Block{Type: sealedKey, Bytes: ca.SealedKey})
+	return writePEM(d.file(fileCAKey), blocks...)
 }
 
 // CA returns the cluster's CA; nil if there is none, as in the directory
 // of a node that has not run yet.
-func (r Renewal) CA() (*CA, error) {
-	data, err := os.ReadFile(r.dir.file(fileCAKey))
+func (d *Dir) CA() (*CA, error) {
+	data, err := os.ReadFile(d.file(fileCAKey))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -66,9 +61,9 @@ func (r Renewal) CA() (*CA, error) {
 }
 
 // SaveGossipKey replaces gossip.key.
-func (r Renewal) SaveGossipKey(key []byte) error {
-	return atomicfile.Write(r.dir.file(fileGossip), []byte(hex.EncodeToString(key)+"\n"), fileMode)
+func (d *Dir) SaveGossipKey(key []byte) error {
+	return atomicfile.Write(d.file(fileGossip), []byte(hex.EncodeToString(key)+"\n"), fileMode)
 }
 
 // SaveKeyring replaces root.keyring.
-func (r Renewal) SaveKeyring(keys *seal.Keyring) error { return keys.Save(r.dir.file(fileKeyring)) }
+func (d *Dir) SaveKeyring(keys *seal.Keyring) error { return keys.Save(d.file(fileKeyring)) }

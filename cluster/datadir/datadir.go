@@ -76,8 +76,10 @@ type Node struct {
 	ClusterID string `json:"cluster_id"`
 	NodeID    string `json:"node_id"`
 	Name      string `json:"name"`
-	Release   string `json:"release,omitempty"` // that ran the node last; empty before its first start
-	Epoch     string `json:"epoch,omitempty"`   // of the state when the node was made; the state has the current one
+	// Release is the release that ran the node last. It is empty before the first start.
+	Release string `json:"release,omitempty"`
+	// Epoch is the epoch of the state when the node was made. The current epoch is in the state.
+	Epoch string `json:"epoch,omitempty"`
 }
 
 // Material is everything that makes a node this node. Certificates and key are
@@ -103,7 +105,8 @@ func Initialized(path string) bool { return exists(filepath.Join(path, fileNode)
 // Open locks an existing directory.
 func Open(path string) (*Dir, error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return nil, errs.New(errs.NotFound, "data directory %s does not exist; start the node with -bootstrap or -join-token first", path)
+		return nil, errs.New(errs.NotFound,
+			"data directory %s does not exist; start the node with -bootstrap or -join-token first", path)
 	}
 	return lock(path)
 }
@@ -135,24 +138,25 @@ func (d *Dir) checkNoNode() error {
 		if err != nil {
 			return err
 		}
-		return errs.New(errs.AlreadyExists,
-			"data directory %s already holds node %s of cluster %s; start it without -bootstrap, -join-token and -restore, or choose another directory",
+		return errs.New(errs.AlreadyExists, "data directory %s already holds node %s of cluster %s; "+
+			"start it without -bootstrap, -join-token and -restore, or choose another directory",
 			d.path, node.NodeID, node.ClusterID)
 	}
 	if exists(d.file(filePending)) {
 		return nil
 	}
-	names := []string{fileKey, fileCert, fileGossip, dirRaft, fileKeyring}
-	if !slices.ContainsFunc(names[:len(names)-1], func(name string) bool { return exists(d.file(name)) }) && exists(d.file(fileKeyring)) {
-		return errs.New(errs.Conflict,
-			"data directory %s only holds %s, which opens the secrets of a cluster but does not contain it: to restore the cluster from a snapshot archive, "+
-				"move the file elsewhere, and start a node with -restore and -keyring", d.path, fileKeyring)
+	nodeFiles := []string{fileKey, fileCert, fileGossip, dirRaft}
+	hasNodeFile := slices.ContainsFunc(nodeFiles, func(name string) bool { return exists(d.file(name)) })
+	if !hasNodeFile && exists(d.file(fileKeyring)) {
+		return errs.New(errs.Conflict, "data directory %s only holds %s, "+
+			"which opens the secrets of a cluster but does not contain it: "+
+			"to restore the cluster from a snapshot archive, move the file elsewhere, "+
+			"and start a node with -restore and -keyring", d.path, fileKeyring)
 	}
-	for _, name := range names {
+	for _, name := range nodeFiles {
 		if exists(d.file(name)) {
-			return errs.New(errs.Conflict,
-				"data directory %s holds %s but no %s: it is a damaged node; restore the file or choose another directory",
-				d.path, name, fileNode)
+			return errs.New(errs.Conflict, "data directory %s holds %s but no %s: it is a damaged node; "+
+				"restore the file or choose another directory", d.path, name, fileNode)
 		}
 	}
 	return nil
@@ -171,7 +175,8 @@ func (d *Dir) Path() string { return d.path }
 // Raft returns the directory of Raft's files.
 func (d *Dir) Raft() string { return d.file(dirRaft) }
 
-// Close unlocks the directory, also while a program that is just being started still has the file open.
+// Close unlocks the directory. It unlocks explicitly, because a child process that is just being started
+// may still have the lock file open.
 func (d *Dir) Close() error {
 	return errors.Join(syscall.Flock(int(d.lock.Fd()), syscall.LOCK_UN), d.lock.Close())
 }
@@ -209,20 +214,20 @@ func (d *Dir) load() (*Material, error) {
 		return nil, err
 	}
 	m := &Material{Node: node}
-	steps := []struct {
-		name string
-		read func(path string) error
-	}{
-		{fileKey, func(p string) (err error) { m.Key, err = readPEM(p, "PRIVATE KEY"); return err }},
-		{fileCert, func(p string) (err error) { m.Certs, err = readCertificates(p); return err }},
-		{fileCA, func(p string) (err error) { m.Trusted, err = readCertificates(p); return err }},
-		{fileKeyring, func(p string) (err error) { m.Keyring, err = seal.Load(p); return err }},
-		{fileGossip, func(p string) (err error) { m.GossipKey, err = readHex(p); return err }},
+	if m.Key, err = readPEM(d.file(fileKey), "PRIVATE KEY"); err != nil {
+		return nil, d.Damaged(fileKey, err)
 	}
-	for _, s := range steps {
-		if err := s.read(d.file(s.name)); err != nil {
-			return nil, d.Damaged(s.name, err)
-		}
+	if m.Certs, err = readCertificates(d.file(fileCert)); err != nil {
+		return nil, d.Damaged(fileCert, err)
+	}
+	if m.Trusted, err = readCertificates(d.file(fileCA)); err != nil {
+		return nil, d.Damaged(fileCA, err)
+	}
+	if m.Keyring, err = seal.Load(d.file(fileKeyring)); err != nil {
+		return nil, d.Damaged(fileKeyring, err)
+	}
+	if m.GossipKey, err = readHex(d.file(fileGossip)); err != nil {
+		return nil, d.Damaged(fileGossip, err)
 	}
 	return m, nil
 }
@@ -230,12 +235,14 @@ func (d *Dir) load() (*Material, error) {
 func (d *Dir) incomplete() error {
 	if exists(d.file(filePending)) {
 		return errs.New(errs.Conflict,
-			"data directory %s holds a bootstrap, join or restore that did not finish; run the same command again", d.path)
+			"data directory %s holds a bootstrap, join or restore that did not finish; run the same command again",
+			d.path)
 	}
 	if err := d.checkNoNode(); err != nil {
 		return err
 	}
-	return errs.New(errs.NotFound, "data directory %s holds no node; start it with -bootstrap or -join-token first", d.path)
+	return errs.New(errs.NotFound, "data directory %s holds no node; start it with -bootstrap or -join-token first",
+		d.path)
 }
 
 func (d *Dir) node() (Node, error) {
@@ -244,7 +251,8 @@ func (d *Dir) node() (Node, error) {
 		return n, d.Damaged(fileNode, err)
 	}
 	if n.Format != format {
-		return n, errs.New(errs.Conflict, "%s has format %d, this build reads format %d: use the release that wrote it or a later one",
+		return n, errs.New(errs.Conflict,
+			"%s has format %d, this build reads format %d: use the release that wrote it or a later one",
 			d.file(fileNode), n.Format, format)
 	}
 	if n.ClusterID == "" || n.NodeID == "" {
@@ -259,16 +267,16 @@ func (d *Dir) Save(m *Material) error {
 	if err := d.SaveKey(m.Key); err != nil {
 		return err
 	}
-	if err := d.Renewal().SaveCertificate(m.Certs); err != nil {
+	if err := d.SaveCertificate(m.Certs); err != nil {
 		return err
 	}
-	if err := d.Renewal().SaveTrusted(m.Trusted); err != nil {
+	if err := d.SaveTrusted(m.Trusted); err != nil {
 		return err
 	}
-	if err := d.Renewal().SaveKeyring(m.Keyring); err != nil {
+	if err := d.SaveKeyring(m.Keyring); err != nil {
 		return err
 	}
-	if err := d.Renewal().SaveGossipKey(m.GossipKey); err != nil {
+	if err := d.SaveGossipKey(m.GossipKey); err != nil {
 		return err
 	}
 	m.Node.Format = format

@@ -32,13 +32,13 @@ func lock(path string) (*Dir, error) {
 	}
 	if err := probe(path); err != nil {
 		f.Close()
-		return nil, errs.New(errs.Unavailable,
-			"data directory %s cannot be written: %w; nothing was changed and nothing is lost: make room or make it writable, and start again", path, err)
+		return nil, errs.New(errs.Unavailable, "data directory %s cannot be written: %w; "+
+			"nothing was changed and nothing is lost: make room or make it writable, and start again", path, err)
 	}
 	return &Dir{path: path, lock: f}, nil
 }
 
-// probe checks that the directory can be written. Later the same failure would look
+// probe checks that the directory can be written. If the first write failed later, the failure would look
 // like damage.
 func probe(path string) error {
 	name := filepath.Join(path, fileProbe)

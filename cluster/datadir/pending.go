@@ -14,7 +14,7 @@ import (
 type Pending struct {
 	Operation string `json:"operation"` // "bootstrap", "join" or "recover"
 	NodeID    string `json:"node_id"`
-	TokenID   string `json:"token_id,omitempty"` // of the join token
+	TokenID   string `json:"token_id,omitempty"` // ID of the join token
 }
 
 // Pending returns the operation that was interrupted; nil if there is
@@ -38,9 +38,12 @@ func (d *Dir) unreadablePending(err error) error {
 		return other
 	}
 	if Initialized(d.path) {
-		return errs.New(errs.Internal, "%s is damaged: %w; delete only this file, and run \"waypoint server recover\" again", d.file(filePending), err)
+		return errs.New(errs.Internal,
+			"%s is damaged: %w; delete only this file, and run \"waypoint server recover\" again",
+			d.file(filePending), err)
 	}
-	return errs.New(errs.Internal, "%s is damaged: %w; empty the data directory and start again", d.file(filePending), err)
+	return errs.New(errs.Internal, "%s is damaged: %w; empty the data directory and start again",
+		d.file(filePending), err)
 }
 
 // Begin stores p and removes what an earlier attempt has left. The directory must come
@@ -49,7 +52,8 @@ func (d *Dir) Begin(p Pending) error {
 	if err := writeJSON(d.file(filePending), p); err != nil {
 		return err
 	}
-	for _, name := range []string{fileKey, fileCert, fileCA, fileCAKey, fileKeyring, fileGossip, fileAddresses, dirRaft} {
+	leftovers := []string{fileKey, fileCert, fileCA, fileCAKey, fileKeyring, fileGossip, fileAddresses, dirRaft}
+	for _, name := range leftovers {
 		if err := os.RemoveAll(d.file(name)); err != nil {
 			return fmt.Errorf("remove the files of an interrupted start: %w", err)
 		}

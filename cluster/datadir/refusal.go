@@ -12,9 +12,10 @@ import (
 	"waypoint/internal/fileowner"
 )
 
-// ReplaceAdvice says how to go on without the data of a node, and keeps it for the case that it
-// is the only copy.
-const ReplaceAdvice = "if the other servers have a quorum, remove this node (waypoint operator raft remove-peer) and join again with an empty data directory; " +
+// ReplaceAdvice tells an operator how to go on without the data of a node. It advises keeping the data
+// if that may be the only copy.
+const ReplaceAdvice = "if the other servers have a quorum, remove this node (waypoint operator raft remove-peer) " +
+	"and join again with an empty data directory; " +
 	"otherwise keep this directory, and recover another node or restore a snapshot archive into another directory"
 
 // Damaged returns the error about a file that cannot be used. It calls the file damaged only if
@@ -23,11 +24,12 @@ func (d *Dir) Damaged(name string, err error) error {
 	if other := Unreadable(d.file(name), err); other != nil {
 		return other
 	}
-	return errs.New(errs.Internal, "%s is missing or damaged: %w; nothing was changed: restore the file; or, %s", d.file(name), err, ReplaceAdvice)
+	return errs.New(errs.Internal, "%s is missing or damaged: %w; nothing was changed: restore the file; or, %s",
+		d.file(name), err, ReplaceAdvice)
 }
 
-// Unreadable explains an error about a file or a folder in a data directory if it says nothing about
-// the data: the process lacks a permission or a resource. Otherwise it returns nil.
+// Unreadable explains an error about a file or a folder in a data directory if the cause is not the data,
+// but a permission or a resource that the process lacks. Otherwise it returns nil.
 func Unreadable(path string, err error) error {
 	dir := filepath.Dir(path)
 	// Some libraries skip a file that they cannot open, and then report that it is missing.
@@ -39,7 +41,8 @@ func Unreadable(path string, err error) error {
 	}
 	for _, lack := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EROFS} {
 		if errors.Is(err, lack) {
-			return errs.New(errs.Unavailable, "%s cannot be opened: %w; nothing is lost: remove the cause and start again", path, err)
+			return errs.New(errs.Unavailable,
+				"%s cannot be opened: %w; nothing is lost: remove the cause and start again", path, err)
 		}
 	}
 	return nil
@@ -71,7 +74,8 @@ func tryOpen(path string) error {
 func permissionError(dir string, err error) error {
 	remedy := "run this command with sudo"
 	if info, statErr := os.Stat(dir); statErr == nil && fileowner.Of(info) == os.Geteuid() {
-		remedy = fmt.Sprintf("give the files back to the owner of the directory, and start again: sudo chown -R %s: %s", fileowner.Name(os.Geteuid()), dir)
+		remedy = fmt.Sprintf("give the files back to the owner of the directory, and start again: sudo chown -R %s: %s",
+			fileowner.Name(os.Geteuid()), dir)
 	}
 	return errs.New(errs.PermissionDenied, "%w; nothing is lost: %s", err, remedy)
 }

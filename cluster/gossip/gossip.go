@@ -41,7 +41,7 @@ const (
 const (
 	// leaveTimeout limits how long a node waits until the others know that it leaves.
 	leaveTimeout = 2 * time.Second
-	// reclaimAfter is when a dead node may come back with another address.
+	// reclaimAfter is how long a node must have been dead before it may come back with another address.
 	reclaimAfter = time.Second
 	// streamTimeout limits one exchange with a node that does not answer.
 	streamTimeout = 3 * time.Second
@@ -52,8 +52,8 @@ const (
 // Config configures a node's part in gossip.
 type Config struct {
 	NodeID    string
-	Bind      string // host:port; port 0: any
-	Advertise string // host:port; "": the bound one
+	Bind      string // host:port; port 0 picks a free port
+	Advertise string // host:port; default: the bound address
 	Key       []byte // 32 bytes
 	Profile   string // "lan", "wan" or "local"
 	Logger    hclog.Logger
@@ -86,10 +86,17 @@ type entry struct {
 	state State
 }
 
-// Start listens and answers. The node joins no other before Run.
+// Start listens for gossip and answers it. The node does not contact other nodes before Run.
 func Start(cfg Config) (*Gossip, error) {
-	g := &Gossip{id: cfg.NodeID, logger: cfg.Logger, changed: cfg.Changed, meta: []byte{staying},
-		nodes: make(map[string]entry), conflicts: make(map[string]*clusterpb.Node), leavers: make(map[string]bool)}
+	g := &Gossip{
+		id:        cfg.NodeID,
+		logger:    cfg.Logger,
+		changed:   cfg.Changed,
+		meta:      []byte{staying},
+		nodes:     make(map[string]entry),
+		conflicts: make(map[string]*clusterpb.Node),
+		leavers:   make(map[string]bool),
+	}
 	conf, err := settings(cfg)
 	if err != nil {
 		return nil, err
@@ -98,7 +105,9 @@ func Start(cfg Config) (*Gossip, error) {
 		return nil, fmt.Errorf("gossip key: %w", err)
 	}
 	conf.Keyring = g.keys.ring
-	conf.Delegate, conf.Events, conf.Conflict = delegate{g}, events{g}, events{g}
+	conf.Delegate = delegate{g}
+	conf.Events = events{g}
+	conf.Conflict = events{g}
 	network, err := newLimitedTransport(conf)
 	if err != nil {
 		return nil, fmt.Errorf("listen for gossip on %s: %w", cfg.Bind, err)
@@ -112,7 +121,8 @@ func Start(cfg Config) (*Gossip, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for gossip on %s: %w", cfg.Bind, errors.Join(err, network.Shutdown()))
 	}
-	g.list, g.addr = list, hostPort(list.LocalNode())
+	g.list = list
+	g.addr = hostPort(list.LocalNode())
 	return g, nil
 }
 
@@ -123,8 +133,10 @@ func settings(cfg Config) (*memberlist.Config, error) {
 		conf = memberlist.DefaultWANConfig()
 	case "local":
 		conf = memberlist.DefaultLocalConfig()
-		conf.ProbeInterval, conf.PushPullInterval = 500*time.Millisecond, 2*time.Second
-		conf.GossipInterval, conf.SuspicionMult = 50*time.Millisecond, 4
+		conf.ProbeInterval = 500 * time.Millisecond
+		conf.PushPullInterval = 2 * time.Second
+		conf.GossipInterval = 50 * time.Millisecond
+		conf.SuspicionMult = 4
 	}
 	var err error
 	if conf.BindAddr, conf.BindPort, err = split(cfg.Bind); err != nil {
@@ -159,8 +171,8 @@ func split(addr string) (host string, port int, err error) {
 	return host, port, nil
 }
 
-// resolved is split with the host's name looked up: memberlist advertises
-// numbers only.
+// resolved is like split, but also looks up the host's name, because memberlist advertises
+// only IP addresses.
 func resolved(addr string) (host string, port int, err error) {
 	if host, port, err = split(addr); err != nil {
 		return "", 0, err
@@ -189,7 +201,8 @@ func (g *Gossip) Announce(node *clusterpb.Node) error {
 		return fmt.Errorf("encode gossip metadata: %w", err)
 	}
 	if len(meta) > memberlist.MetaMaxSize {
-		return fmt.Errorf("gossip metadata: %d bytes are more than %d; shorten the node's name or addresses", len(meta), memberlist.MetaMaxSize)
+		return fmt.Errorf("gossip metadata: %d bytes are more than %d; shorten the node's name or addresses",
+			len(meta), memberlist.MetaMaxSize)
 	}
 	g.mu.Lock()
 	g.meta = meta
@@ -203,7 +216,7 @@ func (g *Gossip) Announce(node *clusterpb.Node) error {
 // Run keeps this node joined to the others until ctx ends. It first tries every
 // address that known returns, because the others may believe that this node is alive
 // at its old address; after that, only the addresses of nodes that are not alive.
-// Known returns gossip addresses by node id.
+// The function known returns gossip addresses by node id.
 func (g *Gossip) Run(ctx context.Context, known func() map[string]string) error {
 	tick := time.NewTicker(rejoinEvery)
 	defer tick.Stop()
@@ -224,7 +237,10 @@ func (g *Gossip) join(ctx context.Context, known map[string]string, all bool) {
 		if ctx.Err() != nil {
 			return
 		}
-		if id == g.id || addr == "" || !all && g.State(id) == Alive {
+		if id == g.id || addr == "" {
+			continue
+		}
+		if !all && g.State(id) == Alive {
 			continue
 		}
 		if _, err := g.list.Join([]string{addr}); err != nil {
@@ -237,8 +253,8 @@ func (g *Gossip) join(ctx context.Context, known map[string]string, all bool) {
 func (g *Gossip) Joined() bool { return g.joined.Load() }
 
 // ReplaceKey changes the key that encrypts gossip. All nodes must be told at about the same
-// time: each accepts both keys for a while, and uses the new one when the others accept it. A node
-// that is alone uses it at once.
+// time. Each node accepts both keys for a while, and uses the new key once the others accept it. A node
+// that is alone uses the new key at once.
 func (g *Gossip) ReplaceKey(key []byte) error {
 	return g.keys.replace(key, len(g.Alive()) == 0, time.Now())
 }
@@ -383,7 +399,7 @@ func (e events) NotifyLeave(n *memberlist.Node)  { e.g.set(n, Dead) }
 // NotifyConflict stores an announcement for a known node from another address.
 func (e events) NotifyConflict(_, other *memberlist.Node) {
 	if other.Name == e.g.id {
-		return // it is about this node
+		return // The announcement is about this node.
 	}
 	node := e.g.read(other)
 	e.g.mu.Lock()

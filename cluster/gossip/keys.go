@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// useAfter is when all nodes that are up accept a new key.
+	// useAfter is how long after a replacement all running nodes accept the new key.
 	useAfter = 3 * time.Second
-	// retireAfter is when they all use it. Both are checked every rejoinEvery.
+	// retireAfter is how long after a replacement they all use the new key. Both times are checked every rejoinEvery.
 	retireAfter = useAfter + 2*rejoinEvery
 )
 
-// keys are the keys that this node accepts. It uses the newest one, except for a moment after it
-// was replaced.
+// keys are the keys that this node accepts. The node uses the newest key, except for a moment after
+// a replacement.
 type keys struct {
 	ring *memberlist.Keyring
 
@@ -39,7 +39,8 @@ func (k *keys) replace(key []byte, alone bool, now time.Time) error {
 	if err := k.ring.AddKey(key); err != nil {
 		return err
 	}
-	k.newest, k.replaced = key, now
+	k.newest = key
+	k.replaced = now
 	if alone {
 		return k.ring.UseKey(key)
 	}
@@ -50,17 +51,18 @@ func (k *keys) replace(key []byte, alone bool, now time.Time) error {
 func (k *keys) advance(now time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	all, age := k.ring.GetKeys(), now.Sub(k.replaced)
+	all := k.ring.GetKeys()
+	age := now.Sub(k.replaced)
 	if len(all) == 1 || age < useAfter {
 		return
 	}
-	_ = k.ring.UseKey(k.newest) // it is in the ring
+	_ = k.ring.UseKey(k.newest) // It fails only for a key that is not in the ring.
 	if age < retireAfter {
 		return
 	}
-	// The last one first: the library would move the others while they are read.
+	// The keys are removed from the end, because the library would otherwise move keys that this loop still reads.
 	all = k.ring.GetKeys()
 	for i := len(all) - 1; i > 0; i-- {
-		_ = k.ring.RemoveKey(all[i]) // it is not the one in use
+		_ = k.ring.RemoveKey(all[i]) // It fails only for the key in use, which is the first.
 	}
 }

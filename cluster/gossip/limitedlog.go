@@ -19,8 +19,8 @@ const (
 	logEvery = 3 * time.Second
 )
 
-// limitedLog limits the rate of warnings and errors. The next line that it writes
-// has the number of those that were dropped.
+// limitedLog limits the rate of warnings and errors. It adds the number of dropped lines
+// to the next line that it writes.
 type limitedLog struct {
 	out io.Writer
 	now func() time.Time

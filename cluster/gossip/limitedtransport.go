@@ -34,7 +34,11 @@ type limitedTransport struct {
 }
 
 func newLimitedTransport(conf *memberlist.Config) (*limitedTransport, error) {
-	settings := &memberlist.NetTransportConfig{BindAddrs: []string{conf.BindAddr}, BindPort: conf.BindPort, Logger: conf.Logger}
+	settings := &memberlist.NetTransportConfig{
+		BindAddrs: []string{conf.BindAddr},
+		BindPort:  conf.BindPort,
+		Logger:    conf.Logger,
+	}
 	network, err := memberlist.NewNetTransport(settings)
 	// Port 0: the system picks a port that is free for UDP or for TCP, but both are
 	// needed.
@@ -45,7 +49,11 @@ func newLimitedTransport(conf *memberlist.Config) (*limitedTransport, error) {
 		return nil, err
 	}
 	t := &limitedTransport{
-		NetTransport: network, streams: make(chan net.Conn), done: make(chan struct{}), ended: make(chan struct{}), open: list.New(),
+		NetTransport: network,
+		streams:      make(chan net.Conn),
+		done:         make(chan struct{}),
+		ended:        make(chan struct{}),
+		open:         list.New(),
 	}
 	t.forwarding.Go(t.forward)
 	return t, nil
@@ -100,7 +108,7 @@ type stream struct {
 	net.Conn
 	t     *limitedTransport
 	entry *list.Element
-	left  int // bytes to read; only its reader uses it
+	left  int // bytes that may still be read; only the reading goroutine uses it
 }
 
 // Read implements net.Conn. It ends after maxStream bytes.

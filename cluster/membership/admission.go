@@ -24,7 +24,7 @@ const ulidSize = 26
 
 // AcceptJoin adds a node whose request holds the secret of a join token. One command
 // checks the token, uses it up and lists the node; only then is anything signed or
-// sent. The same request again, because the answer was lost, gets the same answer.
+// sent. A request that is repeated because the answer was lost gets the same answer.
 func (a *Admission) AcceptJoin(ctx context.Context, req *clusterpb.JoinRequest) (*clusterpb.JoinResponse, error) {
 	key, keyHash, err := a.checkJoin(req)
 	if err != nil {
@@ -41,12 +41,20 @@ func (a *Admission) AcceptJoin(ctx context.Context, req *clusterpb.JoinRequest) 
 	}
 	joiner := req.GetNode()
 	listed, err := a.cfg.Consensus.Apply(ctx, &commandpb.Command{
-		RequestId: ids.At(a.cfg.Consensus.Clock.Now()), TokenId: commandpb.NodeTokenID(a.cfg.Self.GetId()),
+		RequestId: ids.At(a.cfg.Consensus.Clock.Now()),
+		TokenId:   commandpb.NodeTokenID(a.cfg.Self.GetId()),
 		Kind: &commandpb.Command_JoinTokenUse{JoinTokenUse: &commandpb.JoinTokenUse{
-			TokenId: req.GetTokenId(), SecretHash: secretHash[:], CsrKeyHash: keyHash, Serial: serial.Text(16),
+			TokenId:    req.GetTokenId(),
+			SecretHash: secretHash[:],
+			CsrKeyHash: keyHash,
+			Serial:     serial.Text(16),
 			Node: &clusterpb.Node{
-				Id: joiner.GetId(), Name: joiner.GetName(), Serial: serial.Text(16), Build: joiner.GetBuild(),
-				Addr: joiner.GetAddr(), GossipAddr: joiner.GetGossipAddr(),
+				Id:         joiner.GetId(),
+				Name:       joiner.GetName(),
+				Serial:     serial.Text(16),
+				Build:      joiner.GetBuild(),
+				Addr:       joiner.GetAddr(),
+				GossipAddr: joiner.GetGossipAddr(),
 			},
 		}},
 	})
@@ -55,10 +63,12 @@ func (a *Admission) AcceptJoin(ctx context.Context, req *clusterpb.JoinRequest) 
 	}
 	// A repeated request may name another node id: that node is not listed, or is a
 	// different one.
-	if first := listed.GetIds(); len(first) == 0 || first[0] != joiner.GetId() {
-		return nil, errs.New(errs.Unauthenticated, "join: the join token has been used for another node id: create a new one with \"waypoint server join-token\"")
+	if admitted := listed.GetIds(); len(admitted) == 0 || admitted[0] != joiner.GetId() {
+		return nil, errs.New(errs.Unauthenticated, "join: the join token has been used for another node id: "+
+			"create a new one with \"waypoint server join-token\"")
 	}
-	// The CA may have been replaced meanwhile. Once the node is listed, the leader waits for it.
+	// The CA is read again, because it may have been replaced meanwhile. From now on the node is listed,
+	// so each further step of a replacement waits for the node.
 	ca, err := a.cfg.Secrets.CA()
 	if err != nil {
 		return nil, err
@@ -77,14 +87,15 @@ func (a *Admission) checkJoin(req *clusterpb.JoinRequest) (*ecdsa.PublicKey, []b
 		return nil, nil, errs.New(errs.Invalid, "join: %q is not a node id", node.GetId())
 	}
 	if name := node.GetName(); name == "" || len(name) > MaxName {
-		return nil, nil, errs.New(errs.Invalid, "join: a node's name has 1 to %d bytes, this has %d", MaxName, len(name))
+		return nil, nil, errs.New(errs.Invalid, "join: a node's name has 1 to %d bytes, this has %d",
+			MaxName, len(name))
 	}
 	active := a.cfg.Store.Meta().NodeVersion
 	if active == 0 {
 		return nil, nil, errs.New(errs.Unavailable, "join: this node has not received the cluster's state yet")
 	}
-	must := &versionpb.Range{Min: active, Current: active}
-	if _, err := protocol.Negotiate(protocol.Node, must, node.GetBuild().GetRanges().GetNode()); err != nil {
+	required := &versionpb.Range{Min: active, Current: active}
+	if _, err := protocol.Negotiate(protocol.Node, required, node.GetBuild().GetRanges().GetNode()); err != nil {
 		return nil, nil, fmt.Errorf("join: %w", err)
 	}
 	if err := a.checkRelease(node.GetBuild()); err != nil {
@@ -98,7 +109,7 @@ func (a *Admission) checkJoin(req *clusterpb.JoinRequest) (*ecdsa.PublicKey, []b
 }
 
 // checkRelease checks that a joining server can run beside every member.
-// While the cluster is being upgraded, those are of two releases.
+// While the cluster is being upgraded, the members run two releases.
 func (a *Admission) checkRelease(joiner *versionpb.Build) error {
 	oldest := a.cfg.Self.GetBuild()
 	for _, n := range a.cfg.Store.Read().Nodes() {
@@ -109,8 +120,8 @@ func (a *Admission) checkRelease(joiner *versionpb.Build) error {
 	return protocol.CheckServerStep(oldest, joiner)
 }
 
-// checkSecret refuses callers without the secret of a token. The command would do so
-// as well; but anyone may call, and a command costs every node a write to its log.
+// checkSecret refuses callers without the secret of a token. The command would refuse them too,
+// but anyone may call, and a command costs every node a write to its log.
 func (a *Admission) checkSecret(ctx context.Context, tokenID string, hash []byte) error {
 	valid := func() bool {
 		return hmac.Equal(a.cfg.Store.Read().Token(tokenID).GetSecretHash(), hash)
@@ -123,12 +134,13 @@ func (a *Admission) checkSecret(ctx context.Context, tokenID string, hash []byte
 		return err
 	}
 	if !valid() {
-		return errs.New(errs.Unauthenticated, "join: the join token is not known to this cluster: create a new one with \"waypoint server join-token\"")
+		return errs.New(errs.Unauthenticated,
+			"join: the join token is not known to this cluster: create a new one with \"waypoint server join-token\"")
 	}
 	return nil
 }
 
-// response is the answer to a node that is listed now.
+// response returns the answer for a node that has been listed as a member.
 func (a *Admission) response(certs [][]byte) (*clusterpb.JoinResponse, error) {
 	gossipKey, err := a.cfg.Secrets.GossipKey()
 	if err != nil {
@@ -140,8 +152,13 @@ func (a *Admission) response(certs [][]byte) (*clusterpb.JoinResponse, error) {
 	}
 	tx := a.cfg.Store.Read()
 	return &clusterpb.JoinResponse{
-		ClusterId: a.cfg.Identity.ClusterID, Certificates: certs, Trusted: secrets.Trusted(tx.Authority()),
-		RootKeyring: keys, GossipKey: gossipKey,
-		Nodes: tx.Nodes(), ActiveNodeVersion: tx.Meta().NodeVersion, Epoch: tx.Meta().Epoch,
+		ClusterId:         a.cfg.Identity.ClusterID,
+		Certificates:      certs,
+		Trusted:           secrets.Trusted(tx.Authority()),
+		RootKeyring:       keys,
+		GossipKey:         gossipKey,
+		Nodes:             tx.Nodes(),
+		ActiveNodeVersion: tx.Meta().NodeVersion,
+		Epoch:             tx.Meta().Epoch,
 	}, nil
 }

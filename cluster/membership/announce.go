@@ -46,24 +46,31 @@ func (a *announcer) run(ctx context.Context) error {
 func (a *announcer) announce(ctx context.Context) error {
 	// Wait until this node's row and the time are current. Apply reports errors.
 	_ = a.cfg.Consensus.ReadBarrier(ctx)
-	id, now := a.cfg.Self.GetId(), a.cfg.Consensus.Clock.Now()
+	id := a.cfg.Self.GetId()
+	now := a.cfg.Consensus.Clock.Now()
 	row := proto.CloneOf(a.cfg.Self)
 	if old := a.cfg.Store.Read().Node(id); old != nil {
 		row.JoinedAt = old.GetJoinedAt()
 	}
-	row.BootedAt, row.Serial = timestamppb.New(now), a.cfg.Identity.Certificate().Leaf.SerialNumber.Text(16)
+	row.BootedAt = timestamppb.New(now)
+	row.Serial = a.cfg.Identity.Certificate().Leaf.SerialNumber.Text(16)
 	request := ids.At(now)
-	if _, err := a.cfg.Consensus.Apply(ctx, &commandpb.Command{
-		RequestId: request + "/0", TokenId: commandpb.NodeTokenID(id),
-		Kind: &commandpb.Command_NodeUpsert{NodeUpsert: &commandpb.NodeUpsert{Node: row}},
-	}); err != nil {
+	_, err := a.cfg.Consensus.Apply(ctx, &commandpb.Command{
+		RequestId: request + "/0",
+		TokenId:   commandpb.NodeTokenID(id),
+		Kind:      &commandpb.Command_NodeUpsert{NodeUpsert: &commandpb.NodeUpsert{Node: row}},
+	})
+	if err != nil {
 		return err
 	}
 	// Instances and runners attached to earlier runs of this node are lost.
-	_, err := a.cfg.Consensus.Apply(ctx, &commandpb.Command{
-		RequestId: request + "/1", TokenId: commandpb.NodeTokenID(id),
+	_, err = a.cfg.Consensus.Apply(ctx, &commandpb.Command{
+		RequestId: request + "/1",
+		TokenId:   commandpb.NodeTokenID(id),
 		Kind: &commandpb.Command_NodeLost{NodeLost: &commandpb.NodeLost{
-			NodeId: id, BootId: row.GetBootId(), OtherBoots: true,
+			NodeId:     id,
+			BootId:     row.GetBootId(),
+			OtherBoots: true,
 		}},
 	})
 	return err
@@ -74,7 +81,8 @@ func (a *announcer) announce(ctx context.Context) error {
 // this is how they find each other.
 func (a *announcer) saveAddresses(ctx context.Context) error {
 	next := *a.cfg.Addresses
-	for saved := false; ; {
+	saved := false
+	for {
 		ws := state.NewWatchSet()
 		peers := a.cfg.Peers.Members(a.cfg.Store.Read().Watch(ws))
 		if !saved || !slices.Equal(next.Peers, peers) {

@@ -11,8 +11,8 @@ import (
 )
 
 // ErrRemoved ends a node that is not a member any more.
-var ErrRemoved = errors.New("this node has been removed from the cluster; to use its host again, start a node with an empty " +
-	"data directory and a new join token (\"waypoint server join-token\")")
+var ErrRemoved = errors.New("this node has been removed from the cluster; to use its host again, " +
+	"start a node with an empty data directory and a new join token (\"waypoint server join-token\")")
 
 // removalDetector checks whether this node is still a member. The others do not
 // contact a removed node, so it has to ask them.
@@ -27,7 +27,8 @@ func (d *removalDetector) run(ctx context.Context) error {
 	interval := d.cfg.Tuning.NoLeader
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	for suspected := false; ; {
+	suspected := false // whether the previous tick raised the suspicion too
+	for {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -56,9 +57,9 @@ func (d *removalDetector) maybeRemoved() bool {
 }
 
 // askOthers asks all other nodes at once and reports whether one answered that this
-// node is not a member. A node checks that its list is current before it answers
-// that. From a node that has a leader, this one learns the current gossip key: without
-// it, the leader does not find it at a new address.
+// node is not a member. A node checks that its list of members is current before it gives that
+// answer. This node also learns the current gossip key from any node that has a leader. Without
+// that key, the leader would not find this node at a new address.
 func (d *removalDetector) askOthers(ctx context.Context, limit time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -10,9 +10,11 @@ import (
 	"waypoint/fsm/state"
 )
 
-// replaceGossipKey replaces the gossip key, such as after a node was removed, which knows the old one. It
-// waits until no such node gets the log any more.
-func (r *reconciler) replaceGossipKey(ctx context.Context, members map[string]*clusterpb.Node, servers map[string]raft.Server) error {
+// replaceGossipKey replaces the gossip key if it is marked for that, as it is after the removal of a node,
+// which knows the old key. It waits until no removed node receives the log any more.
+func (r *reconciler) replaceGossipKey(
+	ctx context.Context, members map[string]*clusterpb.Node, servers map[string]raft.Server,
+) error {
 	if !r.cfg.Store.Read().SecretRow(state.GossipKeySecret).GetReplace() {
 		return nil
 	}
@@ -32,7 +34,7 @@ func (r *reconciler) replaceGossipKey(ctx context.Context, members map[string]*c
 	return nil
 }
 
-// GossipKeys keeps the key that this node uses for gossip the one in the cluster's state.
+// GossipKeys makes this node use the gossip key that is in the cluster's state.
 type GossipKeys struct {
 	cfg   *Config
 	ready <-chan struct{}
@@ -40,7 +42,7 @@ type GossipKeys struct {
 
 // run uses each new key, until ctx ends.
 func (g *GossipKeys) run(ctx context.Context) error {
-	// Until then, the state may have an older key than the data directory.
+	// Until ready is closed, the state may have an older key than the data directory.
 	select {
 	case <-g.ready:
 	case <-ctx.Done():
@@ -66,11 +68,11 @@ func (g *GossipKeys) use(key []byte) error {
 	if err := g.cfg.Gossip.ReplaceKey(key); err != nil {
 		return err
 	}
-	return g.cfg.Dir.Renewal().SaveGossipKey(key)
+	return g.cfg.Dir.SaveGossipKey(key)
 }
 
 // Current returns the key for a member that reaches no leader, perhaps because the key was replaced
-// while it was down. It returns nil if this node may have an old one itself.
+// while that member was down. It returns nil if this node's own key may be out of date.
 func (g *GossipKeys) Current() []byte {
 	select {
 	case <-g.ready:

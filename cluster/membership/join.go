@@ -27,12 +27,13 @@ import (
 // joinLimit bounds the call to one address of a join token.
 const joinLimit = 15 * time.Second
 
-// Join asks the addresses of the token in turn to add node to the cluster, each only
-// after it has proved to belong to the token's cluster. It returns the data for the new
-// node to save, with the files of the data directory last. A join that was interrupted
-// and is run again with the same token continues as the same node; the id is chosen
-// here.
-func (t *JoinToken) Join(ctx context.Context, dir *datadir.Dir, node *clusterpb.Node, logger hclog.Logger) (*datadir.Material, *datadir.Addresses, error) {
+// Join asks the servers at the token's addresses in turn to add node to the cluster, each only
+// after it has proved to belong to the token's cluster. It returns what the new node must save: first
+// the addresses, and last the material, which completes the data directory. Join chooses the node's id.
+// A join that was interrupted and is run again with the same token continues as the same node.
+func (t *JoinToken) Join(
+	ctx context.Context, dir *datadir.Dir, node *clusterpb.Node, logger hclog.Logger,
+) (*datadir.Material, *datadir.Addresses, error) {
 	nodeID, key, err := joinIdentity(dir, t.TokenID)
 	if err != nil {
 		return nil, nil, err
@@ -43,7 +44,8 @@ func (t *JoinToken) Join(ctx context.Context, dir *datadir.Dir, node *clusterpb.
 	}
 	node = proto.CloneOf(node)
 	node.Id = nodeID
-	resp, err := t.request(ctx, &clusterpb.JoinRequest{TokenId: t.TokenID, Secret: t.Secret, Csr: csr, Node: node}, logger)
+	req := &clusterpb.JoinRequest{TokenId: t.TokenID, Secret: t.Secret, Csr: csr, Node: node}
+	resp, err := t.request(ctx, req, logger)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -86,7 +88,9 @@ func joinIdentity(dir *datadir.Dir, tokenID string) (string, *ecdsa.PrivateKey, 
 }
 
 // request tries the token's addresses until one answers. A refusal is an answer.
-func (t *JoinToken) request(ctx context.Context, req *clusterpb.JoinRequest, logger hclog.Logger) (*clusterpb.JoinResponse, error) {
+func (t *JoinToken) request(
+	ctx context.Context, req *clusterpb.JoinRequest, logger hclog.Logger,
+) (*clusterpb.JoinResponse, error) {
 	tlsConfig, err := pki.Pinned(t.ClusterID, t.Fingerprint)
 	if err != nil {
 		return nil, errs.New(errs.Invalid, "read join token: %w", err)
@@ -100,7 +104,8 @@ func (t *JoinToken) request(ctx context.Context, req *clusterpb.JoinRequest, log
 		switch errs.KindOf(err) {
 		case 0:
 			return resp, nil
-		case errs.Unauthenticated, errs.PermissionDenied, errs.Invalid, errs.AlreadyExists, errs.Conflict, errs.Protocol, errs.NotFound:
+		case errs.Unauthenticated, errs.PermissionDenied, errs.Invalid, errs.AlreadyExists,
+			errs.Conflict, errs.Protocol, errs.NotFound:
 			return nil, err
 		}
 		logger.Warn("cannot join through this server", "addr", addr, "error", err)
@@ -112,7 +117,9 @@ func (t *JoinToken) request(ctx context.Context, req *clusterpb.JoinRequest, log
 	return nil, errs.New(errs.Unavailable, "cannot reach a server of the join token: %s", strings.Join(failed, "; "))
 }
 
-func requestFrom(ctx context.Context, addr string, creds credentials.TransportCredentials, req *clusterpb.JoinRequest) (*clusterpb.JoinResponse, error) {
+func requestFrom(
+	ctx context.Context, addr string, creds credentials.TransportCredentials, req *clusterpb.JoinRequest,
+) (*clusterpb.JoinResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinLimit)
 	defer cancel()
 	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(creds), grpc.WithNoProxy(),
@@ -129,9 +136,12 @@ func requestFrom(ctx context.Context, addr string, creds credentials.TransportCr
 
 // checkResponse checks that the cluster's response is consistent before any of it is
 // saved.
-func (t *JoinToken) checkResponse(resp *clusterpb.JoinResponse, nodeID string, key *ecdsa.PrivateKey) (*datadir.Material, error) {
+func (t *JoinToken) checkResponse(
+	resp *clusterpb.JoinResponse, nodeID string, key *ecdsa.PrivateKey,
+) (*datadir.Material, error) {
 	if resp.GetClusterId() != t.ClusterID {
-		return nil, errs.New(errs.Internal, "the server answered for cluster %s, the token is for %s", resp.GetClusterId(), t.ClusterID)
+		return nil, errs.New(errs.Internal, "the server answered for cluster %s, the token is for %s",
+			resp.GetClusterId(), t.ClusterID)
 	}
 	if _, err := pki.NewIdentity(t.ClusterID, nodeID, resp.GetCertificates(), resp.GetTrusted(), key); err != nil {
 		return nil, fmt.Errorf("check the server's answer: %w", err)
@@ -141,15 +151,19 @@ func (t *JoinToken) checkResponse(resp *clusterpb.JoinResponse, nodeID string, k
 		return nil, fmt.Errorf("check the server's answer: %w", err)
 	}
 	if n := len(resp.GetGossipKey()); n != datadir.GossipKeySize {
-		return nil, errs.New(errs.Internal, "the server sent a gossip key of %d bytes instead of %d", n, datadir.GossipKeySize)
+		return nil, errs.New(errs.Internal, "the server sent a gossip key of %d bytes instead of %d",
+			n, datadir.GossipKeySize)
 	}
 	der, err := pki.MarshalKey(key)
 	if err != nil {
 		return nil, fmt.Errorf("encode node key: %w", err)
 	}
 	return &datadir.Material{
-		Node: datadir.Node{ClusterID: t.ClusterID, NodeID: nodeID, Epoch: resp.GetEpoch()},
-		Key:  der, Certs: resp.GetCertificates(), Trusted: resp.GetTrusted(),
-		Keyring: keyring, GossipKey: resp.GetGossipKey(),
+		Node:      datadir.Node{ClusterID: t.ClusterID, NodeID: nodeID, Epoch: resp.GetEpoch()},
+		Key:       der,
+		Certs:     resp.GetCertificates(),
+		Trusted:   resp.GetTrusted(),
+		Keyring:   keyring,
+		GossipKey: resp.GetGossipKey(),
 	}, nil
 }

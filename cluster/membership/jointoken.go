@@ -33,16 +33,17 @@ type JoinToken struct {
 	Fingerprint string   `json:"ca"`
 	TokenID     string   `json:"id"`
 	Addrs       []string `json:"addrs"`
-	Secret      []byte   `json:"-"` // follows in the text
+	Secret      []byte   `json:"-"` // encoded after the JSON; see Encode
 }
 
-// Encode returns the text of the token: "wpj_", the token in base64url, a dot, and the secret in the same way.
+// Encode returns the text of the token: "wpj_", the token's JSON in base64url, a dot, and the secret in base64url.
 func (t *JoinToken) Encode() (string, error) {
 	data, err := json.Marshal(t)
 	if err != nil {
 		return "", err
 	}
-	return joinPrefix + base64.RawURLEncoding.EncodeToString(data) + "." + base64.RawURLEncoding.EncodeToString(t.Secret), nil
+	encode := base64.RawURLEncoding.EncodeToString
+	return joinPrefix + encode(data) + "." + encode(t.Secret), nil
 }
 
 // ParseJoinToken reads the text of a token.
@@ -57,7 +58,8 @@ func ParseJoinToken(text string) (*JoinToken, error) {
 	if err == nil {
 		t.Secret, err = base64.RawURLEncoding.DecodeString(secret)
 	}
-	if err != nil || !ok || t.ClusterID == "" || t.TokenID == "" || len(t.Secret) == 0 || len(t.Addrs) == 0 {
+	complete := t.ClusterID != "" && t.TokenID != "" && len(t.Secret) > 0 && len(t.Addrs) > 0
+	if err != nil || !ok || !complete {
 		return nil, errs.New(errs.Invalid, "this is not a join token; create one with \"waypoint server join-token\"")
 	}
 	return t, nil
@@ -71,9 +73,11 @@ type Admission struct {
 
 // CreateJoinToken creates a token with which one node can join within lifetime; 0
 // means an hour. Everything but the addresses follows from the request id, so a retry
-// with the same request id returns the same token. The caller appends the secret with this
-// hash to its text.
-func (a *Admission) CreateJoinToken(ctx context.Context, requestID, tokenID string, lifetime time.Duration, secretHash []byte) (*clusterpb.CreateJoinTokenResponse, error) {
+// with the same request id returns the same token. The returned text lacks the secret, of which
+// the server knows only the hash: the caller appends it.
+func (a *Admission) CreateJoinToken(
+	ctx context.Context, requestID, tokenID string, lifetime time.Duration, secretHash []byte,
+) (*clusterpb.CreateJoinTokenResponse, error) {
 	if lifetime == 0 {
 		lifetime = joinLifetime
 	}
@@ -85,18 +89,26 @@ func (a *Admission) CreateJoinToken(ctx context.Context, requestID, tokenID stri
 		return nil, errs.New(errs.Invalid, "create join token: %w", err)
 	}
 	if len(secretHash) != token.HashSize {
-		return nil, errs.New(errs.Invalid, "the request has no hash of the join token's secret: use a client of the server's release")
+		return nil, errs.New(errs.Invalid,
+			"the request has no hash of the join token's secret: use a client of the server's release")
 	}
 	t := &JoinToken{
-		ClusterID: a.cfg.Identity.ClusterID, Fingerprint: a.pinned(created), TokenID: ids.Derive(requestID, 0),
-		Addrs: a.roster.Servers(),
+		ClusterID:   a.cfg.Identity.ClusterID,
+		Fingerprint: a.pinned(created),
+		TokenID:     ids.Derive(requestID, 0),
+		Addrs:       a.roster.Servers(),
 	}
 	expires := timestamppb.New(created.Add(lifetime))
 	_, err = a.cfg.Consensus.Apply(ctx, &commandpb.Command{
-		RequestId: requestID, TokenId: tokenID,
+		RequestId: requestID,
+		TokenId:   tokenID,
 		Kind: &commandpb.Command_TokenCreate{TokenCreate: &commandpb.TokenCreate{Token: &authpb.Token{
-			Id: t.TokenID, Kind: authpb.TokenKind_TOKEN_KIND_JOIN, CreatedBy: tokenID,
-			CreatedAt: timestamppb.New(created), ExpiresAt: expires, SecretHash: secretHash,
+			Id:         t.TokenID,
+			Kind:       authpb.TokenKind_TOKEN_KIND_JOIN,
+			CreatedBy:  tokenID,
+			CreatedAt:  timestamppb.New(created),
+			ExpiresAt:  expires,
+			SecretHash: secretHash,
 		}}},
 	})
 	if err != nil {
@@ -109,7 +121,7 @@ func (a *Admission) CreateJoinToken(ctx context.Context, requestID, tokenID stri
 	return &clusterpb.CreateJoinTokenResponse{Text: text, TokenId: t.TokenID, ExpiresAt: expires}, nil
 }
 
-// pinned returns the fingerprint of the CA that clients have pinned since a time.
-func (a *Admission) pinned(since time.Time) string {
-	return protocol.Fingerprint(state.PinnedAt(a.cfg.Store.Read().Authority(), since).GetCertificate())
+// pinned returns the fingerprint of the CA that new clients pinned at the given time.
+func (a *Admission) pinned(at time.Time) string {
+	return protocol.Fingerprint(state.PinnedAt(a.cfg.Store.Read().Authority(), at).GetCertificate())
 }

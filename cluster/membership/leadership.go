@@ -21,17 +21,18 @@ const (
 // drained node.
 type Leadership struct{ cfg *Config }
 
-// Transfer makes a voter leader, or without an id the best other one. It returns the
-// nodes that led before and lead now: the same one if it leads already. It fails with
-// Conflict if no node, or not that one, can lead.
+// Transfer makes the voter with the id in to the leader, or the best other voter if to is empty. It returns
+// the nodes that led before and lead now, which are the same if the voter leads already. It fails with
+// Conflict if that voter, or every other voter, cannot lead.
 func (l *Leadership) Transfer(ctx context.Context, to string) (former, leader string, err error) {
-	asked := "" // the leader that has tried
+	asked := "" // the leader that was last asked to transfer leadership
 	err = l.cfg.Consensus.CallLeader(ctx, consensus.ApplyLimit, func(ctx context.Context) error {
 		leader = l.cfg.Consensus.LeaderID()
 		if former == "" {
 			former = leader
 		}
-		if leader != "" && (leader == to || to == "" && asked != "" && leader != asked) {
+		movedAway := to == "" && asked != "" && leader != asked
+		if leader != "" && (leader == to || movedAway) {
 			return nil
 		}
 		if err := l.try(ctx, to); err != nil && !errs.Is(err, errs.OutcomeUnknown) {
@@ -78,7 +79,8 @@ func (l *Leadership) TransferAsLeader(to string) error {
 	return err
 }
 
-// leaveWhileDrained is a leader task: a drained node leads only if no other node can.
+// leaveWhileDrained is a leader task that transfers leadership while this node is drained. So a drained node
+// leads only if no other node can.
 func (l *Leadership) leaveWhileDrained(ctx context.Context) error {
 	pause := backoff.New(transferRetryMin, transferRetryMax)
 	for {

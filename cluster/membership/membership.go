@@ -21,30 +21,30 @@ import (
 	"waypoint/internal/task"
 )
 
-// Config is this node and what its membership builds on.
+// Config describes this node and the parts that its membership builds on.
 type Config struct {
-	Self      *clusterpb.Node // as this node announces itself
+	Self      *clusterpb.Node // the record that this node announces
 	Identity  *pki.Identity
 	Dir       *datadir.Dir
-	Addresses *datadir.Addresses // as saved now, with the peers of the last run
+	Addresses *datadir.Addresses // what is saved for the next start; its peers are those of the last run
 	Store     *state.Store
 	Gossip    *gossip.Gossip
 	Peers     *peers.Peers
 	Consensus *consensus.Consensus
 	Secrets   *secrets.Secrets
-	Changes   Changes // of gossip
-	Epoch     string  // of the state when this node was made
+	Changes   Changes // notified of changes in the gossip
+	Epoch     string  // epoch of the state when this node was made
 	Tuning    Tuning
 	Logger    hclog.Logger
 }
 
 // Tuning holds the timers of membership.
 type Tuning struct {
-	Reconcile time.Duration // between two checks of the membership by the leader
-	Promote   time.Duration // a new node is healthy that long before it votes
-	LostGrace time.Duration // until instances and runners of a dead node are marked lost
-	NoLeader  time.Duration // a node without a leader for that long asks whether it was removed
-	DeadAfter time.Duration // a server that is gone that long is removed
+	Reconcile time.Duration // time between two checks of the membership by the leader
+	Promote   time.Duration // how long a new node must be healthy before it gets a vote
+	LostGrace time.Duration // how long a node must be dead before its instances and runners are marked lost
+	NoLeader  time.Duration // how long a node goes without a leader before it asks whether it was removed
+	DeadAfter time.Duration // how long a server must be gone before it is removed
 }
 
 // Changes wakes the leader task when gossip or the list of members has changed. It
@@ -125,5 +125,12 @@ func (m *Membership) AwaitSearch(ctx context.Context) {
 // still a member, until ctx ends. It returns ErrRemoved if it is not, and ErrReplaced if
 // the cluster was recovered without it.
 func (m *Membership) Run(ctx context.Context) error {
-	return task.Run(ctx, m.announcer.run, m.announcer.saveAddresses, m.detector.run, m.replaced.run, m.replaced.probe, m.GossipKeys.run)
+	return task.Run(ctx,
+		m.announcer.run,
+		m.announcer.saveAddresses,
+		m.detector.run,
+		m.replaced.run,
+		m.replaced.probe,
+		m.GossipKeys.run,
+	)
 }

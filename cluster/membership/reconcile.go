@@ -33,14 +33,18 @@ type reconciler struct {
 	removal *Removal
 	term    *consensus.LeaderTerm
 
-	healthySince map[string]time.Time // of non-voters
-	goneSince    map[string]time.Time // of members
+	healthySince map[string]time.Time // since when each non-voter has been healthy
+	goneSince    map[string]time.Time // since when each missing member has been gone
 }
 
 func newReconciler(cfg *Config, removal *Removal, term *consensus.LeaderTerm) *reconciler {
 	return &reconciler{
-		cfg: cfg, replica: cfg.Consensus.Replica, removal: removal, term: term,
-		healthySince: make(map[string]time.Time), goneSince: make(map[string]time.Time),
+		cfg:          cfg,
+		replica:      cfg.Consensus.Replica,
+		removal:      removal,
+		term:         term,
+		healthySince: make(map[string]time.Time),
+		goneSince:    make(map[string]time.Time),
 	}
 }
 
@@ -108,9 +112,9 @@ func serversByID(replica *consensus.Replica) map[string]raft.Server {
 
 // track records since when a condition has been true for a node.
 func track(since map[string]time.Time, id string, holds bool, now time.Time) {
-	if _, ok := since[id]; !holds {
+	if !holds {
 		delete(since, id)
-	} else if !ok {
+	} else if _, known := since[id]; !known {
 		since[id] = now
 	}
 }
@@ -123,7 +127,9 @@ func (r *reconciler) isGone(id string, now time.Time) bool {
 // isHealthy reports whether a node could vote.
 func (r *reconciler) isHealthy(id string, now time.Time) bool {
 	contact, _ := r.replica.Transport.Contact(raft.ServerID(id))
-	return r.replica.InContact(id, now) && r.cfg.Gossip.State(id) == gossip.Alive && contact.LastLog+maxLag >= r.replica.Raft.LastIndex()
+	return r.replica.InContact(id, now) &&
+		r.cfg.Gossip.State(id) == gossip.Alive &&
+		contact.LastLog+maxLag >= r.replica.Raft.LastIndex()
 }
 
 // build returns the build of a node that is up.
@@ -138,35 +144,42 @@ func (r *reconciler) build(id string) *versionpb.Build {
 }
 
 // add adds a member to Raft's configuration, without a vote.
-func (r *reconciler) add(members map[string]*clusterpb.Node, servers map[string]raft.Server, active uint32) (bool, error) {
+func (r *reconciler) add(
+	members map[string]*clusterpb.Node, servers map[string]raft.Server, active uint32,
+) (bool, error) {
 	for id := range members {
 		if _, ok := servers[id]; ok || r.cfg.Gossip.State(id) != gossip.Alive {
 			continue
 		}
-		must := &versionpb.Range{Min: active, Current: active}
-		if _, err := protocol.Negotiate(protocol.Node, must, r.build(id).GetRanges().GetNode()); err != nil {
+		required := &versionpb.Range{Min: active, Current: active}
+		if _, err := protocol.Negotiate(protocol.Node, required, r.build(id).GetRanges().GetNode()); err != nil {
 			r.cfg.Logger.Warn("node is too old or too new to be added", "node", id, "error", err)
 			continue
 		}
 		r.cfg.Logger.Info("adding node", "node", id, "name", members[id].GetName())
-		return true, change("add node "+id, r.replica.Raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, changeLimit))
+		future := r.replica.Raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, changeLimit)
+		return true, awaitChange("add node "+id, future)
 	}
 	return false, nil
 }
 
 // promote makes a voter of a node that has been healthy for a while.
-func (r *reconciler) promote(members map[string]*clusterpb.Node, servers map[string]raft.Server, now time.Time) (bool, error) {
+func (r *reconciler) promote(
+	members map[string]*clusterpb.Node, servers map[string]raft.Server, now time.Time,
+) (bool, error) {
 	for id, since := range r.healthySince {
 		if _, ok := servers[id]; !ok || members[id] == nil || now.Sub(since) < r.cfg.Tuning.Promote {
 			continue
 		}
 		r.cfg.Logger.Info("promoting node to voter", "node", id, "name", members[id].GetName())
-		return true, change("promote node "+id, r.replica.Raft.AddVoter(raft.ServerID(id), raft.ServerAddress(id), 0, changeLimit))
+		future := r.replica.Raft.AddVoter(raft.ServerID(id), raft.ServerAddress(id), 0, changeLimit)
+		return true, awaitChange("promote node "+id, future)
 	}
 	return false, nil
 }
 
-func change(what string, future raft.IndexFuture) error {
+// awaitChange waits for a change of Raft's configuration.
+func awaitChange(what string, future raft.IndexFuture) error {
 	if err := future.Error(); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
@@ -174,22 +187,26 @@ func change(what string, future raft.IndexFuture) error {
 }
 
 // raiseVersion raises the active version of the node protocol once every server
-// reports that it supports a higher one. From then on its commands may be proposed.
-func (r *reconciler) raiseVersion(ctx context.Context, members map[string]*clusterpb.Node, servers map[string]raft.Server, active uint32) error {
+// reports that it supports a higher version. From then on the commands of that version may be proposed.
+func (r *reconciler) raiseVersion(
+	ctx context.Context, members map[string]*clusterpb.Node, servers map[string]raft.Server, active uint32,
+) error {
 	supported := r.build(r.cfg.Self.GetId()).GetRanges().GetNode().GetCurrent()
 	for id := range servers {
 		supported = min(supported, r.build(id).GetRanges().GetNode().GetCurrent())
 	}
 	for id, n := range members {
-		if _, ok := servers[id]; !ok { // it has joined, but was not added to Raft yet
+		if _, ok := servers[id]; !ok { // The node has joined, but has not been added to Raft yet.
 			supported = min(supported, n.GetBuild().GetRanges().GetNode().GetCurrent())
 		}
 	}
 	if supported <= active {
 		return nil
 	}
-	// Not afterwards: a leader that is replaced meanwhile does not learn the result, and the next one finds it done.
-	r.cfg.Logger.Info("all servers support a newer node protocol: its commands are used from now on", "version", supported, "before", active)
+	// The message comes before the command. A leader that is replaced meanwhile never learns the result,
+	// and the next leader finds nothing to do, so a later message could get lost.
+	r.cfg.Logger.Info("all servers support a newer node protocol: its commands are used from now on",
+		"version", supported, "before", active)
 	_, err := r.term.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_NodeVersionRaise{
 		NodeVersionRaise: &commandpb.NodeVersionRaise{Version: supported},
 	}})
@@ -199,16 +216,18 @@ func (r *reconciler) raiseVersion(ctx context.Context, members map[string]*clust
 	return nil
 }
 
-// removeDead removes a server that is not a member any more, and one that has been
-// gone for very long, together with its row.
-func (r *reconciler) removeDead(ctx context.Context, members map[string]*clusterpb.Node, servers map[string]raft.Server, now time.Time) error {
+// removeDead removes one server from Raft that is no longer a member. If there is none, it removes
+// one server that has been gone for very long, together with its row.
+func (r *reconciler) removeDead(
+	ctx context.Context, members map[string]*clusterpb.Node, servers map[string]raft.Server, now time.Time,
+) error {
 	reachable := func(id string) bool { return r.cfg.reachable(id, now) }
 	for id, s := range servers {
 		if id == r.cfg.Self.GetId() || members[id] != nil || !quorumWithout(s, servers, reachable) {
 			continue
 		}
 		r.cfg.Logger.Info("removing a server that is not a member", "node", id)
-		return change("remove server "+id, r.replica.Raft.RemoveServer(s.ID, 0, changeLimit))
+		return awaitChange("remove server "+id, r.replica.Raft.RemoveServer(s.ID, 0, changeLimit))
 	}
 	for id, since := range r.goneSince {
 		s, configured := servers[id]
@@ -217,7 +236,7 @@ func (r *reconciler) removeDead(ctx context.Context, members map[string]*cluster
 		}
 		r.cfg.Logger.Warn("removing a node that has been gone for long", "node", id, "since", since)
 		if configured {
-			if err := change("remove server "+id, r.replica.Raft.RemoveServer(s.ID, 0, changeLimit)); err != nil {
+			if err := awaitChange("remove server "+id, r.replica.Raft.RemoveServer(s.ID, 0, changeLimit)); err != nil {
 				return err
 			}
 		}
@@ -248,13 +267,17 @@ func (r *reconciler) remove(ctx context.Context, req *removeRequest) (uint64, er
 	id := req.GetNodeId()
 	if s, ok := r.servers()[id]; ok {
 		r.cfg.Logger.Info("removing a node as requested", "node", id, "by", req.GetTokenId())
-		if err := change("remove server "+id, r.replica.Raft.RemoveServer(s.ID, 0, changeLimit)); err != nil {
+		if err := awaitChange("remove server "+id, r.replica.Raft.RemoveServer(s.ID, 0, changeLimit)); err != nil {
 			return 0, errs.New(errs.OutcomeUnknown, "%w", err)
 		}
 	}
 	result, err := r.term.Apply(ctx, &commandpb.Command{
-		RequestId: req.GetRequestId(), TokenId: req.GetTokenId(),
-		Kind: &commandpb.Command_NodeRemove{NodeRemove: &commandpb.NodeRemove{Id: id, Compromised: req.GetCompromised()}},
+		RequestId: req.GetRequestId(),
+		TokenId:   req.GetTokenId(),
+		Kind: &commandpb.Command_NodeRemove{NodeRemove: &commandpb.NodeRemove{
+			Id:          id,
+			Compromised: req.GetCompromised(),
+		}},
 	})
 	if err != nil {
 		return 0, fmt.Errorf("remove node %s: %w", id, err)
@@ -262,7 +285,7 @@ func (r *reconciler) remove(ctx context.Context, req *removeRequest) (uint64, er
 	return result.GetIndex(), nil
 }
 
-// reachable reports whether a voter counts as up: this node, or one in contact.
+// reachable reports whether a voter counts as up, because it is this node or is in contact with this node.
 func (c *Config) reachable(id string, now time.Time) bool {
 	return id == c.Self.GetId() || c.Consensus.Replica.InContact(id, now)
 }

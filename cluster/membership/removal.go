@@ -30,7 +30,7 @@ type removeRequest struct {
 // RemoveNode takes a node's vote away and ends its membership, whichever node leads,
 // and returns the index of the command. If too few of the remaining voters answer, it
 // is a Conflict unless force is set. The leader can be removed too: it transfers
-// leadership first. The same request id again does no harm.
+// leadership first. Repeating a request with the same request id does no harm.
 func (r *Removal) RemoveNode(ctx context.Context, req *nodepb.RemoveNodeRequest) (uint64, error) {
 	var index uint64
 	var conflict error
@@ -38,7 +38,8 @@ func (r *Removal) RemoveNode(ctx context.Context, req *nodepb.RemoveNodeRequest)
 		index, err = r.try(ctx, req)
 		if errs.Is(err, errs.Conflict) {
 			// The node still votes, so no earlier attempt has removed it.
-			conflict, err = err, nil
+			conflict = err
+			return nil
 		}
 		return err
 	})
@@ -56,8 +57,8 @@ func (r *Removal) try(ctx context.Context, req *nodepb.RemoveNodeRequest) (index
 	}
 	err = r.cfg.Consensus.TryLeader(ctx, func(leads context.Context, leader nodepb.NodeServiceClient) error {
 		if req.GetNodeId() == r.cfg.Self.GetId() {
-			// The leader sends no heartbeats to a node that it removes, so this one seems to
-			// have no leader before the answer comes.
+			// The leader sends no heartbeats to a node that it removes, so this node seems to
+			// have lost its leader before the answer comes. That must not cancel the call.
 			leads = ctx
 		}
 		resp, err := leader.RemoveNode(leads, req)
@@ -71,8 +72,8 @@ func (r *Removal) try(ctx context.Context, req *nodepb.RemoveNodeRequest) (index
 }
 
 // RemoveAsLeader does what RemoveNode promises, on the leader only. On other nodes the
-// error is Unavailable, and so it is on a leader that was to remove itself and has
-// transferred leadership.
+// error is Unavailable. It is also Unavailable on a leader that was asked to remove itself, after that
+// leader has transferred leadership.
 func (r *Removal) RemoveAsLeader(ctx context.Context, req *nodepb.RemoveNodeRequest) (uint64, error) {
 	term := r.cfg.Consensus.Leading()
 	if term == nil {
@@ -97,7 +98,7 @@ func (r *Removal) RemoveAsLeader(ctx context.Context, req *nodepb.RemoveNodeRequ
 	}
 }
 
-// transferLeadership makes another node leader, which can remove this one.
+// transferLeadership makes another node the leader, so that it can remove this node.
 func (r *Removal) transferLeadership(req *nodepb.RemoveNodeRequest) error {
 	if err := r.check(req, time.Now()); err != nil {
 		return err
@@ -108,8 +109,8 @@ func (r *Removal) transferLeadership(req *nodepb.RemoveNodeRequest) error {
 	return errs.New(errs.Unavailable, "this node was the leader and has transferred leadership")
 }
 
-// check refuses a removal that would leave no quorum. A new leader has not been in
-// contact with all voters yet.
+// check refuses a removal that would leave no quorum. On a new leader, which has not been in
+// contact with all voters yet, the refusal is temporary.
 func (r *Removal) check(req *nodepb.RemoveNodeRequest, now time.Time) error {
 	replica := r.cfg.Consensus.Replica
 	servers := serversByID(replica)
@@ -130,8 +131,8 @@ func (r *Removal) check(req *nodepb.RemoveNodeRequest, now time.Time) error {
 	case now.Sub(term.Since()) < replica.ContactWindow():
 		return errs.New(errs.Unavailable, "this node has just become leader")
 	default:
-		return errs.New(errs.Conflict,
-			"removing node %s would leave no quorum (%d of %d voters up, %d needed): start the others first, or use -force, "+
-				"after which the cluster may be unavailable until they are up", req.GetNodeId(), up, voters, need)
+		return errs.New(errs.Conflict, "removing node %s would leave no quorum (%d of %d voters up, %d needed): "+
+			"start the others first, or use -force, after which the cluster may be unavailable until they are up",
+			req.GetNodeId(), up, voters, need)
 	}
 }

@@ -21,8 +21,11 @@ func (r *Roster) Members() []*clusterpb.Member {
 	var out []*clusterpb.Member
 	for _, n := range r.cfg.Store.Read().Nodes() {
 		m := &clusterpb.Member{
-			Node: n, Gossip: string(r.cfg.Gossip.State(n.GetId())), Suffrage: suffrage[n.GetId()],
-			Leader: leader == n.GetId(), Self: n.GetId() == r.cfg.Self.GetId(),
+			Node:     n,
+			Gossip:   string(r.cfg.Gossip.State(n.GetId())),
+			Suffrage: suffrage[n.GetId()],
+			Leader:   leader == n.GetId(),
+			Self:     n.GetId() == r.cfg.Self.GetId(),
 		}
 		if m.Suffrage == "" {
 			m.Suffrage = "none"
@@ -62,16 +65,21 @@ func (r *Roster) RaftPeers() (*clusterpb.RaftPeersResponse, error) {
 		return nil, errs.New(errs.Unavailable, "read Raft's configuration: %w", err)
 	}
 	tx := r.cfg.Store.Read()
-	leader, leading := r.cfg.Consensus.LeaderID(), r.cfg.Consensus.Leading() != nil
+	leader := r.cfg.Consensus.LeaderID()
+	leading := r.cfg.Consensus.Leading() != nil
 	out := &clusterpb.RaftPeersResponse{
-		Term:        replica.Raft.CurrentTerm(),
-		CommitIndex: replica.Raft.CommitIndex(), AppliedIndex: tx.Meta().Index,
+		Term:         replica.Raft.CurrentTerm(),
+		CommitIndex:  replica.Raft.CommitIndex(),
+		AppliedIndex: tx.Meta().Index,
 	}
 	for _, s := range future.Configuration().Servers {
 		n := tx.Node(string(s.ID))
 		p := &clusterpb.Peer{
-			Id: string(s.ID), Name: n.GetName(), Addr: n.GetAddr(),
-			Suffrage: suffrageText(s.Suffrage), Leader: string(s.ID) == leader,
+			Id:       string(s.ID),
+			Name:     n.GetName(),
+			Addr:     n.GetAddr(),
+			Suffrage: suffrageText(s.Suffrage),
+			Leader:   string(s.ID) == leader,
 		}
 		if c, ok := replica.Transport.Contact(s.ID); ok && leading {
 			p.LastContactMs = uint64(max(time.Since(c.At).Milliseconds(), 1))

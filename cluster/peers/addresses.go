@@ -19,11 +19,12 @@ import (
 const attemptTimeout = 2 * time.Second
 
 // Members returns the other members, from tx or from the last run. A node starts with the state of its last
-// snapshot, whose members may have been replaced since: the list of the last run counts until the state has this start.
+// snapshot, whose members may have been replaced since. So the list of the last run counts until the state has
+// recorded this start.
 func (p *Peers) Members(tx *state.Tx) []datadir.Peer {
 	nodes := tx.Nodes()
 	if slices.ContainsFunc(nodes, func(n *clusterpb.Node) bool { return n.GetBootId() == p.cfg.BootID }) {
-		p.caughtUp.Store(true) // also once this node is removed
+		p.caughtUp.Store(true) // The flag stays set even if this node is removed later.
 	}
 	if !p.caughtUp.Load() && len(p.cfg.Saved.Peers) > 0 {
 		return p.cfg.Saved.Peers
@@ -35,7 +36,12 @@ func (p *Peers) Members(tx *state.Tx) []datadir.Peer {
 func Without(nodes []*clusterpb.Node, nodeID string) (others []datadir.Peer) {
 	for _, n := range nodes {
 		if n.GetId() != nodeID {
-			others = append(others, datadir.Peer{ID: n.GetId(), Addr: n.GetAddr(), GossipAddr: n.GetGossipAddr(), Release: n.GetBuild().GetRelease()})
+			others = append(others, datadir.Peer{
+				ID:         n.GetId(),
+				Addr:       n.GetAddr(),
+				GossipAddr: n.GetGossipAddr(),
+				Release:    n.GetBuild().GetRelease(),
+			})
 		}
 	}
 	return others
@@ -51,11 +57,14 @@ func (p *Peers) Others() (ids []string) {
 
 // exists reports whether this node knows a node with that id.
 func (p *Peers) exists(nodeID string) bool {
-	return p.cfg.Store.Read().Node(nodeID) != nil || slices.Contains(p.Others(), nodeID) || p.cfg.Gossip.Node(nodeID) != nil || p.foundAddr(nodeID) != ""
+	return p.cfg.Store.Read().Node(nodeID) != nil ||
+		slices.Contains(p.Others(), nodeID) ||
+		p.cfg.Gossip.Node(nodeID) != nil ||
+		p.foundAddr(nodeID) != ""
 }
 
-// config returns the TLS configuration for the node of that id. If it is a known member, it must have that
-// one's key.
+// config returns the TLS configuration for the node of that id. If the node is a known member, the server
+// must have that member's key.
 func (p *Peers) config(nodeID, alpn string) *tls.Config {
 	config := p.cfg.Identity.Client(nodeID, alpn)
 	verify := config.VerifyConnection
@@ -71,16 +80,16 @@ func (p *Peers) config(nodeID, alpn string) *tls.Config {
 	return config
 }
 
-// expect returns the TLS configuration for the node of that id at an address. It notes the
-// node that answers instead.
+// expect returns the TLS configuration for the node of that id at an address. If another node of the cluster
+// answers there, the configuration records that node as found.
 func (p *Peers) expect(nodeID, alpn, addr string) *tls.Config {
 	config := p.config(nodeID, alpn)
 	verify := config.VerifyConnection
 	config.VerifyConnection = func(state tls.ConnectionState) error {
 		if id, ok := p.cfg.Identity.ServerPeer(state); ok && id != nodeID && id != p.cfg.Identity.NodeID {
-			p.finding.Lock()
+			p.foundMu.Lock()
 			p.found[id] = addr
-			p.finding.Unlock()
+			p.foundMu.Unlock()
 		}
 		return verify(state)
 	}
@@ -97,7 +106,8 @@ func (p *Peers) addrs(nodeID string) []string {
 	}
 	// Whoever answers must prove to be that node, so a wrong address does no harm.
 	add(p.cfg.Gossip.Claim(nodeID).GetAddr())
-	gossiped, listed := p.cfg.Gossip.Node(nodeID).GetAddr(), p.cfg.Store.Read().Node(nodeID).GetAddr()
+	gossiped := p.cfg.Gossip.Node(nodeID).GetAddr()
+	listed := p.cfg.Store.Read().Node(nodeID).GetAddr()
 	if p.cfg.Gossip.State(nodeID) == gossip.Alive {
 		add(gossiped)
 	}
@@ -117,8 +127,8 @@ func (p *Peers) addrs(nodeID string) []string {
 	return out
 }
 
-// GossipAddrs returns where the members' gossip may be, by node id. Of one that Search has found on another host, it is at
-// its old port there. Through the gossip that node learns where this one is.
+// GossipAddrs returns the likely gossip addresses of the members, by node id. A member that Search has found on
+// another host is expected at its old gossip port there. Through the gossip, that member learns where this node is.
 func (p *Peers) GossipAddrs() map[string]string {
 	out := make(map[string]string)
 	for _, member := range slices.Concat(p.cfg.Saved.Peers, p.Members(p.cfg.Store.Read())) {
@@ -127,9 +137,9 @@ func (p *Peers) GossipAddrs() map[string]string {
 		}
 	}
 	for id, known := range out {
-		host, _, notFound := net.SplitHostPort(p.foundAddr(id))
-		_, port, err := net.SplitHostPort(known)
-		if errors.Join(notFound, err) == nil {
+		host, _, foundErr := net.SplitHostPort(p.foundAddr(id))
+		_, port, knownErr := net.SplitHostPort(known)
+		if foundErr == nil && knownErr == nil {
 			out[id] = net.JoinHostPort(host, port)
 		}
 	}
@@ -156,11 +166,17 @@ func (p *Peers) dialTLS(nodeID, alpn string, timeout time.Duration) (net.Conn, e
 		if err != nil {
 			return nil, err
 		}
-		if alpn != pki.ALPNData { // its user needs the connection itself, and cannot make it again
+		// Data connections are not tracked: their users need the connection itself, and cannot make it again.
+		if alpn != pki.ALPNData {
 			conn = p.track(conn)
 		}
 		secure := tls.Client(conn, p.expect(nodeID, alpn, addr))
-		if err := errors.Join(conn.SetDeadline(time.Now().Add(timeout)), secure.Handshake(), conn.SetDeadline(time.Time{})); err != nil {
+		err = errors.Join(
+			conn.SetDeadline(time.Now().Add(timeout)),
+			secure.Handshake(),
+			conn.SetDeadline(time.Time{}),
+		)
+		if err != nil {
 			return nil, errors.Join(err, conn.Close())
 		}
 		if o, ok := conn.(*outbound); ok {
@@ -171,7 +187,9 @@ func (p *Peers) dialTLS(nodeID, alpn string, timeout time.Duration) (net.Conn, e
 }
 
 // dialEach tries a node's addresses in turn.
-func (p *Peers) dialEach(nodeID string, timeout time.Duration, dial func(addr string, timeout time.Duration) (net.Conn, error)) (net.Conn, error) {
+func (p *Peers) dialEach(
+	nodeID string, timeout time.Duration, dial func(addr string, timeout time.Duration) (net.Conn, error),
+) (net.Conn, error) {
 	addrs := p.addrs(nodeID)
 	if len(addrs) == 0 {
 		return nil, fmt.Errorf("dial node %s: its address is not known", nodeID)

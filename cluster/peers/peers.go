@@ -36,7 +36,7 @@ const (
 	redialMin   = 50 * time.Millisecond
 	redialMax   = 500 * time.Millisecond
 	maxResponse = 16 << 20
-	// Windows of fixed size: to measure a better one, gRPC would ping with each
+	// The windows have a fixed size. To measure a better size, gRPC would ping with each
 	// answer, and let a stream whose reader is slow grow to 16 MiB. A node can
 	// hold a full window for each log stream whose client does not read.
 	streamWindow = 128 << 10
@@ -46,39 +46,42 @@ const (
 // Config describes this node and the others.
 type Config struct {
 	Identity *pki.Identity
-	BootID   string // of this start
+	BootID   string // boot ID of this start
 	Store    *state.Store
 	Gossip   *gossip.Gossip
-	Saved    *datadir.Addresses // of the last run; not changed
-	Ranges   *versionpb.Ranges  // of protocols that this node speaks
+	Saved    *datadir.Addresses // the addresses from the last run; Peers does not change them
+	Ranges   *versionpb.Ranges  // the protocol versions that this node speaks
 	Dial     func(addr string, timeout time.Duration) (net.Conn, error)
-	Addr     string // where this node is
-	// RetryJoin are addresses where others may be, with commas between them; port 9701 if one has none.
+	Addr     string // the advertised address of this node
+	// RetryJoin are addresses where other nodes may be, with commas between them. The default port is 9701.
 	RetryJoin string
 }
 
 // Peers holds one connection to each other node.
 type Peers struct {
 	cfg      Config
-	caughtUp atomic.Bool // the state has had this start
+	caughtUp atomic.Bool // set once the state has recorded this start
 
 	mu     sync.Mutex
 	conns  map[string]*grpc.ClientConn
 	closed bool
 
-	finding sync.Mutex
+	foundMu sync.Mutex
 	found   map[string]string // addresses where Probe and Search have found nodes, by id
 
-	dialed   sync.Mutex
-	outbound map[*outbound]struct{} // without those for data
-	shown    *tls.Certificate       // at the last Redial
+	outboundMu sync.Mutex
+	outbound   map[*outbound]struct{} // the open connections for gRPC and Raft, but not for data
+	shown      *tls.Certificate       // this node's certificate at the last Redial
 }
 
-// New connects to no node before it is asked to, or runs.
+// New returns Peers without connections. They are made on first use, or by Run.
 func New(cfg Config) *Peers {
 	return &Peers{
-		cfg: cfg, conns: make(map[string]*grpc.ClientConn), found: make(map[string]string),
-		outbound: make(map[*outbound]struct{}), shown: cfg.Identity.Certificate(),
+		cfg:      cfg,
+		conns:    make(map[string]*grpc.ClientConn),
+		found:    make(map[string]string),
+		outbound: make(map[*outbound]struct{}),
+		shown:    cfg.Identity.Certificate(),
 	}
 }
 
@@ -115,6 +118,20 @@ func (p *Peers) conn(nodeID string) (*grpc.ClientConn, error) {
 
 func (p *Peers) options(nodeID string) []grpc.DialOption {
 	ranges := protocol.EncodeRanges(p.cfg.Ranges)
+	unaryWithRanges := func(
+		ctx context.Context, method string, req, reply any,
+		cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption,
+	) error {
+		ctx = metadata.AppendToOutgoingContext(ctx, protocol.HeaderRanges, ranges)
+		return invoke(ctx, method, req, reply, cc, opts...)
+	}
+	streamWithRanges := func(
+		ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn,
+		method string, open grpc.Streamer, opts ...grpc.CallOption,
+	) (grpc.ClientStream, error) {
+		ctx = metadata.AppendToOutgoingContext(ctx, protocol.HeaderRanges, ranges)
+		return open(ctx, desc, cc, method, opts...)
+	}
 	return []grpc.DialOption{
 		grpc.WithTransportCredentials(peerCredentials{credentials.NewTLS(p.config(nodeID, pki.ALPNGRPC))}),
 		// Ignore the proxy settings in the environment.
@@ -126,7 +143,10 @@ func (p *Peers) options(nodeID string) []grpc.DialOption {
 			}
 			return p.track(conn), nil
 		}),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: protocol.PeerKeepalive, Timeout: protocol.PeerKeepaliveTimeout}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{
+			Time:    protocol.PeerKeepalive,
+			Timeout: protocol.PeerKeepaliveTimeout,
+		}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: redialMin, Multiplier: 2, Jitter: 0.2, MaxDelay: redialMax},
 			MinConnectTimeout: dialTimeout,
@@ -134,17 +154,13 @@ func (p *Peers) options(nodeID string) []grpc.DialOption {
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponse)),
 		grpc.WithStaticStreamWindowSize(streamWindow),
 		grpc.WithStaticConnWindowSize(connWindow),
-		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-			return invoke(metadata.AppendToOutgoingContext(ctx, protocol.HeaderRanges, ranges), method, req, reply, cc, opts...)
-		}),
-		grpc.WithChainStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-			return open(metadata.AppendToOutgoingContext(ctx, protocol.HeaderRanges, ranges), desc, cc, method, opts...)
-		}),
+		grpc.WithChainUnaryInterceptor(unaryWithRanges),
+		grpc.WithChainStreamInterceptor(streamWithRanges),
 	}
 }
 
-// PeerIdentity returns the id of the node at the other end of a connection: it
-// showed a certificate of the cluster's CA and is listed in the membership, with the key of that certificate.
+// PeerIdentity returns the id of the node at the other end of a connection. That node must have shown a
+// certificate of the cluster's CA, and be listed as a member with the key of that certificate.
 func (p *Peers) PeerIdentity(conn tls.ConnectionState) (nodeID string, ok bool) {
 	id, ok := p.cfg.Identity.Peer(conn)
 	if !ok {
@@ -157,7 +173,7 @@ func (p *Peers) PeerIdentity(conn tls.ConnectionState) (nodeID string, ok bool) 
 }
 
 // HasKeyOf reports whether the other side of a connection has shown a certificate with the key of this member.
-// Whoever has only the CA's key can make a certificate with its id, but not with its key.
+// Whoever has only the CA's key can make a certificate with the member's id, but not with the member's key.
 func HasKeyOf(node *clusterpb.Node, conn tls.ConnectionState) bool {
 	hash := sha256.Sum256(conn.PeerCertificates[0].RawSubjectPublicKeyInfo)
 	return bytes.Equal(hash[:], node.GetKeyHash())
@@ -178,9 +194,9 @@ func (p *Peers) Run(ctx context.Context) error {
 	}
 }
 
-// closeRemoved closes the connections to nodes that are not members any more. The
-// others redial often enough by themselves: grpc 1.85.0's ResetConnectBackoff reads a
-// map that it does not guard.
+// closeRemoved closes the connections to nodes that are no longer members. It leaves the other
+// connections to redial by themselves, which they do often enough. Hurrying them is not safe, because
+// ResetConnectBackoff in grpc 1.85.0 reads a map without its lock.
 func (p *Peers) closeRemoved() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -193,7 +209,7 @@ func (p *Peers) closeRemoved() {
 }
 
 // connect connects to every member that is up, so that a newly elected leader is
-// reached at once: writers wait meanwhile.
+// reached at once. Writers would otherwise wait for the connection.
 func (p *Peers) connect() {
 	for _, n := range p.cfg.Store.Read().Nodes() {
 		if n.GetId() == p.cfg.Identity.NodeID || p.cfg.Gossip.State(n.GetId()) != gossip.Alive {

@@ -3,7 +3,6 @@ package peers
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -19,8 +18,8 @@ import (
 // defaultPort is the port of an address without one in Config.RetryJoin.
 const defaultPort = "9701"
 
-// Probe connects to the node of that id, and reports whether it has responded. If another node of the cluster did, Found
-// returns that one from then on.
+// Probe connects to the node of that id, and reports whether it has responded. If another node of the cluster
+// has responded in its place, Found returns that other node from then on.
 func (p *Peers) Probe(nodeID string, timeout time.Duration) bool {
 	conn, err := p.dialTLS(nodeID, pki.ALPNGRPC, timeout)
 	if err == nil {
@@ -29,8 +28,8 @@ func (p *Peers) Probe(nodeID string, timeout time.Duration) bool {
 	return err == nil
 }
 
-// Search looks for nodes where members may be that have a new address: at those of Config.RetryJoin, whose names
-// it looks up again each time, and on this node's own host, because the nodes of one host get new addresses together.
+// Search looks for members that have new addresses. It tries the addresses of Config.RetryJoin, whose names it looks
+// up again each time, and this node's own host, because the nodes of one host get new addresses together.
 func (p *Peers) Search(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -41,15 +40,16 @@ func (p *Peers) Search(ctx context.Context, timeout time.Duration) {
 			if err != nil {
 				return
 			}
-			// No node has the id "", so this fails; but expect notes who is there.
-			_ = errors.Join(conn.SetDeadline(time.Now().Add(timeout)), tls.Client(conn, p.expect("", pki.ALPNGRPC, addr)).Handshake())
+			// No node has the id "", so the handshake fails, but expect records which node is there.
+			_ = conn.SetDeadline(time.Now().Add(timeout))
+			_ = tls.Client(conn, p.expect("", pki.ALPNGRPC, addr)).Handshake()
 			conn.Close()
 		})
 	}
 	searching.Wait()
 }
 
-// address is one of Config.RetryJoin.
+// address is one of the addresses in Config.RetryJoin.
 type address struct{ host, port string }
 
 // parseRetryJoin returns the addresses of Config.RetryJoin.
@@ -64,7 +64,8 @@ func parseRetryJoin(text string) (list []address, err error) {
 			a = address{host, port}
 		}
 		_, err := strconv.ParseUint(a.port, 10, 16)
-		if err != nil || a.host == "" || strings.Contains(a.host, ":") && net.ParseIP(a.host) == nil {
+		malformedIPv6 := strings.Contains(a.host, ":") && net.ParseIP(a.host) == nil
+		if err != nil || a.host == "" || malformedIPv6 {
 			return nil, fmt.Errorf("%q is not the address of a server: use host:port, with commas between them", one)
 		}
 		list = append(list, a)
@@ -80,11 +81,11 @@ func CheckRetryJoin(text string) error {
 
 // retryJoin returns the configured addresses. A name can lead to several.
 func (p *Peers) retryJoin(ctx context.Context) (addrs []string) {
-	list, _ := parseRetryJoin(p.cfg.RetryJoin) // which was checked
+	list, _ := parseRetryJoin(p.cfg.RetryJoin) // CheckRetryJoin has accepted the value.
 	for _, a := range list {
 		ips, err := net.DefaultResolver.LookupHost(ctx, a.host)
 		if err != nil {
-			continue // it may be known next time
+			continue // The name may resolve next time.
 		}
 		for _, ip := range ips {
 			addrs = append(addrs, net.JoinHostPort(ip, a.port))
@@ -93,7 +94,7 @@ func (p *Peers) retryJoin(ctx context.Context) (addrs []string) {
 	return addrs
 }
 
-// onThisHost returns the ports of other members with the host of this node.
+// onThisHost returns addresses that combine the host of this node with the ports of the other members.
 func (p *Peers) onThisHost() (addrs []string) {
 	host, own, err := net.SplitHostPort(p.cfg.Addr)
 	if err != nil {
@@ -112,14 +113,14 @@ func (p *Peers) onThisHost() (addrs []string) {
 
 // Found returns the ids of the nodes that Probe and Search have found.
 func (p *Peers) Found() []string {
-	p.finding.Lock()
-	defer p.finding.Unlock()
+	p.foundMu.Lock()
+	defer p.foundMu.Unlock()
 	return slices.Collect(maps.Keys(p.found))
 }
 
 // foundAddr returns where a node was found.
 func (p *Peers) foundAddr(nodeID string) string {
-	p.finding.Lock()
-	defer p.finding.Unlock()
+	p.foundMu.Lock()
+	defer p.foundMu.Unlock()
 	return p.found[nodeID]
 }

@@ -11,7 +11,7 @@ import (
 
 // ForAddress returns a server certificate for clients that can only verify the IP address that they have dialed.
 // It has the key and the lifetime of the node's certificate, but does not identify a node. It changes only when
-// that one does, not with a restart, so that exceptions in browsers last.
+// the node's certificate does, not with a restart, so that exceptions in browsers last.
 func (i *Identity) ForAddress(ca *CA, ip netip.Addr) (*tls.Certificate, error) {
 	own := i.Certificate().Leaf
 	template := &x509.Certificate{
@@ -21,9 +21,11 @@ func (i *Identity) ForAddress(ca *CA, ip netip.Addr) (*tls.Certificate, error) {
 		NotAfter:     own.NotAfter,
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-		IPAddresses:  []net.IP{ip.AsSlice()}, // and no name: Debian's Patroni may lack the module that reads names
+		// There is no DNS name, because Debian's Patroni may lack the module that reads names.
+		IPAddresses: []net.IP{ip.AsSlice()},
 	}
-	der, err := x509.CreateCertificate(nil, template, ca.cert, i.key.Public(), ca.key) // nil: as in RFC 6979
+	// Without a source of randomness, the signature is deterministic (RFC 6979).
+	der, err := x509.CreateCertificate(nil, template, ca.cert, i.key.Public(), ca.key)
 	if err != nil {
 		return nil, fmt.Errorf("sign a certificate for %s: %w", ip, err)
 	}
@@ -36,7 +38,8 @@ func (i *Identity) ForAddress(ca *CA, ip netip.Addr) (*tls.Certificate, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read CA certificate: %w", err)
 		}
-		// OpenSSL follows one path only. At a self-signed CA it would end before the older one that a client trusts.
+		// Self-signed certificates are left out. OpenSSL follows only one path, and would end at
+		// a self-signed CA before it reaches the older CA that a client trusts.
 		if issuer.CheckSignatureFrom(issuer) != nil {
 			cert.Certificate = append(cert.Certificate, link)
 		}

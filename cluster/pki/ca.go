@@ -21,8 +21,8 @@ import (
 const (
 	// caLifetime is long because clients pin the CA. It is replaced on request only.
 	caLifetime = 30 * 365 * 24 * time.Hour
-	// nodeLifetime is that of a node's certificate, which the node renews when a third
-	// of it is left.
+	// nodeLifetime is the lifetime of a node's certificate. The node renews the certificate when
+	// a third of it is left.
 	nodeLifetime = 90 * 24 * time.Hour
 	// backdate lets clients work whose clocks are behind, even by years, as on a machine
 	// without a battery. It weakens nothing: only this cluster trusts the CA, and it
@@ -61,9 +61,12 @@ func NodeID(cert *x509.Certificate, clusterID string) (string, bool) {
 
 // CA signs node certificates.
 type CA struct {
-	DER   []byte
-	Cross []byte   // the same name and key, signed by the CA that it replaces; nil: it is the first one
-	Chain [][]byte // goes with each certificate: its own one, then others for clients that pin an older CA
+	DER []byte
+	// Cross is a certificate with the same name and key that the previous CA has signed. It is nil for the first CA.
+	Cross []byte
+	// Chain is sent with each node's certificate. It has the CA's own certificate, and then those
+	// for clients that pin an older CA.
+	Chain [][]byte
 
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
@@ -74,14 +77,15 @@ func NewCA(clusterID string, now time.Time) (*CA, error) {
 	return newCA(clusterID, now.Add(-backdate), now)
 }
 
-// Successor makes the authority that replaces c. Who trusts c trusts the certificates of both.
+// Successor makes the authority that replaces c. Whoever trusts c also trusts the certificates of the successor.
 func (c *CA) Successor(clusterID string, now time.Time) (*CA, error) {
-	// All authorities of a cluster are valid from the same time on: see Identity.founded.
+	// All authorities of a cluster are valid from the same time on: see trust.founded.
 	next, err := newCA(clusterID, c.cert.NotBefore, now)
 	if err != nil {
 		return nil, err
 	}
-	if next.Cross, err = x509.CreateCertificate(rand.Reader, next.cert, c.cert, next.key.Public(), c.key); err != nil {
+	next.Cross, err = x509.CreateCertificate(rand.Reader, next.cert, c.cert, next.key.Public(), c.key)
+	if err != nil {
 		return nil, fmt.Errorf("sign the next CA: %w", err)
 	}
 	return next, nil
@@ -97,9 +101,11 @@ func newCA(clusterID string, from, now time.Time) (*CA, error) {
 		return nil, fmt.Errorf("make CA key: %w", err)
 	}
 	serial := Serial(public)
+	// The serial number in the subject keeps two CAs of a cluster from having the same name.
+	subject := pkix.Name{CommonName: "Waypoint cluster " + clusterID, SerialNumber: serial.Text(16)}
 	template := &x509.Certificate{
 		SerialNumber:          serial,
-		Subject:               pkix.Name{CommonName: "Waypoint cluster " + clusterID, SerialNumber: serial.Text(16)}, // no two have the same
+		Subject:               subject,
 		NotBefore:             from,
 		NotAfter:              now.Add(caLifetime),
 		IsCA:                  true,
@@ -171,7 +177,8 @@ func Request(key *ecdsa.PrivateKey) ([]byte, error) {
 // a large RSA key would take long.
 func CheckRequest(csr []byte) (key *ecdsa.PublicKey, hash []byte, err error) {
 	if len(csr) > maxRequest {
-		return nil, nil, fmt.Errorf("read certificate request: it has %d bytes, at most %d are read", len(csr), maxRequest)
+		return nil, nil, fmt.Errorf("read certificate request: it has %d bytes, at most %d are read",
+			len(csr), maxRequest)
 	}
 	req, err := x509.ParseCertificateRequest(csr)
 	if err != nil {
@@ -195,8 +202,8 @@ func KeyHash(key any) ([]byte, error) {
 	return sum[:], err
 }
 
-// Sign returns a node's certificate, followed by the CA's chain, in DER. Like the CA's, it is valid long
-// before now.
+// Sign returns a node's certificate, followed by the CA's chain, in DER. Like the CA's certificate,
+// it is valid from long before now.
 func (c *CA) Sign(key *ecdsa.PublicKey, clusterID, nodeID string, serial *big.Int, now time.Time) ([][]byte, error) {
 	template := &x509.Certificate{
 		SerialNumber: serial,

@@ -26,8 +26,8 @@ const (
 // the cluster's CA is replaced, there are two of them.
 //
 // Nodes do not check when the certificates of other nodes expire: otherwise a wrong clock
-// could separate them, and one that was off for long could not return. The list of members
-// decides who belongs to the cluster. Clients, who do not have that list, check it.
+// could separate them, and a node that was off for long could not return. The list of members
+// decides who belongs to the cluster. Clients do not have that list, so they do check the expiry.
 type Identity struct {
 	ClusterID string
 	NodeID    string
@@ -35,11 +35,11 @@ type Identity struct {
 	key     *ecdsa.PrivateKey
 	cert    atomic.Pointer[tls.Certificate]
 	trusted atomic.Pointer[trust]
-	known   atomic.Pointer[trust] // the CAs in the certificate's chain, also those that nodes do not trust any more
+	known   atomic.Pointer[trust] // the CAs in the certificate's chain, including those that are no longer trusted
 }
 
-// NewIdentity checks that certificate, key and CA belong together and are this
-// node's of this cluster. The certificate is followed by its CA's chain, and may have expired.
+// NewIdentity checks that certificate, key and CA belong together, and to the given node
+// of the given cluster. The certificate is followed by its CA's chain, and may have expired.
 func NewIdentity(clusterID, nodeID string, certs, trusted [][]byte, key *ecdsa.PrivateKey) (*Identity, error) {
 	i := &Identity{ClusterID: clusterID, NodeID: nodeID, key: key}
 	if err := i.Trust(trusted); err != nil {
@@ -84,12 +84,12 @@ func (i *Identity) SetCertificate(certs [][]byte) error {
 // changed.
 func (i *Identity) Certificate() *tls.Certificate { return i.cert.Load() }
 
-// CA returns the certificate, in DER, of the CA that has signed the node's.
+// CA returns the certificate, in DER, of the CA that has signed the node's certificate.
 func (i *Identity) CA() []byte { return i.Certificate().Certificate[1] }
 
-// Server returns the TLS configuration of the shared port. A certificate is optional, but must be one of the
-// cluster. Only Peer tells whether the other side is a node: those that were removed before the CA was replaced
-// are let in to learn that.
+// Server returns the TLS configuration of the shared port. A client certificate is optional, but must be from the
+// cluster. Only Peer tells whether the other side is a node, because nodes that were removed before the CA was
+// replaced are let in too, so that they can learn of their removal.
 func (i *Identity) Server() *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -114,11 +114,13 @@ func (i *Identity) checkClient(state tls.ConnectionState) error {
 // Client returns the TLS configuration for calls to the node of that id.
 func (i *Identity) Client(nodeID, alpn string) *tls.Config {
 	return &tls.Config{
-		MinVersion:           tls.VersionTLS13,
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return i.Certificate(), nil },
-		ServerName:           ServerName(i.ClusterID),
-		NextProtos:           []string{alpn},
-		InsecureSkipVerify:   true, // VerifyConnection verifies, with the CAs that are trusted then
+		MinVersion: tls.VersionTLS13,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return i.Certificate(), nil
+		},
+		ServerName:         ServerName(i.ClusterID),
+		NextProtos:         []string{alpn},
+		InsecureSkipVerify: true, // VerifyConnection verifies instead, with the CAs that are trusted at that time.
 		VerifyConnection: func(state tls.ConnectionState) error {
 			id, ok := i.ServerPeer(state)
 			if !ok || id != nodeID {
@@ -136,7 +138,8 @@ func (i *Identity) Peer(state tls.ConnectionState) (nodeID string, ok bool) {
 }
 
 // ServerPeer returns the node id in the certificate of the server of a connection. It also accepts a CA that
-// a trusted one has signed: a node that was removed before the CA was replaced must learn that from the others.
+// a trusted CA has signed, because a node that was removed before the CA was replaced must reach the others
+// to learn of its removal.
 func (i *Identity) ServerPeer(state tls.ConnectionState) (nodeID string, ok bool) {
 	return i.peer(state.PeerCertificates, state.PeerCertificates)
 }
@@ -149,8 +152,8 @@ func (i *Identity) peer(certs, others []*x509.Certificate) (nodeID string, ok bo
 }
 
 // Pinned returns the TLS configuration of a client that knows only the cluster's id
-// and the fingerprints of its CA or of older ones. The check is part of the handshake, so nothing is sent to
-// a server that fails it.
+// and the fingerprints of its current or older CAs. The check is part of the handshake, so nothing is
+// sent to a server that fails it.
 func Pinned(clusterID string, fingerprints ...string) (*tls.Config, error) {
 	want := make(map[[sha256.Size]byte]bool)
 	for _, fingerprint := range fingerprints {
@@ -165,7 +168,7 @@ func Pinned(clusterID string, fingerprints ...string) (*tls.Config, error) {
 		MinVersion:         tls.VersionTLS13,
 		NextProtos:         []string{ALPNGRPC},
 		ServerName:         ServerName(clusterID),
-		InsecureSkipVerify: true, // VerifyConnection verifies, with the CA from the chain
+		InsecureSkipVerify: true, // VerifyConnection verifies instead, with the CA from the chain.
 		VerifyConnection: func(state tls.ConnectionState) error {
 			return verifyPinned(state, clusterID, want)
 		},
@@ -173,7 +176,8 @@ func Pinned(clusterID string, fingerprints ...string) (*tls.Config, error) {
 }
 
 func verifyPinned(state tls.ConnectionState, clusterID string, want map[[sha256.Size]byte]bool) error {
-	pool, found := x509.NewCertPool(), false
+	pool := x509.NewCertPool()
+	found := false
 	for _, cert := range state.PeerCertificates {
 		if want[sha256.Sum256(cert.Raw)] {
 			pool.AddCert(cert)
@@ -181,15 +185,20 @@ func verifyPinned(state tls.ConnectionState, clusterID string, want map[[sha256.
 		}
 	}
 	if !found {
-		return errors.New("the server shows no CA with the expected fingerprint: the cluster's CA may have been replaced several times")
+		return errors.New("the server shows no CA with the expected fingerprint: " +
+			"the cluster's CA may have been replaced several times")
 	}
-	now, leaf := clock.Now(), state.PeerCertificates[0]
+	now := clock.Now()
+	leaf := state.PeerCertificates[0]
 	if err := checkClock(now, leaf); err != nil {
 		return err
 	}
 	_, err := leaf.Verify(x509.VerifyOptions{
-		Roots: pool, Intermediates: poolOf(state.PeerCertificates[1:]), DNSName: ServerName(clusterID),
-		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, CurrentTime: now,
+		Roots:         pool,
+		Intermediates: poolOf(state.PeerCertificates[1:]),
+		DNSName:       ServerName(clusterID),
+		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		CurrentTime:   now,
 	})
 	if err != nil {
 		return fmt.Errorf("the server is not a node of cluster %s: %w", clusterID, err)

@@ -19,8 +19,8 @@ import (
 const (
 	// handshakeTimeout limits the time from accept until a server takes a connection.
 	handshakeTimeout = 10 * time.Second
-	// maxPending limits the unauthenticated connections. The oldest is closed for a new
-	// one, so they do not lock others out.
+	// maxPending limits the unauthenticated connections. The oldest is closed to make room for a new
+	// connection, so that they cannot lock others out.
 	maxPending = 1024
 )
 
@@ -43,7 +43,9 @@ type Listener struct {
 
 // Listen opens the port. Raft connections are accepted only if admit returns true
 // for their state. Nothing is accepted before Run.
-func Listen(addr string, identity *Identity, admit func(tls.ConnectionState) bool, logger hclog.Logger) (*Listener, error) {
+func Listen(
+	addr string, identity *Identity, admit func(tls.ConnectionState) bool, logger hclog.Logger,
+) (*Listener, error) {
 	tcp, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("listen for the API on %s: %w", addr, err)
@@ -101,7 +103,7 @@ func (l *Listener) Run(ctx context.Context) error {
 			return nil
 		}
 		if err != nil {
-			// For example too many open files, which is temporary.
+			// The cause is temporary, such as too many open files.
 			l.logger.Warn("accept failed", "error", err)
 			if pause.Wait(ctx) != nil {
 				return nil
@@ -118,7 +120,11 @@ func (l *Listener) Run(ctx context.Context) error {
 // serve passes a connection to its server, or closes it.
 func (l *Listener) serve(conn net.Conn, entry *connlimit.Member) {
 	passed := false
-	if err := task.Protect(func() error { passed = l.handOver(conn, entry); return nil }); err != nil {
+	err := task.Protect(func() error {
+		passed = l.handOver(conn, entry)
+		return nil
+	})
+	if err != nil {
 		l.logger.Error("handshake failed", "remote", conn.RemoteAddr(), "error", err)
 	}
 	if !passed {
@@ -127,6 +133,7 @@ func (l *Listener) serve(conn net.Conn, entry *connlimit.Member) {
 	}
 }
 
+// handOver does the TLS handshake, and reports whether a server has taken the connection.
 func (l *Listener) handOver(conn net.Conn, entry *connlimit.Member) bool {
 	deadline := time.NewTimer(handshakeTimeout)
 	defer deadline.Stop()
@@ -142,7 +149,7 @@ func (l *Listener) handOver(conn net.Conn, entry *connlimit.Member) bool {
 	case nil:
 		return false
 	case l.raft:
-		entry.Leave() // it is authenticated
+		entry.Leave() // The connection is authenticated, so it no longer counts as pending.
 		return target.put(secure, deadline.C)
 	case l.data:
 		return target.put(&dataConn{secure, entry}, deadline.C)
@@ -219,7 +226,7 @@ func (q *queue) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements net.Listener. The other queue stays open.
+// Close implements net.Listener. The listener's other queues stay open.
 func (q *queue) Close() error {
 	q.once.Do(func() { close(q.done) })
 	return nil

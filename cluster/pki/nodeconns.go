@@ -29,7 +29,7 @@ func (l *Listener) CloseUntrusted() {
 	defer l.nodes.mu.Unlock()
 	for c := range l.nodes.open {
 		if _, ok := l.identity.Peer(c.ConnectionState()); !ok {
-			c.NetConn().Close() // gRPC notices and closes the rest
+			c.NetConn().Close() // gRPC notices, and closes the rest.
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 )
 
 // NeedsRenewal reports whether a third of the life of the node's certificate is left, or
-// less. If now is certainly right, it also reports a certificate that expires later than one
-// that is signed now, because it was signed by a clock that was ahead or by an old release.
+// less. certain says that now is known to be right. In that case it also reports a certificate that expires
+// later than a new one would, because it was signed with a clock that was ahead or by an old release.
 func (i *Identity) NeedsRenewal(now time.Time, certain bool) bool {
 	left := i.Certificate().Leaf.NotAfter.Sub(now)
 	return left <= nodeLifetime/3 || certain && left > nodeLifetime+time.Hour
@@ -24,11 +24,13 @@ func (i *Identity) Renewed(ca *CA, now time.Time) ([][]byte, error) {
 // this machine's clock shows, as in 1970: clients on the machine could not connect.
 func (i *Identity) CheckClock(now time.Time) error { return checkClock(now, i.trusted.Load().certs[0]) }
 
-// checkClock blames the clock for a certificate that is not valid now: nodes renew theirs.
+// checkClock returns an error if a certificate is not valid now. The error blames the clock, because nodes
+// renew their certificates in time.
 func checkClock(now time.Time, cert *x509.Certificate) error {
 	if !now.Before(cert.NotBefore) && !now.After(cert.NotAfter) {
 		return nil
 	}
 	return fmt.Errorf("this machine's clock says %s, but the certificate %q is valid from %s to %s: set the clock",
-		now.UTC().Format(time.DateTime), cert.Subject.CommonName, cert.NotBefore.Format(time.DateOnly), cert.NotAfter.Format(time.DateOnly))
+		now.UTC().Format(time.DateTime), cert.Subject.CommonName,
+		cert.NotBefore.Format(time.DateOnly), cert.NotAfter.Format(time.DateOnly))
 }

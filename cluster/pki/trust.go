@@ -15,11 +15,11 @@ import (
 type trust struct {
 	certs    []*x509.Certificate // at least one
 	pool     *x509.CertPool
-	verified sync.Map // hashes of certificates that they have signed: peers show theirs with each call
+	verified sync.Map // caches the hashes of verified certificates, because a peer's is checked at each call
 }
 
-// Trust replaces the CAs, given in DER, whose nodes this one trusts. It also applies to open connections:
-// see Peer.
+// Trust replaces the CAs, given in DER, whose nodes this node trusts. The change also applies to open
+// connections: see Peer.
 func (i *Identity) Trust(cas [][]byte) error {
 	t, err := newTrust(cas)
 	if err == nil {
@@ -44,7 +44,7 @@ func newTrust(cas [][]byte) (*trust, error) {
 	return t, nil
 }
 
-// Trusted returns the certificates, in DER, of the CAs whose nodes this one trusts.
+// Trusted returns the certificates, in DER, of the CAs whose nodes this node trusts.
 func (i *Identity) Trusted() (cas [][]byte) {
 	for _, ca := range i.trusted.Load().certs {
 		cas = append(cas, ca.Raw)
@@ -52,18 +52,21 @@ func (i *Identity) Trusted() (cas [][]byte) {
 	return cas
 }
 
-// Trusts reports whether these CAs are the ones that are trusted.
+// Trusts reports whether exactly these CAs are trusted, in this order.
 func (i *Identity) Trusts(cas [][]byte) bool { return slices.EqualFunc(i.Trusted(), cas, bytes.Equal) }
 
-// verify checks that a node's certificate is from one of the CAs, or from one that they have signed.
+// verify checks that a node's certificate is from one of the CAs, or from a CA in others that they have signed.
 func (t *trust) verify(leaf *x509.Certificate, others []*x509.Certificate, clusterID string) error {
 	hash := sha256.Sum256(leaf.Raw)
 	if _, ok := t.verified.Load(hash); ok {
 		return nil
 	}
 	_, err := leaf.Verify(x509.VerifyOptions{
-		Roots: t.pool, Intermediates: poolOf(others), DNSName: ServerName(clusterID),
-		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: t.founded(),
+		Roots:         t.pool,
+		Intermediates: poolOf(others),
+		DNSName:       ServerName(clusterID),
+		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+		CurrentTime:   t.founded(),
 	})
 	if err == nil {
 		t.verified.Store(hash, nil)
@@ -71,8 +74,8 @@ func (t *trust) verify(leaf *x509.Certificate, others []*x509.Certificate, clust
 	return err
 }
 
-// founded returns when the first CA of the cluster was made. All certificates that any of them signs are
-// valid then, so this is the time at which nodes check them.
+// founded returns when the first CA of the cluster was made. Every certificate that any CA of the cluster signs
+// is valid at that time, so nodes verify certificates as of that time.
 func (t *trust) founded() time.Time { return t.certs[0].NotBefore.Add(backdate) }
 
 func poolOf(certs []*x509.Certificate) *x509.CertPool {

@@ -29,17 +29,18 @@ type unauthenticatedConn struct {
 	*tls.Conn
 	entry         *connlimit.Member
 	authenticated atomic.Bool
-	calls         atomic.Int32 // not counted once it is authenticated
-	read          int          // bytes; only its reader uses it
-	nodes         *nodeConns   // of which it is one; nil: it is a client's
+	calls         atomic.Int32 // open calls; no longer counted once the connection is authenticated
+	read          int          // bytes read so far; only the reading goroutine uses it
+	nodes         *nodeConns   // the set that holds the connection if a node has opened it, or else nil
 }
 
 // Read implements net.Conn. A caller's token is checked between two reads, so what
-// comes after a valid one is not counted.
+// comes after a valid token is not counted.
 func (c *unauthenticatedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if !c.authenticated.Load() {
-		if c.read += n; c.read > maxBytes {
+		c.read += n
+		if c.read > maxBytes {
 			return 0, errTooManyBytes
 		}
 	}
@@ -83,7 +84,7 @@ func (a AuthInfo) BeginCall() (end func(), ok bool) {
 		return nil, true
 	}
 	if a.conn.calls.Add(1) > maxCalls {
-		a.conn.NetConn().Close() // gRPC notices and closes the rest
+		a.conn.NetConn().Close() // gRPC notices, and closes the rest.
 		return nil, false
 	}
 	return func() { a.conn.calls.Add(-1) }, true

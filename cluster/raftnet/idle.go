@@ -20,13 +20,13 @@ const (
 // much of the work of an idle cluster. A longer timeout would slow down followers that
 // catch up.
 //
-// A new entry ends the pause. So does a heartbeat that is overdue or fails: the pipeline
-// stands in for a connection that has stalled, and only by using it does Raft notice a
-// follower that has restarted and forgotten the commit index. The end of leadership ends
-// it too: Raft sends heartbeats until replication returns, and they would delay an election.
+// A new entry ends the pause. So does a heartbeat that is overdue or fails, because the pipeline
+// stands in for a connection that has stalled, and only by using the pipeline does Raft notice a
+// follower that has restarted and forgotten the commit index. The end of leadership ends the pause
+// too, because Raft sends heartbeats until replication returns, and they would delay an election.
 type idleGate struct {
-	lastIndex *atomic.Uint64 // of this node's log
-	confirmed atomic.Uint64  // the follower's last entry and commit index; 0: unknown
+	lastIndex *atomic.Uint64 // last index of this node's log
+	confirmed atomic.Uint64  // the index that is both the follower's last entry and its commit index; 0 if unknown
 	resumed   chan struct{}  // one slot
 	overdue   *time.Timer
 }
@@ -36,7 +36,7 @@ func newIdleGate(lastIndex *atomic.Uint64) *idleGate {
 }
 
 // pause returns false at once for a message that must be sent. Otherwise it blocks until
-// Raft should make a new one.
+// Raft should make a new message, and returns true.
 func (g *idleGate) pause(req *raft.AppendEntriesRequest) bool {
 	index := g.confirmed.Load()
 	if len(req.Entries) > 0 || index == 0 || index != g.lastIndex.Load() {
@@ -53,8 +53,8 @@ func (g *idleGate) pause(req *raft.AppendEntriesRequest) bool {
 	return true
 }
 
-// accepted is called when Raft has received the follower's consent to a message. Only
-// an empty one counts: Raft has then processed the answers to all entries before it, so a
+// accepted is called when Raft has received the follower's acceptance of a message. Only
+// an empty message counts, because Raft has then processed the answers to all entries before it. So a
 // leadership transfer does not wait for this pipeline.
 func (g *idleGate) accepted(req *raft.AppendEntriesRequest) {
 	if len(req.Entries) == 0 && req.LeaderCommitIndex == req.PrevLogEntry {

@@ -38,15 +38,15 @@ type pipeline struct {
 
 	answers chan raft.AppendFuture // to Raft
 	refused atomic.Bool
-	wake    chan struct{} // of push; one slot
+	wake    chan struct{} // wakes push; one slot
 	timer   *time.Timer   // wakes push after debounce
 	done    chan struct{}
 	stopped sync.WaitGroup
 	once    sync.Once
 
 	commitMu   sync.Mutex
-	commitTerm uint64 // the leader's term when
-	commit     uint64 // committed: to be sent to the follower
+	commit     uint64 // the commit index that is to be sent to the follower
+	commitTerm uint64 // the leader's term when it read that index
 
 	mu         sync.Mutex                // locked while a message is sent
 	lastSent   raft.AppendEntriesRequest // header, term, and the last entry sent
@@ -59,8 +59,13 @@ const debounce = 5 * time.Millisecond
 
 func newPipeline(inner raft.AppendPipeline, t *Transport, id raft.ServerID) *pipeline {
 	p := &pipeline{
-		AppendPipeline: inner, t: t, id: id, idle: newIdleGate(&t.lastIndex),
-		answers: make(chan raft.AppendFuture), wake: make(chan struct{}, 1), done: make(chan struct{}),
+		AppendPipeline: inner,
+		t:              t,
+		id:             id,
+		idle:           newIdleGate(&t.lastIndex),
+		answers:        make(chan raft.AppendFuture),
+		wake:           make(chan struct{}, 1),
+		done:           make(chan struct{}),
 	}
 	p.timer = time.AfterFunc(debounce, p.wakeUp)
 	p.stopped.Go(p.push)
@@ -96,12 +101,14 @@ func (p *pipeline) relay() {
 }
 
 // AppendEntries implements raft.AppendPipeline.
-func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (p *pipeline) AppendEntries(
+	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) (raft.AppendFuture, error) {
 	if p.t.muted.Load() {
 		return nil, ErrMuted
 	}
 	if p.idle.pause(req) {
-		return nil, nil // Raft only uses the futures from Consumer
+		return nil, nil // Raft only uses the futures from Consumer.
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -115,13 +122,14 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	p.lastSent = *req
 	p.lastSent.Entries = nil
 	if n := len(req.Entries); n > 0 {
-		p.lastSent.PrevLogEntry, p.lastSent.PrevLogTerm = req.Entries[n-1].Index, req.Entries[n-1].Term
+		p.lastSent.PrevLogEntry = req.Entries[n-1].Index
+		p.lastSent.PrevLogTerm = req.Entries[n-1].Term
 	}
 	p.sentCommit.Store(req.LeaderCommitIndex)
 	p.commitMu.Lock()
 	defer p.commitMu.Unlock()
 	if p.commitTerm == req.Term && p.commit > req.LeaderCommitIndex {
-		p.wakeUp() // it was committed before it was sent here
+		p.wakeUp() // The entries were committed before they were sent to this follower.
 	}
 	return future, nil
 }
@@ -130,7 +138,7 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 func (p *pipeline) Close() error {
 	p.t.removePipeline(p)
 	p.timer.Stop()
-	err := p.AppendPipeline.Close() // first: it unblocks a sender
+	err := p.AppendPipeline.Close() // This comes first, because it unblocks a sender.
 	p.once.Do(func() { close(p.done) })
 	p.stopped.Wait()
 	return err
@@ -145,7 +153,8 @@ func (p *pipeline) pushCommit(term, commit uint64, now bool) {
 	p.commitMu.Lock()
 	newer := term > p.commitTerm || commit > p.commit
 	if newer {
-		p.commitTerm, p.commit = term, commit
+		p.commitTerm = term
+		p.commit = commit
 	}
 	p.commitMu.Unlock()
 	switch {
@@ -179,9 +188,11 @@ func (p *pipeline) send() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.commitMu.Lock()
-	term, commit := p.commitTerm, min(p.commit, p.lastSent.PrevLogEntry)
+	term := p.commitTerm
+	commit := min(p.commit, p.lastSent.PrevLogEntry)
 	p.commitMu.Unlock()
-	if p.lastSent.Term != term || commit <= p.sentCommit.Load() || p.t.muted.Load() || p.refused.Load() {
+	hasNews := p.lastSent.Term == term && commit > p.sentCommit.Load()
+	if !hasNews || p.t.muted.Load() || p.refused.Load() {
 		return
 	}
 	req := p.lastSent

@@ -34,8 +34,8 @@ type accepted struct {
 	s *Stream
 }
 
-// NewStream makes the layer of the node of that id. The connections from
-// inbound are its peers'.
+// NewStream makes the stream layer of the node of that id. inbound delivers the connections
+// that its peers open.
 func NewStream(nodeID string, inbound <-chan net.Conn, dial Dialer) *Stream {
 	return &Stream{id: nodeID, inbound: inbound, dial: dial, open: make(map[*accepted]bool), done: make(chan struct{})}
 }
@@ -67,7 +67,7 @@ func (s *Stream) Recheck(admit func(net.Conn) bool) {
 	defer s.mu.Unlock()
 	for a := range s.open {
 		if !admit(a.Conn) {
-			a.Conn.Close() // whoever reads it closes a
+			a.Conn.Close() // The connection's reader notices, and calls a.Close.
 		}
 	}
 }

@@ -24,8 +24,8 @@ var (
 // ErrMuted is returned to Raft by a muted transport.
 var ErrMuted = errors.New("the node sends nothing because its disk has failed")
 
-// Network is the transport that is wrapped: raft.NetworkTransport, or its
-// like in tests.
+// Network is the transport that Transport wraps: a raft.NetworkTransport, or a stand-in
+// in tests.
 type Network interface {
 	raft.Transport
 	raft.WithPreVote
@@ -36,13 +36,13 @@ type Network interface {
 // Contact describes the last answer of a peer.
 type Contact struct {
 	At      time.Time
-	LastLog uint64 // its newest log entry, committed or not
+	LastLog uint64 // index of the peer's newest log entry, committed or not
 }
 
 // Transport is Raft's transport with five changes.
 //
 // Heartbeats: the library handles them outside Raft's main thread, so that a slow
-// disk does not look like a dead leader. But one with a newer term, or one that
+// disk does not look like a dead leader. But a heartbeat that has a newer term, or that
 // reaches a leader or a candidate, changes Raft's state, while the main thread may
 // be appending to the log as the old leader. So only heartbeats that change nothing
 // are handled there, and the term cannot change meanwhile; all others are queued for
@@ -53,7 +53,7 @@ type Contact struct {
 // Commits: it sends the commit index to followers early (PushCommit), and seldom
 // repeats it while the log does not grow (Appending).
 //
-// Unreachable nodes: what a leader sends to one waits until a heartbeat is answered.
+// Unreachable nodes: a leader's messages to such a node wait until it answers a heartbeat.
 // The library would retry with a growing backoff, and a node that comes back after
 // half a minute would get no entries for up to 10 s.
 //
@@ -76,16 +76,16 @@ type Transport struct {
 
 // outage is the time in which a node does not answer this leader.
 type outage struct {
-	term     uint64        // of this leader
+	term     uint64        // the term in which this node leads
 	answered chan struct{} // closed by the next answer
 }
 
 // Node has the methods of the local node that a transport calls.
 type Node struct {
-	// Quiet runs handle only if a heartbeat of that term changes nothing on this
-	// node now and while handle runs, and reports whether it did.
-	Quiet func(term uint64, handle func()) bool
-	// Leads reports whether this node leads in that term, and the other is a member.
+	// HandleIfFollowing runs handle only if a heartbeat of the term changes nothing on this
+	// node, now and while handle runs. It reports whether handle ran.
+	HandleIfFollowing func(term uint64, handle func()) bool
+	// Leads reports whether this node leads in the term, and the node with the id is a member.
 	Leads func(id raft.ServerID, term uint64) bool
 }
 
@@ -138,15 +138,18 @@ func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	}
 	t.Network.SetHeartbeatHandler(func(rpc raft.RPC) {
 		beat, ok := rpc.Command.(*raft.AppendEntriesRequest)
-		if !ok || !t.node.Quiet(beat.Term, func() { handle(rpc) }) {
+		if !ok || !t.node.HandleIfFollowing(beat.Term, func() { handle(rpc) }) {
 			t.enqueue(rpc)
 		}
 	})
 }
 
 // AppendEntries implements raft.Transport. Raft sends its heartbeats this way.
-func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if beat := req.PrevLogEntry == 0 && len(req.Entries) == 0; !beat {
+func (t *Transport) AppendEntries(
+	id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
+	isHeartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0
+	if !isHeartbeat {
 		if _, err := t.waitForAnswer(id, req.Term); err != nil {
 			return err
 		}
@@ -180,8 +183,8 @@ func (t *Transport) record(id raft.ServerID, term, lastLog uint64, err error) {
 }
 
 // waitForAnswer returns when the node is reachable for this node as leader of that
-// term, and whether it had to wait. It returns an error if this node no longer leads
-// the other.
+// term, and whether it had to wait. It returns an error if this node no longer leads,
+// or the other node is no longer a member.
 func (t *Transport) waitForAnswer(id raft.ServerID, term uint64) (waited bool, err error) {
 	recheck := time.NewTicker(recheckEvery)
 	defer recheck.Stop()
@@ -205,7 +208,7 @@ func (t *Transport) waitForAnswer(id raft.ServerID, term uint64) (waited bool, e
 }
 
 // Beat sends a node a heartbeat of the leader of that term, which must be this
-// node, and returns the term that the other is in: this one, or a newer one. It
+// node, and returns the other node's term, which is the same or newer. It
 // waits as long as the library lets a message take.
 func (t *Transport) Beat(id raft.ServerID, term uint64) (uint64, error) {
 	self := t.Network.LocalAddr()
@@ -264,7 +267,13 @@ func (t *Transport) PushCommit(term, index uint64, waiting ...string) {
 
 // InstallSnapshot implements raft.Transport. If the node was unreachable, the library
 // must look for the newest snapshot again.
-func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *Transport) InstallSnapshot(
+	id raft.ServerID,
+	addr raft.ServerAddress,
+	req *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse,
+	data io.Reader,
+) error {
 	if waited, err := t.waitForAnswer(id, req.Term); err != nil || waited {
 		return cmp.Or(err, errOldSnapshot)
 	}
@@ -291,7 +300,7 @@ func (t *Transport) Mute() { t.muted.Store(true) }
 // Close implements raft.WithClose.
 func (t *Transport) Close() error {
 	err := t.Network.Close()
-	t.Network.CloseStreams() // Close keeps the pooled connections
+	t.Network.CloseStreams() // Close alone would keep the pooled connections.
 	t.once.Do(func() { close(t.done) })
 	t.stopped.Wait()
 	return err

@@ -61,8 +61,8 @@ func (idle) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEntriesRespons
 // leaderNode is a node that leads in every term.
 func leaderNode(quiet func(uint64, func()) bool) Node {
 	return Node{
-		Quiet: quiet,
-		Leads: func(raft.ServerID, uint64) bool { return true },
+		HandleIfFollowing: quiet,
+		Leads:             func(raft.ServerID, uint64) bool { return true },
 	}
 }
 

@@ -37,8 +37,8 @@ func openBolt(path string) (*raftboltdb.BoltStore, error) {
 	})
 }
 
-// check reads a whole existing file. On damage bolt panics, and a file that was cut
-// short faults; later that would happen in bolt's own goroutines, where it cannot be
+// check reads a whole existing file. Bolt panics on damage, and causes a memory fault on a file that
+// was cut short. Later that would happen in bolt's own goroutines, where it cannot be
 // turned into an error.
 func check(path string) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
@@ -83,7 +83,7 @@ func checkMeta(path string) error {
 		return err
 	}
 	if info.Size() == 0 {
-		// Bolt would take it for a new one.
+		// Bolt would take the file for a new database.
 		return errors.New("the file is damaged: it is empty")
 	}
 	at := int64(0)
@@ -94,7 +94,9 @@ func checkMeta(path string) error {
 		}
 		sum := fnv.New64a()
 		sum.Write(meta[:boltMetaSum])
-		if binary.NativeEndian.Uint32(meta) != boltMagic || binary.NativeEndian.Uint64(meta[boltMetaSum:]) != sum.Sum64() {
+		hasMagic := binary.NativeEndian.Uint32(meta) == boltMagic
+		sumMatches := binary.NativeEndian.Uint64(meta[boltMetaSum:]) == sum.Sum64()
+		if !hasMagic || !sumMatches {
 			return fmt.Errorf("the file is damaged: meta page %d is invalid", i)
 		}
 		at = int64(binary.NativeEndian.Uint32(meta[boltPageSize:]))
@@ -112,13 +114,13 @@ func walk(tx *bbolt.Tx) error {
 				return fmt.Errorf("the file is damaged: keys of %q are out of order", name)
 			}
 			last = append(last[:0], k...)
-			sum.Write(v) // a missing page faults
+			sum.Write(v) // Reading the value causes a fault if its page is missing.
 			return nil
 		})
 	})
 }
 
-// value returns nil for a missing key.
+// value returns the value of a key, or nil if the key is missing.
 func value(bolt *raftboltdb.BoltStore, key string) ([]byte, error) {
 	v, err := bolt.Get([]byte(key))
 	if err != nil && !errors.Is(err, errNotFound) {

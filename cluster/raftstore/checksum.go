@@ -43,7 +43,8 @@ func removeTrailer(entry *raft.Log) (position uint32, err error) {
 	if own < 0 || entry.Extensions[own+8] != trailerVersion {
 		return 0, errors.New("it has no checksum")
 	}
-	covered, stored := entry.Extensions[:own+4], binary.BigEndian.Uint32(entry.Extensions[own+4:])
+	covered := entry.Extensions[:own+4]
+	stored := binary.BigEndian.Uint32(entry.Extensions[own+4:])
 	if got := entryChecksum(entry, covered); got != stored {
 		return 0, fmt.Errorf("its checksum is %08x, and %08x was stored", got, stored)
 	}

@@ -17,7 +17,7 @@ type Commands struct {
 	found uint64 // its result
 }
 
-// NewCommands reads logs.
+// NewCommands returns a Commands that reads from logs.
 func NewCommands(logs raft.LogStore) *Commands { return &Commands{logs: logs} }
 
 // Newest returns the index of the newest command at or below upTo, which must
@@ -42,7 +42,8 @@ func (c *Commands) Newest(upTo uint64) (uint64, error) {
 			return 0, fmt.Errorf("read log entry %d: %w", i, err)
 		}
 		if entry.Type == raft.LogCommand {
-			c.upTo, c.found = upTo, i
+			c.upTo = upTo
+			c.found = i
 			return i, nil
 		}
 	}

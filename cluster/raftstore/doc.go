@@ -22,13 +22,13 @@
 // A gap in the log, or between the newest usable snapshot and the log, keeps a node
 // from starting.
 //
-// raft.db: so do a key or a page out of place, a file that was cut or emptied, and
-// an invalid meta page (bolt would go back to the one before it, and forget the
+// In raft.db, a node is also kept from starting by a key or a page out of place, a file that was cut or
+// emptied, and an invalid meta page (bolt would go back to the previous meta page, and forget the
 // newest vote or entries). Term, vote and the list of segments have checksums too.
 //
-// wal: so do a missing segment, and a newest segment that is shorter than it was
-// made. In the newest segment, an incomplete batch may be the one that was being
-// written when the process ended; it is then removed. It is damage if the log is
+// In wal, a node is also kept from starting by a missing segment, and by a newest segment that is shorter than
+// it was made. In the newest segment, an incomplete batch may be the batch that was being
+// written when the process ended; it is then removed. It counts as damage if the log is
 // known to have gone on after it:
 //
 //   - An entry of a later batch is still there: each has its position in its batch
@@ -41,9 +41,9 @@
 //
 // # What is not detected
 //
-// wal: the loss of the last batch alone, or of the last batches if no complete entry
-// of a later batch is left, back to the index in raft.db. That looks like a write
-// that was interrupted. bolt: that the disk lost a whole transaction, all of its
-// pages. Both: wrong bytes in the key under which raft.db has a term or a vote, and
-// files that were all replaced by older ones.
+// In wal, the loss of the last batch alone is not detected, because it looks like an interrupted
+// write. Neither is the loss of several last batches, back to the index in raft.db, if no complete entry
+// of a later batch is left. In bolt, it is not detected if the disk lost all pages of a whole
+// transaction. In both kinds, wrong bytes in the key under which raft.db has a term or a vote are
+// not detected, nor files that were all replaced by older copies.
 package raftstore

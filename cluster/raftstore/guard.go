@@ -19,7 +19,7 @@ type Guard struct {
 }
 
 // NewGuard makes a guard that calls fatal once, with the first failure. A write
-// that takes longer than limit is one; the time in which the whole process was
+// that takes longer than limit counts as a failure. Time in which the whole process was
 // stopped, as when its machine is moved, does not count. fatal must not block.
 func NewGuard(limit time.Duration, fatal func(error)) *Guard {
 	return &Guard{limit: limit, fatal: fatal}
@@ -55,7 +55,8 @@ func (g *Guard) watch(what string) (done func()) {
 	timer = time.AfterFunc(g.limit/watchSteps, func() {
 		mu.Lock()
 		defer mu.Unlock()
-		switch left--; {
+		left--
+		switch {
 		case left > 0:
 			timer.Reset(g.limit / watchSteps)
 		case left == 0:

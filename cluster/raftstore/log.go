@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// cached entries answer most reads of replication without the disk.
+	// cached is the number of entries in the cache, which answers most reads of replication without the disk.
 	cached = 1024
 	// maxCached is the size in bytes of the largest entry that is cached. Otherwise
 	// restoring a large snapshot would fill the memory.
@@ -36,7 +36,7 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 		return err
 	}
 	for _, entry := range entries {
-		// Raft deletes entries before it replaces them, so no older one of this index is cached.
+		// Raft deletes entries before it replaces them, so no older entry with this index is cached.
 		if len(entry.Data) <= maxCached {
 			l.cache[entry.Index%cached].Store(entry)
 		}
@@ -73,7 +73,8 @@ func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 // read gets an entry from disk. An error about damage names the file.
 func (l *Log) read(index uint64, entry *raft.Log) error {
 	err := l.readVerified(index, entry)
-	if err == nil || errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, wal.ErrClosed) || errors.Is(err, bolterrors.ErrDatabaseNotOpen) {
+	closed := errors.Is(err, wal.ErrClosed) || errors.Is(err, bolterrors.ErrDatabaseNotOpen)
+	if err == nil || errors.Is(err, raft.ErrLogNotFound) || closed {
 		return err
 	}
 	return fmt.Errorf("the file %s is %w: entry %d: %w", l.file(index), errDamaged, index, err)

@@ -26,7 +26,7 @@ const (
 // to do.
 type Migration struct {
 	From, To    string
-	First, Last uint64 // of the entries; 0 if there are none
+	First, Last uint64 // indexes of the first and the last entry; 0 if there are no entries
 }
 
 // Entries is the number of entries in the log.
@@ -34,7 +34,7 @@ func (m Migration) Entries() uint64 { return count(m.First, m.Last) }
 
 // MigrateOptions configure Migrate.
 type MigrateOptions struct {
-	Options                             // of the log as it is; only Guard and Logger count
+	Options                             // for opening the logs; only Guard and Logger are used
 	Progress func(done, entries uint64) // called regularly; may be nil
 
 	// In tests:
@@ -54,7 +54,8 @@ func Migrate(ctx context.Context, dir, to string, opts MigrateOptions) (Migratio
 	if opts.Progress == nil {
 		opts.Progress = func(uint64, uint64) {}
 	}
-	opts.Options.Create, opts.Options.Kind = false, ""
+	opts.Options.Create = false
+	opts.Options.Kind = ""
 	old, err := Open(dir, opts.Options)
 	if err != nil {
 		return Migration{}, err
@@ -67,7 +68,8 @@ func Migrate(ctx context.Context, dir, to string, opts MigrateOptions) (Migratio
 	if err == nil && to != old.Kind {
 		err = copyStores(ctx, dir, old, to, opts)
 	}
-	if err = errors.Join(err, old.Close()); err != nil || to == m.From {
+	err = errors.Join(err, old.Close())
+	if err != nil || to == m.From {
 		return m, err
 	}
 	opts.step()
@@ -96,7 +98,8 @@ func removeLeftovers(dir, kind string) error {
 // copyStores creates the new stores. The snapshots stay in place.
 func copyStores(ctx context.Context, dir string, old *Stores, to string, opts MigrateOptions) error {
 	path, segments := filepath.Join(dir, fileNew), filepath.Join(dir, dirWAL)
-	opts.Options.Create, opts.Options.Kind = true, to
+	opts.Options.Create = true
+	opts.Options.Kind = to
 	made, err := openStores(path, segments, opts.Options)
 	if err != nil {
 		return err
@@ -148,7 +151,8 @@ func copyLog(ctx context.Context, to, from *Log, opts MigrateOptions) error {
 		}
 		batch = append(batch, entry)
 		size += len(entry.Data)
-		if size < cmp.Or(opts.batch, batchBytes) && len(batch) < noteEvery && i < last {
+		batchIsFull := size >= cmp.Or(opts.batch, batchBytes) || len(batch) >= noteEvery
+		if !batchIsFull && i < last {
 			continue
 		}
 		if err := ctx.Err(); err != nil {
@@ -159,12 +163,13 @@ func copyLog(ctx context.Context, to, from *Log, opts MigrateOptions) error {
 		}
 		opts.step()
 		opts.Progress(count(first, i), count(first, last))
-		batch, size = nil, 0
+		batch = nil
+		size = 0
 	}
 	return nil
 }
 
-// compare reads both logs again.
+// compare reads the copy and the original again, and returns an error if they differ.
 func compare(ctx context.Context, made, old *Stores) error {
 	for _, key := range stateKeys() {
 		want, err1 := value(old.bolt, key)

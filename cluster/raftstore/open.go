@@ -31,7 +31,7 @@ const (
 	// keyKind names in fileBolt the kind of store that holds the log.
 	keyKind = "LogStore"
 
-	// retained snapshots: the newest and one to fall back on.
+	// retained is the number of snapshots that are kept: the newest, and one to fall back on.
 	retained = 2
 )
 
@@ -51,12 +51,12 @@ func (e *OtherKindError) Error() string {
 
 // Options configure Open.
 type Options struct {
-	Create bool   // make new, empty stores; otherwise there must be some
-	Kind   string // of the log; empty: the existing kind, or Default
+	Create bool   // make new, empty stores; otherwise the stores must exist
+	Kind   string // kind of the log store; default: the existing kind, or Default
 	Guard  *Guard
 	Logger hclog.Logger
-	// Verify reads a new snapshot and returns an error if it could not be restored. Nil:
-	// it is not read.
+	// Verify reads a new snapshot and returns an error if it could not be restored. If Verify is nil,
+	// new snapshots are not read back.
 	Verify func(io.Reader) error
 
 	segment int // size of new segments in tests; 0: segmentSize
@@ -64,7 +64,7 @@ type Options struct {
 
 // Stores are the open stores of one node.
 type Stores struct {
-	Kind      string // of the log
+	Kind      string // kind of the log store
 	Log       *Log
 	Stable    *Stable
 	Snapshots raft.SnapshotStore
@@ -75,8 +75,8 @@ type Stores struct {
 }
 
 // Open opens the stores in dir. It changes nothing but the end of a log that was being
-// written, and a log that a snapshot had replaced: if a file is damaged, the error names
-// it. The error is an OtherKindError if the log is of another kind than requested.
+// written, and a log that a snapshot had replaced. If a file is damaged, the error names
+// the file. The error is an OtherKindError if the log is of another kind than requested.
 func Open(dir string, opts Options) (*Stores, error) {
 	path := filepath.Join(dir, fileBolt)
 	_, err := os.Stat(path)

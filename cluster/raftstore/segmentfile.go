@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// zeroAhead is how much of a segment is written before entries come there.
+// zeroAhead is how many bytes of a segment are filled with zeros ahead of its entries.
 const zeroAhead = 256 << 10
 
 // vfs creates and opens segment files whose syncs write data only. The space that
@@ -49,10 +49,10 @@ func (v vfs) OpenWriter(dir, name string) (types.WritableFile, error) {
 // segmentFile is a segment that is written to, by one goroutine.
 type segmentFile struct {
 	types.WritableFile
-	file   *os.File // the same
+	file   *os.File // the file behind WritableFile
 	size   int64
-	zeroed int64 // up to here the file has content
-	synced bool  // with its name
+	zeroed int64 // the offset up to which the file has content
+	synced bool  // whether the file has been synced together with its directory
 }
 
 // WriteAt implements io.WriterAt. The log is only appended to, so what follows p
@@ -78,7 +78,7 @@ func (s *segmentFile) Sync() error {
 	if s.synced {
 		return syncData(s.file)
 	}
-	err := s.WritableFile.Sync() // of a new file, with its directory
+	err := s.WritableFile.Sync() // For a new file, this syncs its directory too.
 	s.synced = err == nil
 	return err
 }

@@ -21,7 +21,7 @@ import (
 const (
 	// segmentSize is the size of a segment file on disk, from its first entry on.
 	segmentSize = 16 << 20
-	// noteEvery is how many entries may be added before segmentList.Reached follows.
+	// noteEvery is how many entries may be added before segmentList.Reached is updated.
 	noteEvery = 4096
 )
 
@@ -51,7 +51,7 @@ func createSegmentLog(dir string, bolt *raftboltdb.BoltStore) error {
 // is damaged, and opens the log. The other segments are checked by reading them.
 func openSegmentLog(dir string, bolt *raftboltdb.BoltStore, opts Options) (*segmentLog, error) {
 	if _, err := os.Stat(dir); err != nil {
-		return nil, err // raft-wal would make an empty one
+		return nil, err // raft-wal would make an empty directory.
 	}
 	current, err := readSegments(bolt)
 	if err != nil {
@@ -61,8 +61,12 @@ func openSegmentLog(dir string, bolt *raftboltdb.BoltStore, opts Options) (*segm
 	if err := m.recoverTail(); err != nil {
 		return nil, err
 	}
-	w, err := wal.Open(dir, wal.WithMetaStore(m), wal.WithLogger(opts.Logger.Named("wal")), wal.WithSegmentSize(m.size),
-		wal.WithSegmentFiler(&filer{Filer: segment.NewFiler(dir, vfs{fs.New()}), guard: opts.Guard}))
+	w, err := wal.Open(dir,
+		wal.WithMetaStore(m),
+		wal.WithLogger(opts.Logger.Named("wal")),
+		wal.WithSegmentSize(m.size),
+		wal.WithSegmentFiler(&filer{Filer: segment.NewFiler(dir, vfs{fs.New()}), guard: opts.Guard}),
+	)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", dir, err)
 	}
@@ -150,7 +154,7 @@ type metaStore struct {
 	bolt  *raftboltdb.BoltStore
 	guard *Guard
 	dir   string
-	size  int // of new segments
+	size  int // size of new segments, in bytes
 
 	mu      sync.Mutex
 	current segmentList
@@ -185,13 +189,15 @@ func (m *metaStore) write(next segmentList) error {
 	return err
 }
 
-// appended regularly stores that the entries up to index are on disk: always
-// with the first ones in a segment, so that a missing file is never taken for
-// one that was not written yet.
+// appended records from time to time that the entries up to index are on disk. It always does so
+// for the first entries of a segment, so that a missing file is never taken for
+// a file that was not written yet.
 func (m *metaStore) appended(index uint64) error {
 	m.mu.Lock()
 	tail := m.current.tail()
-	due := index > m.current.Reached && (tail != nil && m.current.Reached < tail.BaseIndex || index-m.current.Reached >= noteEvery)
+	reached := m.current.Reached
+	firstInSegment := tail != nil && reached < tail.BaseIndex
+	due := index > reached && (firstInSegment || index-reached >= noteEvery)
 	m.mu.Unlock()
 	if !due {
 		return nil
@@ -216,7 +222,7 @@ func (m *metaStore) GetStable([]byte) ([]byte, error) { return nil, errors.ErrUn
 // SetStable implements types.MetaStore. Nothing is kept there.
 func (m *metaStore) SetStable([]byte, []byte) error { return errors.ErrUnsupported }
 
-// Close implements types.MetaStore. The file is closed by the one who opened it.
+// Close implements types.MetaStore. It does nothing, because Stores.Close closes the file.
 func (m *metaStore) Close() error { return nil }
 
 var (

@@ -14,11 +14,11 @@ import (
 // dirSnapshots is where the library keeps snapshots, in folders with their ids as names.
 const dirSnapshots = "snapshots"
 
-// verifiedSnapshots is a snapshot store that reads each new snapshot back from disk. Only
-// then the oldest one goes, and Raft the log entries that it contains.
+// verifiedSnapshots is a snapshot store that reads each new snapshot back from disk. Only then is the
+// oldest snapshot removed, and only then does Raft drop the log entries that the new snapshot contains.
 type verifiedSnapshots struct {
-	*raft.FileSnapshotStore                         // has the retained snapshots
-	incoming                *raft.FileSnapshotStore // keeps one more
+	*raft.FileSnapshotStore                         // keeps the retained snapshots
+	incoming                *raft.FileSnapshotStore // the same directory, with room for one more snapshot
 	dir                     string
 	verify                  func(io.Reader) error
 }
@@ -36,7 +36,13 @@ func openSnapshots(dir string, verify func(io.Reader) error, logger hclog.Logger
 }
 
 // Create implements raft.SnapshotStore.
-func (s *verifiedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+func (s *verifiedSnapshots) Create(
+	version raft.SnapshotVersion,
+	index, term uint64,
+	configuration raft.Configuration,
+	configurationIndex uint64,
+	trans raft.Transport,
+) (raft.SnapshotSink, error) {
 	sink, err := s.incoming.Create(version, index, term, configuration, configurationIndex, trans)
 	if err != nil {
 		return nil, err
@@ -44,7 +50,7 @@ func (s *verifiedSnapshots) Create(version raft.SnapshotVersion, index, term uin
 	return &verifiedSink{SnapshotSink: sink, store: s}, nil
 }
 
-// readBack reads a snapshot from disk. It removes one that cannot be restored.
+// readBack reads a snapshot from disk, and removes it if it cannot be restored.
 func (s *verifiedSnapshots) readBack(id string) error {
 	_, data, err := s.Open(id)
 	if err == nil {
@@ -61,7 +67,7 @@ type verifiedSink struct {
 	raft.SnapshotSink
 	store *verifiedSnapshots
 	done  bool
-	err   error // of Close
+	err   error // result of the first Close
 }
 
 // Close implements raft.SnapshotSink. After an error there is no such snapshot.
@@ -70,7 +76,8 @@ func (s *verifiedSink) Close() error {
 		return s.err
 	}
 	s.done = true
-	if s.err = s.SnapshotSink.Close(); s.err == nil {
+	s.err = s.SnapshotSink.Close()
+	if s.err == nil {
 		s.err = s.store.readBack(s.ID())
 	}
 	if s.err == nil {

@@ -26,7 +26,7 @@ type keyValues interface {
 }
 
 // Stable is Raft's stable store. It has the term and the vote, and refuses other keys.
-// Both have checksums: with a wrong one this node could vote twice.
+// Both have checksums, because with a wrong term or vote this node could vote twice.
 //
 // It writes a vote as one value. Raft writes the vote's term and its candidate one
 // after the other; a crash between the two would leave a vote that was never given.
@@ -43,9 +43,9 @@ type Stable struct {
 	mu          sync.Mutex
 	term        uint64
 	voteTerm    uint64
-	candidate   []byte // nil: no vote is stored
-	pendingTerm uint64 // of a vote whose candidate was not set yet
-	pending     bool
+	candidate   []byte // nil if no vote is stored
+	pendingTerm uint64 // term of a vote whose candidate has not been set yet
+	pending     bool   // whether there is such a vote
 }
 
 // newStable reads term and vote.
@@ -68,18 +68,19 @@ func (s *Stable) write(what, key string, term uint64, candidate []byte) error {
 	return s.guard.Do(what, func() error { return s.disk.Set([]byte(key), val) })
 }
 
-// read returns what write has stored; nothing for a missing key.
+// read returns what write has stored, or zero values for a missing key.
 func (s *Stable) read(key string) (term uint64, candidate []byte, err error) {
 	val, err := s.disk.Get([]byte(key))
-	switch at := len(val) - crc32.Size; {
+	sumAt := len(val) - crc32.Size
+	switch {
 	case errors.Is(err, errNotFound):
 		return 0, nil, nil
 	case err != nil:
 		return 0, nil, fmt.Errorf("read %s: %w", key, err)
-	case at < 8 || binary.BigEndian.Uint32(val[at:]) != checksum([]byte(key), val[:at]):
+	case sumAt < 8 || binary.BigEndian.Uint32(val[sumAt:]) != checksum([]byte(key), val[:sumAt]):
 		return 0, nil, fmt.Errorf("read %s: the file is %w: the checksum of %s is wrong", key, errDamaged, key)
 	default:
-		return binary.BigEndian.Uint64(val), val[8:at], nil
+		return binary.BigEndian.Uint64(val), val[8:sumAt], nil
 	}
 }
 
@@ -101,7 +102,9 @@ func (s *Stable) Set(key, val []byte) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.voteTerm, s.candidate, s.pending = term, append([]byte{}, val...), false
+	s.voteTerm = term
+	s.candidate = append([]byte{}, val...)
+	s.pending = false
 	return nil
 }
 
@@ -111,7 +114,8 @@ func (s *Stable) SetUint64(key []byte, n uint64) error {
 	case keyVoteTerm:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.pendingTerm, s.pending = n, true
+		s.pendingTerm = n
+		s.pending = true
 		return nil
 	case keyTerm:
 		return s.setTerm(n)

@@ -32,18 +32,18 @@ const (
 
 // tail is the newest segment as it was found.
 type tail struct {
-	last       uint64 // index of its last entry; one before its first if there is none
-	end        int64  // of the last whole batch; 0 if there is none
-	indexStart uint64 // of the offsets that end a full segment; 0 if it is not full
+	last       uint64 // index of the last entry, or the index before the segment's first if it has no entries
+	end        int64  // offset of the end of the last whole batch; 0 if there is none
+	indexStart uint64 // offset of the index that ends a full segment; 0 if the segment is not full
 }
 
-// recoverTail makes the newest segment one that raft-wal opens as it is. The
+// recoverTail repairs the newest segment, so that raft-wal can open it without changing it. The
 // batch that was being written when the process ended is removed, as if it had
 // never been written: no write of it was acknowledged. It is damage, however, if
 // the log is known to have continued after that batch.
 //
-// It also ends a segment that was full: raft-wal 0.4.2 does that after the write
-// that filled it, and one that was stopped in between refuses every write from
+// It also seals a segment that is full. raft-wal 0.4.2 does that after the write
+// that filled the segment, and if it is stopped in between, it refuses every write from
 // then on.
 func (m *metaStore) recoverTail() error {
 	info := m.current.tail()
@@ -51,10 +51,10 @@ func (m *metaStore) recoverTail() error {
 		return nil
 	}
 	path := filepath.Join(m.dir, segment.FileName(*info))
-	begun := m.current.Reached >= info.BaseIndex // it has entries that count
+	begun := m.current.Reached >= info.BaseIndex // The segment is known to have had entries.
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, os.ErrNotExist) && !begun {
-		return nil // raft-wal makes it
+		return nil // raft-wal creates the file.
 	}
 	if err != nil {
 		return err
@@ -83,21 +83,24 @@ func (m *metaStore) checkTail(f *os.File, path string, info types.SegmentInfo, b
 	}
 	size := stat.Size()
 	if begun && size < int64(info.SizeLimit) {
-		return tail{}, fmt.Errorf("the file %s is %w: it has %d bytes, and was made with %d", path, errDamaged, size, info.SizeLimit)
+		return tail{}, fmt.Errorf("the file %s is %w: it has %d bytes, and was made with %d",
+			path, errDamaged, size, info.SizeLimit)
 	}
 	found, err := readBatches(f, size, info.BaseIndex)
 	if err != nil {
 		return found, fmt.Errorf("read %s: %w", path, err)
 	}
 	if found.last < m.current.Reached {
-		return found, fmt.Errorf("the file %s is %w: entry %d cannot be read, and the log had reached %d", path, errDamaged, found.last+1, m.current.Reached)
+		return found, fmt.Errorf("the file %s is %w: entry %d cannot be read, and the log had reached %d",
+			path, errDamaged, found.last+1, m.current.Reached)
 	}
 	end, reached, err := scanRemains(f, found.end, size, found.last)
 	switch {
 	case err != nil:
 		return found, fmt.Errorf("read %s: %w", path, err)
 	case reached > found.last:
-		return found, fmt.Errorf("the file %s is %w: entry %d cannot be read, and the log had reached %d", path, errDamaged, found.last+1, reached)
+		return found, fmt.Errorf("the file %s is %w: entry %d cannot be read, and the log had reached %d",
+			path, errDamaged, found.last+1, reached)
 	}
 	// The rest of a batch could be mistaken for part of the next write.
 	if _, err := f.WriteAt(make([]byte, end-found.end), found.end); err != nil {
@@ -108,7 +111,7 @@ func (m *metaStore) checkTail(f *os.File, path string, info types.SegmentInfo, b
 			return found, err
 		}
 	}
-	// A killed process may not have synced the data that this one has read.
+	// A killed process may not have synced the data that this process has just read.
 	return found, f.Sync()
 }
 
@@ -120,10 +123,16 @@ func (m *metaStore) seal(info types.SegmentInfo, found tail) error {
 	next.Reached = found.last
 	next.Segments = append([]types.SegmentInfo(nil), m.current.Segments...)
 	full := &next.Segments[len(next.Segments)-1]
-	full.SealTime, full.MaxIndex, full.IndexStart = info.CreateTime, found.last, found.indexStart
+	full.SealTime = info.CreateTime
+	full.MaxIndex = found.last
+	full.IndexStart = found.indexStart
 	next.Segments = append(next.Segments, types.SegmentInfo{
-		ID: next.Next, BaseIndex: found.last + 1, MinIndex: found.last + 1,
-		Codec: info.Codec, CreateTime: info.CreateTime, SizeLimit: uint32(m.size),
+		ID:         next.Next,
+		BaseIndex:  found.last + 1,
+		MinIndex:   found.last + 1,
+		Codec:      info.Codec,
+		CreateTime: info.CreateTime,
+		SizeLimit:  uint32(m.size),
 	})
 	next.Next++
 	return m.write(next)
@@ -139,7 +148,7 @@ func readBatches(f *os.File, size int64, base uint64) (tail, error) {
 	}
 	var entries, indexStart uint64
 	for at := int64(fileHeader); at+frameHeader <= size; {
-		before := sum.Sum32() // a commit frame has the checksum of the data before it
+		before := sum.Sum32() // A commit frame has the checksum of the data before it.
 		var head [frameHeader]byte
 		if _, err := io.ReadFull(in, head[:]); err != nil {
 			return found, ignoreEOF(err)
@@ -151,7 +160,9 @@ func readBatches(f *os.File, size int64, base uint64) (tail, error) {
 			if length != before {
 				return found, nil
 			}
-			found.last, found.end, found.indexStart = found.last+entries, at, indexStart
+			found.last += entries
+			found.end = at
+			found.indexStart = indexStart
 			if indexStart > 0 {
 				return found, nil
 			}
@@ -197,7 +208,8 @@ func scanRemains(f *os.File, from, size int64, last uint64) (end int64, reached 
 		if ignoreEOF(err) != nil {
 			return end, reached, err
 		}
-		if bytes.Count(block[:n], []byte{0}) == n { // unlike bytes.Equal, also quick under the race detector
+		// Unlike bytes.Equal, this test for zeros is quick under the race detector too.
+		if bytes.Count(block[:n], []byte{0}) == n {
 			continue
 		}
 		for i := 0; i+frameHeader <= n; i += frameHeader {

@@ -14,8 +14,8 @@ import (
 // before it are not needed.
 //
 // A node that was killed right after it took the leader's snapshot still has its old
-// log. If that ends before the snapshot, recoverLog empties it, as Raft would have done:
-// the next entry does not follow its last one.
+// log. If that log ends before the snapshot, recoverLog empties it, as Raft would have done,
+// because the next entry would not follow the log's last entry.
 func recoverLog(log *Log, snapshots raft.SnapshotStore) error {
 	first, last, err := ends(log)
 	if err != nil {
@@ -28,7 +28,9 @@ func recoverLog(log *Log, snapshots raft.SnapshotStore) error {
 	case base < newest && last < newest:
 		return fmt.Errorf("the snapshot of entry %d is damaged, and the log ends at %d", newest, last)
 	case last > base && first > base+1:
-		return fmt.Errorf("a file is damaged or a snapshot is missing: the log begins at %d, the newest usable snapshot is of %d", first, base)
+		return fmt.Errorf(
+			"a file is damaged or a snapshot is missing: the log begins at %d, the newest usable snapshot is of %d",
+			first, base)
 	}
 	if first > 0 && last < base {
 		return log.disk.DeleteRange(first, last)
@@ -38,7 +40,7 @@ func recoverLog(log *Log, snapshots raft.SnapshotStore) error {
 		err := log.read(i, &entry)
 		switch {
 		case errors.Is(err, raft.ErrLogNotFound) && i <= base:
-			i = base // nothing between here and there is needed
+			i = base // No entry up to the snapshot is needed.
 		case errors.Is(err, raft.ErrLogNotFound):
 			return fmt.Errorf("entry %d of %d to %d is missing", i, first, last)
 		case err != nil:
@@ -59,7 +61,7 @@ func snapshotIndexes(snapshots raft.SnapshotStore) (base, newest uint64, err err
 	var damaged []error
 	for _, meta := range list {
 		newest = max(newest, meta.Index)
-		_, data, err := snapshots.Open(meta.ID) // this checks its sum
+		_, data, err := snapshots.Open(meta.ID) // Open verifies the snapshot's checksum.
 		if err != nil {
 			damaged = append(damaged, fmt.Errorf("open snapshot %s: %w", meta.ID, err))
 			continue

@@ -19,19 +19,19 @@ import (
 )
 
 const (
-	// checkEvery is how often the leader looks for values that are sealed with an old key: a node
-	// may have sealed one before it knew of the new key.
+	// checkEvery is how often the leader looks for values that are sealed with an old key. A node
+	// may have sealed a value before it knew of the new key.
 	checkEvery = time.Minute
 	// retryAfter is the pause after a failure, such as a node that is down.
 	retryAfter = 5 * time.Second
-	// maxReseal is the size in bytes from which on values are sent to the log.
+	// maxReseal is the size in bytes at which a batch of resealed values is sent as one command.
 	maxReseal = 128 << 10
 )
 
 // lead is the leader task. It replaces the root key on request, and then seals everything again.
 // What it has done is in the state, so that the next leader continues.
 func (k *Keys) lead(ctx context.Context, term *consensus.LeaderTerm) error {
-	next := seal.New() // all nodes must have it before it is used
+	next := seal.New() // All nodes must have this key before it is used.
 	for ctx.Err() == nil {
 		changes := state.NewWatchSet()
 		tx := k.cfg.Secrets.Store.Read().Watch(changes)
@@ -55,8 +55,10 @@ func (k *Keys) lead(ctx context.Context, term *consensus.LeaderTerm) error {
 	return nil
 }
 
-// replace replaces the root key if row, which names it, is marked for that.
-func (k *Keys) replace(ctx context.Context, term *consensus.LeaderTerm, row *commandpb.Secret, next *seal.Keyring) error {
+// replace replaces the root key with next if row, the state's RootKeySecret, is marked for replacement.
+func (k *Keys) replace(
+	ctx context.Context, term *consensus.LeaderTerm, row *commandpb.Secret, next *seal.Keyring,
+) error {
 	if !row.GetReplace() {
 		return nil
 	}
@@ -91,10 +93,12 @@ func (k *Keys) distribute(ctx context.Context, term *consensus.LeaderTerm, next 
 		}
 	}
 	if len(missing) > 0 {
-		return errs.New(errs.Unavailable, "these nodes must get the new key first: start them, or remove them: %s", strings.Join(missing, ", "))
+		return errs.New(errs.Unavailable, "these nodes must get the new key first: start them, or remove them: %s",
+			strings.Join(missing, ", "))
 	}
-	// A node that has joined meanwhile got its keyring from one that may not have had the key.
-	if _, err := term.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_Noop{Noop: &commandpb.Noop{}}}); err != nil {
+	// A node that has joined meanwhile may have got its keyring from a node that did not have the key yet.
+	// After the no-op, the state lists every such node.
+	if _, err := term.Apply(ctx, consensus.Noop()); err != nil {
 		return err
 	}
 	sameNode := func(a, b *clusterpb.Node) bool { return a.GetId() == b.GetId() }
@@ -120,7 +124,7 @@ func (k *Keys) replaceDerived(ctx context.Context, term *consensus.LeaderTerm, r
 	return err
 }
 
-// reseal seals with the key in use what is sealed with others.
+// reseal seals all values again with the current key that are sealed with older keys.
 func (k *Keys) reseal(ctx context.Context, term *consensus.LeaderTerm) error {
 	tx := k.cfg.Secrets.Store.Read()
 	if err := k.follow(tx); err != nil {
@@ -146,7 +150,7 @@ func (k *Keys) reseal(ctx context.Context, term *consensus.LeaderTerm) error {
 		}
 		plain, err := k.cfg.Secrets.Keyring.Open(sealed, aad)
 		if err != nil {
-			failed = fmt.Errorf("open %s: %w", aad, err) // the others can still be sealed again
+			failed = fmt.Errorf("open %s: %w", aad, err) // The other values can still be sealed again.
 			continue
 		}
 		again, err := k.cfg.Secrets.Keyring.Seal(plain, aad, string(sealed))

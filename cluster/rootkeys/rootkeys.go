@@ -30,7 +30,7 @@ const askLimit = 5 * time.Second
 // Config is what the keyring of a node depends on.
 type Config struct {
 	Self      *clusterpb.Node
-	Files     datadir.Renewal
+	Dir       *datadir.Dir
 	Secrets   *secrets.Secrets
 	Peer      func(nodeID string) (grpc.ClientConnInterface, error)
 	Consensus *consensus.Consensus
@@ -50,9 +50,9 @@ func New(cfg Config) *Keys {
 	return k
 }
 
-// Run seals with the key that the cluster uses, from when ready is closed until ctx ends.
+// Run makes this node seal with the key that the cluster uses, from when ready is closed until ctx ends.
 func (k *Keys) Run(ctx context.Context, ready <-chan struct{}) error {
-	// Until then, the state may name an older key than the keyring.
+	// Until ready is closed, the state may name an older key than the keyring.
 	select {
 	case <-ready:
 	case <-ctx.Done():
@@ -70,7 +70,7 @@ func (k *Keys) Run(ctx context.Context, ready <-chan struct{}) error {
 	}
 }
 
-// follow seals with the key that the state names.
+// follow makes this node seal with the key that the state names.
 func (k *Keys) follow(tx *state.Tx) error {
 	id := seal.KeyOf(tx.Secret(state.RootKeySecret))
 	if id == "" || id == k.cfg.Secrets.Keyring.IDs()[0] {
@@ -81,7 +81,7 @@ func (k *Keys) follow(tx *state.Tx) error {
 	if err := k.cfg.Secrets.Keyring.Use(id); err != nil {
 		return err
 	}
-	return k.cfg.Files.SaveKeyring(k.cfg.Secrets.Keyring)
+	return k.cfg.Dir.SaveKeyring(k.cfg.Secrets.Keyring)
 }
 
 // add adds keys and saves them before it returns.
@@ -93,13 +93,13 @@ func (k *Keys) add(keyring []byte) error {
 	k.change.Lock()
 	defer k.change.Unlock()
 	k.cfg.Secrets.Keyring.Add(added)
-	if err := k.cfg.Files.SaveKeyring(k.cfg.Secrets.Keyring); err != nil {
+	if err := k.cfg.Dir.SaveKeyring(k.cfg.Secrets.Keyring); err != nil {
 		return errs.New(errs.Internal, "save the root keyring: %w", err)
 	}
 	return nil
 }
 
-// Answer answers another node, or a program on this node's host.
+// Answer handles a request about root keys from another node, or from a program on this node's host.
 func (k *Keys) Answer(ctx context.Context, req *nodepb.RootKeysRequest) (*nodepb.RootKeysResponse, error) {
 	if len(req.GetKeyring()) > 0 {
 		if err := k.add(req.GetKeyring()); err != nil {
@@ -108,8 +108,9 @@ func (k *Keys) Answer(ctx context.Context, req *nodepb.RootKeysRequest) (*nodepb
 	}
 	if req.GetReplace() {
 		_, err := k.cfg.Consensus.Apply(ctx, &commandpb.Command{
-			RequestId: ids.At(k.cfg.Consensus.Clock.Now()), TokenId: commandpb.NodeTokenID(k.cfg.Self.GetId()),
-			Kind: &commandpb.Command_RootKeyReplace{RootKeyReplace: &commandpb.RootKeyReplace{}},
+			RequestId: ids.At(k.cfg.Consensus.Clock.Now()),
+			TokenId:   commandpb.NodeTokenID(k.cfg.Self.GetId()),
+			Kind:      &commandpb.Command_RootKeyReplace{RootKeyReplace: &commandpb.RootKeyReplace{}},
 		})
 		if err != nil {
 			return nil, err
@@ -117,14 +118,17 @@ func (k *Keys) Answer(ctx context.Context, req *nodepb.RootKeysRequest) (*nodepb
 	}
 	tx := k.cfg.Secrets.Store.Read()
 	own := &nodepb.NodeKeys{NodeId: k.cfg.Self.GetId(), Name: k.cfg.Self.GetName(), Keys: k.cfg.Secrets.Keyring.IDs()}
-	resp := &nodepb.RootKeysResponse{Nodes: []*nodepb.NodeKeys{own}, Replacing: tx.SecretRow(state.RootKeySecret).GetReplace()}
+	resp := &nodepb.RootKeysResponse{
+		Nodes:     []*nodepb.NodeKeys{own},
+		Replacing: tx.SecretRow(state.RootKeySecret).GetReplace(),
+	}
 	if req.GetAll() {
 		resp.Nodes = k.ask(ctx, tx.Nodes(), req.GetKeyring())
 	}
 	return resp, nil
 }
 
-// ask returns the keys of all these nodes, after they have added those of the keyring.
+// ask sends the keys in keyring to all these nodes, and returns the IDs of the keys that each node then has.
 func (k *Keys) ask(ctx context.Context, nodes []*clusterpb.Node, keyring []byte) []*nodepb.NodeKeys {
 	all := make([]*nodepb.NodeKeys, len(nodes))
 	var asking sync.WaitGroup

@@ -24,7 +24,7 @@ const (
 	deriveKey = state.DeriveKeySecret
 )
 
-// keySize is the size in bytes of the gossip key and of the one that others are derived from.
+// keySize is the size in bytes of the gossip key and of the key that others are derived from.
 const keySize = 32
 
 // New seals the secrets of a new cluster.
@@ -40,7 +40,7 @@ func New(keys *seal.Keyring, gossip, derive []byte) ([]*commandpb.Secret, error)
 	return out, nil
 }
 
-// SealCA returns a certificate authority for the state.
+// SealCA returns a certificate authority in the form in which the state keeps it, with its key sealed.
 func SealCA(keys *seal.Keyring, ca *pki.CA) (*commandpb.CA, error) {
 	key, err := ca.KeyDER()
 	if err != nil {
@@ -53,8 +53,8 @@ func SealCA(keys *seal.Keyring, ca *pki.CA) (*commandpb.CA, error) {
 	return &commandpb.CA{Certificate: ca.DER, Cross: ca.Cross, SealedKey: sealed}, nil
 }
 
-// Secrets opens the cluster's secrets on a node. On one that has not received the
-// cluster's state yet, they are Unavailable.
+// Secrets opens the cluster's secrets on a node. Until the node has received the
+// cluster's state, its methods fail with Unavailable.
 type Secrets struct {
 	Store   *state.Store
 	Keyring *seal.Keyring
@@ -84,14 +84,14 @@ func (s *Secrets) Derive(purpose string) ([]byte, error) {
 // GossipKey returns the key that encrypts gossip.
 func (s *Secrets) GossipKey() ([]byte, error) { return s.open(gossipKey) }
 
-// Replace returns the command that replaces a secret by a new random key: the gossip key or the one
+// Replace returns the command that replaces a secret by a new random key: the gossip key or the key
 // that others are derived from. It fails until this node uses the cluster's current root key.
 func (s *Secrets) Replace(name string) (*commandpb.Command, error) {
 	if id := seal.KeyOf(s.Store.Read().Secret(state.RootKeySecret)); id != "" && id != s.Keyring.IDs()[0] {
 		return nil, errs.New(errs.Unavailable, "this node does not use the new root key yet")
 	}
 	key := make([]byte, keySize)
-	rand.Read(key) // never fails: the runtime ends the process instead
+	rand.Read(key) // It never fails: the runtime ends the process instead.
 	sealed, err := s.Keyring.Seal(key, state.SecretAAD(name), name)
 	if err != nil {
 		return nil, fmt.Errorf("seal a new %s: %w", name, err)
@@ -101,7 +101,8 @@ func (s *Secrets) Replace(name string) (*commandpb.Command, error) {
 
 // Replacement returns the command with which the leader replaces a secret.
 func Replacement(name string, sealed []byte) *commandpb.Command {
-	return &commandpb.Command{Kind: &commandpb.Command_SecretReplace{SecretReplace: &commandpb.SecretReplace{Name: name, Sealed: sealed}}}
+	replace := &commandpb.SecretReplace{Name: name, Sealed: sealed}
+	return &commandpb.Command{Kind: &commandpb.Command_SecretReplace{SecretReplace: replace}}
 }
 
 // CA returns the cluster's certificate authority.
@@ -127,7 +128,7 @@ func (s *Secrets) OpenCA(sealedKey []byte, chain [][]byte) (*pki.CA, error) {
 }
 
 // Chain returns the certificates, in DER, with which clients verify the certificates of nodes,
-// whichever authority they pin. The first one is that of the current authority.
+// whichever authority they pin. The certificate of the current authority comes first.
 func Chain(row *commandpb.Authority) (chain [][]byte) {
 	for _, ca := range append([]*commandpb.CA{row.GetCurrent()}, row.GetOlder()...) {
 		chain = append(chain, ca.GetCertificate())

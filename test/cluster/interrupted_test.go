@@ -61,7 +61,7 @@ func TestInterruptedRecoveryIsDoneByTheNext(t *testing.T) {
 		}
 		d, err := datadir.Open(dir)
 		g.check(err)
-		g.check(d.Recovery().Begin(recovered.Node.NodeID))
+		g.check(d.BeginRecovery(recovered.Node.NodeID))
 		if _, err := d.Load(); !errs.Is(err, errs.Conflict) {
 			t.Errorf("after %s: the node starts: %v", last, err)
 		}

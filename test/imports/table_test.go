@@ -180,6 +180,7 @@ func manyFields() map[string]string {
 	return map[string]string{
 		"agent.Agent":      "a field for each part of a server",
 		"agent.Config":     "a field for each setting of a server",
+		"cluster.Config":   "the settings of a node, and what its caller plugs in",
 		"fsm/state.tables": "a field for each table",
 	}
 }
@@ -187,13 +188,15 @@ func manyFields() map[string]string {
 // manyMethods are types that may have more methods than others, and why.
 func manyMethods() map[string]string {
 	return map[string]string{
-		"agent.Agent":           "a method that makes each part of a server, and those by which the parts call each other",
-		"fsm/state.Tx":          "one place to read all tables; each table's queries are in its own file",
-		"fsm/state.WriteTx":     "state.Tx, and its changes",
-		"fsm.op":                "state.WriteTx, and the command that it applies",
-		"rpc/node.Service":      "a method for each call that nodes make to each other",
-		"rpc/rpctest.Fixture":   "what the tests of all services need of a node",
-		"test/sessiontest.Node": "what a node does with instances, and with their exec sessions",
+		"agent.Agent":                 "a method that makes each part of a server, and those by which the parts call each other",
+		"cluster/consensus.Consensus": "all that a node asks of the cluster, whichever node leads",
+		"cluster/datadir.Dir":         "a method to read or write each file of the data directory",
+		"fsm/state.Tx":                "one place to read all tables; each table's queries are in its own file",
+		"fsm/state.WriteTx":           "state.Tx, and its changes",
+		"fsm.op":                      "state.WriteTx, and the command that it applies",
+		"rpc/node.Service":            "a method for each call that nodes make to each other",
+		"rpc/rpctest.Fixture":         "what the tests of all services need of a node",
+		"test/sessiontest.Node":       "what a node does with instances, and with their exec sessions",
 	}
 }
 
