@@ -17,7 +17,7 @@ import (
 
 func deploymentDiffCommand() *cli.Command {
 	f := cli.NewFlags()
-	where := cli.ScopeFlags(f, "the `app`; required if the project has several", "the `workspace`; default: \"default\"")
+	where := cli.ScopeFlags(f, "the `app`; required if the project has several", cli.DefaultWorkspaceUsage)
 	var show bool
 	f.Bool(&show, "show", "show the values of variables, which can be passwords")
 	conn := cli.ReadFlags(f)

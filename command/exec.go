@@ -41,7 +41,7 @@ func newExecFlags(f *cli.Flags, deployment string) *execFlags {
 	f.Bool(&e.both, "it", "same as -i -t")
 	f.String(&e.deployment, "deployment", "", f.FromCluster(deploymentVersions), "in an instance of this `deployment`: a version like v3, or an ID; default: the "+deployment)
 	f.String(&e.instance, "instance", "", f.FromCluster(instanceIDs), "in the `instance` with this ID, or the end of an ID")
-	e.where = cli.ScopeFlags(f, "the `app`; required if the project has several", "the `workspace`; default: \"default\"")
+	e.where = cli.ScopeFlags(f, "the `app`; required if the project has several", cli.DefaultWorkspaceUsage)
 	e.conn = cli.ConnectionFlags(f)
 	return e
 }

@@ -18,7 +18,7 @@ func hostnameAddCommand() *cli.Command {
 	f := cli.NewFlags()
 	var redirect string
 	f.String(&redirect, "redirect", "", complete.PredictAnything, "send visitors on to the same path at this `domain`, with status 308")
-	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", "the `workspace`; default: \"default\"")
+	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", cli.DefaultWorkspaceUsage)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Serve an app under your own domain",

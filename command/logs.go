@@ -41,7 +41,7 @@ func logsCommand() *cli.Command {
 	f.Bool(&options.Raw, "raw", "print control characters in lines as they are, such as colors")
 	deploymentFlag(f, &deployment)
 	f.String(&instance, "instance", "", f.FromCluster(instanceIDs), "only the `instance` with this ID, or the end of an ID, as in the prefix of the lines")
-	where := cli.ScopeFlags(f, "only this `app`; default: all apps of the project", "the `workspace`; default: \"default\"")
+	where := cli.ScopeFlags(f, "only this `app`; default: all apps of the project", cli.DefaultWorkspaceUsage)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show the logs of an app",

@@ -41,7 +41,7 @@ func maintenanceOffCommand() *cli.Command {
 
 // setMaintenance adds the flags that both commands have, and returns what they run. Done is a format for the app.
 func setMaintenance(f *cli.Flags, done string, fill func(*hostnamepb.SetMaintenanceRequest)) func(context.Context, *cli.Env, []string) error {
-	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", "the `workspace`; default: \"default\"")
+	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", cli.DefaultWorkspaceUsage)
 	conn := cli.CallFlags(f)
 	return func(ctx context.Context, env *cli.Env, args []string) error {
 		if err := cli.NoArgs(args); err != nil {

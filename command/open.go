@@ -15,7 +15,7 @@ import (
 
 func openCommand() *cli.Command {
 	f := cli.NewFlags()
-	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", "the `workspace`; default: \"default\"")
+	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", cli.DefaultWorkspaceUsage)
 	var deployment string
 	deploymentFlag(f, &deployment)
 	conn := cli.CallFlags(f)

@@ -54,7 +54,7 @@ func newProjectJobFlags(f *cli.Flags) *jobFlags {
 
 func newJobFlags(f *cli.Flags) *jobFlags {
 	o := &jobFlags{}
-	o.scope = cli.ScopeFlags(f, "only this `app`; default: all apps of the project", "the `workspace`; default: \"default\"")
+	o.scope = cli.ScopeFlags(f, "only this `app`; default: all apps of the project", cli.DefaultWorkspaceUsage)
 	f.List(&o.scope.Vars, "var", complete.PredictAnything, "`name=value` for a variable of the project file; may be repeated")
 	f.List(&o.scope.VarFiles, "var-file", complete.PredictFiles("*"), "`file` with name = value lines; may be repeated")
 	f.Bool(&o.remote, "remote", "run the job on a runner of the cluster")

@@ -29,7 +29,7 @@ func restartCommand() *cli.Command {
 	var detach bool
 	f.Bool(&detach, "detach", "do not wait until the instances have restarted")
 	deploymentFlag(f, &deployment)
-	where := cli.ScopeFlags(f, "only this `app`; default: all apps of the project", "the `workspace`; default: \"default\"")
+	where := cli.ScopeFlags(f, "only this `app`; default: all apps of the project", cli.DefaultWorkspaceUsage)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Do a rolling restart of apps",

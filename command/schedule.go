@@ -87,7 +87,7 @@ type namedSchedule struct {
 
 // withSchedule adds the flags that select the app of a schedule, and returns what a command runs that takes its name.
 func withSchedule(f *cli.Flags, conn *cli.Connection, fn func(ctx context.Context, env *cli.Env, s namedSchedule) error) func(context.Context, *cli.Env, []string) error {
-	where := cli.ScopeFlags(f, "the `app`; default: the one that has the schedule", "the `workspace`; default: \"default\"")
+	where := cli.ScopeFlags(f, "the `app`; default: the one that has the schedule", cli.DefaultWorkspaceUsage)
 	return func(ctx context.Context, env *cli.Env, args []string) error {
 		name, err := cli.OneArg(args, "name of the schedule")
 		if err != nil {

@@ -20,9 +20,11 @@ func profiled(main func() int) int {
 		var f *os.File
 		for s := range signals {
 			var err error
-			switch name := fmt.Sprintf("cpu-%d.pprof", os.Getpid()); {
+			name := fmt.Sprintf("cpu-%d.pprof", os.Getpid())
+			switch {
 			case s == syscall.SIGUSR1 && f == nil:
-				if f, err = os.Create(name + ".part"); err == nil {
+				f, err = os.Create(name + ".part")
+				if err == nil {
 					err = pprof.StartCPUProfile(f)
 				}
 			case s == syscall.SIGUSR2 && f != nil:

@@ -36,7 +36,7 @@ type Setting struct {
 	// Value receives the argument. The type that Get returns is the type of the argument:
 	// bool, uint, string, time.Duration (written as a string) or map[string]string.
 	Value  flag.Getter
-	IsSize bool // the uint may also be written as a string with a unit
+	IsSize bool // the argument is a number of MiB, which may also be written as a string with a unit
 }
 
 // Read reads the configuration files of an agent, such as a server node, and sets
@@ -65,7 +65,7 @@ func Read(paths []string, settings []Setting) (map[string]hclfile.Position, erro
 // agentFiles returns the files that a path stands for.
 func agentFiles(path string) ([]string, error) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
-		return []string{path}, nil // reading the file reports the error
+		return []string{path}, nil // If Stat has failed, reading the file reports the error.
 	}
 	entries, err := os.ReadDir(path)
 	if err != nil {
@@ -91,9 +91,9 @@ type agentReader struct {
 
 // fail records an error that concerns a whole file.
 func (r *agentReader) fail(path string, err error) {
-	var at *os.PathError
-	if errors.As(err, &at) {
-		err = at.Err // the path is in the position
+	var pathErr *os.PathError
+	if errors.As(err, &pathErr) {
+		err = pathErr.Err // The position of the mistake already has the path.
 	}
 	r.mistakes = append(r.mistakes, hclfile.Mistake{Position: hclfile.Position{File: path}, Message: err.Error()})
 }
@@ -145,7 +145,8 @@ func (r *agentReader) decode(body hcl.Body) hcl.Diagnostics {
 				d = append(d, wrongType(attr, like))
 			}
 		}
-		if diags = append(diags, d...); !d.HasErrors() {
+		diags = append(diags, d...)
+		if !d.HasErrors() {
 			r.from[s.Name] = hclfile.PositionOf(attr.Expr.Range(), "")
 		}
 	}
@@ -155,8 +156,8 @@ func (r *agentReader) decode(body hcl.Body) hcl.Diagnostics {
 // sizeText is the type of a size with a unit.
 type sizeText struct{}
 
-// argument returns the value of an argument as text: one per entry of a map, otherwise a
-// single one. Like is a value of the type that it must have.
+// argument returns the value of an argument as texts for flag.Value.Set: one text per entry of a map, otherwise a
+// single text. The argument must have the type of the value in like.
 func argument(attr *hcl.Attribute, like any) ([]string, hcl.Diagnostics) {
 	if d := checkConstant(attr); d.HasErrors() {
 		return nil, d
@@ -165,36 +166,45 @@ func argument(attr *hcl.Attribute, like any) ([]string, hcl.Diagnostics) {
 	if diags.HasErrors() {
 		return nil, diags
 	}
-	var texts []string
-	ok := !value.IsNull()
-	switch like.(type) {
-	case bool:
-		if ok = ok && value.Type() == cty.Bool; ok {
-			texts = []string{strconv.FormatBool(value.True())}
-		}
-	case uint:
-		if ok = ok && value.Type() == cty.Number; ok {
-			// Not as decimal text, which could have a billion digits.
-			number := value.AsBigFloat()
-			n, accuracy := number.Uint64()
-			texts, ok = []string{strconv.FormatUint(n, 10)}, number.IsInt() && accuracy == big.Exact
-		}
-	case map[string]string:
-		texts, ok = entries(value)
-	default:
-		if ok = ok && value.Type() == cty.String; ok {
-			texts = []string{value.AsString()}
-		}
-	}
+	texts, ok := asTexts(value, like)
 	if !ok {
 		return nil, hcl.Diagnostics{wrongType(attr, like)}
 	}
 	return texts, nil
 }
 
+// asTexts converts a value for argument. It reports false if the value does not have the type of like.
+func asTexts(value cty.Value, like any) ([]string, bool) {
+	if value.IsNull() {
+		return nil, false
+	}
+	switch like.(type) {
+	case bool:
+		if value.Type() != cty.Bool {
+			return nil, false
+		}
+		return []string{strconv.FormatBool(value.True())}, true
+	case uint:
+		if value.Type() != cty.Number {
+			return nil, false
+		}
+		// The number is not formatted directly, because its decimal text could have a billion digits.
+		number := value.AsBigFloat()
+		n, accuracy := number.Uint64()
+		return []string{strconv.FormatUint(n, 10)}, number.IsInt() && accuracy == big.Exact
+	case map[string]string:
+		return entries(value)
+	default:
+		if value.Type() != cty.String {
+			return nil, false
+		}
+		return []string{value.AsString()}, true
+	}
+}
+
 // entries returns the entries of an object whose values are strings, as "key=value".
 func entries(value cty.Value) ([]string, bool) {
-	if value.IsNull() || !value.Type().IsObjectType() {
+	if !value.Type().IsObjectType() {
 		return nil, false
 	}
 	var texts []string
@@ -232,10 +242,13 @@ func checkConstant(attr *hcl.Attribute) hcl.Diagnostics {
 		if loop, ok := node.(*hclsyntax.ForExpr); ok {
 			return hcl.Diagnostics{hclfile.Invalid(loop.Range(), "Invalid expression", "This file cannot use loops.")}
 		}
-		if literal, ok := node.(*hclsyntax.LiteralValueExpr); ok && literal.Val.Type() == cty.Number && literal.Val.IsKnown() && !literal.Val.IsNull() {
-			if exponent := literal.Val.AsBigFloat().MantExp(nil); exponent > maxExponent || exponent < -maxExponent {
-				return hcl.Diagnostics{hclfile.Invalid(literal.Range(), "Invalid number", "The number is too large or too small.")}
-			}
+		literal, ok := node.(*hclsyntax.LiteralValueExpr)
+		if !ok || literal.Val.Type() != cty.Number || !literal.Val.IsKnown() || literal.Val.IsNull() {
+			return nil
+		}
+		exponent := literal.Val.AsBigFloat().MantExp(nil)
+		if exponent > maxExponent || exponent < -maxExponent {
+			return hcl.Diagnostics{hclfile.Invalid(literal.Range(), "Invalid number", "The number is too large or too small.")}
 		}
 		return nil
 	})

@@ -16,7 +16,7 @@ import (
 	"waypoint/errs"
 )
 
-// adapter makes a Command a mcli.Command.
+// adapter makes a Command a command of mitchellh/cli.
 type adapter struct {
 	ctx   context.Context
 	env   *Env
@@ -57,12 +57,13 @@ func (a *adapter) AutocompleteArgs() complete.Predictor {
 	return a.cmd.Predict
 }
 
-// Run returns the exit code: 0 success, 1 failure, 2 wrong usage, 78 invalid settings of an
-// agent, or the code that the command asks for.
+// Run runs the command, prints its error, and returns the exit code of the process.
 func (a *adapter) Run(args []string) int {
 	rest, err := a.cmd.Flags.Parse(args, a.cmd.Verbatim)
-	takesNone := a.cmd.Args == "" || a.cmd.Args == GroupArgs
-	if takesNone && len(args) > 0 && !strings.HasPrefix(args[0], "-") && len(a.table.Subcommands(a.name)) > 0 {
+	takesNoArgs := a.cmd.Args == "" || a.cmd.Args == GroupArgs
+	beginsWithWord := len(args) > 0 && !strings.HasPrefix(args[0], "-")
+	if takesNoArgs && beginsWithWord && len(a.table.Subcommands(a.name)) > 0 {
+		// The library would have run the subcommand if the word were one.
 		err = Usagef("%s", a.table.unknownCommand(a.name, args[0]))
 	}
 	if err == nil {
@@ -89,14 +90,17 @@ func (a *adapter) report(err error) int {
 	var exit ExitCode
 	var usage *usageError
 	var coded *codedError
-	kind, code, hint := errs.KindOf(err), ExitFailure, ""
+	var hint string
+	kind := errs.KindOf(err)
+	code := ExitFailure
 	switch {
 	case err == nil:
 		return ExitSuccess
 	case errors.As(err, &exit):
 		return int(exit)
 	case errors.As(err, &usage):
-		kind, code = errs.Invalid, ExitUsage
+		kind = errs.Invalid
+		code = ExitUsage
 		hint = fmt.Sprintf("\n%s\nSee \"waypoint %s -h\".\n", a.cmd.usage(a.name), a.name)
 	case errors.Is(err, ErrInterrupted):
 		kind = errs.Canceled
@@ -116,15 +120,19 @@ func (a *adapter) report(err error) int {
 	return code
 }
 
-// wantsJSON reports whether -json was given, even after a flag that is invalid.
+// wantsJSON reports whether -json was given. It also searches the command line, because parsing stops at the first
+// invalid flag.
 func (a *adapter) wantsJSON() bool {
 	f := a.cmd.Flags
 	asJSON := f.FlagSet.Lookup("json")
-	return asJSON != nil && (asJSON.Value.String() == "true" || slices.Contains(f.Args, "-json") || slices.Contains(f.Args, "--json"))
+	if asJSON == nil {
+		return false
+	}
+	return asJSON.Value.String() == "true" || slices.Contains(f.Args, "-json") || slices.Contains(f.Args, "--json")
 }
 
-// predictor returns a predictor that calls names after parsing what was typed before,
-// such as -project or -context.
+// predictor returns a predictor that calls names. It first parses the words that were typed so far, because flags
+// such as -project or -context decide which names there are.
 func (a *adapter) predictor(names Completer) complete.Predictor {
 	return complete.PredictFunc(func(typed complete.Args) []string {
 		// The flag that is being completed has no value yet, which is an error.

@@ -15,19 +15,19 @@ import (
 type Command struct {
 	Synopsis string // one line, at most 60 characters
 	Args     string // the arguments in the usage line: "NAME=VALUE..."
-	Help     string // what a user needs to know beyond the synopsis
+	Help     string // paragraphs with more detail; their lines are wrapped anew, unless they begin with a space
 	Examples string // one command line per line, at least one; each begins with "waypoint"
 	Flags    *Flags
 
-	// Run runs the command. The first interrupt cancels the context, unless
+	// Run runs the command with the arguments that are not flags. The first interrupt cancels the context, unless
 	// Signals is set.
 	Run func(ctx context.Context, env *Env, args []string) error
-	// Predict completes the arguments, Complete those that only the cluster knows.
-	Predict  complete.Predictor
+	// Predict completes the arguments without a cluster.
+	Predict complete.Predictor
+	// Complete completes the arguments with names that only the cluster knows. It takes precedence over Predict.
 	Complete func(ctx context.Context, env *Env) []string
 	// Signals means that Run handles signals itself.
 	Signals bool
-	// Verbatim means that the first argument ends the flags: the rest is the
-	// command line of another program.
+	// Verbatim means that the first argument ends the flags, because the rest is the command line of another program.
 	Verbatim bool
 }

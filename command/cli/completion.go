@@ -15,22 +15,22 @@ import (
 // completionTimeout limits the calls of a completion: the user is typing.
 const completionTimeout = time.Second
 
-// Completer completes with names that only the project file or the cluster knows. The
-// adapter gives it the environment.
+// Completer returns names for shell completion that only the project file or the cluster knows.
 type Completer func(ctx context.Context, env *Env) []string
 
-// Predict makes a namesFunc a complete.Predictor, as which flags store it.
+// Predict returns nothing. It only lets a Completer be passed as the complete.Predictor of a flag; the adapter
+// replaces it by a predictor that has the context and the Env.
 func (Completer) Predict(complete.Args) []string { return nil }
 
-// FromCluster returns a function that completes with records of the selected project, or
-// of all projects. Without a cluster there are none.
+// FromCluster returns a Completer that connects to the cluster and calls list. The ref is the selected project, or
+// matches all projects. If the cluster cannot be reached, the Completer returns no names.
 func (f *Flags) FromCluster(list func(ctx context.Context, cc Conn, ref *apppb.Ref) []string) Completer {
 	return func(ctx context.Context, env *Env) []string {
-		where := f.scope
-		if where == nil {
-			where = &Scope{}
+		scope := f.scope
+		if scope == nil {
+			scope = &Scope{}
 		}
-		ref, err := where.Filter(env)
+		ref, err := scope.Filter(env)
 		if err != nil || f.conn == nil {
 			return nil
 		}
@@ -64,7 +64,7 @@ func CompleteProjects(f *Flags) Completer {
 	}
 }
 
-// WorkspaceNames completes the names of workspaces.
+// WorkspaceNames lists the names of workspaces, for Flags.FromCluster.
 func WorkspaceNames(ctx context.Context, cc Conn, ref *apppb.Ref) []string {
 	reply, err := projectpb.NewProjectServiceClient(cc).ListWorkspaces(ctx, &projectpb.ListWorkspacesRequest{Project: ref.GetProject()})
 	if err != nil {
@@ -77,7 +77,8 @@ func WorkspaceNames(ctx context.Context, cc Conn, ref *apppb.Ref) []string {
 	return names
 }
 
-// CompleteApps completes the names of apps: those in the project file and those that still run, or without a file all that the cluster knows.
+// CompleteApps completes the names of apps: the apps in the project file, and apps that still run although the file
+// no longer has them. Without a project file it offers all apps that the cluster knows.
 func CompleteApps(f *Flags) Completer {
 	registered := f.FromCluster(func(ctx context.Context, cc Conn, ref *apppb.Ref) []string {
 		reply, err := projectpb.NewProjectServiceClient(cc).GetProject(ctx, &projectpb.GetProjectRequest{Name: ref.GetProject()})
@@ -95,7 +96,7 @@ func CompleteApps(f *Flags) Completer {
 	}
 }
 
-// deployedApps completes the names of apps that have deployments.
+// deployedApps lists the names of apps that have deployments, for Flags.FromCluster.
 func deployedApps(ctx context.Context, cc Conn, ref *apppb.Ref) []string {
 	reply, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: ref})
 	if err != nil {
@@ -103,7 +104,8 @@ func deployedApps(ctx context.Context, cc Conn, ref *apppb.Ref) []string {
 	}
 	var names []string
 	for _, status := range reply.GetApps() {
-		if name := status.GetApp().GetApp(); status.GetDeployment() != nil && !slices.Contains(names, name) {
+		name := status.GetApp().GetApp()
+		if status.GetDeployment() != nil && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}

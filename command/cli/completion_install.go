@@ -34,8 +34,8 @@ complete -f -c waypoint -a "(__complete_waypoint)"`
 // shellConfig is a file that sets up the completion of one shell.
 type shellConfig struct {
 	path string
-	text string // what to add
-	own  bool   // nothing else is in the file
+	text string // the lines that set up the completion
+	own  bool   // the file has nothing but these lines, so uninstalling removes it
 }
 
 // shellConfigs returns the files of the shells that the user has configured.
@@ -81,7 +81,7 @@ func changeCompletion(env *Env, install bool) error {
 	if err != nil {
 		return err
 	}
-	changed := 0
+	reported := false
 	for _, c := range configs {
 		before, after, err := c.change(install)
 		if err != nil {
@@ -97,16 +97,16 @@ func changeCompletion(env *Env, install bool) error {
 		default:
 			fmt.Fprintf(env.Stdout, "Removed shell completion from %s. Shells that are already open keep it.\n", c.path)
 		}
-		changed++
+		reported = true
 	}
-	if changed == 0 {
+	if !reported {
 		fmt.Fprintln(env.Stdout, "Shell completion is not installed.")
 	}
 	return nil
 }
 
-// change writes the file, unless nothing changes, and returns its text before and
-// after. It keeps the file itself, which may be a link.
+// change installs or uninstalls the completion in the file, and returns the file's text before and after. It writes
+// the file in place instead of replacing it, because the file may be a link.
 func (c shellConfig) change(install bool) (before, after string, err error) {
 	raw, err := os.ReadFile(c.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

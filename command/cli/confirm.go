@@ -8,8 +8,8 @@ import (
 
 // Approval is the flag that answers a question in advance.
 type Approval struct {
-	Flag  string // without the dash
-	Given bool
+	Flag  string // the name of the flag, without the dash
+	Given bool   // the user has answered in advance
 }
 
 // AutoApproveFlag adds -auto-approve.

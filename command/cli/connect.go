@@ -28,31 +28,33 @@ type Target struct {
 
 // Connection holds the flags of a command that connects to a cluster.
 type Connection struct {
-	flags   *Flags // all of the command; nil in tests
+	Timeout time.Duration // -timeout; 0 if it was not given
+	JSON    bool          // -json
+	// Dialed is the cluster that Run has connected to.
+	Dialed Target
+
+	flags   *Flags // all flags of the command
 	context string
 	addr    string
 	ca      string
 	token   string
-	Timeout time.Duration
 	stale   bool
-	JSON    bool
 
-	tokenSource string // where target found the token, for error messages
-	Dialed      Target // by dial
+	tokenSource string // says where Target has found the token, for error messages
 }
 
-// ConnectionFlags adds the flags that all commands share that connect to a cluster.
+// ConnectionFlags adds the flags of every command that connects to a cluster.
 func ConnectionFlags(f *Flags) *Connection {
 	c := &Connection{flags: f}
 	f.conn = c
-	own := f.Group
+	previousGroup := f.Group
 	f.Group = ConnectionGroup
 	f.String(&c.context, "context", "", PredictContexts(), "use the context with this `name` and ignore the WAYPOINT_SERVER_ variables")
 	f.String(&c.addr, "addr", "", complete.PredictAnything, "comma-separated `addresses` (host:port) of servers")
 	f.String(&c.ca, "ca", "", complete.PredictFiles("*"), "the cluster's certificate authority: sha256:`fingerprint`, or @file to read PEM")
 	f.String(&c.token, "token", "", complete.PredictAnything, "user `token`; @file reads it from a file")
 	f.Duration(&c.Timeout, "timeout", 0, "maximum `duration`, like 10s; default: 15s for a call, unlimited for a stream")
-	f.Group = own
+	f.Group = previousGroup
 	return c
 }
 
@@ -76,18 +78,14 @@ func JSONFlag(f *Flags, p *bool) {
 	f.Bool(p, "json", "print JSON")
 }
 
-// Target resolves the cluster to connect to from the flags, then (without
-// -context) the environment, then the context.
+// Target returns the cluster to connect to. It takes the addresses, the certificate authority and the token each from
+// the first place that has it: the flags, the environment (unless -context is given), and the saved context.
 func (c *Connection) Target(env *Env) (Target, error) {
 	t := Target{Addrs: SplitList(c.addr), CA: c.ca, Token: c.token}
 	c.tokenSource = "the token is from -token"
 	name := c.context
 	if name == "" {
-		t.FillFrom(Target{
-			Addrs: SplitList(env.Getenv("WAYPOINT_SERVER_ADDR")),
-			CA:    env.Getenv("WAYPOINT_SERVER_CA"),
-			Token: env.Getenv("WAYPOINT_SERVER_TOKEN"),
-		})
+		t.FillFrom(TargetFromEnv(env))
 		name = env.Getenv("WAYPOINT_CONTEXT")
 	}
 	if c.token == "" {
@@ -122,6 +120,15 @@ func (c *Connection) Target(env *Env) (Target, error) {
 	return t, nil
 }
 
+// TargetFromEnv returns what the WAYPOINT_SERVER_ variables say. Any field may be empty.
+func TargetFromEnv(env *Env) Target {
+	return Target{
+		Addrs: SplitList(env.Getenv("WAYPOINT_SERVER_ADDR")),
+		CA:    env.Getenv("WAYPOINT_SERVER_CA"),
+		Token: env.Getenv("WAYPOINT_SERVER_TOKEN"),
+	}
+}
+
 // FillFrom sets the fields that are still empty to the values in from.
 func (t *Target) FillFrom(from Target) {
 	if len(t.Addrs) == 0 {
@@ -135,8 +142,8 @@ func (t *Target) FillFrom(from Target) {
 	}
 }
 
-// SavedContext returns the named context, or the default one, and its name. Both
-// are empty if there is none.
+// SavedContext returns the context with this name, or the default context if name is empty, and the context's name.
+// Both results are empty if there is no default context.
 func SavedContext(env *Env, name string) (Target, string, error) {
 	store, err := contexts.New(env.Getenv)
 	if err != nil {
@@ -146,7 +153,8 @@ func SavedContext(env *Env, name string) (Target, string, error) {
 		return Target{}, "", err
 	}
 	if name == "" {
-		if name, err = store.Default(); err != nil || name == "" {
+		name, err = store.Default()
+		if err != nil || name == "" {
 			return Target{}, "", err
 		}
 	}
@@ -176,13 +184,12 @@ func (c *Connection) Run(ctx context.Context, env *Env, fn func(ctx context.Cont
 	ctx, cancel := c.callContext(ctx)
 	defer cancel()
 	defer cc.Close()
-	if c.flags != nil {
-		err = c.flags.scope.checkOrphan(ctx, cc)
-	}
+	err = c.flags.scope.checkOrphan(ctx, cc)
 	if err == nil {
 		err = fn(ctx, cc)
 	}
-	if errs.Is(err, errs.Unauthenticated) && cc.Current() != "" { // without a node in use, it was the client that rejected the server
+	// If no node is in use, it was the client that rejected the server's certificate, and the token is not to blame.
+	if errs.Is(err, errs.Unauthenticated) && cc.Current() != "" {
 		return fmt.Errorf("%w (%s)", err, c.tokenSource)
 	}
 	return err
@@ -210,7 +217,8 @@ func (c *Connection) Show(env *Env, reply proto.Message, human func(w io.Writer)
 func SplitList(text string) []string {
 	var list []string
 	for _, part := range strings.Split(text, ",") {
-		if part = strings.TrimSpace(part); part != "" {
+		part = strings.TrimSpace(part)
+		if part != "" {
 			list = append(list, part)
 		}
 	}
@@ -232,8 +240,7 @@ func PredictContexts() complete.Predictor {
 	})
 }
 
-// AddServers adds the addresses of the cluster's other servers to t. Login works
-// without them, so it ignores errors.
+// AddServers adds the addresses of the cluster's other servers to t. It ignores errors, because t works without them.
 func AddServers(ctx context.Context, cc Conn, t *Target) {
 	reply, err := versionpb.NewVersionClient(cc).Get(ctx, &versionpb.GetRequest{})
 	if err != nil {
@@ -246,8 +253,8 @@ func AddServers(ctx context.Context, cc Conn, t *Target) {
 	}
 }
 
-// StreamBroken reports whether the stream has failed, not the request, so that the
-// stream can be resumed.
+// StreamBroken reports whether err means that a stream has broken, as opposed to a request that the cluster has
+// refused. A broken stream can be resumed.
 func StreamBroken(err error) bool {
 	return errs.Is(err, errs.Unavailable) || errs.Is(err, errs.OutcomeUnknown)
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"os"
@@ -28,18 +29,17 @@ type Env struct {
 	Dir      string   // the working directory, absolute
 	Now      func() time.Time
 
-	Host string // the name of this machine, the same that its runners report
+	Host string // the name of this machine, as its runners report it
 	// Signals delivers the given signals until stop is called.
 	Signals func(sigs ...os.Signal) (signals <-chan os.Signal, stop func())
-	// SlowCall is how long a call may take before a terminal shows what it is
-	// waiting for; 0: never.
+	// SlowCall is how long a call may take before a terminal shows what the call is waiting for. With 0, it never does.
 	SlowCall time.Duration
 	// Exit exits the process immediately.
 	Exit func(code int)
-	// HideToken hides WAYPOINT_SERVER_TOKEN from processes that this one starts. Strings of
-	// Environ change.
+	// HideToken hides WAYPOINT_SERVER_TOKEN from the processes that this process starts. It overwrites the variable in
+	// place, so a token that was read from Environ must be copied first.
 	HideToken func()
-	// AdoptOwner makes the files that a process of root creates belong to the owner of a directory.
+	// AdoptOwner makes the files that this process creates belong to the owner of dir, if the process runs as root.
 	AdoptOwner func(dir string) error
 	// OpenBrowser opens a URL in the user's browser.
 	OpenBrowser func(ctx context.Context, url string) error
@@ -99,7 +99,7 @@ func NewEnv() (*Env, error) {
 	}
 	host, err := os.Hostname()
 	if err != nil {
-		host = "unknown" // the same as in package runner
+		host = "unknown" // Package runner falls back to this name too.
 	}
 	return &Env{
 		Host:        host,
@@ -136,10 +136,11 @@ func (e *Env) Getenv(name string) string {
 // Style returns the style for w: colors if it is a terminal, unless the user has
 // disabled them (no-color.org).
 func (e *Env) Style(w io.Writer) output.Style {
-	return output.Style{On: e.Getenv("NO_COLOR") == "" && e.Getenv("TERM") != "dumb" && e.Terminal.Is(w)}
+	disabled := e.Getenv("NO_COLOR") != "" || e.Getenv("TERM") == "dumb"
+	return output.Style{On: !disabled && e.Terminal.Is(w)}
 }
 
-// Path makes a path from the user absolute.
+// Path makes a path that the user has given absolute.
 func (e *Env) Path(path string) string {
 	if filepath.IsAbs(path) {
 		return filepath.Clean(path)
@@ -147,14 +148,12 @@ func (e *Env) Path(path string) string {
 	return filepath.Join(e.Dir, path)
 }
 
-// EntrypointBinary returns the path of waypoint-entrypoint from the flag or the
-// environment, "" to let the runner find it.
-func (e *Env) EntrypointBinary(named string) string {
-	if named == "" {
-		named = e.Getenv("WAYPOINT_ENTRYPOINT_BINARY")
-	}
-	if named == "" {
+// EntrypointBinary returns the path of waypoint-entrypoint: fromFlag, or else WAYPOINT_ENTRYPOINT_BINARY. If both are
+// empty it returns "", and the runner searches for the program.
+func (e *Env) EntrypointBinary(fromFlag string) string {
+	path := cmp.Or(fromFlag, e.Getenv("WAYPOINT_ENTRYPOINT_BINARY"))
+	if path == "" {
 		return ""
 	}
-	return e.Path(named)
+	return e.Path(path)
 }

@@ -10,8 +10,8 @@ const (
 	ExitSuccess = 0
 	ExitFailure = 1
 	ExitUsage   = 2
-	// codeSettings is EX_CONFIG of sysexits.h. Service managers do not restart an agent that
-	// exits with it. 2 is also the code of Go programs that crash.
+	// ExitSettings is for invalid settings of a server or runner. It is EX_CONFIG of sysexits.h, after which the systemd
+// units do not restart the daemon. ExitUsage would not do, because Go programs that crash exit with 2 too.
 	ExitSettings = 78
 )
 
@@ -43,7 +43,8 @@ func Usagef(format string, args ...any) error {
 	return &usageError{text: fmt.Sprintf(format, args...)}
 }
 
-// InvalidSettings is an error in the files or the environment of an agent.
+// InvalidSettings marks err as an error in the configuration files or the environment of a server or runner. The exit
+// code is ExitSettings.
 func InvalidSettings(err error) error { return WithExitCode(Usagef("%v", err), ExitSettings) }
 
 // ErrInterrupted is the cause of a context that an interrupt canceled.
@@ -57,7 +58,7 @@ func NoArgs(args []string) error {
 	return nil
 }
 
-// OneArg returns the only argument; what names it in errors.
+// OneArg returns the only argument, or a usage error. The error for a missing argument calls it by the name in what.
 func OneArg(args []string, what string) (string, error) {
 	switch {
 	case len(args) == 0 || args[0] == "":

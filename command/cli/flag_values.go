@@ -13,7 +13,7 @@ import (
 	"waypoint/internal/amount"
 )
 
-// The values of flags. Unlike those of package flag, their errors say what to write.
+// This file has the values of flags. Unlike the errors of package flag, their errors say what to write.
 
 type uintValue uint
 
@@ -22,7 +22,8 @@ func (u *uintValue) Get() any { return uint(*u) }
 func (u *uintValue) String() string { return fmt.Sprint(uint(*u)) }
 
 func (u *uintValue) Set(text string) error {
-	n, err := strconv.ParseUint(text, 10, strconv.IntSize) // 010 is not octal
+	// Base 10 comes first, so that 010 is not read as octal. Forms such as 0x10 and 1_000 work too.
+	n, err := strconv.ParseUint(text, 10, strconv.IntSize)
 	if errors.Is(err, strconv.ErrSyntax) {
 		n, err = strconv.ParseUint(text, 0, strconv.IntSize)
 	}
@@ -36,7 +37,7 @@ func (u *uintValue) Set(text string) error {
 	return nil
 }
 
-// sizeValue is a number of MiB. As with Docker, MB means the same.
+// sizeValue is a number of MiB, with or without a unit. As in Docker, MB means MiB.
 type sizeValue uint
 
 func (s *sizeValue) Get() any { return uint(*s) }

@@ -3,25 +3,34 @@ package cli
 import (
 	"flag"
 	"io"
-	"sort"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/posener/complete"
 )
 
-// Flags are the flags of one command: a flag.FlagSet plus help groups, aliases
-// and shell completion.
+// Flags are the flags of one command: a flag.FlagSet plus groups in the help, aliases and shell completion.
+//
+// Its methods add one flag of some type. Flags that many commands share are added by functions, such as ReadFlags and
+// ScopeFlags.
 type Flags struct {
+	// FlagSet is for looking at the flags. A flag that is added to it directly is missing in the help.
 	FlagSet *flag.FlagSet
-	predict map[string]complete.Predictor
-	groups  map[string]string // flag to its heading in the help
-	alias   map[string]string // short name to the full name
-	Group   string            // heading of the flags that are added next
-	Args    []string          // what parse was given
+	// Group is the heading under which the help lists the flags that are added next.
+	Group string
+	// Args is the command line that Parse was given.
+	Args []string
 
-	scope *Scope      // for completion; nil without flags for it
-	conn  *Connection // for completion; nil without flags for it
+	predict map[string]complete.Predictor // by the name of the flag
+	groups  map[string]string             // the heading of each flag in the help, by its name
+	alias   map[string]string             // the full name of a flag, by its short name
+
+	// Completion asks the cluster that conn selects about the project that scope selects. Each field is nil if the
+	// command has no such flags.
+	scope *Scope
+	conn  *Connection
 }
 
 // The headings of flags in the help.
@@ -38,6 +47,7 @@ func NewFlags() *Flags {
 	return &Flags{FlagSet: set, predict: map[string]complete.Predictor{}, groups: map[string]string{}, alias: map[string]string{}, Group: commandGroup}
 }
 
+// register records how a flag that was just added is completed, and where the help lists it.
 func (f *Flags) register(name string, predict complete.Predictor) {
 	f.predict[name] = predict
 	f.groups[name] = f.Group
@@ -62,14 +72,14 @@ func (f *Flags) Uint(p *uint, name string, value uint, usage string) {
 	f.register(name, complete.PredictAnything)
 }
 
-// SizeFlag adds a flag for a number of MiB, which may be written with a unit.
-func SizeFlag(f *Flags, p *uint, name string, value uint, usage string) {
+// Size adds a flag for a number of MiB, which may be written with a unit.
+func (f *Flags) Size(p *uint, name string, value uint, usage string) {
 	*p = value
 	f.FlagSet.Var((*sizeValue)(p), name, usage)
 	f.register(name, complete.PredictAnything)
 }
 
-// IsSizeFlag reports whether a flag was added by SizeFlag.
+// IsSizeFlag reports whether a flag was added by Flags.Size.
 func IsSizeFlag(fl *flag.Flag) bool {
 	_, isSize := fl.Value.(*sizeValue)
 	return isSize
@@ -104,7 +114,9 @@ func (f *Flags) Alias(short, name string) {
 func (f *Flags) IsSet(name string) bool {
 	found := false
 	f.FlagSet.Visit(func(fl *flag.Flag) {
-		found = found || fl.Name == name || f.alias[fl.Name] == name
+		if fl.Name == name || f.alias[fl.Name] == name {
+			found = true
+		}
 	})
 	return found
 }
@@ -124,14 +136,15 @@ func (f *Flags) Parse(args []string, verbatim bool) ([]string, error) {
 		if err := f.FlagSet.Parse(args); err != nil {
 			return nil, explainFlags(f, err)
 		}
-		left := f.FlagSet.Args()
-		taken := len(args) - len(left)
-		ended := taken > 0 && args[taken-1] == "--"
-		if verbatim || ended || len(left) == 0 {
-			return append(rest, left...), nil
+		// Package flag stops at the first argument, or after "--".
+		unparsed := f.FlagSet.Args()
+		parsed := len(args) - len(unparsed)
+		afterDashes := parsed > 0 && args[parsed-1] == "--"
+		if verbatim || afterDashes || len(unparsed) == 0 {
+			return append(rest, unparsed...), nil
 		}
-		rest = append(rest, left[0])
-		args = left[1:]
+		rest = append(rest, unparsed[0])
+		args = unparsed[1:]
 	}
 }
 
@@ -152,9 +165,11 @@ type flagGroup struct {
 	flags []flagHelp
 }
 
+// flagHelp is the help of one flag. Its names are written as in "-w, -workspace=WORKSPACE".
 type flagHelp struct{ names, usage string }
 
-// describe returns the help of all flags, those of the command itself first.
+// describe returns the help of all flags by group. The command's own flags come first, and the other groups follow in
+// alphabetical order.
 func (f *Flags) describe() (all []flagGroup) {
 	byGroup := map[string][]*flag.Flag{}
 	f.FlagSet.VisitAll(func(fl *flag.Flag) {
@@ -162,16 +177,10 @@ func (f *Flags) describe() (all []flagGroup) {
 			byGroup[group] = append(byGroup[group], fl)
 		}
 	})
-	groups := make([]string, 0, len(byGroup))
-	for group := range byGroup {
-		groups = append(groups, group)
+	groups := slices.Sorted(maps.Keys(byGroup))
+	if own := slices.Index(groups, commandGroup); own > 0 {
+		groups = slices.Concat([]string{commandGroup}, groups[:own], groups[own+1:])
 	}
-	sort.Slice(groups, func(i, j int) bool {
-		if (groups[i] == commandGroup) != (groups[j] == commandGroup) {
-			return groups[i] == commandGroup
-		}
-		return groups[i] < groups[j]
-	})
 	for _, group := range groups {
 		described := flagGroup{title: group}
 		for _, fl := range byGroup[group] {
@@ -193,8 +202,9 @@ func (f *Flags) describeFlag(fl *flag.Flag) flagHelp {
 	if value != "" {
 		names += "=" + strings.ToUpper(value)
 	}
-	if fl.DefValue != "" && fl.DefValue != "false" && fl.DefValue != "0" && fl.DefValue != "0s" {
+	zeroValues := []string{"", "false", "0", "0s"}
+	if !slices.Contains(zeroValues, fl.DefValue) {
 		usage += " (default " + fl.DefValue + ")"
 	}
-	return flagHelp{names, usage}
+	return flagHelp{names: names, usage: usage}
 }

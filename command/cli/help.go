@@ -41,7 +41,7 @@ func (c *Command) HelpText(name string) string {
 	return strings.TrimRight(b.String(), "\n")
 }
 
-// overview returns the output of "waypoint" alone: the commands by group.
+// overview returns the output of "waypoint" alone: the commands under their headings.
 func (t Table) overview() string {
 	var b strings.Builder
 	b.WriteString("Usage: " + overviewUsage + "\n\n" + overviewSummary + "\n")
@@ -51,14 +51,14 @@ func (t Table) overview() string {
 			width = max(width, len(e.Name))
 		}
 	}
-	last := ""
+	heading := ""
 	for _, e := range t {
 		if e.Heading == "" {
 			continue
 		}
-		if e.Heading != last {
+		if e.Heading != heading {
 			fmt.Fprintf(&b, "\n%s\n", e.Heading)
-			last = e.Heading
+			heading = e.Heading
 		}
 		fmt.Fprintf(&b, "  %-*s  %s\n", width, e.Name, e.New().Synopsis)
 	}

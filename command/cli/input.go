@@ -46,7 +46,7 @@ func ReadContent(env *Env, text string) (string, error) {
 	return string(raw), nil
 }
 
-// ReadValue is like readContent, but decodes a file and removes one newline from its end.
+// ReadValue is like ReadContent, but it converts the text of a file to UTF-8 and removes one newline from its end.
 func ReadValue(env *Env, text string) (string, error) {
 	content, err := ReadContent(env, text)
 	if err != nil || !NamesFile(text) {
@@ -59,8 +59,9 @@ func ReadValue(env *Env, text string) (string, error) {
 	return strings.TrimSuffix(string(value), "\n"), nil
 }
 
-// ReadTrimmed is readValue for what never has space around it, such as a token. It also cleans
-// what a shell has read from a file.
+// ReadTrimmed is like ReadValue, for values that never have space around them, such as tokens. It also removes a byte
+// order mark and the line ends of Windows from a text that is not in a file, because a shell may have read it from
+// one.
 func ReadTrimmed(env *Env, text string) (string, error) {
 	value, err := ReadValue(env, text)
 	return strings.TrimSpace(string(textfile.NormalizeIfText([]byte(value)))), err

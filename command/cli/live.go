@@ -99,25 +99,27 @@ type pacedNode struct {
 	pace *collector.Pace
 }
 
-// fatalExitDelay is how long a node may take to shut down after its disk has
-// failed. Without it a node would hang that writes its own log to the same disk.
+// fatalExitDelay is how long a node may take to shut down after its disk has failed, before the process exits anyway.
+// Without this limit, a node that writes its own log to the failed disk would hang.
 const fatalExitDelay = 30 * time.Second
 
 func newNode(ctx context.Context, cfg agent.Config, logger hclog.Logger) (Node, error) {
-	cfg.Fatal = func(error) { time.AfterFunc(fatalExitDelay, func() { os.Exit(1) }) }
+	cfg.Fatal = func(error) {
+		time.AfterFunc(fatalExitDelay, func() { os.Exit(ExitFailure) })
+	}
 	pace := collector.Starting()
 	a, err := agent.New(ctx, cfg, logger)
 	if err != nil {
 		return nil, err
 	}
-	return pacedNode{a, pace}, nil
+	return pacedNode{Agent: a, pace: pace}, nil
 }
 
 // Run runs the node.
 func (n pacedNode) Run(ctx context.Context) error {
 	pacing, stop := context.WithCancel(ctx)
 	var pacer sync.WaitGroup
-	pacer.Go(func() { _ = n.pace.Run(pacing, n.Ready()) }) // it only ever ends with its context
+	pacer.Go(func() { _ = n.pace.Run(pacing, n.Ready()) }) // Run ends only when its context does.
 	defer pacer.Wait()
 	defer stop()
 	return n.Agent.Run(ctx)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"waypoint/command/output"
@@ -32,7 +33,7 @@ func pageName(command string) string { return "waypoint-" + strings.ReplaceAll(c
 // manPage is a page in the language of man(7).
 type manPage struct{ strings.Builder }
 
-// newManPage has no date, so that packages are reproducible.
+// newManPage begins a page. The page has no date, so that builds of packages are reproducible.
 func newManPage(name, synopsis, usage string) *manPage {
 	p := &manPage{}
 	fmt.Fprintf(p, ".TH %s 1 \"\" \"Waypoint %s\" \"Waypoint Manual\"\n.nh\n.ad l\n", strings.ToUpper(name), version.Release)
@@ -40,7 +41,8 @@ func newManPage(name, synopsis, usage string) *manPage {
 	return p
 }
 
-// roff keeps a line from being read as a request or an escape, and its hyphens and quotes as they are typed.
+// roff escapes a line, so that roff reads no part of it as a request or an escape, and prints hyphens and quotes as
+// they are typed.
 func roff(line string) string {
 	line = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "~", `\(ti`, "^", `\(ha`).Replace(line)
 	if strings.HasPrefix(line, ".") {
@@ -51,14 +53,14 @@ func roff(line string) string {
 
 func (p *manPage) section(title string) { fmt.Fprintf(p, ".SH %s\n", strings.ToUpper(title)) }
 
-// text adds running text. Lines of the source stay short.
+// text adds running text, which man wraps to the width of the terminal. It keeps the lines of the source short.
 func (p *manPage) text(text string) {
 	for line := range strings.Lines(output.Paragraph(strings.TrimSpace(text), "", helpWidth)) {
 		p.WriteString(roff(line))
 	}
 }
 
-// literal adds lines that are not filled.
+// literal adds lines that man prints as they are.
 func (p *manPage) literal(text string) {
 	p.WriteString(".nf\n")
 	for line := range strings.Lines(text + "\n") {
@@ -79,7 +81,7 @@ func (t Table) page(name string, c *Command) string {
 	p.text(c.Synopsis + ".")
 	for paragraph := range strings.SplitSeq(strings.TrimSpace(c.Help), "\n\n") {
 		switch {
-		case strings.HasPrefix(paragraph, " "): // as in wrap
+		case strings.HasPrefix(paragraph, " "): // output.Paragraph keeps the lines of such a paragraph too.
 			p.WriteString(".PP\n")
 			p.literal(paragraph)
 		case paragraph != "":
@@ -96,7 +98,8 @@ func (t Table) page(name string, c *Command) string {
 	if members := t.Subcommands(name); len(members) > 0 {
 		p.section("Commands")
 		for _, e := range t {
-			if member, ok := strings.CutPrefix(e.Name, name+" "); ok && !strings.Contains(member, " ") {
+			member, inGroup := strings.CutPrefix(e.Name, name+" ")
+			if inGroup && slices.Contains(members, member) {
 				p.item(pageName(e.Name)+"(1)", e.New().Synopsis)
 			}
 		}
@@ -113,14 +116,14 @@ func (t Table) overviewPage() string {
 	p := newManPage("waypoint", "Build, deploy and release applications", overviewUsage)
 	p.section("Description")
 	p.text(overviewSummary)
-	last := ""
+	heading := ""
 	for _, e := range t {
 		if e.Heading == "" {
 			continue
 		}
-		if e.Heading != last {
+		if e.Heading != heading {
 			p.section(e.Heading)
-			last = e.Heading
+			heading = e.Heading
 		}
 		p.item(pageName(e.Name)+"(1)", e.New().Synopsis)
 	}

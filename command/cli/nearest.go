@@ -9,35 +9,48 @@ import (
 	"github.com/agext/levenshtein"
 )
 
-// Nearest returns the names that a mistyped or shortened one most likely means, if there are any.
+// Nearest returns the names that a mistyped or shortened word most likely means. It returns none if no name is close.
 func Nearest(typed string, names []string) []string {
-	const maxLength = 64 // the time grows with it
-	if typed = strings.ToLower(typed); typed == "" || len(typed) > maxLength {
+	const maxLength = 64 // The time to compute an edit distance grows with the length.
+	typed = strings.ToLower(typed)
+	if typed == "" || len(typed) > maxLength {
 		return nil
 	}
 	var best []string
-	limit := min(1+len(typed)/4, 3)
+	maxEdits := min(1+len(typed)/4, 3)
 	for _, name := range names {
-		edits := levenshtein.Distance(typed, name, nil)
-		if edits > 1 && (len(typed) > 2 && strings.HasPrefix(name, typed) || edits == 2 && sameLetters(typed, name)) {
-			edits = 1
+		edits := countEdits(typed, name)
+		// A word has nothing in common with a name if all of its letters have to change.
+		if edits > maxEdits || edits >= len(typed) {
+			continue
 		}
-		switch {
-		case edits > limit || edits >= len(typed) && edits > 0:
-		case edits < limit:
-			best, limit = []string{name}, edits
-		default:
-			best = append(best, name)
+		if edits < maxEdits {
+			best = nil
+			maxEdits = edits
 		}
+		best = append(best, name)
 	}
 	return best
+}
+
+// countEdits returns the edit distance between a typed word and a name. An abbreviation of the name and two swapped
+// letters each count as a single edit.
+func countEdits(typed, name string) int {
+	edits := levenshtein.Distance(typed, name, nil)
+	abbreviated := len(typed) > 2 && strings.HasPrefix(name, typed)
+	swapped := edits == 2 && sameLetters(typed, name)
+	if abbreviated || swapped {
+		return min(edits, 1)
+	}
+	return edits
 }
 
 func sameLetters(a, b string) bool {
 	return slices.Equal(slices.Sorted(slices.Values([]byte(a))), slices.Sorted(slices.Values([]byte(b))))
 }
 
-// DidYouMean returns the end of a message with at most three names, or "".
+// DidYouMean returns the end of an error message that suggests up to three of the names, each written with format. It
+// returns "" if there are no names.
 func DidYouMean(format string, names []string) string {
 	var list []string
 	for _, name := range names[:min(len(names), 3)] {
@@ -49,18 +62,24 @@ func DidYouMean(format string, names []string) string {
 	return "; did you mean " + strings.Join(list, " or ") + "?"
 }
 
-// unknownCommand describes a word that is no command of a group, or of the program if that is "".
+// unknownCommand returns the message for a word that is not a subcommand of group. If group is empty, the word stands
+// directly after "waypoint".
 func (t Table) unknownCommand(group, word string) string {
 	prefix := strings.TrimLeft(group+" ", " ")
-	var members, elsewhere []string
+	var members []string // the commands directly below the group
+	var deeper []string  // commands further below that end with the word, such as "config set" for "set"
 	for _, e := range t {
-		if member, ok := strings.CutPrefix(e.Name, prefix); ok && !strings.Contains(member, " ") {
+		member, inGroup := strings.CutPrefix(e.Name, prefix)
+		if !inGroup {
+			continue
+		}
+		if !strings.Contains(member, " ") {
 			members = append(members, member)
-		} else if ok && strings.HasSuffix(member, " "+word) {
-			elsewhere = append(elsewhere, member)
+		} else if strings.HasSuffix(member, " "+word) {
+			deeper = append(deeper, member)
 		}
 	}
-	meant := elsewhere
+	meant := deeper
 	if len(meant) == 0 {
 		meant = Nearest(word, members)
 	}
@@ -71,7 +90,8 @@ func (t Table) unknownCommand(group, word string) string {
 	return fmt.Sprintf("unknown command %q%s", prefix+word, hint)
 }
 
-// explainFlags returns an error of package flag as one of usage, with the flag that an unknown one may mean.
+// explainFlags turns an error of package flag into a usage error. For an unknown flag, it suggests flags with similar
+// names.
 func explainFlags(f *Flags, err error) error {
 	name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -")
 	if !ok {

@@ -12,11 +12,11 @@ import (
 	"waypoint/protocol"
 )
 
-// pinningClient tells the servers which certificate authority it pins, so that operators see who still
-// needs an old one. It is not in package client, because the entrypoint does not need it.
+// pinningClient tells the servers which certificate authority it pins, so that operators see which clients still need
+// an old authority. It is not in package client, because the entrypoint does not need it.
 type pinningClient struct {
 	*client.Client
-	pin string // fingerprint
+	pin string // the fingerprint of the certificate authority
 }
 
 // Conn returns the connection for generated service clients.
@@ -29,12 +29,14 @@ type pinningConn struct {
 
 // Invoke implements grpc.ClientConnInterface.
 func (c pinningConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	return c.ClientConnInterface.Invoke(metadata.AppendToOutgoingContext(ctx, protocol.HeaderCA, c.pin), method, args, reply, opts...)
+	ctx = metadata.AppendToOutgoingContext(ctx, protocol.HeaderCA, c.pin)
+	return c.ClientConnInterface.Invoke(ctx, method, args, reply, opts...)
 }
 
 // NewStream implements grpc.ClientConnInterface.
 func (c pinningConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	return c.ClientConnInterface.NewStream(metadata.AppendToOutgoingContext(ctx, protocol.HeaderCA, c.pin), desc, method, opts...)
+	ctx = metadata.AppendToOutgoingContext(ctx, protocol.HeaderCA, c.pin)
+	return c.ClientConnInterface.NewStream(ctx, desc, method, opts...)
 }
 
 // CAFingerprint returns the fingerprint of a certificate authority that is given as in client.Config.

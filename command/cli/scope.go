@@ -17,24 +17,32 @@ import (
 	"waypoint/runner/projectfile"
 )
 
+// DefaultWorkspaceUsage is the help text of -workspace for commands that resolve their scope with Scope.Select.
+const DefaultWorkspaceUsage = "the `workspace`; default: \"default\""
+
 // Scope holds the flags that select a project, an app and a workspace.
 type Scope struct {
-	Project        string
-	App            string
-	Workspace      string
-	Vars           []string
-	VarFiles       []string
-	AllowDatabases bool       // app may name a database, also a restored one that is not in the file
-	orphan         *Selection // set by target if the project file lacks the app: the connection then asks the cluster for it
+	Project   string // a name, or the path of a directory or file; if it is empty, the working directory
+	App       string
+	Workspace string
+	Vars      []string // "name=value" for variables of the project file
+	VarFiles  []string // files with more of these variables
+	// AllowDatabases means that App may also name a database, even a restored one that is not in the project file.
+	AllowDatabases bool
+
+	// orphan is set by Select if the project file lacks the selected app. Connection.Run then checks that the cluster
+	// has the app.
+	orphan *Selection
 }
 
-// Selection is the result of resolving a scope.
+// Selection is the project, app and workspace that a Scope resolves to.
 type Selection struct {
-	Project          string
-	App              string
-	Workspace        string
-	File             *projectfile.Outline // nil if the project was given by name and its file was not found
-	MissingVariables []string             // variables that only the cluster may have a value for
+	Project   string
+	App       string // empty for all apps
+	Workspace string
+	File      *projectfile.Outline // nil if the project was given by name and its file was not found
+	// MissingVariables are variables of the project file that have no value here. The cluster may have values for them.
+	MissingVariables []string
 }
 
 // ScopeFlags adds -project, -app and -workspace, the last two with these help texts.
@@ -48,14 +56,14 @@ func ScopeFlags(f *Flags, appUsage, workspaceUsage string) *Scope {
 	return s
 }
 
-// ProjectScopeFlags is flags.scope without the flag for an app.
+// ProjectScopeFlags adds -project and -workspace.
 func ProjectScopeFlags(f *Flags) *Scope {
-	where := &Scope{}
-	f.scope = where
-	projectFlag(f, &where.Project)
-	f.String(&where.Workspace, "workspace", "", f.FromCluster(WorkspaceNames), "the `workspace`; default: \"default\"")
+	s := &Scope{}
+	f.scope = s
+	projectFlag(f, &s.Project)
+	f.String(&s.Workspace, "workspace", "", f.FromCluster(WorkspaceNames), DefaultWorkspaceUsage)
 	f.Alias("w", "workspace")
-	return where
+	return s
 }
 
 // AppScopeFlags adds -project and -app, for a command about a setting that an app has in all workspaces.
@@ -82,7 +90,11 @@ func (s *Scope) Select(env *Env) (*Selection, error) {
 	if sel.Workspace == "" {
 		sel.Workspace = projectfile.DefaultWorkspace
 	}
-	if sel.CheckAppInFile() != nil && !(s.AllowDatabases && len(sel.File.Databases) > 0) {
+	if sel.CheckAppInFile() == nil {
+		return sel, nil
+	}
+	mayBeDatabase := s.AllowDatabases && len(sel.File.Databases) > 0
+	if !mayBeDatabase {
 		s.orphan = sel
 	}
 	return sel, nil
@@ -98,7 +110,8 @@ func (s *Scope) Filter(env *Env) (*apppb.Ref, error) {
 	case s.Project != "" || s.App != "":
 		return nil, err
 	case !errs.Is(err, errs.NotFound):
-		if _, other := projectfile.FindProject(env.Dir); !errs.Is(other, errs.NotFound) {
+		_, findErr := projectfile.FindProject(env.Dir)
+		if hasProjectFile := !errs.Is(findErr, errs.NotFound); hasProjectFile {
 			return nil, err
 		}
 		// Compose files are in many directories that have nothing to do with a cluster.
@@ -107,22 +120,17 @@ func (s *Scope) Filter(env *Env) (*apppb.Ref, error) {
 	return &apppb.Ref{Workspace: s.Workspace}, nil
 }
 
-// Find resolves the scope, reading the project file if the project is not given by
-// name. It does not evaluate the file: only operations need the values of its
-// variables.
+// Find resolves the scope like Select, but leaves the workspace empty unless it was given. It reads the outline of
+// the project file, and does not evaluate the file: only operations need the values of its variables.
 func (s *Scope) Find(env *Env) (*Selection, error) {
-	from, named := env.Dir, false
-	switch {
-	case isPath(s.Project):
+	from := env.Dir
+	if isPath(s.Project) {
 		from = env.Path(s.Project)
-	case s.Project != "":
-		named = true
 	}
 	file, err := s.outline(env, from)
 	app := projectfile.CanonicalName(s.App)
-	if named {
-		// Compose files may only share the name of their directory with the project.
-		if err != nil || file.Name != s.Project || file.Shell != nil && app != "" && !file.Has(app) {
+	if s.ByName() {
+		if err != nil || !describes(file, s.Project, app) {
 			file = nil
 		}
 		return &Selection{Project: s.Project, App: app, Workspace: s.Workspace, File: file}, nil
@@ -136,8 +144,18 @@ func (s *Scope) Find(env *Env) (*Selection, error) {
 	return &Selection{Project: file.Name, App: app, Workspace: s.Workspace, File: file}, nil
 }
 
-// outline reads the project file at a path; for a directory, the nearest one in it
-// or its parents. The name of the project may depend on the workspace.
+// describes reports whether a file that was found nearby belongs to the project that the user has named.
+func describes(file *projectfile.Outline, project, app string) bool {
+	if file.Name != project {
+		return false
+	}
+	// Compose files are named after their directory, which may have the name of the project by chance.
+	isCompose := file.Shell != nil
+	return !isCompose || app == "" || file.Has(app)
+}
+
+// outline reads the project file at a path. For a directory, it reads the nearest project file in that directory or
+// its parents, or else the nearest Compose files. The name of the project may depend on the workspace.
 func (s *Scope) outline(env *Env, from string) (*projectfile.Outline, error) {
 	info, err := os.Stat(from)
 	if err != nil {
@@ -159,7 +177,8 @@ func (s *Scope) outline(env *Env, from string) (*projectfile.Outline, error) {
 	return projectfile.LoadOutline(path, s.Workspace)
 }
 
-// Variables returns the values of the project file's variables. Without a path, the file is elsewhere.
+// Variables returns the values for the variables of the project file at path. If path is empty, the file is not on
+// this machine, and only -var and -var-file count.
 func (s *Scope) Variables(env *Env, path string) (map[string]string, error) {
 	files := make([]string, len(s.VarFiles))
 	for i, file := range s.VarFiles {
@@ -193,8 +212,8 @@ func (s *Selection) Ref() *apppb.Ref {
 	return &apppb.Ref{Project: s.Project, App: s.App, Workspace: s.Workspace}
 }
 
-// OneApp returns the app for a command that works on a single one: the one given,
-// or the project's only app.
+// OneApp returns the app for a command that works on a single app: the app that was selected, or the project's only
+// app.
 func (s *Selection) OneApp() (*apppb.Ref, error) {
 	ref := s.Ref()
 	if ref.App != "" {
@@ -210,7 +229,7 @@ func (s *Selection) OneApp() (*apppb.Ref, error) {
 	return ref, nil
 }
 
-// CheckAppInFile returns the error for a selected app that the project file does not have, or nil.
+// CheckAppInFile returns a usage error if an app is selected that the project file does not have.
 func (s *Selection) CheckAppInFile() error {
 	if s.App == "" || s.File == nil || s.File.Has(s.App) {
 		return nil
@@ -218,7 +237,8 @@ func (s *Selection) CheckAppInFile() error {
 	return Usagef("project %s has no app %q; its apps: %s", s.Project, s.App, strings.Join(s.File.Apps, ", "))
 }
 
-// checkOrphan refuses a selected app that neither the project file nor the cluster has. The scope may be nil.
+// checkOrphan returns an error if an app is selected that neither the project file nor the cluster has. An app that
+// only the cluster has is called an orphan. The scope may be nil.
 func (s *Scope) checkOrphan(ctx context.Context, cc Conn) error {
 	if s == nil || s.orphan == nil {
 		return nil

@@ -20,7 +20,8 @@ func (s *Scope) composeOutline(env *Env, from string) (*projectfile.Outline, err
 	return projectfile.LoadComposeOutline(dir, values)
 }
 
-// ComposeVariables is values for Compose files. A job gets only those variables of the shell that they use.
+// ComposeVariables is like Variables, for Compose files. Of the variables of the shell, it returns only those that
+// the files use, so that a job gets no others.
 func (s *Scope) ComposeVariables(env *Env, file *projectfile.Outline) (map[string]string, error) {
 	values, err := s.Variables(env, "")
 	if err == nil {

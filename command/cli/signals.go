@@ -37,18 +37,19 @@ func (e *Env) OnSignal(handle func(os.Signal), sigs ...os.Signal) (stop func()) 
 	}
 }
 
-// Interruptible returns a context that the first of these signals cancels with
-// errInterrupted. The second one exits the process immediately, except that SIGHUP comes several
-// times when a terminal ends. The caller must call the returned function, which stops
-// handling the signals.
+// Interruptible returns a context that the first of these signals cancels with ErrInterrupted. A second signal exits
+// the process immediately. SIGHUP does not count toward that, because it arrives several times when a terminal
+// closes. The caller must call the returned function, which stops handling the signals.
 func (e *Env) Interruptible(ctx context.Context, sigs ...os.Signal) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	interrupted := false
 	stop := e.OnSignal(func(s os.Signal) {
-		if interrupted && s != syscall.SIGHUP {
-			e.Exit(ExitFailure)
+		if s != syscall.SIGHUP {
+			if interrupted {
+				e.Exit(ExitFailure)
+			}
+			interrupted = true
 		}
-		interrupted = interrupted || s != syscall.SIGHUP
 		cancel(ErrInterrupted)
 	}, sigs...)
 	return ctx, func() {

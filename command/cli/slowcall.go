@@ -17,7 +17,8 @@ const (
 	leaderQueryTimeout = time.Second
 )
 
-// Connect dials. On a terminal, slow calls print what they are waiting for.
+// Connect dials a cluster. If standard error is a terminal, slow calls on the connection print what they are waiting
+// for.
 func (e *Env) Connect(t Target) (Conn, error) {
 	cc, err := e.Dial(t)
 	if err != nil || e.SlowCall == 0 || !e.Terminal.Is(e.Stderr) {
@@ -32,33 +33,34 @@ type slowCallConn struct {
 	env *Env
 }
 
-func (p *slowCallConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+func (c *slowCallConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	waiting, done := context.WithCancel(ctx)
 	explained := make(chan struct{})
 	go func() {
 		defer close(explained)
-		p.explain(waiting)
+		c.explain(waiting)
 	}()
-	err := p.Conn.Invoke(ctx, method, args, reply, opts...)
+	err := c.Conn.Invoke(ctx, method, args, reply, opts...)
 	done()
 	<-explained
 	return err
 }
 
-func (p *slowCallConn) explain(ctx context.Context) {
-	if task.Sleep(ctx, p.env.SlowCall) != nil {
+func (c *slowCallConn) explain(ctx context.Context) {
+	if task.Sleep(ctx, c.env.SlowCall) != nil {
 		return
 	}
-	if text := p.reason(ctx); ctx.Err() == nil {
-		fmt.Fprintln(p.env.Stderr, p.env.Style(p.env.Stderr).Dim(text))
+	text := c.reason(ctx)
+	if ctx.Err() == nil { // The call is still waiting.
+		fmt.Fprintln(c.env.Stderr, c.env.Style(c.env.Stderr).Dim(text))
 	}
 }
 
-// reason asks any node whether there is a leader.
-func (p *slowCallConn) reason(ctx context.Context) string {
+// reason returns what a call is probably waiting for. To find out, it asks any server whether there is a leader.
+func (c *slowCallConn) reason(ctx context.Context) string {
 	queryCtx, cancel := context.WithTimeout(client.WithStale(ctx), leaderQueryTimeout)
 	defer cancel()
-	reply, err := clusterpb.NewClusterClient(p.Conn).Members(queryCtx, &clusterpb.MembersRequest{})
+	reply, err := clusterpb.NewClusterClient(c.Conn).Members(queryCtx, &clusterpb.MembersRequest{})
 	if err != nil {
 		return "no server is responding; retrying ..."
 	}

@@ -14,9 +14,8 @@ import (
 // Table lists the commands of a program, in the order of its help.
 type Table []Entry
 
-// Run runs the command line args (without the program's name) and returns the
-// exit code of the process: 0 success, 1 failure, 2 wrong usage, 78 invalid settings of an
-// agent; "exec" returns the remote command's.
+// Run runs the command line args, without the program's name, and returns the exit code of the process: one of the
+// Exit constants, or the code that the command asks for, as "exec" does with that of the remote command.
 func (t Table) Run(ctx context.Context, env *Env, args []string) int {
 	c := mcli.NewCLI("waypoint", "waypoint "+output.Build(version.Build()))
 	c.Args = args
@@ -40,11 +39,13 @@ func (t Table) Run(ctx context.Context, env *Env, args []string) int {
 	return code
 }
 
-// checkUsage handles the cases for which mitchellh/cli has other exit codes: no
-// command, an unknown command, and flags before the command. It also handles the flags
-// for shell completion: the library ignores HOME and does not say what it changes.
+// checkUsage handles the cases for which mitchellh/cli has other exit codes: no command, an unknown command, and
+// flags before the command. It also handles the flags that install shell completion, because the library ignores HOME
+// and does not say what it changes. If done is false, the library has to run the command line.
 func (t Table) checkUsage(c *mcli.CLI, env *Env, args []string) (code int, done bool) {
-	if env.Getenv("COMP_LINE") != "" || c.IsHelp() && c.Subcommand() == "" || c.IsVersion() {
+	completing := env.Getenv("COMP_LINE") != ""
+	wantsOverview := c.IsHelp() && c.Subcommand() == ""
+	if completing || wantsOverview || c.IsVersion() {
 		return 0, false
 	}
 	if len(args) == 0 {
@@ -71,8 +72,8 @@ func (t Table) checkUsage(c *mcli.CLI, env *Env, args []string) (code int, done 
 
 // Entry is one command in the table.
 type Entry struct {
-	Name    string
-	Heading string // heading in the overview; empty: not listed there
+	Name    string // the words of the command, such as "config set"
+	Heading string // under which the overview lists the command; if it is empty, the overview leaves the command out
 	New     func() *Command
 }
 

@@ -65,7 +65,7 @@ func openBrowser(ctx context.Context, url string) error {
 	}
 	err := exec.CommandContext(ctx, program, url).Run()
 	if errors.Is(err, exec.ErrNotFound) {
-		return nil // the URL was printed
+		return nil // The caller has printed the URL, so the user can open it.
 	}
 	if err != nil {
 		return fmt.Errorf("open a browser: %s: %w", program, err)

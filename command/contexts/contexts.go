@@ -60,7 +60,7 @@ func CheckName(name string) error {
 // Path returns the file of a context.
 func (s *Store) Path(name string) string { return filepath.Join(s.dir, name+suffix) }
 
-// Get reads a context. A missing one is errs.NotFound.
+// Get reads a context. If there is no context of this name, the error is errs.NotFound.
 func (s *Store) Get(name string) (*Context, error) {
 	if err := CheckName(name); err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func (s *Store) Get(name string) (*Context, error) {
 	return c, nil
 }
 
-// Put writes a context. The first one becomes the default.
+// Put writes a context. If there is no default context, it makes this one the default.
 func (s *Store) Put(name string, c *Context) error {
 	if err := CheckName(name); err != nil {
 		return err

@@ -6,9 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// Escape makes a text from elsewhere safe for a terminal: control characters, bytes
-// that are not UTF-8 and characters that change the direction of the text become
-// visible, like \x1b. It keeps newlines and tabs.
+// Escape makes an untrusted text safe for a terminal: control characters, bytes that are not UTF-8 and characters
+// that change the direction of the text become visible, like \x1b. It keeps newlines and tabs.
 func Escape(text string) string {
 	if plainPrefix([]byte(text)) == len(text) {
 		return text
@@ -28,17 +27,17 @@ func (e escapingWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// appendEscaped appends data as Escape does. It escapes newlines too unless newlines
-// is set.
-func appendEscaped(dst, data []byte, newlines bool) []byte {
+// appendEscaped appends data, escaped as by Escape. It also escapes newlines, unless keepNewlines is set.
+func appendEscaped(dst, data []byte, keepNewlines bool) []byte {
 	for len(data) > 0 {
 		if n := plainPrefix(data); n > 0 {
-			dst, data = append(dst, data[:n]...), data[n:]
+			dst = append(dst, data[:n]...)
+			data = data[n:]
 			continue
 		}
 		r, size := utf8.DecodeRune(data)
 		switch {
-		case r == '\t', r == '\n' && newlines:
+		case r == '\t', r == '\n' && keepNewlines:
 			dst = append(dst, byte(r))
 		case r == '\n':
 			dst = append(dst, `\n`...)
@@ -66,16 +65,18 @@ func plainPrefix(data []byte) int {
 	return len(data)
 }
 
-// unsafeRune reports whether a terminal may act on a character instead of showing
-// it. All of them have at most four hexadecimal digits.
+// unsafeRune reports whether a terminal may act on a character instead of showing it. All such characters have at
+// most four hexadecimal digits.
 func unsafeRune(r rune) bool {
 	switch {
 	case r < ' ', r >= 0x7f && r < 0xa0: // C0, DEL and C1
 		return true
 	case r == 0x2028, r == 0x2029: // line and paragraph separator
 		return true
+	case r >= 0x202a && r <= 0x202e, r >= 0x2066 && r <= 0x2069: // controls for the direction of text
+		return true
 	}
-	return r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069 // change the direction of text
+	return false
 }
 
 // CutRune splits off the bytes at the end of data that are the beginning of a

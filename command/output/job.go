@@ -23,10 +23,10 @@ type Job struct {
 	now   func() time.Time
 
 	job     *jobpb.Job // the last update
-	waiting string
-	partial []byte // output after the last newline
-	shown   bool   // the spinner is on the screen
-	frame   int
+	waiting string     // why the job is queued, as last printed
+	partial []byte     // output after the last newline
+	shown   bool       // the spinner is on the screen
+	frame   int        // of the spinner's animation
 }
 
 // heading is the prefix of the line that a runner prints before the output of each
@@ -54,7 +54,8 @@ func (j *Job) Update(job *jobpb.Job) {
 		j.line(j.style.Warn(text))
 	}
 	j.job = job
-	if waiting := job.GetWaiting(); waiting != j.waiting && job.GetState() == jobpb.State_STATE_QUEUED {
+	waiting := job.GetWaiting()
+	if waiting != j.waiting && job.GetState() == jobpb.State_STATE_QUEUED {
 		j.waiting = waiting
 		if waiting != "" {
 			j.line(Escape(waiting))
@@ -132,13 +133,14 @@ func (j *Job) stage(stage *jobpb.Stage, width int) {
 	case jobpb.StageState_STAGE_STATE_SUCCEEDED:
 		title = j.style.Good("+ " + title)
 	case jobpb.StageState_STAGE_STATE_SKIPPED:
-		title, took = j.style.Dim("- "+title), "skipped"
+		title = j.style.Dim("- " + title)
+		took = "skipped"
 	default:
 		title = j.style.Bad("! " + title)
 	}
 	message := oneLine(stage.GetMessage())
 	if stage.GetState() == jobpb.StageState_STAGE_STATE_FAILED {
-		message = "-" // the command prints it as the job's error
+		message = "-" // The command prints this message later, as the error of the job.
 	}
 	text := fmt.Sprintf("%s  %7s  %s", title, took, message)
 	j.line(strings.TrimRight(strings.TrimSuffix(text, "-"), " "))
@@ -185,7 +187,8 @@ func (j *Job) draw() {
 		return
 	}
 	text := ""
-	switch stage := j.running(); {
+	stage := j.running()
+	switch {
 	case stage != nil:
 		text = StageTitle(stage)
 		if started := stage.GetStartedAt(); started != nil {

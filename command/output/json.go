@@ -16,10 +16,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Message writes a reply as indented JSON with lowerCamel names. It includes fields
-// with default values, so that scripts can rely on them, except for those that hidden
-// lists by their full names. The form is that of protojson, except that 64-bit
-// numbers are numbers if a double can hold them, and output of programs is text.
+// Message writes a reply as indented JSON with lowerCamel names. It includes fields with default values, so that
+// scripts can rely on them. It leaves out the fields whose full names are in hidden. The form is that of protojson,
+// except that 64-bit numbers are numbers if a double can hold them, and that the output of programs is text.
 func Message(w io.Writer, m proto.Message, hidden ...protoreflect.FullName) error {
 	raw, err := (&encoder{hidden: hidden}).message(nil, m.ProtoReflect())
 	if err != nil {
@@ -48,8 +47,8 @@ func Error(w io.Writer, m proto.Message) error {
 	return err
 }
 
-// Value writes any Go value as indented JSON. A protobuf message in it is written as
-// Message does if it is a JSON.
+// Value writes any Go value as indented JSON. A protobuf message in the value must be wrapped in the type JSON to be
+// written as by Message.
 func Value(w io.Writer, v any) error {
 	var raw bytes.Buffer
 	enc := json.NewEncoder(&raw)
@@ -60,7 +59,7 @@ func Value(w io.Writer, v any) error {
 	return writeIndented(w, escapeJSON(raw.Bytes()))
 }
 
-// JSON is a protobuf message as a part of a Value.
+// JSON wraps a protobuf message that is part of a Go value, for the function Value.
 type JSON struct{ proto.Message }
 
 // MarshalJSON returns the form that Message writes.
@@ -108,10 +107,12 @@ func (e *encoder) message(b []byte, m protoreflect.Message) ([]byte, error) {
 		return append(b, raw...), err
 	}
 	b = append(b, '{')
-	fields, first := m.Descriptor().Fields(), true
+	fields := m.Descriptor().Fields()
+	first := true
 	for i := range fields.Len() {
 		field := fields.Get(i)
-		if field.HasPresence() && !m.Has(field) || slices.Contains(e.hidden, field.FullName()) {
+		unset := field.HasPresence() && !m.Has(field)
+		if unset || slices.Contains(e.hidden, field.FullName()) {
 			continue
 		}
 		if !first {
@@ -201,7 +202,7 @@ func appendInteger(b []byte, digits string, exact bool) []byte {
 	if exact {
 		return append(b, digits...)
 	}
-	return append(append(append(b, '"'), digits...), '"')
+	return appendString(b, digits)
 }
 
 // appendString appends a JSON string. Bytes that are not UTF-8 become U+FFFD.

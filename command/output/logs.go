@@ -32,23 +32,27 @@ type Logs struct {
 	errStyle Style
 	options  LogOptions
 
-	after    map[string]uint64     // instance id to its last seq
-	apps     map[string]*apppb.Ref // by instance id
-	cut      map[lineKey][]byte    // the beginning of a character that a partial line ended with
-	parts    map[lineKey]*jsonLine // with JSON: lines whose end is still to come
-	held     int                   // bytes of their text
-	open     lineKey               // the partial line that has not ended yet
-	text     []byte                // buffer for out
-	prefixes map[prefixKey]string
+	after    map[string]uint64     // the sequence number of the last line, by instance ID
+	apps     map[string]*apppb.Ref // by instance ID
+	cut      map[lineKey][]byte    // the first bytes of a character at the end of a partial line
+	parts    map[lineKey]*jsonLine // with JSON: the lines whose end is still to come
+	held     int                   // the size of the lines in parts, in bytes
+	open     lineKey               // without JSON: the partial line that was printed last and has not ended
+	text     []byte                // what flush writes to out next
+	prefixes map[prefixKey]string  // a cache
 }
 
-// prefixKey is the instance or the sequence of requests that a batch is of, and who a line is
-// from.
-type prefixKey struct{ batch, from, mark string }
+// prefixKey has all that the prefix of a line depends on.
+type prefixKey struct {
+	batch string // the ID of the batch: an instance, or a server's sequence of requests
+	from  string // the instance that wrote the line, or that answered the request
+	mark  string // "|" for the app, "*" for the entrypoint, ">" for a request
+}
 
 // maxPrefixes limits the prefix cache.
 const maxPrefixes = 1000
 
+// lineKey identifies a source of lines. Each source has at most one partial line.
 type lineKey struct {
 	instance string
 	source   logspb.Source
@@ -60,11 +64,10 @@ func NewLogs(out, errOut io.Writer, style, errStyle Style, options LogOptions) *
 		cut: map[lineKey][]byte{}, parts: map[lineKey]*jsonLine{}, prefixes: map[prefixKey]string{}}
 }
 
-// After returns the position to resume a stream at: instance id to last seq.
+// After returns the position at which to resume a stream: the sequence number of the last line, by instance ID.
 func (l *Logs) After() map[string]uint64 { return l.after }
 
-// DropSeen removes lines from a batch that it has seen before, and remembers the
-// others.
+// DropSeen removes the lines from a batch that an earlier batch already had, and remembers the others as seen.
 func (l *Logs) DropSeen(batch *logspb.Batch) {
 	if batch.GetApp() != nil {
 		l.apps[batch.GetInstanceId()] = batch.GetApp()
@@ -87,8 +90,7 @@ func (l *Logs) DropSeen(batch *logspb.Batch) {
 	batch.Lines = kept
 }
 
-// joinRune moves a character that is split between two partial lines to the second
-// one.
+// joinRune moves a character that is split between two partial lines to the second line.
 func (l *Logs) joinRune(key lineKey, line *logspb.Line) {
 	if l.options.Raw {
 		return
@@ -99,7 +101,8 @@ func (l *Logs) joinRune(key lineKey, line *logspb.Line) {
 	}
 	if line.GetPartial() {
 		whole, rest := CutRune(line.GetData())
-		if line.Data = whole; len(rest) > 0 {
+		line.Data = whole
+		if len(rest) > 0 {
 			l.cut[key] = slices.Clone(rest)
 		}
 	}
@@ -139,7 +142,8 @@ func (l *Logs) flush() error {
 		return nil
 	}
 	_, err := l.out.Write(l.text)
-	if l.text = l.text[:0]; cap(l.text) > keptText {
+	l.text = l.text[:0]
+	if cap(l.text) > keptText {
 		l.text = nil
 	}
 	return err
@@ -200,17 +204,19 @@ func (l *Logs) gap(batch *logspb.Batch, gap *logspb.Gap) error {
 		lost += " (" + amount.Bytes(gap.GetBytes()) + ")"
 	}
 	text := fmt.Sprintf("--- %s lost: %s ---", lost, Escape(gap.GetReason()))
-	from := origin(batch, nil)
-	_, err := fmt.Fprintf(l.err, "%s%s\n", l.errStyle.Named(from.from, l.label(from))+" ", l.errStyle.Warn(text))
+	key := origin(batch, nil)
+	prefix := l.errStyle.Named(key.from, l.label(key))
+	_, err := fmt.Fprintf(l.err, "%s %s\n", prefix, l.errStyle.Warn(text))
 	return err
 }
 
-// origin returns what the prefix of a line depends on, or that of a gap if line is nil.
+// origin returns what the prefix of a line depends on. If line is nil, the prefix is for a gap in the batch.
 func origin(batch *logspb.Batch, line *logspb.Line) prefixKey {
 	key := prefixKey{batch: batch.GetInstanceId(), from: batch.GetInstanceId(), mark: "|"}
 	switch {
 	case batch.GetNode() != "":
-		key.from, key.mark = line.GetRequest().GetInstanceId(), ">"
+		key.from = line.GetRequest().GetInstanceId()
+		key.mark = ">"
 	case line.GetSource() == logspb.Source_SOURCE_ENTRYPOINT:
 		key.mark = "*"
 	}
@@ -242,7 +248,7 @@ func (l *Logs) appendData(text []byte, line *logspb.Line) []byte {
 	}
 	data := line.GetData()
 	if !line.GetPartial() {
-		data = bytes.TrimSuffix(data, []byte{'\r'}) // the line ended with \r\n
+		data = bytes.TrimSuffix(data, []byte{'\r'}) // The line may have ended with \r\n.
 	}
 	return appendEscaped(text, data, false)
 }

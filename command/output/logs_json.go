@@ -10,17 +10,19 @@ import (
 	"waypoint/api/logspb"
 )
 
-// appendJSON appends one object for each notice, gap and line. The names of the fields
-// are those of the messages, except that a line's data is "text" and its time a
-// timestamp. Those of requests have a node instead of an instance.
+// appendJSON appends one object for each notice, gap and line. The names of the fields are those of the messages,
+// except that a line's data is "text" and its time is a timestamp. The object for a request names a node instead of
+// an instance.
 func (l *Logs) appendJSON(resp *logspb.StreamResponse) (err error) {
 	e := &encoder{}
 	if resp.GetNotice() != "" {
-		l.text = append(appendString(append(l.text, `{"notice":`...), resp.GetNotice()), "}\n"...)
+		l.text = append(l.text, `{"notice":`...)
+		l.text = appendString(l.text, resp.GetNotice())
+		l.text = append(l.text, "}\n"...)
 	}
 	for _, batch := range resp.GetBatches() {
 		head := appendString([]byte(`{"instanceId":`), batch.GetInstanceId())
-		if batch.GetNode() != "" { // the ID is that of a sequence of requests
+		if batch.GetNode() != "" { // The batch has requests, and its ID names no instance.
 			head = appendString([]byte(`{"node":`), batch.GetNode())
 		}
 		if app := l.apps[batch.GetInstanceId()]; app != nil {
@@ -37,8 +39,9 @@ func (l *Logs) appendJSON(resp *logspb.StreamResponse) (err error) {
 			}
 			l.text = append(l.text, "}\n"...)
 		}
-		for _, line := range batch.GetLines() {
-			if line = l.join(lineKey{batch.GetInstanceId(), line.GetSource()}, head, line); line == nil {
+		for _, part := range batch.GetLines() {
+			line := l.join(lineKey{batch.GetInstanceId(), part.GetSource()}, head, part)
+			if line == nil {
 				continue
 			}
 			l.text = appendLineJSON(append(l.text, head...), line)
@@ -59,24 +62,27 @@ func (l *Logs) appendJSON(resp *logspb.StreamResponse) (err error) {
 // maxHeld is how many bytes of lines may wait for their ends: an app may never end a line.
 const maxHeld = 256 << 20
 
-// jsonLine is the beginning of a line, and of its object.
+// jsonLine is a line whose end is still to come.
 type jsonLine struct {
-	head []byte
+	head []byte // the first fields of the line's JSON object
 	line *logspb.Line
 }
 
-// join returns the line that a part ends, with the number and time of its first part, or nil.
+// join adds a part to its line. If the part ends the line, join returns the whole line, with the sequence number and
+// time of its first part. Otherwise it returns nil.
 func (l *Logs) join(key lineKey, head []byte, part *logspb.Line) *logspb.Line {
 	open := l.parts[key]
 	if open == nil {
 		if !part.GetPartial() {
 			return part
 		}
-		open = &jsonLine{head, &logspb.Line{Seq: part.GetSeq(), Time: part.GetTime(), Source: part.GetSource()}}
+		line := &logspb.Line{Seq: part.GetSeq(), Time: part.GetTime(), Source: part.GetSource()}
+		open = &jsonLine{head: head, line: line}
 		l.parts[key] = open
 	}
 	l.held += len(part.GetData())
-	open.line.Data, open.line.Partial = append(open.line.Data, part.GetData()...), part.GetPartial()
+	open.line.Data = append(open.line.Data, part.GetData()...)
+	open.line.Partial = part.GetPartial()
 	if part.GetPartial() {
 		return nil
 	}
@@ -90,18 +96,20 @@ func (l *Logs) take(key lineKey) *jsonLine {
 	return open
 }
 
-// appendParts appends the selected lines without waiting for their ends, as partial ones.
+// appendParts appends the selected lines as partial lines, without waiting for their ends.
 func (l *Logs) appendParts(selected func(lineKey) bool) {
 	byTime := func(a, b lineKey) int { return cmp.Compare(l.parts[a].line.GetTime(), l.parts[b].line.GetTime()) }
 	for _, key := range slices.SortedFunc(maps.Keys(l.parts), byTime) {
 		if selected(key) {
 			open := l.take(key)
-			l.text = append(appendLineJSON(append(l.text, open.head...), open.line), "}\n"...)
+			l.text = append(l.text, open.head...)
+			l.text = appendLineJSON(l.text, open.line)
+			l.text = append(l.text, "}\n"...)
 		}
 	}
 }
 
-// appendLineJSON appends an object without its end.
+// appendLineJSON appends the fields of a line to a JSON object that has begun, and leaves the object open.
 func appendLineJSON(b []byte, line *logspb.Line) []byte {
 	b = strconv.AppendUint(append(b, `,"seq":`...), line.GetSeq(), 10)
 	b = time.Unix(0, line.GetTime()).UTC().AppendFormat(append(b, `,"time":"`...), time.RFC3339Nano)

@@ -12,8 +12,8 @@ const (
 	eraseBelow = "\x1b[J"
 )
 
-// Screen shows one text after the other on the whole of a terminal. It changes no mode of that, so
-// nothing is left to restore, and the last text stays.
+// Screen shows one text after another on the whole of a terminal. It changes no mode of the terminal, so nothing has
+// to be restored, and the last text stays visible.
 type Screen struct {
 	w       io.Writer
 	started bool
@@ -22,16 +22,18 @@ type Screen struct {
 // NewScreen returns a screen that has drawn nothing yet.
 func NewScreen(w io.Writer) *Screen { return &Screen{w: w} }
 
-// Draw replaces what the terminal shows by a text, which it escapes, and cuts to the terminal's size
-// unless that is 0.
+// Draw replaces what the terminal shows by a text. It escapes the text, and cuts it to the given rows and columns; 0
+// means no limit.
 func (s *Screen) Draw(text string, rows, columns int) error {
 	var b strings.Builder
 	if !s.started {
 		s.started = true
-		b.WriteString(strings.Repeat("\n", max(rows-1, 0))) // what was there scrolls away
+		// Scroll the earlier content of the terminal away instead of erasing it.
+		b.WriteString(strings.Repeat("\n", max(rows-1, 0)))
 	}
 	lines := strings.Split(strings.TrimSuffix(Escape(text), "\n"), "\n")
-	if room := rows - 1; room > 0 && len(lines) > room { // the cursor needs the last row
+	room := rows - 1 // The cursor needs the last row.
+	if room > 0 && len(lines) > room {
 		lines = append(lines[:room-1], fmt.Sprintf("... and %d more lines", len(lines)-room+1))
 	}
 	b.WriteString(cursorHome)

@@ -106,7 +106,8 @@ func (t *Table) layout(widths []int) (columns, below []int) {
 	}
 	for len(columns) > 2 && total > maxWidth {
 		last := columns[len(columns)-1]
-		columns, below = columns[:len(columns)-1], append([]int{last}, below...)
+		columns = columns[:len(columns)-1]
+		below = slices.Insert(below, 0, last)
 		total -= widths[last] + columnGap
 	}
 	return columns, below

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// TableOrHint writes a table, or the hint if it has no rows.
+// TableOrHint returns a function that writes the table, or the hint if the table has no rows.
 func TableOrHint(table *Table, hint string) func(io.Writer) error {
 	return func(w io.Writer) error {
 		if table.Len() == 0 {
@@ -17,7 +17,7 @@ func TableOrHint(table *Table, hint string) func(io.Writer) error {
 	}
 }
 
-// Linef writes one line.
+// Linef returns a function that writes one formatted line.
 func Linef(format string, args ...any) func(io.Writer) error {
 	return func(w io.Writer) error {
 		_, err := fmt.Fprintf(w, format+"\n", args...)
@@ -25,8 +25,8 @@ func Linef(format string, args ...any) func(io.Writer) error {
 	}
 }
 
-// Paragraph breaks a paragraph into indented lines of at most width characters. It
-// leaves a paragraph alone that begins with a space.
+// Paragraph breaks a paragraph into indented lines of at most width characters, wherever its lines ended before. If
+// the paragraph begins with a space, it only indents the lines.
 func Paragraph(text, indent string, width int) string {
 	if strings.HasPrefix(text, " ") {
 		var b strings.Builder
