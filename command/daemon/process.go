@@ -13,22 +13,25 @@ import (
 	"waypoint/internal/sdnotify"
 )
 
-// process is an agent that runs until it is interrupted.
+// process is a server or runner that runs until it is interrupted.
 type process struct {
 	run    func(context.Context) error
-	ready  <-chan struct{}
-	show   func() error  // tells the user that the agent is ready
-	status func() string // the same in one line, for systemd
-	reload func() error  // applies changed settings
+	ready  <-chan struct{} // closed when the daemon is ready
+	show   func() error    // tells the user that the daemon is ready
+	status func() string   // returns one line for systemd that says that the daemon is ready
+	reload func() error    // reads the settings again, and applies the changes
 	logger hclog.Logger
 }
 
-// serve runs the agent, reloads its settings on SIGHUP and keeps systemd informed. An
-// interrupt is not an error.
+// serve runs the daemon, reloads its settings on SIGHUP and keeps systemd informed. An interrupt is not an error.
 func (p *process) serve(ctx context.Context, env *cli.Env) error {
 	p.notify(env, sdnotify.Status("Connecting to the cluster"))
-	defer context.AfterFunc(ctx, func() { p.notify(env, sdnotify.Stopping, sdnotify.Status("Leaving the cluster")) })()
-	defer env.OnSignal(func(os.Signal) { p.reloadSettings(env) }, syscall.SIGHUP)()
+	cancelStopNotice := context.AfterFunc(ctx, func() {
+		p.notify(env, sdnotify.Stopping, sdnotify.Status("Leaving the cluster"))
+	})
+	defer cancelStopNotice()
+	stopReloading := env.OnSignal(func(os.Signal) { p.reloadSettings(env) }, syscall.SIGHUP)
+	defer stopReloading()
 	var watchdog <-chan time.Time
 	if interval := sdnotify.Watchdog(env.Getenv); interval > 0 {
 		ticker := time.NewTicker(interval / 2)
@@ -38,17 +41,21 @@ func (p *process) serve(ctx context.Context, env *cli.Env) error {
 	done := make(chan error, 1)
 	go func() { done <- p.run(ctx) }()
 	var showErr error
-	for ready := p.ready; ; {
+	ready := p.ready // nil after the user has been told
+	for {
 		select {
 		case <-ready:
-			ready, showErr = nil, p.showReady(env)
+			ready = nil
+			showErr = p.showReady(env)
 		case <-watchdog:
 			p.notify(env, sdnotify.Alive)
 		case err := <-done:
-			if ready != nil && p.isReady() { // the first user token is only shown here
+			// A node that stops right after its first start must still say where the first user token is.
+			if ready != nil && p.isReady() {
 				showErr = p.showReady(env)
 			}
-			if errors.Is(context.Cause(ctx), cli.ErrInterrupted) && (err == nil || errors.Is(err, context.Canceled)) {
+			interrupted := errors.Is(context.Cause(ctx), cli.ErrInterrupted)
+			if interrupted && (err == nil || errors.Is(err, context.Canceled)) {
 				return nil
 			}
 			return errors.Join(err, showErr)
@@ -76,9 +83,10 @@ func (p *process) notify(env *cli.Env, states ...string) {
 	}
 }
 
-// reloadSettings applies changed settings, or keeps all if one is invalid.
+// reloadSettings applies the changed settings. If any setting is invalid, all settings stay as they are.
 func (p *process) reloadSettings(env *cli.Env) {
-	if p.isReady() { // before that, systemd would take the end of the reload for that of the start
+	// The end of a reload is reported as READY. During the start, systemd would take that for the end of the start.
+	if p.isReady() {
 		p.notify(env, sdnotify.Reloading())
 		defer p.notify(env, sdnotify.Ready)
 	}

@@ -21,7 +21,7 @@ import (
 	"waypoint/runner/swarm"
 )
 
-// revokeTimeout limits the last call of a stopping runner.
+// revokeTimeout limits the call with which a stopping runner revokes its own token.
 const revokeTimeout = 5 * time.Second
 
 // runnerSettings are the settings of a runner.
@@ -53,7 +53,7 @@ func newRunnerSettings() *runnerSettings {
 	return s
 }
 
-// load returns the settings from all sources.
+// load returns new settings from all sources. Of s, it uses only the command line.
 func (s *runnerSettings) load(env *cli.Env) (*runnerSettings, error) {
 	next := newRunnerSettings()
 	if err := next.settings.load(env, s.settings); err != nil {
@@ -109,7 +109,10 @@ func (s *runnerSettings) run(ctx context.Context, env *cli.Env) error {
 	}
 	cfg := s.runner
 	cfg.Name = cmp.Or(cfg.Name, env.Host)
-	cfg.Slots, cfg.EntrypointBinary, cfg.Logger, cfg.Host = int(s.slots), env.EntrypointBinary(s.entrypoint), logger, cmp.Or(cfg.Host, env.Host)
+	cfg.Host = cmp.Or(cfg.Host, env.Host)
+	cfg.Slots = int(s.slots)
+	cfg.EntrypointBinary = env.EntrypointBinary(s.entrypoint)
+	cfg.Logger = logger
 	if s.swarm {
 		cfg.Swarm = &swarm.Config{Addr: s.swarmAddr, New: s.swarmNew}
 		cfg.ServeImages = true
@@ -118,7 +121,7 @@ func (s *runnerSettings) run(ctx context.Context, env *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	t.Token = strings.Clone(t.Token)
+	t.Token = strings.Clone(t.Token) // HideToken overwrites the original if it comes from the environment.
 	env.HideToken()
 	t, revoke, err := runnerTarget(ctx, env, t, cfg)
 	if err != nil {
@@ -128,9 +131,9 @@ func (s *runnerSettings) run(ctx context.Context, env *cli.Env) error {
 	return runRunner(ctx, env, t, cfg, s)
 }
 
-// runnerTarget creates a runner token if the runner was started with a user token:
-// with that, a runner only gets the jobs of its own command. It waits until a server
-// responds.
+// runnerTarget returns the target with which the runner connects. If t has a user token, it creates a runner token,
+// because with a user token a runner gets only the jobs of its own command. The caller must call revoke when the
+// runner has stopped. runnerTarget waits until a server responds.
 func runnerTarget(ctx context.Context, env *cli.Env, t cli.Target, cfg runner.Config) (own cli.Target, revoke func(), err error) {
 	cc, err := env.Dial(t)
 	if err != nil {
@@ -140,7 +143,8 @@ func runnerTarget(ctx context.Context, env *cli.Env, t cli.Target, cfg runner.Co
 	pause := backoff.New(time.Second, 15*time.Second)
 	for {
 		var who *authpb.WhoAmIResponse
-		if who, err = api.WhoAmI(ctx, &authpb.WhoAmIRequest{}); err == nil {
+		who, err = api.WhoAmI(ctx, &authpb.WhoAmIRequest{})
+		if err == nil {
 			return createRunnerToken(ctx, cc, t, cfg, who)
 		}
 		if !errs.Is(err, errs.Unavailable) && !errs.Is(err, errs.Deadline) {
@@ -154,6 +158,8 @@ func runnerTarget(ctx context.Context, env *cli.Env, t cli.Target, cfg runner.Co
 	return t, nil, errors.Join(fmt.Errorf("start a runner: %w", err), cc.Close())
 }
 
+// createRunnerToken does the work of runnerTarget once the cluster has said whose token t has. It takes over cc, and
+// closes it as soon as there is no token to revoke.
 func createRunnerToken(ctx context.Context, cc cli.Conn, t cli.Target, cfg runner.Config, who *authpb.WhoAmIResponse) (cli.Target, func(), error) {
 	if who.GetKind() != "user" {
 		if len(cfg.Labels) > 0 {
@@ -162,20 +168,27 @@ func createRunnerToken(ctx context.Context, cc cli.Conn, t cli.Target, cfg runne
 		return t, func() {}, cc.Close()
 	}
 	api := authpb.NewAuthClient(cc)
-	reply, err := token.Create(ctx, api, &authpb.CreateTokenRequest{Kind: authpb.TokenKind_TOKEN_KIND_RUNNER, Subject: cfg.Name,
-		Host: cfg.Host, Labels: cfg.Labels, Description: "created by \"waypoint runner agent\" on " + cfg.Host})
+	reply, err := token.Create(ctx, api, &authpb.CreateTokenRequest{
+		Kind:        authpb.TokenKind_TOKEN_KIND_RUNNER,
+		Subject:     cfg.Name,
+		Host:        cfg.Host,
+		Labels:      cfg.Labels,
+		Description: `created by "waypoint runner agent" on ` + cfg.Host,
+	})
 	if err != nil {
 		return t, nil, errors.Join(fmt.Errorf("create a token for the runner: %w", err), cc.Close())
 	}
 	t.Token = reply.GetText()
-	return t, func() {
+	tokenID := reply.GetToken().GetId()
+	revoke := func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), revokeTimeout)
 		defer cancel()
 		defer cc.Close()
-		if _, err := api.RevokeToken(ctx, &authpb.RevokeTokenRequest{Id: reply.GetToken().GetId()}); err != nil {
-			cfg.Logger.Warn("failed to revoke the runner's token; revoke it with \"waypoint token revoke\"", "token", reply.GetToken().GetId(), "error", err)
+		if _, err := api.RevokeToken(ctx, &authpb.RevokeTokenRequest{Id: tokenID}); err != nil {
+			cfg.Logger.Warn("failed to revoke the runner's token; revoke it with \"waypoint token revoke\"", "token", tokenID, "error", err)
 		}
-	}, nil
+	}
+	return t, revoke, nil
 }
 
 func runRunner(ctx context.Context, env *cli.Env, t cli.Target, cfg runner.Config, s *runnerSettings) error {
@@ -185,9 +198,14 @@ func runRunner(ctx context.Context, env *cli.Env, t cli.Target, cfg runner.Confi
 	}
 	ready := fmt.Sprintf("Runner %s (%s) is connected and ready for jobs.", cfg.Name, r.ID())
 	p := process{
-		run: r.Run, ready: r.Attached(), logger: cfg.Logger,
+		run:    r.Run,
+		ready:  r.Attached(),
+		logger: cfg.Logger,
 		status: func() string { return ready },
-		show:   func() error { _, err := fmt.Fprintln(env.Stdout, ready); return err },
+		show: func() error {
+			_, err := fmt.Fprintln(env.Stdout, ready)
+			return err
+		},
 		reload: func() error {
 			next, err := s.load(env)
 			if err == nil {

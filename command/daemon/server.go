@@ -2,9 +2,6 @@ package daemon
 
 import (
 	"context"
-	"strings"
-
-	"github.com/posener/complete"
 
 	"waypoint/agent"
 	"waypoint/cluster"
@@ -30,42 +27,14 @@ type serverSettings struct {
 
 func newServerSettings() *serverSettings {
 	s := &serverSettings{settings: newSettings()}
-	cfg := &s.node
-	remembered := "; default: the value from the last start, initially "
-	s.String(&cfg.DataDir, "data-dir", "", complete.PredictDirs("*"), "data directory (`dir`) of the node; created if missing")
-	s.String(&cfg.Name, "name", "", complete.PredictAnything, "`name` of the node, unique in the cluster"+remembered+"the host name")
-	s.String(&cfg.Addr, "addr", "", complete.PredictAnything, "`host:port` to listen on for the API and Raft"+remembered+agent.DefaultAddr)
-	s.String(&cfg.Advertise, "advertise", "", complete.PredictAnything, "`host:port` at which others reach -addr, if different")
-	s.String(&cfg.GossipAddr, "gossip-addr", "", complete.PredictAnything, "`host:port` to listen on for gossip, TCP and UDP"+remembered+agent.DefaultGossipAddr)
-	s.String(&cfg.GossipAdvertise, "gossip-advertise", "", complete.PredictAnything, "`host:port` at which others reach -gossip-addr, if different")
-	s.String(&cfg.RetryJoin, "retry-join", "", complete.PredictAnything, "`addresses` of other servers, with commas between them, to find them again if all have new ones. Names are looked up each time; the default port is 9701"+remembered+"none")
-	s.String(&cfg.HTTP.Addr, "http-addr", "", complete.PredictSet(agent.PortOff), "`host:port` to listen on for the web UI, health checks and metrics (HTTPS), or off"+remembered+"port "+agent.DefaultHTTPPort+" of the host in -addr, if it is free")
-	s.String(&cfg.HTTP.Cert, "http-cert", "", complete.PredictFiles("*"), "certificate for -http-addr (PEM `file`, with its chain); default: the node's own certificate")
-	s.String(&cfg.HTTP.Key, "http-key", "", complete.PredictFiles("*"), "private key of -http-cert (PEM `file`)")
-	s.Bool(&cfg.HTTP.OpenMetrics, "metrics-open", "serve metrics without a token")
-	s.String(&cfg.URL.Addr, "url-addr", "", complete.PredictSet(agent.PortOff), "`host:port` to listen on for the URLs of apps, or off"+remembered+"port "+agent.DefaultURLPort+" of the host in -addr, if it is free")
-	s.String(&cfg.URL.HTTPAddr, "url-http-addr", "", complete.PredictSet(agent.PortOff), "`host:port` to listen on for URLs without TLS: it redirects to HTTPS and answers ACME servers, which use port 80; or off"+remembered+"off")
-	s.String(&cfg.URL.Proxies, "url-proxies", "", complete.PredictSet(agent.PortOff), "`networks` of load balancers in front of -url-addr, which say who the client is (PROXY protocol or X-Forwarded-For), with commas between them; or off"+remembered+"off")
-	s.String(&cfg.URL.DNSAddr, "dns-addr", "", complete.PredictSet(agent.PortOff), "`host:port` to listen on for DNS queries about the domain of apps, UDP and TCP; resolvers use port 53; or off"+remembered+"off")
-	s.String(&cfg.URL.PublicAddrs, "public-addr", "", complete.PredictSet(agent.PublicAuto), "IP `addresses` at which visitors reach this server, with commas between them; or auto, for the one at which other servers do"+remembered+"auto")
-	s.String(&cfg.Audit.Log, "audit-log", "", complete.PredictFiles("*"), "`file` for the audit log: who has changed what, read secrets or run commands in instances; or off; default: audit.log in the data directory")
-	s.Size(&cfg.Audit.Size, "audit-log-size", agent.DefaultAuditLogSize, "rename the audit log to FILE.1 when it has this `size`: MiB, or like 1GB")
-	s.Uint(&cfg.Audit.Files, "audit-log-files", 4, "keep this `number` of renamed audit logs")
-	appLogFlags(s.Flags, cfg, remembered)
-	s.String(&cfg.Profile, "profile", "", complete.PredictSet(agent.Profiles()...), "Raft timeouts (`profile`): lan or wan"+remembered+agent.DefaultProfile)
-	s.String(&cfg.LogStore, "log-store", "", complete.PredictSet(agent.LogStores()...), "`store` for the Raft log: "+strings.Join(agent.LogStores(), " or ")+remembered+agent.LogStores()[0]+". To change it, use \"waypoint server migrate-log\"")
-	s.Uint(&cfg.SnapshotAfter, "snapshot-after", 0, "take a snapshot after this `number` of log entries"+remembered+"16384")
-	s.Duration(&cfg.SnapshotEvery, "snapshot-every", 0, "check the number of log entries at this `interval`, plus up to 100% jitter"+remembered+"2m")
-	s.Size(&cfg.StateLimit, "state-limit", agent.DefaultStateLimit, "accept no new objects while the state of the cluster has more than this `size`: MiB, or like 1GB; the same on all servers")
-	s.Uint(&cfg.TokenCalls, "token-calls", agent.DefaultTokenCalls, "answer this `number` of calls per second for each token, and a fifth at the same time")
-	s.Bool(&cfg.Bootstrap, "bootstrap", "create a new cluster; requires an empty data directory")
-	s.String(&cfg.JoinToken, "join-token", "", complete.PredictAnything, "join a cluster with this `token`; @file reads it from a file")
-	s.String(&cfg.Restore, "restore", "", complete.PredictFiles("*"), "restore a cluster, of which no node is left, from this snapshot archive (`file`); requires an empty data directory and -keyring")
-	s.String(&cfg.Keyring, "keyring", "", complete.PredictFiles("*"), "`file` with the root keyring of the cluster to restore")
-	s.String(&cfg.Archives.Dir, "archive-dir", "", complete.PredictDirs("*"), "save snapshot archives of the cluster to this directory (`dir`); created if missing; default: none are saved")
-	s.Duration(&cfg.Archives.Every, "archive-every", agent.DefaultArchiveEvery, "save an archive at this `interval`")
-	s.Uint(&cfg.Archives.Keep, "archive-keep", agent.DefaultArchiveKeep, "keep this `number` of archives of this node")
-	s.String(&cfg.Archives.Command, "archive-command", "", complete.PredictFiles("*"), "`program` to run with the path of each archive, or a shell command, which finds the path in $WAYPOINT_ARCHIVE")
+	nodeFlags(s.Flags, &s.node)
+	webFlags(s.Flags, &s.node)
+	urlFlags(s.Flags, &s.node)
+	auditFlags(s.Flags, &s.node)
+	appLogFlags(s.Flags, &s.node)
+	raftFlags(s.Flags, &s.node)
+	firstStartFlags(s.Flags, &s.node)
+	archiveFlags(s.Flags, &s.node)
 	s.Bool(&s.json, "json", "once ready, print the node's details as one JSON object")
 	s.log = cli.LogFlags(s.Flags, "info")
 	s.check = func() []*agent.SettingError { return append(s.node.Mistakes(), s.log.Mistakes()...) }
@@ -97,21 +66,25 @@ func ServerRunCommand() *cli.Command {
 	}
 }
 
-// load returns the settings from all sources.
+// load returns new settings from all sources. Of s, it uses only the command line.
 func (s *serverSettings) load(env *cli.Env) (*serverSettings, error) {
 	next := newServerSettings()
 	if err := next.settings.load(env, s.settings); err != nil {
 		return nil, err
 	}
 	cfg := &next.node
-	for _, path := range []*string{&cfg.DataDir, &cfg.HTTP.Cert, &cfg.HTTP.Key, &cfg.Restore, &cfg.Keyring, &cfg.Audit.Log, &cfg.Archives.Dir} {
+	paths := []*string{
+		&cfg.DataDir, &cfg.HTTP.Cert, &cfg.HTTP.Key, &cfg.Restore, &cfg.Keyring, &cfg.Audit.Log, &cfg.Archives.Dir,
+	}
+	for _, path := range paths {
 		if *path != "" && *path != agent.AuditOff {
 			*path = env.Path(*path)
 		}
 	}
-	byFlag := next.IsSet("bootstrap") || next.IsSet("join-token") || next.IsSet("restore")
-	if byFlag || cluster.Initialized(cfg.DataDir) {
-		// A service manager starts the node with the same files and environment every time.
+	// A service manager starts the node with the same files and environment every time. Their settings for the first
+	// start are therefore ignored once the node has data, and also if a flag says how to start.
+	startByFlag := next.IsSet("bootstrap") || next.IsSet("join-token") || next.IsSet("restore")
+	if startByFlag || cluster.Initialized(cfg.DataDir) {
 		cfg.Bootstrap = cfg.Bootstrap && next.IsSet("bootstrap")
 		if !next.IsSet("join-token") {
 			cfg.JoinToken = ""
@@ -131,7 +104,7 @@ func (s *serverSettings) run(ctx context.Context, env *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	// Only for the first start: a reload would not find the file of a token that was used.
+	// The file with the join token is read here and not in load, because it may be gone when the settings are reloaded.
 	if s.node.JoinToken, err = cli.ReadTrimmed(env, s.node.JoinToken); err != nil {
 		return err
 	}
@@ -147,10 +120,13 @@ func (s *serverSettings) run(ctx context.Context, env *cli.Env) error {
 		return err
 	}
 	p := process{
-		run: node.Run, ready: node.Ready(), logger: logger,
+		run:    node.Run,
+		ready:  node.Ready(),
+		logger: logger,
 		status: func() string { return "Node " + node.Info().Name + " is ready at " + node.Info().Addr },
 		show: func() error {
-			if env.Getenv(sdnotify.Variable) != "" && !s.json {
+			underSystemd := env.Getenv(sdnotify.Variable) != ""
+			if underSystemd && !s.json {
 				logNode(logger, node.Info(), tokenFile)
 				return nil
 			}

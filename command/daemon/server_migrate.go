@@ -65,7 +65,13 @@ func ServerMigrateLogCommand() *cli.Command {
 				return fmt.Errorf("migrate log: %w", err)
 			}
 			if asJSON {
-				return output.Value(env.Stdout, migrateOutput{path, m.From, m.To, m.Entries, m.From != m.To})
+				return output.Value(env.Stdout, migrateOutput{
+					DataDir: path,
+					From:    m.From,
+					To:      m.To,
+					Entries: m.Entries,
+					Moved:   m.From != m.To,
+				})
 			}
 			if m.From == m.To {
 				_, err = fmt.Fprintf(env.Stdout, "%s already stores its log in %s.\n", path, m.To)

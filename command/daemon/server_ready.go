@@ -13,7 +13,7 @@ import (
 	"waypoint/internal/atomicfile"
 )
 
-// userTokenFile holds the first user token of a new cluster, in the data directory.
+// userTokenFile is the name of the file in the data directory that holds the first user token of a new cluster.
 const userTokenFile = "admin.token"
 
 // saveUserToken writes the first user token to a file, so that it is neither in a log
@@ -50,10 +50,21 @@ type nodeOutput struct {
 	UserTokenFile string `json:"userTokenFile,omitempty"`
 }
 
+// showNode tells the user that the node is ready, and how to reach it. tokenFile is empty unless the cluster is new.
 func showNode(env *cli.Env, info agent.Info, dataDir, tokenFile string, asJSON bool) error {
 	if asJSON {
 		return output.Value(env.Stdout, nodeOutput{
-			info.NodeID, info.Name, info.Addr, info.HTTPAddr, info.HTTPProblem, info.ClusterID, info.URLAddr, info.URLProblem, info.DNSAddr, info.CAFingerprint, tokenFile,
+			NodeID:        info.NodeID,
+			Name:          info.Name,
+			Addr:          info.Addr,
+			HTTPAddr:      info.HTTPAddr,
+			HTTPProblem:   info.HTTPProblem,
+			ClusterID:     info.ClusterID,
+			URLAddr:       info.URLAddr,
+			URLProblem:    info.URLProblem,
+			DNSAddr:       info.DNSAddr,
+			CAFingerprint: info.CAFingerprint,
+			UserTokenFile: tokenFile,
 		})
 	}
 	style := env.Style(env.Stdout)
@@ -89,7 +100,7 @@ func showNode(env *cli.Env, info agent.Info, dataDir, tokenFile string, asJSON b
 	return err
 }
 
-// logNode replaces showNode in a service.
+// logNode is used instead of showNode under systemd, where the output goes to a log.
 func logNode(logger hclog.Logger, info agent.Info, tokenFile string) {
 	logger.Info("the node is ready", "name", info.Name, "node", info.NodeID, "addr", info.Addr, "cluster", info.ClusterID, "ca", info.CAFingerprint)
 	if tokenFile != "" {

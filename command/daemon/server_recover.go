@@ -47,7 +47,7 @@ func ServerRecoverCommand() *cli.Command {
 	var dataDir string
 	var asJSON bool
 	f.String(&dataDir, "data-dir", "", complete.PredictDirs("*"), "data directory (`dir`) of the node, which must be stopped")
-	approved := cli.ApprovalFlag(f, "yes")
+	approval := cli.ApprovalFlag(f, "yes")
 	cli.JSONFlag(f, &asJSON)
 	log := cli.LogFlags(f, "warn")
 	return &cli.Command{
@@ -80,7 +80,7 @@ func ServerRecoverCommand() *cli.Command {
 					return err
 				}
 			}
-			if err := approved.Confirm(env, "Make a new cluster of this node?"); err != nil {
+			if err := approval.Confirm(env, "Make a new cluster of this node?"); err != nil {
 				return err
 			}
 			if err := r.Commit(); err != nil {
@@ -136,14 +136,14 @@ func removedNames(r *cluster.Recovery) []string {
 	return names
 }
 
-// countEach lists each text once, with its number if there are more.
+// countEach lists each distinct text once. A text that occurs several times is followed by its count.
 func countEach(texts []string) string {
-	number := map[string]int{}
+	counts := map[string]int{}
 	for _, text := range texts {
-		number[text]++
+		counts[text]++
 	}
 	var all []string
-	for text, n := range number {
+	for text, n := range counts {
 		if n > 1 {
 			text += fmt.Sprintf(" (%d)", n)
 		}
@@ -155,8 +155,14 @@ func countEach(texts []string) string {
 
 func newRecoverOutput(path string, r *cluster.Recovery) recoverOutput {
 	out := recoverOutput{
-		DataDir: path, Node: r.Node, ClusterID: r.ClusterID, Entry: r.Index, Term: r.Term, Time: r.Time,
-		Removed: removedNames(r), Unconfirmed: []unconfirmedOutput{},
+		DataDir:     path,
+		Node:        r.Node,
+		ClusterID:   r.ClusterID,
+		Entry:       r.Index,
+		Term:        r.Term,
+		Time:        r.Time,
+		Removed:     removedNames(r),
+		Unconfirmed: []unconfirmedOutput{},
 	}
 	for _, u := range r.Unconfirmed {
 		out.Unconfirmed = append(out.Unconfirmed, unconfirmedOutput{Entry: u.Index, Time: u.Time, Changes: u.Commands})

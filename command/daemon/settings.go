@@ -18,16 +18,15 @@ import (
 
 const settingsHelp = `Flags such as -log-level=debug can also be set in the environment (WAYPOINT_LOG_LEVEL=debug) and in configuration files (log_level = "debug"). Flags override the environment, which overrides files. SIGHUP reloads the files.`
 
-// settings are the flags of an agent: a server node or a runner. Each flag is also an
-// argument of the configuration file ("log_level" for -log-level) and an environment
-// variable (WAYPOINT_LOG_LEVEL), except those in flagsOnly.
+// settings are the flags of a server or a runner. Each flag is also an argument of the configuration file
+// ("log_level" for -log-level) and an environment variable (WAYPOINT_LOG_LEVEL), except for those in flagsOnly.
 type settings struct {
 	*cli.Flags
-	files []string
-	from  map[string]hclfile.Position // where files have set arguments that are in use
-	check func() []*agent.SettingError
-	// isStored says that some are in files or the environment, from where the next start takes
-	// them again.
+	files []string // the values of -config
+	// from has the position in a file of each argument that neither the environment nor a flag overrides.
+	from  map[string]hclfile.Position
+	check func() []*agent.SettingError // returns an error for each invalid setting
+	// isStored means that some settings come from files or the environment, where the next start finds them again.
 	isStored bool
 }
 
@@ -60,8 +59,8 @@ func (s *settings) each(fn func(*flag.Flag)) {
 	})
 }
 
-// load sets the flags of s, which is new, from the configuration files, the environment
-// and the command line of given. Later ones override earlier ones.
+// load sets the flags of s, which must be new, from three sources: the configuration files, the environment, and the
+// command line that given has parsed. Later sources override earlier ones.
 func (s *settings) load(env *cli.Env, given *settings) error {
 	if err := s.readFiles(env, given.files); err != nil {
 		return cli.InvalidSettings(err)
@@ -69,7 +68,7 @@ func (s *settings) load(env *cli.Env, given *settings) error {
 	if err := s.readEnvironment(env); err != nil {
 		return cli.InvalidSettings(err)
 	}
-	if given.IsSet("context") { // it replaces the whole connection
+	if given.IsSet("context") { // The context replaces all connection settings from files and the environment.
 		s.each(func(fl *flag.Flag) {
 			if s.GroupOf(fl.Name) == cli.ConnectionGroup {
 				_ = fl.Value.Set("")
@@ -83,7 +82,8 @@ func (s *settings) load(env *cli.Env, given *settings) error {
 	return nil
 }
 
-// verify returns all mistakes as one error.
+// verify returns all mistakes as one error. If a mistake may come from a file or the environment, the exit code tells
+// the service manager that a restart will not help.
 func (s *settings) verify() error {
 	mistakes, err := s.validate()
 	if len(mistakes) > 0 {
@@ -99,7 +99,8 @@ func (s *settings) verify() error {
 	return cli.Usagef("%v", err)
 }
 
-// validate returns the mistakes in files and all others.
+// validate returns the mistakes in settings that come from files, with their positions, and all other mistakes as one
+// error.
 func (s *settings) validate() (inFiles hclfile.Mistakes, others error) {
 	for _, err := range s.check() {
 		if at, ok := s.from[argumentName(err.Flag)]; ok {
@@ -114,8 +115,8 @@ func (s *settings) validate() (inFiles hclfile.Mistakes, others error) {
 func (s *settings) readFiles(env *cli.Env, files []string) (err error) {
 	var arguments []agentfile.Setting
 	s.each(func(fl *flag.Flag) {
-		isSize := cli.IsSizeFlag(fl)
-		arguments = append(arguments, agentfile.Setting{Name: argumentName(fl.Name), Value: fl.Value.(flag.Getter), IsSize: isSize})
+
+		arguments = append(arguments, agentfile.Setting{Name: argumentName(fl.Name), Value: fl.Value.(flag.Getter), IsSize: cli.IsSizeFlag(fl)})
 	})
 	s.isStored = len(files) > 0
 	paths := make([]string, len(files))
@@ -148,18 +149,20 @@ func (s *settings) readEnvironment(env *cli.Env) (err error) {
 	return err
 }
 
-// apply makes the changes in next effective. Most need a restart, which it logs.
+// apply makes the changes in next effective. Only the log level can change while the daemon runs; for other changes,
+// apply logs that they need a restart.
 func (s *settings) apply(next *settings, logger hclog.Logger) {
 	var restart []string
 	s.each(func(fl *flag.Flag) {
 		value := next.FlagSet.Lookup(fl.Name).Value.String()
 		switch {
 		case value == fl.Value.String():
+			// The setting has not changed.
 		case fl.Name == "log-level":
 			logger.SetLevel(hclog.LevelFromString(value))
 			logger.Info("changed the log level", "from", fl.Value, "to", value)
-			_ = fl.Value.Set(value) // was valid in next
-		case fl.Name == "bootstrap", fl.Name == "join-token": // only matter at the first start
+			_ = fl.Value.Set(value) // The value has passed the same check in next.
+		case fl.Name == "bootstrap", fl.Name == "join-token": // These settings matter only at the first start.
 		default:
 			restart = append(restart, argumentName(fl.Name))
 		}

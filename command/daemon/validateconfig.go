@@ -22,18 +22,18 @@ func RunnerValidateConfigCommand() *cli.Command {
 	return validateConfigCommand("runner", func() *settings { return newRunnerSettings().settings })
 }
 
-// validateConfigCommand returns a command that checks the configuration files of an agent.
-func validateConfigCommand(agent string, create func() *settings) *cli.Command {
+// validateConfigCommand returns a command that checks the configuration files of a daemon: "server" or "runner".
+func validateConfigCommand(daemon string, create func() *settings) *cli.Command {
 	f := cli.NewFlags()
 	var asJSON bool
 	cli.JSONFlag(f, &asJSON)
 	return &cli.Command{
-		Synopsis: "Check configuration files of a " + agent,
+		Synopsis: "Check configuration files of a " + daemon,
 		Args:     "FILE...",
-		Help: `It prints each mistake with its line and column, and exits with code 1 if there are any. A directory stands for its .hcl files. Settings from several files are combined, as when the ` + agent + ` starts.
+		Help: `It prints each mistake with its line and column, and exits with code 1 if there are any. A directory stands for its .hcl files. Settings from several files are combined, as when the ` + daemon + ` starts.
 
 It also fails if a required setting is neither in the files nor in the environment. With -json those are in "missing", and change neither "valid" nor the exit code, since flags may supply them.`,
-		Examples: "waypoint " + agent + " validate-config /etc/waypoint/" + agent + ".hcl",
+		Examples: "waypoint " + daemon + " validate-config /etc/waypoint/" + daemon + ".hcl",
 		Flags:    f,
 		Predict:  complete.PredictFiles("*"),
 		Run: func(_ context.Context, env *cli.Env, args []string) error {
@@ -49,37 +49,39 @@ It also fails if a required setting is neither in the files nor in the environme
 type validation struct {
 	Valid    bool             `json:"valid"`
 	Mistakes hclfile.Mistakes `json:"mistakes"`
-	Missing  hclfile.Mistakes `json:"missing"` // a start needs flags for these
+	Missing  hclfile.Mistakes `json:"missing"` // required settings that only flags can still supply
 }
 
 func validateConfig(env *cli.Env, s *settings, files []string, asJSON bool) error {
-	var mistakes hclfile.Mistakes
+	mistakes := hclfile.Mistakes{} // JSON has an empty list, not null.
 	if err := s.readFiles(env, files); err != nil && !errors.As(err, &mistakes) {
 		return err
 	}
-	wrong, _ := s.validate()
-	mistakes = append(mistakes, wrong...)
+	invalid, _ := s.validate()
+	mistakes = append(mistakes, invalid...)
 	missing := hclfile.Mistakes{}
-	if len(mistakes) == 0 { // otherwise a setting may only be misspelled
+	// If the files have mistakes, a setting that seems to be missing may only be misspelled.
+	if len(mistakes) == 0 {
 		if err := s.readEnvironment(env); err != nil {
 			return err
 		}
 		for _, m := range s.check() {
-			missing = append(missing, hclfile.Mistake{Position: hclfile.Position{File: files[0]},
-				Message: fmt.Sprintf("Missing setting: %s; set %s, or %s", m.Problem, argumentName(m.Flag), s.variableName(m.Flag))})
+			message := fmt.Sprintf("Missing setting: %s; set %s, or %s", m.Problem, argumentName(m.Flag), s.variableName(m.Flag))
+			missing = append(missing, hclfile.Mistake{Position: hclfile.Position{File: files[0]}, Message: message})
 		}
 	}
 	if asJSON {
-		if err := output.Value(env.Stdout, validation{len(mistakes) == 0, append(hclfile.Mistakes{}, mistakes...), missing}); err != nil {
+		result := validation{Valid: len(mistakes) == 0, Mistakes: mistakes, Missing: missing}
+		if err := output.Value(env.Stdout, result); err != nil || result.Valid {
 			return err
 		}
-	} else if mistakes = append(mistakes, missing...); len(mistakes) > 0 {
-		fmt.Fprintln(env.Stdout, mistakes)
-	} else {
-		fmt.Fprintln(env.Stdout, "The configuration is valid.")
-	}
-	if len(mistakes) > 0 {
 		return cli.ExitCode(cli.ExitFailure)
 	}
+	mistakes = append(mistakes, missing...)
+	if len(mistakes) > 0 {
+		fmt.Fprintln(env.Stdout, mistakes)
+		return cli.ExitCode(cli.ExitFailure)
+	}
+	fmt.Fprintln(env.Stdout, "The configuration is valid.")
 	return nil
 }

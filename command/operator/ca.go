@@ -46,7 +46,7 @@ If somebody may have copied the data directory of a node, use "waypoint operator
 // CARotateCommand returns the command "operator ca rotate".
 func CARotateCommand() *cli.Command {
 	f := cli.NewFlags()
-	approved := cli.ApprovalFlag(f, "yes")
+	approval := cli.ApprovalFlag(f, "yes")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Replace the certificate authority",
@@ -60,7 +60,7 @@ func CARotateCommand() *cli.Command {
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				client := clusterpb.NewClusterClient(cc)
-				if err := confirmNewAuthority(ctx, env, conn, client, approved, "Replace the certificate authority?"); err != nil {
+				if err := confirmNewAuthority(ctx, env, conn, client, approval, "Replace the certificate authority?"); err != nil {
 					return err
 				}
 				reply, err := client.ReplaceAuthority(ctx, &clusterpb.ReplaceAuthorityRequest{})
@@ -73,8 +73,9 @@ func CARotateCommand() *cli.Command {
 	}
 }
 
-// confirmNewAuthority shows who pins the present certificate authorities, and asks the question.
-func confirmNewAuthority(ctx context.Context, env *cli.Env, conn *cli.Connection, client clusterpb.ClusterClient, approved *cli.Approval, question string) error {
+// confirmNewAuthority shows which clients pin the present certificate authority or an older one, and asks the
+// question.
+func confirmNewAuthority(ctx context.Context, env *cli.Env, conn *cli.Connection, client clusterpb.ClusterClient, approval *cli.Approval, question string) error {
 	reply, err := client.ListAuthorities(ctx, &clusterpb.ListAuthoritiesRequest{})
 	if err != nil {
 		return fmt.Errorf("list who pins the certificate authority: %w", err)
@@ -89,31 +90,32 @@ func confirmNewAuthority(ctx context.Context, env *cli.Env, conn *cli.Connection
 			fmt.Fprintln(w)
 		}
 		for _, a := range reply.GetAuthorities() {
-			if a.GetEnds() && pinTable(env, []*clusterpb.Authority{a}).Len() > 0 {
+			isPinned := pinTable(env, []*clusterpb.Authority{a}).Len() > 0
+			if a.GetEnds() && isPinned {
 				fmt.Fprintf(w, "Except for those that pin %s: it is the oldest one, and ends now. Move them first.\n\n", output.ShortCA(a.GetFingerprint()))
 			}
 		}
 	}
-	return approved.Confirm(env, question)
+	return approval.Confirm(env, question)
 }
 
 func showAuthorities(w io.Writer, env *cli.Env, reply *clusterpb.ListAuthoritiesResponse) error {
 	table := output.NewTable("CERTIFICATE AUTHORITY", "STATE", "SINCE")
-	pinned := "" // by new clients
+	current := "" // the fingerprint that new clients pin; the authorities after it in the list are old
 	var old []*clusterpb.Authority
 	for _, a := range reply.GetAuthorities() {
 		table.Row(a.GetFingerprint(), output.Enum(a.GetState(), "STATE_"), output.Ago(env.Now(), a.GetSince()))
-		if pinned != "" {
+		if current != "" {
 			old = append(old, a)
 		} else if a.GetSince() != nil {
-			pinned = a.GetFingerprint()
+			current = a.GetFingerprint()
 		}
 	}
 	if err := table.Write(w); err != nil {
 		return err
 	}
 	if reply.GetReplacing() {
-		fmt.Fprintln(w, "\n"+replacing(reply.GetNodes()))
+		fmt.Fprintln(w, "\n"+describeReplacement(reply.GetNodes()))
 	}
 	for _, n := range reply.GetNodes() {
 		if n.GetError() != "" {
@@ -134,12 +136,12 @@ To move them, deploy the apps again with "waypoint up", start the runners with t
 and tell the users to run:
 
     waypoint login -ca=%s
-`, pinned)
+`, current)
 	return err
 }
 
-// replacing says what a replacement waits for.
-func replacing(nodes []*clusterpb.NodeAuthority) string {
+// describeReplacement says which nodes the replacement of the certificate authority waits for.
+func describeReplacement(nodes []*clusterpb.NodeAuthority) string {
 	var missing []string
 	for _, n := range nodes {
 		if n.GetError() != "" {
@@ -152,13 +154,14 @@ func replacing(nodes []*clusterpb.NodeAuthority) string {
 	return "The leader is replacing it."
 }
 
-// pinTable lists who pins these certificate authorities.
+// pinTable lists the deployments, runners and users that pin these certificate authorities.
 func pinTable(env *cli.Env, authorities []*clusterpb.Authority) *output.Table {
 	table := output.NewTable("CLIENT", "NAME", "WORKSPACE", "PINS", "LAST SEEN")
 	for _, a := range authorities {
 		pin := output.ShortCA(a.GetFingerprint())
 		for _, d := range a.GetDeployments() {
-			table.Row("deployment", output.AppPath(d.GetApp())+" "+output.Version(d.GetDeploymentSequence()), d.GetApp().GetWorkspace(), pin, "")
+			name := output.AppPath(d.GetApp()) + " " + output.Version(d.GetDeploymentSequence())
+			table.Row("deployment", name, d.GetApp().GetWorkspace(), pin, "")
 		}
 		for _, name := range a.GetRunners() {
 			table.Row("runner", name, "", pin, "")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/posener/complete"
 
@@ -43,7 +44,9 @@ The file has your certificate first, then the intermediate ones. The key has no 
 			if req.Key, err = env.ReadInput(key); err != nil {
 				return err
 			}
-			req.Chain, req.Key = textfile.NormalizeIfText(req.Chain), textfile.NormalizeIfText(req.Key) // the server names binary formats
+			// A file in a binary format is sent unchanged, so that the server can name the format in its error.
+			req.Chain = textfile.NormalizeIfText(req.Chain)
+			req.Key = textfile.NormalizeIfText(req.Key)
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := hostnamepb.NewHostnameServiceClient(cc).AddCertificate(ctx, req)
 				if err != nil {
@@ -52,8 +55,10 @@ The file has your certificate first, then the intermediate ones. The key has no 
 				for _, warning := range reply.GetWarnings() {
 					fmt.Fprintf(env.Stderr, "Warning: %s\n", output.Escape(warning))
 				}
-				c := reply.GetCertificate()
-				return conn.Show(env, reply, output.Linef("Added the certificate for %s, valid until %s.", strings.Join(c.GetNames(), ", "), c.GetNotAfter().AsTime().Format("2006-01-02")))
+				added := reply.GetCertificate()
+				names := strings.Join(added.GetNames(), ", ")
+				expires := added.GetNotAfter().AsTime().Format(time.DateOnly)
+				return conn.Show(env, reply, output.Linef("Added the certificate for %s, valid until %s.", names, expires))
 			})
 		},
 	}
@@ -105,9 +110,10 @@ func CertificateListCommand() *cli.Command {
 				for _, c := range reply.GetCertificates() {
 					expires := ""
 					if c.GetNotAfter() != nil {
-						expires = c.GetNotAfter().AsTime().Format("2006-01-02")
+						expires = c.GetNotAfter().AsTime().Format(time.DateOnly)
 					}
-					table.Row(c.GetName(), strings.Join(c.GetNames()[1:], " "), certificateOrigin(c), expires, c.GetError())
+					otherNames := strings.Join(c.GetNames()[1:], " ")
+					table.Row(c.GetName(), otherNames, certificateOrigin(c), expires, c.GetError())
 				}
 				return conn.Show(env, reply, output.TableOrHint(table, "No certificates. Add one with \"waypoint operator certificate add\", or order them with \"waypoint operator url -acme\"."))
 			})
@@ -115,7 +121,8 @@ func CertificateListCommand() *cli.Command {
 	}
 }
 
-// certificateOrigin says where a certificate is from, with the host of the ACME server if that is known.
+// certificateOrigin says where a certificate is from. For an ordered certificate it adds the host of the ACME server,
+// if the host is known.
 func certificateOrigin(c *hostnamepb.Certificate) string {
 	if !c.GetOrdered() {
 		return "a user"

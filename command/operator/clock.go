@@ -43,17 +43,19 @@ func ClockAcceptCommand() *cli.Command {
 	}
 }
 
-func showClock(w io.Writer, reply *clusterpb.AcceptClockResponse, check bool) error {
-	format := "Cluster time was %s. It is %s now.\n"
-	if check {
-		format = "Cluster time is %s, but the clocks of most servers say %s. If they are right, run \"waypoint operator clock accept\".\n"
+func showClock(w io.Writer, reply *clusterpb.AcceptClockResponse, checkOnly bool) error {
+	clusterTime := formatUTC(reply.GetClusterTime())
+	clocks := formatUTC(reply.GetClocks())
+	var err error
+	switch {
+	case !reply.GetHeld():
+		_, err = fmt.Fprintf(w, "Cluster time is %s and follows the clocks of the servers. There is nothing to accept.\n", clusterTime)
+	case checkOnly:
+		_, err = fmt.Fprintf(w, "Cluster time is %s, but the clocks of most servers say %s. If they are right, run \"waypoint operator clock accept\".\n", clusterTime, clocks)
+	default:
+		_, err = fmt.Fprintf(w, "Cluster time was %s. It is %s now.\n", clusterTime, clocks)
 	}
-	if !reply.GetHeld() {
-		_, err := fmt.Fprintf(w, "Cluster time is %s and follows the clocks of the servers. There is nothing to accept.\n", utc(reply.GetClusterTime()))
-		return err
-	}
-	_, err := fmt.Fprintf(w, format, utc(reply.GetClusterTime()), utc(reply.GetClocks()))
 	return err
 }
 
-func utc(t *timestamppb.Timestamp) string { return t.AsTime().Format(time.DateTime + " MST") }
+func formatUTC(t *timestamppb.Timestamp) string { return t.AsTime().Format(time.DateTime + " MST") }

@@ -14,8 +14,8 @@ import (
 	"waypoint/internal/textfile"
 )
 
-// keyringFlags are those of commands that run on a node's host: the keyring is more powerful than
-// any token.
+// keyringFlags are the flags of the keyring commands. These commands run on a node's host and use its data directory,
+// because the keyring gives more power than any token.
 type keyringFlags struct {
 	*cli.Flags
 	dataDir string
@@ -35,7 +35,7 @@ func (f *keyringFlags) dir(env *cli.Env) (string, error) {
 	return env.Path(f.dataDir), nil
 }
 
-// call sends a request about all nodes to the node.
+// call sends a request to the local node, which carries it out on all nodes.
 func (f *keyringFlags) call(ctx context.Context, env *cli.Env, request *nodepb.RootKeysRequest) (*nodepb.RootKeysResponse, error) {
 	dir, err := f.dir(env)
 	if err != nil {
@@ -98,7 +98,8 @@ func KeyringListCommand() *cli.Command {
 				if err != nil {
 					return err
 				}
-				return f.show(env, &nodepb.RootKeysResponse{Nodes: []*nodepb.NodeKeys{{Name: path, Keys: ids}}})
+				inFile := &nodepb.NodeKeys{Name: path, Keys: ids}
+				return f.show(env, &nodepb.RootKeysResponse{Nodes: []*nodepb.NodeKeys{inFile}})
 			}
 			reply, err := f.call(ctx, env, &nodepb.RootKeysRequest{})
 			if err != nil {

@@ -31,24 +31,28 @@ A second table shows the log history and the drains of nodes that have any. It c
 				if err != nil {
 					return fmt.Errorf("list members: %w", err)
 				}
-				table := output.NewTable("", "NAME", "ADDRESS", "GOSSIP", "SUFFRAGE", "RELEASE", "BOOTED", "ARCHIVE", "ID")
-				for _, m := range reply.GetMembers() {
-					n := m.GetNode()
-					table.Row(leaderMark(m.GetLeader()), n.GetName(), n.GetAddr(), formatGossip(m), m.GetSuffrage(), n.GetBuild().GetRelease(),
-						output.Ago(env.Now(), n.GetBootedAt()), output.Ago(env.Now(), m.GetArchives().GetCompletedAt()), n.GetId())
-				}
-				return conn.Show(env, reply, func(w io.Writer) error {
-					if err := output.TableOrHint(table, "No members.")(w); err != nil {
-						return err
-					}
-					if err := showLogStatus(w, env, reply.GetMembers()); err != nil {
-						return err
-					}
-					return showArchiveErrors(w, reply.GetMembers())
-				})
+				return conn.Show(env, reply, func(w io.Writer) error { return showMembers(w, env, reply.GetMembers()) })
 			})
 		},
 	}
+}
+
+func showMembers(w io.Writer, env *cli.Env, members []*clusterpb.Member) error {
+	table := output.NewTable("", "NAME", "ADDRESS", "GOSSIP", "SUFFRAGE", "RELEASE", "BOOTED", "ARCHIVE", "ID")
+	for _, m := range members {
+		node := m.GetNode()
+		booted := output.Ago(env.Now(), node.GetBootedAt())
+		archived := output.Ago(env.Now(), m.GetArchives().GetCompletedAt())
+		table.Row(leaderMark(m.GetLeader()), node.GetName(), node.GetAddr(), formatGossip(m), m.GetSuffrage(),
+			node.GetBuild().GetRelease(), booted, archived, node.GetId())
+	}
+	if err := output.TableOrHint(table, "No members.")(w); err != nil {
+		return err
+	}
+	if err := showLogStatus(w, env, members); err != nil {
+		return err
+	}
+	return showArchiveErrors(w, members)
 }
 
 func showArchiveErrors(w io.Writer, members []*clusterpb.Member) error {
@@ -76,26 +80,26 @@ func leaderMark(leader bool) string {
 	return " "
 }
 
-// showLogStatus prints the log history and the drains of the members that have any.
+// showLogStatus prints the log history and the log drains of the members that have any.
 func showLogStatus(w io.Writer, env *cli.Env, members []*clusterpb.Member) error {
-	table, rows := output.NewTable("NAME", "LOGS", "STATE", "LOST", "PROBLEM"), 0
+	table := output.NewTable("NAME", "LOGS", "STATE", "LOST", "PROBLEM")
 	for _, m := range members {
-		if h := m.GetLogs().GetHistory(); h != nil {
+		name := m.GetNode().GetName()
+		if history := m.GetLogs().GetHistory(); history != nil {
 			state := "empty"
-			if h.GetOldest() != nil {
-				state = amount.Bytes(h.GetBytes()) + ", the oldest from " + output.Ago(env.Now(), h.GetOldest())
+			if oldest := history.GetOldest(); oldest != nil {
+				state = amount.Bytes(history.GetBytes()) + ", the oldest from " + output.Ago(env.Now(), oldest)
 			}
-			table.Row(m.GetNode().GetName(), "history", state, fmt.Sprint(h.GetLostLines()), h.GetError())
-			rows++
+			table.Row(name, "history", state, fmt.Sprint(history.GetLostLines()), history.GetError())
 		}
-		for _, d := range m.GetLogs().GetDrains() {
-			table.Row(m.GetNode().GetName(), d.GetName(), fmt.Sprintf("%d sent, %d waiting", d.GetSentLines(), d.GetWaitingLines()), fmt.Sprint(d.GetLostLines()), d.GetError())
-			rows++
+		for _, drain := range m.GetLogs().GetDrains() {
+			state := fmt.Sprintf("%d sent, %d waiting", drain.GetSentLines(), drain.GetWaitingLines())
+			table.Row(name, drain.GetName(), state, fmt.Sprint(drain.GetLostLines()), drain.GetError())
 		}
 	}
-	if rows == 0 {
+	if table.Len() == 0 {
 		return nil
 	}
 	fmt.Fprintln(w)
-	return output.TableOrHint(table, "")(w)
+	return table.Write(w)
 }

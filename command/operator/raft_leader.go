@@ -44,7 +44,8 @@ func RaftTransferLeaderCommand() *cli.Command {
 }
 
 func showLeader(w io.Writer, reply *clusterpb.TransferLeaderResponse) error {
-	leader, former := reply.GetLeader(), reply.GetFormer()
+	leader := reply.GetLeader()
+	former := reply.GetFormer()
 	if leader.GetId() == former.GetId() {
 		_, err := fmt.Fprintf(w, "Node %s is the leader already.\n", leader.GetName())
 		return err

@@ -27,8 +27,8 @@ func RaftRemovePeerCommand() *cli.Command {
 	request := &clusterpb.RemoveNodeRequest{}
 	f.Bool(&request.Force, "force", "remove the node even if the remaining voters have no quorum")
 	f.Bool(&request.Compromised, "compromised", "somebody else may control the node: also replace the root key and the certificate authority")
-	approved := &cli.Approval{Flag: "yes"}
-	f.Bool(&approved.Given, approved.Flag, "do not ask for confirmation, which -compromised needs; required without a terminal")
+	approval := &cli.Approval{Flag: "yes"}
+	f.Bool(&approval.Given, approval.Flag, "do not ask for confirmation, which -compromised needs; required without a terminal")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Remove a server node permanently",
@@ -49,7 +49,7 @@ func RaftRemovePeerCommand() *cli.Command {
 				client := clusterpb.NewClusterClient(cc)
 				if request.GetCompromised() {
 					question := fmt.Sprintf("Remove node %s, and replace the root key and the certificate authority?", name)
-					if err := confirmNewAuthority(ctx, env, conn, client, approved, question); err != nil {
+					if err := confirmNewAuthority(ctx, env, conn, client, approval, question); err != nil {
 						return err
 					}
 				}
@@ -72,9 +72,9 @@ func RaftRemovePeerCommand() *cli.Command {
 	}
 }
 
-// resolveMember returns the name and id of the member with this name or id. The
-// removal uses the id, because a retry after a lost response would no longer find
-// the name. For an unknown member it returns the text: the cluster reports the error.
+// resolveMember returns the name and ID of the member whose name or ID is text. The removal uses the ID, because a
+// retry after a lost response would no longer find the name. If there is no such member, both results are text, and
+// the cluster reports the error.
 func resolveMember(ctx context.Context, cc cli.Conn, text string) (name, id string) {
 	reply, err := clusterpb.NewClusterClient(cc).Members(client.WithStale(ctx), &clusterpb.MembersRequest{})
 	if err != nil {

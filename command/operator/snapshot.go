@@ -46,18 +46,18 @@ func SnapshotSaveCommand() *cli.Command {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				var saved savedArchive
 				err := atomicfile.WriteBy(path, 0o600, func(file *os.File) (err error) {
-					if err = receiveSnapshot(ctx, clusterpb.NewClusterClient(cc), file); err == nil {
-						saved, err = openArchive(file)
+					if err := receiveSnapshot(ctx, clusterpb.NewClusterClient(cc), file); err != nil {
+						return err
 					}
+					saved, err = openArchive(file)
 					return err
 				})
 				if err != nil {
 					return fmt.Errorf("save snapshot: %w", err)
 				}
-				return conn.Show(env, saved.about, func(w io.Writer) error {
-					_, err := fmt.Fprintf(w, "Saved the state of cluster %s to %s (%s, entry %d).\n", saved.about.GetClusterId(), path, amount.Bytes(saved.size), saved.about.GetIndex())
-					return err
-				})
+				message := output.Linef("Saved the state of cluster %s to %s (%s, entry %d).",
+					saved.about.GetClusterId(), path, amount.Bytes(saved.size), saved.about.GetIndex())
+				return conn.Show(env, saved.about, message)
 			})
 		},
 	}
@@ -88,7 +88,7 @@ type savedArchive struct {
 	size  uint64 // bytes
 }
 
-// openArchive checks the archive's checksum.
+// openArchive verifies the checksum of the archive in a file, and returns the archive's description.
 func openArchive(file *os.File) (savedArchive, error) {
 	info, err := file.Stat()
 	if err != nil {
@@ -158,7 +158,7 @@ type verifyOutput struct {
 	ClusterID string `json:"clusterId"`
 	Projects  int    `json:"projects"`
 	Tokens    int    `json:"tokens"`
-	Keyring   bool   `json:"keyring"` // it was given, and opens the secrets
+	Keyring   bool   `json:"keyring"` // a keyring was given, and it opens the secrets
 }
 
 // SnapshotVerifyCommand returns the command "operator snapshot verify".
@@ -189,7 +189,12 @@ func SnapshotVerifyCommand() *cli.Command {
 			}
 			defer a.Close()
 			tx := a.Store.Read()
-			out := verifyOutput{a.About.GetClusterId(), len(tx.Projects()), len(tx.Tokens()), keyring != ""}
+			out := verifyOutput{
+				ClusterID: a.About.GetClusterId(),
+				Projects:  len(tx.Projects()),
+				Tokens:    len(tx.Tokens()),
+				Keyring:   keyring != "",
+			}
 			if asJSON {
 				return output.Value(env.Stdout, out)
 			}

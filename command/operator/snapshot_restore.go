@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/posener/complete"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/configpb"
@@ -27,7 +28,7 @@ If all servers are lost, start a new one with "waypoint server run -restore" ins
 // SnapshotRestoreCommand returns the command "operator snapshot restore".
 func SnapshotRestoreCommand() *cli.Command {
 	f := cli.NewFlags()
-	approved := cli.ApprovalFlag(f, "yes")
+	approval := cli.ApprovalFlag(f, "yes")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Set the configuration back to that in a snapshot",
@@ -50,13 +51,13 @@ func SnapshotRestoreCommand() *cli.Command {
 				return fmt.Errorf("restore snapshot %s: %w", path, err)
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				return restoreSnapshot(ctx, env, conn, clusterpb.NewClusterClient(cc), file, approved)
+				return restoreSnapshot(ctx, env, conn, clusterpb.NewClusterClient(cc), file, approval)
 			})
 		},
 	}
 }
 
-func restoreSnapshot(ctx context.Context, env *cli.Env, conn *cli.Connection, client clusterpb.ClusterClient, file *os.File, approved *cli.Approval) error {
+func restoreSnapshot(ctx context.Context, env *cli.Env, conn *cli.Connection, client clusterpb.ClusterClient, file *os.File, approval *cli.Approval) error {
 	plan, err := sendSnapshot(ctx, client, file, true)
 	if err != nil {
 		return fmt.Errorf("check snapshot: %w", err)
@@ -69,7 +70,7 @@ func restoreSnapshot(ctx context.Context, env *cli.Env, conn *cli.Connection, cl
 			return err
 		}
 	}
-	if err := approved.Confirm(env, "Restore the configuration?"); err != nil {
+	if err := approval.Confirm(env, "Restore the configuration?"); err != nil {
 		return err
 	}
 	done, err := sendSnapshot(ctx, client, file, false)
@@ -79,8 +80,8 @@ func restoreSnapshot(ctx context.Context, env *cli.Env, conn *cli.Connection, cl
 	return conn.Show(env, done, output.Linef("\nRestored the configuration (%s).", amount.Count(len(done.GetChanges()), "change")))
 }
 
-// sendSnapshot sends the archive and returns what is different in the cluster. Unless check is
-// set, that is restored.
+// sendSnapshot sends the archive and returns how the cluster differs from it. Unless check is set, the cluster also
+// restores the objects that differ.
 func sendSnapshot(ctx context.Context, client clusterpb.ClusterClient, file *os.File, check bool) (*clusterpb.RestoreSnapshotResponse, error) {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return nil, err
@@ -99,7 +100,7 @@ func sendSnapshot(ctx context.Context, client clusterpb.ClusterClient, file *os.
 			return nil, err
 		}
 		err = stream.Send(&clusterpb.RestoreSnapshotRequest{Data: data[:n], Check: check})
-		if errors.Is(err, io.EOF) { // the answer says why
+		if errors.Is(err, io.EOF) { // The server has ended the stream, and its reply says why.
 			return stream.CloseAndRecv()
 		}
 		if err != nil {
@@ -110,8 +111,11 @@ func sendSnapshot(ctx context.Context, client clusterpb.ClusterClient, file *os.
 
 func showRestore(w io.Writer, plan *clusterpb.RestoreSnapshotResponse) error {
 	fields := &output.Fields{}
-	fields.Add("Snapshot", fmt.Sprintf("%s (entry %d)", plan.GetArchive().GetTime().AsTime().Format(time.RFC3339), plan.GetArchive().GetIndex()))
-	fields.Add("Cluster now", fmt.Sprintf("%s (entry %d)", plan.GetTime().AsTime().Format(time.RFC3339), plan.GetIndex()))
+	describe := func(at *timestamppb.Timestamp, index uint64) string {
+		return fmt.Sprintf("%s (entry %d)", at.AsTime().Format(time.RFC3339), index)
+	}
+	fields.Add("Snapshot", describe(plan.GetArchive().GetTime(), plan.GetArchive().GetIndex()))
+	fields.Add("Cluster now", describe(plan.GetTime(), plan.GetIndex()))
 	if err := fields.Write(w, ""); err != nil {
 		return err
 	}

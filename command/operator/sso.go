@@ -41,7 +41,7 @@ func (s *ssoFlags) define(f *cli.Flags) {
 	f.Duration(&s.lifetime, "lifetime", 0, "`duration` for which people get tokens, at most 30d; default: 12h")
 }
 
-// change returns a function that sets what the flags have set; nil if that is nothing.
+// change returns a function that applies the given flags to the settings. It returns nil if no such flag was given.
 func (s *ssoFlags) change(env *cli.Env, f *cli.Flags) (apply func(*ssopb.Settings), err error) {
 	if s.issuerCA, err = cli.ReadTrimmed(env, s.issuerCA); err != nil {
 		return nil, err
@@ -57,8 +57,8 @@ func (s *ssoFlags) change(env *cli.Env, f *cli.Flags) (apply func(*ssopb.Setting
 		}
 		rules = append(rules, rule)
 	}
-	var changes []func(*ssopb.Settings)
-	for name, change := range map[string]func(*ssopb.Settings){
+
+	changeByFlag := map[string]func(*ssopb.Settings){
 		"issuer": func(to *ssopb.Settings) {
 			to.Issuer = strings.TrimSuffix(s.issuer, "/.well-known/openid-configuration")
 		},
@@ -73,7 +73,9 @@ func (s *ssoFlags) change(env *cli.Env, f *cli.Flags) (apply func(*ssopb.Setting
 			to.Scopes = slices.DeleteFunc(s.scopes, func(scope string) bool { return scope == "" })
 		},
 		"lifetime": func(to *ssopb.Settings) { to.Lifetime = durationpb.New(s.lifetime) },
-	} {
+	}
+	var changes []func(*ssopb.Settings)
+	for name, change := range changeByFlag {
 		if f.IsSet(name) {
 			changes = append(changes, change)
 		}
@@ -123,25 +125,25 @@ Only those whom a rule matches get in. A rule is group:NAME, email:ADDRESS or do
 				request := &ssopb.SetSettingsRequest{Off: off, KeepClientSecret: !f.IsSet("client-secret")}
 				before := &ssopb.Settings{}
 				if !off {
-					now, err := api.GetSettings(ctx, &ssopb.GetSettingsRequest{})
+					current, err := api.GetSettings(ctx, &ssopb.GetSettingsRequest{})
 					if err != nil {
 						return fmt.Errorf("get the settings of single sign-on: %w", err)
 					}
 					if change == nil {
-						return conn.Show(env, now, describeSSO(now))
+						return conn.Show(env, current, describeSSO(current))
 					}
-					before = cmp.Or(now.GetSettings(), before)
+					before = cmp.Or(current.GetSettings(), before)
 					request.Settings = proto.CloneOf(before)
 					change(request.Settings)
 				}
-				now, err := api.SetSettings(ctx, request, client.Waits(sso.CallTimeout))
+				reply, err := api.SetSettings(ctx, request, client.Waits(sso.CallTimeout))
 				if err != nil {
 					return fmt.Errorf("change the settings of single sign-on: %w", err)
 				}
-				if off || mayLockOut(before, now.GetSettings()) {
+				if off || mayLockOut(before, reply.GetSettings()) {
 					fmt.Fprintln(env.Stderr, `Warning: people who have logged in keep their roles until their tokens expire: see "waypoint token list" and "waypoint token revoke".`)
 				}
-				return conn.Show(env, now, describeSSO(now))
+				return conn.Show(env, reply, describeSSO(reply))
 			})
 		},
 	}
@@ -149,13 +151,19 @@ Only those whom a rule matches get in. A rule is group:NAME, email:ADDRESS or do
 
 // mayLockOut reports whether somebody who could log in before a change may have fewer rights after it.
 func mayLockOut(before, after *ssopb.Settings) bool {
-	sameProvider := before.GetIssuer() == after.GetIssuer() && before.GetClientId() == after.GetClientId() && sso.GroupsClaim(before) == sso.GroupsClaim(after)
-	return slices.ContainsFunc(before.GetRules(), func(old *ssopb.Rule) bool {
-		return !sameProvider || !slices.ContainsFunc(after.GetRules(), func(rule *ssopb.Rule) bool { return proto.Equal(rule, old) })
-	})
+	sameProvider := before.GetIssuer() == after.GetIssuer() &&
+		before.GetClientId() == after.GetClientId() &&
+		sso.GroupsClaim(before) == sso.GroupsClaim(after)
+	for _, old := range before.GetRules() {
+		kept := slices.ContainsFunc(after.GetRules(), func(rule *ssopb.Rule) bool { return proto.Equal(rule, old) })
+		if !sameProvider || !kept {
+			return true
+		}
+	}
+	return false
 }
 
-// ssoReply is an answer with the settings.
+// ssoReply is the reply of GetSettings or SetSettings.
 type ssoReply interface {
 	GetSettings() *ssopb.Settings
 	GetHasClientSecret() bool
@@ -171,7 +179,11 @@ func describeSSO(reply ssoReply) func(io.Writer) error {
 	fields.Add("Name", sso.Name(s))
 	fields.Add("Issuer", s.GetIssuer())
 	fields.Add("Client ID", s.GetClientId())
-	fields.Add("Client secret", map[bool]string{true: "stored", false: "none"}[reply.GetHasClientSecret()])
+	secret := "none"
+	if reply.GetHasClientSecret() {
+		secret = "stored"
+	}
+	fields.Add("Client secret", secret)
 	fields.Add("Web UI", cmp.Or(s.GetUrl(), "no button and no login codes without -url"))
 	fields.Add("Redirect URI", fmt.Sprintf("http://localhost:%d%s", sso.LoopbackPort, sso.CallbackPath))
 	if s.GetUrl() != "" {

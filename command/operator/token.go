@@ -18,8 +18,8 @@ import (
 	"waypoint/internal/token"
 )
 
-// newToken holds the flags that describe a new token.
-type newToken struct {
+// tokenFlags holds the flags that describe a new token.
+type tokenFlags struct {
 	kind        string
 	subject     string
 	description string
@@ -30,48 +30,48 @@ type newToken struct {
 	projects    []string
 }
 
-func (n *newToken) request() (*authpb.CreateTokenRequest, error) {
+func (spec *tokenFlags) request() (*authpb.CreateTokenRequest, error) {
 	kinds := map[string]authpb.TokenKind{"user": authpb.TokenKind_TOKEN_KIND_USER, "runner": authpb.TokenKind_TOKEN_KIND_RUNNER}
-	kind, ok := kinds[n.kind]
+	kind, ok := kinds[spec.kind]
 	if !ok {
-		return nil, cli.Usagef("-kind=%s: use user or runner", n.kind)
+		return nil, cli.Usagef("-kind=%s: use user or runner", spec.kind)
 	}
-	if n.subject == "" {
+	if spec.subject == "" {
 		return nil, cli.Usagef("-subject is missing: the name of the user or runner that the token is for")
 	}
-	if n.lifetime < 0 {
-		return nil, cli.Usagef("-lifetime=%s: use a positive duration", n.lifetime)
+	if spec.lifetime < 0 {
+		return nil, cli.Usagef("-lifetime=%s: use a positive duration", spec.lifetime)
 	}
-	if n.kind != "runner" && (n.host != "" || len(n.labels) > 0) {
+	if spec.kind != "runner" && (spec.host != "" || len(spec.labels) > 0) {
 		return nil, cli.Usagef("-host and -label are for -kind=runner")
 	}
-	role := access.RoleNamed(n.role)
-	if n.role != "" && role == authpb.Role_ROLE_UNSPECIFIED {
-		return nil, cli.Usagef("-role=%s: use viewer, developer or admin", n.role)
+	role := access.RoleNamed(spec.role)
+	if spec.role != "" && role == authpb.Role_ROLE_UNSPECIFIED {
+		return nil, cli.Usagef("-role=%s: use viewer, developer or admin", spec.role)
 	}
-	request := &authpb.CreateTokenRequest{Kind: kind, Subject: n.subject, Description: n.description, Role: role, Projects: n.projects, Host: n.host, Labels: n.labels}
-	if n.lifetime > 0 {
-		request.Lifetime = durationpb.New(n.lifetime)
+	request := &authpb.CreateTokenRequest{Kind: kind, Subject: spec.subject, Description: spec.description, Role: role, Projects: spec.projects, Host: spec.host, Labels: spec.labels}
+	if spec.lifetime > 0 {
+		request.Lifetime = durationpb.New(spec.lifetime)
 	}
 	return request, nil
 }
 
-func (n *newToken) lifetimeFlag(f *cli.Flags) {
-	f.Duration(&n.lifetime, "lifetime", 0, "the `duration` until the token expires, like 24h; default: it does not expire")
+func (spec *tokenFlags) lifetimeFlag(f *cli.Flags) {
+	f.Duration(&spec.lifetime, "lifetime", 0, "the `duration` until the token expires, like 24h; default: it does not expire")
 }
 
 // TokenCreateCommand returns the command "token create".
 func TokenCreateCommand() *cli.Command {
 	f := cli.NewFlags()
-	var n newToken
-	f.String(&n.kind, "kind", "user", complete.PredictSet("user", "runner"), "`kind` of token: user or runner")
-	f.String(&n.subject, "subject", "", complete.PredictAnything, "`name` of the user or runner")
-	f.String(&n.description, "description", "", complete.PredictAnything, "a `text` for \"waypoint token list\"")
-	f.String(&n.host, "host", "", complete.PredictAnything, "`name` of the machine that a runner token is for; default: that of the first runner with the token")
-	f.Map(&n.labels, "label", "label (`key=value`) of the runners with the token, which jobs can select; may be repeated")
-	f.String(&n.role, "role", "", complete.PredictSet("viewer", "developer", "admin"), "`role` of the user: viewer, developer or admin; default: developer")
-	f.List(&n.projects, "project", cli.CompleteProjects(f), "`name` of a project that the user may work on; may be repeated; default: all that you may")
-	n.lifetimeFlag(f)
+	var spec tokenFlags
+	f.String(&spec.kind, "kind", "user", complete.PredictSet("user", "runner"), "`kind` of token: user or runner")
+	f.String(&spec.subject, "subject", "", complete.PredictAnything, "`name` of the user or runner")
+	f.String(&spec.description, "description", "", complete.PredictAnything, "a `text` for \"waypoint token list\"")
+	f.String(&spec.host, "host", "", complete.PredictAnything, "`name` of the machine that a runner token is for; default: that of the first runner with the token")
+	f.Map(&spec.labels, "label", "label (`key=value`) of the runners with the token, which jobs can select; may be repeated")
+	f.String(&spec.role, "role", "", complete.PredictSet("viewer", "developer", "admin"), "`role` of the user: viewer, developer or admin; default: developer")
+	f.List(&spec.projects, "project", cli.CompleteProjects(f), "`name` of a project that the user may work on; may be repeated; default: all that you may")
+	spec.lifetimeFlag(f)
 	var format string
 	formats := []string{formatToken, formatCommand, formatEnv}
 	f.String(&format, "format", formatToken, complete.PredictSet(formats...), "`what` to print: token; command, which logs in or starts a runner with it; or env, the WAYPOINT_SERVER_ variables")
@@ -93,10 +93,11 @@ Runners with a runner token get the jobs for its host and its labels. Create one
 			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			if !slices.Contains(formats, format) || conn.JSON && format != formatToken {
+			conflictsWithJSON := conn.JSON && format != formatToken
+			if !slices.Contains(formats, format) || conflictsWithJSON {
 				return cli.Usagef("-format=%s: use token, command or env, and not with -json", format)
 			}
-			request, err := n.request()
+			request, err := spec.request()
 			if err != nil {
 				return err
 			}
@@ -154,7 +155,7 @@ func TokenListCommand() *cli.Command {
 	}
 }
 
-// tokenRights returns the role of a user, or the kind of another token, and the projects that it is for.
+// tokenRights returns the columns ROLE and PROJECTS of a token. For a token that is not a user's, ROLE is its kind.
 func tokenRights(t *authpb.Token) (role, projects string) {
 	if t.GetKind() != authpb.TokenKind_TOKEN_KIND_USER {
 		return output.Enum(t.GetKind(), "TOKEN_KIND_"), ""
@@ -203,10 +204,7 @@ func TokenRevokeCommand() *cli.Command {
 				if err != nil {
 					return fmt.Errorf("revoke token %s: %w", id, err)
 				}
-				return conn.Show(env, reply, func(w io.Writer) error {
-					_, err := fmt.Fprintf(w, "Revoked token %s.\n", id)
-					return err
-				})
+				return conn.Show(env, reply, output.Linef("Revoked token %s.", id))
 			})
 		},
 	}

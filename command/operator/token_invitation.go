@@ -23,16 +23,17 @@ const (
 
 // invitation is all that the holder of a new token needs to reach the cluster.
 type invitation struct {
-	addrs   string // with commas
-	ca      string // fingerprint
-	local   bool   // only this machine reaches the addresses
+	addrs   string // the addresses of the servers, separated by commas
+	ca      string // the fingerprint of the certificate authority
+	local   bool   // all addresses are loopback addresses, which only this machine reaches
 	created *authpb.CreateTokenResponse
 }
 
-// plainAddr matches addresses that mean nothing to a shell, but for the brackets of IPv6.
+// plainAddr matches addresses without characters that are special to a shell, except for the brackets of IPv6.
 var plainAddr = regexp.MustCompile(`^[\w.:%\[\]-]+$`)
 
-// newInvitation lists all servers, without the addresses that work only on this machine if there are others.
+// newInvitation returns an invitation with the addresses of all servers. It leaves out loopback addresses, unless
+// there are no others.
 func newInvitation(ctx context.Context, cc cli.Conn, t cli.Target, created *authpb.CreateTokenResponse) invitation {
 	t.Addrs = slices.Clone(t.Addrs)
 	cli.AddServers(ctx, cc, &t)
@@ -48,20 +49,21 @@ func newInvitation(ctx context.Context, cc cli.Conn, t cli.Target, created *auth
 	return invitation{addrs: strings.Join(all, ","), ca: cli.CAFingerprint(t.CA), local: len(remote) == 0, created: created}
 }
 
-// command returns the command line that uses the token, with this value of -token.
+// command returns the command line that logs in or starts a runner, with token as the value of -token.
 func (i invitation) command(token string) string {
-	verb, addrs := "login", i.addrs
+	verb := "login"
 	if i.created.GetToken().GetKind() == authpb.TokenKind_TOKEN_KIND_RUNNER {
 		verb = "runner agent"
 	}
+	addrs := i.addrs
 	if strings.Contains(addrs, "[") {
 		addrs = "'" + addrs + "'"
 	}
 	return fmt.Sprintf("waypoint %s -addr=%s -ca=%s -token=%s", verb, addrs, i.ca, token)
 }
 
-// show prints the token in a format. Standard error never gets the token: scripts that capture it keep standard error
-// in their logs.
+// show prints the token in a format. Standard error never gets the token, because scripts that capture the token keep
+// standard error in their logs.
 func (i invitation) show(w io.Writer, env *cli.Env, format string) error {
 	if i.local {
 		fmt.Fprintln(env.Stderr, "Warning: the servers have only loopback addresses, which other machines cannot reach.")
@@ -71,7 +73,8 @@ func (i invitation) show(w io.Writer, env *cli.Env, format string) error {
 	case format == formatCommand:
 		return showNewToken(w, env, i.created, i.command(token))
 	case format == formatEnv:
-		return showNewToken(w, env, i.created, fmt.Sprintf("WAYPOINT_SERVER_ADDR=%s\nWAYPOINT_SERVER_CA=%s\nWAYPOINT_SERVER_TOKEN=%s", i.addrs, i.ca, token))
+		variables := fmt.Sprintf("WAYPOINT_SERVER_ADDR=%s\nWAYPOINT_SERVER_CA=%s\nWAYPOINT_SERVER_TOKEN=%s", i.addrs, i.ca, token)
+		return showNewToken(w, env, i.created, variables)
 	case !env.Terminal.Is(env.Stdout):
 		fmt.Fprintf(env.Stderr, "To use the token from a file:\n\n  %s\n\n", i.command("@FILE"))
 		return showNewToken(w, env, i.created, token)

@@ -15,12 +15,12 @@ import (
 // TokenRecoverCommand returns the command "operator token recover".
 func TokenRecoverCommand() *cli.Command {
 	f := cli.NewFlags()
-	n := newToken{kind: "user", role: "admin"}
+	spec := tokenFlags{kind: "user", role: "admin"}
 	var dataDir string
 	var asJSON bool
 	f.String(&dataDir, "data-dir", "", complete.PredictDirs("*"), "data directory (`dir`) of a running node on this host")
-	f.String(&n.subject, "subject", "admin", complete.PredictAnything, "`name` of the user")
-	n.lifetimeFlag(f)
+	f.String(&spec.subject, "subject", "admin", complete.PredictAnything, "`name` of the user")
+	spec.lifetimeFlag(f)
 	cli.JSONFlag(f, &asJSON)
 	return &cli.Command{
 		Synopsis: "Create an admin token if you have lost yours",
@@ -34,7 +34,7 @@ func TokenRecoverCommand() *cli.Command {
 			if dataDir == "" {
 				return cli.Usagef("-data-dir is missing: the data directory of a running node on this host")
 			}
-			request, err := n.request()
+			request, err := spec.request()
 			if err != nil {
 				return err
 			}

@@ -15,10 +15,10 @@ import (
 	"waypoint/protocol/upgrade"
 )
 
-// exitUnclear is the exit code of a check that cannot tell.
+// exitUnclear is the exit code of a check that cannot tell whether all is well.
 const exitUnclear = 3
 
-// reportWidth is the width of what the upgrade commands print.
+// reportWidth is the width, in columns, of the reports that checks print.
 const reportWidth = 100
 
 const targetUsage = "`waypoint` binary to upgrade to, or a file with the output of its \"version -client -json\"; default: this program"
@@ -43,22 +43,22 @@ Exit code 0: the servers can be upgraded. 1: something has to be upgraded before
 			}
 			a, reply, err := assess(ctx, env, conn, target)
 			if err != nil {
-				return unclear(err)
+				return asUnclear(err)
 			}
 			if conn.JSON {
 				err = output.Value(env.Stdout, a)
 			} else {
 				err = showAssessment(env.Stdout, env, a, reply)
 			}
-			if err != nil {
+			if err != nil || a.Result == upgrade.Safe {
 				return err
 			}
-			return resultCode(a.Result)
+			return cli.ExitCode(exitCodeOf(a.Result))
 		},
 	}
 }
 
-// assess judges the upgrade to a target.
+// assess asks the cluster for its components, and judges an upgrade to the build that -target names.
 func assess(ctx context.Context, env *cli.Env, conn *cli.Connection, target string) (a *upgrade.Assessment, reply *clusterpb.ComponentsResponse, err error) {
 	build, err := readTarget(ctx, env, target)
 	if err != nil {
@@ -74,27 +74,28 @@ func assess(ctx context.Context, env *cli.Env, conn *cli.Connection, target stri
 	return upgrade.Assess(build, reply), reply, nil
 }
 
-// unclear returns the error of a check. Its exit code must not say that the upgrade is
-// unsafe.
-func unclear(err error) error { return cli.WithExitCode(err, exitUnclear) }
+// asUnclear marks the error of a check that could not be made. ExitFailure would say that the check has found a problem.
+func asUnclear(err error) error { return cli.WithExitCode(err, exitUnclear) }
 
-func resultCode(r upgrade.Result) error {
+// exitCodeOf returns the exit code for the result of an assessment.
+func exitCodeOf(r upgrade.Result) int {
 	switch r {
 	case upgrade.Safe:
-		return nil
+		return cli.ExitSuccess
 	case upgrade.Unsafe:
-		return cli.ExitCode(cli.ExitFailure)
+		return cli.ExitFailure
 	}
-	return cli.ExitCode(exitUnclear)
+	return exitUnclear
 }
 
 // showAssessment prints the answer, what is not known, the table, and the rule for servers.
 func showAssessment(w io.Writer, env *cli.Env, a *upgrade.Assessment, reply *clusterpb.ComponentsResponse) error {
 	style := env.Style(w)
 	paint := map[upgrade.Result]func(string) string{upgrade.Safe: style.Good, upgrade.Unsafe: style.Bad, upgrade.Unclear: style.Warn}
-	text := paint[a.Result](strings.TrimSuffix(output.Paragraph(output.Escape(a.Answer), "", reportWidth), "\n")) + "\n"
+	answer := reportParagraph(output.Escape(a.Answer))
+	text := paint[a.Result](strings.TrimSuffix(answer, "\n")) + "\n"
 	if a.Result == upgrade.Unsafe && len(a.Missing) > 0 {
-		text += output.Paragraph("Besides, "+output.Escape(strings.Join(a.Missing, "; "))+".", "", reportWidth)
+		text += reportParagraph("Besides, " + output.Escape(strings.Join(a.Missing, "; ")) + ".")
 	}
 	if _, err := fmt.Fprintf(w, "%s\n", text); err != nil {
 		return err
@@ -102,11 +103,14 @@ func showAssessment(w io.Writer, env *cli.Env, a *upgrade.Assessment, reply *clu
 	if err := componentTable(a).Write(w); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "\n%s%s", output.Paragraph(a.Rule, "", reportWidth), output.Paragraph(seenSince(env.Now(), reply), "", reportWidth))
+	_, err := fmt.Fprintf(w, "\n%s%s", reportParagraph(a.Rule), reportParagraph(seenSince(env.Now(), reply)))
 	return err
 }
 
-// componentTable fits into reportWidth columns: long names are cut.
+// reportParagraph breaks a text into lines of reportWidth columns.
+func reportParagraph(text string) string { return output.Paragraph(text, "", reportWidth) }
+
+// componentTable lists the components of an assessment. It cuts long names, so that it fits into reportWidth columns.
 func componentTable(a *upgrade.Assessment) *output.Table {
 	const maxName, maxRelease = 26, 12
 	table := output.NewTable(" ", "COMPONENT", "NAME", "COUNT", "RELEASE", "SPEAKS", "VERDICT")
@@ -116,13 +120,15 @@ func componentTable(a *upgrade.Assessment) *output.Table {
 		if c.Current == 0 {
 			speaks = ""
 		}
-		table.Row(mark, string(c.Kind), cut(c.Name, maxName), fmt.Sprint(c.Count), cut(c.Release, maxRelease), speaks, verdict)
+		name := cutMiddle(c.Name, maxName)
+		release := cutMiddle(c.Release, maxRelease)
+		table.Row(mark, string(c.Kind), name, fmt.Sprint(c.Count), release, speaks, verdict)
 	}
 	return table
 }
 
-// cut shortens a text in its middle.
-func cut(text string, limit int) string {
+// cutMiddle shortens a text to limit characters by replacing its middle with an ellipsis.
+func cutMiddle(text string, limit int) string {
 	runes := []rune(text)
 	if len(runes) <= limit {
 		return text

@@ -18,17 +18,17 @@ import (
 )
 
 const (
-	drainTimeout = 5 * time.Minute // unless -timeout is given
-	drainPoll    = 500 * time.Millisecond
-	// streamsMove is how long exec sessions and log readers may take to move. A node can
-	// be stopped with those that remain.
-	streamsMove = 10 * time.Second
+	nodeDrainTimeout = 5 * time.Minute // unless -timeout is given
+	nodeDrainPoll    = 500 * time.Millisecond
+	// streamMoveLimit is how long exec sessions and log readers may take to move to other nodes. After that time, the
+	// node counts as safe to stop even if some streams remain.
+	streamMoveLimit = 10 * time.Second
 	// maxSilence is how long a node may not respond, such as while it is very busy, before
 	// it counts as stopped.
 	maxSilence = 10 * time.Second
 )
 
-const drainHelp = `It asks the node's instances and runners to move to other nodes, transfers leadership, and waits until the node can be stopped: the other voters have a quorum, and nobody depends on the node. Exec sessions and log readers move too. If the servers answer DNS, the node leaves the zone first: the command waits 12 s for resolvers to forget it, and up to a minute more while visitors still come.
+const nodeDrainHelp = `It asks the node's instances and runners to move to other nodes, transfers leadership, and waits until the node can be stopped: the other voters have a quorum, and nobody depends on the node. Exec sessions and log readers move too. If the servers answer DNS, the node leaves the zone first: the command waits 12 s for resolvers to forget it, and up to a minute more while visitors still come.
 
 The node stays drained until it restarts, or until -cancel. Meanwhile it takes no new clients, except for those that can reach no other node: it never disconnects them. Only one node can be drained at a time.
 
@@ -43,7 +43,7 @@ func UpgradeDrainCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Move everything away from a server node",
 		Args:     "NAME|ID",
-		Help:     drainHelp,
+		Help:     nodeDrainHelp,
 		Examples: `waypoint operator upgrade drain n3
 			waypoint operator upgrade drain -cancel n3`,
 		Flags:    f,
@@ -54,7 +54,7 @@ func UpgradeDrainCommand() *cli.Command {
 				return err
 			}
 			if conn.Timeout == 0 {
-				conn.Timeout = drainTimeout
+				conn.Timeout = nodeDrainTimeout
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				api := clusterpb.NewClusterClient(cc)
@@ -63,7 +63,7 @@ func UpgradeDrainCommand() *cli.Command {
 					return fmt.Errorf("drain node %s: %w", node, err)
 				}
 				if !cancel {
-					d := &drainWatch{env: env, api: api, node: reply.GetNode(), json: conn.JSON}
+					d := &nodeDrainWatcher{env: env, api: api, node: reply.GetNode(), json: conn.JSON}
 					return d.run(ctx, conn.Timeout)
 				}
 				return conn.Show(env, reply, func(w io.Writer) error {
@@ -75,23 +75,23 @@ func UpgradeDrainCommand() *cli.Command {
 	}
 }
 
-// drainWatch shows the progress of a drain.
-type drainWatch struct {
+// nodeDrainWatcher waits until a drained node can be stopped, and shows the progress.
+type nodeDrainWatcher struct {
 	env  *cli.Env
 	api  clusterpb.ClusterClient
 	node *clusterpb.Node
 	json bool
 
-	began   time.Time
-	heard   time.Time // when the node responded last
-	printed string    // the last progress
+	began        time.Time
+	lastResponse time.Time // when the drained node last responded
+	printed      string    // the progress that was printed last
 }
 
 // run returns when the node can be stopped, or an error that says why not.
-func (d *drainWatch) run(ctx context.Context, limit time.Duration) error {
+func (d *nodeDrainWatcher) run(ctx context.Context, limit time.Duration) error {
 	d.began = time.Now()
-	d.heard = d.began
-	ticker := time.NewTicker(drainPoll)
+	d.lastResponse = d.began
+	ticker := time.NewTicker(nodeDrainPoll)
 	defer ticker.Stop()
 	var last *clusterpb.DrainStatusResponse
 	for {
@@ -102,7 +102,11 @@ func (d *drainWatch) run(ctx context.Context, limit time.Duration) error {
 			if done, err := d.check(status); done {
 				return err
 			}
-		case ctx.Err() == nil && !cli.StreamBroken(err): // a new leader may be on its way
+		case ctx.Err() != nil:
+		// The select below reports why the context has ended.
+		case cli.StreamBroken(err):
+		// The cluster may be electing a new leader, so ask again.
+		default:
 			return fmt.Errorf("drain node %s: %w", d.node.GetName(), err)
 		}
 		select {
@@ -110,71 +114,75 @@ func (d *drainWatch) run(ctx context.Context, limit time.Duration) error {
 		case <-ctx.Done():
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				return errs.New(errs.Deadline, "node %s cannot be stopped safely after %s: %s; it stays drained",
-					d.node.GetName(), limit, remaining(last))
+					d.node.GetName(), limit, describeRemaining(last))
 			}
 			return ctx.Err()
 		}
 	}
 }
 
-// check reports whether waiting is over.
-func (d *drainWatch) check(s *clusterpb.DrainStatusResponse) (done bool, err error) {
+// check reports whether waiting is over, and if so, with which error. Otherwise it prints the progress.
+func (d *nodeDrainWatcher) check(s *clusterpb.DrainStatusResponse) (done bool, err error) {
 	name := d.node.GetName()
 	if !s.GetStopped() {
-		d.heard = time.Now()
+		d.lastResponse = time.Now()
 	}
+	streamsSettled := movingStreams(s) == 0 || time.Since(d.began) > streamMoveLimit
+	quorumNeedsNode := s.GetNeeded() >= s.GetVoters()
 	switch {
 	case s.GetNode().GetDrainedAt() == nil:
 		return true, errs.New(errs.Conflict, "node %s is no longer drained: it was restarted, or the drain was canceled", name)
-	case time.Since(d.heard) > maxSilence:
+	case time.Since(d.lastResponse) > maxSilence:
 		return true, errs.New(errs.Unavailable, "node %s does not respond, so it has no clients to move: start it, or remove it with "+
 			"\"waypoint operator raft remove-peer %[1]s\"", name)
-	case s.GetSafeToStop() && (moving(s) == 0 || time.Since(d.began) > streamsMove):
+	case s.GetSafeToStop() && streamsSettled:
 		return true, d.finish(s)
-	case s.GetNeeded() >= s.GetVoters() && !busy(s) && !s.GetStopped():
+	case quorumNeedsNode && !inUse(s) && !s.GetStopped():
 		return true, errs.New(errs.Conflict, "node %s is drained, but without it the cluster has no quorum (%d of %d voters, %d needed): "+
 			"if you stop it, writes and new jobs wait until it is back", name, s.GetReady(), s.GetVoters(), s.GetNeeded())
 	}
-	if text := remaining(s); text != d.printed && !d.json {
+	if text := describeRemaining(s); text != d.printed && !d.json {
 		d.printed = text
 		fmt.Fprintf(d.env.Stdout, "Waiting: %s\n", text)
 	}
 	return false, nil
 }
 
-// moving counts the streams that the node has asked to move.
-func moving(s *clusterpb.DrainStatusResponse) (n uint64) {
+// movingStreams counts the streams that the node has asked to move. These are the streams that were open when the node
+// was drained, except for forwarded ports, which cannot move.
+func movingStreams(s *clusterpb.DrainStatusResponse) (n uint64) {
 	for _, stream := range s.GetStreams() {
-		if stream.GetMethod() != execpb.Exec_Forward_FullMethodName && stream.GetOpenedAt().AsTime().Before(s.GetNode().GetDrainedAt().AsTime()) {
+		openedBefore := stream.GetOpenedAt().AsTime().Before(s.GetNode().GetDrainedAt().AsTime())
+		if openedBefore && stream.GetMethod() != execpb.Exec_Forward_FullMethodName {
 			n++
 		}
 	}
 	return n
 }
 
-// busy reports whether the cluster still depends on the node.
-func busy(s *clusterpb.DrainStatusResponse) bool {
+// inUse reports whether the node is still the leader, or still has instances or runners connected.
+func inUse(s *clusterpb.DrainStatusResponse) bool {
 	return s.GetLeader() || s.GetInstances()+s.GetRunners() > 0
 }
 
-func (d *drainWatch) finish(s *clusterpb.DrainStatusResponse) error {
+func (d *nodeDrainWatcher) finish(s *clusterpb.DrainStatusResponse) error {
 	if d.json {
 		return output.Message(d.env.Stdout, s)
 	}
 	p := printer{w: d.env.Stdout}
 	p.print("Node %s can be stopped now. It stays drained until it restarts.\n", d.node.GetName())
 	for _, stream := range s.GetStreams() {
-		until := "continues through another node"
+		outcome := "continues through another node"
 		if stream.GetMethod() == execpb.Exec_Forward_FullMethodName {
-			until = "ends when this node stops"
+			outcome = "ends when this node stops"
 		}
-		p.print("Still connected, and %s: %s of %s\n", until, streamName(stream.GetMethod()), stream.GetUser())
+		p.print("Still connected, and %s: %s of %s\n", outcome, streamName(stream.GetMethod()), stream.GetUser())
 	}
 	return p.err
 }
 
-// remaining says what the node is waiting for.
-func remaining(s *clusterpb.DrainStatusResponse) string {
+// describeRemaining says what still keeps the node from being stopped. The status is nil if no server has answered.
+func describeRemaining(s *clusterpb.DrainStatusResponse) string {
 	var parts []string
 	add := func(format string, args ...any) { parts = append(parts, fmt.Sprintf(format, args...)) }
 	if s == nil {
@@ -192,7 +200,7 @@ func remaining(s *clusterpb.DrainStatusResponse) string {
 	if n := s.GetRunners(); n > 0 {
 		add("%s connected", amount.Count(n, "runner"))
 	}
-	if n := moving(s); n > 0 {
+	if n := movingStreams(s); n > 0 {
 		add("%s of users connected", amount.Count(n, "stream"))
 	}
 	if s.GetDnsWait() != nil {
@@ -204,7 +212,8 @@ func remaining(s *clusterpb.DrainStatusResponse) string {
 	return strings.Join(parts, ", ")
 }
 
-// ofDeployments names the deployments of the last instances.
+// ofDeployments returns " of " and the names of the deployments whose instances are still connected, if there are
+// only a few deployments. Otherwise it returns "".
 func ofDeployments(groups []*clusterpb.Instances) string {
 	const few = 3
 	if len(groups) == 0 || len(groups) > few {
@@ -217,7 +226,7 @@ func ofDeployments(groups []*clusterpb.Instances) string {
 	return " of " + strings.Join(names, ", ")
 }
 
-// streamName describes a method that takes long.
+// streamName returns what users call a stream of this gRPC method.
 func streamName(method string) string {
 	switch method {
 	case "/waypoint.exec.Exec/Start":

@@ -2,7 +2,6 @@ package operator
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 
@@ -33,13 +32,12 @@ It refuses what "waypoint operator upgrade check" does not find safe, with the s
 			}
 			a, reply, err := assess(ctx, env, conn, target)
 			if err != nil {
-				return unclear(err)
+				return asUnclear(err)
 			}
 			if a.Result != upgrade.Safe {
-				var code cli.ExitCode
-				errors.As(resultCode(a.Result), &code)
-				refusal := errs.New(errs.Conflict, "no plan for an upgrade to %s\n%sSee \"waypoint operator upgrade check\".", a.Release, output.Paragraph(a.Answer, "", reportWidth))
-				return cli.WithExitCode(refusal, int(code))
+
+				refusal := errs.New(errs.Conflict, "no plan for an upgrade to %s\n%sSee \"waypoint operator upgrade check\".", a.Release, reportParagraph(a.Answer))
+				return cli.WithExitCode(refusal, exitCodeOf(a.Result))
 			}
 			plan := upgrade.NewPlan(a, reply)
 			if conn.JSON {
@@ -52,9 +50,10 @@ It refuses what "waypoint operator upgrade check" does not find safe, with the s
 
 func showPlan(w io.Writer, a *upgrade.Assessment, plan *upgrade.Plan) error {
 	p := printer{w: w}
-	p.print("%s", output.Paragraph(a.Answer, "", reportWidth))
+	p.print("%s", reportParagraph(a.Answer))
 	if len(plan.Steps) > 0 && plan.Interrupts {
-		p.print("%s", output.Paragraph("With fewer than three voters there is no quorum while one restarts: writes and new jobs wait meanwhile.", "", reportWidth))
+		const warning = "With fewer than three voters there is no quorum while one restarts: writes and new jobs wait meanwhile."
+		p.print("%s", reportParagraph(warning))
 	}
 	for i, step := range plan.Steps {
 		p.print("\n%d. %s (%s, %s, release %s)\n", i+1, step.Name, step.Role, step.Addr, step.Release)

@@ -23,9 +23,8 @@ const (
 	maxTarget     = 64 << 10         // bytes of a version.json
 )
 
-// readTarget returns the build to upgrade to: that of another waypoint binary, one that
-// "waypoint version -client -json" has written to a file, or without a path this
-// program's.
+// readTarget returns the build to upgrade to. The path is that of another waypoint binary, or of a file with the
+// output of "waypoint version -client -json". Without a path, the target is this program.
 func readTarget(ctx context.Context, env *cli.Env, path string) (*versionpb.Build, error) {
 	if path == "" {
 		return version.Build(), nil
@@ -45,7 +44,7 @@ func readTarget(ctx context.Context, env *cli.Env, path string) (*versionpb.Buil
 	return build, nil
 }
 
-// readVersionFile returns the content of a file that begins with "{", otherwise nil.
+// readVersionFile returns the content of a file if it begins with "{", like JSON. For any other file it returns nil.
 func readVersionFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -71,7 +70,8 @@ func askBinary(ctx context.Context, env *cli.Env, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, targetTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, "version", "-client", "-json")
-	cmd.Env, cmd.WaitDelay = []string{"PATH=" + env.Getenv("PATH")}, time.Second
+	cmd.Env = []string{"PATH=" + env.Getenv("PATH")}
+	cmd.WaitDelay = time.Second
 	out := &limitedBuffer{left: maxTarget}
 	cmd.Stdout = out
 	err := cmd.Run()

@@ -143,8 +143,8 @@ Afterwards, when it suits you, upgrade:
 `, "operator", "upgrade", "plan", target)
 }
 
-// drains makes the cluster answer DrainStatus with these, the last one forever.
-func drains(w *clitest.Fixture, answers ...*clusterpb.DrainStatusResponse) {
+// answerNodeDrain makes the cluster answer DrainStatus with these, the last one forever.
+func answerNodeDrain(w *clitest.Fixture, answers ...*clusterpb.DrainStatusResponse) {
 	node := &clusterpb.Node{Id: idB, Name: "n2", DrainedAt: clitest.Ago(time.Minute)}
 	w.Cluster.Answer(clusterAPI+"Drain", &clusterpb.DrainResponse{Node: node})
 	next := 0
@@ -161,7 +161,7 @@ func drains(w *clitest.Fixture, answers ...*clusterpb.DrainStatusResponse) {
 func TestDrainWaitsUntilTheNodeCanBeStopped(t *testing.T) {
 	t.Parallel()
 	w := newTestEnv(t)
-	drains(w,
+	answerNodeDrain(w,
 		&clusterpb.DrainStatusResponse{Leader: true, Instances: 2, Runners: 1, Voters: 3, Ready: 1, Needed: 2,
 			Connected: []*clusterpb.Instances{{App: web(), DeploymentSequence: 3}}},
 		&clusterpb.DrainStatusResponse{Instances: 1, Voters: 3, Ready: 2, Needed: 2},
@@ -178,9 +178,9 @@ Still connected, and continues through another node: log reader of ann
 
 func TestDrainSaysWhyANodeCannotBeStopped(t *testing.T) {
 	w := newTestEnv(t)
-	drains(w, &clusterpb.DrainStatusResponse{Voters: 2, Ready: 1, Needed: 2})
+	answerNodeDrain(w, &clusterpb.DrainStatusResponse{Voters: 2, Ready: 1, Needed: 2})
 	w.Fails(cli.ExitFailure, "without it the cluster has no quorum (1 of 2 voters, 2 needed)", "operator", "upgrade", "drain", "n2")
-	drains(w, &clusterpb.DrainStatusResponse{Node: &clusterpb.Node{Id: idB, Name: "n2"}})
+	answerNodeDrain(w, &clusterpb.DrainStatusResponse{Node: &clusterpb.Node{Id: idB, Name: "n2"}})
 	w.Fails(cli.ExitFailure, "node n2 is no longer drained", "operator", "upgrade", "drain", "n2")
 	w.Cluster.Refuse(clusterAPI+"Drain", errs.Conflict, "node n1 is drained")
 	w.Fails(cli.ExitFailure, "drain node n2: node n1 is drained", "operator", "upgrade", "drain", "n2")

@@ -13,7 +13,7 @@ import (
 	"waypoint/errs"
 )
 
-// letsEncrypt is the ACME directory that most use.
+// letsEncrypt is the ACME directory of Let's Encrypt, which -acme=letsencrypt stands for.
 const letsEncrypt = "https://acme-v02.api.letsencrypt.org/directory"
 
 // URLCommand returns the command "operator url".
@@ -62,41 +62,52 @@ When -acme changes, all certificates are ordered again. Each old one serves unti
 			if email != "" {
 				change.AcmeEmail = &email
 			}
-			switch acme {
-			case "":
-			case "letsencrypt":
-				change.AcmeDirectory = new(letsEncrypt)
-			case "off":
-				change.AcmeDirectory = new("")
-			default:
-				change.AcmeDirectory = &acme
-			}
+			change.AcmeDirectory = acmeDirectory(acme)
 			req, err := binding.request(env, change)
 			if err != nil {
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				now, err := urlSettings(ctx, hostnamepb.NewHostnameServiceClient(cc), req)
+				settings, err := urlSettings(ctx, hostnamepb.NewHostnameServiceClient(cc), req)
 				if err != nil {
 					return err
 				}
-				if change.GetPublic() != "" && now.GetPublic() == "" || change.GetCaa() != "" && now.GetCaa() == "" {
+				publicIgnored := change.GetPublic() != "" && settings.GetPublic() == ""
+				caaIgnored := change.GetCaa() != "" && settings.GetCaa() == ""
+				if publicIgnored || caaIgnored {
 					return errs.New(errs.Unimplemented, "the server has ignored -public and -caa, which need release 0.2: see \"waypoint operator upgrade check\"")
 				}
-				if now.GetOff() {
-					return conn.Show(env, now, output.Linef("URLs are off. Turn them on with \"waypoint operator url -domain=DOMAIN\"."))
-				}
-				text := fmt.Sprintf("Apps are served at APP.%s.", now.GetDomain()) + describePublic(now)
-				if from := now.GetAcmeDirectory(); from != "" {
-					text += "\nCertificates are ordered from " + from + describeBinding(now) + "."
-				}
-				return conn.Show(env, now, output.Linef("%s", text))
+				return conn.Show(env, settings, output.Linef("%s", describeURLSettings(settings)))
 			})
 		},
 	}
 }
 
-// urlSettings changes the settings that are set, and returns all of them.
+// acmeDirectory returns the setting for a value of -acme. It returns nil, which changes nothing, for an empty value.
+func acmeDirectory(value string) *string {
+	switch value {
+	case "":
+		return nil
+	case "letsencrypt":
+		return new(letsEncrypt)
+	case "off":
+		return new("")
+	}
+	return &value
+}
+
+func describeURLSettings(settings *hostnamepb.Settings) string {
+	if settings.GetOff() {
+		return `URLs are off. Turn them on with "waypoint operator url -domain=DOMAIN".`
+	}
+	text := fmt.Sprintf("Apps are served at APP.%s.", settings.GetDomain()) + describePublic(settings)
+	if directory := settings.GetAcmeDirectory(); directory != "" {
+		text += "\nCertificates are ordered from " + directory + describeBinding(settings) + "."
+	}
+	return text
+}
+
+// urlSettings changes the settings that the request sets, if it sets any, and returns all settings.
 func urlSettings(ctx context.Context, api hostnamepb.HostnameServiceClient, req *hostnamepb.SetSettingsRequest) (*hostnamepb.Settings, error) {
 	if proto.Size(req.GetSettings()) == 0 && req.GetAcmeEabId() == "" {
 		reply, err := api.GetSettings(ctx, &hostnamepb.GetSettingsRequest{})

@@ -8,7 +8,7 @@ import (
 	"waypoint/command/output"
 )
 
-// bindingFlags are those of "operator url" for an External Account Binding.
+// bindingFlags are the flags of "operator url" for an External Account Binding, which some ACME servers require.
 type bindingFlags struct{ id, key string }
 
 func (b *bindingFlags) define(f *cli.Flags) {
@@ -16,7 +16,7 @@ func (b *bindingFlags) define(f *cli.Flags) {
 	f.String(&b.key, "acme-eab-key", "", complete.PredictFiles("*"), "its HMAC `key`; @file reads it from a file, @- from standard input")
 }
 
-// request returns the request for a change, with the binding if there is one.
+// request returns the request for a change of the settings, with the binding if the flags give one.
 func (b *bindingFlags) request(env *cli.Env, change *hostnamepb.Settings) (*hostnamepb.SetSettingsRequest, error) {
 	if (b.id == "") != (b.key == "") {
 		return nil, cli.Usagef("-acme-eab-id and -acme-eab-key need each other")

@@ -44,8 +44,11 @@ Exit code 0: everything works. 1: something does not. 3: the cluster could not b
 			if checker.Resolvers, err = resolvers(resolver); err != nil {
 				return err
 			}
-			if err := conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error { return describeURLs(ctx, cc, &checker) }); err != nil {
-				return unclear(err)
+			err = conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				return prepareChecker(ctx, cc, &checker)
+			})
+			if err != nil {
+				return asUnclear(err)
 			}
 			if checker.Settings.GetOff() {
 				return errs.New(errs.Conflict, "URLs are off: turn them on with \"waypoint operator url -domain=DOMAIN\"")
@@ -67,7 +70,8 @@ Exit code 0: everything works. 1: something does not. 3: the cluster could not b
 	}
 }
 
-// resolvers returns IP:port of the resolver that was given, or of those of the system.
+// resolvers returns the address (IP:port) of the resolver that was given, or else the addresses of the system's
+// resolvers.
 func resolvers(given string) (addrs []string, err error) {
 	if addr, err := netip.ParseAddr(given); err == nil {
 		return []string{netip.AddrPortFrom(addr, 53).String()}, nil
@@ -88,8 +92,8 @@ func resolvers(given string) (addrs []string, err error) {
 	return addrs, nil
 }
 
-// describeURLs fills in what the cluster says about itself.
-func describeURLs(ctx context.Context, cc cli.Conn, checker *check.Checker) error {
+// prepareChecker gives the checker the cluster's URL settings, hostnames and nodes.
+func prepareChecker(ctx context.Context, cc cli.Conn, checker *check.Checker) error {
 	api := hostnamepb.NewHostnameServiceClient(cc)
 	settings, err := api.GetSettings(ctx, &hostnamepb.GetSettingsRequest{})
 	if err != nil {
@@ -103,7 +107,8 @@ func describeURLs(ctx context.Context, cc cli.Conn, checker *check.Checker) erro
 	if err != nil {
 		return fmt.Errorf("list members: %w", err)
 	}
-	checker.Settings, checker.Hostnames = settings.GetSettings(), hostnames.GetHostnames()
+	checker.Settings = settings.GetSettings()
+	checker.Hostnames = hostnames.GetHostnames()
 	for _, m := range members.GetMembers() {
 		checker.Nodes = append(checker.Nodes, m.GetNode())
 	}
@@ -114,12 +119,12 @@ func describeURLs(ctx context.Context, cc cli.Conn, checker *check.Checker) erro
 func showURLReport(w io.Writer, style output.Style, r *check.Report) error {
 	var text strings.Builder
 	paragraph := func(format string, args ...any) {
-		text.WriteString("\n" + output.Paragraph(output.Escape(fmt.Sprintf(format, args...)), "", reportWidth))
+		text.WriteString("\n" + reportParagraph(output.Escape(fmt.Sprintf(format, args...))))
 	}
 	table := func(t *output.Table) {
 		if t.Len() > 0 {
 			text.WriteString("\n")
-			_ = t.Write(&text) // a builder takes everything
+			_ = t.Write(&text) // Writing to a strings.Builder never fails.
 		}
 	}
 	if r.Problems == 0 {
