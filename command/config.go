@@ -50,7 +50,7 @@ func (c *configScope) resolve(env *cli.Env) (*configpb.Scope, error) {
 	return &configpb.Scope{Project: sel.Project, App: sel.App, Workspace: sel.Workspace}, nil
 }
 
-// condition is the flag -if-version.
+// condition holds the flag -if-version.
 type condition struct {
 	flags   *cli.Flags
 	version uint
@@ -148,9 +148,11 @@ func readChange(env *cli.Env, arg string, file *configpb.File) (*configpb.Change
 	return &configpb.Change{Name: name, Value: value, File: file}, nil
 }
 
-// warnInvisible names what an editor does not show in a file with one value, such as a password.
+// warnInvisible warns if a value from a file, such as a password, is empty or has space around it, because an editor
+// does not show that.
 func warnInvisible(env *cli.Env, name, value string) {
-	switch trimmed := strings.TrimSpace(value); {
+	trimmed := strings.TrimSpace(value)
+	switch {
 	case value == "":
 		fmt.Fprintf(output.Escaping(env.Stderr), "Warning: the value of %s is empty.\n", name)
 	case trimmed != value && !strings.Contains(trimmed, "\n"):
@@ -192,7 +194,7 @@ func configDeleteCommand() *cli.Command {
 func changeConfig(ctx context.Context, env *cli.Env, conn *cli.Connection, request *configpb.SetRequest) error {
 	return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 		api := configpb.NewConfigClient(cc)
-		existed, err := toDelete(ctx, api, request)
+		existed, err := existingDeletions(ctx, api, request)
 		if err != nil {
 			return err
 		}
@@ -228,9 +230,9 @@ func changeConfig(ctx context.Context, env *cli.Env, conn *cli.Connection, reque
 	})
 }
 
-// toDelete reports which of the variables to delete exist, so that a mistyped name
+// existingDeletions reports, by name, which of the variables that a request deletes exist, so that a mistyped name
 // does not look deleted.
-func toDelete(ctx context.Context, api configpb.ConfigClient, request *configpb.SetRequest) (map[string]bool, error) {
+func existingDeletions(ctx context.Context, api configpb.ConfigClient, request *configpb.SetRequest) (map[string]bool, error) {
 	existed := map[string]bool{}
 	for _, change := range request.GetChanges() {
 		if !change.GetDelete() {
@@ -293,7 +295,9 @@ func configGetCommand() *cli.Command {
 				if conn.JSON && !show {
 					return output.Message(env.Stdout, reply, "waypoint.config.Variable.value")
 				}
-				return conn.Show(env, reply, output.TableOrHint(variableTable(env, reply.GetVariables(), show, name != ""), "No variables for "+output.ConfigScope(request.GetScope())+". Set one with \"waypoint config set NAME=VALUE\"."))
+				table := variableTable(env, reply.GetVariables(), show, name != "")
+				hint := "No variables for " + output.ConfigScope(request.GetScope()) + `. Set one with "waypoint config set NAME=VALUE".`
+				return conn.Show(env, reply, output.TableOrHint(table, hint))
 			})
 		},
 	}
@@ -318,6 +322,8 @@ func (c *configScope) read(env *cli.Env, effective bool) (*configpb.Scope, error
 	return &configpb.Scope{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace()}, nil
 }
 
+// variableTable lists variables, with their values if show is set. A value that does not fit into a cell is printed
+// below its row; for the content of a file, that also needs withFiles.
 func variableTable(env *cli.Env, variables []*configpb.Variable, show, withFiles bool) *output.Table {
 	table := output.NewTable("NAME", "FOR", "TARGET", "FROM", "VERSION", "CHANGED", "VALUE")
 	for _, v := range variables {

@@ -45,9 +45,10 @@ func (e *envFiles) check() error {
 	return nil
 }
 
-// envImport is what an import does. It has no values.
+// envImport is the result of importing .env files, and the output with -json. Only Variables has the values of
+// variables.
 type envImport struct {
-	Variables []output.JSON `json:"variables"` // as without -env-file
+	Variables []output.JSON `json:"variables"` // those that were set, as "config set -json" prints them
 	Added     []string      `json:"added"`
 	Changed   []string      `json:"changed"`
 	Unchanged []string      `json:"unchanged"`
@@ -55,15 +56,24 @@ type envImport struct {
 	Warnings  []envNote     `json:"warnings"`
 }
 
+// envNote is a remark about a line of a .env file.
 type envNote struct {
 	File    string `json:"file"`
 	Line    int    `json:"line"`
 	Message string `json:"message"`
 }
 
-// run sets the variables of the files and of the arguments, except those that have their value already.
+// run sets the variables of the files and of the arguments, except for variables that already have their value.
 func (e *envFiles) run(ctx context.Context, env *cli.Env, conn *cli.Connection, scope *configpb.Scope, args []*configpb.Change) error {
-	result := &envImport{[]output.JSON{}, []string{}, []string{}, []string{}, []envNote{}, []envNote{}}
+	// JSON has empty lists, not null.
+	result := &envImport{
+		Variables: []output.JSON{},
+		Added:     []string{},
+		Changed:   []string{},
+		Unchanged: []string{},
+		Skipped:   []envNote{},
+		Warnings:  []envNote{},
+	}
 	values := map[string]string{}
 	for _, path := range e.paths {
 		if err := result.read(env, path, values); err != nil {
@@ -79,7 +89,8 @@ func (e *envFiles) run(ctx context.Context, env *cli.Env, conn *cli.Connection, 
 		if err != nil {
 			return fmt.Errorf("get configuration of %s: %w", output.ConfigScope(scope), err)
 		}
-		if request := result.compare(scope, values, current.GetVariables()); len(request.GetChanges()) > 0 && !e.dryRun {
+		request := result.compare(scope, values, current.GetVariables())
+		if len(request.GetChanges()) > 0 && !e.dryRun {
 			reply, err := api.Set(ctx, request)
 			if err != nil {
 				return fmt.Errorf("change %s of %s: %w", amount.Count(len(request.GetChanges()), "variable"), output.ConfigScope(scope), err)
@@ -106,11 +117,11 @@ func (r *envImport) read(env *cli.Env, path string, values map[string]string) er
 		isSet := slices.ContainsFunc(env.Environ, func(entry string) bool { return strings.HasPrefix(entry, name+"=") })
 		return env.Getenv(name), isSet && !isConnectionVariable(name)
 	})
-	lines := map[string]int{}
+	note := func(to *[]envNote, line int, format string, args ...any) {
+		*to = append(*to, envNote{File: cli.InputName(path), Line: line, Message: fmt.Sprintf(format, args...)})
+	}
+	lines := map[string]int{} // in which each variable was last set
 	for _, entry := range entries {
-		note := func(to *[]envNote, line int, format string, args ...any) {
-			*to = append(*to, envNote{cli.InputName(path), line, fmt.Sprintf(format, args...)})
-		}
 		if reason := skipReason(entry); reason != "" {
 			note(&r.Skipped, entry.Line, "%s", reason)
 			continue
@@ -124,7 +135,8 @@ func (r *envImport) read(env *cli.Env, path string, values map[string]string) er
 		if len(entry.Inherited) > 0 {
 			note(&r.Warnings, entry.Line, "%s has the value of $%s in this shell", entry.Name, strings.Join(entry.Inherited, " and $"))
 		}
-		values[entry.Name], lines[entry.Name] = entry.Value, entry.Line
+		values[entry.Name] = entry.Value
+		lines[entry.Name] = entry.Line
 	}
 	return err
 }
@@ -134,7 +146,7 @@ func isConnectionVariable(name string) bool { return strings.HasPrefix(name, "WA
 
 func skipReason(entry envfile.Entry) string {
 	switch {
-	case entry.NoValue && entry.Name != strings.ToUpper(entry.Name): // it may be the rest of a password
+	case entry.NoValue && entry.Name != strings.ToUpper(entry.Name): // The message does not repeat the line, which may be the rest of a password.
 		return `the line has no "="`
 	case entry.NoValue:
 		return entry.Name + ` has no "=" and is not set in this shell`
@@ -146,7 +158,8 @@ func skipReason(entry envfile.Entry) string {
 	return ""
 }
 
-// compare returns the request that gives variables these values.
+// compare records which variables are added, changed and unchanged, and returns the request that sets the added and
+// changed ones.
 func (r *envImport) compare(scope *configpb.Scope, values map[string]string, current []*configpb.Variable) *configpb.SetRequest {
 	byName := map[string]*configpb.Variable{}
 	for _, v := range current {
@@ -154,7 +167,8 @@ func (r *envImport) compare(scope *configpb.Scope, values map[string]string, cur
 	}
 	request := &configpb.SetRequest{}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		switch old := byName[name]; {
+		old := byName[name]
+		switch {
 		case old == nil:
 			r.Added = append(r.Added, name)
 		case old.GetValue() != values[name] || old.GetFile() != nil:

@@ -30,7 +30,7 @@ func configFileFlags(f *cli.Flags) *configFile {
 	return c
 }
 
-// resolve returns the file for the variable in args; nil means the environment.
+// resolve returns the file to which instances write the variable in args. It returns nil for an environment variable.
 func (c *configFile) resolve(args []string) (*configpb.File, error) {
 	if !c.flags.IsSet("file") {
 		if c.flags.IsSet("mode") || c.flags.IsSet("owner") {
@@ -46,10 +46,11 @@ func (c *configFile) resolve(args []string) (*configpb.File, error) {
 		return nil, cli.Usagef("-file=%s: use an absolute path without \"..\", \"//\" or a trailing \"/\"", c.path)
 	}
 	if c.flags.IsSet("mode") {
-		var ok bool
-		if file.Mode, ok = projectfile.ParseFileMode(c.mode); !ok {
+		mode, ok := projectfile.ParseFileMode(c.mode)
+		if !ok {
 			return nil, cli.Usagef("-mode=%s: use octal permissions from 0001 to 0777, such as 0640", c.mode)
 		}
+		file.Mode = mode
 	}
 	return file, nil
 }
@@ -69,8 +70,10 @@ const maxShownValue = 60
 func formatValue(v *configpb.Variable) (cell string, fits bool) {
 	value := v.GetValue()
 	line := strings.TrimSuffix(value, "\n")
+	isOneLine := !strings.ContainsFunc(line, unicode.IsControl)
+	isLongFile := v.GetFile() != nil && utf8.RuneCountInString(line) > maxShownValue
 	switch {
-	case !strings.ContainsFunc(line, unicode.IsControl) && (v.GetFile() == nil || utf8.RuneCountInString(line) <= maxShownValue):
+	case isOneLine && !isLongFile:
 		return line, true
 	case v.GetFile() == nil:
 		return "(" + amount.Count(1+strings.Count(line, "\n"), "line") + ")", false

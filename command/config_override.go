@@ -18,10 +18,12 @@ func warnOverridden(ctx context.Context, env *cli.Env, cc cli.Conn, set []*confi
 	if len(set) == 0 {
 		return
 	}
-	scope, names := set[0].GetScope(), map[string]bool{} // all have the same
+	scope := set[0].GetScope() // One command sets all of its variables in the same scope.
 	if scope.GetProject() == "" || scope.GetApp() != "" {
-		return // there may be many apps, or the value overrides the file's
+		// A global variable may concern too many apps to check, and the variable of an app overrides the project file.
+		return
 	}
+	names := map[string]bool{}
 	for _, v := range set {
 		names[v.GetName()] = true
 	}
@@ -33,14 +35,14 @@ func warnOverridden(ctx context.Context, env *cli.Env, cc cli.Conn, set []*confi
 	}
 	for _, a := range status.GetApps() {
 		app := a.GetApp()
-		used, err := configpb.NewConfigClient(cc).ListNames(ctx, &configpb.GetRequest{
-			Effective: true, Scope: &configpb.Scope{Project: app.GetProject(), App: app.GetApp(), Workspace: app.GetWorkspace()},
-		})
+		appScope := &configpb.Scope{Project: app.GetProject(), App: app.GetApp(), Workspace: app.GetWorkspace()}
+		used, err := configpb.NewConfigClient(cc).ListNames(ctx, &configpb.GetRequest{Effective: true, Scope: appScope})
 		if err != nil {
 			return
 		}
 		for _, v := range used.GetVariables() {
-			if names[v.GetName()] && v.GetScope().GetDeployment() != "" {
+			fromProjectFile := v.GetScope().GetDeployment() != ""
+			if names[v.GetName()] && fromProjectFile {
 				fmt.Fprintf(env.Stderr, "%s keeps its own %s, from its %s. To replace that too, add -app=%s.\n", output.AppPath(app), v.GetName(), projectfile.FileName, app.GetApp())
 			}
 		}

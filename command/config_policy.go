@@ -39,7 +39,7 @@ func (p *policyFlags) check() error {
 	return nil
 }
 
-func (p *policyFlags) any() bool {
+func (p *policyFlags) given() bool {
 	return p.flags.IsSet("reload") || p.flags.IsSet("signal") || p.flags.IsSet("max-unavailable")
 }
 
@@ -100,27 +100,27 @@ If the config block of the project file sets any part of the policy, each "waypo
 // runPolicy changes the policy if there are flags, and shows it. It leaves fields
 // unset that nobody has set, so that they keep following the default.
 func runPolicy(ctx context.Context, env *cli.Env, api configpb.ConfigClient, conn *cli.Connection, ref *apppb.Ref, change *policyFlags) error {
-	was, err := api.GetPolicy(ctx, &configpb.GetPolicyRequest{Project: ref.GetProject(), App: ref.GetApp()})
+	current, err := api.GetPolicy(ctx, &configpb.GetPolicyRequest{Project: ref.GetProject(), App: ref.GetApp()})
 	if err != nil {
 		return fmt.Errorf("get the policy of %s/%s: %w", ref.GetProject(), ref.GetApp(), err)
 	}
 	human := func(policy *configpb.Policy) func(io.Writer) error {
 		return func(w io.Writer) error { return showPolicy(w, ref, policy) }
 	}
-	if !change.any() {
-		return conn.Show(env, was, human(was.GetPolicy()))
+	if !change.given() {
+		return conn.Show(env, current, human(current.GetPolicy()))
 	}
-	policy := was.GetSet()
+	policy := current.GetSet()
 	if policy == nil {
-		policy = was.GetPolicy() // older servers only send this
+		policy = current.GetPolicy() // Older servers do not say which fields were set.
 	}
 	request := &configpb.SetPolicyRequest{Project: ref.GetProject(), App: ref.GetApp(), Policy: policy}
 	change.apply(request.GetPolicy())
-	now, err := api.SetPolicy(ctx, request)
+	changed, err := api.SetPolicy(ctx, request)
 	if err != nil {
 		return fmt.Errorf("change the policy of %s/%s: %w", ref.GetProject(), ref.GetApp(), err)
 	}
-	return conn.Show(env, now, human(now.GetPolicy()))
+	return conn.Show(env, changed, human(changed.GetPolicy()))
 }
 
 func showPolicy(w io.Writer, ref *apppb.Ref, policy *configpb.Policy) error {

@@ -19,11 +19,11 @@ type contextOutput struct {
 	Default bool     `json:"default"`
 	Addrs   []string `json:"addrs"`
 	CA      string   `json:"ca"`
-	Token   bool     `json:"token"` // whether the context has one
+	Token   bool     `json:"token"` // whether the context has a token
 	File    string   `json:"file"`
 }
 
-func showContext(store *contexts.Store, name string) (*contextOutput, error) {
+func readContext(store *contexts.Store, name string) (*contextOutput, error) {
 	c, err := store.Get(name)
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func listContexts(env *cli.Env, store *contexts.Store, asJSON bool) error {
 	list := make([]*contextOutput, 0, len(names))
 	table := output.NewTable("", "NAME", "ADDRESSES", "CA")
 	for _, name := range names {
-		c, err := showContext(store, name)
+		c, err := readContext(store, name)
 		if err != nil {
 			// One corrupt file must not hide the others.
 			fmt.Fprintf(env.Stderr, "Warning: %s\n", output.Escape(err.Error()))
@@ -88,9 +88,9 @@ func listContexts(env *cli.Env, store *contexts.Store, asJSON bool) error {
 	return table.Write(env.Stdout)
 }
 
-// changeContext returns the Run function of a command that changes the context NAME
-// and then prints done.
-func changeContext(change func(*contexts.Store, string) error, done string) func(context.Context, *cli.Env, []string) error {
+// changeContext returns the Run function of a command that changes the context NAME. Afterwards the command prints
+// done, which is a format for the name.
+func changeContext(change func(*contexts.Store, string) error, done string) cli.RunFunc {
 	return func(_ context.Context, env *cli.Env, args []string) error {
 		name, err := cli.OneArg(args, "NAME")
 		if err != nil {
@@ -159,11 +159,14 @@ func createContext(env *cli.Env, name string, c *contexts.Context, replace, use 
 	if err != nil {
 		return err
 	}
-	if _, err := store.Get(name); !replace && !errs.Is(err, errs.NotFound) {
-		if err != nil {
+	if !replace {
+		_, err := store.Get(name)
+		if err == nil {
+			return errs.New(errs.AlreadyExists, "context %q already exists; replace it with -replace", name)
+		}
+		if !errs.Is(err, errs.NotFound) {
 			return err
 		}
-		return errs.New(errs.AlreadyExists, "context %q already exists; replace it with -replace", name)
 	}
 	if err := store.Put(name, c); err != nil {
 		return err
@@ -219,7 +222,7 @@ func contextInspectCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			c, err := showContext(store, name)
+			c, err := readContext(store, name)
 			if err != nil {
 				return err
 			}

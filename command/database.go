@@ -40,17 +40,19 @@ func listDatabases(ctx context.Context, cc cli.Conn, ref *apppb.Ref) ([]*databas
 	return reply.GetDatabases(), nil
 }
 
-// withDatabase connects and runs fn with the database that the arguments name, or the only one.
-func withDatabase(c *cli.Connection, ctx context.Context, env *cli.Env, where *cli.Scope, args []string,
-	fn func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error) error {
+// databaseFunc is what a command does with the database that the user has selected.
+type databaseFunc func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error
+
+// withDatabase connects and runs fn with the database that the arguments name, or with the project's only database.
+func withDatabase(ctx context.Context, env *cli.Env, conn *cli.Connection, scope *cli.Scope, args []string, fn databaseFunc) error {
 	if len(args) > 1 {
 		return cli.Usagef("name one database, not %d", len(args))
 	}
-	sel, err := where.Select(env)
+	sel, err := scope.Select(env)
 	if err != nil {
 		return err
 	}
-	return c.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+	return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 		list, err := listDatabases(ctx, cc, &apppb.Ref{Project: sel.Project, Workspace: sel.Workspace})
 		if err != nil {
 			return err
@@ -63,12 +65,15 @@ func withDatabase(c *cli.Connection, ctx context.Context, env *cli.Env, where *c
 	})
 }
 
+// chooseDatabase returns the database with this name. Without a name, it returns the only database of the workspace,
+// or else the only database of the project file.
 func chooseDatabase(list []*databasepb.Status, sel *cli.Selection, name string) (*databasepb.Status, error) {
 	names := strings.Join(namesOfDatabases(list), ", ")
 	switch {
 	case len(list) == 0:
 		return nil, errs.New(errs.NotFound, "project %s has no database in workspace %s: add a database block to its file and run \"waypoint up\"", sel.Project, sel.Workspace)
 	case name != "":
+		// The user has chosen.
 	case len(list) == 1:
 		return list[0], nil
 	case sel.File != nil && len(sel.File.Databases) == 1:
@@ -86,7 +91,7 @@ func chooseDatabase(list []*databasepb.Status, sel *cli.Selection, name string) 
 
 func databaseStatusCommand() *cli.Command {
 	f := cli.NewFlags()
-	where := cli.ProjectScopeFlags(f)
+	scope := cli.ProjectScopeFlags(f)
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "Show the members and backups of databases",
@@ -102,7 +107,7 @@ The exit code is 0 also if a database needs attention: with -json, look at "heal
 			if len(args) > 1 {
 				return cli.Usagef("name one database, not %d", len(args))
 			}
-			ref, err := where.Filter(env)
+			ref, err := scope.Filter(env)
 			if err != nil {
 				return err
 			}
@@ -115,7 +120,8 @@ The exit code is 0 also if a database needs attention: with -json, look at "heal
 				if len(list) == 0 && ref.App != "" {
 					return errs.New(errs.NotFound, "there is no database %q: see \"waypoint database status\"", ref.App)
 				}
-				return conn.Show(env, &databasepb.ListDatabasesResponse{Databases: list}, func(w io.Writer) error { return showDatabases(w, env, list) })
+				reply := &databasepb.ListDatabasesResponse{Databases: list}
+				return conn.Show(env, reply, func(w io.Writer) error { return showDatabases(w, env, list) })
 			})
 		},
 	}
@@ -138,7 +144,8 @@ func showDatabases(w io.Writer, env *cli.Env, list []*databasepb.Status) error {
 		table := output.NewTable("MEMBER", "MACHINE", "ROLE", "STATE", "LAG", "INSTANCE")
 		for _, m := range s.GetMembers() {
 			lag := ""
-			if m.GetRole() > databasepb.Role_ROLE_PRIMARY || m.GetLagBytes() > 0 {
+			isReplica := m.GetRole() > databasepb.Role_ROLE_PRIMARY
+			if isReplica || m.GetLagBytes() > 0 {
 				lag = amount.Bytes(m.GetLagBytes())
 			}
 			table.Row(m.GetMember().GetName(), m.GetMember().GetHost(), m.GetRole().Text(), m.GetState(), lag, output.ShortID(m.GetInstanceId()))
@@ -158,7 +165,8 @@ func databaseMark(s *databasepb.Status) string {
 }
 
 func databaseFields(env *cli.Env, s *databasepb.Status) *output.Fields {
-	spec, backups := s.GetDatabase().GetSpec(), s.GetDatabase().GetBackups().GetStatus()
+	spec := s.GetDatabase().GetSpec()
+	backups := s.GetDatabase().GetBackups().GetStatus()
 	var fields output.Fields
 	fields.Add("Image", fmt.Sprintf("%s (%s)", spec.GetBaseImage(), spec.GetFormat()))
 	traits := engines.TraitsOf(s.GetDatabase())
@@ -173,7 +181,9 @@ func databaseFields(env *cli.Env, s *databasepb.Status) *output.Fields {
 	if db := s.GetDatabase(); db.FirstName() != db.Name() {
 		fields.Add("Created as", db.FirstName())
 	}
-	fields.Add("Backups", fmt.Sprintf("every %s, kept %s, %s", amount.Span(spec.GetBackupEvery().AsDuration()), amount.Span(spec.GetBackupKeep().AsDuration()), spec.Whereabouts()))
+	every := amount.Span(spec.GetBackupEvery().AsDuration())
+	kept := amount.Span(spec.GetBackupKeep().AsDuration())
+	fields.Add("Backups", fmt.Sprintf("every %s, kept %s, %s", every, kept, spec.Whereabouts()))
 	fields.Add("Newest backup", agoOr(env, backups.GetBackedUpAt(), "none yet"))
 	fields.Add("Restore tested", agoOr(env, backups.GetTestedAt(), "not yet"))
 	if s.GetBackupAlarm() != "" {
@@ -200,7 +210,7 @@ func restoredAt(env *cli.Env, origin *databasepb.Origin, snapshots bool) string 
 	return words + origin.GetAt().AsTime().In(env.Now().Location()).Format(restoreTimeLayout)
 }
 
-// showDatabaseLines prints one line for each database, and one for its alarm.
+// showDatabaseLines prints one line for each database, and a second line if its backups have an alarm.
 func showDatabaseLines(w io.Writer, list []*databasepb.Status) {
 	for i, s := range list {
 		if i == 0 {

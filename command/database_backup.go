@@ -13,15 +13,18 @@ import (
 )
 
 const (
-	databasePoll     = 500 * time.Millisecond
-	databaseProgress = 30 * time.Second // between lines that say that the work goes on
+	databasePoll = 500 * time.Millisecond
+	// While a command waits for a database, a terminal shows the progress after databaseFirstProgress, and then after
+	// every databaseProgress.
+	databaseFirstProgress = 2 * time.Second
+	databaseProgress      = 30 * time.Second
 )
 
 func databaseBackupCommand() *cli.Command {
 	f := cli.NewFlags()
 	var test bool
 	f.Bool(&test, "test", "make no backup, but restore the newest one beside the database and check it")
-	where := cli.ProjectScopeFlags(f)
+	scope := cli.ProjectScopeFlags(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Back up a database now, or test its backups",
@@ -34,13 +37,14 @@ func databaseBackupCommand() *cli.Command {
 		Flags:    f,
 		Complete: f.FromCluster(databaseNames),
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			return withDatabase(conn, ctx, env, where, args, func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
+			return withDatabase(ctx, env, conn, scope, args, func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
 				began := env.Now()
 				status, err := requestBackup(ctx, env, cc, status, test)
 				if err != nil {
 					return err
 				}
-				db, took := status.GetDatabase(), amount.Took(env.Now().Sub(began))
+				db := status.GetDatabase()
+				took := amount.Took(env.Now().Sub(began))
 				if test {
 					return conn.Show(env, status, output.Linef("Restored and checked the backups of %s in %s.", db.Name(), took))
 				}
@@ -52,7 +56,8 @@ func databaseBackupCommand() *cli.Command {
 
 // requestBackup asks for a backup or a restore test, and waits for its end.
 func requestBackup(ctx context.Context, env *cli.Env, cc cli.Conn, status *databasepb.Status, test bool) (*databasepb.Status, error) {
-	db, what := status.GetDatabase(), "back up "
+	db := status.GetDatabase()
+	what := "back up "
 	if test {
 		what = "test the backups of "
 	}
@@ -65,30 +70,36 @@ func requestBackup(ctx context.Context, env *cli.Env, cc cli.Conn, status *datab
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
 	status, err = awaitDatabase(ctx, env, cc, db, what, func(s *databasepb.Status) bool {
+		backups := s.GetDatabase().GetBackups()
 		if test {
-			return s.GetDatabase().GetBackups().GetTestsAnswered() >= asked.GetBackups().GetTestsRequested()
+			return backups.GetTestsAnswered() >= asked.GetBackups().GetTestsRequested()
 		}
-		return s.GetDatabase().GetBackups().GetAnswered() >= asked.GetBackups().GetRequested()
+		return backups.GetAnswered() >= asked.GetBackups().GetRequested()
 	})
 	if err != nil {
 		return nil, err
 	}
-	s := status.GetDatabase().GetBackups().GetStatus()
-	failure, succeeded := s.GetBackupFailure(), s.GetBackedUpAt()
+	result := status.GetDatabase().GetBackups().GetStatus()
+	failure := result.GetBackupFailure()
+	succeededAt := result.GetBackedUpAt()
 	if test {
-		failure, succeeded = s.GetTestFailure(), s.GetTestedAt()
+		failure = result.GetTestFailure()
+		succeededAt = result.GetTestedAt()
 	}
-	if failure.GetAt().AsTime().After(succeeded.AsTime()) {
+	if failure.GetAt().AsTime().After(succeededAt.AsTime()) {
 		return nil, errs.New(errs.Conflict, "%s: %s", what, failure.GetError())
 	}
 	return status, nil
 }
 
-// awaitDatabase looks at a database until done says so.
+// awaitDatabase polls the status of a database until done returns true. Messages begin with what, the work that is
+// waited for.
 func awaitDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, db *databasepb.Database, what string, done func(*databasepb.Status) bool) (*databasepb.Status, error) {
 	tick := time.NewTicker(databasePoll)
 	defer tick.Stop()
-	for began, told := env.Now(), env.Now().Add(2*time.Second-databaseProgress); ; {
+	began := env.Now()
+	nextProgress := began.Add(databaseFirstProgress)
+	for {
 		list, err := listDatabases(ctx, cc, db.GetApp())
 		switch {
 		case err != nil:
@@ -97,9 +108,11 @@ func awaitDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, db *databasep
 			return nil, errs.New(errs.NotFound, "%s: it has been destroyed", what)
 		case done(list[0]):
 			return list[0], nil
-		case env.Now().Sub(told) >= databaseProgress && env.Terminal.Is(env.Stderr):
-			told = env.Now()
-			fmt.Fprintln(env.Stderr, output.Escape(fmt.Sprintf("%s: %s so far (%s)", what, told.Sub(began).Round(time.Second), list[0].GetSummary())))
+		case !env.Now().Before(nextProgress) && env.Terminal.Is(env.Stderr):
+			now := env.Now()
+			nextProgress = now.Add(databaseProgress)
+			progress := fmt.Sprintf("%s: %s so far (%s)", what, now.Sub(began).Round(time.Second), list[0].GetSummary())
+			fmt.Fprintln(env.Stderr, output.Escape(progress))
 		}
 		select {
 		case <-tick.C:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/url"
 	"os"
@@ -26,7 +27,7 @@ func databaseConnectCommand() *cli.Command {
 	var port uint
 	f.Bool(&admin, "admin", "connect as the superuser, not as the apps do")
 	f.Uint(&port, "port", 0, "start no client: forward this local `port` and print its URL, with the password, until Ctrl-C")
-	where := cli.ProjectScopeFlags(f)
+	scope := cli.ProjectScopeFlags(f)
 	conn := cli.ConnectionFlags(f)
 	return &cli.Command{
 		Synopsis: "Open a client on a database, or forward a port to it",
@@ -41,22 +42,26 @@ func databaseConnectCommand() *cli.Command {
 		Signals:  true,
 		Complete: f.FromCluster(databaseNames),
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			var rest []string
-			if at := slices.Index(f.Args, "--"); at >= 0 {
-				rest = f.Args[at+1:]
+			var clientArgs []string
+			if dashes := slices.Index(f.Args, "--"); dashes >= 0 {
+				clientArgs = f.Args[dashes+1:]
 			}
-			if port > 65535 || port != 0 && len(rest) > 0 {
+			if port > math.MaxUint16 || (port != 0 && len(clientArgs) > 0) {
 				return cli.Usagef("-port must be at most 65535, and takes no arguments for a client")
 			}
-			return withDatabase(conn, ctx, env, where, args[:len(args)-len(rest)], func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
-				return connectDatabase(ctx, env, cc, status, admin, int(port), rest)
+			args = args[:len(args)-len(clientArgs)]
+			return withDatabase(ctx, env, conn, scope, args, func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
+				return connectDatabase(ctx, env, cc, status, admin, int(port), clientArgs)
 			})
 		},
 	}
 }
 
+// connectDatabase forwards a local port to the primary. If port is 0, it starts this machine's client on a free port;
+// if this machine has no client, it runs the client in the primary instead.
 func connectDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, status *databasepb.Status, admin bool, port int, args []string) error {
-	db, user := status.GetDatabase(), "app"
+	db := status.GetDatabase()
+	user := "app"
 	if admin {
 		user = "admin"
 	}
@@ -70,7 +75,8 @@ func connectDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, status *dat
 	}
 	program, err := exec.LookPath(engine.Traits().Client[0])
 	if err != nil && port == 0 {
-		open.Stdin, open.Tty = true, env.Terminal.Is(env.Stdin) && env.Terminal.Is(env.Stdout)
+		open.Stdin = true
+		open.Tty = env.Terminal.Is(env.Stdin) && env.Terminal.Is(env.Stdout)
 		return runExec(ctx, env, cc, open)
 	}
 	reply, err := databasepb.NewDatabaseServiceClient(cc).GetSecrets(ctx, &databasepb.GetSecretsRequest{Id: db.GetId()})
@@ -108,17 +114,22 @@ func runClient(ctx context.Context, env *cli.Env, program string, traits databas
 	u.User = url.User(u.User.Username())
 	ctx, stop := env.Interruptible(ctx, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	_, ignore := env.Signals(os.Interrupt) // the terminal sends it to the client too, which cancels a query
-	defer ignore()
+	// Ctrl-C must not end this process: the terminal also sends it to the client, which uses it to cancel a query.
+	_, stopIgnoring := env.Signals(os.Interrupt)
+	defer stopIgnoring()
 	target := []string{u.String()}
 	if traits.ClientArgs != nil {
 		target = traits.ClientArgs(u)
 	}
 	cmd := exec.CommandContext(ctx, program, slices.Concat(traits.Client[1:], target, args)...)
-	cmd.Env, cmd.Dir = append(slices.Clone(env.Environ), traits.PasswordVariable+"="+password), env.Dir
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = env.Stdin, env.Stdout, env.Stderr
+	cmd.Env = append(slices.Clone(env.Environ), traits.PasswordVariable+"="+password)
+	cmd.Dir = env.Dir
+	cmd.Stdin = env.Stdin
+	cmd.Stdout = env.Stdout
+	cmd.Stderr = env.Stderr
+	err = cmd.Run()
 	var exited *exec.ExitError
-	if err = cmd.Run(); errors.As(err, &exited) {
+	if errors.As(err, &exited) {
 		return cli.ExitCode(max(exited.ExitCode(), cli.ExitFailure))
 	}
 	return err

@@ -32,7 +32,7 @@ func primaryOf(status *databasepb.Status) (*databasepb.MemberStatus, error) {
 	return primary, nil
 }
 
-// onPrimary returns the session for an action of a database's script.
+// onPrimary returns the exec session that runs an action of the database's engine in its primary.
 func onPrimary(status *databasepb.Status, action string, args ...string) (*execpb.Open, error) {
 	primary, err := primaryOf(status)
 	if err != nil {
@@ -43,7 +43,7 @@ func onPrimary(status *databasepb.Status, action string, args ...string) (*execp
 
 func databaseSwitchoverCommand() *cli.Command {
 	f := cli.NewFlags()
-	where := cli.ProjectScopeFlags(f)
+	scope := cli.ProjectScopeFlags(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Make a replica the primary of a database",
@@ -56,7 +56,7 @@ func databaseSwitchoverCommand() *cli.Command {
 		Signals:  true,
 		Complete: f.FromCluster(databaseNames),
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			return withDatabase(conn, ctx, env, where, args, func(ctx context.Context, cc cli.Conn, _ *cli.Selection, before *databasepb.Status) error {
+			return withDatabase(ctx, env, conn, scope, args, func(ctx context.Context, cc cli.Conn, _ *cli.Selection, before *databasepb.Status) error {
 				after, err := switchOver(ctx, env, cc, before)
 				if err != nil {
 					return err
@@ -68,8 +68,10 @@ func databaseSwitchoverCommand() *cli.Command {
 	}
 }
 
+// switchOver lets a replica take over, and waits until the database has a new primary and a standby again.
 func switchOver(ctx context.Context, env *cli.Env, cc cli.Conn, before *databasepb.Status) (*databasepb.Status, error) {
-	db, old := before.GetDatabase(), before.With(databasepb.Role_ROLE_PRIMARY).GetMember().GetName()
+	db := before.GetDatabase()
+	oldPrimary := before.With(databasepb.Role_ROLE_PRIMARY).GetMember().GetName()
 	open, err := onPrimary(before, database.ActionSwitchover)
 	if err != nil {
 		return nil, err
@@ -85,7 +87,7 @@ func switchOver(ctx context.Context, env *cli.Env, cc cli.Conn, before *database
 	defer cancel()
 	return awaitDatabase(ctx, env, cc, db, "switch over "+db.Name(), func(s *databasepb.Status) bool {
 		primary := s.With(databasepb.Role_ROLE_PRIMARY)
-		return primary != nil && primary.GetMember().GetName() != old && s.With(standby) != nil
+		return primary != nil && primary.GetMember().GetName() != oldPrimary && s.With(standby) != nil
 	})
 }
 
@@ -94,7 +96,7 @@ func databaseImportCommand() *cli.Command {
 	var replace, allowEmpty bool
 	f.Bool(&replace, "replace", "drop what the database has; without it, nothing is dropped, and the database must have no tables or keys")
 	f.Bool(&allowEmpty, "allow-empty", "with -replace: go on although the source has no objects or keys")
-	where := cli.ProjectScopeFlags(f)
+	scope := cli.ProjectScopeFlags(f)
 	conn := cli.ConnectionFlags(f)
 	return &cli.Command{
 		Synopsis: "Copy another database or a dump into a database",
@@ -115,33 +117,40 @@ For Redis, the URL is redis:// or rediss://, and a dump is an RDB file. It is ch
 			if allowEmpty && !replace {
 				return cli.Usagef("-allow-empty needs -replace")
 			}
-			input, kind := *env, []string{"dump"}
-			if last := len(args) - 1; last >= 0 && (strings.Contains(args[last], "://") || cli.NamesFile(args[last])) {
+			sessionEnv := *env
+			actionArgs := []string{"dump"}
+			last := len(args) - 1
+			hasURL := last >= 0 && (strings.Contains(args[last], "://") || cli.NamesFile(args[last]))
+			if hasURL {
 				url, err := cli.ReadTrimmed(env, args[last])
 				if err != nil {
 					return err
 				}
-				input.Stdin, kind[0], args = strings.NewReader(url+"\n"), "url", args[:last]
+				// The URL goes to standard input, because it has a password and the cluster records the arguments.
+				sessionEnv.Stdin = strings.NewReader(url + "\n")
+				actionArgs = []string{"url"}
+				args = args[:last]
 			} else if env.Terminal.Is(env.Stdin) {
 				return cli.Usagef("give the URL of the other database, or a dump on standard input")
 			}
 			if replace {
-				kind = append(kind, "replace")
+				actionArgs = append(actionArgs, "replace")
 			}
 			if allowEmpty {
-				kind = append(kind, "allow-empty")
+				actionArgs = append(actionArgs, "allow-empty")
 			}
-			return withDatabase(conn, ctx, env, where, args, func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
-				open, err := onPrimary(status, database.ActionImport, kind...)
+			return withDatabase(ctx, env, conn, scope, args, func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
+				open, err := onPrimary(status, database.ActionImport, actionArgs...)
 				if err != nil {
 					return err
 				}
 				began := env.Now()
 				open.Stdin = true
-				if err := runExec(ctx, &input, cc, open); err != nil {
+				if err := runExec(ctx, &sessionEnv, cc, open); err != nil {
 					return err
 				}
-				return output.Linef("Imported into %s in %s.", status.GetDatabase().Name(), amount.Took(env.Now().Sub(began)))(env.Stdout)
+				took := amount.Took(env.Now().Sub(began))
+				return output.Linef("Imported into %s in %s.", status.GetDatabase().Name(), took)(env.Stdout)
 			})
 		},
 	}

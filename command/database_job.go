@@ -16,18 +16,20 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// databaseJob is flags.job for the commands that create, replace or remove a database. They need no project file.
-func databaseJob(f *cli.Flags) *jobFlags {
-	o := &jobFlags{scope: cli.ProjectScopeFlags(f)}
-	f.Bool(&o.remote, "remote", "run the job on a runner of the cluster")
-	f.Bool(&o.detach, "detach", "with -remote: print the job's ID and do not wait")
-	f.String(&o.entrypoint, "entrypoint", "", complete.PredictFiles("*"), "`path` of waypoint-entrypoint; default: next to this program, then in PATH")
-	o.log = cli.LogFlags(f, "error")
-	o.conn = cli.CallFlags(f)
-	return o
+// newDatabaseJobFlags is like newJobFlags, for the commands that create, replace or remove a database. Their jobs need
+// no project file.
+func newDatabaseJobFlags(f *cli.Flags) *jobFlags {
+	opts := &jobFlags{scope: cli.ProjectScopeFlags(f)}
+	f.Bool(&opts.remote, "remote", "run the job on a runner of the cluster")
+	f.Bool(&opts.detach, "detach", "with -remote: print the job's ID and do not wait")
+	f.String(&opts.entrypoint, "entrypoint", "", complete.PredictFiles("*"), "`path` of waypoint-entrypoint; default: next to this program, then in PATH")
+	opts.log = cli.LogFlags(f, "error")
+	opts.conn = cli.CallFlags(f)
+	return opts
 }
 
-// hostOfRunning returns the host to which a database is bound, or "" if there is none or it may be lost.
+// hostOfRunning returns the host to which a running database is bound. It returns "" if the database is bound to no
+// host, or if it is not running, because its host may then be lost.
 func hostOfRunning(status *databasepb.Status) string {
 	if !status.Running() {
 		return ""
@@ -35,17 +37,17 @@ func hostOfRunning(status *databasepb.Status) string {
 	return status.GetDatabase().GetSpec().GetPlacement().GetRunnerHost()
 }
 
-// submitForDatabase runs a job about a database on a host, or on any for "".
-func (o *jobFlags) submitForDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, host string, op jobpb.Operation, work *jobpb.DatabaseWork) error {
+// submitForDatabase runs a job about a database on this host, or on any host if host is empty.
+func (opts *jobFlags) submitForDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, host string, op jobpb.Operation, work *jobpb.DatabaseWork) error {
 	withoutFile := *sel
-	withoutFile.File = nil // its variables need no values
-	here := o.on(env, host)
-	spec, err := here.spec(env, op, &withoutFile)
+	withoutFile.File = nil // The job does not evaluate the project file, so its variables need no values.
+	onHost := opts.onHost(env, host)
+	spec, err := onHost.spec(env, op, &withoutFile)
 	if err != nil {
 		return err
 	}
 	spec.Database = work
-	return here.submit(ctx, env, cc, &withoutFile, spec)
+	return onHost.submit(ctx, env, cc, &withoutFile, spec)
 }
 
 func databaseRestoreCommand() *cli.Command {
@@ -55,7 +57,7 @@ func databaseRestoreCommand() *cli.Command {
 	atFlag(f, &at, "the `time` to go back to")
 	f.String(&image, "image", "", complete.PredictAnything, "base `image` of the new database, such as \"redis:8.0\"; default: that of the old one")
 	f.String(&from, "from", "", complete.PredictAnything, "use the backups of a lost or destroyed database at this `location` in the same store, such as s3://acme/shop/default/db-01JC...")
-	o := databaseJob(f)
+	opts := newDatabaseJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Restore a database's backups into a new one",
 		Args:     "[NAME]",
@@ -80,18 +82,20 @@ Redis has only snapshots: -at goes to the newest backup before that time.
 			}
 			if !t.IsZero() {
 				work.At = timestamppb.New(t)
-				if !o.conn.JSON {
+				if !opts.conn.JSON {
 					fmt.Fprintf(env.Stderr, "Restoring to %s.\n", t.Format(restoreTimeLayout))
 				}
 			}
-			return withDatabase(o.conn, ctx, env, o.scope, args, func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
+			return withDatabase(ctx, env, opts.conn, opts.scope, args, func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
 				work.Name = status.GetDatabase().Name()
-				if err := o.submitForDatabase(ctx, env, cc, sel, hostOfRunning(status), jobpb.Operation_OPERATION_DATABASE_RESTORE, work); err != nil || o.conn.JSON || o.detach {
+				const operation = jobpb.Operation_OPERATION_DATABASE_RESTORE
+				err := opts.submitForDatabase(ctx, env, cc, sel, hostOfRunning(status), operation, work)
+				if err != nil || opts.conn.JSON || opts.detach {
 					return err
 				}
-				where := scopeArguments(sel)
+
 				return output.Linef("Look at it with \"waypoint database connect %s%s\". For the apps to use it, run \"waypoint database replace %s -with=%[1]s%[2]s\".",
-					as, where, work.GetName())(env.Stdout)
+					as, scopeArguments(sel), work.GetName())(env.Stdout)
 			})
 		},
 	}
@@ -103,7 +107,7 @@ func databaseDestroyCommand() *cli.Command {
 	var force bool
 	f.Bool(&force, "force", "destroy it although apps use it")
 	f.String(&confirmed, "confirm", "", complete.PredictNothing, "the database's `name` again, instead of the question; required without a terminal")
-	o := databaseJob(f)
+	opts := newDatabaseJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Destroy a database and its data",
 		Args:     "[NAME]",
@@ -116,32 +120,36 @@ It refuses while an app that serves or runs uses the database. "waypoint destroy
 		Signals:  true,
 		Complete: f.FromCluster(databaseNames),
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			return withDatabase(o.conn, ctx, env, o.scope, args, func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
+			return withDatabase(ctx, env, opts.conn, opts.scope, args, func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
 				db := status.GetDatabase()
 				if err := confirmDatabase(env, db, confirmed); err != nil {
 					return err
 				}
 				work := &jobpb.DatabaseWork{Name: db.Name(), Force: force}
-				return o.submitForDatabase(ctx, env, cc, sel, hostOfRunning(status), jobpb.Operation_OPERATION_DATABASE_DESTROY, work)
+				const operation = jobpb.Operation_OPERATION_DATABASE_DESTROY
+				return opts.submitForDatabase(ctx, env, cc, sel, hostOfRunning(status), operation, work)
 			})
 		},
 	}
 }
 
-// confirmDatabase asks for the name of a database that is to be destroyed, unless it is given.
+// confirmDatabase has the user confirm that a database is destroyed, by typing its name. It does not ask if -confirm
+// has given a name.
 func confirmDatabase(env *cli.Env, db *databasepb.Database, given string) error {
-	warning := fmt.Sprintf("This deletes all data of %s in workspace %s, and all its backups.", output.AppPath(db.GetApp()), db.GetApp().GetWorkspace())
+	backups := ", and all its backups."
 	if db.GetSpec().Location() != "" {
-		warning = strings.Replace(warning, ", and all its backups.", "; its backups stay in the bucket.", 1)
+		backups = "; its backups stay in the bucket."
 	}
+	warning := fmt.Sprintf("This deletes all data of %s in workspace %s%s", output.AppPath(db.GetApp()), db.GetApp().GetWorkspace(), backups)
 	if given == "" {
 		if !env.Terminal.Is(env.Stdin) {
 			return cli.Usagef("%s There is no terminal to confirm on: pass -confirm=%s", warning, db.Name())
 		}
 		fmt.Fprintf(env.Stderr, "%s\nType its name to go on: ", warning)
-		given, _ = bufio.NewReader(env.Stdin).ReadString('\n') // without an answer, it is not the name
+		given, _ = bufio.NewReader(env.Stdin).ReadString('\n') // A missing answer fails the check below.
 	}
-	if given = strings.TrimSpace(given); given != db.Name() {
+	given = strings.TrimSpace(given)
+	if given != db.Name() {
 		return fmt.Errorf("%q is not the name of database %s: nothing was destroyed", given, db.Name())
 	}
 	return nil

@@ -24,7 +24,7 @@ func databaseReplaceCommand() *cli.Command {
 	f.String(&work.With, "with", "", f.FromCluster(databaseNames), "`name` of the database that takes its place, such as a restored copy; required")
 	f.String(&work.As, "keep-as", "", complete.PredictAnything, "new `name` of the former database; default: NAME-old, or NAME-old2 and so on")
 	f.Bool(&work.Force, "force", "go on although the other database has no primary, or apps use it under its own name")
-	o := databaseJob(f)
+	opts := newDatabaseJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Put a restored copy in a database's place",
 		Args:     "[NAME]",
@@ -45,30 +45,34 @@ If the command is interrupted, repeat it: that never undoes it. ` + databaseHelp
 			if work.GetAs() != "" && !projectfile.ValidDatabaseName(work.GetAs()) {
 				return cli.Usagef("the name in -keep-as %s", projectfile.DatabaseNameRule)
 			}
-			return withDatabase(o.conn, ctx, env, o.scope, args, func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
+			return withDatabase(ctx, env, opts.conn, opts.scope, args, func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
 				work.Name = status.GetDatabase().Name()
-				return o.replaceDatabase(ctx, env, cc, sel, status, work)
+				return opts.replaceDatabase(ctx, env, cc, sel, status, work)
 			})
 		},
 	}
 }
 
-// replaceDatabase runs the job where the successor is, since the host of the former database may be lost.
-func (o *jobFlags) replaceDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, status *databasepb.Status, work *jobpb.DatabaseWork) error {
+// replaceDatabase runs the job on the host of the database that takes the place, because the host of the former
+// database may be lost.
+func (opts *jobFlags) replaceDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, status *databasepb.Status, work *jobpb.DatabaseWork) error {
 	workspace := &apppb.Ref{Project: sel.Project, Workspace: sel.Workspace}
 	list, err := listDatabases(ctx, cc, workspace)
 	if err != nil {
 		return err
 	}
 	successor, err := chooseDatabase(list, sel, work.GetWith())
-	if err != nil && status.GetDatabase().GetRename().GetPreviousName() == work.GetWith() { // the command is repeated
+	// If the command is repeated, the successor already has its new name.
+	isRepeated := status.GetDatabase().GetRename().GetPreviousName() == work.GetWith()
+	if err != nil && isRepeated {
 		successor, err = status, nil
 	}
 	if err != nil {
 		return err
 	}
 	host := successor.GetDatabase().GetSpec().GetPlacement().GetRunnerHost()
-	if err := o.submitForDatabase(ctx, env, cc, sel, host, jobpb.Operation_OPERATION_DATABASE_REPLACE, work); err != nil || o.conn.JSON || o.detach {
+	err = opts.submitForDatabase(ctx, env, cc, sel, host, jobpb.Operation_OPERATION_DATABASE_REPLACE, work)
+	if err != nil || opts.conn.JSON || opts.detach {
 		return err
 	}
 	if list, err = listDatabases(ctx, cc, workspace); err != nil {
@@ -77,8 +81,9 @@ func (o *jobFlags) replaceDatabase(ctx context.Context, env *cli.Env, cc cli.Con
 	return showFormerDatabase(env.Stdout, list, work.GetName(), scopeArguments(sel))
 }
 
-// showFormerDatabase says what can be done with the database that was replaced by the one with a name, if it still exists.
-func showFormerDatabase(w io.Writer, list []*databasepb.Status, name, where string) error {
+// showFormerDatabase says what can be done with the database that had this name before it was replaced. It prints
+// nothing if that database no longer exists.
+func showFormerDatabase(w io.Writer, list []*databasepb.Status, name, scopeArgs string) error {
 	var formerID string
 	for _, s := range list {
 		if s.GetDatabase().Name() == name {
@@ -88,7 +93,7 @@ func showFormerDatabase(w io.Writer, list []*databasepb.Status, name, where stri
 	for _, s := range list {
 		if former := s.GetDatabase(); former.GetId() == formerID {
 			return output.Linef("The former database is %s. Go back with \"waypoint database replace %s -with=%[1]s%[3]s\", or destroy it when you no longer need it.",
-				former.Name(), name, where)(w)
+				former.Name(), name, scopeArgs)(w)
 		}
 	}
 	return nil

@@ -20,7 +20,7 @@ func destroyCommand() *cli.Command {
 	var chosen []string
 	f.List(&chosen, "deployment", f.FromCluster(deploymentVersions), "only this `deployment`: a version like v3, or an ID; may be repeated")
 	approve := cli.AutoApproveFlag(f)
-	o := newJobFlags(f)
+	opts := newJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Destroy deployments and their instances",
 		Help: `Without -deployment it destroys all deployments of the project (or -app) in the workspace. It keeps records, artifacts and configuration.
@@ -34,21 +34,21 @@ A deployment on another machine is destroyed by a runner on that machine.` + "\n
 			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			sel, err := o.scope.Select(env)
+			sel, err := opts.scope.Select(env)
 			if err != nil {
 				return err
 			}
-			if err := o.check(); err != nil {
+			if err := opts.check(); err != nil {
 				return err
 			}
-			return o.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+			return opts.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				targets, err := deploymentsToDestroy(ctx, cc, sel.Ref(), chosen)
 				if err != nil {
 					return err
 				}
 				if len(targets) == 0 {
 					to := env.Stdout
-					if o.conn.JSON {
+					if opts.conn.JSON {
 						to = env.Stderr
 					}
 					_, err := fmt.Fprintf(to, "%s has no deployments in workspace %s.\n", output.AppPath(sel.Ref()), sel.Workspace)
@@ -57,7 +57,7 @@ A deployment on another machine is destroyed by a runner on that machine.` + "\n
 				if err := approve.Confirm(env, destroyQuestion(sel, targets)); err != nil {
 					return err
 				}
-				return o.destroy(ctx, env, cc, sel, targets)
+				return opts.destroy(ctx, env, cc, sel, targets)
 			})
 		},
 	}
@@ -104,25 +104,26 @@ type destroyGroup struct{ host, plugin string }
 
 // destroy submits one job for each host and platform. The project file, which names
 // the platform, may no longer exist.
-func (o *jobFlags) destroy(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, targets []*deploymentpb.Deployment) error {
+func (opts *jobFlags) destroy(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, targets []*deploymentpb.Deployment) error {
 	var order []destroyGroup
-	parts := map[destroyGroup][]string{}
+	idsByGroup := map[destroyGroup][]string{}
 	for _, d := range targets {
-		part := destroyGroup{host: d.GetHost(), plugin: d.GetPlugin()}
-		if parts[part] == nil {
-			order = append(order, part)
+		group := destroyGroup{host: d.GetHost(), plugin: d.GetPlugin()}
+		if idsByGroup[group] == nil {
+			order = append(order, group)
 		}
-		parts[part] = append(parts[part], d.GetId())
+		idsByGroup[group] = append(idsByGroup[group], d.GetId())
 	}
-	for _, part := range order {
-		for ids := range slices.Chunk(parts[part], runner.JobDeployments) {
-			here := o.on(env, part.host)
-			spec, err := here.spec(env, jobpb.Operation_OPERATION_DESTROY, sel)
+	for _, group := range order {
+		for ids := range slices.Chunk(idsByGroup[group], runner.JobDeployments) {
+			onHost := opts.onHost(env, group.host)
+			spec, err := onHost.spec(env, jobpb.Operation_OPERATION_DESTROY, sel)
 			if err != nil {
 				return err
 			}
-			spec.DeploymentIds, spec.Plugin = ids, part.plugin
-			if err := here.submit(ctx, env, cc, sel, spec); err != nil {
+			spec.DeploymentIds = ids
+			spec.Plugin = group.plugin
+			if err := onHost.submit(ctx, env, cc, sel, spec); err != nil {
 				return err
 			}
 		}

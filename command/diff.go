@@ -17,7 +17,7 @@ import (
 
 func deploymentDiffCommand() *cli.Command {
 	f := cli.NewFlags()
-	where := cli.ScopeFlags(f, "the `app`; required if the project has several", cli.DefaultWorkspaceUsage)
+	scope := cli.ScopeFlags(f, "the `app`; required if the project has several", cli.DefaultWorkspaceUsage)
 	var show bool
 	f.Bool(&show, "show", "show the values of variables, which can be passwords")
 	conn := cli.ReadFlags(f)
@@ -34,7 +34,7 @@ Variables from "waypoint config set" are not compared: they reach all deployment
 			if len(args) != 2 {
 				return cli.Usagef("select two deployments, for example: waypoint deployment diff v11 v12")
 			}
-			sel, err := where.Select(env)
+			sel, err := scope.Select(env)
 			if err != nil {
 				return err
 			}
@@ -43,11 +43,11 @@ Variables from "waypoint config set" are not compared: they reach all deployment
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				older, err := readSnapshot(ctx, cc, ref, args[0])
+				older, err := readFacts(ctx, cc, ref, args[0])
 				if err != nil {
 					return err
 				}
-				newer, err := readSnapshot(ctx, cc, ref, args[1])
+				newer, err := readFacts(ctx, cc, ref, args[1])
 				if err != nil {
 					return err
 				}
@@ -76,15 +76,15 @@ func (c *comparison) hideValues() {
 	}
 }
 
-// snapshot is what a comparison shows of a deployment.
-type snapshot struct {
-	name       string // v3
+// deploymentFacts has the facts about a deployment that "deployment diff" compares.
+type deploymentFacts struct {
+	name       string // the version, such as "v3"
 	commit     string
-	properties map[string]string // those that are set
-	variables  map[string]string // of its config block
+	properties map[string]string // by the name of their row in the table
+	variables  map[string]string // from the config block of the deployment's project file
 }
 
-func readSnapshot(ctx context.Context, cc cli.Conn, ref *apppb.Ref, text string) (*snapshot, error) {
+func readFacts(ctx context.Context, cc cli.Conn, ref *apppb.Ref, text string) (*deploymentFacts, error) {
 	api := deploymentpb.NewDeploymentServiceClient(cc)
 	id, err := deploymentID(ctx, api, ref, text)
 	if err != nil {
@@ -94,15 +94,18 @@ func readSnapshot(ctx context.Context, cc cli.Conn, ref *apppb.Ref, text string)
 	if err != nil {
 		return nil, fmt.Errorf("get deployment %s: %w", text, err)
 	}
-	d, build := reply.GetDeployment(), reply.GetBuild()
-	config, err := configpb.NewConfigClient(cc).Get(ctx, &configpb.GetRequest{Exact: true, Scope: &configpb.Scope{
-		Project: d.GetApp().GetProject(), App: d.GetApp().GetApp(), Workspace: d.GetApp().GetWorkspace(), Deployment: id,
-	}})
+	d := reply.GetDeployment()
+	build := reply.GetBuild()
+	app := d.GetApp()
+	scope := &configpb.Scope{Project: app.GetProject(), App: app.GetApp(), Workspace: app.GetWorkspace(), Deployment: id}
+	config, err := configpb.NewConfigClient(cc).Get(ctx, &configpb.GetRequest{Exact: true, Scope: scope})
 	if err != nil {
 		return nil, fmt.Errorf("get the configuration of deployment %s: %w", text, err)
 	}
-	v := &snapshot{
-		name: output.Version(d.GetSequence()), commit: build.GetSource().GetCommit(), variables: map[string]string{},
+	facts := &deploymentFacts{
+		name:      output.Version(d.GetSequence()),
+		commit:    build.GetSource().GetCommit(),
+		variables: map[string]string{},
 		properties: map[string]string{
 			"build":     fmt.Sprintf("#%d", build.GetSequence()),
 			"commit":    formatSource(build.GetSource()),
@@ -112,12 +115,12 @@ func readSnapshot(ctx context.Context, cc cli.Conn, ref *apppb.Ref, text string)
 		},
 	}
 	for _, variable := range config.GetVariables() {
-		v.variables[variable.GetName()] = variable.GetValue()
+		facts.variables[variable.GetName()] = variable.GetValue()
 		if file := variable.GetFile(); file != nil {
-			v.variables[variable.GetName()] = formatDestination(file) + ": " + variable.GetValue()
+			facts.variables[variable.GetName()] = formatDestination(file) + ": " + variable.GetValue()
 		}
 	}
-	return v, nil
+	return facts, nil
 }
 
 // comparison has what differs between two deployments.
@@ -130,17 +133,19 @@ type comparison struct {
 	commits string // a range for git log, if the commits differ
 }
 
-// difference is a value that two deployments do not have in common; nil: it is not set.
+// difference is a value in which two deployments differ. From or To is nil if that deployment does not set the value.
 type difference struct {
 	Name string  `json:"name"`
 	From *string `json:"from"`
 	To   *string `json:"to"`
 }
 
-func compare(older, newer *snapshot) *comparison {
+func compare(older, newer *deploymentFacts) *comparison {
 	c := &comparison{
-		From: older.name, To: newer.name,
-		Properties: differences(older.properties, newer.properties), Variables: differences(older.variables, newer.variables),
+		From:       older.name,
+		To:         newer.name,
+		Properties: differences(older.properties, newer.properties),
+		Variables:  differences(older.variables, newer.variables),
 	}
 	if older.commit != "" && newer.commit != "" && older.commit != newer.commit {
 		c.commits = shortCommit(older.commit) + ".." + shortCommit(newer.commit)

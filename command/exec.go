@@ -25,34 +25,37 @@ import (
 type execFlags struct {
 	stdin      bool
 	tty        bool
-	both       bool
+	both       bool // -it
 	instance   string
 	deployment string
-	where      *cli.Scope
+	scope      *cli.Scope
 	conn       *cli.Connection
 }
 
-// newExecFlags adds the flags of commands that run something in an instance. The text says
-// which deployment is the default.
-func newExecFlags(f *cli.Flags, deployment string) *execFlags {
+// newExecFlags adds the flags of commands that run something in an instance. defaultDeployment describes, for the
+// help, which deployment they use without -deployment.
+func newExecFlags(f *cli.Flags, defaultDeployment string) *execFlags {
 	e := &execFlags{}
 	f.Bool(&e.stdin, "i", "forward standard input")
 	f.Bool(&e.tty, "t", "allocate a terminal")
 	f.Bool(&e.both, "it", "same as -i -t")
-	f.String(&e.deployment, "deployment", "", f.FromCluster(deploymentVersions), "in an instance of this `deployment`: a version like v3, or an ID; default: the "+deployment)
+	f.String(&e.deployment, "deployment", "", f.FromCluster(deploymentVersions), "in an instance of this `deployment`: a version like v3, or an ID; default: the "+defaultDeployment)
 	f.String(&e.instance, "instance", "", f.FromCluster(instanceIDs), "in the `instance` with this ID, or the end of an ID")
-	e.where = cli.ScopeFlags(f, "the `app`; required if the project has several", cli.DefaultWorkspaceUsage)
+	e.scope = cli.ScopeFlags(f, "the `app`; required if the project has several", cli.DefaultWorkspaceUsage)
 	e.conn = cli.ConnectionFlags(f)
 	return e
 }
 
-// run runs a command in an instance. find returns the deployment if the flags name
-// neither it nor the instance; "" means the serving one.
-func (e *execFlags) run(ctx context.Context, env *cli.Env, args []string, find func(context.Context, deploymentpb.DeploymentServiceClient, *apppb.Ref) (string, error)) error {
+// deploymentFinder returns the ID of the deployment of an app in which a command runs by default.
+type deploymentFinder func(context.Context, deploymentpb.DeploymentServiceClient, *apppb.Ref) (string, error)
+
+// run runs a command in an instance. If the flags name neither an instance nor a deployment, find chooses the
+// deployment. If find is nil, the cluster chooses the deployment that serves.
+func (e *execFlags) run(ctx context.Context, env *cli.Env, args []string, find deploymentFinder) error {
 	if len(args) == 0 {
 		return cli.Usagef("the command is missing after \"--\"")
 	}
-	sel, err := e.where.Select(env)
+	sel, err := e.scope.Select(env)
 	if err != nil {
 		return err
 	}
@@ -139,7 +142,8 @@ func runExec(ctx context.Context, env *cli.Env, cc cli.Conn, open *execpb.Open) 
 	sigs := []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2}
 	if open.GetTty() {
 		cfg.Size = func() *execpb.WindowSize { return windowSize(env) }
-		open.Term, open.Size = env.Getenv("TERM"), cfg.Size()
+		open.Term = env.Getenv("TERM")
+		open.Size = cfg.Size()
 		sigs = append(sigs, syscall.SIGWINCH)
 	}
 	raw := open.GetTty() && open.GetStdin() && env.Terminal.Is(env.Stdin)
@@ -196,7 +200,8 @@ EXIT is empty while the command runs, and "?" if its exit code is unknown; -json
 				if err != nil {
 					return fmt.Errorf("list exec sessions: %w", err)
 				}
-				return list.conn.Show(env, reply, output.TableOrHint(execTable(env, reply.GetSessions()), "No exec sessions. Run \"waypoint exec\" to open one."))
+				table := execTable(env, reply.GetSessions())
+				return list.conn.Show(env, reply, output.TableOrHint(table, "No exec sessions. Run \"waypoint exec\" to open one."))
 			})
 		},
 	}
@@ -205,15 +210,19 @@ EXIT is empty while the command runs, and "?" if its exit code is unknown; -json
 func execTable(env *cli.Env, sessions []*execpb.Session) *output.Table {
 	table := output.NewTable("APP", "INSTANCE", "WHO", "STARTED", "DURATION", "EXIT", "COMMAND")
 	for _, s := range sessions {
-		end, exit := env.Now(), ""
+		end := env.Now()
+		exit := ""
 		if s.GetEndedAt() != nil {
-			end, exit = s.GetEndedAt().AsTime(), "?"
+			end = s.GetEndedAt().AsTime()
+			exit = "?"
 		}
 		if s.GetExit() != nil {
 			exit = fmt.Sprint(s.GetExit().GetCode())
 		}
-		table.Row(output.AppPath(s.GetApp()), output.ShortID(s.GetInstanceId()), cmp.Or(s.GetSubject(), s.GetTokenId()),
-			output.Ago(env.Now(), s.GetStartedAt()), end.Sub(s.GetStartedAt().AsTime()).Round(time.Second).String(), exit, commandLine(s))
+		who := cmp.Or(s.GetSubject(), s.GetTokenId())
+		started := output.Ago(env.Now(), s.GetStartedAt())
+		duration := end.Sub(s.GetStartedAt().AsTime()).Round(time.Second)
+		table.Row(output.AppPath(s.GetApp()), output.ShortID(s.GetInstanceId()), who, started, duration.String(), exit, commandLine(s))
 	}
 	return table
 }
@@ -224,9 +233,10 @@ const maxShownCommand = 60 // characters
 func commandLine(s *execpb.Session) string {
 	words := make([]string, len(s.GetArgv()))
 	for i, word := range s.GetArgv() {
-		if words[i] = word; word == "" || strings.ContainsFunc(word, special) {
-			words[i] = strconv.Quote(word)
+		if word == "" || strings.ContainsFunc(word, needsQuotes) {
+			word = strconv.Quote(word)
 		}
+		words[i] = word
 	}
 	line := []rune(strings.Join(words, " "))
 	if len(line) > maxShownCommand || s.GetArgvCut() {
@@ -235,4 +245,4 @@ func commandLine(s *execpb.Session) string {
 	return string(line)
 }
 
-func special(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) || r == '"' }
+func needsQuotes(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) || r == '"' }

@@ -51,20 +51,26 @@ Run it again to change a redirect, or the app of a path.`,
 				if err != nil {
 					return fmt.Errorf("add hostname %s: %w", name, err)
 				}
-				h := reply.GetHostname()
-				if redirect == "" && h.GetUrl() == "" {
-					return conn.Show(env, reply, output.Linef("Added %s for %s, but nothing serves it now: see \"waypoint operator url\" and \"waypoint status\".", h.GetName()+h.GetPath(), output.AppPath(ref)))
-				}
-				if redirect == "" {
-					return conn.Show(env, reply, output.Linef("Added %s for %s: %s", h.GetName()+h.GetPath(), output.AppPath(ref), h.GetUrl()))
-				}
-				if h.GetRedirect() == "" {
+				added := reply.GetHostname()
+				if redirect != "" && added.GetRedirect() == "" {
 					return errs.New(errs.Unimplemented, "%s was added and serves the app: redirects need release 0.2 on all servers", name)
 				}
-				return conn.Show(env, reply, output.Linef("Added %s for %s: it redirects to %s.", h.GetName(), output.AppPath(ref), h.GetRedirect()))
+				return conn.Show(env, reply, output.Linef("%s", describeAdded(added, ref, redirect != "")))
 			})
 		},
 	}
+}
+
+// describeAdded says what visitors get at a hostname that was just added to an app.
+func describeAdded(h *hostnamepb.Hostname, ref *apppb.Ref, redirects bool) string {
+	app := output.AppPath(ref)
+	switch {
+	case redirects:
+		return fmt.Sprintf("Added %s for %s: it redirects to %s.", h.GetName(), app, h.GetRedirect())
+	case h.GetUrl() == "":
+		return fmt.Sprintf("Added %s for %s, but nothing serves it now: see \"waypoint operator url\" and \"waypoint status\".", h.GetName()+h.GetPath(), app)
+	}
+	return fmt.Sprintf("Added %s for %s: %s", h.GetName()+h.GetPath(), app, h.GetUrl())
 }
 
 func hostnameDeleteCommand() *cli.Command {
@@ -113,7 +119,7 @@ func hostnameListCommand() *cli.Command {
 	}
 }
 
-// hostnameTable has a column for notes only if there are any.
+// hostnameTable lists hostnames. The table has a column for notes only if some hostname has a note.
 func hostnameTable(env *cli.Env, list []*hostnamepb.Hostname) *output.Table {
 	note := func(h *hostnamepb.Hostname) string {
 		if h.GetRedirect() != "" {
@@ -127,7 +133,9 @@ func hostnameTable(env *cli.Env, list []*hostnamepb.Hostname) *output.Table {
 	}
 	table := output.NewTable(columns...)
 	for _, h := range list {
-		cells := []string{h.GetName() + h.GetPath(), output.AppPath(h.GetApp()), h.GetApp().GetWorkspace(), output.Ago(env.Now(), h.GetCreatedAt()), h.GetUrl(), note(h)}
+		app := h.GetApp()
+		added := output.Ago(env.Now(), h.GetCreatedAt())
+		cells := []string{h.GetName() + h.GetPath(), output.AppPath(app), app.GetWorkspace(), added, h.GetUrl(), note(h)}
 		table.Row(cells[:len(columns)]...)
 	}
 	return table

@@ -57,13 +57,13 @@ Unless the file has a mistake, it then registers the project and its apps with t
 			if blocked == nil {
 				found.print(env.Stdout)
 			}
-			// Even then: the remedy may be "waypoint config set", which needs the project.
+			// The project is registered even if no app can run: the remedy may be "waypoint config set", which needs it.
 			return errors.Join(blocked, register(ctx, env, conn, found, workspace))
 		},
 	}
 }
 
-// projectFile reads the project file. If there is none, it writes one first.
+// projectFile reads the project file. If there is no project file, it first writes one.
 func projectFile(env *cli.Env, name, workspace string) (*projectfile.Outline, error) {
 	path, err := projectfile.FindProject(env.Dir)
 	if errs.Is(err, errs.NotFound) && projectfile.Misnamed(env.Dir) == "" {
@@ -82,7 +82,8 @@ func projectFile(env *cli.Env, name, workspace string) (*projectfile.Outline, er
 	return file, nil
 }
 
-// projectTemplate returns a project file for a directory, and the end of the sentence that describes it.
+// projectTemplate returns the text of a project file for a directory, and the end of the sentence "Wrote PATH ..."
+// that describes the file.
 func projectTemplate(dir, name string) (text, about string) {
 	for _, dockerfile := range []string{"Dockerfile", "dockerfile", "Containerfile"} {
 		if info, err := os.Stat(filepath.Join(dir, dockerfile)); err == nil && !info.IsDir() {
@@ -127,6 +128,7 @@ func projectName(dir string) string {
 	return name
 }
 
+// register registers the project with the cluster, if a cluster is configured, and says what to do next.
 func register(ctx context.Context, env *cli.Env, conn *cli.Connection, found *findings, workspace string) error {
 	if _, err := conn.Target(env); errs.Is(err, errs.Invalid) {
 		unset := showMissing(env, found.missing, nil)
@@ -145,7 +147,8 @@ func register(ctx context.Context, env *cli.Env, conn *cli.Connection, found *fi
 	})
 }
 
-// composeTemplate is projectTemplate for the Compose files in the command's directory. The text is empty if there are none.
+// composeTemplate is like projectTemplate, for the Compose files in the working directory. The text is empty if there
+// are no Compose files.
 func composeTemplate(env *cli.Env, name string) (text, about string, err error) {
 	values := projectfile.ShellValues(env.Environ, nil)
 	if !compose.Exists(env.Dir, values) {
@@ -161,5 +164,6 @@ func composeTemplate(env *cli.Env, name string) (text, about string, err error) 
 	for _, warning := range warnings {
 		fmt.Fprintf(env.Stderr, "Warning: %s\n", output.Escape(hclfile.Mistakes{warning}.Error()))
 	}
-	return string(translated), "from " + output.Escape(strings.Join(files, " and ")) + ". From now on, only this file counts.", nil
+	about = "from " + output.Escape(strings.Join(files, " and ")) + ". From now on, only this file counts."
+	return string(translated), about, nil
 }

@@ -18,29 +18,31 @@ import (
 	"waypoint/runner/projectfile/eval"
 )
 
-// originalPage is about project files of HashiCorp Waypoint.
+// originalPage is the page of the documentation about project files of HashiCorp Waypoint.
 const originalPage = "docs/guides/from-waypoint.md"
 
 // findings is what may keep "waypoint up" from running a project file that has no mistakes.
 type findings struct {
 	file     *projectfile.Outline
-	runnable []string // apps that need nothing that this version lacks
-	lacking  []error  // what the others need
-	values   []error  // caused by variables, files or the commit, which may be different for "waypoint up"
-	missing  []string // variables without a value
-	ignored  hclfile.Mistakes
+	runnable []string         // the apps that need nothing that this version lacks
+	lacking  []error          // what the other apps need and this version lacks
+	values   []error          // errors caused by variables, files or the commit, which may all differ for "waypoint up"
+	missing  []string         // the variables without a value
+	ignored  hclfile.Mistakes // the parts of the file that have no effect
 }
 
-// checkProject evaluates the file and checks its stages. Constants that are wrong are an error.
+// checkProject evaluates the project file and checks its stages. A wrong value is an error only if it is a constant;
+// other problems are findings.
 func checkProject(env *cli.Env, file *projectfile.Outline, workspace string) (*findings, error) {
 	vars, err := (&cli.Scope{}).Variables(env, file.Path)
-	if err == nil {
-		err = checkEnviron(env, file, vars)
-	}
 	if err != nil {
 		return nil, err
 	}
-	project, err := projectfile.LoadProject(file.Path, projectfile.Options{Workspace: workspace, Given: vars, Environ: env.Environ, Placeholders: true})
+	if err := checkEnviron(env, file, vars); err != nil {
+		return nil, err
+	}
+	options := projectfile.Options{Workspace: workspace, Given: vars, Environ: env.Environ, Placeholders: true}
+	project, err := projectfile.LoadProject(file.Path, options)
 	if err != nil {
 		return nil, err
 	}
@@ -64,14 +66,15 @@ func (f *findings) blocked() error {
 	return errs.New(errs.Unimplemented, "%s cannot run with this version (see %s):\n%w", f.file.Path, originalPage, errors.Join(f.lacking...))
 }
 
-// check returns the mistakes of the project, and records all else.
+// check returns the mistakes of the project as an error, and records all other problems in f.
 func (f *findings) check(project *projectfile.Project, plugins *plugin.Table) error {
 	wrong := runner.CheckDatabases(project)
 	var apps []*projectfile.App
 	for _, app := range project.Apps {
 		found := runner.Check([]*projectfile.App{app}, plugins)
 		if len(found) == 0 {
-			apps, f.runnable = append(apps, app), append(f.runnable, app.Name)
+			apps = append(apps, app)
+			f.runnable = append(f.runnable, app.Name)
 		}
 		for _, err := range found {
 			if errs.Is(err, errs.Unimplemented) {
@@ -82,15 +85,22 @@ func (f *findings) check(project *projectfile.Project, plugins *plugin.Table) er
 		}
 	}
 	check := func(unknown eval.Unknown) []error {
-		return runner.CheckValues(project, apps, plugins, runner.CheckOptions{Operation: jobpb.Operation_OPERATION_UP, Unknown: unknown})
+		options := runner.CheckOptions{Operation: jobpb.Operation_OPERATION_UP, Unknown: unknown}
+		return runner.CheckValues(project, apps, plugins, options)
 	}
-	if wrong = append(wrong, check(eval.Unknown{Variables: f.file.Variables, Files: true, Git: true})...); len(wrong) > 0 {
+	// The first check treats everything that may change as unknown, so it finds only constants that are wrong.
+	wrong = append(wrong, check(eval.Unknown{Variables: f.file.Variables, Files: true, Git: true})...)
+	if len(wrong) > 0 {
 		return errors.Join(append(wrong, f.lacking...)...)
 	}
-	// Errors quote values, so secrets are left out too.
-	f.values = check(eval.Unknown{Variables: slices.DeleteFunc(slices.Clone(f.file.Variables), func(name string) bool {
-		return project.Secrets[name] == "" && !slices.Contains(project.Missing, name)
-	})})
+	// The second check uses the values that are here. Errors quote values, so secrets stay unknown too.
+	var unknown []string
+	for _, name := range f.file.Variables {
+		if project.Secrets[name] != "" || slices.Contains(project.Missing, name) {
+			unknown = append(unknown, name)
+		}
+	}
+	f.values = check(eval.Unknown{Variables: unknown})
 	return nil
 }
 
@@ -118,7 +128,8 @@ func (f *findings) print(w io.Writer) {
 	list("These parts have no effect:", f.ignored)
 }
 
-// next returns what the user can do next. Unset says that variables have no value in the cluster either.
+// next returns what the user can do next. unset means that some variables have no value, neither here nor in the
+// cluster.
 func (f *findings) next(workspace string, unset bool) string {
 	up := "waypoint up"
 	if workspace != "" {

@@ -50,8 +50,10 @@ func jobListCommand() *cli.Command {
 				if err != nil {
 					return fmt.Errorf("list jobs: %w", err)
 				}
-				err = list.show(env, reply, output.TableOrHint(jobTable(env, reply.GetJobs()), "No jobs. Run \"waypoint up\" to start one."))
-				if err == nil && !list.conn.JSON && ref.GetProject() != "" && list.scope.Project == "" {
+				table := jobTable(env, reply.GetJobs())
+				err = list.show(env, reply, output.TableOrHint(table, "No jobs. Run \"waypoint up\" to start one."))
+				filteredByDirectory := ref.GetProject() != "" && list.scope.Project == ""
+				if err == nil && !list.conn.JSON && filteredByDirectory {
 					fmt.Fprintf(env.Stderr, "Only jobs of project %s are listed. Add -all for other projects and the swarm.\n", output.Escape(ref.GetProject()))
 				}
 				return err
@@ -176,14 +178,10 @@ func jobCancelCommand() *cli.Command {
 				if err != nil {
 					return fmt.Errorf("cancel job %s: %w", id, err)
 				}
-				return conn.Show(env, reply, func(w io.Writer) error {
-					text := "Canceling job %s.\n"
-					if ended(reply.GetJob()) {
-						text = "Job %s " + formatState(reply.GetJob().GetState()) + ".\n"
-					}
-					_, err := fmt.Fprintf(w, text, id)
-					return err
-				})
+				if job := reply.GetJob(); ended(job) {
+					return conn.Show(env, reply, output.Linef("Job %s %s.", id, formatState(job.GetState())))
+				}
+				return conn.Show(env, reply, output.Linef("Canceling job %s.", id))
 			})
 		},
 	}

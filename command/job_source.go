@@ -22,14 +22,16 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// sendTries is how often a folder is sent, each time to another node if one is lost.
+// sendTries is how many times the command tries to send a folder. If a node is lost, the next try goes to another
+// node.
 const sendTries = 5
 
-// chooseSource decides where a remote job gets the project from. The repository is used if the user
-// asks for it or selects the project by name, and the directory otherwise.
-func (o *jobFlags) chooseSource(ctx context.Context, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
-	o.sends = o.remote && o.folder == ""
-	if !o.sends || o.ref == "" && sel.File != nil && !o.scope.ByName() {
+// chooseSource decides where a remote job gets the project from. It uses the project's Git repository if the user
+// passes -ref or selects the project by name, and the project's directory otherwise.
+func (opts *jobFlags) chooseSource(ctx context.Context, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
+	opts.sendsFolder = opts.remote && opts.folder == ""
+	wantsRepository := opts.ref != "" || sel.File == nil || opts.scope.ByName()
+	if !opts.sendsFolder || !wantsRepository {
 		return nil
 	}
 	reply, err := projectpb.NewProjectServiceClient(cc).GetProject(ctx, &projectpb.GetProjectRequest{Name: sel.Project})
@@ -37,46 +39,47 @@ func (o *jobFlags) chooseSource(ctx context.Context, cc cli.Conn, sel *cli.Selec
 		return fmt.Errorf("get project %s: %w", sel.Project, err)
 	}
 	source := reply.GetProject().GetSource()
-	if source == nil && o.ref != "" {
+	if source == nil && opts.ref != "" {
 		return errs.New(errs.NotFound, "project %s has no Git repository: name it with \"waypoint project apply %s -git=URL\"", sel.Project, sel.Project)
 	}
 	if source == nil {
 		return nil
 	}
-	o.sends, sel.File = false, nil
-	spec.Source = &deploymentpb.Source{Url: source.GetUrl(), Path: source.GetPath(), Ref: o.ref}
+	opts.sendsFolder = false
+	sel.File = nil
+	spec.Source = &deploymentpb.Source{Url: source.GetUrl(), Path: source.GetPath(), Ref: opts.ref}
 	for _, b := range source.GetBranches() {
-		if o.ref == "" && b.GetWorkspace() == sel.Workspace {
+		if opts.ref == "" && b.GetWorkspace() == sel.Workspace {
 			spec.Source.Ref = b.GetRef()
 		}
 	}
-	if remote.CheckCommit(o.ref) == nil {
-		spec.Source.Ref, spec.Source.Commit = "", o.ref
+	if remote.CheckCommit(opts.ref) == nil {
+		spec.Source.Ref = ""
+		spec.Source.Commit = opts.ref
 	}
 	return nil
 }
 
 // sendFolder sends the project's folder to the cluster, for a job on another machine.
-func (o *jobFlags) sendFolder(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
-	from, err := folder.Read(ctx, sel.File.Dir, o.needs...)
+func (opts *jobFlags) sendFolder(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
+	from, err := folder.Read(ctx, sel.File.Dir, opts.neededFiles...)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
-	if len(from.Needed) > 0 && !o.conn.JSON {
+	if len(from.Needed) > 0 && !opts.conn.JSON {
 		fmt.Fprintf(env.Stderr, "Sending ignored files too, because the project reads them: %s\n", output.Escape(strings.Join(from.Needed, ", ")))
 	}
 	spec.Source = runner.FindSource(ctx, sel.File.Dir)
 	send := upload.Folder{Files: from.Files, Open: from.Open}
-	if !o.conn.JSON {
+	if !opts.conn.JSON {
 		send.Sending = func(files int, bytes int64) {
 			fmt.Fprintf(env.Stderr, "Sending %s (%s) to the cluster.\n", amount.Count(files, "file"), amount.Bytes(uint64(bytes)))
 		}
 	}
 	tries := 0
-	policy := resume.Policy{MinPause: minStreamPause, MaxPause: maxStreamPause, Retry: func(err error) bool {
-		return errs.Is(err, errs.Unavailable) && tries < sendTries
-	}}
+	retry := func(err error) bool { return errs.Is(err, errs.Unavailable) && tries < sendTries }
+	policy := resume.Policy{MinPause: minStreamPause, MaxPause: maxStreamPause, Retry: retry}
 	err = policy.Run(ctx, func(ctx context.Context, _ func()) (err error) {
 		tries++
 		spec.UploadId, err = upload.Put(ctx, uploadpb.NewUploadServiceClient(cc), send)
@@ -88,15 +91,20 @@ func (o *jobFlags) sendFolder(ctx context.Context, env *cli.Env, cc cli.Conn, se
 	return nil
 }
 
-// checkSendable refuses apps whose directories are not in the folder that is sent.
+// checkSendable returns an error if the directory of an app, or a file that the project needs, is outside of the
+// folder that is sent.
 func checkSendable(project *projectfile.Project) error {
+	inFolder := func(path string) bool {
+		relative, err := filepath.Rel(project.Dir, path)
+		return err == nil && filepath.IsLocal(relative)
+	}
 	for _, app := range project.Apps {
-		if below, err := filepath.Rel(project.Dir, app.Dir); err != nil || !filepath.IsLocal(below) {
+		if !inFolder(app.Dir) {
 			return errs.New(errs.Invalid, "the path of app %s, %s, is outside of the project's folder, which -remote sends: move waypoint.hcl to a common folder, or use -folder", app.Name, app.Dir)
 		}
 	}
 	for _, path := range project.Needs {
-		if below, err := filepath.Rel(project.Dir, path); err != nil || !filepath.IsLocal(below) {
+		if !inFolder(path) {
 			return errs.New(errs.Invalid, "the project needs %s, which is outside of the folder that -remote sends: run the command in a common folder with COMPOSE_FILE, or use -folder", path)
 		}
 	}

@@ -18,10 +18,11 @@ import (
 )
 
 const (
-	minStreamPause = 50 * time.Millisecond // until a broken stream is opened again
+	// The pause before a broken stream is opened again grows from minStreamPause to maxStreamPause.
+	minStreamPause = 50 * time.Millisecond
 	maxStreamPause = 2 * time.Second
-	// streamRetryLimit is how long after the last message a command tries to resume a
-	// broken stream on any node. Electing a new leader takes a fraction of it.
+	// streamRetryLimit is how long after the last message a command tries to resume a broken stream on any node.
+	// Electing a new leader takes a fraction of this time.
 	streamRetryLimit = 2 * time.Minute
 )
 
@@ -31,46 +32,46 @@ type jobWatcher struct {
 	cc      cli.Conn
 	updates chan<- *jobpb.WatchResponse
 	id      string
-	attempt uint32
-	offset  uint64
-	ended   bool
+	attempt uint32 // of the job, to which the output so far belongs
+	offset  uint64 // how many bytes of that attempt's output have been received
+	ended   bool   // the last update has said that the job has ended
 }
 
-// run sends to updates until the job has ended and all of its output is sent.
-func (f *jobWatcher) run(ctx context.Context) error {
-	policy := resume.Policy{MinPause: minStreamPause, MaxPause: maxStreamPause, Limit: streamRetryLimit, Retry: f.retry}
-	if err := policy.Run(ctx, f.readStream); err != nil {
-		return cmp.Or(context.Cause(ctx), fmt.Errorf("watch job %s: %w", f.id, err))
+// run sends the job's updates to the channel until the job has ended and all of its output is sent.
+func (w *jobWatcher) run(ctx context.Context) error {
+	policy := resume.Policy{MinPause: minStreamPause, MaxPause: maxStreamPause, Limit: streamRetryLimit, Retry: w.retry}
+	if err := policy.Run(ctx, w.readStream); err != nil {
+		return cmp.Or(context.Cause(ctx), fmt.Errorf("watch job %s: %w", w.id, err))
 	}
 	return nil
 }
 
 // retry reports whether to continue with another server.
-func (f *jobWatcher) retry(err error) bool {
+func (w *jobWatcher) retry(err error) bool {
 	if !cli.StreamBroken(err) {
 		return false
 	}
-	f.cc.Avoid(f.cc.Current())
+	w.cc.Avoid(w.cc.Current())
 	return true
 }
 
 // readStream reads one stream to its end.
-func (f *jobWatcher) readStream(ctx context.Context, progress func()) error {
-	stream, err := f.api.Watch(ctx, &jobpb.WatchRequest{Id: f.id, Attempt: f.attempt, OutputOffset: f.offset})
+func (w *jobWatcher) readStream(ctx context.Context, progress func()) error {
+	stream, err := w.api.Watch(ctx, &jobpb.WatchRequest{Id: w.id, Attempt: w.attempt, OutputOffset: w.offset})
 	if err != nil {
 		return err
 	}
 	err = resume.Each(stream.Recv, func(u *jobpb.WatchResponse) error {
 		progress()
-		f.dropSeen(u)
+		w.dropSeen(u)
 		select {
-		case f.updates <- u:
+		case w.updates <- u:
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	})
-	if err == nil && !f.ended {
+	if err == nil && !w.ended {
 		return errs.New(errs.Unavailable, "the stream ended before the job did")
 	}
 	return err
@@ -78,146 +79,154 @@ func (f *jobWatcher) readStream(ctx context.Context, progress func()) error {
 
 // dropSeen removes output from an update that was already received, and advances
 // the offset.
-func (f *jobWatcher) dropSeen(u *jobpb.WatchResponse) {
+func (w *jobWatcher) dropSeen(u *jobpb.WatchResponse) {
 	if u.GetJob() != nil {
-		f.ended = ended(u.GetJob())
+		w.ended = ended(u.GetJob())
 	}
 	if len(u.GetOutput()) == 0 {
 		return
 	}
-	if u.GetAttempt() != f.attempt {
-		f.attempt, f.offset = u.GetAttempt(), 0
+	if u.GetAttempt() != w.attempt {
+		w.attempt = u.GetAttempt()
+		w.offset = 0
 	}
-	if seen := f.offset - min(f.offset, u.GetOutputOffset()); seen > 0 {
-		seen = min(seen, uint64(len(u.GetOutput())))
+	if u.GetOutputOffset() < w.offset {
+		seen := min(w.offset-u.GetOutputOffset(), uint64(len(u.GetOutput())))
 		u.Output = u.GetOutput()[seen:]
 		u.OutputOffset += seen
 	}
-	f.offset = u.GetOutputOffset() + uint64(len(u.GetOutput()))
+	w.offset = u.GetOutputOffset() + uint64(len(u.GetOutput()))
 }
+
+// interruptHandler is called for each interrupt while a job is shown, with the number of interrupts so far. It is also
+// called, with count 1, when the user is gone. It prints messages with notify. If it returns an error, the command stops
+// showing the job.
+type interruptHandler func(count int, notify func(text string)) error
 
 // jobView shows a job until it has ended.
 type jobView struct {
-	env    *cli.Env
-	cc     cli.Conn
-	id     string
-	json   bool
-	runner <-chan error // receives the result of the local runner; nil without one
-	// interrupt is called for each signal, and with count 1 when the user is gone; an error ends run.
-	interrupt func(count int, notify func(text string)) error
+	env       *cli.Env
+	cc        cli.Conn
+	id        string
+	json      bool
+	runner    <-chan error // receives the result of the local runner; nil without one
+	interrupt interruptHandler
 
-	out    *audience
+	out    *userOutput
 	screen *output.Job
 	last   *jobpb.Job
-	cut    []byte // with json: the beginning of a character at the end of the output so far
+	cut    []byte // with -json: the first bytes of a character at the end of the output so far
 }
 
 // run shows the job until it has ended, and returns its final state.
-func (w *jobView) run(ctx context.Context) (*jobpb.Job, error) {
+func (v *jobView) run(ctx context.Context) (*jobpb.Job, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	// With SIGPIPE, writing to a closed pipe is an error and does not end the process.
-	signals, stopSignals := w.env.Signals(append(jobSignals(), syscall.SIGPIPE)...)
+	// While SIGPIPE is caught, writing to a closed pipe returns an error instead of ending the process.
+	signals, stopSignals := v.env.Signals(append(jobSignals(), syscall.SIGPIPE)...)
 	defer stopSignals()
-	w.out = newAudience(w.env.Stdout)
-	live := !w.json && w.env.Style(w.env.Stdout).On // the spinner needs escape codes
-	w.screen = output.NewJob(w.out, w.env.Style(w.env.Stdout), live, w.env.Now)
-	defer w.screen.Close()
+	v.out = newUserOutput(v.env.Stdout)
+	live := !v.json && v.env.Style(v.env.Stdout).On // The spinner needs escape codes.
+	v.screen = output.NewJob(v.out, v.env.Style(v.env.Stdout), live, v.env.Now)
+	defer v.screen.Close()
 
 	updates := make(chan *jobpb.WatchResponse)
 	result := make(chan error, 1)
 	go func() {
-		f := &jobWatcher{api: jobpb.NewJobServiceClient(w.cc), cc: w.cc, updates: updates, id: w.id}
-		result <- f.run(ctx)
+		watcher := &jobWatcher{api: jobpb.NewJobServiceClient(v.cc), cc: v.cc, updates: updates, id: v.id}
+		result <- watcher.run(ctx)
 	}()
-	err, received := w.loop(updates, result, signals, live)
+	watcherDone, err := v.loop(updates, result, signals, live)
 	cancel()
-	if !received {
+	if !watcherDone {
 		<-result
 	}
-	return w.last, err
+	return v.last, err
 }
 
-// loop shows updates. received means that the value of result has been received.
-func (w *jobView) loop(updates <-chan *jobpb.WatchResponse, result <-chan error, signals <-chan os.Signal, live bool) (err error, received bool) {
+// loop shows updates until the watcher sends its result or something fails. watcherDone reports whether loop has
+// received that result.
+func (v *jobView) loop(updates <-chan *jobpb.WatchResponse, result <-chan error, signals <-chan os.Signal, live bool) (watcherDone bool, err error) {
 	var ticks <-chan time.Time
 	if live {
 		ticker := time.NewTicker(120 * time.Millisecond)
 		defer ticker.Stop()
 		ticks = ticker.C
 	}
-	gone := w.out.gone
-	for count := 1; ; {
+	gone := v.out.gone
+	interrupts := 0
+	for {
 		select {
 		case u := <-updates:
-			if err := w.show(u); err != nil {
-				return err, false
+			if err := v.show(u); err != nil {
+				return false, err
 			}
 		case err := <-result:
-			return err, true
+			return true, err
 		case <-ticks:
-			w.screen.Tick()
+			v.screen.Tick()
 		case s := <-signals:
 			switch s {
-			case syscall.SIGPIPE: // also of connections to the cluster
+			case syscall.SIGPIPE: // Connections to the cluster raise this signal too, so it does not mean that the user is gone.
 			case syscall.SIGHUP:
-				w.out.leave()
+				v.out.markGone()
 			default:
-				if err := w.interrupt(count, w.notify); err != nil {
-					return err, false
+				interrupts++
+				if err := v.interrupt(interrupts, v.notify); err != nil {
+					return false, err
 				}
-				count++
 			}
 		case <-gone:
 			gone = nil
-			if err := w.interrupt(1, w.notify); err != nil {
-				return err, false
+			if err := v.interrupt(1, v.notify); err != nil {
+				return false, err
 			}
-		case err := <-w.runner:
-			return fmt.Errorf("the local runner stopped before the job ended: %w", err), false
+		case err := <-v.runner:
+			return false, fmt.Errorf("the local runner stopped before the job ended: %w", err)
 		}
 	}
 }
 
 // notify prints a message for the user; with -json to standard error.
-func (w *jobView) notify(text string) {
-	if w.json {
-		fmt.Fprintln(w.env.Stderr, text)
+func (v *jobView) notify(text string) {
+	if v.json {
+		fmt.Fprintln(v.env.Stderr, text)
 		return
 	}
-	w.screen.Notice(text)
+	v.screen.Notice(text)
 }
 
-func (w *jobView) show(u *jobpb.WatchResponse) error {
+func (v *jobView) show(u *jobpb.WatchResponse) error {
 	if u.GetJob() != nil {
-		w.last = u.GetJob()
+		v.last = u.GetJob()
 	}
-	if w.json {
-		w.joinRune(u)
+	if v.json {
+		v.joinRune(u)
 		if u.GetJob() == nil && len(u.GetOutput()) == 0 {
 			return nil
 		}
-		return output.MessageLine(w.out, u)
+		return output.MessageLine(v.out, u)
 	}
 	// The output belongs to the stage that was running when it arrived, so print
 	// it before the new state of the job.
-	w.screen.Output(u.GetOutput())
+	v.screen.Output(u.GetOutput())
 	if u.GetJob() != nil {
-		w.screen.Update(u.GetJob())
+		v.screen.Update(u.GetJob())
 	}
 	return nil
 }
 
-// joinRune moves a character that is split between two updates to the second one.
-func (w *jobView) joinRune(u *jobpb.WatchResponse) {
+// joinRune moves a character that is split between two updates to the second update.
+func (v *jobView) joinRune(u *jobpb.WatchResponse) {
 	if len(u.GetOutput()) == 0 {
 		return
 	}
-	if u.GetOutputOffset() >= uint64(len(w.cut)) { // not a new attempt
-		u.Output = append(w.cut, u.GetOutput()...)
-		u.OutputOffset -= uint64(len(w.cut))
+	if u.GetOutputOffset() >= uint64(len(v.cut)) { // Otherwise a new attempt has begun, and its output starts over.
+		u.Output = append(v.cut, u.GetOutput()...)
+		u.OutputOffset -= uint64(len(v.cut))
 	}
 	whole, rest := output.CutRune(u.GetOutput())
-	u.Output, w.cut = whole, slices.Clone(rest)
+	u.Output = whole
+	v.cut = slices.Clone(rest)
 }
 
 // jobError returns an error if the job did not succeed.
@@ -256,8 +265,8 @@ func jobWatchCommand() *cli.Command {
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				w := &jobView{env: env, cc: cc, id: id, json: conn.JSON, interrupt: detachOnInterrupt(id)}
-				job, err := w.run(ctx)
+				view := &jobView{env: env, cc: cc, id: id, json: conn.JSON, interrupt: detachOnInterrupt(id)}
+				job, err := view.run(ctx)
 				if err != nil {
 					return err
 				}
@@ -268,14 +277,14 @@ func jobWatchCommand() *cli.Command {
 }
 
 // detachOnInterrupt handles interrupts of a command that only watches the job.
-func detachOnInterrupt(id string) func(int, func(string)) error {
+func detachOnInterrupt(id string) interruptHandler {
 	return func(int, func(string)) error {
 		return errs.New(errs.Canceled, "interrupted; the job is still running: follow it with \"waypoint job watch %s\", stop it with \"waypoint job cancel %s\"", id, id)
 	}
 }
 
-// jobSignals returns the signals that end a command which runs a job, after it has canceled that. The end of
-// its terminal or SSH connection is one, unless the command was started with nohup.
+// jobSignals returns the signals on which a command that runs a job cancels the job and exits. SIGHUP, which says
+// that the terminal or SSH connection has ended, is among them unless the command was started with nohup.
 func jobSignals() []os.Signal {
 	all := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {

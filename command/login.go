@@ -26,8 +26,8 @@ func loginCommand() *cli.Command {
 	f.String(&ca, "ca", "", complete.PredictFiles("*"), "the cluster's certificate authority: sha256:`fingerprint`, or @file to read PEM")
 	f.String(&token, "token", "", complete.PredictAnything, "user `token`; @file reads it from a file; default: single sign-on or a prompt, or standard input without a terminal")
 	f.String(&name, "context", "", cli.PredictContexts(), "`name` of the context to create or replace; default: \"default\", or the selected one unless you pass both -addr and -ca")
-	var single ssoLoginFlags
-	single.define(f)
+	var ssoFlags ssoLoginFlags
+	ssoFlags.define(f)
 	return &cli.Command{
 		Synopsis: "Log in to a cluster and save it as a context",
 		Help: `The first node of a cluster prints this command with its flags when it starts. Login checks the token, saves it with the server addresses in a file that only you can read, and makes the context the default.
@@ -46,7 +46,7 @@ It also saves the addresses of the cluster's other servers. After adding nodes, 
 			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			if token != "" && single.forced() {
+			if token != "" && ssoFlags.forced() {
 				return cli.Usagef("-token excludes -sso and -no-browser")
 			}
 			t, saved, err := resolveLogin(env, addr, ca, token, name)
@@ -59,8 +59,8 @@ It also saves the addresses of the cluster's other servers. After adding nodes, 
 			if err := contexts.CheckName(name); err != nil {
 				return cli.Usagef("%v", err)
 			}
-			given := token != "" || env.Getenv("WAYPOINT_SERVER_TOKEN") != ""
-			err = loginWithAnyToken(ctx, env, t, name, given, &single)
+			tokenGiven := token != "" || env.Getenv("WAYPOINT_SERVER_TOKEN") != ""
+			err = loginWithAnyToken(ctx, env, t, name, tokenGiven, &ssoFlags)
 			if err != nil && saved != "" && addr != "" {
 				return fmt.Errorf("%w (the certificate authority is from context %q; for another cluster, pass -ca and -context)", err, saved)
 			}
@@ -69,18 +69,17 @@ It also saves the addresses of the cluster's other servers. After adding nodes, 
 	}
 }
 
-// resolveLogin returns the cluster to log in to. Without addresses or without a certificate authority that is a
-// saved context, whose name it returns. Its token is safe at new addresses, because they must prove that authority.
-func resolveLogin(env *cli.Env, addr, ca, token, name string) (t cli.Target, context string, err error) {
+// resolveLogin returns the cluster to log in to. If the flags and the environment lack the addresses or the
+// certificate authority, it takes the rest from a saved context, and also returns the name of that context. It is
+// safe to send the saved token to new addresses, because the servers there must prove that they belong to the saved
+// authority.
+func resolveLogin(env *cli.Env, addr, ca, token, name string) (t cli.Target, savedName string, err error) {
 	t = cli.Target{Addrs: cli.SplitList(addr), CA: ca, Token: token}
-	t.FillFrom(cli.Target{
-		Addrs: cli.SplitList(env.Getenv("WAYPOINT_SERVER_ADDR")),
-		CA:    env.Getenv("WAYPOINT_SERVER_CA"),
-		Token: env.Getenv("WAYPOINT_SERVER_TOKEN"),
-	})
+	t.FillFrom(cli.TargetFromEnv(env))
 	if len(t.Addrs) == 0 || t.CA == "" {
 		var saved cli.Target
-		if saved, context, err = cli.SavedContext(env, name); err != nil && !errs.Is(err, errs.NotFound) {
+		saved, savedName, err = cli.SavedContext(env, name)
+		if err != nil && !errs.Is(err, errs.NotFound) {
 			return t, "", err
 		}
 		t.FillFrom(saved)
@@ -95,27 +94,33 @@ func resolveLogin(env *cli.Env, addr, ca, token, name string) (t cli.Target, con
 		return t, "", err
 	}
 	t.Token, err = cli.ReadTrimmed(env, t.Token)
-	return t, context, err
+	return t, savedName, err
 }
 
-// loginWithAnyToken logs in with the target's token. It gets a new one if there is none, or if the cluster rejects a
-// saved one, as opposed to one that the user has given.
-func loginWithAnyToken(ctx context.Context, env *cli.Env, t cli.Target, name string, given bool, single *ssoLoginFlags) (err error) {
-	var rejected error
-	if t.Token != "" && !single.forced() {
-		if rejected = login(ctx, env, t, name); given || !errs.Is(rejected, errs.PermissionDenied) {
-			return rejected
+// loginWithAnyToken logs in with the target's token. It gets a new token, by single sign-on or from the user, if the
+// target has none or if the cluster rejects a saved token. If the user has given the token, its rejection is an error.
+func loginWithAnyToken(ctx context.Context, env *cli.Env, t cli.Target, name string, tokenGiven bool, ssoFlags *ssoLoginFlags) error {
+	var savedErr error // why the cluster has rejected the saved token
+	if t.Token != "" && !ssoFlags.forced() {
+		err := login(ctx, env, t, name)
+		if tokenGiven || !errs.Is(err, errs.PermissionDenied) {
+			return err
 		}
+		savedErr = err
 	}
-	if t.Token, err = single.login(ctx, env, t); err == nil && t.Token == "" {
-		if rejected != nil {
-			return rejected
-		}
-		t.Token, err = readToken(env)
-	}
+	token, err := ssoFlags.login(ctx, env, t)
 	if err != nil {
 		return err
 	}
+	if token == "" {
+		if savedErr != nil {
+			return savedErr
+		}
+		if token, err = readToken(env); err != nil {
+			return err
+		}
+	}
+	t.Token = token
 	return login(ctx, env, t, name)
 }
 
@@ -137,12 +142,15 @@ func readToken(env *cli.Env) (string, error) {
 		}
 		text = string(raw)
 	}
-	if text = strings.TrimSpace(text); text == "" {
+	text = strings.TrimSpace(text)
+	if text == "" {
 		return "", cli.Usagef("the token is missing: pass -token or -sso, or enter it at the prompt or on standard input")
 	}
 	return text, nil
 }
 
+// login checks the target's token, saves the target as the context with this name, and makes that context the
+// default.
 func login(ctx context.Context, env *cli.Env, t cli.Target, name string) error {
 	store, err := contexts.New(env.Getenv)
 	if err != nil {

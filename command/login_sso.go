@@ -30,7 +30,7 @@ import (
 // maxTypos is how often a terminal asks again for a login code.
 const maxTypos = 2
 
-// ssoLoginFlags are those of "login" for single sign-on.
+// ssoLoginFlags are the flags of "login" for single sign-on.
 type ssoLoginFlags struct {
 	flags     *cli.Flags
 	on        bool
@@ -48,8 +48,8 @@ func (s *ssoLoginFlags) define(f *cli.Flags) {
 // forced reports whether the user has asked for single sign-on.
 func (s *ssoLoginFlags) forced() bool { return s.on || s.noBrowser }
 
-// login returns a token from single sign-on. It returns "" if the user has not asked for that, and either the cluster
-// has none or nobody is there to use it.
+// login returns a token from single sign-on. Unless the user has asked for single sign-on, it returns "" if the
+// cluster has none, if standard input is not a terminal, or with -sso=false.
 func (s *ssoLoginFlags) login(ctx context.Context, env *cli.Env, t cli.Target) (string, error) {
 	if !s.forced() && (s.flags.IsSet("sso") || !env.Terminal.Is(env.Stdin)) {
 		return "", nil
@@ -60,21 +60,23 @@ func (s *ssoLoginFlags) login(ctx context.Context, env *cli.Env, t cli.Target) (
 	t.Token = ""
 	l := ssoLogin{env: env, target: t, secret: token.New()}
 	provider, err := callSSO(ctx, l, ssopb.SSOServiceClient.GetProvider, &ssopb.GetProviderRequest{})
-	if err != nil && !errs.Is(err, errs.Unimplemented) { // as in release 0.1
+	if err != nil && !errs.Is(err, errs.Unimplemented) { // Servers of release 0.1 have no single sign-on.
 		return "", fmt.Errorf("log in: %w", err)
 	}
-	if l.provider = provider; provider.GetName() == "" {
+	l.provider = provider
+	if provider.GetName() == "" {
 		if s.forced() {
 			return "", errs.New(errs.NotFound, "log in: this cluster has no single sign-on: pass -token, or ask an admin to run \"waypoint operator sso\"")
 		}
 		return "", nil
 	}
-	made, err := l.run(ctx, s.port, !s.noBrowser && hasBrowser(env))
+	opensBrowser := !s.noBrowser && hasBrowser(env)
+	created, err := l.run(ctx, s.port, opensBrowser)
 	if err != nil {
 		return "", fmt.Errorf("log in: %w", err)
 	}
-	fmt.Fprintf(env.Stderr, "Your token expires %s.\n", output.Ago(env.Now(), made.GetExpiresAt()))
-	return l.secret.Text(made.GetId()), nil
+	fmt.Fprintf(env.Stderr, "Your token expires %s.\n", output.Ago(env.Now(), created.GetExpiresAt()))
+	return l.secret.Text(created.GetId()), nil
 }
 
 // hasBrowser reports whether a browser would open where the user sits.
@@ -92,16 +94,18 @@ type ssoLogin struct {
 	env      *cli.Env
 	target   cli.Target
 	provider *ssopb.GetProviderResponse
-	secret   token.Secret
+	secret   token.Secret // of the new token; the cluster gets only its hash
 }
 
-// run returns the record of the token with the login's secret.
+// run logs in with a browser on this machine, or with a code from another device. It returns the record of the new
+// token, whose secret is l.secret.
 func (l ssoLogin) run(ctx context.Context, port uint, browser bool) (*authpb.Token, error) {
 	hasCodes := l.provider.GetUrl() != ""
 	if !browser && hasCodes {
 		return l.byCode(ctx)
 	}
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(int(port))))
+	addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(int(port)))
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	switch {
 	case err != nil && hasCodes:
 		fmt.Fprintf(l.env.Stderr, "Warning: cannot wait for the browser: %v\n", err)
@@ -123,19 +127,22 @@ func (l ssoLogin) byCode(ctx context.Context) (*authpb.Token, error) {
 		if err != nil {
 			return nil, err
 		}
-		made, err := callSSO(ctx, l, ssopb.SSOServiceClient.RedeemCode, &ssopb.RedeemCodeRequest{Code: code, SecretHash: l.secret.Hash()})
-		if !errs.Is(err, errs.NotFound) || typos == maxTypos || !l.env.Terminal.Is(l.env.Stdin) {
-			return made.GetToken(), err
+		request := &ssopb.RedeemCodeRequest{Code: code, SecretHash: l.secret.Hash()}
+		reply, err := callSSO(ctx, l, ssopb.SSOServiceClient.RedeemCode, request)
+		askAgain := errs.Is(err, errs.NotFound) && typos < maxTypos && l.env.Terminal.Is(l.env.Stdin)
+		if !askAgain {
+			return reply.GetToken(), err
 		}
 		fmt.Fprintln(l.env.Stderr, output.Escape(err.Error()))
 	}
 }
 
-// readCode reads a line. Nothing can end that, so after Ctrl-C it is left to the end of the process.
+// readCode reads a line. A read from standard input cannot be canceled, so after Ctrl-C the reading goroutine stays
+// until the process ends.
 func readCode(ctx context.Context, lines *bufio.Reader) (string, error) {
 	read := make(chan string, 1)
 	task.Start(func() {
-		line, _ := lines.ReadString('\n') // the last one may have no end
+		line, _ := lines.ReadString('\n') // The last line may lack its newline.
 		read <- line
 	}, func(error) { close(read) })
 	select {
@@ -156,7 +163,8 @@ func (l ssoLogin) byLoopback(ctx context.Context, listener net.Listener, browser
 	if err != nil {
 		return nil, err
 	}
-	if page, err := url.Parse(started.GetUrl()); err != nil || page.Scheme != "https" && page.Scheme != "http" {
+	page, err := url.Parse(started.GetUrl())
+	if err != nil || (page.Scheme != "https" && page.Scheme != "http") {
 		return nil, fmt.Errorf("the server has sent %q, which is no web page", started.GetUrl())
 	}
 	how := "If your browser does not open, go to"
@@ -167,20 +175,24 @@ func (l ssoLogin) byLoopback(ctx context.Context, listener net.Listener, browser
 
 	var running task.WaitGroup
 	defer running.Wait()
-	ctx, cancel := context.WithCancel(ctx) // with a deadline, calls would be retried until then
+	// The time limit is a timer below and not a deadline of the context, because calls are retried until their deadline.
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	back := &callback{state: started.GetState(), done: make(chan struct{}), finish: func(query url.Values) (*authpb.Token, error) {
-		return l.finish(ctx, started, query)
-	}}
+	back := &callback{
+		state:  started.GetState(),
+		finish: func(query url.Values) (*authpb.Token, error) { return l.finish(ctx, started, query) },
+		done:   make(chan struct{}),
+	}
 	server := &http.Server{Handler: back, ReadHeaderTimeout: 10 * time.Second}
 	defer server.Close()
-	running.Go(func() { _ = server.Serve(listener) }) // until it is closed
+	running.Go(func() { _ = server.Serve(listener) }) // Serve returns when the server is closed.
 	if browser {
-		running.Go(func() { _ = l.env.OpenBrowser(ctx, started.GetUrl()) }) // it may run as long as the browser; the link was printed
+		// OpenBrowser may run as long as the browser does. Its error does not matter, because the link was printed.
+		running.Go(func() { _ = l.env.OpenBrowser(ctx, started.GetUrl()) })
 	}
 	select {
 	case <-back.done:
-		return back.made, back.err
+		return back.token, back.err
 	case <-time.After(sso.LoginTimeout):
 		return nil, errs.New(errs.Deadline, "the browser has not come back within %.0f minutes: try again, or pass -no-browser", sso.LoginTimeout.Minutes())
 	case <-ctx.Done():
@@ -193,13 +205,21 @@ func (l ssoLogin) finish(ctx context.Context, started *ssopb.StartLoginResponse,
 	if err != nil {
 		return nil, err
 	}
-	made, err := callSSO(ctx, l, ssopb.SSOServiceClient.FinishLogin,
-		&ssopb.FinishLoginRequest{Ticket: started.GetTicket(), State: query.Get("state"), Code: code, SecretHash: l.secret.Hash()})
-	return made.GetToken(), err
+	reply, err := callSSO(ctx, l, ssopb.SSOServiceClient.FinishLogin, &ssopb.FinishLoginRequest{
+		Ticket:     started.GetTicket(),
+		State:      query.Get("state"),
+		Code:       code,
+		SecretHash: l.secret.Hash(),
+	})
+	return reply.GetToken(), err
 }
 
-// callSSO makes a call on a connection of its own: servers end those without a token while people take their time.
-func callSSO[Q, A any](ctx context.Context, l ssoLogin, method func(ssopb.SSOServiceClient, context.Context, Q, ...grpc.CallOption) (A, error), request Q) (answer A, err error) {
+// ssoMethod is a method expression of the service, such as ssopb.SSOServiceClient.StartLogin.
+type ssoMethod[Q, A any] func(ssopb.SSOServiceClient, context.Context, Q, ...grpc.CallOption) (A, error)
+
+// callSSO makes a call on a new connection. One connection would not last for the whole login, because servers close
+// connections without a token while the user is still at the provider.
+func callSSO[Q, A any](ctx context.Context, l ssoLogin, method ssoMethod[Q, A], request Q) (answer A, err error) {
 	cc, err := l.env.Connect(l.target)
 	if err != nil {
 		return answer, err

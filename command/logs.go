@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,7 +42,7 @@ func logsCommand() *cli.Command {
 	f.Bool(&options.Raw, "raw", "print control characters in lines as they are, such as colors")
 	deploymentFlag(f, &deployment)
 	f.String(&instance, "instance", "", f.FromCluster(instanceIDs), "only the `instance` with this ID, or the end of an ID, as in the prefix of the lines")
-	where := cli.ScopeFlags(f, "only this `app`; default: all apps of the project", cli.DefaultWorkspaceUsage)
+	scope := cli.ScopeFlags(f, "only this `app`; default: all apps of the project", cli.DefaultWorkspaceUsage)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show the logs of an app",
@@ -67,31 +68,33 @@ With -json it prints one object for each line, with its whole "text"; "partial" 
 			if since > 0 {
 				from := env.Now().Add(-since)
 				request.Since = timestamppb.New(from)
-				filter.since = from.UnixNano() // older servers send older lines too
+				filter.since = from.UnixNano() // Older servers ignore request.Since.
 			}
 			if request.Sources, err = parseSources(sources); err != nil {
 				return err
 			}
 			request.Text = []byte(filter.text[:min(len(filter.text), logs.MaxSearch)])
-			where.AllowDatabases = true
-			sel, err := where.Select(env)
+			scope.AllowDatabases = true
+			sel, err := scope.Select(env)
 			if err != nil {
 				return err
 			}
-			request.App, request.Tail = sel.Ref(), uint32(tail)
+			request.App = sel.Ref()
+			request.Tail = uint32(tail)
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				api := deploymentpb.NewDeploymentServiceClient(cc)
 				if request.DeploymentId, err = deploymentID(ctx, api, request.App, deployment); err != nil {
 					return err
 				}
-				if request.InstanceId, err = instanceID(ctx, api, request.App, instance); errs.Is(err, errs.NotFound) && since > 0 {
-					request.InstanceId = strings.ToUpper(instance) // the history may still have it
+				request.InstanceId, err = instanceID(ctx, api, request.App, instance)
+				if errs.Is(err, errs.NotFound) && since > 0 {
+					request.InstanceId = strings.ToUpper(instance) // The log history may still have the instance.
 				} else if err != nil {
 					return err
 				}
 				options.JSON = conn.JSON
-				r := &logReader{cc: cc, request: request, filter: filter,
-					screen: output.NewLogs(env.Stdout, env.Stderr, env.Style(env.Stdout), env.Style(env.Stderr), options)}
+				screen := output.NewLogs(env.Stdout, env.Stderr, env.Style(env.Stdout), env.Style(env.Stderr), options)
+				r := &logReader{cc: cc, request: request, filter: filter, screen: screen}
 				return r.run(ctx)
 			})
 		},
@@ -113,13 +116,13 @@ func instanceID(ctx context.Context, api deploymentpb.DeploymentServiceClient, r
 	}
 	found := ""
 	for _, i := range reply.GetInstances() {
-		switch {
-		case !strings.HasSuffix(i.GetId(), text):
-		case found != "":
-			return "", cli.Usagef("several instance IDs end with %s: use more of the ID", text)
-		default:
-			found = i.GetId()
+		if !strings.HasSuffix(i.GetId(), text) {
+			continue
 		}
+		if found != "" {
+			return "", cli.Usagef("several instance IDs end with %s: use more of the ID", text)
+		}
+		found = i.GetId()
 	}
 	if found == "" {
 		return "", errs.New(errs.NotFound, "no instance of %s has an ID that ends with %s; list instances with \"waypoint instance list -all\"", output.AppPath(ref), text)
@@ -135,8 +138,8 @@ type logReader struct {
 	screen  *output.Logs
 
 	node     string // the server of the current stream
-	received bool   // a message, on any stream
-	broken   bool   // the user knows of a lost connection, and nothing was received since
+	received bool   // a message has arrived, on this stream or an earlier one
+	broken   bool   // the user has been told of a lost connection, and no message has arrived since
 }
 
 func (r *logReader) run(ctx context.Context) error {
@@ -145,9 +148,10 @@ func (r *logReader) run(ctx context.Context) error {
 	if !r.request.GetFollow() {
 		policy.Limit = streamRetryLimit
 	}
-	switch err := policy.Run(ctx, r.readStream); {
+	err := policy.Run(ctx, r.readStream)
+	switch {
 	case errors.Is(context.Cause(ctx), cli.ErrInterrupted) && r.request.GetFollow():
-		return nil // -follow has no other end
+		return nil // An interrupt is the normal way to end -follow.
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
@@ -168,7 +172,9 @@ func (r *logReader) retry(err error) bool {
 		return true
 	}
 	r.broken = true
-	return r.screen.Notice(fmt.Sprintf("lost the connection to %s; continuing with another server", orUnknown(r.node))) == nil
+	server := cmp.Or(r.node, "the server")
+	err = r.screen.Notice(fmt.Sprintf("lost the connection to %s; continuing with another server", server))
+	return err == nil
 }
 
 // readStream reads one stream to its end.
@@ -180,7 +186,8 @@ func (r *logReader) readStream(ctx context.Context, progress func()) error {
 	r.node = r.cc.Current()
 	err = resume.Each(stream.Recv, func(resp *logspb.StreamResponse) error {
 		progress()
-		r.received, r.broken = true, false
+		r.received = true
+		r.broken = false
 		return r.show(resp)
 	})
 	if err == nil && r.request.GetFollow() {
@@ -195,11 +202,4 @@ func (r *logReader) show(resp *logspb.StreamResponse) error {
 		r.filter.apply(batch)
 	}
 	return r.screen.Response(resp)
-}
-
-func orUnknown(addr string) string {
-	if addr == "" {
-		return "the server"
-	}
-	return addr
 }

@@ -11,7 +11,7 @@ import (
 // logSources lists the values of -source.
 func logSources() []string { return []string{"app", "stdout", "stderr", "edge"} }
 
-// parseSources returns the sources that the values of -source mean; none: all.
+// parseSources returns the sources that the values of -source mean. Without values, it returns all sources.
 func parseSources(names []string) ([]logspb.Source, error) {
 	if len(names) == 0 {
 		names = []string{"app", "edge"}
@@ -34,14 +34,13 @@ func parseSources(names []string) ([]logspb.Source, error) {
 	return list, nil
 }
 
-// maxJoined is how many bytes of a line without the text are kept while its end is
-// still to come.
+// maxJoined is how many bytes of an unfinished line are kept while -grep has not found its text in the line.
 const maxJoined = 1 << 20
 
 // logFilter selects log lines.
 type logFilter struct {
-	since int64  // unix nanoseconds
-	text  string // "" selects all
+	since int64  // the time of the oldest line to keep, in Unix nanoseconds
+	text  string // what a line must contain; if it is empty, all lines are kept
 
 	open map[logSource]*openLine // lines whose end is still to come
 }
@@ -53,12 +52,12 @@ type logSource struct {
 
 // openLine is a line of which only parts have arrived.
 type openLine struct {
-	parts    []*logspb.Line
-	text     []byte
-	selected bool
+	parts    []*logspb.Line // held back until the text is found
+	text     []byte         // the data of these parts, joined
+	selected bool           // the text has been found, so further parts are printed at once
 }
 
-// apply removes the other lines from a batch.
+// apply removes the lines from a batch that the filter does not select.
 func (f *logFilter) apply(batch *logspb.Batch) {
 	if f.since == 0 && f.text == "" {
 		return
@@ -72,8 +71,8 @@ func (f *logFilter) apply(batch *logspb.Batch) {
 	batch.Lines = kept
 }
 
-// grep returns the lines to print once this one has arrived: all parts of a line if
-// one of them completes the text.
+// grep returns what to print now that this line, or part of a line, has arrived. If a part completes the text that is
+// searched for, the result has all parts of the line so far.
 func (f *logFilter) grep(from logSource, line *logspb.Line) []*logspb.Line {
 	search := logs.NewSearch([]byte(f.text), false)
 	open := f.open[from]
@@ -98,7 +97,8 @@ func (f *logFilter) grep(from logSource, line *logspb.Line) []*logspb.Line {
 	if open.selected {
 		return []*logspb.Line{line}
 	}
-	open.parts, open.text = append(open.parts, line), append(open.text, line.GetData()...)
+	open.parts = append(open.parts, line)
+	open.text = append(open.text, line.GetData()...)
 	if search.Matches(open.text) {
 		parts := open.parts
 		*open = openLine{selected: true}

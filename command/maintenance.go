@@ -16,31 +16,31 @@ func maintenanceOnCommand() *cli.Command {
 	f := cli.NewFlags()
 	var retryAfter time.Duration
 	f.Duration(&retryAfter, "retry-after", 5*time.Minute, "the `time` after which visitors and search engines should try again")
+	turnOn := func(req *hostnamepb.SetMaintenanceRequest) { req.RetryAfter = durationpb.New(retryAfter) }
 	return &cli.Command{
 		Synopsis: "Show visitors a maintenance page",
-		Help: `The app's URLs answer with status 503 and the maintenance_page of its url block, or a plain one, until "waypoint maintenance off". ` +
-			`The app keeps running and can be deployed. The URLs of single deployments still lead to it: see "waypoint open -deployment".`,
+		Help:     `The app's URLs answer with status 503 and the maintenance_page of its url block, or a plain one, until "waypoint maintenance off". The app keeps running and can be deployed. The URLs of single deployments still lead to it: see "waypoint open -deployment".`,
 		Examples: `waypoint maintenance on
 			waypoint maintenance on -app=web -retry-after=1h`,
 		Flags: f,
-		Run: setMaintenance(f, `%s is in maintenance. End it with "waypoint maintenance off".`, func(req *hostnamepb.SetMaintenanceRequest) {
-			req.RetryAfter = durationpb.New(retryAfter)
-		}),
+		Run:   setMaintenance(f, `%s is in maintenance. End it with "waypoint maintenance off".`, turnOn),
 	}
 }
 
 func maintenanceOffCommand() *cli.Command {
 	f := cli.NewFlags()
+	turnOff := func(req *hostnamepb.SetMaintenanceRequest) { req.Off = true }
 	return &cli.Command{
 		Synopsis: "Let visitors reach an app again",
 		Examples: `waypoint maintenance off`,
 		Flags:    f,
-		Run:      setMaintenance(f, "%s is not in maintenance.", func(req *hostnamepb.SetMaintenanceRequest) { req.Off = true }),
+		Run:      setMaintenance(f, "%s is not in maintenance.", turnOff),
 	}
 }
 
-// setMaintenance adds the flags that both commands have, and returns what they run. Done is a format for the app.
-func setMaintenance(f *cli.Flags, done string, fill func(*hostnamepb.SetMaintenanceRequest)) func(context.Context, *cli.Env, []string) error {
+// setMaintenance adds the flags of "maintenance on" and "maintenance off", and returns their Run function. That
+// function lets fill complete the request, and then prints done, which is a format for the name of the app.
+func setMaintenance(f *cli.Flags, done string, fill func(*hostnamepb.SetMaintenanceRequest)) cli.RunFunc {
 	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", cli.DefaultWorkspaceUsage)
 	conn := cli.CallFlags(f)
 	return func(ctx context.Context, env *cli.Env, args []string) error {

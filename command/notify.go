@@ -38,7 +38,7 @@ Developers add targets for their projects, with TLS and on the public internet. 
 			waypoint notify add -to='smtp://USER:PASSWORD@mail.example.com?from=waypoint@example.com&to=ops@example.com'`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) (err error) {
-			if len(args) > 0 || to == "" { // an argument may be the secret
+			if len(args) > 0 || to == "" { // The message does not repeat an argument, which may be the secret URL.
 				return cli.Usagef("give the URL with -to, and no arguments")
 			}
 			if request.Url, err = cli.ReadTrimmed(env, to); err != nil {
@@ -98,12 +98,16 @@ func showTargets(w io.Writer, env *cli.Env, targets []*notifypb.Target) error {
 	table := output.NewTable("", "TARGET", "SERVICE", "HOST", "EVENTS", "DELIVERED", "ADDED BY")
 	var warnings []string
 	for _, t := range targets {
-		mark, status := "+", t.GetStatus()
+		mark := "+"
+		status := t.GetStatus()
 		if problem := t.Problem(); problem != "" {
 			if !t.GetDisabled() {
-				problem += fmt.Sprintf(" (first failure %s, %s waiting)", output.Ago(env.Now(), status.GetFailingSince()), amount.Count(status.GetWaiting(), "event"))
+				since := output.Ago(env.Now(), status.GetFailingSince())
+				waiting := amount.Count(status.GetWaiting(), "event")
+				problem += fmt.Sprintf(" (first failure %s, %s waiting)", since, waiting)
 			}
-			mark, warnings = "!", append(warnings, targetName(t)+": "+problem)
+			mark = "!"
+			warnings = append(warnings, targetName(t)+": "+problem)
 		}
 		table.Row(mark, targetName(t), t.GetService(), t.GetHost(), cmp.Or(strings.Join(t.GetEvents(), ","), "all"),
 			output.Ago(env.Now(), status.GetDeliveredAt()), t.GetActor().Text())
@@ -114,16 +118,22 @@ func showTargets(w io.Writer, env *cli.Env, targets []*notifypb.Target) error {
 	return showWarnings(w, warnings)
 }
 
-// targetCommand completes a command that takes the name of a target.
-func targetCommand(c *cli.Command, conn *cli.Connection, run func(context.Context, *cli.Env, notifypb.NotifyServiceClient, *notifypb.Target) error) *cli.Command {
+// targetNames lists the names of targets, for completion. After an error there are none.
+func targetNames(ctx context.Context, cc cli.Conn, _ *apppb.Ref) (names []string) {
+	reply, _ := notifypb.NewNotifyServiceClient(cc).ListTargets(ctx, &notifypb.ListTargetsRequest{})
+	for _, t := range reply.GetTargets() {
+		names = append(names, targetName(t))
+	}
+	return names
+}
+
+// targetFunc is what a command does with the target that the user has named.
+type targetFunc func(context.Context, *cli.Env, notifypb.NotifyServiceClient, *notifypb.Target) error
+
+// targetCommand fills in Args, Complete and Run of a command that takes the name of a target, and returns the command.
+func targetCommand(c *cli.Command, conn *cli.Connection, run targetFunc) *cli.Command {
 	c.Args = "[PROJECT/]NAME"
-	c.Complete = c.Flags.FromCluster(func(ctx context.Context, cc cli.Conn, _ *apppb.Ref) (names []string) {
-		reply, _ := notifypb.NewNotifyServiceClient(cc).ListTargets(ctx, &notifypb.ListTargetsRequest{}) // then there are none
-		for _, t := range reply.GetTargets() {
-			names = append(names, targetName(t))
-		}
-		return names
-	})
+	c.Complete = c.Flags.FromCluster(targetNames)
 	c.Run = func(ctx context.Context, env *cli.Env, args []string) error {
 		name, err := cli.OneArg(args, "name of the target")
 		if err != nil {

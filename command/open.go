@@ -46,8 +46,11 @@ func openCommand() *cli.Command {
 				if err != nil {
 					return fmt.Errorf("open %s: %w", output.AppPath(ref), err)
 				}
-				if err := conn.Show(env, reply, output.Linef("%s", reply.GetUrl())); err != nil || conn.JSON || !env.Terminal.Is(env.Stdout) {
+				if err := conn.Show(env, reply, output.Linef("%s", reply.GetUrl())); err != nil {
 					return err
+				}
+				if conn.JSON || !env.Terminal.Is(env.Stdout) {
+					return nil
 				}
 				fmt.Fprint(env.Stderr, output.Escape(localhostHint(reply.GetUrl())))
 				return env.OpenBrowser(ctx, reply.GetUrl())
@@ -56,7 +59,8 @@ func openCommand() *cli.Command {
 	}
 }
 
-// localhostHint returns a command for programs that cannot resolve a URL below localhost, or "" for another URL.
+// localhostHint returns advice for programs that cannot resolve a host below localhost. For any other URL it returns
+// "".
 func localhostHint(text string) string {
 	to, err := url.Parse(text)
 	if err != nil || to.Scheme != "http" || to.RequestURI() != "/" || !strings.HasSuffix(to.Hostname(), ".localhost") {

@@ -26,9 +26,10 @@ func removeOrphansFlag(f *cli.Flags) func(*jobpb.Spec) error {
 	}
 }
 
-// checkOrphansRemoved returns an error if the runner of a job that has succeeded has ignored -remove-orphans.
+// checkOrphansRemoved returns an error if a job has succeeded, but its runner has ignored -remove-orphans.
 func checkOrphansRemoved(job *jobpb.Job) error {
-	removed := slices.ContainsFunc(job.GetStages(), func(s *jobpb.Stage) bool { return s.GetName() == runner.OrphansStage })
+	isOrphansStage := func(s *jobpb.Stage) bool { return s.GetName() == runner.OrphansStage }
+	removed := slices.ContainsFunc(job.GetStages(), isOrphansStage)
 	if job.GetSpec().GetRemoveOrphans() && !removed {
 		return errs.New(errs.Unimplemented, `the apps are deployed, but their runner is too old for -remove-orphans: upgrade it, or use "waypoint destroy -app=NAME"`)
 	}

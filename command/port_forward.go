@@ -22,7 +22,7 @@ func portForwardCommand() *cli.Command {
 	var instance, address string
 	f.String(&instance, "instance", "", f.FromCluster(instanceIDs), "the `instance` with this ID, or the end of an ID; default: one of the serving deployment, for each connection")
 	f.String(&address, "address", "127.0.0.1", complete.PredictAnything, "local `address` to listen on")
-	where := cli.ProjectScopeFlags(f)
+	scope := cli.ProjectScopeFlags(f)
 	conn := cli.ConnectionFlags(f)
 	return &cli.Command{
 		Synopsis: "Forward local ports to an instance",
@@ -42,8 +42,8 @@ Ctrl-C ends it. If a server fails, open connections end and new ones use another
 			if err != nil {
 				return err
 			}
-			where.App = args[0]
-			sel, err := where.Select(env)
+			scope.App = args[0]
+			sel, err := scope.Select(env)
 			if err != nil {
 				return err
 			}
@@ -53,7 +53,8 @@ Ctrl-C ends it. If a server fails, open connections end and new ones use another
 				if err != nil {
 					return err
 				}
-				return forwardPorts(ctx, env, execpb.NewExecClient(cc), &execpb.ForwardOpen{App: sel.Ref(), InstanceId: id}, address, ports)
+				open := &execpb.ForwardOpen{App: sel.Ref(), InstanceId: id}
+				return forwardPorts(ctx, env, execpb.NewExecClient(cc), open, address, ports)
 			})
 		},
 	}
@@ -69,12 +70,12 @@ func parsePorts(args []string) ([]portPair, error) {
 		if !ok {
 			remote = local
 		}
-		from, err1 := strconv.ParseUint(local, 10, 16)
-		to, err2 := strconv.ParseUint(remote, 10, 16)
-		if err1 != nil || err2 != nil || to == 0 {
+		from, localErr := strconv.ParseUint(local, 10, 16)
+		to, remoteErr := strconv.ParseUint(remote, 10, 16)
+		if localErr != nil || remoteErr != nil || to == 0 {
 			return nil, cli.Usagef("%q is not a port from 1 to 65535, or LOCAL:PORT", arg)
 		}
-		pairs = append(pairs, portPair{uint16(from), uint16(to)})
+		pairs = append(pairs, portPair{local: uint16(from), remote: uint16(to)})
 	}
 	return pairs, nil
 }
@@ -99,9 +100,11 @@ func forwardPorts(ctx context.Context, env *cli.Env, api execpb.ExecClient, open
 	return ctx.Err()
 }
 
-// forwardFrom forwards the connections of one listener until that is closed.
+// forwardFrom forwards the connections of one listener until the listener is closed. It closes the listener when ctx
+// ends.
 func forwardFrom(ctx context.Context, env *cli.Env, api execpb.ExecClient, open *execpb.ForwardOpen, listener net.Listener) {
-	defer context.AfterFunc(ctx, func() { listener.Close() })()
+	stop := context.AfterFunc(ctx, func() { listener.Close() })
+	defer stop()
 	var connections sync.WaitGroup
 	defer connections.Wait()
 	for {

@@ -35,7 +35,9 @@ func projectListCommand() *cli.Command {
 					if p.GetSource().GetProblem() != "" {
 						from = "cannot poll " + from
 					}
-					table.Row(p.GetName(), strings.Join(cli.AppNames(p), ", "), output.Ago(env.Now(), p.GetCreatedAt()), output.Ago(env.Now(), p.GetUpdatedAt()), from)
+					created := output.Ago(env.Now(), p.GetCreatedAt())
+					changed := output.Ago(env.Now(), p.GetUpdatedAt())
+					table.Row(p.GetName(), strings.Join(cli.AppNames(p), ", "), created, changed, from)
 				}
 				return conn.Show(env, reply, output.TableOrHint(table, "No projects. Run \"waypoint init\" in a project's directory to create one."))
 			})
@@ -131,10 +133,13 @@ With -app, only that app is deleted, with its records, variables and hostnames; 
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				if f.IsSet("app") { // also if a script's variable is empty
-					return destroyApp(ctx, env, cc, conn, approve, &projectpb.DestroyAppRequest{Project: name, App: projectfile.CanonicalName(app)})
+				// An empty -app, as from an unset variable in a script, must not delete the whole project.
+				if f.IsSet("app") {
+					request := &projectpb.DestroyAppRequest{Project: name, App: projectfile.CanonicalName(app)}
+					return destroyApp(ctx, env, cc, conn, approve, request)
 				}
-				if err := approve.Confirm(env, fmt.Sprintf("%sDelete project %s?", passwordWarning(ctx, cc, name), name)); err != nil {
+				question := fmt.Sprintf("%sDelete project %s?", passwordWarning(ctx, cc, name), name)
+				if err := approve.Confirm(env, question); err != nil {
 					return err
 				}
 				reply, err := projectpb.NewProjectServiceClient(cc).DestroyProject(ctx, &projectpb.DestroyProjectRequest{Name: name})
@@ -166,7 +171,8 @@ func destroyApp(ctx context.Context, env *cli.Env, cc cli.Conn, conn *cli.Connec
 }
 
 func describeApps(p *projectpb.Project) string {
-	switch names := cli.AppNames(p); len(names) {
+	names := cli.AppNames(p)
+	switch len(names) {
 	case 0:
 		return "no apps"
 	case 1:

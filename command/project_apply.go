@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 
 	"github.com/posener/complete"
 
@@ -45,7 +44,7 @@ The cluster keeps the values of -var and -var-file encrypted. Only runners get t
 		Flags:    f,
 		Complete: cli.CompleteProjects(f),
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			request := &projectpb.ApplyProjectRequest{Apps: apps, DeleteVariables: deleted, Variables: map[string]string{}}
+			request := &projectpb.ApplyProjectRequest{Apps: apps, DeleteVariables: deleted}
 			if err := askToInherit(request, inherit); err != nil {
 				return err
 			}
@@ -61,20 +60,15 @@ The cluster keeps the values of -var and -var-file encrypted. Only runners get t
 				if err != nil {
 					return err
 				}
-				file, request.Name, request.Apps = sel.File, sel.Project, append(sel.File.Apps, apps...)
+				file = sel.File
+				request.Name = sel.Project
+				request.Apps = append(sel.File.Apps, apps...)
 			}
-			for _, file := range varFiles {
-				values, err := projectfile.ReadVarFile(env.Path(file))
-				if err != nil {
-					return err
-				}
-				maps.Copy(request.Variables, values)
-			}
-			values, err := projectfile.ParseVariables(vars)
+			variables, err := (&cli.Scope{Vars: vars, VarFiles: varFiles}).Variables(env, "")
 			if err != nil {
 				return err
 			}
-			maps.Copy(request.Variables, values)
+			request.Variables = variables
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				if err := source.add(ctx, env, cc, request, file); err != nil {
 					return err
@@ -92,11 +86,13 @@ The cluster keeps the values of -var and -var-file encrypted. Only runners get t
 	}
 }
 
-// showApplied shows a project that has been registered, with the secret of its webhook if that is new.
+// showApplied shows a project that has been registered. If secret is not empty, it is the new secret of the project's
+// webhook, and is shown too.
 func showApplied(ctx context.Context, env *cli.Env, cc cli.Conn, conn *cli.Connection, reply *projectpb.ApplyProjectResponse, secret string) error {
 	project := reply.GetProject()
 	if secret != "" {
-		project.Source.Credentials = &gitpb.Credentials{Webhook: secret} // nobody can ask for it later
+		// The cluster never returns the secret, so this is the only chance to print it with -json.
+		project.Source.Credentials = &gitpb.Credentials{Webhook: secret}
 	}
 	return conn.Show(env, reply, func(w io.Writer) error {
 		text := fmt.Sprintf("Registered project %s with %s.\n", project.GetName(), describeApps(project))

@@ -39,7 +39,8 @@ func checkInherited(request *projectpb.ApplyProjectRequest, reply *projectpb.App
 	return nil
 }
 
-// describePredecessor says when the last project of a name was destroyed, and what the next one has of it.
+// describePredecessor says when the previous project of the same name was destroyed, and what the present project
+// inherits from it.
 func describePredecessor(env *cli.Env, p *projectpb.Predecessor) string {
 	var inherited []string
 	if p.GetInheritance().GetTokensSince() <= p.GetGeneration() {

@@ -76,8 +76,8 @@ func (s *sourceFlags) given() bool {
 	return found
 }
 
-// add adds the repository to a request: what the cluster has, changed by the project file (nil: there is
-// none) and then by the flags.
+// add adds the repository to a request. It begins with the settings that the cluster has, applies the project file
+// unless file is nil, and then applies the flags.
 func (s *sourceFlags) add(ctx context.Context, env *cli.Env, cc cli.Conn, request *projectpb.ApplyProjectRequest, file *projectfile.Outline) error {
 	if s.url == "off" {
 		request.DeleteSource = true
@@ -85,23 +85,22 @@ func (s *sourceFlags) add(ctx context.Context, env *cli.Env, cc cli.Conn, reques
 	}
 	var from *projectfile.Source
 	if file != nil {
+		options := projectfile.Options{Workspace: s.workspace, Stored: request.GetVariables(), Environ: env.Environ}
 		var err error
-		if from, err = projectfile.LoadSource(file.Path, projectfile.Options{Workspace: s.workspace, Stored: request.GetVariables(), Environ: env.Environ}); err != nil {
+		if from, err = projectfile.LoadSource(file.Path, options); err != nil {
 			return err
 		}
 	}
 	if from == nil && !s.given() {
 		return nil
 	}
-	source := &gitpb.Source{}
 	reply, err := projectpb.NewProjectServiceClient(cc).GetProject(ctx, &projectpb.GetProjectRequest{Name: request.GetName()})
-	if err == nil && reply.GetProject().GetSource() != nil {
-		source = reply.GetProject().GetSource()
-	} else if err != nil && !errs.Is(err, errs.NotFound) {
+	if err != nil && !errs.Is(err, errs.NotFound) {
 		return fmt.Errorf("get project %s: %w", request.GetName(), err)
 	}
+	source := cmp.Or(reply.GetProject().GetSource(), &gitpb.Source{})
 	source.Credentials = &gitpb.Credentials{}
-	known := source.GetUrl()
+	previousURL := source.GetUrl()
 	if from != nil {
 		if err := s.fromFile(source, from); err != nil {
 			return err
@@ -113,17 +112,20 @@ func (s *sourceFlags) add(ctx context.Context, env *cli.Env, cc cli.Conn, reques
 	if err := s.fromFlags(env, source); err != nil {
 		return err
 	}
-	if source.GetUrl() != known {
+	if source.GetUrl() != previousURL { // The stored host keys belong to the previous URL.
 		source.HostKeys = s.hostKeys
 	}
 	request.Source = source
 	return pinHostKey(ctx, env, source)
 }
 
-// fromFile takes what the runner block says.
+// fromFile applies the runner block of the project file to source.
 func (s *sourceFlags) fromFile(source *gitpb.Source, from *projectfile.Source) (err error) {
-	source.Url, source.Path, source.Username = from.URL, from.Path, cmp.Or(from.Username, source.GetUsername())
-	source.Submodules, source.OnlyPath = from.Submodules, from.OnlyPath
+	source.Url = from.URL
+	source.Path = from.Path
+	source.Username = cmp.Or(from.Username, source.GetUsername())
+	source.Submodules = from.Submodules
+	source.OnlyPath = from.OnlyPath
 	source.Credentials.Password = from.Password
 	source.Poll = nil
 	if from.Poll > 0 {
@@ -136,17 +138,18 @@ func (s *sourceFlags) fromFile(source *gitpb.Source, from *projectfile.Source) (
 	return err
 }
 
-// follow lets the workspace follow a branch. Others keep theirs.
+// follow lets the selected workspace follow a branch. The cluster keeps the branches of other workspaces.
 func (s *sourceFlags) follow(source *gitpb.Source, ref string) {
 	source.Branches = []*gitpb.Branch{{Workspace: cmp.Or(s.workspace, projectfile.DefaultWorkspace), Ref: ref}}
 }
 
-// fromFlags takes what the flags say.
+// fromFlags applies the flags that were given to source.
 func (s *sourceFlags) fromFlags(env *cli.Env, source *gitpb.Source) (err error) {
 	if s.url != "" {
 		var user, password string
 		source.Url, user, password = remote.SplitPassword(s.url)
-		source.Username, source.Credentials.Password = cmp.Or(user, source.GetUsername()), cmp.Or(password, source.Credentials.GetPassword())
+		source.Username = cmp.Or(user, source.GetUsername())
+		source.Credentials.Password = cmp.Or(password, source.Credentials.GetPassword())
 	}
 	if source.GetUrl() == "" {
 		return cli.Usagef("the project has no repository: pass its URL with -git")
@@ -154,18 +157,20 @@ func (s *sourceFlags) fromFlags(env *cli.Env, source *gitpb.Source) (err error) 
 	if s.IsSet("branch") || len(source.GetBranches()) == 0 {
 		s.follow(source, s.branch)
 	}
-	for name, set := range map[string]func(){
+	setByFlag := map[string]func(){
 		"path":         func() { source.Path = s.path },
 		"submodules":   func() { source.Submodules = s.submodules },
 		"only-path":    func() { source.OnlyPath = s.onlyPath },
 		"git-username": func() { source.Username = s.username },
 		"ssh-host-key": func() { source.HostKeys = s.hostKeys },
 		"poll": func() {
-			if source.Poll = nil; s.poll != 0 {
+			source.Poll = nil
+			if s.poll != 0 {
 				source.Poll = durationpb.New(s.poll)
 			}
 		},
-	} {
+	}
+	for name, set := range setByFlag {
 		if s.IsSet(name) {
 			set()
 		}
@@ -173,12 +178,18 @@ func (s *sourceFlags) fromFlags(env *cli.Env, source *gitpb.Source) (err error) 
 	return s.secrets(env, source.Credentials)
 }
 
-// secrets reads the secrets that flags have, or name files with.
+// secrets sets the credentials that the flags give, directly or as "@file".
 func (s *sourceFlags) secrets(env *cli.Env, to *gitpb.Credentials) error {
-	for _, secret := range []struct {
+	secrets := []struct {
 		flag string
 		to   *string
-	}{{s.password, &to.Password}, {s.key, &to.SshKey}, {s.passphrase, &s.passphrase}, {s.webhook, &to.Webhook}} {
+	}{
+		{s.password, &to.Password},
+		{s.key, &to.SshKey},
+		{s.passphrase, &s.passphrase},
+		{s.webhook, &to.Webhook},
+	}
+	for _, secret := range secrets {
 		text, err := cli.ReadValue(env, secret.flag)
 		if err != nil {
 			return err
@@ -196,7 +207,7 @@ func (s *sourceFlags) secrets(env *cli.Env, to *gitpb.Credentials) error {
 	return err
 }
 
-// pinHostKey asks an SSH server for its key if nobody has said which one it must have.
+// pinHostKey asks an SSH server for its host key and stores the key in source, unless source already has host keys.
 func pinHostKey(ctx context.Context, env *cli.Env, source *gitpb.Source) error {
 	url, err := remote.ParseURL(source.GetUrl())
 	if err != nil || url.Scheme != "ssh" || len(source.GetHostKeys()) > 0 {
@@ -211,13 +222,15 @@ func pinHostKey(ctx context.Context, env *cli.Env, source *gitpb.Source) error {
 	return nil
 }
 
-// showWebhook prints where webhooks are sent, and the secret if it is new. Nobody can read that later.
+// showWebhook prints the URL to which webhooks are sent, and their new secret, which nobody can read later.
 func showWebhook(ctx context.Context, w io.Writer, cc cli.Conn, project, secret string) error {
-	base := "https://HOST/"
+	const placeholder = "https://HOST/"
+	base := placeholder
 	status, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: &apppb.Ref{Project: project}})
 	for _, app := range status.GetApps() {
 		if err == nil && len(app.GetUrls()) > 0 {
-			parts := strings.SplitN(app.GetUrls()[0], "/", 4) // without its path
+			// Keep the scheme and the host of the app's URL, and drop its path.
+			parts := strings.SplitN(app.GetUrls()[0], "/", 4)
 			base = strings.Join(parts[:min(len(parts), 3)], "/")
 		}
 	}
@@ -227,7 +240,7 @@ func showWebhook(ctx context.Context, w io.Writer, cc cli.Conn, project, secret 
 	if err := fields.Write(w, ""); err != nil {
 		return err
 	}
-	if base == "https://HOST/" {
+	if base == placeholder {
 		_, err = fmt.Fprintln(w, "HOST is any name that leads to the URL service of the cluster.")
 	}
 	return err
@@ -263,7 +276,8 @@ func formatPoll(s *gitpb.Source) string {
 	return "every " + amount.Took(s.GetPoll().AsDuration())
 }
 
-// formatJobSource describes what a job is built from, "" if that is no repository.
+// formatJobSource describes what a job is built from: the URL, branch and commit of a repository, or only the commit
+// of a directory.
 func formatJobSource(s *deploymentpb.Source) string {
 	if s.GetUrl() == "" {
 		return formatSource(s)

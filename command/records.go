@@ -38,6 +38,7 @@ func newListFlags() (*cli.Flags, *listFlags) {
 	return f, l
 }
 
+// limited adds -limit, and the flags of the connection.
 func (l *listFlags) limited(f *cli.Flags) {
 	f.Uint(&l.limit, "limit", 100, "the maximum `number` of entries; 0: all")
 	l.conn = cli.ReadFlags(f)
@@ -190,10 +191,11 @@ func instanceTable(env *cli.Env, instances []*deploymentpb.Instance, usage map[s
 	table := output.NewTable("ID", "APP", "WORKSPACE", "VERSION", "STATE", "CPU", "MEMORY", "MACHINE", "NODE", "HOST", "STARTS", "CONFIG", "STARTED", "VOLUMES", "REASON")
 	for _, i := range instances {
 		state := output.Enum(i.GetState(), "INSTANCE_STATE_")
+		attached := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
 		switch {
 		case i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED:
 			state = fmt.Sprintf("%s (%d)", state, i.GetExitCode())
-		case i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED && i.GetPhase() != deploymentpb.Phase_PHASE_UNSPECIFIED:
+		case attached && i.GetPhase() != deploymentpb.Phase_PHASE_UNSPECIFIED:
 			state = i.GetPhase().Text()
 		}
 		cpu, memory := formatUsage(usage[i.GetId()])
@@ -236,13 +238,15 @@ func deploymentID(ctx context.Context, api deploymentpb.DeploymentServiceClient,
 	}
 	found := ""
 	for _, d := range reply.GetDeployments() {
-		switch {
-		case !strings.EqualFold(text, output.Version(d.GetSequence())) && !strings.EqualFold(text, output.ShortID(d.GetId())):
-		case found != "":
-			return "", fmt.Errorf("find deployment %s: %w: select project, app and workspace, or use its ID", text, errManyDeployments)
-		default:
-			found = d.GetId()
+		isVersion := strings.EqualFold(text, output.Version(d.GetSequence()))
+		isShortID := strings.EqualFold(text, output.ShortID(d.GetId()))
+		if !isVersion && !isShortID {
+			continue
 		}
+		if found != "" {
+			return "", fmt.Errorf("find deployment %s: %w: select project, app and workspace, or use its ID", text, errManyDeployments)
+		}
+		found = d.GetId()
 	}
 	if found == "" {
 		return "", errs.New(errs.NotFound, "no deployment %s of %s; list deployments with \"waypoint deployment list -all\"", text, output.AppPath(ref))

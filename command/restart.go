@@ -18,8 +18,8 @@ const (
 	// restartStall is how long a restart may make no progress. The leader gives an
 	// instance two minutes to come back before it stops a rolling restart.
 	restartStall = 150 * time.Second
-	// restartAway is how long the command waits for instances that are not connected: those of a server that was
-	// lost connect to another one within seconds.
+	// restartAway is how long the command waits for instances that are not connected. The instances of a lost server
+	// connect to another server within seconds.
 	restartAway = 10 * time.Second
 )
 
@@ -29,7 +29,7 @@ func restartCommand() *cli.Command {
 	var detach bool
 	f.Bool(&detach, "detach", "do not wait until the instances have restarted")
 	deploymentFlag(f, &deployment)
-	where := cli.ScopeFlags(f, "only this `app`; default: all apps of the project", cli.DefaultWorkspaceUsage)
+	scope := cli.ScopeFlags(f, "only this `app`; default: all apps of the project", cli.DefaultWorkspaceUsage)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Do a rolling restart of apps",
@@ -45,7 +45,7 @@ Ctrl-C ends the command; the restart continues.`,
 			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			sel, err := where.Select(env)
+			sel, err := scope.Select(env)
 			if err != nil {
 				return err
 			}
@@ -77,7 +77,8 @@ Ctrl-C ends the command; the restart continues.`,
 	}
 }
 
-// deploymentsToRestart returns the chosen deployment or, of each app, the one that serves.
+// deploymentsToRestart returns the deployment that text names. If text is empty, it returns the serving deployment of
+// each app that runs under the entrypoint.
 func deploymentsToRestart(ctx context.Context, api deploymentpb.DeploymentServiceClient, ref *apppb.Ref, text string) ([]*deploymentpb.Deployment, error) {
 	if text != "" {
 		id, err := deploymentID(ctx, api, ref, text)
@@ -110,7 +111,7 @@ type restart struct {
 	quiet bool
 
 	instanceAPI deploymentpb.InstanceServiceClient
-	starts      map[string]uint32 // by instance: how often its app had been started before
+	starts      map[string]uint32 // how often each instance had started its app before the restart, by instance ID
 }
 
 func (r *restart) instances(ctx context.Context, d *deploymentpb.Deployment) ([]*deploymentpb.Instance, error) {
@@ -137,33 +138,36 @@ func (r *restart) start(ctx context.Context, d *deploymentpb.Deployment) (*deplo
 	return reply.GetDeployment(), nil
 }
 
-// wait prints the progress until all instances have restarted that are connected, and then those that are not.
+// wait prints the progress until all connected instances have restarted, and then names the instances that are not
+// connected.
 func (r *restart) wait(ctx context.Context, d *deploymentpb.Deployment) error {
 	ticker := time.NewTicker(restartPoll)
 	defer ticker.Stop()
 	stall := time.NewTimer(restartStall)
 	defer stall.Stop()
-	awaySince := map[string]time.Time{} // by instance
+	awaySince := map[string]time.Time{} // by instance ID
 	shown := ""
 	for {
 		list, err := r.instances(ctx, d)
 		if err != nil {
 			return err
 		}
-		done, left := 0, r.leftOut(list, awaySince)
+		away := r.leftOut(list, awaySince)
+		expected := len(list) - len(away)
+		done := 0
 		for _, i := range list {
 			if r.restarted(i) {
 				done++
 			}
 		}
-		text := fmt.Sprintf("%s %s: %d of %s restarted", output.AppPath(d.GetApp()), output.Version(d.GetSequence()), done, amount.Count(len(list)-len(left), "instance"))
+		text := fmt.Sprintf("%s %s: %d of %s restarted", output.AppPath(d.GetApp()), output.Version(d.GetSequence()), done, amount.Count(expected, "instance"))
 		if text != shown {
 			shown = text
 			stall.Reset(restartStall)
 			r.print(text)
 		}
-		if done == len(list)-len(left) {
-			return r.end(d, done, left)
+		if done == expected {
+			return r.end(d, done, away)
 		}
 		select {
 		case <-ctx.Done():
@@ -181,8 +185,8 @@ func (r *restart) print(text string) {
 	}
 }
 
-// leftOut returns the instances that have not been connected for restartAway. It notes in since when it saw each one
-// away first.
+// leftOut returns the instances that have not been connected for restartAway. It records in since when it first saw
+// each instance disconnected.
 func (r *restart) leftOut(list []*deploymentpb.Instance, since map[string]time.Time) (left []*deploymentpb.Instance) {
 	now := r.env.Now()
 	for _, i := range list {
@@ -199,7 +203,7 @@ func (r *restart) leftOut(list []*deploymentpb.Instance, since map[string]time.T
 	return left
 }
 
-// end names the instances that were left out. It fails if there was no other.
+// end names the instances that were left out. It returns an error if no instance has restarted.
 func (r *restart) end(d *deploymentpb.Deployment, done int, left []*deploymentpb.Instance) error {
 	if len(left) == 0 {
 		return nil
@@ -218,6 +222,8 @@ func (r *restart) end(d *deploymentpb.Deployment, done int, left []*deploymentpb
 // restarted reports whether the app was started since the restart was requested, and is
 // ready.
 func (r *restart) restarted(i *deploymentpb.Instance) bool {
-	return i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED && i.GetPhase() == deploymentpb.Phase_PHASE_READY &&
-		i.GetChildStarts() > r.starts[i.GetId()] && len(i.GetRestartWanted()) == 0
+	attached := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
+	ready := i.GetPhase() == deploymentpb.Phase_PHASE_READY
+	startedAgain := i.GetChildStarts() > r.starts[i.GetId()]
+	return attached && ready && startedAgain && len(i.GetRestartWanted()) == 0
 }

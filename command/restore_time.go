@@ -14,7 +14,7 @@ import (
 // restoreTimeLayout is how the time of a restore is shown.
 const restoreTimeLayout = "2006-01-02 15:04:05 MST"
 
-// atFlag adds -at, whose usage begins with what the command does with the `time`.
+// atFlag adds -at. Its help begins with usage, which says what the command does with the `time`.
 func atFlag(f *cli.Flags, p *string, usage string) {
 	f.String(p, "at", "", complete.PredictAnything, usage+`: "10:30" (the last one), "2026-03-01 10:30:15" or "2026-03-01" (its end) `+
 		`in this machine's time zone, RFC 3339, or "15m" ago; default: the newest`)
@@ -24,13 +24,13 @@ func atFlag(f *cli.Flags, p *string, usage string) {
 type precision int
 
 const (
-	toSecond precision = iota // or less
+	toSecond precision = iota // or to a fraction of a second
 	toMinute
 	toDay
 )
 
-// parseAt reads the value of -at, in the zone of now unless it has one. A time of day is the last one until now, and a
-// date is its last second.
+// parseAt reads the value of -at. A value without a time zone is in the zone of now. A time of day means its latest
+// occurrence that is not in the future, and a date means the last second of that day.
 func parseAt(text string, now time.Time) (time.Time, precision, error) {
 	if ago, err := amount.ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
 		if ago < 0 {
@@ -42,12 +42,15 @@ func parseAt(text string, now time.Time) (time.Time, precision, error) {
 	if inUTC {
 		now = now.UTC()
 	}
-	for layout, unit := range map[string]precision{"15:04": toMinute, time.TimeOnly: toSecond} {
+	clockLayouts := map[string]precision{"15:04": toMinute, time.TimeOnly: toSecond}
+	for layout, unit := range clockLayouts {
 		clock, err := time.Parse(layout, strings.TrimLeft(bare, " "))
 		if err != nil {
 			continue
 		}
-		t := time.Date(now.Year(), now.Month(), now.Day(), clock.Hour(), clock.Minute(), clock.Second(), clock.Nanosecond(), now.Location())
+		year, month, day := now.Date()
+		hour, minute, second := clock.Clock()
+		t := time.Date(year, month, day, hour, minute, second, clock.Nanosecond(), now.Location())
 		if t.After(now) {
 			t = t.AddDate(0, 0, -1)
 		}
@@ -56,9 +59,13 @@ func parseAt(text string, now time.Time) (time.Time, precision, error) {
 	if day, err := time.Parse(time.DateOnly, bare); err == nil {
 		return time.Date(day.Year(), day.Month(), day.Day(), 23, 59, 59, 0, now.Location()), toDay, nil
 	}
-	for layout, unit := range map[string]precision{
-		"2006-01-02 15:04": toMinute, time.DateTime: toSecond, time.DateTime + "Z07:00": toSecond, time.DateTime + "Z07": toSecond,
-	} {
+	fullLayouts := map[string]precision{
+		"2006-01-02 15:04":       toMinute,
+		time.DateTime:            toSecond,
+		time.DateTime + "Z07:00": toSecond,
+		time.DateTime + "Z07":    toSecond,
+	}
+	for layout, unit := range fullLayouts {
 		if t, err := time.ParseInLocation(layout, strings.Replace(bare, "T", " ", 1), now.Location()); err == nil {
 			return t, unit, nil
 		}
@@ -66,7 +73,8 @@ func parseAt(text string, now time.Time) (time.Time, precision, error) {
 	return time.Time{}, toSecond, cli.Usagef(`-at: %q is not a time like "10:30", "2026-03-01", "2026-03-01 10:30:15", "2026-03-01T10:30:15Z" or "15m"`, text)
 }
 
-// parseRestoreTime returns the moment to which a database goes back. It is zero for the newest, as for today's date.
+// parseRestoreTime returns the moment to which a database goes back. It returns the zero time, which means the newest
+// state, if text is empty or is today's date.
 func parseRestoreTime(text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
@@ -81,8 +89,9 @@ func parseRestoreTime(text string, now time.Time) (time.Time, error) {
 	return t, cli.Usagef("-at: %s is in the future", t.Format(restoreTimeLayout))
 }
 
-// parseBackupTime returns the time until which the backups of a volume count, or nil for all. A time without seconds
-// includes its whole minute, because the backup that users know as that of 10:30 began a little later.
+// parseBackupTime returns the latest time at which a volume's backup may have been made to be restored, or nil for no
+// limit. A time without seconds includes its whole minute, because the backup that users know as "the one of 10:30"
+// began a few seconds after 10:30:00.
 func parseBackupTime(text string, now time.Time) (*timestamppb.Timestamp, error) {
 	if text == "" {
 		return nil, nil

@@ -11,7 +11,7 @@ func rollbackCommand() *cli.Command {
 	f := cli.NewFlags()
 	var switchDatabase bool
 	switchDatabaseFlag(f, &switchDatabase)
-	o := newJobFlags(f).startsInstances(f)
+	opts := newJobFlags(f).withShareDataFlag(f)
 	return &cli.Command{
 		Synopsis: "Go back to the deployment released before",
 		Help: `It releases, for each app of the project (or -app), the newest deployment that was released before and is older than the serving one. That deployment still runs, or its containers are started again, with the configuration from its own project file, so this takes seconds. It refuses if that deployment uses another database than the serving one.
@@ -27,18 +27,18 @@ It does not need the project's directory: select another project with -p.
 			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			sel, err := o.scope.Select(env)
+			sel, err := opts.scope.Select(env)
 			if err != nil {
 				return err
 			}
-			sel.File = nil // its variables need no values
-			spec, err := o.spec(env, jobpb.Operation_OPERATION_ROLLBACK, sel)
+			sel.File = nil // The job does not evaluate the project file, so its variables need no values.
+			spec, err := opts.spec(env, jobpb.Operation_OPERATION_ROLLBACK, sel)
 			if err != nil {
 				return err
 			}
 			spec.SwitchDatabase = switchDatabase
-			return o.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				return o.submit(ctx, env, cc, sel, spec)
+			return opts.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				return opts.submit(ctx, env, cc, sel, spec)
 			})
 		},
 	}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -15,17 +16,11 @@ import (
 // is useful without names, so it ignores errors and falls back to the id.
 func nodeNames(ctx context.Context, cc cli.Conn) func(id string) string {
 	names := map[string]string{}
-	if reply, err := clusterpb.NewClusterClient(cc).Members(client.WithStale(ctx), &clusterpb.MembersRequest{}); err == nil {
-		for _, m := range reply.GetMembers() {
-			names[m.GetNode().GetId()] = m.GetNode().GetName()
-		}
+	reply, _ := clusterpb.NewClusterClient(cc).Members(client.WithStale(ctx), &clusterpb.MembersRequest{})
+	for _, m := range reply.GetMembers() {
+		names[m.GetNode().GetId()] = m.GetNode().GetName()
 	}
-	return func(id string) string {
-		if name := names[id]; name != "" {
-			return name
-		}
-		return id
-	}
+	return func(id string) string { return cmp.Or(names[id], id) }
 }
 
 func runnerListCommand() *cli.Command {
@@ -67,7 +62,8 @@ SWARM is what the runner's Docker engine is in the cluster's swarm. Only runners
 	}
 }
 
-// swarmRole is empty for a runner that leaves its Docker engine alone.
+// swarmRole returns the role of a runner's Docker engine in the cluster's swarm. It returns "" for a runner that was
+// started without -swarm.
 func swarmRole(r *runnerpb.Runner) string {
 	if r.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED {
 		return ""

@@ -37,14 +37,18 @@ A machine that was removed and comes back after all needs "docker swarm leave --
 				if err != nil {
 					return err
 				}
-				reply, err := jobpb.NewJobServiceClient(cc).Submit(ctx, &jobpb.SubmitRequest{Id: ids.New(), Spec: &jobpb.Spec{
-					Operation: jobpb.Operation_OPERATION_SWARM, Target: &jobpb.Target{RunnerId: manager.GetId()}, LostMachine: host,
-				}})
+				spec := &jobpb.Spec{
+					Operation:   jobpb.Operation_OPERATION_SWARM,
+					Target:      &jobpb.Target{RunnerId: manager.GetId()},
+					LostMachine: host,
+				}
+				reply, err := jobpb.NewJobServiceClient(cc).Submit(ctx, &jobpb.SubmitRequest{Id: ids.New(), Spec: spec})
 				if err != nil {
 					return fmt.Errorf("submit the job: %w", err)
 				}
 				id := reply.GetJob().GetId()
-				job, err := (&jobView{env: env, cc: cc, id: id, json: conn.JSON, interrupt: detachOnInterrupt(id)}).run(ctx)
+				view := &jobView{env: env, cc: cc, id: id, json: conn.JSON, interrupt: detachOnInterrupt(id)}
+				job, err := view.run(ctx)
 				if err != nil {
 					return err
 				}
@@ -61,7 +65,9 @@ func swarmManager(ctx context.Context, cc cli.Conn, lost string) (*runnerpb.Runn
 		return nil, fmt.Errorf("find a manager of the swarm: %w", err)
 	}
 	for _, r := range reply.GetRunners() {
-		if r.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER && r.GetHost() != lost && protocol.CompareReleases(r.GetBuild().GetRelease(), removesMachines) >= 0 {
+		isManager := r.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER
+		newEnough := protocol.CompareReleases(r.GetBuild().GetRelease(), removesMachines) >= 0
+		if isManager && newEnough && r.GetHost() != lost {
 			return r, nil
 		}
 	}

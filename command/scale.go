@@ -17,7 +17,7 @@ import (
 func scaleCommand() *cli.Command {
 	f := cli.NewFlags()
 	approve := cli.AutoApproveFlag(f)
-	o := newJobFlags(f).startsInstances(f)
+	opts := newJobFlags(f).withShareDataFlag(f)
 	return &cli.Command{
 		Synopsis: "Change the number of instances of apps",
 		Args:     "APP=NUMBER...",
@@ -37,16 +37,16 @@ The platform must support it, as "local" does.
 			if err != nil {
 				return err
 			}
-			sel, err := o.scope.Select(env)
+			sel, err := opts.scope.Select(env)
 			if err != nil {
 				return err
 			}
 			if sel.App != "" {
 				return cli.Usagef("select the apps by their names: waypoint scale %s=3", sel.App)
 			}
-			return o.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+			return opts.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				for _, target := range targets {
-					if err := o.scale(ctx, env, cc, *sel, target, approve); err != nil {
+					if err := opts.scale(ctx, env, cc, *sel, target, approve); err != nil {
 						return err
 					}
 				}
@@ -73,14 +73,15 @@ func parseScale(args []string) ([]scaleTarget, error) {
 		if app == "" || err != nil || n > deploymentpb.MaxInstances {
 			return nil, cli.Usagef("%q is not APP=NUMBER with a number up to %d", arg, deploymentpb.MaxInstances)
 		}
-		targets = append(targets, scaleTarget{projectfile.CanonicalName(app), uint32(n)})
+		targets = append(targets, scaleTarget{app: projectfile.CanonicalName(app), instances: uint32(n)})
 	}
 	return targets, nil
 }
 
 // scale submits a job for the app's deployment, on the host on which its instances run.
-func (o *jobFlags) scale(ctx context.Context, env *cli.Env, cc cli.Conn, sel cli.Selection, target scaleTarget, approve *cli.Approval) error {
-	sel.App, sel.File = target.app, nil // the job needs no project file
+func (opts *jobFlags) scale(ctx context.Context, env *cli.Env, cc cli.Conn, sel cli.Selection, target scaleTarget, approve *cli.Approval) error {
+	sel.App = target.app
+	sel.File = nil // The job needs no project file.
 	reply, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: sel.Ref()})
 	if err != nil {
 		return fmt.Errorf("find the deployment of %s: %w", target.app, err)
@@ -98,12 +99,14 @@ func (o *jobFlags) scale(ctx context.Context, env *cli.Env, cc cli.Conn, sel cli
 			return err
 		}
 	}
-	here := o.on(env, d.GetHost())
-	spec, err := here.spec(env, jobpb.Operation_OPERATION_SCALE, &sel)
+	onHost := opts.onHost(env, d.GetHost())
+	spec, err := onHost.spec(env, jobpb.Operation_OPERATION_SCALE, &sel)
 	if err != nil {
 		return err
 	}
-	spec.DeploymentIds, spec.Instances, spec.Plugin = []string{d.GetId()}, target.instances, d.GetPlugin()
+	spec.DeploymentIds = []string{d.GetId()}
+	spec.Instances = target.instances
+	spec.Plugin = d.GetPlugin()
 	spec.ShareStorage = approve.Given || conflict != ""
-	return here.submit(ctx, env, cc, &sel, spec)
+	return onHost.submit(ctx, env, cc, &sel, spec)
 }

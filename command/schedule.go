@@ -52,10 +52,15 @@ func showSchedules(w io.Writer, env *cli.Env, schedules []*schedulepb.Status) er
 	table := output.NewTable("", "APP", "WORKSPACE", "SCHEDULE", "CRON", "ZONE", "NEXT", "LAST", "RESULT")
 	var warnings []string
 	for _, s := range schedules {
-		app, spec, mark, result := s.GetApp(), s.GetSpec(), "+", ""
+		app := s.GetApp()
+		spec := s.GetSpec()
+		mark := "+"
 		if s.GetProblem() != "" {
-			mark, warnings = "!", append(warnings, inWorkspace(output.AppPath(app), app.GetWorkspace())+": schedule "+spec.GetName()+": "+s.GetProblem())
+			mark = "!"
+			name := inWorkspace(output.AppPath(app), app.GetWorkspace())
+			warnings = append(warnings, name+": schedule "+spec.GetName()+": "+s.GetProblem())
 		}
+		result := ""
 		if s.GetLastRun() != nil {
 			result = s.GetLastRun().GetState().Text()
 		}
@@ -70,7 +75,7 @@ func showSchedules(w io.Writer, env *cli.Env, schedules []*schedulepb.Status) er
 
 // scheduleNames completes the names of schedules.
 func scheduleNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []string) {
-	reply, _ := listSchedules(ctx, cc, ref) // then there are none
+	reply, _ := listSchedules(ctx, cc, ref) // After an error there are no names to offer.
 	for _, s := range reply.GetSchedules() {
 		names = append(names, s.GetSpec().GetName())
 	}
@@ -85,15 +90,19 @@ type namedSchedule struct {
 	name string
 }
 
-// withSchedule adds the flags that select the app of a schedule, and returns what a command runs that takes its name.
-func withSchedule(f *cli.Flags, conn *cli.Connection, fn func(ctx context.Context, env *cli.Env, s namedSchedule) error) func(context.Context, *cli.Env, []string) error {
-	where := cli.ScopeFlags(f, "the `app`; default: the one that has the schedule", cli.DefaultWorkspaceUsage)
+// scheduleFunc is what a command does with the schedule that the user has named.
+type scheduleFunc func(ctx context.Context, env *cli.Env, s namedSchedule) error
+
+// withSchedule adds the flags that select the app of a schedule, and returns the Run function of a command that takes
+// the name of a schedule.
+func withSchedule(f *cli.Flags, conn *cli.Connection, fn scheduleFunc) cli.RunFunc {
+	scope := cli.ScopeFlags(f, "the `app`; default: the one that has the schedule", cli.DefaultWorkspaceUsage)
 	return func(ctx context.Context, env *cli.Env, args []string) error {
 		name, err := cli.OneArg(args, "name of the schedule")
 		if err != nil {
 			return err
 		}
-		sel, err := where.Select(env)
+		sel, err := scope.Select(env)
 		if err != nil {
 			return err
 		}
@@ -102,12 +111,13 @@ func withSchedule(f *cli.Flags, conn *cli.Connection, fn func(ctx context.Contex
 			if err != nil {
 				return err
 			}
-			return fn(ctx, env, namedSchedule{schedulepb.NewScheduleServiceClient(cc), app, name})
+			return fn(ctx, env, namedSchedule{api: schedulepb.NewScheduleServiceClient(cc), app: app, name: name})
 		})
 	}
 }
 
-// appOfSchedule returns the app that was selected or has the schedule. The only app may have had it.
+// appOfSchedule returns the app that has a schedule with this name. If no app has one, it returns the selected app or
+// the project's only app, because that app may have had the schedule and may still have its runs.
 func appOfSchedule(ctx context.Context, cc cli.Conn, sel *cli.Selection, name string) (*apppb.Ref, error) {
 	reply, err := listSchedules(ctx, cc, sel.Ref())
 	if err != nil {
@@ -119,7 +129,8 @@ func appOfSchedule(ctx context.Context, cc cli.Conn, sel *cli.Selection, name st
 			apps = append(apps, s.GetApp().GetApp())
 		}
 	}
-	switch only, err := sel.OneApp(); {
+	only, err := sel.OneApp()
+	switch {
 	case len(apps) > 1:
 		return nil, cli.Usagef("several apps have a schedule %q: select one with -app (%s)", name, strings.Join(apps, ", "))
 	case len(apps) == 1:
@@ -138,7 +149,8 @@ func scheduleHistoryCommand() *cli.Command {
 		if err != nil {
 			return fmt.Errorf("list runs: %w", err)
 		}
-		return conn.Show(env, reply, output.TableOrHint(runTable(env, reply.GetRuns()), "No runs yet. Start one with \"waypoint schedule run\"."))
+		table := runTable(env, reply.GetRuns())
+		return conn.Show(env, reply, output.TableOrHint(table, "No runs yet. Start one with \"waypoint schedule run\"."))
 	})
 	return &cli.Command{
 		Synopsis: "List the last 20 runs of a schedule",
@@ -154,15 +166,18 @@ func scheduleHistoryCommand() *cli.Command {
 func runTable(env *cli.Env, runs []*schedulepb.Run) *output.Table {
 	table := output.NewTable("RUN", "DUE", "BY", "STATE", "TOOK", "DEPLOYMENT", "INSTANCE", "DETAILS")
 	for _, r := range runs {
-		took, details := "", r.GetReason()
-		if end := env.Now(); r.GetStartedAt() != nil {
+		took := ""
+		if r.GetStartedAt() != nil {
+			end := env.Now()
 			if r.GetEndedAt() != nil {
 				end = r.GetEndedAt().AsTime()
 			}
 			took = amount.Took(max(end.Sub(r.GetStartedAt().AsTime()), 0))
 		}
+		details := r.GetReason()
 		if r.GetMissed() > 0 {
-			details = strings.TrimPrefix(details+"; "+amount.Count(r.GetMissed(), "earlier time")+" passed without a leader", "; ")
+			missed := amount.Count(r.GetMissed(), "earlier time") + " passed without a leader"
+			details = strings.TrimPrefix(details+"; "+missed, "; ")
 		}
 		table.Row(fmt.Sprint(r.GetSequence()), output.Ago(env.Now(), r.GetDueAt()), cmp.Or(r.GetStartedBy(), "cron"), r.GetState().Text(), took,
 			output.Version(r.GetDeploymentSequence()), output.ShortID(r.GetInstanceId()), details)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"waypoint/api/schedulepb"
@@ -53,8 +54,7 @@ func scheduleRunCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Run the command of a schedule now",
 		Args:     "NAME",
-		Help: `The run is like one that is due: it has the schedule's timeout and overlap policy, and its result counts in "waypoint status". ` +
-			`The servers do the work, so it goes on after Ctrl-C.
+		Help: `The run is like one that is due: it has the schedule's timeout and overlap policy, and its result counts in "waypoint status". The servers do the work, so it goes on after Ctrl-C.
 
 Standard output and standard error are printed together. The exit code is that of the command, or 1 if it could not run.`,
 		Examples: `waypoint schedule run report
@@ -92,9 +92,11 @@ func scheduleLogsCommand() *cli.Command {
 	}
 }
 
-// print prints the output of a run, with follow until that ends. As JSON, it prints once.
+// print prints the output of a run, and returns the run's last state. With follow, it keeps printing until the run
+// ends. With asJSON, it prints only the last reply.
 func (s namedSchedule) print(ctx context.Context, env *cli.Env, sequence uint64, follow, asJSON bool) (*schedulepb.Run, error) {
-	req, waiting := &schedulepb.GetRunRequest{App: s.app, Name: s.name, Sequence: sequence}, ""
+	req := &schedulepb.GetRunRequest{App: s.app, Name: s.name, Sequence: sequence}
+	shownReason := ""
 	for {
 		reply, err := s.api.GetRun(ctx, req)
 		if err != nil {
@@ -102,19 +104,20 @@ func (s namedSchedule) print(ctx context.Context, env *cli.Env, sequence uint64,
 		}
 		run := reply.GetRun()
 		last := !follow || !run.GetState().Active()
-		req.Sequence = run.GetSequence()
+		req.Sequence = run.GetSequence() // Stay with this run, even if a newer run starts.
 		switch {
 		case asJSON && last:
 			return run, output.Message(env.Stdout, reply)
 		case !asJSON:
-			if !last && run.GetReason() != waiting && run.GetReason() != "" {
-				waiting = run.GetReason()
-				fmt.Fprintln(env.Stderr, output.Escape("Waiting: "+waiting))
+			if reason := run.GetReason(); !last && reason != "" && reason != shownReason {
+				shownReason = reason
+				fmt.Fprintln(env.Stderr, output.Escape("Waiting: "+reason))
 			}
 			if reply.GetOmitted() > 0 {
 				fmt.Fprintf(env.Stderr, "[%s of output were not kept]\n", amount.Bytes(reply.GetOmitted()))
 			}
-			if _, err := io.WriteString(output.Escaping(env.Stdout), reply.GetOutput()); err != nil || last {
+			_, err := io.WriteString(output.Escaping(env.Stdout), reply.GetOutput())
+			if err != nil || last {
 				return run, err
 			}
 			req.Offset = reply.GetNextOffset()
@@ -156,16 +159,15 @@ func scheduleStopCommand() *cli.Command {
 	}
 }
 
-// awaitStopped waits until the runs have ended that were asked to.
+// awaitStopped waits until all runs that were asked to stop have ended.
 func (s namedSchedule) awaitStopped(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stopWait)
 	defer cancel()
 	for {
 		reply, err := s.api.ListRuns(ctx, &schedulepb.ListRunsRequest{App: s.app, Name: s.name})
-		stopping := false
-		for _, run := range reply.GetRuns() {
-			stopping = stopping || run.GetStopRequested() && run.GetState().Active()
-		}
+		stopping := slices.ContainsFunc(reply.GetRuns(), func(run *schedulepb.Run) bool {
+			return run.GetStopRequested() && run.GetState().Active()
+		})
 		if !stopping {
 			return err
 		}

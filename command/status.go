@@ -31,8 +31,9 @@ func statusCommand() *cli.Command {
 					return fmt.Errorf("get status: %w", err)
 				}
 				return list.conn.Show(env, reply, func(w io.Writer) error {
-					databases, err := listDatabases(ctx, cc, &apppb.Ref{Project: ref.GetProject(), Workspace: ref.GetWorkspace()})
-					if err != nil && !errs.Is(err, errs.Unimplemented) { // servers of release 0.1 have none
+					workspace := &apppb.Ref{Project: ref.GetProject(), Workspace: ref.GetWorkspace()}
+					databases, err := listDatabases(ctx, cc, workspace)
+					if err != nil && !errs.Is(err, errs.Unimplemented) { // Servers of release 0.1 have no databases.
 						return err
 					}
 					defer showDatabaseLines(w, databases)
@@ -47,8 +48,10 @@ func showStatus(w io.Writer, env *cli.Env, apps []*deploymentpb.AppStatus) error
 	table := output.NewTable("", "APP", "WORKSPACE", "DEPLOYMENT", "RELEASED", "INSTANCES", "CHANGED", "STATUS", "MACHINES", "VOLUMES")
 	var warnings []string
 	for _, a := range apps {
+		name := output.AppPath(a.GetApp())
+		workspace := a.GetApp().GetWorkspace()
 		for _, warning := range a.GetWarnings() {
-			warnings = append(warnings, inWorkspace(output.AppPath(a.GetApp()), a.GetApp().GetWorkspace())+": "+warning)
+			warnings = append(warnings, inWorkspace(name, workspace)+": "+warning)
 		}
 		mark := "!"
 		if a.GetHealthy() {
@@ -65,7 +68,7 @@ func showStatus(w io.Writer, env *cli.Env, apps []*deploymentpb.AppStatus) error
 		if changed == nil {
 			changed = a.GetBuild().GetCreatedAt()
 		}
-		table.Row(mark, output.AppPath(a.GetApp()), a.GetApp().GetWorkspace(), deployment, released(a),
+		table.Row(mark, name, workspace, deployment, released(a),
 			formatInstances(a), output.Ago(env.Now(), changed), a.GetSummary(), strings.Join(a.GetMachines(), ", "), formatVolumes(a.GetVolumes()))
 	}
 	if table.Len() == 0 {
@@ -81,8 +84,8 @@ func showStatus(w io.Writer, env *cli.Env, apps []*deploymentpb.AppStatus) error
 	return showURLs(w, apps)
 }
 
-// formatInstances counts the attached instances of the app's deployment and, if
-// there are any, of others.
+// formatInstances counts the connected instances of the app's deployment and, if there are any, the connected
+// instances of its other deployments.
 func formatInstances(a *deploymentpb.AppStatus) string {
 	if others := a.GetConnectedOthers(); others > 0 {
 		return fmt.Sprintf("%d +%d other", a.GetConnected(), others)
@@ -114,7 +117,8 @@ func showURLs(w io.Writer, apps []*deploymentpb.AppStatus) error {
 	for _, a := range apps {
 		for i, url := range slices.Concat(a.GetUrls(), platformURL(a)) {
 			fmt.Fprintf(&lines, "\n%s: %s", output.AppPath(a.GetApp()), url)
-			if access := a.GetSite().Access(); access != "" && i < len(a.GetUrls()) {
+			servedByCluster := i < len(a.GetUrls()) // The rules of access do not apply to the platform's URL.
+			if access := a.GetSite().Access(); access != "" && servedByCluster {
 				fmt.Fprintf(&lines, " (%s)", access)
 			}
 		}

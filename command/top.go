@@ -33,8 +33,7 @@ func topCommand() *cli.Command {
 	list.conn = cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "Show the CPU and memory of instances",
-		Help: filterHelp + ` On a terminal, the table stays current until Ctrl-C. Instances measure every 15 s. CPU is the average over that time, and 100% is one core. ` +
-			`In a container, MEMORY is what "docker stats" shows; elsewhere it is the resident memory of the app's processes. "!" marks memory above 90% of its limit.`,
+		Help:     filterHelp + ` On a terminal, the table stays current until Ctrl-C. Instances measure every 15 s. CPU is the average over that time, and 100% is one core. In a container, MEMORY is what "docker stats" shows; elsewhere it is the resident memory of the app's processes. "!" marks memory above 90% of its limit.`,
 		Examples: `waypoint top
 			waypoint top -app=web -sort=memory
 			waypoint top -json`,
@@ -49,12 +48,18 @@ func topCommand() *cli.Command {
 				if err != nil {
 					return err
 				}
-				t := &top{env, usagepb.NewUsageServiceClient(cc), &usagepb.ListRequest{App: ref, DeploymentId: id}, compare}
+				t := &top{
+					env:     env,
+					api:     usagepb.NewUsageServiceClient(cc),
+					request: &usagepb.ListRequest{App: ref, DeploymentId: id},
+					compare: compare,
+				}
 				reply, err := t.read(ctx)
 				if err != nil {
 					return err
 				}
-				if !once && !list.conn.JSON && env.Terminal.Is(env.Stdout) && env.Getenv("TERM") != "dumb" {
+				canRedraw := env.Terminal.Is(env.Stdout) && env.Getenv("TERM") != "dumb"
+				if canRedraw && !once && !list.conn.JSON {
 					return t.follow(ctx, reply)
 				}
 				return list.conn.Show(env, reply, func(w io.Writer) error {
@@ -78,7 +83,7 @@ func topOrder(column string) func(a, b *usagepb.Instance) int {
 			return cmp.Compare(b.GetUsage().GetMemoryBytes(), a.GetUsage().GetMemoryBytes())
 		}
 	case "app":
-		return func(_, _ *usagepb.Instance) int { return 0 } // the server's order
+		return func(_, _ *usagepb.Instance) int { return 0 } // Keep the order in which the server lists them.
 	}
 	return nil
 }
@@ -103,14 +108,18 @@ func (t *top) read(ctx context.Context) (*usagepb.ListResponse, error) {
 	return reply, nil
 }
 
-// follow keeps the table current until ctx ends. While the cluster does not answer, the last one stays.
+// follow keeps the table current until ctx ends. While the cluster does not answer, the last table stays.
 func (t *top) follow(ctx context.Context, reply *usagepb.ListResponse) error {
 	screen := output.NewScreen(t.env.Stdout)
-	problem, read := "", t.env.Now()
-	for ticks := time.Tick(topRefresh); ; {
+	problem := ""
+	readAt := t.env.Now()
+	ticks := time.Tick(topRefresh)
+	for {
 		var text strings.Builder
-		fmt.Fprintf(&text, "%s at %s; Ctrl-C ends\n%s%s\n", amount.Count(len(reply.GetInstances()), "instance"), read.Format(time.TimeOnly), problem, topNotes(reply))
-		_ = writeTop(&text, reply) // a builder does not fail
+		count := amount.Count(len(reply.GetInstances()), "instance")
+		fmt.Fprintf(&text, "%s at %s; Ctrl-C ends\n", count, readAt.Format(time.TimeOnly))
+		fmt.Fprintf(&text, "%s%s\n", problem, topNotes(reply))
+		_ = writeTop(&text, reply) // Writing to a strings.Builder never fails.
 		rows, columns, _ := t.env.Terminal.Size(t.env.Stdout)
 		if err := screen.Draw(text.String(), rows, columns); err != nil {
 			return err
@@ -120,12 +129,15 @@ func (t *top) follow(ctx context.Context, reply *usagepb.ListResponse) error {
 		case <-ctx.Done():
 			return nil
 		}
-		switch newer, err := t.read(ctx); {
+		newer, err := t.read(ctx)
+		switch {
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
-			reply, problem, read = newer, "", t.env.Now()
-		case cli.StreamBroken(err) || errs.Is(err, errs.Deadline) || errs.Is(err, errs.Unimplemented): // the latter during an upgrade
+			reply = newer
+			problem = ""
+			readAt = t.env.Now()
+		case cli.StreamBroken(err) || errs.Is(err, errs.Deadline) || errs.Is(err, errs.Unimplemented): // Unimplemented is temporary too: during an upgrade, the call may have reached an old server.
 			problem = fmt.Sprintf("Not current, retrying: %v\n", err)
 		default:
 			return err
@@ -136,7 +148,7 @@ func (t *top) follow(ctx context.Context, reply *usagepb.ListResponse) error {
 func writeTop(w io.Writer, reply *usagepb.ListResponse) error {
 	table := output.NewTable("", "ID", "APP", "WORKSPACE", "VERSION", "CPU", "MEMORY", "MACHINE")
 	for _, i := range reply.GetInstances() {
-		u, mark := i.GetUsage(), " "
+		u := i.GetUsage()
 		cpu, memory := formatUsage(u)
 		if limit := u.GetCpuLimitMillicores(); limit > 0 {
 			cpu += " of " + amount.CPU(limit)
@@ -144,6 +156,7 @@ func writeTop(w io.Writer, reply *usagepb.ListResponse) error {
 		if limit := u.GetMemoryLimitBytes(); limit > 0 {
 			memory += fmt.Sprintf(" of %s (%.0f%%)", amount.Bytes(limit), 100*u.MemoryShare())
 		}
+		mark := " "
 		if u.NearMemoryLimit() {
 			mark = "!"
 		}
@@ -157,13 +170,14 @@ func topNotes(reply *usagepb.ListResponse) (notes string) {
 	for _, warning := range reply.GetWarnings() {
 		notes += "Warning: " + output.Escape(warning) + "\n"
 	}
-	if notes == "" && slices.ContainsFunc(reply.GetInstances(), func(i *usagepb.Instance) bool { return i.GetUsage() == nil }) {
+	lacksFigures := func(i *usagepb.Instance) bool { return i.GetUsage() == nil }
+	if notes == "" && slices.ContainsFunc(reply.GetInstances(), lacksFigures) {
 		return "Instances without figures are new, not on Linux, or under an entrypoint of 0.1.\n"
 	}
 	return notes
 }
 
-// formatUsage returns empty texts without figures.
+// formatUsage formats an instance's CPU and memory. Both texts are empty if the instance has no figures.
 func formatUsage(u *entrypointpb.Usage) (cpu, memory string) {
 	if u == nil {
 		return "", ""
@@ -171,7 +185,8 @@ func formatUsage(u *entrypointpb.Usage) (cpu, memory string) {
 	return amount.CPU(u.GetCpuMillicores()), amount.Bytes(u.GetMemoryBytes())
 }
 
-// usageByInstance returns figures by instance ID. They are an addition to a list, so an error only leaves them out.
+// usageByInstance returns CPU and memory by instance ID. It ignores errors, because the list of instances is useful
+// without these figures.
 func usageByInstance(ctx context.Context, cc cli.Conn, req *usagepb.ListRequest) map[string]*entrypointpb.Usage {
 	reply, _ := usagepb.NewUsageServiceClient(cc).List(ctx, req)
 	byID := map[string]*entrypointpb.Usage{}

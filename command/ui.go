@@ -18,9 +18,9 @@ import (
 func uiCommand() *cli.Command {
 	f := cli.NewFlags()
 	var address string
-	var print bool
+	var noOpen bool
 	f.String(&address, "address", "127.0.0.1:0", complete.PredictAnything, "local `address` to listen on; port 0 chooses a free one")
-	f.Bool(&print, "no-open", "only print the link, and open no browser")
+	f.Bool(&noOpen, "no-open", "only print the link, and open no browser")
 	conn := cli.ConnectionFlags(f)
 	return &cli.Command{
 		Synopsis: "Open the web UI",
@@ -50,7 +50,7 @@ Each server also has the UI at its HTTPS port, 9702 unless configured otherwise.
 				}
 				link := "http://" + listener.Addr().String() + local.Path()
 				fmt.Fprintln(env.Stdout, link)
-				if !print && env.Terminal.Is(env.Stdout) {
+				if !noOpen && env.Terminal.Is(env.Stdout) {
 					if err := env.OpenBrowser(ctx, link); err != nil {
 						fmt.Fprintf(env.Stderr, "Warning: %v\n", err)
 					}
@@ -64,7 +64,11 @@ Each server also has the UI at its HTTPS port, 9702 unless configured otherwise.
 // serveUI answers the requests of browsers until ctx ends.
 func serveUI(ctx context.Context, listener net.Listener, pages *ui.Server) error {
 	server := &http.Server{Handler: pages, ReadHeaderTimeout: 10 * time.Second}
-	defer context.AfterFunc(ctx, func() { pages.Close(); server.Close() })()
+	stop := context.AfterFunc(ctx, func() {
+		pages.Close()
+		server.Close()
+	})
+	defer stop()
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve the web UI: %w", err)
 	}

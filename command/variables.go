@@ -12,7 +12,7 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// withoutValue returns a message for each of the variables that has no value in the cluster either.
+// withoutValue returns a message for each of the missing variables that has no value in the cluster either.
 func withoutValue(missing []string, project *projectpb.Project) []string {
 	var messages []string
 	for _, name := range missing {
@@ -24,7 +24,7 @@ func withoutValue(missing []string, project *projectpb.Project) []string {
 	return messages
 }
 
-// showMissing prints these messages, and reports whether there are any.
+// showMissing prints the messages of withoutValue, and reports whether there are any.
 func showMissing(env *cli.Env, missing []string, project *projectpb.Project) bool {
 	messages := withoutValue(missing, project)
 	for _, message := range messages {
@@ -33,8 +33,9 @@ func showMissing(env *cli.Env, missing []string, project *projectpb.Project) boo
 	return len(messages) > 0
 }
 
-// checkEnviron warns of WP_VAR_ variables that have no effect: they may be for another project. It refuses one that differs only in
-// spelling from a variable for which no value is given. Without a file, the project file is elsewhere.
+// checkEnviron warns of WP_VAR_ variables that have no effect; they are no error, because they may be meant for
+// another project. It does return an error for one whose name differs only in case or dashes from a variable without
+// a given value. If file is nil, the project file is not on this machine.
 func checkEnviron(env *cli.Env, file *projectfile.Outline, given map[string]string) error {
 	spelling := func(name string) string { return strings.ToUpper(strings.ReplaceAll(name, "-", "_")) }
 	for _, entry := range slices.Sorted(slices.Values(env.Environ)) {
@@ -47,7 +48,9 @@ func checkEnviron(env *cli.Env, file *projectfile.Outline, given map[string]stri
 			fmt.Fprintf(env.Stderr, "Warning: %s is ignored, because the project file is not here: use -var\n", output.Escape(full))
 			continue
 		}
-		if full == projectfile.EnvPrefix+name && slices.Contains(file.Variables, name) || slices.Contains(file.Environ, full) {
+		setsVariable := full == projectfile.EnvPrefix+name && slices.Contains(file.Variables, name)
+		readByFile := slices.Contains(file.Environ, full)
+		if setsVariable || readByFile {
 			continue
 		}
 		for _, declared := range file.Variables {

@@ -19,8 +19,8 @@ const versionTimeout = 3 * time.Second
 
 func versionCommand() *cli.Command {
 	f := cli.NewFlags()
-	var own bool
-	f.Bool(&own, "client", "do not ask the server")
+	var clientOnly bool
+	f.Bool(&clientOnly, "client", "do not ask the server")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show the versions of this program and the server",
@@ -32,7 +32,7 @@ func versionCommand() *cli.Command {
 			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			if own {
+			if clientOnly {
 				return showVersion(env, conn, &versions{})
 			}
 			return showVersion(env, conn, serverVersion(ctx, env, conn))
@@ -40,7 +40,7 @@ func versionCommand() *cli.Command {
 	}
 }
 
-// versions is the server's version, or why it is unknown; neither without a call.
+// versions has the server's version, or the error that says why it is unknown. With -client, both fields are nil.
 type versions struct {
 	server *versionpb.GetResponse
 	err    error

@@ -37,26 +37,34 @@ func showVolumes(w io.Writer, env *cli.Env, volumes []*volumepb.Volume) error {
 	table := output.NewTable("", "VOLUME", "WORKSPACE", "HOST", "EVERY", "BACKUP", "TESTED", "SIZE", "KEPT", "TO")
 	var warnings []string
 	for _, v := range volumes {
-		name, b := v.GetProject()+"/"+v.GetVolume().GetName(), v.GetBackups()
-		mark, every, size, kept, to := " ", "never", "", "", ""
-		if b.On() {
-			mark, every = "+", amount.Span(b.GetSchedule().GetEvery().AsDuration())
+		name := v.GetProject() + "/" + v.GetVolume().GetName()
+		workspace := v.GetVolume().GetWorkspace()
+		backups := v.GetBackups()
+		mark := " "
+		every := "never"
+		if backups.On() {
+			mark = "+"
+			every = amount.Span(backups.GetSchedule().GetEvery().AsDuration())
 		}
-		if b != nil {
-			to = b.Location()
+		var size, kept, location string
+		if backups != nil {
+			location = backups.Location()
 		}
-		if c := b.GetContents(); c != nil {
-			size, kept = amount.Bytes(c.GetBytes()), fmt.Sprintf("%d, oldest %s", c.GetCount(), output.Ago(env.Now(), c.GetOldestAt()))
+		if contents := backups.GetContents(); contents != nil {
+			size = amount.Bytes(contents.GetBytes())
+			kept = fmt.Sprintf("%d, oldest %s", contents.GetCount(), output.Ago(env.Now(), contents.GetOldestAt()))
 		}
 		if v.GetProblem() != "" {
-			mark, warnings = "!", append(warnings, inWorkspace(name, v.GetVolume().GetWorkspace())+": "+v.GetProblem())
+			mark = "!"
+			warnings = append(warnings, inWorkspace(name, workspace)+": "+v.GetProblem())
 		}
 		host := v.GetVolume().GetHost()
 		if v.GetVolume().Missing() {
 			host += " (missing)"
 		}
-		table.Row(mark, name, v.GetVolume().GetWorkspace(), host, every,
-			output.Ago(env.Now(), b.GetStatus().GetBackedUpAt()), output.Ago(env.Now(), b.GetStatus().GetTestedAt()), size, kept, to)
+		backedUp := output.Ago(env.Now(), backups.GetStatus().GetBackedUpAt())
+		tested := output.Ago(env.Now(), backups.GetStatus().GetTestedAt())
+		table.Row(mark, name, workspace, host, every, backedUp, tested, size, kept, location)
 	}
 	if err := output.TableOrHint(table, `No volumes. Apps get them with "volumes" in their use "docker" block.`)(w); err != nil {
 		return err
@@ -64,7 +72,7 @@ func showVolumes(w io.Writer, env *cli.Env, volumes []*volumepb.Volume) error {
 	return showWarnings(w, warnings)
 }
 
-// inWorkspace adds a workspace to a name, unless it is the default one.
+// inWorkspace adds a workspace to a name, unless it is the default workspace.
 func inWorkspace(name, workspace string) string {
 	if workspace == "default" {
 		return name
@@ -86,9 +94,9 @@ func showWarnings(w io.Writer, warnings []string) error {
 	return nil
 }
 
-// volumeNames completes the names of volumes that have backups.
+// volumeNames lists the names of volumes that have backups. After an error there are none.
 func volumeNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []string) {
-	reply, _ := volumepb.NewVolumeServiceClient(cc).List(ctx, &volumepb.ListRequest{App: ref}) // then there are none
+	reply, _ := volumepb.NewVolumeServiceClient(cc).List(ctx, &volumepb.ListRequest{App: ref})
 	for _, v := range reply.GetVolumes() {
 		if v.GetBackups() != nil {
 			names = append(names, v.GetVolume().GetName())
@@ -99,7 +107,7 @@ func volumeNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []stri
 
 func volumePasswordCommand() *cli.Command {
 	f := cli.NewFlags()
-	where := cli.ProjectScopeFlags(f)
+	scope := cli.ProjectScopeFlags(f)
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "Print the password of a volume's backups",
@@ -113,7 +121,7 @@ func volumePasswordCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			sel, err := where.Select(env)
+			sel, err := scope.Select(env)
 			if err != nil {
 				return err
 			}
@@ -131,7 +139,8 @@ func volumePasswordCommand() *cli.Command {
 	}
 }
 
-// passwordWarning returns a sentence and a space if the cluster has passwords of a project's backups.
+// passwordWarning returns a warning that ends with a space if the cluster has passwords of a project's backups, and
+// otherwise "".
 func passwordWarning(ctx context.Context, cc cli.Conn, project string) string {
 	if len(volumeNames(ctx, cc, &apppb.Ref{Project: project})) == 0 {
 		return ""

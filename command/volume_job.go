@@ -26,8 +26,8 @@ const backsUpVolumes = "0.2.0"
 
 const volumeJobHelp = `The job runs on "waypoint runner agent" on the volume's machine, where Ctrl-C leaves it running. Without such a runner, run this command on that machine.`
 
-// volumeJob adds the flags of commands that submit jobs about volumes.
-func volumeJob(f *cli.Flags) *jobFlags {
+// newVolumeJobFlags adds the flags of commands that submit jobs about volumes.
+func newVolumeJobFlags(f *cli.Flags) *jobFlags {
 	return &jobFlags{scope: cli.ProjectScopeFlags(f), log: cli.LogFlags(f, "error"), conn: cli.CallFlags(f)}
 }
 
@@ -35,7 +35,7 @@ func volumeBackupCommand() *cli.Command {
 	f := cli.NewFlags()
 	var test bool
 	f.Bool(&test, "test", "then restore the backup into a scratch volume and check it, as the weekly test does")
-	o := volumeJob(f)
+	opts := newVolumeJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Back up volumes now",
 		Args:     "[VOLUME...]",
@@ -52,13 +52,14 @@ func volumeBackupCommand() *cli.Command {
 			if test {
 				operations = append(operations, jobpb.Operation_OPERATION_VOLUME_TEST)
 			}
-			return withVolumes(ctx, env, o, args, func(ctx context.Context, jobs *volumeJobs, v *volumepb.Volume) error {
+			return withVolumes(ctx, env, opts, args, func(ctx context.Context, jobs *volumeJobs, v *volumepb.Volume) error {
 				host := v.GetVolume().Agent()
 				if !jobs.reaches(host) {
 					return errs.New(errs.Conflict, "volume %s is on %s, where no runner is connected: start \"waypoint runner agent\" there, or run this command there", v.GetVolume().GetName(), host)
 				}
 				for _, operation := range operations {
-					if err := jobs.run(ctx, v, host, &jobpb.Spec{Operation: operation, App: v.GetBackups().GetApp().GetApp()}); err != nil {
+					spec := &jobpb.Spec{Operation: operation, App: v.GetBackups().GetApp().GetApp()}
+					if err := jobs.run(ctx, v, host, spec); err != nil {
 						return err
 					}
 				}
@@ -72,12 +73,9 @@ func volumeRestoreCommand() *cli.Command {
 	f := cli.NewFlags()
 	var at, host string
 	atFlag(f, &at, "use the last backup until this `time`")
-	f.String(&host, "host", "", f.FromCluster(func(ctx context.Context, cc cli.Conn, _ *apppb.Ref) []string {
-		hosts, _ := agentHosts(ctx, cc) // then there are none
-		return hosts
-	}), "move the volume to this `host`, as when its machine is lost")
+	f.String(&host, "host", "", f.FromCluster(agentHostNames), "move the volume to this `host`, as when its machine is lost")
 	approve := cli.AutoApproveFlag(f)
-	o := volumeJob(f)
+	opts := newVolumeJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Restore volumes from their backups",
 		Args:     "VOLUME...",
@@ -100,7 +98,7 @@ With -host, apps in a swarm follow the volume to that machine once all of their 
 			if err != nil {
 				return err
 			}
-			return withVolumes(ctx, env, o, args, func(ctx context.Context, jobs *volumeJobs, v *volumepb.Volume) error {
+			return withVolumes(ctx, env, opts, args, func(ctx context.Context, jobs *volumeJobs, v *volumepb.Volume) error {
 				target := cmp.Or(host, v.GetVolume().Agent())
 				if !jobs.reaches(target) {
 					return jobs.unreachable(v, target)
@@ -108,8 +106,10 @@ With -host, apps in a swarm follow the volume to that machine once all of their 
 				if err := approve.Confirm(env, restoreQuestion(v, target, until, env.Now())); err != nil {
 					return err
 				}
-				asked := cmp.Or(until, v.GetBackups().GetStatus().GetBackedUpAt()) // not one that was made during the question
-				return jobs.run(ctx, v, target, &jobpb.Spec{Operation: jobpb.Operation_OPERATION_VOLUME_RESTORE, BackupAt: asked})
+				// Restore the backup that the question has named, even if a newer backup was made while it waited.
+				backupAt := cmp.Or(until, v.GetBackups().GetStatus().GetBackedUpAt())
+				spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_VOLUME_RESTORE, BackupAt: backupAt}
+				return jobs.run(ctx, v, target, spec)
 			})
 		},
 	}
@@ -122,14 +122,18 @@ func restoreQuestion(v *volumepb.Volume, host string, until *timestamppb.Timesta
 	} else if newest := v.GetBackups().GetStatus().GetBackedUpAt(); newest != nil {
 		from += ", which is " + amount.Span(now.Sub(newest.AsTime())) + " old"
 	}
-	name, was := v.GetVolume().GetName(), v.GetVolume().Agent()
-	if v.GetVolume().Missing() {
-		return output.Escape(fmt.Sprintf("Volume %s is missing on %s. It comes back on %s, with the files of %s. Restore it?", name, was, host, from))
+	name := v.GetVolume().GetName()
+	oldHost := v.GetVolume().Agent()
+	var effect string
+	switch {
+	case v.GetVolume().Missing():
+		effect = fmt.Sprintf("Volume %s is missing on %s. It comes back on %s, with the files of %s.", name, oldHost, host, from)
+	case host != oldHost:
+		effect = fmt.Sprintf("Volume %s moves to %s, with the files of %s. Newer ones stay on %s.", name, host, from, oldHost)
+	default:
+		effect = fmt.Sprintf("Volume %s on %s gets the files of %s. Its apps stop meanwhile, and its present files are kept in another volume.", name, host, from)
 	}
-	if host != was {
-		return output.Escape(fmt.Sprintf("Volume %s moves to %s, with the files of %s. Newer ones stay on %s. Restore it?", name, host, from, was))
-	}
-	return output.Escape(fmt.Sprintf("Volume %s on %s gets the files of %s. Its apps stop meanwhile, and its present files are kept in another volume. Restore it?", name, host, from))
+	return output.Escape(effect + " Restore it?")
 }
 
 // volumeJobs submits jobs about the volumes of a workspace.
@@ -137,16 +141,19 @@ type volumeJobs struct {
 	flags  *jobFlags
 	env    *cli.Env
 	cc     cli.Conn
-	agents []string // hosts
+	agents []string // the hosts with a runner that can back up and restore volumes
 }
 
-// withVolumes calls fn for each of the named volumes, or without names for all that have a schedule.
-func withVolumes(ctx context.Context, env *cli.Env, o *jobFlags, names []string, fn func(context.Context, *volumeJobs, *volumepb.Volume) error) error {
-	sel, err := o.scope.Select(env)
+// volumeFunc is what a command does with each volume that the user has selected.
+type volumeFunc func(context.Context, *volumeJobs, *volumepb.Volume) error
+
+// withVolumes calls fn for each of the named volumes. Without names, it calls fn for all volumes whose backups are on.
+func withVolumes(ctx context.Context, env *cli.Env, opts *jobFlags, names []string, fn volumeFunc) error {
+	sel, err := opts.scope.Select(env)
 	if err != nil {
 		return err
 	}
-	return o.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+	return opts.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 		reply, err := volumepb.NewVolumeServiceClient(cc).List(ctx, &volumepb.ListRequest{App: sel.Ref()})
 		if err != nil {
 			return fmt.Errorf("list volumes: %w", err)
@@ -155,7 +162,7 @@ func withVolumes(ctx context.Context, env *cli.Env, o *jobFlags, names []string,
 		if err != nil {
 			return err
 		}
-		jobs := &volumeJobs{flags: o, env: env, cc: cc}
+		jobs := &volumeJobs{flags: opts, env: env, cc: cc}
 		if jobs.agents, err = agentHosts(ctx, cc); err != nil {
 			return err
 		}
@@ -189,6 +196,12 @@ func chooseVolumes(all []*volumepb.Volume, names []string, sel *cli.Selection) (
 	return chosen, nil
 }
 
+// agentHostNames is agentHosts for completion. After an error there are no names.
+func agentHostNames(ctx context.Context, cc cli.Conn, _ *apppb.Ref) []string {
+	hosts, _ := agentHosts(ctx, cc)
+	return hosts
+}
+
 // agentHosts returns the hosts with a runner that can back up and restore volumes, sorted.
 func agentHosts(ctx context.Context, cc cli.Conn) (hosts []string, err error) {
 	reply, err := runnerpb.NewRunnerServiceClient(cc).List(ctx, &runnerpb.ListRequest{})
@@ -196,7 +209,9 @@ func agentHosts(ctx context.Context, cc cli.Conn) (hosts []string, err error) {
 		return nil, fmt.Errorf("list runners: %w", err)
 	}
 	for _, r := range reply.GetRunners() {
-		if r.GetState() == runnerpb.State_STATE_ATTACHED && !r.GetLocal() && protocol.CompareReleases(r.GetBuild().GetRelease(), backsUpVolumes) >= 0 {
+		attached := r.GetState() == runnerpb.State_STATE_ATTACHED
+		newEnough := protocol.CompareReleases(r.GetBuild().GetRelease(), backsUpVolumes) >= 0
+		if attached && newEnough && !r.GetLocal() {
 			hosts = append(hosts, r.GetHost())
 		}
 	}
@@ -222,10 +237,15 @@ func (j *volumeJobs) unreachable(v *volumepb.Volume, host string) error {
 		v.GetVolume().GetName(), host, strings.Join(others, " or -host="))
 }
 
-// run runs a job about a volume on a host: inside this command if that has no runner.
+// run runs a job about a volume on a host. If the host has no runner, it is this machine, and the job runs inside
+// this command.
 func (j *volumeJobs) run(ctx context.Context, v *volumepb.Volume, host string, spec *jobpb.Spec) error {
-	o := *j.flags
-	o.remote = slices.Contains(j.agents, host)
-	spec.Project, spec.Workspace, spec.Volume, spec.Target = v.GetProject(), v.GetVolume().GetWorkspace(), v.GetVolume().GetName(), &jobpb.Target{Host: host}
-	return o.submit(ctx, j.env, j.cc, &cli.Selection{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}, spec)
+	opts := *j.flags
+	opts.remote = slices.Contains(j.agents, host)
+	spec.Project = v.GetProject()
+	spec.Workspace = v.GetVolume().GetWorkspace()
+	spec.Volume = v.GetVolume().GetName()
+	spec.Target = &jobpb.Target{Host: host}
+	sel := &cli.Selection{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}
+	return opts.submit(ctx, j.env, j.cc, sel, spec)
 }

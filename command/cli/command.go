@@ -19,9 +19,8 @@ type Command struct {
 	Examples string // one command line per line, at least one; each begins with "waypoint"
 	Flags    *Flags
 
-	// Run runs the command with the arguments that are not flags. The first interrupt cancels the context, unless
-	// Signals is set.
-	Run func(ctx context.Context, env *Env, args []string) error
+	// Run runs the command. The first interrupt cancels the context, unless Signals is set.
+	Run RunFunc
 	// Predict completes the arguments without a cluster.
 	Predict complete.Predictor
 	// Complete completes the arguments with names that only the cluster knows. It takes precedence over Predict.
@@ -31,3 +30,6 @@ type Command struct {
 	// Verbatim means that the first argument ends the flags, because the rest is the command line of another program.
 	Verbatim bool
 }
+
+// RunFunc runs a command with the arguments that are not flags.
+type RunFunc func(ctx context.Context, env *Env, args []string) error
