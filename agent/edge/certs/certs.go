@@ -23,9 +23,10 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/shorten"
+	"waypoint/internal/task"
 )
 
-// Sealer seals the keys of certificates, and opens that of the External Account Binding.
+// Sealer seals the keys of certificates, and opens the key of the External Account Binding.
 type Sealer interface {
 	Seal(plaintext, aad []byte, salt string) ([]byte, error)
 	Open(envelope, aad []byte) ([]byte, error)
@@ -37,8 +38,8 @@ type Config struct {
 	Sealer Sealer
 	// Account returns the key of the cluster's account with ACME servers.
 	Account  func() (crypto.Signer, error)
-	ACME     *http.Client     // for the ACME server; default: http.DefaultClient
-	Resolver *net.Resolver    // for the names of hosts; nil: that of the system
+	ACME     *http.Client     // calls the ACME server; default: http.DefaultClient
+	Resolver *net.Resolver    // looks up the names of hosts; nil: the system's resolver
 	Now      func() time.Time // the cluster's time
 	Logger   hclog.Logger
 	// Pause is the time between two steps of the task, and the time that the other nodes get to
@@ -61,7 +62,8 @@ type Certs struct{ cfg Config }
 
 // New returns the task of one node.
 func New(cfg Config) *Certs {
-	cfg.ACME, cfg.Pause = cmp.Or(cfg.ACME, http.DefaultClient), cmp.Or(cfg.Pause, time.Second)
+	cfg.ACME = cmp.Or(cfg.ACME, http.DefaultClient)
+	cfg.Pause = cmp.Or(cfg.Pause, time.Second)
 	return &Certs{cfg: cfg}
 }
 
@@ -70,31 +72,34 @@ type leaderTerm struct {
 	Config
 	lead     leader.Term
 	settings *hostnamepb.Settings
-	schedule
+	planner
 }
 
 // Run works as the leader until ctx ends. It orders one certificate at a time.
 func (c *Certs) Run(ctx context.Context, lead leader.Term) error {
-	t := &leaderTerm{Config: c.cfg, lead: lead, schedule: newSchedule()}
+	t := &leaderTerm{Config: c.cfg, lead: lead, planner: newPlanner()}
 	for ctx.Err() == nil {
 		watch := state.NewWatchSet()
 		tx := t.Store.Read().Watch(watch)
-		t.follow(tx)
+		t.followSettings(tx)
 		next, wait := t.next(tx, t.Now())
-		if next.action != idle {
-			watch, wait = state.NewWatchSet(), 0
-			if err := t.do(ctx, next); err != nil && ctx.Err() == nil {
-				t.Logger.Warn("cannot record a certificate", "name", next.name, "error", err)
-				wait = firstRetry // ACME servers limit how many they issue
-			}
+		if next.action == idle {
+			watch.WaitTimeout(ctx, max(wait, t.Pause))
+			continue
 		}
-		watch.WaitTimeout(ctx, max(wait, t.Pause))
+		pause := t.Pause
+		if err := t.do(ctx, next); err != nil && ctx.Err() == nil {
+			t.Logger.Warn("cannot record a certificate", "name", next.name, "error", err)
+			// The next step would order the certificate again, and ACME servers limit how many they issue.
+			pause = max(pause, firstRetry)
+		}
+		_ = task.Sleep(ctx, pause)
 	}
 	return ctx.Err()
 }
 
-// follow starts afresh when the settings have changed: they may be why orders have failed.
-func (t *leaderTerm) follow(tx *state.Tx) {
+// followSettings starts afresh when the settings have changed, because the old settings may be why orders failed.
+func (t *leaderTerm) followSettings(tx *state.Tx) {
 	settings := tx.URLSettings()
 	if t.settings != nil && !proto.Equal(settings, t.settings) {
 		t.reset(tx)
@@ -111,9 +116,10 @@ func (t *leaderTerm) do(ctx context.Context, s step) error {
 	case dropChallenge:
 		return setChallenge(ctx, t.lead, &hostnamepb.Challenge{Token: s.name})
 	case dropCertificate:
-		_, err := t.lead.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_CertificateDelete{CertificateDelete: &commandpb.CertificateDelete{Name: s.name}}})
+		kind := &commandpb.Command_CertificateDelete{CertificateDelete: &commandpb.CertificateDelete{Name: s.name}}
+		_, err := t.lead.Apply(ctx, &commandpb.Command{Kind: kind})
 		if errs.KindOf(err) == errs.NotFound {
-			return nil // a user was faster
+			return nil // A user has already deleted the certificate.
 		}
 		return err
 	default:
@@ -121,7 +127,7 @@ func (t *leaderTerm) do(ctx context.Context, s step) error {
 	}
 }
 
-// renew orders the certificate with a name and records it, or why there is none.
+// renew orders the certificate with a name. It records the certificate, or why the order has failed.
 func (t *leaderTerm) renew(ctx context.Context, name string) error {
 	delete(t.retryNow, name)
 	bounded, cancel := context.WithTimeout(ctx, orderTimeout)
@@ -140,17 +146,26 @@ func (t *leaderTerm) renew(ctx context.Context, name string) error {
 }
 
 func (t *leaderTerm) put(ctx context.Context, row *hostnamepb.Certificate) error {
-	_, err := t.lead.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_CertificatePut{CertificatePut: &commandpb.CertificatePut{Certificate: row}}})
+	kind := &commandpb.Command_CertificatePut{CertificatePut: &commandpb.CertificatePut{Certificate: row}}
+	_, err := t.lead.Apply(ctx, &commandpb.Command{Kind: kind})
 	return err
 }
 
-// failed returns the row that records a failure. It keeps the certificate that the row has.
+// failed returns the row that records a failure. It keeps the certificate of the old row.
 func failed(old *hostnamepb.Certificate, name string, err error, now time.Time) *hostnamepb.Certificate {
-	failures, reason := min(old.GetFailures()+1, 16), err.Error()
+	failures := min(old.GetFailures()+1, 16)
+	pause := min(firstRetry<<(failures-1), maxRetry)
 	return &hostnamepb.Certificate{
-		Name: name, Names: []string{name}, Ordered: true, Chain: old.GetChain(), SealedKey: old.GetSealedKey(),
-		NotBefore: old.GetNotBefore(), NotAfter: old.GetNotAfter(), AcmeDirectory: old.GetAcmeDirectory(), Failures: failures,
-		Error:   shorten.Prefix(reason, maxError),
-		RetryAt: timestamppb.New(now.Add(min(firstRetry<<(failures-1), maxRetry))),
+		Name:          name,
+		Names:         []string{name},
+		Ordered:       true,
+		Chain:         old.GetChain(),
+		SealedKey:     old.GetSealedKey(),
+		NotBefore:     old.GetNotBefore(),
+		NotAfter:      old.GetNotAfter(),
+		AcmeDirectory: old.GetAcmeDirectory(),
+		Failures:      failures,
+		Error:         shorten.Prefix(err.Error(), maxError),
+		RetryAt:       timestamppb.New(now.Add(pause)),
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 const (
 	lookupTimeout = 10 * time.Second
-	removeTimeout = 10 * time.Second // to remove a challenge from the state
+	removeTimeout = 10 * time.Second // for removing a challenge from the state
 )
 
 // solver puts the answers to one type of challenges into the state. It implements acmez.Solver
@@ -28,34 +28,55 @@ type solver struct {
 	term     *leaderTerm
 	kind     hostnamepb.ChallengeType
 	acmeType string
-	name     string // hostnamepb.Challenge.Name
-	where    string // for messages
+	name     string // the value of hostnamepb.Challenge.Name
+	where    string // where the ACME server checks, in words for messages
 	used     bool   // the ACME server has posed a challenge
 }
 
 // solvers returns the ways to prove that a name is the cluster's, in the order in which to try them.
-// Whether a host leads to the cluster is left to the ACME server: behind NAT, a node finds nobody
-// at its own public address, or its router.
+// Whether a host leads to the cluster is left to the ACME server to check: behind NAT, a node that connects
+// to its own public address reaches nobody, or its router.
 func (t *leaderTerm) solvers(ctx context.Context, name string) ([]*solver, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	tx := t.Store.Read()
-	zone := zoneOf(tx)
-	if record := state.ChallengeName(zone); zone != "" && (name == "*."+zone || t.isAlias(ctx, state.ChallengeName(name), record)) {
-		return []*solver{{term: t, kind: hostnamepb.ChallengeType_CHALLENGE_TYPE_DNS, acmeType: acme.ChallengeTypeDNS01, name: record, where: "DNS"}}, nil
+	if zone := zoneOf(tx); zone != "" {
+		record := state.ChallengeName(zone)
+		if name == "*."+zone || t.isAlias(ctx, state.ChallengeName(name), record) {
+			return []*solver{{
+				term:     t,
+				kind:     hostnamepb.ChallengeType_CHALLENGE_TYPE_DNS,
+				acmeType: acme.ChallengeTypeDNS01,
+				name:     record,
+				where:    "DNS",
+			}}, nil
+		}
 	}
-	// ACME servers count failures. In the end they are asked anyway, since their DNS may know more.
-	if tx.Certificate(name).GetFailures() < patience {
+	// ACME servers count failures, so a name that is not in DNS is not ordered at first. After maxFailures the
+	// ACME server is asked anyway, because its resolver may know more than this node's.
+	if tx.Certificate(name).GetFailures() < maxFailures {
 		_, err := t.Resolver.LookupHost(ctx, name+".")
-		if unknown, ok := errors.AsType[*net.DNSError](err); ok && unknown.IsNotFound {
+		if dnsErr, ok := errors.AsType[*net.DNSError](err); ok && dnsErr.IsNotFound {
 			return nil, fmt.Errorf("%s has no address in DNS: see \"waypoint operator url check\"", name)
 		}
 	}
-	all := []*solver{{term: t, kind: hostnamepb.ChallengeType_CHALLENGE_TYPE_HTTP, acmeType: acme.ChallengeTypeHTTP01, name: name, where: "port 80"}}
+	solvers := []*solver{{
+		term:     t,
+		kind:     hostnamepb.ChallengeType_CHALLENGE_TYPE_HTTP,
+		acmeType: acme.ChallengeTypeHTTP01,
+		name:     name,
+		where:    "port 80",
+	}}
 	if allChallenges(tx) {
-		all = append(all, &solver{term: t, kind: hostnamepb.ChallengeType_CHALLENGE_TYPE_TLS_ALPN, acmeType: acme.ChallengeTypeTLSALPN01, name: name, where: "port 443"})
+		solvers = append(solvers, &solver{
+			term:     t,
+			kind:     hostnamepb.ChallengeType_CHALLENGE_TYPE_TLS_ALPN,
+			acmeType: acme.ChallengeTypeTLSALPN01,
+			name:     name,
+			where:    "port 443",
+		})
 	}
-	return all, nil
+	return solvers, nil
 }
 
 // isAlias reports whether a name has a CNAME record with that target.
@@ -69,7 +90,8 @@ func (s *solver) Present(ctx context.Context, c acme.Challenge) error {
 	s.used = true
 	row := &hostnamepb.Challenge{Token: c.Token, Answer: c.KeyAuthorization}
 	if allChallenges(s.term.Store.Read()) {
-		row.Type, row.Name = s.kind, s.name
+		row.Type = s.kind
+		row.Name = s.name
 	}
 	if s.kind == hostnamepb.ChallengeType_CHALLENGE_TYPE_DNS {
 		row.Answer = c.DNS01KeyAuthorization()
@@ -77,7 +99,8 @@ func (s *solver) Present(ctx context.Context, c acme.Challenge) error {
 	return setChallenge(ctx, s.term.lead, row)
 }
 
-// Wait implements acmez.Waiter. The ACME server may ask any node, and asks only once.
+// Wait implements acmez.Waiter. It gives all nodes time to learn of the challenge, because the ACME server may
+// ask any node, and asks only once.
 func (s *solver) Wait(ctx context.Context, _ acme.Challenge) error {
 	return task.Sleep(ctx, s.term.Pause)
 }
@@ -89,7 +112,9 @@ func (s *solver) CleanUp(ctx context.Context, c acme.Challenge) error {
 	return setChallenge(ctx, s.term.lead, &hostnamepb.Challenge{Token: c.Token})
 }
 
+// setChallenge puts a challenge into the state. A challenge without an answer is removed instead.
 func setChallenge(ctx context.Context, lead leader.Term, challenge *hostnamepb.Challenge) error {
-	_, err := lead.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_ChallengeSet{ChallengeSet: &commandpb.ChallengeSet{Challenge: challenge}}})
+	kind := &commandpb.Command_ChallengeSet{ChallengeSet: &commandpb.ChallengeSet{Challenge: challenge}}
+	_, err := lead.Apply(ctx, &commandpb.Command{Kind: kind})
 	return err
 }

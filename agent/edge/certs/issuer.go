@@ -17,19 +17,25 @@ func fromCurrentServer(tx *state.Tx, c *hostnamepb.Certificate) bool {
 
 // fromOtherServer reports whether a certificate must be replaced because the ACME server has changed.
 //
-// Releases before 0.3 did not record who had issued a certificate, so the question when to renew it decides: the
-// certificate stays if the current server knows it. A server that cannot answer causes one needless order.
-func (s *schedule) fromOtherServer(tx *state.Tx, c *hostnamepb.Certificate) bool {
+// Releases before 0.3 did not record who had issued a certificate. For such a certificate, the request for renewal
+// information decides: the certificate stays if the current server knows it. A server that cannot answer causes
+// one needless order.
+func (p *planner) fromOtherServer(tx *state.Tx, c *hostnamepb.Certificate) bool {
 	if !c.GetOrdered() || fromCurrentServer(tx, c) {
 		return false
 	}
-	info, asked := s.renewals[c.GetName()]
-	return c.GetAcmeDirectory() != "" || asked && !info.known
+	if c.GetAcmeDirectory() != "" {
+		return true
+	}
+	info, asked := p.renewals[c.GetName()]
+	return asked && !info.known
 }
 
-// recordIssuer adds the ACME server to the row of an earlier release, once that server has recognized the certificate.
+// recordIssuer adds the ACME server to a row that an earlier release has written, once the server has recognized
+// the certificate.
 func (t *leaderTerm) recordIssuer(ctx context.Context, name string) error {
-	row, info := t.Store.Read().Certificate(name), t.renewals[name]
+	row := t.Store.Read().Certificate(name)
+	info := t.renewals[name]
 	if !info.known || row.GetAcmeDirectory() != "" || !bytes.Equal(row.GetChain(), info.chain) {
 		return nil
 	}

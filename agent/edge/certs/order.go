@@ -47,8 +47,9 @@ func (t *leaderTerm) order(ctx context.Context, name string) (*hostnamepb.Certif
 	if err != nil {
 		return nil, err
 	}
-	if info := t.renewals[name]; !info.renewAt.IsZero() { // so this server knows the certificate
-		params.Replaces, _ = leafOf(info.chain) // it was read for the question
+	// A server that has suggested a time for the renewal knows the old certificate, so the order may name it.
+	if info := t.renewals[name]; !info.renewAt.IsZero() {
+		params.Replaces, _ = leafOf(info.chain) // askRenewal has parsed this chain before.
 	}
 	var reasons []string
 	for _, s := range solvers {
@@ -58,6 +59,7 @@ func (t *leaderTerm) order(ctx context.Context, name string) (*hostnamepb.Certif
 		}
 		problem, _ := errors.AsType[acme.Problem](err)
 		if _, challenged := problem.Resource.(acme.Authorization); !challenged {
+			// The failure is not one of the challenge, so another solver would not help.
 			return nil, errors.New(strings.Join(append(reasons, err.Error()), "; "))
 		}
 		reasons = append(reasons, fmt.Sprintf("the ACME server's check of %s failed: %s", s.where, problem.Detail))
@@ -69,8 +71,12 @@ func (t *leaderTerm) order(ctx context.Context, name string) (*hostnamepb.Certif
 func obtain(ctx context.Context, client *acme.Client, params acmez.OrderParameters, s *solver) ([]byte, error) {
 	orders := acmez.Client{Client: client, ChallengeSolvers: map[string]acmez.Solver{s.acmeType: s}}
 	chains, err := orders.ObtainCertificate(ctx, params)
-	if problem, refused := errors.AsType[acme.Problem](err); refused && params.Replaces != nil && !s.used && problem.Type != acme.ProblemTypeRateLimited {
-		params.Replaces = nil // another account may have ordered it: the key changes with the cluster's secrets
+	problem, refused := errors.AsType[acme.Problem](err)
+	refusedAtOnce := refused && !s.used && problem.Type != acme.ProblemTypeRateLimited
+	if refusedAtOnce && params.Replaces != nil {
+		// Another account may have ordered the old certificate, because the account's key changes with the
+		// cluster's secrets. Only that account may replace the certificate.
+		params.Replaces = nil
 		chains, err = orders.ObtainCertificate(ctx, params)
 	}
 	if err != nil || len(chains) == 0 {
@@ -87,7 +93,7 @@ func (t *leaderTerm) register(ctx context.Context, client *acme.Client) (acme.Ac
 	}
 	account := acme.Account{PrivateKey: key}
 	if existing, err := client.GetAccount(ctx, account); err == nil {
-		return existing, nil // some servers accept a binding only once
+		return existing, nil // Registering again could fail, because some servers accept a binding only once.
 	}
 	account.TermsOfServiceAgreed = true
 	if email := t.settings.GetAcmeEmail(); email != "" {
@@ -96,16 +102,20 @@ func (t *leaderTerm) register(ctx context.Context, client *acme.Client) (acme.Ac
 	if sealed := t.settings.GetSealedEabKey(); len(sealed) > 0 {
 		secret, err := t.Sealer.Open(sealed, state.EABKeyAAD())
 		if err == nil {
-			err = account.SetExternalAccountBinding(ctx, client, acme.EAB{KeyID: t.settings.GetAcmeEabId(), MACKey: string(secret)})
+			binding := acme.EAB{KeyID: t.settings.GetAcmeEabId(), MACKey: string(secret)}
+			err = account.SetExternalAccountBinding(ctx, client, binding)
 		}
 		if err != nil {
 			return account, fmt.Errorf("bind the external account: %w", err)
 		}
 	}
 	account, err = client.NewAccount(ctx, account)
-	if problem, _ := errors.AsType[acme.Problem](err); problem.Type == acme.ProblemTypeExternalAccountRequired && len(t.settings.GetSealedEabKey()) == 0 {
-		return account, errors.New("the ACME server requires an External Account Binding: set -acme-eab-id and -acme-eab-key of \"waypoint operator url\"")
-	} else if err != nil {
+	problem, _ := errors.AsType[acme.Problem](err)
+	if problem.Type == acme.ProblemTypeExternalAccountRequired && len(t.settings.GetSealedEabKey()) == 0 {
+		return account, errors.New("the ACME server requires an External Account Binding: " +
+			"set -acme-eab-id and -acme-eab-key of \"waypoint operator url\"")
+	}
+	if err != nil {
 		return account, fmt.Errorf("register with the ACME server: %w", err)
 	}
 	return account, nil
@@ -134,12 +144,19 @@ func (t *leaderTerm) newRow(name string, chain []byte, key *ecdsa.PrivateKey) (*
 	if err != nil {
 		return nil, err
 	}
-	sealed, err := t.Sealer.Seal(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), state.CertificateAAD(name), ids.New())
+	keyPEM := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
+	sealed, err := t.Sealer.Seal(keyPEM, state.CertificateAAD(name), ids.New())
 	if err != nil {
 		return nil, err
 	}
 	return &hostnamepb.Certificate{
-		Name: name, Names: []string{name}, Chain: chain, SealedKey: sealed, Ordered: true, AcmeDirectory: t.settings.GetAcmeDirectory(),
-		NotBefore: timestamppb.New(leaf.NotBefore), NotAfter: timestamppb.New(leaf.NotAfter),
+		Name:          name,
+		Names:         []string{name},
+		Chain:         chain,
+		SealedKey:     sealed,
+		Ordered:       true,
+		AcmeDirectory: t.settings.GetAcmeDirectory(),
+		NotBefore:     timestamppb.New(leaf.NotBefore),
+		NotAfter:      timestamppb.New(leaf.NotAfter),
 	}, nil
 }

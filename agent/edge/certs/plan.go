@@ -10,17 +10,17 @@ import (
 	"waypoint/fsm/state"
 )
 
-// Parts of a certificate's lifetime that are left, as divisors.
+// These divisors name points in a certificate's life: with the divisor 3, a third of its lifetime is left.
 const (
-	renewLeft    = 3  // when it is renewed, unless the ACME server suggests a time
-	latestLeft   = 6  // when it is renewed, whatever that suggests
-	fallbackLeft = 10 // of the wildcard certificate, when its hosts get their own
+	renewLeft    = 3  // The certificate is renewed, unless the ACME server suggests a time.
+	latestLeft   = 6  // The certificate is renewed, whatever time the ACME server suggests.
+	fallbackLeft = 10 // The hosts of a wildcard certificate that could not be renewed get their own certificates.
 )
 
 const (
-	// patience is the number of failures, which take 15 minutes, after which the task tries another way.
-	patience = 3
-	// minAge keeps an ACME server that always suggests the past from causing endless orders.
+	// maxFailures is the number of failed orders after which the task tries another way. They take 15 minutes.
+	maxFailures = 3
+	// minAge keeps an ACME server that always suggests a time in the past from causing endless orders.
 	minAge = time.Hour
 )
 
@@ -34,51 +34,52 @@ const (
 	dropChallenge
 )
 
-// step is what to do about the certificate with a name, or the challenge with that token.
+// step is what to do about a certificate or a challenge.
 type step struct {
 	action action
-	name   string
+	name   string // the name of the certificate, or the token of the challenge
 }
 
-// schedule decides what to do when. A new leader can do without what the last one had in it.
-type schedule struct {
+// planner decides what to do when. Its memory is only a cache, so a new leader can start with an empty planner.
+type planner struct {
 	renewals map[string]renewalInfo // by the name of the certificate
-	retryNow map[string]bool        // names whose orders have failed with other settings
+	retryNow map[string]bool        // the names whose orders have failed under earlier settings
 }
 
-func newSchedule() schedule {
-	return schedule{renewals: map[string]renewalInfo{}, retryNow: map[string]bool{}}
+func newPlanner() planner {
+	return planner{renewals: map[string]renewalInfo{}, retryNow: map[string]bool{}}
 }
 
 // reset makes failed orders due, and forgets what the ACME server has said.
-func (s *schedule) reset(tx *state.Tx) {
-	*s = newSchedule()
+func (p *planner) reset(tx *state.Tx) {
+	*p = newPlanner()
 	for _, c := range tx.Certificates() {
-		s.retryNow[c.GetName()] = c.GetFailures() > 0
+		p.retryNow[c.GetName()] = c.GetFailures() > 0
 	}
 }
 
-// next returns the step that is due. If there is none, it returns when to look again even if
-// nothing changes.
-func (s *schedule) next(tx *state.Tx, now time.Time) (due step, wait time.Duration) {
-	if left := tx.Challenges(); len(left) > 0 {
-		return step{dropChallenge, left[0].GetToken()}, 0 // of a leader that was interrupted
+// next returns the step that is due. If no step is due, it returns how long to wait before looking again
+// even if nothing changes.
+func (p *planner) next(tx *state.Tx, now time.Time) (due step, wait time.Duration) {
+	if leftovers := tx.Challenges(); len(leftovers) > 0 {
+		// No order is running now, so an interrupted leader has left this challenge behind.
+		return step{dropChallenge, leftovers[0].GetToken()}, 0
 	}
-	maps.DeleteFunc(s.renewals, func(name string, info renewalInfo) bool {
+	maps.DeleteFunc(p.renewals, func(name string, info renewalInfo) bool {
 		return !bytes.Equal(info.chain, tx.Certificate(name).GetChain())
 	})
 	wait = maxRetry
 	if !allChallenges(tx) {
-		wait = time.Minute // the version cannot be watched
+		wait = time.Minute // The version of the node protocol cannot be watched, so it is polled.
 	}
 	for _, name := range wanted(tx) {
-		action, at := s.plan(tx, name, now)
+		action, at := p.plan(tx, name, now)
 		switch {
 		case action == idle:
 		case at.After(now):
 			wait = min(wait, at.Sub(now))
 		case action == orderCertificate:
-			return step{action, name}, 0 // before all else: visitors may be waiting
+			return step{action, name}, 0 // Orders come before all other steps, because visitors may be waiting.
 		case due.action == idle:
 			due = step{action, name}
 		}
@@ -103,53 +104,65 @@ func wanted(tx *state.Tx) (names []string) {
 }
 
 // plan returns the next action for a name, and its time.
-func (s *schedule) plan(tx *state.Tx, name string, now time.Time) (action, time.Time) {
-	own, serving := tx.Certificate(name), tx.CertificateFor(name)
-	if local(name) || own != nil && !own.GetOrdered() {
-		return idle, now // a user who has added a certificate renews it
+func (p *planner) plan(tx *state.Tx, name string, now time.Time) (action, time.Time) {
+	own := tx.Certificate(name)        // the row with exactly this name
+	serving := tx.CertificateFor(name) // the certificate that visitors get, which may be a wildcard
+	addedByUser := own != nil && !own.GetOrdered()
+	if local(name) || addedByUser {
+		return idle, now // A user who has added a certificate also renews it.
 	}
-	needsNew := serving == nil || s.fromOtherServer(tx, serving)
+	needsNew := serving == nil || p.fromOtherServer(tx, serving)
 	_, parent, _ := strings.Cut(name, ".")
 	inZone := parent == zoneOf(tx)
-	if wildcard := tx.Certificate("*." + parent); name != "*."+parent {
-		if own != nil && fromCurrentServer(tx, wildcard) && now.Before(whenLeft(wildcard, latestLeft)) {
+	if name != "*."+parent {
+		wildcard := tx.Certificate("*." + parent)
+		wildcardSuffices := fromCurrentServer(tx, wildcard) && now.Before(whenLeft(wildcard, latestLeft))
+		if own != nil && wildcardSuffices {
 			return dropCertificate, now
 		}
 		ordersWildcard := inZone && (wildcard == nil || wildcard.GetOrdered())
-		if needsNew && ordersWildcard && wildcard.GetFailures() < patience {
-			return idle, now // a certificate for each app could use up the ACME server's limit for the domain
+		if needsNew && ordersWildcard && wildcard.GetFailures() < maxFailures {
+			// The name waits for the wildcard. A certificate for each app could use up the ACME server's limit
+			// for the domain.
+			return idle, now
 		}
 	}
-	var at time.Time
+
+	var orderAt time.Time // The zero time means at once.
 	switch {
 	case needsNew:
 	case !serving.GetOrdered():
-		at = serving.GetNotAfter().AsTime()
+		orderAt = serving.GetNotAfter().AsTime()
 	case serving != own && !inZone && !fromCurrentServer(tx, serving):
-		// Nobody asks who has issued this wildcard, because the cluster no longer orders one.
+		// The cluster no longer orders this wildcard, so it will never ask who has issued it.
 	case serving != own:
-		at = whenLeft(serving, fallbackLeft)
+		orderAt = whenLeft(serving, fallbackLeft)
 	default:
-		at = s.renewal(own)
+		orderAt = p.renewal(own)
 	}
-	if retry := own.GetRetryAt().AsTime(); !s.retryNow[name] {
-		at = later(at, retry)
+	if !p.retryNow[name] {
+		orderAt = later(orderAt, own.GetRetryAt().AsTime())
 	}
-	mayKnow := own != nil && serving == own && (own.GetAcmeDirectory() == "" || fromCurrentServer(tx, own))
+
+	askAt := later(p.renewals[name].askAt, now)
+	servesOwn := own != nil && serving == own
+	serverMayKnow := servesOwn && (own.GetAcmeDirectory() == "" || fromCurrentServer(tx, own))
 	// RFC 9773 forbids questions about a certificate that has expired.
-	if ask := later(s.renewals[name].askAt, now); mayKnow && ask.Before(own.GetNotAfter().AsTime()) && !ask.After(later(at, now)) {
-		return askRenewal, ask
+	validWhenAsked := askAt.Before(own.GetNotAfter().AsTime())
+	if serverMayKnow && validWhenAsked && !askAt.After(later(orderAt, now)) {
+		return askRenewal, askAt
 	}
-	return orderCertificate, at
+	return orderCertificate, orderAt
 }
 
 // renewal returns when to replace a certificate that was ordered.
-func (s *schedule) renewal(c *hostnamepb.Certificate) time.Time {
-	at := s.renewals[c.GetName()].renewAt
+func (p *planner) renewal(c *hostnamepb.Certificate) time.Time {
+	at := p.renewals[c.GetName()].renewAt
 	if at.IsZero() {
 		return whenLeft(c, renewLeft)
 	}
-	if c.GetFailures() == 0 { // otherwise the row is younger than the certificate
+	// After a failure the row is younger than its certificate, so the row's age says nothing.
+	if c.GetFailures() == 0 {
 		at = later(at, c.GetCreatedAt().AsTime().Add(minAge))
 	}
 	if latest := whenLeft(c, latestLeft); latest.Before(at) {
@@ -161,7 +174,8 @@ func (s *schedule) renewal(c *hostnamepb.Certificate) time.Time {
 // whenLeft returns the time at which a certificate has 1/divisor of its lifetime left.
 func whenLeft(c *hostnamepb.Certificate, divisor time.Duration) time.Time {
 	end := c.GetNotAfter().AsTime()
-	return end.Add(-end.Sub(c.GetNotBefore().AsTime()) / divisor)
+	lifetime := end.Sub(c.GetNotBefore().AsTime())
+	return end.Add(-lifetime / divisor)
 }
 
 func later(a, b time.Time) time.Time {
@@ -173,11 +187,13 @@ func later(a, b time.Time) time.Time {
 
 // local reports whether a host has no public name, so that no ACME server can reach it.
 func local(host string) bool {
-	return strings.HasSuffix(host, ".localhost") || strings.HasSuffix(host, ".local") || strings.HasSuffix(host, ".internal")
+	return strings.HasSuffix(host, ".localhost") ||
+		strings.HasSuffix(host, ".local") ||
+		strings.HasSuffix(host, ".internal")
 }
 
 // allChallenges reports whether all nodes answer other challenges than HTTP-01. Release 0.3 may
-// remove it.
+// remove this check.
 func allChallenges(tx *state.Tx) bool { return tx.Meta().NodeVersion >= 4 }
 
 // zoneOf returns the domain in which the cluster answers DNS-01, "" if there is none.

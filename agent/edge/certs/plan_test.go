@@ -78,7 +78,7 @@ func TestWhatIsDoneWhenForAHost(t *testing.T) {
 		for _, row := range c.rows {
 			f.Do(&commandpb.Command_CertificatePut{CertificatePut: &commandpb.CertificatePut{Certificate: row}})
 		}
-		s := schedule{renewals: map[string]renewalInfo{host: c.info}}
+		s := planner{renewals: map[string]renewalInfo{host: c.info}}
 		got, at := s.plan(f.Store.Read(), host, now)
 		if in := later(at, now).Sub(now).Truncate(10 * time.Minute); got != c.want || in != c.in {
 			t.Errorf("%s: action %d in %v, want %d in %v", name, got, in, c.want, c.in)

@@ -19,14 +19,15 @@ const (
 
 // renewalInfo is what the ACME server has said about a certificate (RFC 9773).
 type renewalInfo struct {
-	chain    []byte    // of the certificate
-	renewAt  time.Time // zero: it has suggested nothing
-	askAt    time.Time
-	failures int  // of questions in a row
-	known    bool // it has answered the last question, which it does only for its own certificates
+	chain    []byte    // the chain of the certificate that the server was asked about
+	renewAt  time.Time // zero if the server has suggested no time
+	askAt    time.Time // when to ask the server again
+	failures int       // failed requests in a row
+	known    bool      // the server has answered the last request, which it does only for its own certificates
 }
 
-// askRenewal asks the ACME server when to renew a certificate. If there is no answer, the last one holds.
+// askRenewal asks the ACME server when to renew a certificate. If the server does not answer, its previous
+// suggestion stays in force.
 func (t *leaderTerm) askRenewal(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -46,13 +47,18 @@ func (t *leaderTerm) askRenewal(ctx context.Context, name string) {
 		info.failures = min(info.failures+1, 16)
 		wait = min(firstRetry<<(info.failures-1), usualAsk)
 	default:
-		// The serial number is random, and gives the same time with each question and each leader.
-		window, part := answer.SuggestedWindow, float64(crc32.ChecksumIEEE(leaf.SerialNumber.Bytes()))/(1<<32)
-		at := window.Start.Add(time.Duration(part * float64(window.End.Sub(window.Start)))).Truncate(time.Second)
+		// The time within the window follows from the serial number. It is therefore random, but the same for
+		// each request and each leader.
+		window := answer.SuggestedWindow
+		fraction := float64(crc32.ChecksumIEEE(leaf.SerialNumber.Bytes())) / (1 << 32)
+		offset := time.Duration(fraction * float64(window.End.Sub(window.Start)))
+		at := window.Start.Add(offset).Truncate(time.Second)
 		if !at.Equal(info.renewAt) {
-			t.Logger.Info("the ACME server suggests when to renew a certificate", "name", name, "at", at, "explanation", answer.ExplanationURL)
+			t.Logger.Info("the ACME server suggests when to renew a certificate",
+				"name", name, "at", at, "explanation", answer.ExplanationURL)
 		}
-		info.renewAt, info.failures = at, 0
+		info.renewAt = at
+		info.failures = 0
 		if answer.RetryAfter != nil {
 			wait = min(max(time.Until(*answer.RetryAfter), minAsk), maxAsk)
 		}

@@ -17,22 +17,23 @@ import (
 // maxSkew is how far the time in a signature may be from this server's.
 const maxSkew = 5 * time.Minute
 
-// proof finds out whether a message comes from somebody who knows the secret. The message's body is
-// written to it.
+// proof finds out whether a message comes from somebody who knows the secret. The caller writes the
+// message's body to the proof, and then calls check.
 type proof struct {
 	request  *http.Request
 	secret   []byte
-	body     hash.Hash // signs the body
-	standard hash.Hash // signs as the Standard Webhooks specification says; nil: the message does not
-	hasKey   bool      // the secret is a key for standard
+	body     hash.Hash // the HMAC of the body alone
+	standard hash.Hash // the HMAC of the Standard Webhooks specification; nil if the message has no such signature
+	hasKey   bool      // the secret has the form of a Standard Webhooks key
 }
 
 func newProof(r *http.Request, secret []byte) *proof {
 	p := &proof{request: r, secret: secret, body: hmac.New(sha256.New, secret)}
-	if r.Header.Get("Webhook-Signature") != "" { // GitLab with a signing token
+	if r.Header.Get("Webhook-Signature") != "" { // GitLab sends this header if it has a signing token.
 		encoded, isToken := strings.CutPrefix(string(secret), "whsec_")
 		key, err := base64.StdEncoding.DecodeString(encoded)
-		p.standard, p.hasKey = hmac.New(sha256.New, key), isToken && err == nil && len(key) > 0
+		p.standard = hmac.New(sha256.New, key)
+		p.hasKey = isToken && err == nil && len(key) > 0
 		fmt.Fprintf(p.standard, "%s.%s.", r.Header.Get("Webhook-Id"), r.Header.Get("Webhook-Timestamp"))
 	}
 	return p
@@ -46,8 +47,8 @@ func (p *proof) Write(body []byte) (int, error) {
 	return p.body.Write(body)
 }
 
-// check returns an error for the sender unless the message has a proof. One is enough: hosts send
-// several, also of different secrets.
+// check returns an error for the sender unless the message has a valid proof. One valid proof is enough, because
+// Git hosts send several proofs, which may be made with different secrets.
 func (p *proof) check(now time.Time) error {
 	if (p.signsBody() || p.hasSecret()) && len(p.secret) > 0 {
 		return nil
@@ -65,7 +66,8 @@ func (p *proof) check(now time.Time) error {
 // signsBody checks the signatures of GitHub, Bitbucket, Gitea and Forgejo.
 func (p *proof) signsBody() bool {
 	sum := p.body.Sum(nil)
-	for _, name := range []string{"X-Hub-Signature-256", "X-Hub-Signature", "X-Gitea-Signature", "X-Forgejo-Signature"} {
+	headers := []string{"X-Hub-Signature-256", "X-Hub-Signature", "X-Gitea-Signature", "X-Forgejo-Signature"}
+	for _, name := range headers {
 		given, err := hex.DecodeString(strings.TrimPrefix(p.request.Header.Get(name), "sha256="))
 		if err == nil && hmac.Equal(given, sum) {
 			return true
@@ -90,7 +92,7 @@ func (p *proof) signsStandard() bool {
 // hasSecret checks GitLab's secret token, and the password with which Azure DevOps logs in.
 func (p *proof) hasSecret() bool {
 	_, password, _ := p.request.BasicAuth()
-	want := sha256.Sum256(p.secret) // hashes are of equal length
+	want := sha256.Sum256(p.secret) // Hashes have equal lengths, so comparing them does not reveal a length.
 	for _, text := range []string{p.request.Header.Get("X-Gitlab-Token"), password} {
 		if given := sha256.Sum256([]byte(text)); hmac.Equal(given[:], want[:]) {
 			return true

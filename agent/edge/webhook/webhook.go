@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	maxBody = 32 << 20 // bytes; they are not kept in memory
+	maxBody = 32 << 20 // bytes; a body is only hashed, not kept in memory
 	maxSeen = 1024     // deliveries that are remembered
 	// pollTimeout is less than the time that senders wait for an answer.
 	pollTimeout = 8 * time.Second
@@ -26,9 +26,9 @@ const (
 
 // Config is what the handler needs of its node.
 type Config struct {
-	// Path is where messages for a project are sent, followed by its name.
+	// Path is the prefix of the paths to which messages are sent. The name of a project follows it.
 	Path string
-	// Secret returns the secret of a project, nil if it takes no messages.
+	// Secret returns the secret of a project, or nil if the project takes no messages.
 	Secret func(project string) ([]byte, error)
 	// Poll makes the cluster ask the project's repository.
 	Poll   func(ctx context.Context, project string) error
@@ -65,7 +65,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "this server cannot check the secret: try again", http.StatusServiceUnavailable)
 		return
 	}
-	proof := newProof(r, secret) // also without a secret, so that the answer takes as long
+	// The body is hashed even without a secret, so that the time of the answer does not reveal projects.
+	proof := newProof(r, secret)
 	if _, err := io.Copy(proof, http.MaxBytesReader(w, r.Body, maxBody)); err != nil {
 		var tooLarge *http.MaxBytesError
 		if errors.As(err, &tooLarge) {
@@ -105,7 +106,11 @@ func refuseSize(w http.ResponseWriter) {
 
 // deliveryID returns what identifies a message when it is sent again, "" if nothing does.
 func deliveryID(header http.Header) string {
-	for _, name := range []string{"X-GitHub-Delivery", "X-Gitea-Delivery", "X-Forgejo-Delivery", "Webhook-Id", "Idempotency-Key", "X-Gitlab-Event-UUID", "X-Request-UUID"} {
+	headers := []string{
+		"X-GitHub-Delivery", "X-Gitea-Delivery", "X-Forgejo-Delivery", "Webhook-Id", "Idempotency-Key",
+		"X-Gitlab-Event-UUID", "X-Request-UUID",
+	}
+	for _, name := range headers {
 		if id := header.Get(name); id != "" {
 			return id[:min(len(id), 64)]
 		}
@@ -123,11 +128,13 @@ func (h *Handler) isKnown(delivery string) bool {
 func (h *Handler) remember(delivery string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if strings.HasSuffix(delivery, "\n") || h.seen[delivery] {
+	hasID := !strings.HasSuffix(delivery, "\n")
+	if !hasID || h.seen[delivery] {
 		return
 	}
 	h.seen[delivery] = true
-	if h.order = append(h.order, delivery); len(h.order) > maxSeen {
+	h.order = append(h.order, delivery)
+	if len(h.order) > maxSeen {
 		delete(h.seen, h.order[0])
 		h.order = h.order[1:]
 	}

@@ -14,16 +14,17 @@ import (
 // How long resolvers may keep answers, in seconds.
 const (
 	addressTTL   = uint32(protocol.AddressTTL / time.Second)
-	negativeTTL  = 5   // a new app's name works soon
-	challengeTTL = 1   // the next order has other answers
-	serverTTL    = 300 // NS records, their addresses, SOA and CAA
+	negativeTTL  = 5   // It is short, so that a new app's name works soon.
+	challengeTTL = 1   // It is short, because the next order has other answers.
+	serverTTL    = 300 // It applies to NS records, their addresses, SOA and CAA.
 )
 
 func header(name string, kind uint16, ttl uint32) dns.RR_Header {
 	return dns.RR_Header{Name: name, Rrtype: kind, Class: dns.ClassINET, Ttl: ttl}
 }
 
-// apex returns the records of the domain itself. Its addresses are for aliases of apps without a name.
+// apex returns the records of the domain itself. The domain has addresses so that an app without a name in the
+// zone can use it as the target of an alias.
 func (v view) apex(q dns.Question) (records []dns.RR) {
 	switch q.Qtype {
 	case dns.TypeSOA:
@@ -45,9 +46,16 @@ func (v view) apex(q dns.Question) (records []dns.RR) {
 
 // soa returns the start of authority. The timers are for secondary servers, of which there are none.
 func (v view) soa(name string, ttl uint32) dns.RR {
+	primary := NameServers(v.tx.Nodes(), v.domain)[0]
 	return &dns.SOA{
-		Hdr: header(name, dns.TypeSOA, ttl), Ns: NameServers(v.tx.Nodes(), v.domain)[0].Host + ".", Mbox: "hostmaster." + v.domain + ".",
-		Serial: uint32(v.tx.Meta().Index), Refresh: 3600, Retry: 600, Expire: 1209600, Minttl: negativeTTL,
+		Hdr:     header(name, dns.TypeSOA, ttl),
+		Ns:      primary.Host + ".",
+		Mbox:    "hostmaster." + v.domain + ".",
+		Serial:  uint32(v.tx.Meta().Index),
+		Refresh: 3600,
+		Retry:   600,
+		Expire:  1209600,
+		Minttl:  negativeTTL,
 	}
 }
 
@@ -55,13 +63,14 @@ func (v view) soa(name string, ttl uint32) dns.RR {
 func (v view) glue() (records []dns.RR) {
 	for _, server := range NameServers(v.tx.Nodes(), v.domain) {
 		for _, kind := range []uint16{dns.TypeA, dns.TypeAAAA} {
-			records = append(records, addresses(dns.Question{Name: server.Host + ".", Qtype: kind}, serverTTL, server.Addrs)...)
+			question := dns.Question{Name: server.Host + ".", Qtype: kind}
+			records = append(records, addresses(question, serverTTL, server.Addrs)...)
 		}
 	}
 	return records
 }
 
-// addresses returns those of the family that is asked for.
+// addresses returns records for the addresses of the family that the question asks for.
 func addresses(q dns.Question, ttl uint32, addrs []netip.Addr) (records []dns.RR) {
 	for _, addr := range addrs {
 		switch {
@@ -83,7 +92,7 @@ func texts(q dns.Question, values []string) (records []dns.RR) {
 	return records
 }
 
-// shuffled spreads the clients that take the first address.
+// shuffled shuffles the records, which spreads the clients that take the first address over the servers.
 func shuffled(records []dns.RR) []dns.RR {
 	rand.Shuffle(len(records), func(i, j int) { records[i], records[j] = records[j], records[i] })
 	return records

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// maxAnswer is the size of the largest answer over UDP, in bytes, whatever the asker offers.
+	// maxAnswer is the size of the largest answer over UDP, in bytes, whatever size the client offers.
 	maxAnswer = dns.MinMsgSize
-	// maxConns is the number of TCP connections. A new one replaces the oldest.
+	// maxConns is the number of TCP connections. A further connection replaces the oldest.
 	maxConns = 256
 )
 
@@ -27,10 +27,11 @@ type Port struct {
 	tcp net.Listener
 }
 
-// Listen opens a port at host:port. With port 0 the system chooses one.
+// Listen opens a port at host:port. With port 0 the system chooses a port. That port may be free for TCP only,
+// so Listen then tries several times.
 func Listen(ctx context.Context, addr string) (*Port, error) {
 	var system net.ListenConfig
-	_, port, _ := net.SplitHostPort(addr) // or listening fails
+	_, port, _ := net.SplitHostPort(addr) // If the address is malformed, listening reports the error.
 	for tries := 1; ; tries++ {
 		tcp, err := system.Listen(ctx, "tcp", addr)
 		if err != nil {
@@ -59,8 +60,12 @@ func (z *Zone) Run(ctx context.Context, port *Port) error {
 	conns.SetLimit(maxConns)
 	serve := func(server *dns.Server) func(context.Context) error {
 		return func(ctx context.Context) error {
-			defer context.AfterFunc(ctx, func() { port.Close(); conns.Close() })()
-			err := server.ActivateAndServe() // it waits for its handlers
+			stop := context.AfterFunc(ctx, func() {
+				port.Close()
+				conns.Close()
+			})
+			defer stop()
+			err := server.ActivateAndServe() // It waits for its handlers before it returns.
 			if ctx.Err() != nil {
 				return nil
 			}
@@ -74,31 +79,34 @@ func (z *Zone) Run(ctx context.Context, port *Port) error {
 		serve(&dns.Server{Listener: limitedListener{port.tcp, ctx, conns}, Handler: handler}))
 }
 
-// serve answers one query. Without a question, the library has refused it.
+// serve answers one query. The library has already refused queries whose header announces no question.
 func (z *Zone) serve(w dns.ResponseWriter, query *dns.Msg) {
-	if err := task.Protect(func() error {
-		if err := w.WriteMsg(z.reply(query, w.RemoteAddr(), time.Now())); err != nil {
+	panicErr := task.Protect(func() error {
+		reply := z.reply(query, w.RemoteAddr(), time.Now())
+		if err := w.WriteMsg(reply); err != nil {
 			z.cfg.Logger.Debug("cannot answer a query", "client", w.RemoteAddr(), "error", err)
 		}
 		return nil
-	}); err != nil {
-		z.cfg.Logger.Error("query failed", "client", w.RemoteAddr(), "error", err)
+	})
+	if panicErr != nil {
+		z.cfg.Logger.Error("query failed", "client", w.RemoteAddr(), "error", panicErr)
 	}
 }
 
-// reply returns what is sent to an asker. Over UDP its address may be forged: beyond the limits it gets
-// no more bytes than it has sent, which tell a real resolver to use TCP.
-func (z *Zone) reply(query *dns.Msg, asker net.Addr, now time.Time) *dns.Msg {
-	if len(query.Question) != 1 { // the header has promised one
+// reply returns what is sent to a client. Over UDP the client's address may be forged. So beyond the limits, the
+// client gets a truncated reply, which is no larger than its query and tells a real resolver to use TCP.
+func (z *Zone) reply(query *dns.Msg, client net.Addr, now time.Time) *dns.Msg {
+	if len(query.Question) != 1 { // The header has announced a question that the message lacks.
 		return new(dns.Msg).SetRcodeFormatError(query)
 	}
-	udp, isUDP := asker.(*net.UDPAddr)
+	udp, isUDP := client.(*net.UDPAddr)
 	if isUDP && !z.limiter.allow(udp.AddrPort().Addr(), now) {
 		return truncated(query)
 	}
 	reply := z.answer(query)
 	reply.Compress = true
-	if isUDP && reply.Len() > maxAnswer { // resolvers can ask for glue
+	if isUDP && reply.Len() > maxAnswer {
+		// The glue is dropped first, because resolvers can ask for those addresses separately.
 		reply.Extra = slices.DeleteFunc(reply.Extra, func(r dns.RR) bool { return r.Header().Rrtype != dns.TypeOPT })
 	}
 	if isUDP && reply.Len() > maxAnswer {
@@ -109,7 +117,8 @@ func (z *Zone) reply(query *dns.Msg, asker net.Addr, now time.Time) *dns.Msg {
 
 func truncated(query *dns.Msg) *dns.Msg {
 	reply := new(dns.Msg).SetReply(query)
-	reply.Authoritative, reply.Truncated = true, true
+	reply.Authoritative = true
+	reply.Truncated = true
 	if edns := query.IsEdns0(); edns != nil {
 		reply.SetEdns0(maxQuery, edns.Do())
 	}
@@ -125,7 +134,8 @@ type limitedListener struct {
 
 // Accept implements net.Listener. It waits while there are too many open files, where the library would spin.
 func (l limitedListener) Accept() (net.Conn, error) {
-	for pause := backoff.New(5*time.Millisecond, time.Second); ; {
+	pause := backoff.New(5*time.Millisecond, time.Second)
+	for {
 		conn, err := l.Listener.Accept()
 		if err == nil {
 			member := l.conns.Member(conn)

@@ -9,7 +9,7 @@ import (
 	"waypoint/api/clusterpb"
 )
 
-// serversLabel is the label below which name servers have their names. Apps have none that deep.
+// serversLabel is the label below which name servers have their names. No app has a name that deep.
 const serversLabel = "ns"
 
 // maxServerLabel leaves room for the longest domain, in bytes.
@@ -21,8 +21,8 @@ type NameServer struct {
 	Addrs []netip.Addr
 }
 
-// NameServers returns the name servers of a domain in the order of nodes: all that have a port for DNS,
-// running or not. Nodes whose names differ only in what a host cannot have share one.
+// NameServers returns the name servers of a domain in the order of nodes. They are all nodes that have a port for
+// DNS, running or not. Nodes whose names differ only in characters that a host cannot have share one name server.
 func NameServers(nodes []*clusterpb.Node, domain string) []NameServer {
 	var servers []NameServer
 	for _, node := range nodes {
@@ -39,10 +39,10 @@ func NameServers(nodes []*clusterpb.Node, domain string) []NameServer {
 	return servers
 }
 
-// label returns a name as a label of a host, which may be empty.
+// label converts a name to a label of a host. The result may be empty.
 func label(name string) string {
 	text := strings.Map(func(r rune) rune {
-		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' {
+		if ('a' <= r && r <= 'z') || ('0' <= r && r <= '9') {
 			return r
 		}
 		return '-'

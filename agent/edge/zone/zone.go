@@ -24,8 +24,8 @@ type Freshness int
 // The values of Freshness.
 const (
 	Current  Freshness = iota // the node follows a leader
-	Stale                     // it has none, and may have missed changes
-	Starting                  // it is about to catch up: resolvers should ask another server
+	Stale                     // the node has no leader, and may have missed changes
+	Starting                  // the node is about to catch up, so resolvers should ask another server
 )
 
 // Config is what a zone needs of its node.
@@ -58,7 +58,8 @@ func (z *Zone) answer(query *dns.Msg) *dns.Msg {
 	reply := new(dns.Msg).SetReply(query)
 	reply.CheckingDisabled = false
 	edns := query.IsEdns0()
-	switch question := query.Question[0]; {
+	question := query.Question[0]
+	switch {
 	case edns != nil && edns.Version() != 0:
 		reply.Rcode = dns.RcodeBadVers
 	case query.Opcode != dns.OpcodeQuery:
@@ -88,15 +89,20 @@ func (z *Zone) lookUp(reply *dns.Msg, question dns.Question) {
 	}
 	host := strings.ToLower(strings.TrimSuffix(question.Name, "."))
 	records, exists := v.records(host, question)
-	// Resolvers remember a denial, and after a failure they ask a server that may know more.
-	if v.freshness == Stale && (!exists || len(records) == 0 && host == state.ChallengeName(v.domain) && question.Qtype == dns.TypeTXT) {
+	// A stale node fails instead of denying a name or a challenge. Resolvers would remember a denial, whereas
+	// after a failure they ask a server that may know more.
+	asksForChallenge := host == state.ChallengeName(v.domain) && question.Qtype == dns.TypeTXT
+	denies := !exists || (asksForChallenge && len(records) == 0)
+	if v.freshness == Stale && denies {
 		reply.Rcode = dns.RcodeServerFailure
 		return
 	}
-	reply.Authoritative, reply.Answer = true, records
+	reply.Authoritative = true
+	reply.Answer = records
 	switch {
 	case !exists:
-		reply.Rcode, reply.Ns = dns.RcodeNameError, []dns.RR{v.soa(v.domain+".", negativeTTL)}
+		reply.Rcode = dns.RcodeNameError
+		reply.Ns = []dns.RR{v.soa(v.domain+".", negativeTTL)}
 	case len(records) == 0:
 		reply.Ns = []dns.RR{v.soa(v.domain+".", negativeTTL)}
 	case question.Qtype == dns.TypeNS:
@@ -121,7 +127,7 @@ func (v view) records(host string, q dns.Question) (records []dns.RR, exists boo
 		records = texts(q, v.tx.ChallengeAnswers(hostnamepb.ChallengeType_CHALLENGE_TYPE_DNS, host))
 	case v.leadsToApp(host):
 		records = shuffled(addresses(q, addressTTL, v.living()))
-	case host == serversLabel+"."+v.domain: // there are names below it (RFC 8020)
+	case host == serversLabel+"."+v.domain: // This name has no records, but exists for the names below it (RFC 8020).
 	default:
 		servers := NameServers(v.tx.Nodes(), v.domain)
 		i := slices.IndexFunc(servers, func(s NameServer) bool { return s.Host == host })
@@ -145,8 +151,8 @@ func (v view) leadsToApp(host string) bool {
 	return d != nil && d.GetStatus() != deploymentpb.Status_STATUS_DESTROYED && state.HasHostname(d)
 }
 
-// living returns the public addresses of the servers that take visitors. If there seems to be
-// none, any is better than none.
+// living returns the public addresses of the servers that take visitors. If no server seems to take
+// visitors, it returns the addresses of all servers with a URL service, because any address is better than none.
 func (v view) living() []netip.Addr {
 	var living, all []*clusterpb.Node
 	for _, node := range v.tx.Nodes() {
@@ -161,7 +167,7 @@ func (v view) living() []netip.Addr {
 		}
 	}
 	if v.freshness == Stale && v.self.GetUrlAddr() != "" {
-		living = append(living, v.self) // all that it knows for sure
+		living = append(living, v.self) // A stale node knows for sure only that it is alive itself.
 	}
 	if addrs := PublicAddrs(living...); len(addrs) > 0 {
 		return addrs

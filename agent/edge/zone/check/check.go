@@ -32,10 +32,10 @@ type Checker struct {
 	Nodes     []*clusterpb.Node
 	Hostnames []*hostnamepb.Hostname // with their URLs
 
-	Resolvers []string // IP:port of recursive resolvers; the first one that answers counts
+	Resolvers []string // IP:port of recursive resolvers; the first resolver that answers counts
 	// Dial connects to an IP address and port, with "tcp" or "udp".
 	Dial  func(ctx context.Context, network, addr string) (net.Conn, error)
-	Roots *x509.CertPool // nil: those of the system
+	Roots *x509.CertPool // nil: the system's root certificates
 }
 
 // State is the result of one check.
@@ -46,7 +46,7 @@ const (
 	OK      State = "ok"
 	Missing State = "missing"
 	Wrong   State = "wrong"
-	Failed  State = "failed"  // of ports and hosts
+	Failed  State = "failed"  // a port or a host does not lead to the cluster
 	Unknown State = "unknown" // DNS has not answered
 )
 
@@ -54,14 +54,14 @@ const (
 type Report struct {
 	Domain   string   `json:"domain"`
 	Zone     bool     `json:"zone"`             // the servers answer for the domain
-	Parent   string   `json:"parent,omitempty"` // the zone that delegates it
+	Parent   string   `json:"parent,omitempty"` // the zone that delegates the domain
 	Problems int      `json:"problems"`         // records, ports and hosts that are not OK
 	Records  []Record `json:"records"`
 	Ports    []Port   `json:"ports"`
 	Hosts    []Host   `json:"hosts"`
 }
 
-// Record is one that a DNS host should have, or has and should not.
+// Record is a DNS record that should exist, or that exists and should not.
 type Record struct {
 	Name   string `json:"name"`
 	Type   string `json:"type"`
@@ -85,7 +85,7 @@ type Host struct {
 	App    string `json:"app"` // project/app
 	State  State  `json:"state"`
 	Detail string `json:"detail,omitempty"`
-	Advice string `json:"advice,omitempty"` // the records that an own domain should have
+	Advice string `json:"advice,omitempty"` // the records that a user's own domain should have
 }
 
 // Run checks everything. After ctx has ended, the report has only failures.
@@ -132,14 +132,15 @@ func (c Checker) urlNodes() []*clusterpb.Node {
 	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *clusterpb.Node) bool { return n.GetUrlAddr() == "" })
 }
 
-// all runs checks, some at a time, and returns their results in order.
-func all[R any](checks []func() R) []R {
-	results, turns := make([]R, len(checks)), make(chan struct{}, parallel)
+// runAll runs checks, some at a time, and returns their results in order.
+func runAll[R any](checks []func() R) []R {
+	results := make([]R, len(checks))
+	slots := make(chan struct{}, parallel)
 	var running task.WaitGroup
 	for i, check := range checks {
-		turns <- struct{}{}
+		slots <- struct{}{}
 		running.Go(func() {
-			defer func() { <-turns }()
+			defer func() { <-slots }()
 			results[i] = check()
 		})
 	}

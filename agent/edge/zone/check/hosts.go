@@ -23,38 +23,46 @@ import (
 func (c Checker) hosts(ctx context.Context) []Host {
 	var checks []func() Host
 	for _, h := range c.Hostnames {
-		if to, err := url.Parse(h.GetUrl()); err == nil && to.Host != "" && h.GetPath() == "" && !strings.HasSuffix(to.Hostname(), ".localhost") {
+		to, err := url.Parse(h.GetUrl())
+		if err != nil || to.Host == "" {
+			continue
+		}
+		if h.GetPath() == "" && !strings.HasSuffix(to.Hostname(), ".localhost") {
 			checks = append(checks, func() Host { return c.host(ctx, h, to) })
 		}
 	}
-	return all(checks)
+	return runAll(checks)
 }
 
 func (c Checker) host(ctx context.Context, h *hostnamepb.Hostname, to *url.URL) Host {
 	host := Host{URL: h.GetUrl(), App: h.GetApp().GetProject() + "/" + h.GetApp().GetApp(), State: Failed}
-	r, err := c.resolve(ctx, to.Hostname())
+	found, err := c.resolve(ctx, to.Hostname())
+	hasAddrs := len(found.addrs) > 0
 	switch {
 	case err != nil:
 		host.Detail = "DNS fails: " + err.Error()
-	case len(r.addrs) == 0 && len(r.aliases) > 0:
-		host.Detail = "it is an alias of " + r.aliases[len(r.aliases)-1] + ", which has no address"
-	case len(r.addrs) == 0:
+	case !hasAddrs && len(found.aliases) > 0:
+		host.Detail = "it is an alias of " + found.aliases[len(found.aliases)-1] + ", which has no address"
+	case !hasAddrs:
 		host.Detail = "it has no address in DNS"
 	default:
-		if host.Detail = c.visitAll(ctx, to, r.addrs); host.Detail == "" {
+		host.Detail = c.visitAll(ctx, to, found.addrs)
+		if host.Detail == "" {
 			host.State = OK
 		}
 	}
-	follows := c.served() && slices.ContainsFunc(r.aliases, func(alias string) bool { return dns.IsSubDomain(c.Settings.GetDomain(), alias) })
-	if state.IsLabel(h.GetName()) || follows && len(r.addrs) > 0 {
+	inDomain := func(alias string) bool { return dns.IsSubDomain(c.Settings.GetDomain(), alias) }
+	followsZone := c.served() && hasAddrs && slices.ContainsFunc(found.aliases, inDomain)
+	if state.IsLabel(h.GetName()) || followsZone {
 		return host
 	}
-	// Addresses that are not the servers' and work are a load balancer's. An ALIAS looks like fixed addresses.
-	own := len(r.addrs) > 0 && within(r.addrs, zone.PublicAddrs(c.urlNodes()...))
-	if host.State == OK && own && c.served() {
+	// Addresses that work but are not the servers' belong to a load balancer, which needs no advice. An ALIAS
+	// record follows the zone, but cannot be told from fixed addresses.
+	pointsAtServers := hasAddrs && isSubset(found.addrs, zone.PublicAddrs(c.urlNodes()...))
+	if host.State == OK && pointsAtServers && c.served() {
 		host.Detail = "it has addresses of its own: unless they follow the zone, visitors wait when a machine is off"
 		host.Advice = c.advice(ctx, h)
-	} else if host.State != OK && (!own || c.served()) {
+	} else if host.State != OK && (!pointsAtServers || c.served()) {
 		host.Advice = c.advice(ctx, h)
 	}
 	return host
@@ -70,7 +78,7 @@ func (c Checker) visitAll(ctx context.Context, to *url.URL, addrs []netip.Addr) 
 	for _, addr := range addrs {
 		at := netip.AddrPortFrom(addr, port)
 		_, err := c.visit(ctx, at, to.Scheme+"://"+to.Host, &tls.Config{RootCAs: c.Roots})
-		if addr.Is6() && errors.Is(err, syscall.ENETUNREACH) { // this machine has no IPv6
+		if addr.Is6() && errors.Is(err, syscall.ENETUNREACH) { // This machine has no IPv6.
 			skipped = append(skipped, at.String()+": "+reason(err))
 		} else if err != nil {
 			failures = append(failures, at.String()+": "+reason(err))
@@ -82,22 +90,25 @@ func (c Checker) visitAll(ctx context.Context, to *url.URL, addrs []netip.Addr) 
 	return strings.Join(failures, "; ")
 }
 
-// advice says which records an own domain needs.
+// advice says which records a user's own domain needs.
 func (c Checker) advice(ctx context.Context, h *hostnamepb.Hostname) string {
-	name, addrs := h.GetName(), join(zone.PublicAddrs(c.urlNodes()...))
+	name := h.GetName()
+	addrs := join(zone.PublicAddrs(c.urlNodes()...))
 	if !c.served() {
 		return fmt.Sprintf("Give %s A and AAAA records with the addresses of all servers: %s.", name, addrs)
 	}
-	target := c.Settings.GetDomain() // for an app without a name in the zone
+	target := c.Settings.GetDomain() // The domain itself is the target if the app has no name in the zone.
 	for _, other := range c.Hostnames {
-		if state.IsLabel(other.GetName()) && other.GetUrl() != "" && other.GetPath() == "" && proto.Equal(other.GetApp(), h.GetApp()) {
+		isNameInZone := state.IsLabel(other.GetName()) && other.GetUrl() != "" && other.GetPath() == ""
+		if isNameInZone && proto.Equal(other.GetApp(), h.GetApp()) {
 			target = other.GetName() + "." + c.Settings.GetDomain()
 		}
 	}
 	if !c.isApex(ctx, name) {
 		return fmt.Sprintf("Give %s one record: CNAME %s.", name, target)
 	}
-	return fmt.Sprintf("%s has no prefix and cannot have a CNAME. If its DNS host offers ALIAS, ANAME or CNAME flattening, point that to %s. "+
+	return fmt.Sprintf("%s has no prefix and cannot have a CNAME. "+
+		"If its DNS host offers ALIAS, ANAME or CNAME flattening, point that to %s. "+
 		"Otherwise list all servers in A and AAAA records: %s.", name, target, addrs)
 }
 

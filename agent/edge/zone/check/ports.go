@@ -19,7 +19,7 @@ import (
 	"waypoint/fsm/state"
 )
 
-// The ports that resolvers use, and browsers without TLS.
+// The port that resolvers use, and the port that browsers use without TLS.
 const (
 	dnsPort  = 53
 	httpPort = 80
@@ -33,23 +33,25 @@ func (c Checker) ports(ctx context.Context) []Port {
 	for _, node := range c.Nodes {
 		for _, addr := range zone.PublicAddrs(node) {
 			if own := portOf(node.GetUrlAddr()); own != 0 {
-				checks = append(checks, func() Port { return c.urlPort(ctx, node, "URLs", netip.AddrPortFrom(addr, c.publicPort(own)), own) })
+				public := netip.AddrPortFrom(addr, c.publicPort(own))
+				checks = append(checks, func() Port { return c.urlPort(ctx, node, "URLs", public, own) })
 			}
 			if own := portOf(node.GetUrlHttpAddr()); own != 0 {
-				public := own
+				public := netip.AddrPortFrom(addr, own)
 				if c.Settings.GetPublic() != "" {
-					public = httpPort
+					public = netip.AddrPortFrom(addr, httpPort)
 				}
-				checks = append(checks, func() Port { return c.urlPort(ctx, node, "redirects", netip.AddrPortFrom(addr, public), own) })
+				checks = append(checks, func() Port { return c.urlPort(ctx, node, "redirects", public, own) })
 			}
-			for _, network := range []string{"udp", "tcp"} {
-				if node.GetDnsAddr() != "" && c.served() {
-					checks = append(checks, func() Port { return c.dnsPort(ctx, node, network, netip.AddrPortFrom(addr, dnsPort)) })
+			if node.GetDnsAddr() != "" && c.served() {
+				public := netip.AddrPortFrom(addr, dnsPort)
+				for _, network := range []string{"udp", "tcp"} {
+					checks = append(checks, func() Port { return c.dnsPort(ctx, node, network, public) })
 				}
 			}
 		}
 	}
-	return all(checks)
+	return runAll(checks)
 }
 
 // portOf returns the port of host:port, or 0.
@@ -59,7 +61,7 @@ func portOf(addr string) uint16 {
 	return uint16(port)
 }
 
-// publicPort returns the port that visitors use if servers listen on own.
+// publicPort returns the port that visitors use if the servers listen on the port own.
 func (c Checker) publicPort(own uint16) uint16 {
 	if _, port := state.SplitPublic(c.Settings.GetPublic()); port != "" {
 		return portOf(":" + port)
@@ -67,13 +69,18 @@ func (c Checker) publicPort(own uint16) uint16 {
 	return own
 }
 
-// urlPort tries a port of the URL service, which the node itself has at own.
-func (c Checker) urlPort(ctx context.Context, node *clusterpb.Node, service string, addr netip.AddrPort, own uint16) Port {
+// urlPort tries the URL service of a node at the address that visitors use. The node itself listens on the port own.
+func (c Checker) urlPort(
+	ctx context.Context, node *clusterpb.Node, service string, addr netip.AddrPort, own uint16,
+) Port {
 	found, err := c.member(ctx, addr)
-	if err != nil && addr.Port() != own && !c.served() { // visitors may come through a load balancer
+	if err != nil && addr.Port() != own && !c.served() {
+		// Visitors may come through a load balancer, which has the public port and forwards to the node's port.
 		direct := netip.AddrPortFrom(addr.Addr(), own)
-		if behind, failure := c.member(ctx, direct); failure == nil {
-			addr, found, err = direct, behind, nil
+		if behind, directErr := c.member(ctx, direct); directErr == nil {
+			addr = direct
+			found = behind
+			err = nil
 		}
 	}
 	port := Port{Server: node.GetName(), Service: service, Addr: addr.String(), State: Failed}
@@ -85,9 +92,11 @@ func (c Checker) urlPort(ctx context.Context, node *clusterpb.Node, service stri
 	case c.served() && node.GetUrlDownAt() != nil:
 		port.Detail = "it is left out of the zone: the other servers get no answer at " + node.GetUrlAddr()
 	case c.served() && node.GetDrainedAt() != nil:
-		port.State, port.Detail = OK, "drained, and left out of the zone"
+		port.State = OK
+		port.Detail = "drained, and left out of the zone"
 	case c.served() && addr.Addr().IsPrivate():
-		port.State, port.Detail = OK, "a private address: see -public-addr"
+		port.State = OK
+		port.Detail = "a private address: see -public-addr"
 	default:
 		port.State = OK
 	}
@@ -98,21 +107,28 @@ func (c Checker) urlPort(ctx context.Context, node *clusterpb.Node, service stri
 func (c Checker) member(ctx context.Context, addr netip.AddrPort) (*clusterpb.Node, error) {
 	host := "waypoint." + c.Settings.GetDomain()
 	node, err := c.visit(ctx, addr, "http://"+host, nil)
-	if scheme, _ := state.SplitPublic(c.Settings.GetPublic()); err != nil && scheme == "https" && reason(err) != noAnswer {
-		// A proxy may speak only TLS. Its certificate is verified with each host.
+	scheme, _ := state.SplitPublic(c.Settings.GetPublic())
+	if err != nil && scheme == "https" && reason(err) != noAnswer {
+		// A proxy may speak only TLS. Its certificate is not verified here, but in the check of each host.
 		return c.visit(ctx, addr, "https://"+host, &tls.Config{InsecureSkipVerify: true})
 	}
 	return node, err
 }
 
-// visit returns the node that answers for a scheme, host and port at an address.
-func (c Checker) visit(ctx context.Context, addr netip.AddrPort, origin string, secure *tls.Config) (*clusterpb.Node, error) {
+// visit connects to an address, asks for origin (a scheme, host and port), and returns the node that answers.
+func (c Checker) visit(
+	ctx context.Context, addr netip.AddrPort, origin string, secure *tls.Config,
+) (*clusterpb.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	id, err := probe.Server(ctx, &http.Transport{
-		DisableKeepAlives: true, TLSClientConfig: secure,
-		DialContext: func(context.Context, string, string) (net.Conn, error) { return c.Dial(ctx, "tcp", addr.String()) },
-	}, origin)
+	transport := &http.Transport{
+		DisableKeepAlives: true,
+		TLSClientConfig:   secure,
+		DialContext: func(context.Context, string, string) (net.Conn, error) {
+			return c.Dial(ctx, "tcp", addr.String())
+		},
+	}
+	id, err := probe.Server(ctx, transport, origin)
 	if err != nil {
 		return nil, err
 	}
@@ -126,12 +142,14 @@ func (c Checker) visit(ctx context.Context, addr netip.AddrPort, origin string, 
 func (c Checker) dnsPort(ctx context.Context, node *clusterpb.Node, network string, addr netip.AddrPort) Port {
 	port := Port{Server: node.GetName(), Service: "DNS/" + network, Addr: addr.String(), State: Failed}
 	domain := c.Settings.GetDomain()
-	switch reply, err := c.exchange(ctx, network, addr.String(), question(domain, dns.TypeNS, false)); {
+	nameServer := zone.NameServers([]*clusterpb.Node{node}, domain)[0]
+	reply, err := c.exchange(ctx, network, addr.String(), question(domain, dns.TypeNS, false))
+	switch {
 	case err != nil:
 		port.Detail = reason(err)
 	case reply.Rcode != dns.RcodeSuccess:
 		port.Detail = "the answer is " + dns.RcodeToString[reply.Rcode]
-	case !reply.Authoritative || !slices.Contains(nameServers(reply.Answer, domain), zone.NameServers([]*clusterpb.Node{node}, domain)[0].Host):
+	case !reply.Authoritative || !slices.Contains(nameServers(reply.Answer, domain), nameServer.Host):
 		port.Detail = errStranger.Error()
 	default:
 		port.State = OK

@@ -11,7 +11,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// exchange asks one server, over "tcp" or "udp". A query over UDP is repeated once, and over TCP if the answer says so.
+// exchange asks one server, over "tcp" or "udp". A query over UDP is repeated once if it fails, and is sent over
+// TCP if the answer is truncated.
 func (c Checker) exchange(ctx context.Context, network, server string, query *dns.Msg) (*dns.Msg, error) {
 	reply, err := c.exchangeOnce(ctx, network, server, query)
 	if err != nil && network == "udp" {
@@ -31,8 +32,10 @@ func (c Checker) exchangeOnce(ctx context.Context, network, server string, query
 		return nil, err
 	}
 	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	reply, _, err := (&dns.Client{Timeout: timeout}).ExchangeWithConn(query, &dns.Conn{Conn: conn})
+	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	defer stop()
+	client := &dns.Client{Timeout: timeout}
+	reply, _, err := client.ExchangeWithConn(query, &dns.Conn{Conn: conn})
 	if err != nil && ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -45,11 +48,13 @@ func question(name string, kind uint16, recursive bool) *dns.Msg {
 	return query
 }
 
-// ask returns the first answer of some servers that says what a name has, or that it does not exist.
+// ask asks the servers in turn. It returns the first answer that has the name's records or says that the name
+// does not exist.
 func (c Checker) ask(ctx context.Context, servers []string, query *dns.Msg) (*dns.Msg, error) {
 	failure := errors.New("there is no server to ask")
 	for _, server := range servers {
-		switch reply, err := c.exchange(ctx, "udp", server, query); {
+		reply, err := c.exchange(ctx, "udp", server, query)
+		switch {
 		case err != nil:
 			failure = fmt.Errorf("ask %s: %s", server, reason(err))
 		case reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError:
@@ -97,7 +102,7 @@ func nameServers(records []dns.RR, domain string) (hosts []string) {
 	return slices.Compact(hosts)
 }
 
-// addrOf returns the address in a record, which is not valid if there is none.
+// addrOf returns the address in a record. The result is not valid if the record has no address.
 func addrOf(record dns.RR) (addr netip.Addr) {
 	switch r := record.(type) {
 	case *dns.A:

@@ -12,38 +12,53 @@ import (
 	"waypoint/agent/edge/zone"
 )
 
-// delegation compares the records of the parent zone with those that the cluster needs. It asks the
-// parent's own servers: a resolver would answer with what the cluster itself says.
+// delegation compares the records of the parent zone with the records that the cluster needs. It asks the
+// parent's own servers, because a resolver would answer with what the cluster itself says.
 func (c Checker) delegation(ctx context.Context) (parent string, records []Record) {
 	domain := c.Settings.GetDomain()
 	wanted := zone.NameServers(c.Nodes, domain)
 	parent, found, err := c.referral(ctx, domain)
 	var others []Record
 	for _, server := range found {
-		if slices.ContainsFunc(wanted, func(w zone.NameServer) bool { return w.Host == server.Host }) {
+		if indexOfHost(wanted, server.Host) >= 0 {
 			continue
 		}
-		// Some DNS hosts take no addresses below a delegation. Any other name of a server does as well.
-		i := slices.IndexFunc(wanted, func(w zone.NameServer) bool { return len(server.Addrs) > 0 && within(server.Addrs, w.Addrs) })
-		if i >= 0 && !slices.ContainsFunc(found, func(f zone.NameServer) bool { return f.Host == wanted[i].Host }) {
+		// Some DNS hosts take no addresses below a delegation, so any other name of a server is accepted too.
+		i := slices.IndexFunc(wanted, func(w zone.NameServer) bool {
+			return len(server.Addrs) > 0 && isSubset(server.Addrs, w.Addrs)
+		})
+		switch {
+		case i < 0:
+			others = append(others, Record{
+				Name:   domain,
+				Type:   "NS",
+				Value:  server.Host + ".",
+				State:  Wrong,
+				Detail: "it is no server of this cluster: delete the record",
+			})
+		case indexOfHost(found, wanted[i].Host) < 0:
 			wanted[i] = server
-		} else if i < 0 {
-			others = append(others, Record{domain, "NS", server.Host + ".", Wrong, "it is no server of this cluster: delete the record"})
 		}
 	}
 	var glue []Record
 	for _, server := range wanted {
-		state, addrs := Missing, []netip.Addr(nil)
-		if i := slices.IndexFunc(found, func(f zone.NameServer) bool { return f.Host == server.Host }); i >= 0 {
-			state, addrs = OK, found[i].Addrs
+		state := Missing
+		var addrs []netip.Addr
+		if i := indexOfHost(found, server.Host); i >= 0 {
+			state = OK
+			addrs = found[i].Addrs
 		}
-		records = append(records, Record{domain, "NS", server.Host + ".", state, ""})
+		records = append(records, Record{Name: domain, Type: "NS", Value: server.Host + ".", State: state})
 		glue = append(glue, compare(server.Host, server.Addrs, addrs)...)
 	}
 	return parent, unlessFailed(slices.Concat(records, others, glue), err)
 }
 
-// referral returns the zone above a domain, and the name servers to which that sends resolvers.
+func indexOfHost(servers []zone.NameServer, host string) int {
+	return slices.IndexFunc(servers, func(s zone.NameServer) bool { return s.Host == host })
+}
+
+// referral returns the zone above a domain, and the name servers to which the zone sends resolvers for the domain.
 func (c Checker) referral(ctx context.Context, domain string) (parent string, found []zone.NameServer, err error) {
 	parent, servers, err := c.parent(ctx, domain)
 	if err != nil {
@@ -74,14 +89,15 @@ func (c Checker) referral(ctx context.Context, domain string) (parent string, fo
 
 // parent returns the closest zone above a domain, and IP:port of its servers.
 func (c Checker) parent(ctx context.Context, domain string) (parent string, servers []string, err error) {
-	for _, parent, _ = strings.Cut(domain, "."); parent != ""; _, parent, _ = strings.Cut(parent, ".") {
+	_, parent, _ = strings.Cut(domain, ".")
+	for parent != "" {
 		reply, err := c.ask(ctx, c.Resolvers, question(parent, dns.TypeNS, true))
 		if err != nil {
 			return "", nil, err
 		}
 		hosts := nameServers(reply.Answer, parent)
 		for _, host := range hosts[:min(len(hosts), 3)] {
-			r, _ := c.resolve(ctx, host) // another one may have an address
+			r, _ := c.resolve(ctx, host) // An error is ignored, because another host may have an address.
 			for _, addr := range r.addrs {
 				servers = append(servers, netip.AddrPortFrom(addr, dnsPort).String())
 			}
@@ -89,32 +105,42 @@ func (c Checker) parent(ctx context.Context, domain string) (parent string, serv
 		if len(hosts) > 0 {
 			return parent, servers, nil
 		}
+		_, parent, _ = strings.Cut(parent, ".")
 	}
 	return "", nil, fmt.Errorf("no domain above %s is in DNS", domain)
 }
 
 // wildcard checks the records of a domain for which the servers do not answer.
 func (c Checker) wildcard(ctx context.Context) []Record {
-	name, wanted := "*."+c.Settings.GetDomain(), zone.PublicAddrs(c.urlNodes()...)
-	r, err := c.resolve(ctx, "waypoint."+c.Settings.GetDomain()) // a label that no app has
-	records := compare(name, wanted, r.addrs)
-	foreign := !slices.ContainsFunc(r.addrs, func(addr netip.Addr) bool { return slices.Contains(wanted, addr) })
-	if len(r.addrs) > 0 && foreign && len(wanted) > 0 {
-		own := portOf(c.urlNodes()[0].GetUrlAddr())
-		if !slices.ContainsFunc(r.addrs, func(addr netip.Addr) bool {
-			_, err := c.member(ctx, netip.AddrPortFrom(addr, c.publicPort(own)))
-			return err != nil
-		}) {
-			records = nil
-			for _, addr := range r.addrs {
-				records = append(records, addressRecord(name, addr, OK, "it forwards to the cluster"))
-			}
+	name := "*." + c.Settings.GetDomain()
+	wanted := zone.PublicAddrs(c.urlNodes()...)
+	// No app has the label "waypoint", so only the wildcard can answer.
+	found, err := c.resolve(ctx, "waypoint."+c.Settings.GetDomain())
+	records := compare(name, wanted, found.addrs)
+	anyServer := slices.ContainsFunc(found.addrs, func(addr netip.Addr) bool { return slices.Contains(wanted, addr) })
+	mayBeLoadBalancer := len(found.addrs) > 0 && len(wanted) > 0 && !anyServer
+	if mayBeLoadBalancer && c.allForward(ctx, found.addrs) {
+		records = nil
+		for _, addr := range found.addrs {
+			records = append(records, addressRecord(name, addr, OK, "it forwards to the cluster"))
 		}
 	}
 	return unlessFailed(records, err)
 }
 
-// compare returns the address records that a name should have, and those that it should not.
+// allForward reports whether a node of the cluster answers at the public port of each address. At least one node
+// must serve URLs.
+func (c Checker) allForward(ctx context.Context, addrs []netip.Addr) bool {
+	port := c.publicPort(portOf(c.urlNodes()[0].GetUrlAddr()))
+	for _, addr := range addrs {
+		if _, err := c.member(ctx, netip.AddrPortFrom(addr, port)); err != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// compare returns the address records that a name should have, and the records that it has but should not.
 func compare(name string, wanted, found []netip.Addr) []Record {
 	records := []Record{}
 	for _, addr := range wanted {
@@ -134,12 +160,21 @@ func compare(name string, wanted, found []netip.Addr) []Record {
 
 // unlessFailed marks all records as unknown if DNS could not be asked.
 func unlessFailed(records []Record, err error) []Record {
-	for i := 0; err != nil && i < len(records); i++ {
-		records[i].State, records[i].Detail = Unknown, err.Error()
+	if err == nil {
+		return records
+	}
+	for i := range records {
+		records[i].State = Unknown
+		records[i].Detail = err.Error()
 	}
 	return records
 }
 
-func within(some, all []netip.Addr) bool {
-	return !slices.ContainsFunc(some, func(addr netip.Addr) bool { return !slices.Contains(all, addr) })
+func isSubset(some, all []netip.Addr) bool {
+	for _, addr := range some {
+		if !slices.Contains(all, addr) {
+			return false
+		}
+	}
+	return true
 }

@@ -1,5 +1,5 @@
-// Package probe finds out whose URL service answers, and records that in the state for the zone. The
-// leader asks, and only while the cluster serves its zone.
+// Package probe finds out which nodes' URL services answer, and records the result in the state for the zone.
+// The leader runs the probes, and only while the cluster serves its zone.
 //
 // It must not know DNS, gRPC or Raft.
 package probe
@@ -24,18 +24,18 @@ import (
 	"waypoint/protocol"
 )
 
-// A machine that loses power is out of the zone after at most interval, firstWait and Timeout.
+// A machine that loses power is out of the zone after at most the sum of interval, firstWait and Timeout.
 const (
 	interval = time.Second
-	// firstWait is how long one node asks alone.
+	// firstWait is how long one node probes alone, before the other nodes are asked to probe too.
 	firstWait = 300 * time.Millisecond
 	// Timeout is how long a URL service may take to answer. A SYN that was lost is sent again after 1 s.
 	Timeout = 1500 * time.Millisecond
-	// reportWait is how much longer another node may take to report that.
+	// reportWait is how much longer than Timeout another node may take to report the result of its probe.
 	reportWait = 500 * time.Millisecond
 	// witnesses is how many other nodes must fail to connect, if the cluster has so many.
 	witnesses = 2
-	// nodeVersion is the version of the node protocol that has the report.
+	// nodeVersion is the version of the node protocol that introduced the command NodeURLReport.
 	nodeVersion = 4
 )
 
@@ -50,8 +50,8 @@ func URL(ctx context.Context, node *clusterpb.Node) error {
 	return err
 }
 
-// Server returns the ID of the node that answers at a scheme, host and port. If something else answers,
-// that is any text.
+// Server returns the ID of the node that answers at a scheme, host and port. If something other than a node
+// answers, the result can be any text.
 func Server(ctx context.Context, transport http.RoundTripper, origin string) (string, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, origin+protocol.ServerPath, nil)
 	if err != nil {
@@ -73,8 +73,8 @@ func Server(ctx context.Context, transport http.RoundTripper, origin string) (st
 type Monitor struct {
 	Store  *state.Store
 	NodeID string
-	// Ask has a node, which may be this one, call URL. Failure is the text of that error, and err says
-	// that the witness has not told.
+	// Ask makes a witness, which may be this node, call URL for a node. Failure is the text of the error that URL
+	// has returned. An error means that the witness has not reported a result.
 	Ask    func(ctx context.Context, witnessID string, node *clusterpb.Node) (failure string, err error)
 	Logger hclog.Logger
 }
@@ -83,13 +83,13 @@ type Monitor struct {
 type finding int
 
 const (
-	unknown finding = iota // the address stays as it is
+	unknown finding = iota // The node stays in the zone, or out of it, as it is.
 	up
 	down
 )
 
 // Run works as the leader until ctx ends.
-func (m Monitor) Run(ctx context.Context, lead leader.Term) error {
+func (m Monitor) Run(ctx context.Context, term leader.Term) error {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
@@ -102,7 +102,7 @@ func (m Monitor) Run(ctx context.Context, lead leader.Term) error {
 			continue
 		}
 		if tx.Meta().NodeVersion >= nodeVersion {
-			m.round(ctx, lead, tx.Nodes())
+			m.round(ctx, term, tx.Nodes())
 		}
 		select {
 		case <-ticker.C:
@@ -113,11 +113,11 @@ func (m Monitor) Run(ctx context.Context, lead leader.Term) error {
 }
 
 // round probes all nodes and records what has changed.
-func (m Monitor) round(ctx context.Context, lead leader.Term, nodes []*clusterpb.Node) {
+func (m Monitor) round(ctx context.Context, term leader.Term, nodes []*clusterpb.Node) {
 	targets := slices.DeleteFunc(slices.Clone(nodes), func(n *clusterpb.Node) bool { return n.GetUrlAddr() == "" })
 	findings := each(targets, func(node *clusterpb.Node) finding { return m.confirm(ctx, node, nodes) })
 	if !slices.Contains(findings, up) {
-		// More likely than that all are down, a firewall keeps the nodes from each other's ports.
+		// A firewall between the nodes is more likely than all nodes being down, so each node probes itself.
 		findings = each(targets, func(node *clusterpb.Node) finding {
 			if m.probe(ctx, node.GetId(), node) == up {
 				return up
@@ -126,18 +126,20 @@ func (m Monitor) round(ctx context.Context, lead leader.Term, nodes []*clusterpb
 		})
 	}
 	for i, node := range targets {
-		if findings[i] == unknown || (findings[i] == down) == (node.GetUrlDownAt() != nil) || ctx.Err() != nil {
+		isDown := findings[i] == down
+		wasDown := node.GetUrlDownAt() != nil
+		if findings[i] == unknown || isDown == wasDown || ctx.Err() != nil {
 			continue
 		}
-		_, err := lead.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_NodeUrlReport{NodeUrlReport: &commandpb.NodeURLReport{
-			Id: node.GetId(), BootId: node.GetBootId(), Down: findings[i] == down,
-		}}})
+		report := &commandpb.NodeURLReport{Id: node.GetId(), BootId: node.GetBootId(), Down: isDown}
+		_, err := term.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_NodeUrlReport{NodeUrlReport: report}})
 		switch {
-		case errors.Is(err, context.Canceled) || errs.KindOf(err) == errs.Unavailable: // the next leader asks again
+		case errors.Is(err, context.Canceled) || errs.KindOf(err) == errs.Unavailable: // The next leader probes again.
 		case err != nil:
 			m.Logger.Warn("cannot record whether a URL service answers", "node", node.GetName(), "error", err)
-		case findings[i] == down:
-			m.Logger.Warn("a URL service does not answer: the names of apps no longer lead to it", "node", node.GetName(), "addr", node.GetUrlAddr())
+		case isDown:
+			m.Logger.Warn("a URL service does not answer: the names of apps no longer lead to it",
+				"node", node.GetName(), "addr", node.GetUrlAddr())
 		default:
 			m.Logger.Info("a URL service answers again", "node", node.GetName())
 		}
@@ -155,7 +157,7 @@ func each(nodes []*clusterpb.Node, fn func(*clusterpb.Node) finding) []finding {
 	return findings
 }
 
-// confirm returns what the other nodes find: up if any of them gets an answer, down if enough get none.
+// confirm returns what the other nodes find: up if any of them gets an answer, and down if enough of them get none.
 func (m Monitor) confirm(ctx context.Context, node *clusterpb.Node, nodes []*clusterpb.Node) finding {
 	others := slices.DeleteFunc(slices.Clone(nodes), func(n *clusterpb.Node) bool { return n == node })
 	if len(others) == 0 {
@@ -163,26 +165,29 @@ func (m Monitor) confirm(ctx context.Context, node *clusterpb.Node, nodes []*clu
 	}
 	first := m.NodeID
 	if first == node.GetId() {
-		first = others[max(0, slices.IndexFunc(others, func(n *clusterpb.Node) bool { return n.GetUrlDownAt() == nil }))].GetId()
+		// The leader's own service is probed by another node, if possible by a node that is not down.
+		i := slices.IndexFunc(others, func(n *clusterpb.Node) bool { return n.GetUrlDownAt() == nil })
+		first = others[max(0, i)].GetId()
 	}
 	brief, cancel := context.WithTimeout(ctx, firstWait)
 	defer cancel()
 	if m.probe(brief, first, node) == up {
 		return up
 	}
-	ctx, found := context.WithCancel(ctx)
-	defer found()
+	ctx, stopProbes := context.WithCancel(ctx)
+	defer stopProbes()
 	findings := each(others, func(witness *clusterpb.Node) finding {
 		f := m.probe(ctx, witness.GetId(), node)
 		if f == up {
-			found()
+			stopProbes()
 		}
 		return f
 	})
 	if slices.Contains(findings, up) {
 		return up
 	}
-	if failures := slices.DeleteFunc(findings, func(f finding) bool { return f != down }); len(failures) >= min(witnesses, len(others)) {
+	failures := slices.DeleteFunc(findings, func(f finding) bool { return f != down })
+	if len(failures) >= min(witnesses, len(others)) {
 		return down
 	}
 	return unknown
@@ -192,7 +197,8 @@ func (m Monitor) confirm(ctx context.Context, node *clusterpb.Node, nodes []*clu
 func (m Monitor) probe(ctx context.Context, witnessID string, node *clusterpb.Node) finding {
 	ctx, cancel := context.WithTimeout(ctx, Timeout+reportWait)
 	defer cancel()
-	switch failure, err := m.Ask(ctx, witnessID, node); {
+	failure, err := m.Ask(ctx, witnessID, node)
+	switch {
 	case err != nil:
 		return unknown
 	case failure != "":
