@@ -11,23 +11,23 @@ import (
 )
 
 const (
-	// ticketName is the parameter of a private URL that opens it.
+	// ticketName is the query parameter that carries the ticket for a private URL.
 	ticketName = "waypoint_ticket"
-	// cookieName is the cookie that a ticket becomes.
+	// cookieName is the cookie that a client gets in exchange for a ticket.
 	cookieName = "waypoint_access"
-	// ticketLifetime and cookieLifetime are how long they are valid.
+	// ticketLifetime and cookieLifetime are how long a ticket and a cookie are valid.
 	ticketLifetime = time.Minute
 	cookieLifetime = 12 * time.Hour
 )
 
-// Ticket returns the URL of a host with a ticket, which opens it if it is private.
+// Ticket returns the URL of a host with a ticket, which admits the client if the host is private.
 func (e *Edge) Ticket(host string) (string, error) {
 	ticket, err := e.sign(ticketName, host, ticketLifetime)
 	return e.URL(host) + "?" + ticketName + "=" + ticket, err
 }
 
-// sign returns a text that is valid for a purpose at a host: when it expires, in Unix seconds, a dot,
-// and the HMAC-SHA256 of all that.
+// sign returns a text that is valid for a purpose at a host. The text consists of its expiry in Unix seconds,
+// a dot, and the HMAC-SHA256 of the purpose, the host and the expiry.
 func (e *Edge) sign(purpose, host string, lifetime time.Duration) (string, error) {
 	expires := strconv.FormatInt(e.cfg.Now().Add(lifetime).Unix(), 10)
 	sum, err := e.mac(purpose, host, expires)
@@ -51,18 +51,19 @@ func (e *Edge) mac(purpose, host, expires string) (string, error) {
 	}
 	mac := hmac.New(sha256.New, key)
 	mac.Write([]byte(purpose + "\x00" + host + "\x00" + expires))
-	// A new project gets the hosts of a destroyed one of its name, but must not accept the cookies for those.
+	// A new project gets the hosts of a destroyed project with the same name, but must not accept its cookies.
 	tx := e.cfg.Store.Read()
 	hostname, _ := tx.FindHost(host)
-	if generation := tx.Predecessor(hostname.GetApp().GetProject()).NextGeneration(); generation > 0 {
+	generation := tx.Predecessor(hostname.GetApp().GetProject()).NextGeneration()
+	if generation > 0 {
 		mac.Write([]byte("\x00" + strconv.FormatUint(uint64(generation), 10)))
 	}
 	return base64.RawURLEncoding.EncodeToString(mac.Sum(nil)), nil
 }
 
-// admit reports whether the client may use a private host. If not, it has answered: one
-// that comes with a ticket gets a cookie for it, and the URL without the ticket.
-func (e *Edge) admit(w http.ResponseWriter, r *http.Request, host string) bool {
+// admitPrivate reports whether the client may use a private host. If not, admitPrivate has answered the request.
+// A client that comes with a ticket gets a cookie and a redirect to the URL without the ticket.
+func (e *Edge) admitPrivate(w http.ResponseWriter, r *http.Request, host string) bool {
 	if cookie, err := r.Cookie(cookieName); err == nil && e.valid(cookieName, host, cookie.Value) {
 		return true
 	}
@@ -77,19 +78,25 @@ func (e *Edge) admit(w http.ResponseWriter, r *http.Request, host string) bool {
 		return false
 	}
 	http.SetCookie(w, &http.Cookie{
-		Name: cookieName, Value: value, Path: "/", MaxAge: int(cookieLifetime.Seconds()),
-		HttpOnly: true, Secure: e.secure(r), SameSite: http.SameSiteLaxMode,
+		Name:     cookieName,
+		Value:    value,
+		Path:     "/",
+		MaxAge:   int(cookieLifetime.Seconds()),
+		HttpOnly: true,
+		Secure:   e.secure(r),
+		SameSite: http.SameSiteLaxMode,
 	})
 	query.Del(ticketName)
 	to := *r.URL
 	to.RawQuery = query.Encode()
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Referrer-Policy", "no-referrer")
-	http.Redirect(w, r, "/"+strings.TrimLeft(to.RequestURI(), "/"), http.StatusSeeOther) // "//x" is another host
+	// The location begins with exactly one slash, because browsers would read "//x" as the host x.
+	http.Redirect(w, r, "/"+strings.TrimLeft(to.RequestURI(), "/"), http.StatusSeeOther)
 	return false
 }
 
-// removeOwnCookies removes the cookies of this cluster, which are no app's business.
+// removeOwnCookies removes Waypoint's own cookies from a request, so that no app sees them.
 func removeOwnCookies(header http.Header) {
 	lines := header["Cookie"]
 	if !strings.Contains(strings.Join(lines, ";"), "waypoint") {

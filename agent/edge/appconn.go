@@ -32,21 +32,22 @@ type appConn struct {
 	buffers *buffers
 	in      *bufio.Reader
 	out     *bufio.Writer
-	left    int64 // bytes that Read may still return
-	ended   bool  // Read has found the end
-	strict  bool  // see limitSilence
+	left    int64 // bytes that Read may still return; it limits the head of an answer
+	ended   bool  // Read has returned io.EOF
+	strict  bool  // the last argument of limitSilence
 
-	writing sync.Mutex
-	written int64 // bytes
-	failed  error // of the last Write
+	writing  sync.Mutex
+	written  int64 // bytes
+	writeErr error // the result of the last Write
 
-	resting time.Time     // when it was last given to the pool; zero: it is new
-	watched chan struct{} // closed when pool.watch has ended; nil: it has not begun
+	idleSince time.Time     // when the connection was last given to the pool; zero for a new connection
+	watched   chan struct{} // closed when pool.watch has ended; nil if pool.watch has not begun
 }
 
 func (d *dialer) newAppConn(conn net.Conn) *appConn {
 	c := &appConn{Conn: conn, stall: d.cfg.Stall, buffers: d.buffers, left: math.MaxInt64}
-	c.in, c.out = bufio.NewReader(c), bufio.NewWriter(c)
+	c.in = bufio.NewReader(c)
+	c.out = bufio.NewWriter(c)
 	return c
 }
 
@@ -58,44 +59,52 @@ func (c *appConn) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	n, err := c.Conn.Write(p)
-	c.written, c.failed = c.written+int64(n), err
+	c.written += int64(n)
+	c.writeErr = err
 	return n, err
 }
 
-// ReadFrom implements io.ReaderFrom. Without it, out would keep parts of a body until it is full.
+// ReadFrom implements io.ReaderFrom. Without this method, c.out would hold back parts of a body until its
+// buffer is full.
 func (c *appConn) ReadFrom(body io.Reader) (int64, error) {
 	buf := c.buffers.get(-1)
 	defer c.buffers.put(buf)
 	return io.CopyBuffer(struct{ io.Writer }{c}, body, buf)
 }
 
-// sent returns how many bytes were written, and why no more. It waits for a Write.
+// sent returns how many bytes were written, and the error of the last Write. It waits for a running Write.
 func (c *appConn) sent() (int64, error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	return c.written, c.failed
+	return c.written, c.writeErr
 }
 
-// Read implements io.Reader, for in.
+// Read implements io.Reader. Only c.in calls it.
 func (c *appConn) Read(p []byte) (int, error) {
 	if c.left <= 0 {
 		return 0, fmt.Errorf("the head of the answer has more than %d bytes", maxAnswerHeader)
 	}
 	p = p[:min(int64(len(p)), c.left)]
 	n, err := c.Conn.Read(p)
-	if _, records := c.Conn.(*tls.Conn); records && n == tlsRecord && n < len(p) && err == nil {
+	_, isTLS := c.Conn.(*tls.Conn)
+	gotFullRecord := isTLS && n == tlsRecord && err == nil
+	if gotFullRecord && n < len(p) {
 		n, err = c.gather(p, n)
 	}
 	c.left -= int64(n)
-	c.ended = c.ended || errors.Is(err, io.EOF)
+	if errors.Is(err, io.EOF) {
+		c.ended = true
+	}
 	return n, err
 }
 
-// gather reads further records after the n bytes in p, so that the client gets many with one system call.
+// gather reads further TLS records after the n bytes in p, so that one system call sends many records to the client.
 func (c *appConn) gather(p []byte, n int) (int, error) {
 	err := c.SetReadDeadline(time.Now().Add(gatherTime))
-	for more := 0; n < len(p) && err == nil; n += more {
+	for n < len(p) && err == nil {
+		var more int
 		more, err = c.Conn.Read(p[n:])
+		n += more
 	}
 	if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		err = c.SetReadDeadline(time.Time{})
@@ -103,13 +112,13 @@ func (c *appConn) gather(p []byte, n int) (int, error) {
 	return n, err
 }
 
-// interrupt ends a Read, and lets further ones return only what is buffered.
+// interrupt ends a running Read. Later reads return only what is already buffered.
 func (c *appConn) interrupt() error { return c.SetReadDeadline(time.Unix(1, 0)) }
 
-// quiet reports whether the app has neither closed an idle connection nor sent anything on it, which the next
-// request would take for its answer.
+// quiet reports whether the app has neither closed an idle connection nor sent anything on it. The next
+// request would take such bytes for its answer.
 func (c *appConn) quiet() bool {
-	if _, bare := c.Conn.(*net.TCPConn); bare && c.watched == nil {
+	if _, plainTCP := c.Conn.(*net.TCPConn); plainTCP && c.watched == nil {
 		return c.in.Buffered() == 0 && !sockopt.Readable(c.Conn)
 	}
 	if c.interrupt() != nil {
@@ -119,12 +128,20 @@ func (c *appConn) quiet() bool {
 		<-c.watched
 		c.watched = nil
 	}
-	_, err := c.in.Peek(1) // TLS has a buffer too
-	return errors.Is(err, os.ErrDeadlineExceeded) && c.SetReadDeadline(time.Time{}) == nil && !sockopt.Readable(c.Conn)
+	// TLS has a buffer of its own, which only a read shows. The read times out at once if the buffer is empty.
+	_, err := c.in.Peek(1)
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		return false
+	}
+	if c.SetReadDeadline(time.Time{}) != nil {
+		return false
+	}
+	return !sockopt.Readable(c.Conn)
 }
 
-// limitSilence is called for each request. Strict: the app has to read only the head of it, so it is lost if
-// it does not for a few seconds.
+// limitSilence is called for each request. With strict, the connection ends if the app's machine acknowledges
+// nothing for a few seconds. That is safe only for a request without a body, because an app that is slow to
+// read a body would count as silent too.
 func (c *appConn) limitSilence(strict bool) {
 	if c.strict == strict {
 		return

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 )
 
-// Sizes of the buffers that bodies are copied with, in bytes. A large one saves system calls and
+// Sizes of the buffers that bodies are copied with, in bytes. A large buffer saves system calls and
 // wake-ups, but a slow client keeps it for long, so at most maxLargeBuffers are in use.
 const (
 	bufferSize      = 32 << 10
@@ -19,7 +19,7 @@ type buffers struct {
 	largeInUse   atomic.Int32
 }
 
-// get returns a buffer for a body of this length; negative: unknown.
+// get returns a buffer for a body of this length. A negative length means that the length is unknown.
 func (b *buffers) get(length int64) []byte {
 	if length > bufferSize {
 		if b.largeInUse.Add(1) <= maxLargeBuffers {
@@ -46,7 +46,7 @@ func (b *buffers) put(buf []byte) {
 }
 
 // Get implements httputil.BufferPool.
-func (x *exchange) Get() []byte { return x.edge.buffer.get(x.length) }
+func (x *exchange) Get() []byte { return x.edge.buffers.get(x.length) }
 
 // Put implements httputil.BufferPool.
-func (x *exchange) Put(buf []byte) { x.edge.buffer.put(buf) }
+func (x *exchange) Put(buf []byte) { x.edge.buffers.put(buf) }

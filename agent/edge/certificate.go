@@ -10,7 +10,7 @@ import (
 	"waypoint/fsm/state"
 )
 
-// certificate is one that was read from the state.
+// certificate is a row of the state together with its parsed key pair.
 type certificate struct {
 	row *hostnamepb.Certificate
 	tls *tls.Certificate
@@ -23,8 +23,8 @@ func (e *Edge) certificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, err
 	if row == nil {
 		return nil, fmt.Errorf("no certificate covers host %q", host)
 	}
-	if known, ok := e.certificates.Load(row.GetName()); ok && known.(*certificate).row == row {
-		return known.(*certificate).tls, nil
+	if cached, ok := e.certificates.Load(row.GetName()); ok && cached.(*certificate).row == row {
+		return cached.(*certificate).tls, nil
 	}
 	key, err := e.cfg.Open(row.GetSealedKey(), state.CertificateAAD(row.GetName()))
 	if err != nil {
@@ -38,12 +38,16 @@ func (e *Edge) certificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, err
 	return &pair, nil
 }
 
-// redirectToTLS sends a client to the host's URL with TLS, if it has one.
+// redirectToTLS redirects a client without TLS to the host's HTTPS URL, and reports whether the host has such a URL.
 func (e *Edge) redirectToTLS(w http.ResponseWriter, r *http.Request) bool {
 	host := hostOf(r.Host)
-	base, secure := strings.CutPrefix(e.URL(host), "https://")
+	base, hasHTTPS := strings.CutPrefix(e.URL(host), "https://")
+	if !hasHTTPS || e.secure(r) {
+		return false
+	}
 	tx := e.cfg.Store.Read()
-	if known, _ := tx.FindHost(host); !secure || e.secure(r) || known == nil && tx.CertificateFor(host) == nil {
+	hostname, _ := tx.FindHost(host)
+	if hostname == nil && tx.CertificateFor(host) == nil {
 		return false
 	}
 	w.Header().Set("Connection", "close")

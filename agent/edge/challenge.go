@@ -22,8 +22,8 @@ import (
 const challengePath = "/.well-known/acme-challenge/"
 
 // answerChallenge answers an ACME server that asks whether the host leads to this cluster, also
-// after a proxy has redirected it to HTTPS. It returns false if the cluster has not asked for a
-// certificate: the app may have.
+// after a proxy has redirected it to HTTPS. It returns false if the challenge is not the cluster's,
+// because the app may be ordering a certificate of its own.
 func (e *Edge) answerChallenge(w http.ResponseWriter, r *http.Request) bool {
 	token, ok := strings.CutPrefix(r.URL.Path, challengePath)
 	if !ok {
@@ -34,31 +34,36 @@ func (e *Edge) answerChallenge(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	w.Header().Set("Content-Type", "text/plain")
-	_, _ = w.Write([]byte(challenge.GetAnswer())) // the server asks again
+	_, _ = w.Write([]byte(challenge.GetAnswer())) // If the write fails, the ACME server asks again.
 	return true
 }
 
 // challengeTLS returns the configuration for a handshake that belongs to a challenge, and nil for
-// all others.
+// all other handshakes.
 func (e *Edge) challengeTLS(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-	tx, host := e.cfg.Store.Read(), hostOf(hello.ServerName)
+	tx := e.cfg.Store.Read()
+	host := hostOf(hello.ServerName)
 	if slices.Equal(hello.SupportedProtos, []string{acmez.ACMETLS1Protocol}) {
 		answers := tx.ChallengeAnswers(hostnamepb.ChallengeType_CHALLENGE_TYPE_TLS_ALPN, host)
 		if len(answers) == 0 {
 			return nil, fmt.Errorf("there is no challenge for host %q", host)
 		}
-		proof, err := acmez.TLSALPN01ChallengeCert(acme.Challenge{Identifier: acme.Identifier{Type: "dns", Value: host}, KeyAuthorization: answers[0]})
+		proof, err := acmez.TLSALPN01ChallengeCert(acme.Challenge{
+			Identifier:       acme.Identifier{Type: "dns", Value: host},
+			KeyAuthorization: answers[0],
+		})
 		if err != nil {
 			return nil, err
 		}
 		// net/http closes the connection after the handshake, as RFC 8737 wants it.
 		return &tls.Config{Certificates: []tls.Certificate{*proof}, NextProtos: []string{acmez.ACMETLS1Protocol}}, nil
 	}
-	if host == "" || len(tx.ChallengeAnswers(hostnamepb.ChallengeType_CHALLENGE_TYPE_HTTP, host)) == 0 || tx.CertificateFor(host) != nil {
+	challenged := host != "" && len(tx.ChallengeAnswers(hostnamepb.ChallengeType_CHALLENGE_TYPE_HTTP, host)) > 0
+	if !challenged || tx.CertificateFor(host) != nil {
 		return nil, nil
 	}
-	// An ACME server that was redirected needs some certificate before the host has its first, and
-	// does not check it.
+	// An ACME server that a proxy has redirected to HTTPS needs some certificate for the handshake, although
+	// the host has none yet. The server does not check the certificate.
 	temporary, err := selfSigned(host, e.cfg.Now())
 	if err != nil {
 		return nil, err
@@ -71,7 +76,11 @@ func selfSigned(host string, now time.Time) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	template := &x509.Certificate{DNSNames: []string{host}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(time.Hour)}
+	template := &x509.Certificate{
+		DNSNames:  []string{host},
+		NotBefore: now.Add(-time.Hour),
+		NotAfter:  now.Add(time.Hour),
+	}
 	template.Subject.CommonName = "ACME challenge"
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err

@@ -18,13 +18,13 @@ import (
 
 // clientConn is a connection of a client. It ends if the client reads nothing.
 type clientConn struct {
-	net.Conn           // raw, or what a proxy has sent on it
-	raw       net.Conn // the connection itself
-	first     [1]byte
-	unread    bool              // Read has not returned first
+	net.Conn                    // raw itself, or raw without the header of the PROXY protocol
+	raw       net.Conn          // the accepted connection
+	first     [1]byte           // the first byte, which the listener has read to recognize TLS
+	unread    bool              // Read has not returned first yet
 	offloaded bool              // a proxy has ended the client's TLS
 	stall     time.Duration     // see Config.Stall
-	idle      *connlimit.Member // of Edge.clients
+	idle      *connlimit.Member // the connection's place in Edge.clients
 }
 
 // Read implements io.Reader.
@@ -36,20 +36,24 @@ func (c *clientConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// Write implements io.Writer. P may be more than a slow client reads in c.stall, so it looks for progress in between.
+// Write implements io.Writer. It fails when the client has read nothing for c.stall. A slow client may need
+// longer than that for all of p, so Write checks for progress several times within c.stall.
 func (c *clientConn) Write(p []byte) (n int, err error) {
-	const looks = 8
-	for quiet := 0; quiet < looks; quiet++ {
-		if err := c.SetWriteDeadline(time.Now().Add(c.stall / looks)); err != nil {
+	const checks = 8
+	for withoutProgress := 0; withoutProgress < checks; {
+		if err := c.SetWriteDeadline(time.Now().Add(c.stall / checks)); err != nil {
 			return n, err
 		}
-		var more int
-		more, err = c.Conn.Write(p[n:])
-		if n += more; !errors.Is(err, os.ErrDeadlineExceeded) {
+		var written int
+		written, err = c.Conn.Write(p[n:])
+		n += written
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
 			break
 		}
-		if more > 0 {
-			quiet = -1
+		if written > 0 {
+			withoutProgress = 0
+		} else {
+			withoutProgress++
 		}
 	}
 	return n, err
@@ -63,7 +67,7 @@ func (c *clientConn) CloseWrite() error {
 	return c.Close()
 }
 
-// maxIdleClients leaves most file descriptors to the rest of the node.
+// maxIdleClients returns a limit of idle connections that leaves most file descriptors to the rest of the node.
 func maxIdleClients() int {
 	var files syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) != nil {
@@ -72,8 +76,8 @@ func maxIdleClients() int {
 	return int(min(files.Cur/4, 16<<10))
 }
 
-// connState is called by http.Server. A connection is idle until the whole header of a
-// request has arrived: see Edge.begin.
+// connState is called by http.Server. A connection counts as idle until the whole header of a
+// request has arrived, which is when Edge.dispatch takes it out of Edge.clients.
 func connState(conn net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateIdle:
@@ -98,20 +102,23 @@ func withClient(ctx context.Context, conn net.Conn) context.Context {
 }
 
 // limitStalls ends the request if the client stops for longer than limit in the middle of the
-// body. With HTTP/2 a client can also stop to read a single answer, which its connection does
+// body. With HTTP/2 a client can also stop reading a single answer, which its connection does
 // not show. An app may answer before it has read the whole body. A gRPC stream may be quiet
-// for longer: pings find dead clients.
+// for longer, because pings find dead clients.
 //
-// The returned request is a copy: after the answer, net/http looks at the body of its own one
-// to know where on the connection the next request begins. Call end when the request was answered.
-func limitStalls(w http.ResponseWriter, r *http.Request, limit time.Duration) (_ http.ResponseWriter, _ *http.Request, end func()) {
+// The returned request is a copy: after the answer, net/http looks at the body of the original request
+// to know where on the connection the next request begins. Call end when the request has been answered.
+func limitStalls(
+	w http.ResponseWriter, r *http.Request, limit time.Duration,
+) (_ http.ResponseWriter, _ *http.Request, end func()) {
 	control := http.NewResponseController(w)
 	end = func() {}
 	if r.Body != http.NoBody && !isGRPC(r) {
-		_ = control.EnableFullDuplex() // HTTP/2 always is
+		_ = control.EnableFullDuplex() // Only HTTP/1 needs this call: HTTP/2 is always full duplex.
 		body := &stallReader{ReadCloser: r.Body, control: control, limit: limit, http1: r.ProtoMajor == 1}
 		r = r.WithContext(r.Context())
-		r.Body, end = body, body.end
+		r.Body = body
+		end = body.end
 	}
 	if r.ProtoMajor == 2 {
 		w = &stallWriter{w, control, limit}
@@ -119,17 +126,17 @@ func limitStalls(w http.ResponseWriter, r *http.Request, limit time.Duration) (_
 	return w, r, end
 }
 
-// stallReader is a request's body. Each Read must end in time. Those who send it to the app may still read
-// when the request was answered, and then control belongs to the next one.
+// stallReader is a request's body. Each Read must end within limit. The goroutine that sends the body to the app
+// may still read after the request has been answered. By then control belongs to the next request on the connection.
 type stallReader struct {
 	io.ReadCloser
 	limit    time.Duration
 	http1    bool
-	complete atomic.Bool           // all of it was read
-	broken   atomic.Pointer[error] // why the client's connection has not delivered it
+	complete atomic.Bool           // the whole body has been read
+	broken   atomic.Pointer[error] // why the client's connection has not delivered the body
 
 	mu      sync.Mutex
-	control *http.ResponseController // nil: the request was answered
+	control *http.ResponseController // nil once the request has been answered
 }
 
 // end is called when the request was answered.
@@ -139,7 +146,7 @@ func (r *stallReader) end() {
 	r.control = nil
 }
 
-// endBy sets when a Read ends; the zero time: never.
+// endBy sets the deadline of reads. The zero time means no deadline.
 func (r *stallReader) endBy(deadline time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -149,34 +156,35 @@ func (r *stallReader) endBy(deadline time.Time) error {
 	return r.control.SetReadDeadline(deadline)
 }
 
-// unread reports whether the app has answered before the whole body was read, so that what follows on an
-// HTTP/1 connection need not be a request.
-func unread(r *http.Request) bool {
+// bodyUnread reports whether the app has answered an HTTP/1 request before its whole body was read. The next
+// bytes on the client's connection then need not be a request.
+func bodyUnread(r *http.Request) bool {
 	body, ok := r.Body.(*stallReader)
 	return ok && body.http1 && !body.complete.Load()
 }
 
 // closeUnread lets the client's connection end with the answer if the body is unread.
 func closeUnread(r *http.Request, answer http.Header) {
-	if unread(r) {
+	if bodyUnread(r) {
 		answer.Set("Connection", "close")
 	}
 }
 
 // brokenBody returns the answer to a request that has failed because of its body, which is no
-// failure of the app; nil if the body is not the cause.
+// failure of the app. It returns nil if the body is not the cause.
 func brokenBody(r *http.Request) *problem {
 	body, ok := r.Body.(*stallReader)
 	if !ok {
 		return nil
 	}
-	switch err := body.broken.Load(); {
+	err := body.broken.Load()
+	switch {
 	case err == nil:
 		return nil
 	case errors.Is(*err, os.ErrDeadlineExceeded):
 		return stalledBody(body.limit)
 	case !body.http1 && r.Context().Err() != nil:
-		return nil // the stream was reset, so nobody reads an answer
+		return nil // The client has reset the stream, so nobody would read an answer.
 	}
 	return invalidBody()
 }
@@ -193,15 +201,17 @@ func (r *stallReader) Read(p []byte) (int, error) {
 		r.broken.CompareAndSwap(nil, new(err))
 	}
 	if r.http1 && !r.complete.Load() {
-		return n, err // net/http may read the rest after the answer, which must end too
+		// The deadline stays: net/http may read the rest of the body after the answer, and that read must end too.
+		return n, err
 	}
-	if reset := r.endBy(time.Time{}); err == nil {
-		err = reset
+	resetErr := r.endBy(time.Time{})
+	if err == nil {
+		err = resetErr
 	}
 	return n, err
 }
 
-// stallWriter is the answer to an HTTP/2 request. Each Write must end in time.
+// stallWriter is the answer to an HTTP/2 request. Each Write must end within limit.
 type stallWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
@@ -213,7 +223,10 @@ func (w *stallWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // Write implements io.Writer.
 func (w *stallWriter) Write(p []byte) (n int, err error) {
-	err = w.within(func() error { n, err = w.ResponseWriter.Write(p); return err })
+	err = w.within(func() error {
+		n, err = w.ResponseWriter.Write(p)
+		return err
+	})
 	return n, err
 }
 

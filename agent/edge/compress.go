@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// minCompressed is the length from which an answer gains more than it costs, in bytes.
+	// minCompressed is the length from which compressing an answer gains more than it costs, in bytes.
 	minCompressed = 512
-	// maxCompressing bounds the answers that are compressed at a time, each with about a megabyte. More are sent as they are.
+	// maxCompressing bounds the answers that are compressed at a time, because each needs about a megabyte.
+	// Further answers are sent uncompressed.
 	maxCompressing = 128
 )
 
@@ -24,7 +25,7 @@ type encoders struct {
 	used atomic.Int32
 }
 
-// get returns nil if too many are in use.
+// get returns an encoder, or nil if too many are in use.
 func (e *encoders) get() *gzip.Writer {
 	if e.used.Add(1) > maxCompressing {
 		e.used.Add(-1)
@@ -44,11 +45,12 @@ func (e *encoders) put(encoder *gzip.Writer) {
 
 // compresses reports whether the answer to a request has to pass encoders.compress.
 func (r *route) compresses(request *http.Request) bool {
-	return r.site != nil && r.site.row.GetRules().GetCompress() && !isGRPC(request) && request.Header.Get("Upgrade") == ""
+	enabled := r.site != nil && r.site.row.GetRules().GetCompress()
+	return enabled && !isGRPC(request) && request.Header.Get("Upgrade") == ""
 }
 
-// compress calls answer with a writer that compresses if the client accepts that and the answer is suited. If answer panics,
-// the gzip stream gets no end.
+// compress calls answer with a writer that compresses the body if the client accepts gzip and the answer is
+// compressible. If answer panics, the gzip stream is not ended, so the client sees that the body is incomplete.
 func (e *encoders) compress(w http.ResponseWriter, r *http.Request, answer func(http.ResponseWriter, *http.Request)) {
 	c := &compressor{ResponseWriter: w, request: r, encoders: e}
 	defer func() {
@@ -58,18 +60,18 @@ func (e *encoders) compress(w http.ResponseWriter, r *http.Request, answer func(
 	}()
 	answer(c, r)
 	if c.encoder != nil {
-		_ = c.encoder.Close() // the client has left
+		_ = c.encoder.Close() // It fails only if the client has left.
 	}
 }
 
-// compressor is an answer that may be compressed. It implements http.ResponseWriter, for callers that write the header first.
-// It has no Unwrap, so that nothing gets past it.
+// compressor is an answer that may be compressed. It implements http.ResponseWriter for callers that call
+// WriteHeader before Write. It has no Unwrap method, so that no caller can write around the encoder.
 type compressor struct {
 	http.ResponseWriter
 	request  *http.Request
 	encoders *encoders
-	encoder  *gzip.Writer // nil: the body is passed on
-	pending  bool         // the encoder has got something since it was flushed
+	encoder  *gzip.Writer // nil if the body is passed on unchanged
+	pending  bool         // the encoder has received bytes since its last flush
 }
 
 // WriteHeader implements http.ResponseWriter.
@@ -77,9 +79,11 @@ func (c *compressor) WriteHeader(status int) {
 	header := c.Header()
 	switch {
 	case status == http.StatusNotModified:
-		// It must repeat Vary and ETag of the answer that the client has, whose type it need not name.
+		// This answer must repeat the Vary and ETag of the answer that the client has cached. It need not name
+		// a content type, so compressible cannot tell whether the cached answer was compressed.
 		addVary(header)
-		if tag := header.Get("Etag"); strings.Contains(c.request.Header.Get("If-None-Match"), "W/"+tag) {
+		weakTag := "W/" + header.Get("Etag")
+		if strings.Contains(c.request.Header.Get("If-None-Match"), weakTag) {
 			weakenETag(header)
 		}
 	case compressible(status, header):
@@ -99,10 +103,12 @@ func (c *compressor) begin() bool {
 	if c.request.Method == http.MethodHead {
 		return true
 	}
-	if c.encoder = c.encoders.get(); c.encoder != nil {
-		c.encoder.Reset(c.ResponseWriter)
+	c.encoder = c.encoders.get()
+	if c.encoder == nil {
+		return false
 	}
-	return c.encoder != nil
+	c.encoder.Reset(c.ResponseWriter)
+	return true
 }
 
 // Write implements http.ResponseWriter.
@@ -114,7 +120,8 @@ func (c *compressor) Write(p []byte) (int, error) {
 	return c.encoder.Write(p)
 }
 
-// FlushError implements what http.ResponseController calls: an answer that the app sends in parts arrives in those.
+// FlushError implements what http.ResponseController calls. It flushes the encoder too, so that the parts of a
+// streamed answer arrive when the app sends them.
 func (c *compressor) FlushError() error {
 	if c.pending {
 		c.pending = false
@@ -125,15 +132,18 @@ func (c *compressor) FlushError() error {
 	return http.NewResponseController(c.ResponseWriter).Flush()
 }
 
-// compressible reports whether an answer may be changed (RFC 9110, 7.7), and gains by it.
+// compressible reports whether an answer may be changed (RFC 9110, 7.7) and would gain by compression.
 func compressible(status int, header http.Header) bool {
 	if status < http.StatusOK || status == http.StatusNoContent || status == http.StatusPartialContent {
 		return false
 	}
-	if length, err := strconv.ParseInt(header.Get("Content-Length"), 10, 64); err == nil && length < minCompressed {
+	length, err := strconv.ParseInt(header.Get("Content-Length"), 10, 64)
+	if err == nil && length < minCompressed {
 		return false
 	}
-	for _, name := range []string{"Content-Encoding", "Content-Range", "Content-Digest", "Repr-Digest", "Digest", "Content-Md5"} {
+	// These headers describe the exact bytes of the body.
+	exact := []string{"Content-Encoding", "Content-Range", "Content-Digest", "Repr-Digest", "Digest", "Content-Md5"}
+	for _, name := range exact {
 		if len(header[name]) > 0 {
 			return false
 		}
@@ -143,37 +153,43 @@ func compressible(status int, header http.Header) bool {
 
 func compressibleType(contentType string) bool {
 	name, _, _ := strings.Cut(strings.ToLower(contentType), ";")
-	switch name = strings.TrimSpace(name); name {
+	name = strings.TrimSpace(name)
+	switch name {
 	case "text/event-stream":
 		return false
-	case "application/json", "application/javascript", "application/x-javascript", "application/xml", "application/wasm",
-		"font/ttf", "font/otf", "image/x-icon", "image/vnd.microsoft.icon":
+	case "application/json", "application/javascript", "application/x-javascript", "application/xml",
+		"application/wasm", "font/ttf", "font/otf", "image/x-icon", "image/vnd.microsoft.icon":
 		return true
 	}
-	text := strings.HasPrefix(name, "text/") || strings.HasSuffix(name, "+json") || strings.HasSuffix(name, "+xml")
-	return text && !strings.HasPrefix(name, "application/grpc") && !strings.HasPrefix(name, "application/connect") // they have frames
+	isText := strings.HasPrefix(name, "text/") || strings.HasSuffix(name, "+json") || strings.HasSuffix(name, "+xml")
+	// gRPC and Connect put their messages into frames of their own, even if the messages are JSON.
+	hasFrames := strings.HasPrefix(name, "application/grpc") || strings.HasPrefix(name, "application/connect")
+	return isText && !hasFrames
 }
 
-// wantsGzip reports whether a request is for a whole answer, and accepts gzip by name or else by "*" (RFC 9110, 12.5.3).
+// wantsGzip reports whether a request is for a whole answer, and accepts gzip by name or else by "*"
+// (RFC 9110, 12.5.3).
 func wantsGzip(header http.Header) bool {
 	if len(header["Range"]) > 0 || listHas(header["Cache-Control"], "no-transform") {
 		return false
 	}
-	others := false
-	for item := range strings.SplitSeq(strings.ToLower(strings.Join(header["Accept-Encoding"], ",")), ",") {
+	wildcardAccepted := false
+	accepted := strings.ToLower(strings.Join(header["Accept-Encoding"], ","))
+	for item := range strings.SplitSeq(accepted, ",") {
 		name, weight, weighted := strings.Cut(item, ";")
-		q, _ := strconv.ParseFloat(strings.TrimPrefix(strings.TrimSpace(weight), "q="), 64) // 0 if it is malformed
+		// A malformed weight counts as 0.
+		q, _ := strconv.ParseFloat(strings.TrimPrefix(strings.TrimSpace(weight), "q="), 64)
 		switch strings.TrimSpace(name) {
 		case "gzip", "x-gzip":
 			return !weighted || q > 0
 		case "*":
-			others = !weighted || q > 0
+			wildcardAccepted = !weighted || q > 0
 		}
 	}
-	return others
+	return wildcardAccepted
 }
 
-// listHas reports whether a header that is a list has an item, in any case.
+// listHas reports whether a header whose value is a list contains an item. It ignores upper and lower case.
 func listHas(lines []string, item string) bool {
 	return slices.ContainsFunc(strings.Split(strings.Join(lines, ","), ","), func(s string) bool {
 		return strings.EqualFold(strings.TrimSpace(s), item)
@@ -186,7 +202,8 @@ func addVary(header http.Header) {
 	}
 }
 
-// weakenETag says that the bytes are not those of the app. If-None-Match ignores the mark, so the app still knows its tag.
+// weakenETag marks the ETag as weak, because the compressed bytes differ from the app's bytes. If-None-Match
+// ignores the mark, so the app still recognizes its tag.
 func weakenETag(header http.Header) {
 	if tag := header.Get("Etag"); tag != "" && !strings.HasPrefix(tag, "W/") {
 		header.Set("Etag", "W/"+tag)

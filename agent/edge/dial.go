@@ -11,8 +11,7 @@ import (
 
 var errNotNeeded = errors.New("the request no longer needs a new connection")
 
-// dialError says that an instance could not be connected to. It gets no requests for a
-// while.
+// dialError says that an instance could not be connected to. The instance gets no requests for a while.
 type dialError struct{ error }
 
 // Unwrap is for package errors.
@@ -27,29 +26,36 @@ type dialer struct {
 // connection returns a connection to an instance for one HTTP/1.1 request.
 func (d *dialer) connection(ctx context.Context, b *backend) (*appConn, error) {
 	for {
-		c, w := b.conns.take()
-		if c == nil {
-			d.await(ctx, b, w)
-			if c = w.conn; c == nil {
-				return nil, w.err
+		conn, wait := b.conns.take()
+		if conn == nil {
+			d.await(ctx, b, wait)
+			if wait.conn == nil {
+				return nil, wait.err
 			}
+			conn = wait.conn
 		}
-		if c.resting.IsZero() || time.Now().Before(b.conns.expiry(c)) && c.quiet() {
-			return c, nil
+		if conn.idleSince.IsZero() {
+			return conn, nil // The connection is new.
 		}
-		c.Close()
+		if time.Now().Before(b.conns.expiry(conn)) && conn.quiet() {
+			return conn, nil
+		}
+		conn.Close()
 	}
 }
 
-// await begins to make a connection, and returns when the waiter has that one, another one that became idle, or
-// an error. A connection that comes too late is for other requests.
+// await begins to make a connection. It returns when the waiter has the new connection, another connection that
+// became idle first, or an error. If the new connection comes too late, the pool keeps it for other requests.
 func (d *dialer) await(ctx context.Context, b *backend, w *waiter) {
 	fail := func(err error) { b.conns.finish(w, nil, err) }
 	task.Start(func() {
 		conn, err := d.dial(context.WithoutCancel(ctx), b, w.done)
 		if err != nil {
 			fail(err)
-		} else if c := d.newAppConn(conn); !b.conns.finish(w, c, nil) {
+			return
+		}
+		c := d.newAppConn(conn)
+		if !b.conns.finish(w, c, nil) {
 			b.conns.put(c)
 		}
 	}, fail)
@@ -60,28 +66,29 @@ func (d *dialer) await(ctx context.Context, b *backend, w *waiter) {
 	}
 }
 
-// dial connects to an instance, unless needless is closed before it can begin.
+// dial connects to an instance. It gives up if needless is closed while it waits for one of the maxDials slots.
 func (d *dialer) dial(ctx context.Context, b *backend, needless <-chan struct{}) (net.Conn, error) {
 	select {
-	case b.turns <- struct{}{}:
-		defer func() { <-b.turns }()
+	case b.dials <- struct{}{}:
+		defer func() { <-b.dials }()
 	case <-needless:
 		return nil, errNotNeeded
 	}
-	if b.aside() {
-		return nil, &dialError{errAside} // others have found that meanwhile
+	if b.backingOff() {
+		return nil, &dialError{errBackingOff} // Another dial has failed while this one waited.
 	}
-	limited, cancel := b.limit(ctx)
+	dialCtx, cancel := b.dialContext(ctx)
 	defer cancel()
 	var conn net.Conn
-	err := task.Protect(func() (err error) { // http.Transport calls this in a goroutine of its own
-		conn, err = d.cfg.Connect(limited, b.instance.Load())
+	// http.Transport calls dial in a goroutine of its own, where a panic would end the node.
+	err := task.Protect(func() (err error) {
+		conn, err = d.cfg.Connect(dialCtx, b.instance.Load())
 		return err
 	})
 	if err != nil && ctx.Err() != nil {
-		return nil, err // the edge has closed, which says nothing about the instance
+		return nil, err // The edge has closed, which says nothing about the instance.
 	}
-	b.connected(err)
+	b.recordDial(err)
 	if err != nil {
 		return nil, &dialError{err}
 	}

@@ -12,10 +12,10 @@ import (
 	"waypoint/protocol"
 )
 
-// notifier wakes those who wait for backends to have no requests.
+// notifier wakes the goroutines that wait for backends to have no requests.
 type notifier struct {
 	mu   sync.Mutex
-	wake chan struct{} // nil: nobody waits
+	wake chan struct{} // nil if nobody waits
 }
 
 // next returns a channel that is closed at the next call of notify.
@@ -37,23 +37,23 @@ func (n *notifier) notify() {
 	}
 }
 
-// lingerTime is how long a node that stops keeps idle connections. Clients that are in use
-// see within this time that they have to connect elsewhere, and load balancers that the node
-// is no longer ready. A request that is sent just when its connection is closed fails.
+// lingerTime is how long a stopping node keeps idle connections, because a request that is sent just when
+// its connection is closed fails. Within this time, active clients learn that they have to connect elsewhere,
+// and load balancers learn that the node is no longer ready.
 const lingerTime = 3 * time.Second
 
-// Shutdown returns when the last request has ended or ctx has. It first lets clients leave:
+// Shutdown returns when the last request has ended, or ctx has ended. It first lets clients leave:
 // for lingerTime, or until no connection is idle, it accepts connections and requests, but
-// each answer is the last one on its connection. Run returns after that.
+// each answer is the last one on its connection. Run returns when this phase is over.
 func (e *Edge) Shutdown(ctx context.Context) {
 	defer e.log.Close()
 	e.leaving.Store(true)
 	e.awaitClients(ctx)
-	var both task.WaitGroup
+	var servers task.WaitGroup
 	for _, server := range []*http.Server{e.server, e.redirect} {
-		both.Go(func() { _ = server.Shutdown(ctx) })
+		servers.Go(func() { _ = server.Shutdown(ctx) })
 	}
-	both.Wait()
+	servers.Wait()
 }
 
 // awaitClients waits until no connection is idle, for at most lingerTime.
@@ -71,17 +71,18 @@ func (e *Edge) awaitClients(ctx context.Context) {
 	}
 }
 
-// release ends a request's stay at a backend.
+// release counts a request as no longer in flight at a backend.
 func (e *Edge) release(b *backend) {
 	if b.requests.Add(-1) == 0 {
 		e.idle.notify()
 	}
 }
 
-// Drain waits until this edge has no more requests at the instances that match, for at most
-// protocol.DrainTimeout, and returns how many are left. The state keeps new ones away from
-// the index on that the request names, and this edge from an instance that is stopping.
-func (e *Edge) Drain(ctx context.Context, req *nodepb.DrainRequest) (uint32, error) {
+// DrainRequests waits until this edge has no more requests at the instances that req names, for at most
+// protocol.DrainTimeout, and returns how many requests are left. From the Raft index in req on, the state
+// keeps new requests away from these instances. If req says that an instance is stopping, this edge keeps
+// new requests away from it at once.
+func (e *Edge) DrainRequests(ctx context.Context, req *nodepb.DrainRequest) (uint32, error) {
 	ctx, cancel := context.WithTimeout(ctx, protocol.DrainTimeout)
 	defer cancel()
 	if req.GetStopping() {

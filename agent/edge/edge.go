@@ -1,5 +1,5 @@
 // Package edge is a node's URL service: it accepts HTTP requests for the hostnames of
-// apps and passes them on to ready instances, whichever nodes those are attached to. Where
+// apps and passes them on to ready instances, whichever nodes the instances are attached to. Where
 // requests go follows from the replicated state, so any node serves any app.
 //
 // It must not know how instances are reached, gRPC, or Raft.
@@ -34,7 +34,7 @@ import (
 const (
 	maxHeader     = 64 << 10 // bytes
 	headerTimeout = 10 * time.Second
-	idleTimeout   = 11 * time.Minute // load balancers must close first, and Google's does after 10
+	idleTimeout   = 11 * time.Minute // Load balancers must close first, and Google's closes after 10 minutes.
 	maxStreams    = 250              // requests at a time on an HTTP/2 connection
 )
 
@@ -44,7 +44,7 @@ const WebhookPath = "/.well-known/waypoint/webhook/"
 // Config is what an edge needs of its node.
 type Config struct {
 	Store *state.Store
-	// CaughtUp is closed once Store has been current. Requests wait for that; nil: they need not.
+	// CaughtUp is closed once Store has been current. Requests wait until then, unless CaughtUp is nil.
 	CaughtUp <-chan struct{}
 	// Connect connects to the port that the app of an instance listens on.
 	Connect func(ctx context.Context, instance *deploymentpb.Instance) (net.Conn, error)
@@ -53,12 +53,12 @@ type Config struct {
 	// AccessKey returns the key that signs tickets and cookies for private URLs.
 	AccessKey func() ([]byte, error)
 	NodeID    string
-	Port      string         // of the URLs, as clients see it
-	Proxies   []netip.Prefix // those that are believed what they say about clients
+	Port      string         // the port in URLs, as clients see it
+	Proxies   []netip.Prefix // the proxies that are trusted to name their clients
 	Now       func() time.Time
 	Logger    hclog.Logger
 
-	// Webhooks answers requests below WebhookPath, whatever their host; nil: apps do.
+	// Webhooks answers requests below WebhookPath, whatever their host. If it is nil, apps get these requests.
 	Webhooks http.Handler
 	// Collect is accesslog.Log.Collect.
 	Collect func(deploymentID, instanceID string, lines ...*logspb.Line)
@@ -77,7 +77,7 @@ type Edge struct {
 	redirect *http.Server // for RunRedirect
 	dialer   dialer
 	http2    *http.Transport
-	buffer   buffers
+	buffers  buffers
 	encoders encoders
 	hasher   hasher
 	idle     notifier // notified when a backend has no more requests
@@ -86,11 +86,11 @@ type Edge struct {
 	leaving  atomic.Bool // each answer is the last one on its connection
 	// clients are the connections on which no request is being answered.
 	clients connlimit.Set
-	// certificates are those that were used, by name: *certificate.
+	// certificates caches the certificates that were used. It maps their names to *certificate.
 	certificates sync.Map
 
 	mu       sync.RWMutex
-	routes   map[string]*route   // by host; of known hosts only
+	routes   map[string]*route   // by host; only known hosts are cached
 	backends map[string]*backend // by instance id
 	apps     map[string]*app     // by project, app and workspace
 }
@@ -99,11 +99,18 @@ type Edge struct {
 func New(cfg Config) *Edge {
 	cfg.Wait = cmp.Or(cfg.Wait, 30*time.Second)
 	cfg.Stall = cmp.Or(cfg.Stall, time.Minute)
-	e := &Edge{cfg: cfg, metrics: newMetrics(), routes: map[string]*route{}, backends: map[string]*backend{}, apps: map[string]*app{}}
-	e.Visits.began, e.log.Collect = time.Now(), cfg.Collect
+	e := &Edge{
+		cfg:      cfg,
+		metrics:  newMetrics(),
+		routes:   map[string]*route{},
+		backends: map[string]*backend{},
+		apps:     map[string]*app{},
+	}
+	e.Visits.began = time.Now()
+	e.log.Collect = cfg.Collect
 	e.startup.caughtUp = cfg.CaughtUp
 	e.clients.SetLimit(maxIdleClients())
-	e.dialer = dialer{cfg: &e.cfg, buffers: &e.buffer}
+	e.dialer = dialer{cfg: &e.cfg, buffers: &e.buffers}
 	e.http2 = e.http2Transport()
 	e.server = e.newServer(e.serve)
 	e.redirect = e.newServer(func(w http.ResponseWriter, r *http.Request) {
@@ -114,35 +121,24 @@ func New(cfg Config) *Edge {
 	return e
 }
 
+// newServer returns a server that passes the requests for apps to handler.
 func (e *Edge) newServer(handler http.HandlerFunc) *http.Server {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
+	dispatch := func(w http.ResponseWriter, r *http.Request) { e.dispatch(w, r, handler) }
+	logPanic := func(r *http.Request, err error) { e.cfg.Logger.Error("request failed", "host", r.Host, "error", err) }
 	return &http.Server{
-		Handler: task.Handler(func(w http.ResponseWriter, r *http.Request) {
-			r.Context().Value(clientKey{}).(*clientConn).idle.Leave()
-			if r.ProtoMajor == 1 && r.Body != http.NoBody {
-				// Also for a body that nobody reads here: net/http does after the answer.
-				_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(e.cfg.Stall))
-			}
-			switch {
-			case e.answerChallenge(w, r):
-			case r.URL.Path == protocol.ServerPath:
-				identify(w, e.cfg.NodeID, e.leaving.Load())
-			case e.cfg.Webhooks != nil && strings.HasPrefix(r.URL.Path, WebhookPath):
-				e.cfg.Webhooks.ServeHTTP(w, r)
-			case !e.awaitRoute(r):
-				starting().write(w, r)
-			default:
-				e.Visits.note()
-				handler(w, r)
-			}
-		}, func(r *http.Request, err error) { e.cfg.Logger.Error("request failed", "host", r.Host, "error", err) }),
-		ConnContext:       withClient,
-		ConnState:         connState,
-		Protocols:         &protocols,
-		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams, SendPingTimeout: e.cfg.Stall, WriteByteTimeout: e.cfg.Stall},
+		Handler:     task.Handler(dispatch, logPanic),
+		ConnContext: withClient,
+		ConnState:   connState,
+		Protocols:   &protocols,
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams: maxStreams,
+			SendPingTimeout:      e.cfg.Stall,
+			WriteByteTimeout:     e.cfg.Stall,
+		},
 		MaxHeaderBytes:    maxHeader,
 		ReadHeaderTimeout: headerTimeout,
 		IdleTimeout:       idleTimeout,
@@ -151,8 +147,32 @@ func (e *Edge) newServer(handler http.HandlerFunc) *http.Server {
 	}
 }
 
-// Run answers the requests on the connections of listener, which it closes, until Shutdown.
-// Requests that are left then end with ctx.
+// dispatch answers the requests that are for the cluster itself, and passes all others to handler.
+func (e *Edge) dispatch(w http.ResponseWriter, r *http.Request, handler http.HandlerFunc) {
+	client := r.Context().Value(clientKey{}).(*clientConn)
+	client.idle.Leave()
+	if r.ProtoMajor == 1 && r.Body != http.NoBody {
+		// Even a body that no handler reads needs a deadline, because net/http reads it after the answer.
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(e.cfg.Stall))
+	}
+	if e.answerChallenge(w, r) {
+		return
+	}
+	switch {
+	case r.URL.Path == protocol.ServerPath:
+		identify(w, e.cfg.NodeID, e.leaving.Load())
+	case e.cfg.Webhooks != nil && strings.HasPrefix(r.URL.Path, WebhookPath):
+		e.cfg.Webhooks.ServeHTTP(w, r)
+	case !e.awaitRoute(r):
+		starting().write(w, r)
+	default:
+		e.Visits.note()
+		handler(w, r)
+	}
+}
+
+// Run answers the requests on the connections of listener until Shutdown, and closes the listener.
+// Requests that are still running after Shutdown end with ctx.
 func (e *Edge) Run(ctx context.Context, listener net.Listener) error {
 	running, cancel := context.WithCancel(ctx)
 	var sweeping task.WaitGroup
@@ -162,8 +182,7 @@ func (e *Edge) Run(ctx context.Context, listener net.Listener) error {
 	return e.listen(ctx, e.server, listener)
 }
 
-// RunRedirect is Run for a port that sends clients on to the URLs with TLS, where there are
-// any.
+// RunRedirect is like Run, but redirects clients to the URL with TLS if their host has such a URL.
 func (e *Edge) RunRedirect(ctx context.Context, listener net.Listener) error {
 	return e.listen(ctx, e.redirect, listener)
 }
@@ -173,7 +192,7 @@ func (e *Edge) listen(ctx context.Context, server *http.Server, listener net.Lis
 	clients := e.newClientListener(listener)
 	var accepting task.WaitGroup
 	accepting.Go(func() { clients.run(ctx) })
-	err := server.Serve(clients) // it closes the listener
+	err := server.Serve(clients) // Serve closes the listener.
 	accepting.Wait()
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
@@ -186,7 +205,7 @@ func (e *Edge) Logs(ctx context.Context, req *nodepb.LogsRequest, send func(*nod
 	return e.log.Logs(ctx, req, send)
 }
 
-// Metrics returns those of the requests.
+// Metrics returns the metrics of the requests.
 func (e *Edge) Metrics() prometheus.Collector { return e.metrics }
 
 // Close ends Run and all requests.
@@ -220,7 +239,7 @@ func (e *Edge) sweep(ctx context.Context) {
 	}
 }
 
-// forget drops outdated routes, the backends that no route leads to, and what it knows of
+// forget drops outdated routes, the backends that no route leads to, and what the edge knows of
 // apps and deployments that were destroyed.
 func (e *Edge) forget() {
 	e.log.Keep(func(id string) bool {
@@ -229,7 +248,8 @@ func (e *Edge) forget() {
 	})
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	tx := e.cfg.Store.Read() // not earlier: it must know all apps that have routes
+	// The state is read under the lock, so that it knows every app that has a route.
+	tx := e.cfg.Store.Read()
 	backends := map[string]*backend{}
 	for host, r := range e.routes {
 		if r.changed.Fired() {

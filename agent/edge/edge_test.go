@@ -128,7 +128,7 @@ func TestAnInstanceThatAttachesAgainIsTriedAtOnce(t *testing.T) {
 	go func() { _, body := c.get("http://web.localhost/"); answers <- body }()
 	wait.For(t, limit, "the request to wait", func() bool { return c.app().waiting.Load() == 1 })
 	b := c.edge.backend(c.Store.Read().Instance("i1"))
-	b.until.Add(int64(time.Hour))
+	b.retryAt.Add(int64(time.Hour))
 	c.reachable("i1", server.Listener.Addr().String())
 	c.attach(&deploymentpb.Instance{Id: "i1", DeploymentId: "d1", ChildPid: 1})
 	if got := <-answers; got != "here" {
@@ -213,17 +213,17 @@ func TestDrainWaitsForRequests(t *testing.T) {
 	ask := &nodepb.DrainRequest{DeploymentId: "d1", Epoch: epoch, Index: index}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	if left, err := c.edge.Drain(ended, ask); left != 1 || err != nil {
+	if left, err := c.edge.DrainRequests(ended, ask); left != 1 || err != nil {
 		t.Errorf("%d requests are left: %v", left, err)
 	}
 	drained := make(chan uint32)
-	go func() { left, _ := c.edge.Drain(t.Context(), ask); drained <- left }()
+	go func() { left, _ := c.edge.DrainRequests(t.Context(), ask); drained <- left }()
 	close(finish)
 	if left := <-drained; left != 0 {
 		t.Errorf("%d requests are left", left)
 	}
 	requests.Wait()
-	if left, err := c.edge.Drain(t.Context(), &nodepb.DrainRequest{InstanceId: "none", Epoch: epoch, Index: index}); left != 0 || err != nil {
+	if left, err := c.edge.DrainRequests(t.Context(), &nodepb.DrainRequest{InstanceId: "none", Epoch: epoch, Index: index}); left != 0 || err != nil {
 		t.Errorf("%d requests are left: %v", left, err)
 	}
 }
@@ -234,7 +234,7 @@ func TestStoppingInstancesGetNoNewRequests(t *testing.T) {
 	c.start("i1", "d1", says("one"))
 	c.start("i2", "d1", says("two"))
 	c.release("d1")
-	if left, err := c.edge.Drain(t.Context(), &nodepb.DrainRequest{InstanceId: "i1", Stopping: true}); left != 0 || err != nil {
+	if left, err := c.edge.DrainRequests(t.Context(), &nodepb.DrainRequest{InstanceId: "i1", Stopping: true}); left != 0 || err != nil {
 		t.Errorf("%d requests are left: %v", left, err)
 	}
 	c.attach(&deploymentpb.Instance{Id: "i1", DeploymentId: "d1", ChildPid: 1}) // it may still move to another node

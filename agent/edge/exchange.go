@@ -24,14 +24,14 @@ const (
 // the proxy.
 type exchange struct {
 	edge     *Edge
-	host     string   // with the path, if that has a route of its own
-	route    *route   // the newest
-	backend  *backend // that has the request; nil: none
+	host     string   // the request's host, followed by the path if the path has a route of its own
+	route    *route   // the newest route of host
+	backend  *backend // the backend that has the request, or nil
 	answer   answer
 	failure  string // why no app has answered
 	sending  sending
-	deadline time.Time
-	length   int64 // of the answer's body, for the size of its buffer
+	deadline time.Time // when the request stops waiting for a ready instance
+	length   int64     // the length of the answer's body, which decides the size of its buffer
 }
 
 // sending is how the last attempt to send a request has failed.
@@ -46,13 +46,17 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 	x.deadline = x.answer.started.Add(x.edge.cfg.Wait)
 	ctx := out.Context()
 	body := newReplay(out.Body)
-	for sends, stale := 0, 0; ; {
+	sends := 0 // attempts that count toward maxSends
+	stale := 0 // attempts on idle connections that had ended
+	for {
 		if err := x.choose(ctx); err != nil {
 			return nil, err
 		}
 		response, err := x.send(out, body)
 		if err == nil {
-			if out.ProtoMajor == 1 { // HTTP/2 sends small frames, and its stallWriter sees no progress within a Write
+			// An HTTP/2 client gets a small buffer: HTTP/2 sends small frames anyway, and stallWriter sees no
+			// progress within one large Write.
+			if out.ProtoMajor == 1 {
 				x.length = response.ContentLength
 			}
 			return response, nil
@@ -61,26 +65,29 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 			return nil, context.Cause(ctx)
 		}
 		if errors.Is(err, syscall.ETIMEDOUT) {
-			x.backend.connected(err) // its machine does not respond
+			x.backend.recordDial(err) // The instance's machine does not respond.
 		}
 		var unreachable *dialError
 		switch {
 		case errors.As(err, &unreachable):
 			x.route.app.metrics.failures[refused].Inc()
-			x.sending.begun = false // HTTP/2 connects again only for a request that the app has not processed
+			// The HTTP/2 transport dials again only for a request that the app has not processed.
+			x.sending.begun = false
 		case x.sending.stale && stale < maxStale:
 			stale++
-			x.backend.conns.closeIdle() // they are older
+			x.backend.conns.closeIdle() // The other idle connections are even older.
 		default:
 			sends++
 		}
-		if sends >= maxSends || x.sending.begun && !idempotent(out) || !body.complete() {
+		safeToRepeat := !x.sending.begun || idempotent(out)
+		if sends >= maxSends || !safeToRepeat || !body.complete() {
 			return nil, err
 		}
 	}
 }
 
-// send sends out to the chosen backend, with a body of its own: an earlier attempt may still read its one.
+// send sends out to the chosen backend once. Each attempt gets its own reader of the body, because an earlier
+// attempt may still be reading.
 func (x *exchange) send(out *http.Request, kept *replay) (_ *http.Response, err error) {
 	x.sending = sending{}
 	var body io.ReadCloser
@@ -116,7 +123,7 @@ func (x *exchange) choose(ctx context.Context) error {
 		}
 		now := time.Now()
 		b := r.choose(now, failed)
-		if other := r.failed(now); other != nil && other != b {
+		if other := r.dueForRetry(now); other != nil && other != b {
 			x.edge.dialer.tryAgain(ctx, other)
 		}
 		if b == nil {
@@ -130,7 +137,8 @@ func (x *exchange) choose(ctx context.Context) error {
 			x.backend = b
 			return nil
 		}
-		x.edge.release(b) // a drain may have begun without seeing this request
+		// DrainRequests may have counted this backend's requests before the increment, so choose again.
+		x.edge.release(b)
 	}
 }
 
@@ -144,14 +152,15 @@ func (x *exchange) wait(ctx context.Context, r *route) error {
 	if !now.Before(x.deadline) {
 		return notReady(x.host)
 	}
-	changed := r.changed.WaitTimeout(ctx, min(x.deadline.Sub(now), r.soonest(now)))
+	timeout := min(x.deadline.Sub(now), r.untilRetry(now))
+	changed := r.changed.WaitTimeout(ctx, timeout)
 	if !changed && ctx.Err() != nil {
 		return errs.New(errs.Canceled, "the client has left: %w", context.Cause(ctx))
 	}
 	return nil
 }
 
-// leave ends the request's stay at its backend, if it has one.
+// leave releases the request's backend, if it has one.
 func (x *exchange) leave() {
 	if x.backend != nil {
 		x.edge.release(x.backend)

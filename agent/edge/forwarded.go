@@ -12,30 +12,31 @@ import (
 	"github.com/pires/go-proxyproto/tlvparse"
 )
 
-// httpsPort is where a load balancer that only passes on TCP is taken to have ended TLS.
+// httpsPort is the port at which a load balancer that only passes on TCP is assumed to have ended TLS.
 const httpsPort = 443
 
-// trusts reports whether an address is that of a proxy which is believed what it says about
-// clients.
+// trusts reports whether an address belongs to a proxy that is trusted to name its clients.
 func (e *Edge) trusts(addr netip.Addr) bool {
 	return slices.ContainsFunc(e.cfg.Proxies, func(p netip.Prefix) bool { return p.Contains(addr.Unmap()) })
 }
 
-// secure reports whether the visitor uses TLS, whatever a trusted proxy uses from there on.
+// secure reports whether the visitor uses TLS. Behind a trusted proxy, the visitor's connection to the proxy
+// counts, and not the proxy's connection to this node.
 func (e *Edge) secure(r *http.Request) bool {
-	if said := r.Header["X-Forwarded-Proto"]; len(said) > 0 {
-		if remote, err := netip.ParseAddrPort(r.RemoteAddr); err == nil && e.trusts(remote.Addr()) {
-			first, _, _ := strings.Cut(said[0], ",") // each proxy may have added its own
+	if protos := r.Header["X-Forwarded-Proto"]; len(protos) > 0 {
+		remote, err := netip.ParseAddrPort(r.RemoteAddr)
+		if err == nil && e.trusts(remote.Addr()) {
+			first, _, _ := strings.Cut(protos[0], ",") // Each proxy may have appended its own protocol.
 			first = strings.ToLower(strings.TrimSpace(first))
 			return first == "https" || first == "wss"
 		}
 	}
 	conn, _ := r.Context().Value(clientKey{}).(*clientConn)
-	return r.TLS != nil || conn != nil && conn.offloaded
+	return r.TLS != nil || (conn != nil && conn.offloaded)
 }
 
 // offloaded reports whether the header of the PROXY protocol says that the proxy has ended TLS.
-// Version 1 cannot say that, and most senders of version 2 do not: then the port has to tell.
+// Version 1 has no field for TLS, and most senders of version 2 omit theirs. The destination port then decides.
 func offloaded(header *proxyproto.Header) bool {
 	if header == nil || header.Command.IsLocal() {
 		return false
@@ -49,10 +50,10 @@ func offloaded(header *proxyproto.Header) bool {
 	return ok && to.Port == httpsPort
 }
 
-// nameDefault fills in a host for a client that names none in the handshake, as nginx and the health
-// checks of load balancers do: one of the cluster's domain if a certificate covers that, or else of the
-// certificate that is valid longest. Its requests can be for any host.
-func (e *Edge) nameDefault(hello *tls.ClientHelloInfo) {
+// setDefaultServerName fills in a host for a client that names none in the handshake, as nginx and the health
+// checks of load balancers do. It chooses a host in the cluster's domain if a certificate covers the domain, and
+// otherwise a host of the certificate that is valid longest. The client's requests can still be for any host.
+func (e *Edge) setDefaultServerName(hello *tls.ClientHelloInfo) {
 	if hello.ServerName != "" {
 		return
 	}
@@ -61,10 +62,13 @@ func (e *Edge) nameDefault(hello *tls.ClientHelloInfo) {
 		hello.ServerName = host
 		return
 	}
-	var end int64
+	var latestExpiry int64
 	for _, c := range tx.Certificates() {
-		if len(c.GetChain()) > 0 && len(c.GetNames()) > 0 && c.GetNotAfter().GetSeconds() > end {
-			hello.ServerName, end = c.GetNames()[0], c.GetNotAfter().GetSeconds()
+		usable := len(c.GetChain()) > 0 && len(c.GetNames()) > 0
+		expiry := c.GetNotAfter().GetSeconds()
+		if usable && expiry > latestExpiry {
+			hello.ServerName = c.GetNames()[0]
+			latestExpiry = expiry
 		}
 	}
 }

@@ -15,18 +15,19 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// trip is a request and its answer on an HTTP/1.1 connection. Net/http writes and parses both, but in
-// the goroutine of the request: http.Transport hands each to two others, which costs more than all the rest.
+// trip is a request and its answer on an HTTP/1.1 connection. Package net/http writes the request and parses the
+// answer, but in the goroutine of the request. http.Transport would hand them to two other goroutines, which
+// costs more than all the rest.
 //
-// It is the body of the answer. The connection returns to the pool when that was read to its end.
+// A trip is also the body of the answer. The connection returns to the pool when the body has been read to its end.
 type trip struct {
 	conn   *appConn
 	pool   *pool
-	detach func() bool // keeps the end of the request from closing conn
-	upload *upload     // nil: the request has no body
-	body   io.Reader
-	last   bool // no request may follow
-	over   atomic.Bool
+	detach func() bool // keeps the end of the request's context from closing conn; false if it is too late
+	upload *upload     // nil if the request has no body
+	body   io.Reader   // the body of the answer
+	last   bool        // no further request may use the connection
+	over   atomic.Bool // end has been called
 }
 
 // sendHTTP1 sends a request to the chosen backend once, and returns its answer.
@@ -39,8 +40,12 @@ func (x *exchange) sendHTTP1(out *http.Request, body io.ReadCloser) (*http.Respo
 		return nil, err
 	}
 	conn.limitSilence(body == nil && out.Header.Get("Upgrade") == "")
-	before, _ := conn.sent()
-	t := &trip{conn: conn, pool: &x.backend.conns, detach: context.AfterFunc(out.Context(), func() { conn.Close() })}
+	sentBefore, _ := conn.sent()
+	t := &trip{
+		conn:   conn,
+		pool:   &x.backend.conns,
+		detach: context.AfterFunc(out.Context(), func() { conn.Close() }),
+	}
 	conn.left = maxAnswerHeader
 	if body == nil {
 		err = conn.send(out)
@@ -50,26 +55,30 @@ func (x *exchange) sendHTTP1(out *http.Request, body io.ReadCloser) (*http.Respo
 	if err == nil {
 		_, err = conn.in.Peek(1)
 	}
-	stale := err != nil && !conn.resting.IsZero()
+	stale := err != nil && !conn.idleSince.IsZero()
 	var response *http.Response
 	if err == nil {
-		if response, err = t.readAnswer(out); err == nil {
+		response, err = t.readAnswer(out)
+		if err == nil {
 			return response, nil
 		}
 	}
 	t.end(false)
-	if failed := t.upload.wait(); failed != nil && errors.Is(err, net.ErrClosed) {
-		err, stale = failed, false // it has closed the connection
+	uploadErr := t.upload.wait()
+	if uploadErr != nil && errors.Is(err, net.ErrClosed) {
+		// The failed upload has closed the connection, so its error is the cause.
+		err = uploadErr
+		stale = false
 	}
-	after, _ := conn.sent()
-	x.sending = sending{begun: after != before, stale: stale}
+	sentAfter, _ := conn.sent()
+	x.sending = sending{begun: sentAfter != sentBefore, stale: stale}
 	return nil, err
 }
 
-// checkRequest refuses what Request.Write would send although it is not HTTP/1.1. Net/http's servers have
-// checked the header, but not these parts of HTTP/2 requests.
+// checkRequest refuses what Request.Write would send although it is not HTTP/1.1. The server of net/http has
+// checked the header, but not the method and the trailers of an HTTP/2 request.
 func checkRequest(out *http.Request) error {
-	if !httpguts.ValidHeaderFieldName(out.Method) { // both are tokens
+	if !httpguts.ValidHeaderFieldName(out.Method) { // A method has the same syntax as a header's name.
 		return fmt.Errorf("invalid method %q", out.Method)
 	}
 	for name := range out.Trailer {
@@ -113,18 +122,21 @@ func (t *trip) readAnswer(out *http.Request) (*http.Response, error) {
 	}
 }
 
-// takeBody makes the end of the answer's body that of the trip.
+// takeBody replaces the answer's body, so that the trip ends when the body ends.
 func (t *trip) takeBody(response *http.Response) {
 	t.conn.left = math.MaxInt64
 	t.last = response.Close || response.StatusCode < http.StatusOK
+	upgraded := response.StatusCode == http.StatusSwitchingProtocols &&
+		response.Header.Get("Upgrade") != "" &&
+		httpguts.HeaderValuesContainsToken(response.Header["Connection"], "Upgrade")
 	switch {
-	case response.StatusCode == http.StatusSwitchingProtocols && response.Header.Get("Upgrade") != "" &&
-		httpguts.HeaderValuesContainsToken(response.Header["Connection"], "Upgrade"):
+	case upgraded:
 		response.Body = switched{t.conn}
 	case response.Body == http.NoBody:
 		t.end(true)
 	default:
-		t.body, response.Body = response.Body, t
+		t.body = response.Body
+		response.Body = t
 	}
 }
 
@@ -132,7 +144,7 @@ func (t *trip) takeBody(response *http.Response) {
 func (t *trip) Read(p []byte) (int, error) {
 	n, err := t.body.Read(p)
 	if errors.Is(err, io.EOF) {
-		t.body = http.NoBody // the connection may be that of another request
+		t.body = http.NoBody // From now on the connection may serve another request.
 		t.end(true)
 	}
 	return n, err
@@ -150,7 +162,9 @@ func (t *trip) end(answered bool) {
 		return
 	}
 	t.upload.proceed(false)
-	if t.detach() && answered && !t.last && !t.conn.ended && t.upload.complete() {
+	stillOpen := t.detach()
+	reusable := stillOpen && answered && !t.last && !t.conn.ended
+	if reusable && t.upload.complete() {
 		t.pool.put(t.conn)
 	} else {
 		t.conn.Close()

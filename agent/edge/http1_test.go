@@ -200,7 +200,7 @@ func TestLargeAnswersAreWhole(t *testing.T) {
 		if got := app.ask("POST", "HTTP/1.1 200 OK|Long: BODY|Content-Length: 0||", body.String()); got != "502" {
 			t.Errorf("a head of %d bytes arrives as %.20q", body.Len(), got)
 		}
-		wait.For(t, limit, "the buffers to return", func() bool { return app.edge.buffer.largeInUse.Load() == 0 })
+		wait.For(t, limit, "the buffers to return", func() bool { return app.edge.buffers.largeInUse.Load() == 0 })
 	})
 }
 

@@ -17,7 +17,7 @@ func isGRPC(r *http.Request) bool {
 	return r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc")
 }
 
-// http2Transport returns the transport for those requests. The host of an address is the id of an instance.
+// http2Transport returns the transport for gRPC requests. The host of an address is the ID of an instance.
 func (e *Edge) http2Transport() *http.Transport {
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true)
@@ -33,76 +33,87 @@ func (e *Edge) http2Transport() *http.Transport {
 			if b == nil {
 				return nil, errs.New(errs.Unavailable, "instance %s has ended", id)
 			}
-			return e.dialer.dial(ctx, b, needOf(ctx).over())
+			return e.dialer.dial(ctx, b, demandOf(ctx).over())
 		},
-		Protocols: &protocols, IdleConnTimeout: idleTimeout, DisableCompression: true,
-		HTTP2: &http.HTTP2Config{SendPingTimeout: e.cfg.Stall, WriteByteTimeout: e.cfg.Stall},
+		Protocols:          &protocols,
+		IdleConnTimeout:    idleTimeout,
+		DisableCompression: true,
+		HTTP2:              &http.HTTP2Config{SendPingTimeout: e.cfg.Stall, WriteByteTimeout: e.cfg.Stall},
 	}
 }
 
-// sendHTTP2 is sendHTTP1 for those requests. The transport calls again for the body if the app has refused the stream.
-func (x *exchange) sendHTTP2(out *http.Request, body io.ReadCloser, again func() (io.ReadCloser, error)) (*http.Response, error) {
-	conn := new(need)
-	defer conn.end()
-	request := out.WithContext(httptrace.WithClientTrace(context.WithValue(out.Context(), needKey{}, conn), &httptrace.ClientTrace{
-		GetConn: func(string) { conn.begin() },
-		GotConn: func(httptrace.GotConnInfo) { conn.end(); x.sending.begun = true },
-	}))
+// sendHTTP2 is like sendHTTP1, for gRPC requests. If the app refuses the stream, the transport calls getBody
+// to send the request again.
+func (x *exchange) sendHTTP2(
+	out *http.Request, body io.ReadCloser, getBody func() (io.ReadCloser, error),
+) (*http.Response, error) {
+	demand := new(connDemand)
+	defer demand.end()
+	ctx := context.WithValue(out.Context(), demandKey{}, demand)
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { demand.begin() },
+		GotConn: func(httptrace.GotConnInfo) {
+			demand.end()
+			x.sending.begun = true
+		},
+	})
+	request := out.WithContext(ctx)
 	address := *out.URL
 	address.Host = x.backend.id
 	request.URL = &address
 	if body != nil {
-		request.Body, request.GetBody = body, again
+		request.Body = body
+		request.GetBody = getBody
 	}
 	return x.edge.http2.RoundTrip(request)
 }
 
-// need is that of a request for a connection. http.Transport begins to make a new one when none is free, and goes on
-// when another one is or the client has left.
-type need struct {
+// connDemand tells the dialer whether a request still needs a connection. http.Transport begins to dial when no
+// connection is free, and by itself would go on dialing after another connection became free or the client left.
+type connDemand struct {
 	mu    sync.Mutex
-	ended chan struct{} // nil: there is no need
+	ended chan struct{} // closed by end; nil while the request needs no connection
 }
 
-// needKey is the key of the *need in the context of a request.
-type needKey struct{}
+// demandKey is the key of the *connDemand in the context of a request.
+type demandKey struct{}
 
-// needOf returns nil for what is always needed.
-func needOf(ctx context.Context) *need {
-	n, _ := ctx.Value(needKey{}).(*need)
-	return n
+// demandOf returns the demand of a request's context. It returns nil, a demand that never ends, for other contexts.
+func demandOf(ctx context.Context) *connDemand {
+	d, _ := ctx.Value(demandKey{}).(*connDemand)
+	return d
 }
 
-// begin is called when the request needs a connection. That can be again, if the first one was closed.
-func (n *need) begin() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.ended == nil {
-		n.ended = make(chan struct{})
+// begin is called when the request needs a connection. It is called again if the first connection was closed.
+func (d *connDemand) begin() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.ended == nil {
+		d.ended = make(chan struct{})
 	}
 }
 
-// end is called when the request has a connection, or needs none.
-func (n *need) end() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.ended != nil {
-		close(n.ended)
-		n.ended = nil
+// end is called when the request has a connection, or no longer needs one.
+func (d *connDemand) end() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.ended != nil {
+		close(d.ended)
+		d.ended = nil
 	}
 }
 
-// over returns a channel that is closed when there is no need.
-func (n *need) over() <-chan struct{} {
-	if n == nil {
+// over returns a channel that is closed when the request needs no connection.
+func (d *connDemand) over() <-chan struct{} {
+	if d == nil {
 		return nil
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.ended == nil {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.ended == nil {
 		closed := make(chan struct{})
 		close(closed)
 		return closed
 	}
-	return n.ended
+	return d.ended
 }

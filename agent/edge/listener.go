@@ -18,9 +18,9 @@ import (
 // handshakeRecord is the first byte that a TLS client sends. No HTTP request begins with it.
 const handshakeRecord = 0x16
 
-// clientListener accepts the connections of clients for http.Server. That server must know at once
-// whether a client speaks TLS, so each connection first waits here for its first byte and,
-// from a trusted proxy, for what that says about the client. While the node starts, it also waits for the state.
+// clientListener accepts the connections of clients for http.Server. The server must know at once whether
+// a client speaks TLS, so each connection first waits here for its first byte. A connection from a trusted
+// proxy also waits for the header of the PROXY protocol. While the node starts, connections wait for the state too.
 type clientListener struct {
 	net.Listener
 	edge *Edge
@@ -35,12 +35,20 @@ type clientListener struct {
 
 func (e *Edge) newClientListener(raw net.Listener) *clientListener {
 	certificateFor := func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-		e.nameDefault(hello)
+		e.setDefaultServerName(hello)
 		return e.certificateFor(hello)
 	}
 	return &clientListener{
-		Listener: raw, edge: e, holdUntil: time.Now().Add(e.cfg.Wait), ready: make(chan net.Conn), closed: make(chan struct{}),
-		tls: &tls.Config{GetConfigForClient: e.challengeTLS, GetCertificate: certificateFor, NextProtos: []string{"h2", "http/1.1"}},
+		Listener: raw,
+		edge:     e,
+		tls: &tls.Config{
+			GetConfigForClient: e.challengeTLS,
+			GetCertificate:     certificateFor,
+			NextProtos:         []string{"h2", "http/1.1"},
+		},
+		holdUntil: time.Now().Add(e.cfg.Wait),
+		ready:     make(chan net.Conn),
+		closed:    make(chan struct{}),
 	}
 }
 
@@ -73,7 +81,7 @@ func (l *clientListener) run(ctx context.Context) {
 			return
 		}
 		if err != nil {
-			// For example too many open files, which is temporary.
+			// The error may be temporary, as when the process has too many open files.
 			l.edge.cfg.Logger.Warn("cannot accept a connection", "error", err)
 			if pause.Wait(ctx) != nil {
 				return
@@ -85,9 +93,14 @@ func (l *clientListener) run(ctx context.Context) {
 		client := &clientConn{Conn: conn, raw: conn, stall: l.edge.cfg.Stall, idle: l.edge.clients.Member(conn)}
 		client.idle.Join()
 		waiting.Go(func() {
-			defer context.AfterFunc(ctx, func() { conn.Close() })()
+			stop := context.AfterFunc(ctx, func() { conn.Close() })
+			defer stop()
 			passed := false
-			if err := task.Protect(func() error { passed = l.prepare(ctx, client); return nil }); err != nil {
+			err := task.Protect(func() error {
+				passed = l.prepare(ctx, client)
+				return nil
+			})
+			if err != nil {
 				l.edge.cfg.Logger.Error("cannot prepare a connection", "client", conn.RemoteAddr(), "error", err)
 			}
 			if !passed {
@@ -98,10 +111,13 @@ func (l *clientListener) run(ctx context.Context) {
 	}
 }
 
-// prepare passes a connection on to the server once the client has sent something.
+// prepare passes a connection on to the server once the client has sent something. It reports whether the
+// server has taken the connection.
 func (l *clientListener) prepare(ctx context.Context, c *clientConn) bool {
-	if remote, ok := c.raw.RemoteAddr().(*net.TCPAddr); ok && l.edge.trusts(remote.AddrPort().Addr()) {
-		c.Conn = proxyproto.NewConn(c.raw, proxyproto.WithPolicy(proxyproto.USE), proxyproto.SetReadHeaderTimeout(headerTimeout))
+	remote, isTCP := c.raw.RemoteAddr().(*net.TCPAddr)
+	if isTCP && l.edge.trusts(remote.AddrPort().Addr()) {
+		c.Conn = proxyproto.NewConn(c.raw,
+			proxyproto.WithPolicy(proxyproto.USE), proxyproto.SetReadHeaderTimeout(headerTimeout))
 	}
 	if c.SetReadDeadline(time.Now().Add(headerTimeout)) != nil {
 		return false

@@ -6,8 +6,8 @@ import (
 	"waypoint/api/apppb"
 )
 
-// maxMeasured bounds the apps with metrics of their own. All others share those without a
-// name.
+// maxMeasured bounds the apps with metrics of their own. All further apps share one set of metrics,
+// whose labels are empty.
 const maxMeasured = 500
 
 // Why the URL service could not pass on a request.
@@ -15,19 +15,19 @@ const (
 	noInstanceReady = "no_instance_ready"
 	tooManyWaiting  = "too_many_waiting"
 	noAnswer        = "no_answer"
-	refused         = "refused"     // it was tried elsewhere
-	maintenance     = "maintenance" // for access logs only: nothing has failed
+	refused         = "refused"     // An instance could not be connected to, and the request was tried elsewhere.
+	maintenance     = "maintenance" // Only access logs have this reason, because nothing has failed.
 )
 
-// metrics are those of the requests at the URLs of apps. It implements prometheus.Collector.
+// metrics counts the requests at the URLs of apps. It implements prometheus.Collector.
 type metrics struct {
 	requests *prometheus.CounterVec
 	failures *prometheus.CounterVec
 	latency  *prometheus.HistogramVec
-	others   *appMetrics
+	others   *appMetrics // shared by the apps beyond maxMeasured
 }
 
-// appMetrics are those of one app, which can be counted without a search.
+// appMetrics holds the metrics of one app, so that a request can be counted without a lookup by labels.
 type appMetrics struct {
 	codes    [6]prometheus.Counter // by the first digit of the status; 0: the client left before the answer
 	failures map[string]prometheus.Counter
@@ -66,20 +66,23 @@ func (m *metrics) Collect(samples chan<- prometheus.Metric) {
 	m.latency.Collect(samples)
 }
 
-// add returns the metrics of an app when there are already so many others.
-func (m *metrics) add(ref *apppb.Ref, others int) *appMetrics {
-	if others < maxMeasured {
-		return m.make(ref)
+// add returns the metrics of a new app. The edge already knows knownApps other apps.
+func (m *metrics) add(ref *apppb.Ref, knownApps int) *appMetrics {
+	if knownApps < maxMeasured {
+		return m.newApp(ref)
 	}
 	if m.others == nil {
-		m.others = m.make(nil)
+		m.others = m.newApp(nil)
 	}
 	return m.others
 }
 
-func (m *metrics) make(ref *apppb.Ref) *appMetrics {
+func (m *metrics) newApp(ref *apppb.Ref) *appMetrics {
 	project, app, workspace := ref.GetProject(), ref.GetApp(), ref.GetWorkspace()
-	a := &appMetrics{failures: map[string]prometheus.Counter{}, latency: m.latency.WithLabelValues(project, app, workspace)}
+	a := &appMetrics{
+		failures: map[string]prometheus.Counter{},
+		latency:  m.latency.WithLabelValues(project, app, workspace),
+	}
 	for i, code := range []string{"none", "1xx", "2xx", "3xx", "4xx", "5xx"} {
 		a.codes[i] = m.requests.WithLabelValues(project, app, workspace, code)
 	}
@@ -97,7 +100,7 @@ func (m *metrics) remove(ref *apppb.Ref) {
 	m.latency.DeletePartialMatch(labels)
 }
 
-// observe counts an answered request. failure is why no app has answered it, or empty.
+// observe counts an answered request. The failure says why no app has answered, and is empty if an app has.
 func (a *appMetrics) observe(answer *answer, failure string) {
 	a.codes[min(answer.status/100, 5)].Inc()
 	if answer.status != 0 {

@@ -16,17 +16,19 @@ import (
 
 // Limits for hashing passwords, which anybody can ask for.
 const (
-	hashPause        = 4 // times as long as a hash took passes before the next one: a fifth of a core
-	hashWait         = 10 * time.Second
-	maxHashClients   = 250        // networks that wait
-	maxHashesOfOne   = maxStreams // requests of one of them
-	clientNetworkLen = 64         // bits of an IPv6 address that tell clients apart
+	// hashPause is the pause after a hash, as a multiple of the time that the hash took. It limits hashing to
+	// a fifth of a core.
+	hashPause          = 4
+	hashWait           = 10 * time.Second // how long a request waits for its hash
+	maxHashClients     = 250              // clients that wait at a time
+	maxHashesPerClient = maxStreams       // requests of one client that wait at a time
+	clientNetworkLen   = 64               // bits of an IPv6 address that tell clients apart
 )
 
-// users are those of a site.
+// users are the users whose passwords a site accepts.
 type users struct {
 	byName map[string]*user
-	decoy  htpasswd.Hash // for unknown names, so that they take as long
+	decoy  htpasswd.Hash // checked for unknown names, so that they take as long as known names
 	salt   string
 }
 
@@ -39,7 +41,8 @@ func newUsers(lines string) (*users, error) {
 	hashes, err := htpasswd.Parse(lines)
 	u := &users{byName: make(map[string]*user, len(hashes)), salt: rand.Text()}
 	for name, hash := range hashes {
-		u.byName[name], u.decoy = &user{hash: hash}, hash
+		u.byName[name] = &user{hash: hash}
+		u.decoy = hash
 	}
 	return u, err
 }
@@ -53,28 +56,33 @@ func (u *user) accepts(quick *[sha256.Size]byte) bool {
 	return accepted != nil && subtle.ConstantTimeCompare(accepted[:], quick[:]) == 1
 }
 
-// verify reports whether a user has the password. Only the first request with it waits for a hash.
+// verify reports whether a user has the password. Only the first request with the right password waits for a hash.
+// Busy is true if the hasher had no time for the request.
 func (u *users) verify(ctx context.Context, h *hasher, client netip.Addr, name, password string) (ok, busy bool) {
-	found, quick := u.byName[name], sha256.Sum256([]byte(u.salt+password))
+	found := u.byName[name]
+	quick := sha256.Sum256([]byte(u.salt + password))
 	accepted := func() bool { return found.accepts(&quick) }
 	if accepted() {
 		return true, false
 	}
-	busy = !h.run(ctx, client, accepted, func() {
+	hash := func() {
 		if found == nil {
 			u.decoy.Matches(password)
 		} else if found.hash.Matches(password) {
 			found.accepted.Store(&quick)
 		}
-	})
+	}
+	busy = !h.run(ctx, client, accepted, hash)
 	return accepted(), busy
 }
 
-// checkPassword returns a problem unless the request has the password of a user (RFC 7617), which the app then does not get.
+// checkPassword returns a problem unless the request has the password of a user (RFC 7617). It removes an accepted
+// password from the request, so that the app does not get it.
 func (x *exchange) checkPassword(w http.ResponseWriter, r *http.Request, u *users) *problem {
 	if name, password, given := r.BasicAuth(); given {
 		client, _ := x.edge.clientAddr(r)
-		switch ok, busy := u.verify(r.Context(), &x.edge.hasher, client, name, password); {
+		ok, busy := u.verify(r.Context(), &x.edge.hasher, client, name, password)
+		switch {
 		case ok:
 			r.Header.Del("Authorization")
 			return nil
@@ -86,22 +94,22 @@ func (x *exchange) checkPassword(w http.ResponseWriter, r *http.Request, u *user
 	return needsPassword(x.host)
 }
 
-// hasher hashes the passwords of all sites, one at a time and with pauses. Clients take turns, so one that guesses delays each
-// of the others by one hash.
+// hasher hashes the passwords of all sites, one at a time and with pauses. Clients take turns, so a client that
+// guesses passwords delays each other client by only one hash.
 type hasher struct {
 	mu      sync.Mutex
-	turn    chan struct{} // has a value during a hash and its pause
+	turn    chan struct{} // a semaphore: it holds a value during a hash and its pause
 	clients map[netip.Addr]*hashClient
 }
 
 // hashClient is a client with requests that wait.
 type hashClient struct {
-	turn     chan struct{} // has a value while one of them waits for hasher.turn or has it
+	turn     chan struct{} // a semaphore: it holds a value while a request of the client awaits or has hasher.turn
 	requests int
 }
 
-// run calls hash in the client's turn, unless done says by then that another request has. It returns false if too many wait,
-// or for too long.
+// run calls hash when it is the client's turn, unless done reports by then that another request has made the same
+// hash. It returns false if too many requests wait, or if this request has waited for hashWait.
 func (h *hasher) run(ctx context.Context, addr netip.Addr, done func() bool, hash func()) bool {
 	if addr.Is6() {
 		addr = netip.PrefixFrom(addr, clientNetworkLen).Masked().Addr()
@@ -124,7 +132,10 @@ func (h *hasher) run(ctx context.Context, addr netip.Addr, done func() bool, has
 		return false
 	}
 	began := time.Now()
-	defer func() { time.AfterFunc(hashPause*time.Since(began), func() { <-h.turn }) }()
+	defer func() {
+		pause := hashPause * time.Since(began)
+		time.AfterFunc(pause, func() { <-h.turn })
+	}()
 	hash()
 	return true
 }
@@ -138,19 +149,20 @@ func takeTurn(ctx context.Context, turn chan struct{}) bool {
 	}
 }
 
-// join counts a request of a client. It returns nil if there are too many.
+// join counts a request of a client. It returns nil if too many clients, or too many requests of this client, wait.
 func (h *hasher) join(addr netip.Addr) *hashClient {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.turn == nil {
-		h.turn, h.clients = make(chan struct{}, 1), map[netip.Addr]*hashClient{}
+		h.turn = make(chan struct{}, 1)
+		h.clients = map[netip.Addr]*hashClient{}
 	}
 	client := h.clients[addr]
 	if client == nil && len(h.clients) < maxHashClients {
 		client = &hashClient{turn: make(chan struct{}, 1)}
 		h.clients[addr] = client
 	}
-	if client == nil || client.requests >= maxHashesOfOne {
+	if client == nil || client.requests >= maxHashesPerClient {
 		return nil
 	}
 	client.requests++
@@ -160,7 +172,8 @@ func (h *hasher) join(addr netip.Addr) *hashClient {
 func (h *hasher) leave(addr netip.Addr, client *hashClient) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if client.requests--; client.requests == 0 {
+	client.requests--
+	if client.requests == 0 {
 		delete(h.clients, addr)
 	}
 }

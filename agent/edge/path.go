@@ -16,16 +16,18 @@ func appAt(host *hostnamepb.Hostname, path string) *apppb.Ref {
 	if path == "" {
 		return host.GetApp()
 	}
-	if at := slices.IndexFunc(host.GetPaths(), func(p *hostnamepb.Path) bool { return p.GetPath() == path }); at >= 0 {
-		return state.PathEntry(host, host.GetPaths()[at]).GetApp()
+	i := slices.IndexFunc(host.GetPaths(), func(p *hostnamepb.Path) bool { return p.GetPath() == path })
+	if i < 0 {
+		return nil
 	}
-	return nil
+	return state.PathEntry(host, host.GetPaths()[i]).GetApp()
 }
 
-// followPath changes to the route of the request's path, if the host has one for it. It returns a problem if no app may get
-// the request.
+// followPath changes to the route of the request's path, if the host has a route for the path. It returns a problem
+// if no app may get the request.
 func (x *exchange) followPath(r *http.Request) *problem {
-	if x.route.path != "" { // a Host header with a slash
+	if x.route.path != "" {
+		// The Host header contains a slash, and has selected the route of a path.
 		x.route = &route{}
 		return unknownHost(x.host)
 	}
@@ -51,10 +53,12 @@ func sentPath(r *http.Request) string {
 	return r.URL.EscapedPath()
 }
 
-// matchPath returns the longest of the sorted paths that is sent, or above it; "" if there is none.
+// matchPath returns the longest of the sorted paths that equals the sent path or is a parent of it. It returns ""
+// if no path matches.
 //
-// Apps get a path unchanged and read it in different ways: some resolve "..", merge slashes, take "%2F" or "\" for one, or drop
-// ";parameters". It is ambiguous if that could lead out of the path or into another one.
+// Apps get a path unchanged and read it in different ways: some resolve "..", merge slashes, take "%2F" or "\" for
+// a slash, or drop ";parameters". The sent path is ambiguous if such a reading could lead out of the matched path
+// or into another path.
 func matchPath(paths []*hostnamepb.Path, sent string) (path string, unambiguous bool) {
 	var strict, lenient strings.Builder
 	for segment := range strings.SplitSeq(strings.TrimPrefix(sent, "/"), "/") {
@@ -64,7 +68,8 @@ func matchPath(paths []*hostnamepb.Path, sent string) (path string, unambiguous 
 		}
 		strict.WriteString("/" + strings.ReplaceAll(segment, "/", "%2F"))
 		for part := range strings.FieldsFuncSeq(segment, func(c rune) bool { return c == '/' || c == '\\' }) {
-			switch part, _, _ = strings.Cut(part, ";"); part {
+			part, _, _ = strings.Cut(part, ";")
+			switch part {
 			case ".", "..":
 				return "", false
 			case "":
@@ -79,7 +84,8 @@ func matchPath(paths []*hostnamepb.Path, sent string) (path string, unambiguous 
 
 func longest(sorted []*hostnamepb.Path, path string) string {
 	for _, p := range slices.Backward(sorted) {
-		if rest, ok := strings.CutPrefix(path, p.GetPath()); ok && (rest == "" || rest[0] == '/') {
+		rest, hasPrefix := strings.CutPrefix(path, p.GetPath())
+		if hasPrefix && (rest == "" || rest[0] == '/') {
 			return p.GetPath()
 		}
 	}

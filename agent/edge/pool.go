@@ -15,19 +15,20 @@ import (
 
 // An app closes idle connections after a time of its own. A request that is sent at that
 // moment fails, and may not be sent again unless it is idempotent (golang.org/issue/51202).
-// So the edge closes them first: after firstKeepAlive, which is less than the usual 5 s, or
-// after keepAliveShare percent of the time after which the app was seen to close one.
-// No fixed time does as well: a long one loses requests to apps that close sooner, and with
-// a short one most requests to a quiet app wait for a new connection.
+// So the edge closes idle connections first: after firstKeepAlive, which is less than the usual 5 s, or
+// after keepAliveShare percent of the time after which the app was seen to close a connection.
+// No fixed time does as well. A long time loses requests to apps that close sooner, and with
+// a short time most requests to a quiet app wait for a new connection.
 const (
 	firstKeepAlive = 4 * time.Second
-	minKeepAlive   = 500 * time.Millisecond // connections also end when an app stops
+	// minKeepAlive is the shortest time that is learned, because connections also end when an app stops.
+	minKeepAlive   = 500 * time.Millisecond
 	keepAliveShare = 80
-	// maxIdleConns is the number of idle connections to an instance. A new one costs a TLS
-	// handshake, so it is more than the requests that usually end at the same time.
+	// maxIdleConns bounds the idle connections to an instance. A new connection costs a TLS
+	// handshake, so the bound is above the number of requests that usually end at the same time.
 	maxIdleConns = 256
 	// watchEvery is how often idle connections get a goroutine that waits for their end. Under load
-	// most are in use again before that.
+	// most connections are in use again before they get a goroutine.
 	watchEvery = 100 * time.Millisecond
 )
 
@@ -35,17 +36,17 @@ const (
 type pool struct {
 	keepAlive atomic.Int64 // how long a connection may be idle, in nanoseconds
 
-	mu      sync.Mutex
-	idle    []*appConn // the newest last
-	waiting list.List  // of *waiter, the oldest first
-	due     bool       // watchIdle will be called
-	closed  bool
+	mu       sync.Mutex
+	idle     []*appConn // the newest last
+	waiting  list.List  // of *waiter, the oldest first
+	watchDue bool       // a timer will call watchIdle
+	closed   bool
 }
 
 // waiter is a request that waits for a connection.
 type waiter struct {
-	entry *list.Element // nil: it no longer waits
-	done  chan struct{} // closed then
+	entry *list.Element // the waiter's element of pool.waiting; nil once it has its result
+	done  chan struct{} // closed when conn or err is set
 	conn  *appConn
 	err   error
 }
@@ -64,7 +65,7 @@ func (p *pool) take() (*appConn, *waiter) {
 	return nil, w
 }
 
-// finish gives a waiter its result, unless it has one, and reports whether it did.
+// finish gives a waiter its result. It returns false if the waiter already has a result.
 func (p *pool) finish(w *waiter, c *appConn, err error) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -76,14 +77,16 @@ func (p *pool) finishLocked(w *waiter, c *appConn, err error) bool {
 		return false
 	}
 	p.waiting.Remove(w.entry)
-	w.entry, w.conn, w.err = nil, c, err
+	w.entry = nil
+	w.conn = c
+	w.err = err
 	close(w.done)
 	return true
 }
 
 // put takes a connection that is ready for another request.
 func (p *pool) put(c *appConn) {
-	c.resting = time.Now()
+	c.idleSince = time.Now()
 	if !p.keep(c) {
 		c.Close()
 	}
@@ -99,31 +102,33 @@ func (p *pool) keep(c *appConn) bool {
 		return false
 	}
 	p.idle = append(p.idle, c)
-	if !p.due {
-		p.due = true
+	if !p.watchDue {
+		p.watchDue = true
 		time.AfterFunc(watchEvery, p.watchIdle)
 	}
 	return true
 }
 
 // expiry returns when an idle connection must no longer be used.
-func (p *pool) expiry(c *appConn) time.Time { return c.resting.Add(time.Duration(p.keepAlive.Load())) }
+func (p *pool) expiry(c *appConn) time.Time {
+	return c.idleSince.Add(time.Duration(p.keepAlive.Load()))
+}
 
 // watchIdle watches the idle connections that are not watched yet.
 func (p *pool) watchIdle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.due = false
+	p.watchDue = false
 	for _, c := range p.idle {
 		if c.watched == nil {
 			c.watched = make(chan struct{})
-			_ = c.SetReadDeadline(p.expiry(c)) // if it has ended, watch finds that
+			_ = c.SetReadDeadline(p.expiry(c)) // It fails only for a closed connection, which watch then finds.
 			task.Start(func() { p.watch(c) }, func(error) { c.Close() })
 		}
 	}
 }
 
-// watch closes a connection when it has expired or the app has sent anything, unless a request takes it before.
+// watch closes a connection when it has expired or the app has sent anything, unless a request takes it first.
 func (p *pool) watch(c *appConn) {
 	defer close(c.watched)
 	_, err := c.in.Peek(1)
@@ -131,12 +136,12 @@ func (p *pool) watch(c *appConn) {
 		return
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
-		p.closedAfter(time.Since(c.resting))
+		p.closedAfter(time.Since(c.idleSince))
 	}
 	c.Close()
 }
 
-// remove reports whether the connection was idle.
+// remove takes a connection out of the pool. It returns false if the connection was not idle.
 func (p *pool) remove(c *appConn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -169,7 +174,7 @@ func (p *pool) closeIdle() {
 	}
 }
 
-// close closes the idle connections, and those that become idle later.
+// close closes the idle connections, and all connections that become idle later.
 func (p *pool) close() {
 	p.mu.Lock()
 	p.closed = true

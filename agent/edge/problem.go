@@ -10,66 +10,104 @@ import (
 )
 
 // problem is why the edge answers a request itself. Anybody can read it, so it says
-// nothing about the cluster that its URLs do not.
+// nothing about the cluster that the cluster's URLs do not already show.
 type problem struct {
 	status int
 	title  string
 	text   string // what to do
-	reason string // for metrics and access logs; empty: the request was wrong
+	reason string // the reason in metrics and access logs; empty unless the app has failed or is in maintenance
 }
 
 func (p *problem) Error() string { return p.title }
 
 func unknownHost(host string) *problem {
-	return &problem{http.StatusNotFound, fmt.Sprintf("No app is served at %q.", host),
-		`List the URLs of your apps with "waypoint hostname list".`, ""}
+	return &problem{
+		status: http.StatusNotFound,
+		title:  fmt.Sprintf("No app is served at %q.", host),
+		text:   `List the URLs of your apps with "waypoint hostname list".`,
+	}
 }
 
 func noDeployment(host string, sequence uint64) *problem {
 	if sequence != 0 {
-		return &problem{http.StatusNotFound, fmt.Sprintf("The deployment at %s does not exist or was destroyed.", host),
-			`List those that run with "waypoint deployment list".`, ""}
+		return &problem{
+			status: http.StatusNotFound,
+			title:  fmt.Sprintf("The deployment at %s does not exist or was destroyed.", host),
+			text:   `List those that run with "waypoint deployment list".`,
+		}
 	}
-	return &problem{http.StatusServiceUnavailable, fmt.Sprintf("The app at %s has not been released.", host),
-		`Release it with "waypoint up" or "waypoint release".`, ""}
+	return &problem{
+		status: http.StatusServiceUnavailable,
+		title:  fmt.Sprintf("The app at %s has not been released.", host),
+		text:   `Release it with "waypoint up" or "waypoint release".`,
+	}
 }
 
 func privateURL(host string) *problem {
-	return &problem{http.StatusForbidden, fmt.Sprintf("%s is private.", host),
-		`Open it with "waypoint open -deployment=VERSION".`, ""}
+	return &problem{
+		status: http.StatusForbidden,
+		title:  fmt.Sprintf("%s is private.", host),
+		text:   `Open it with "waypoint open -deployment=VERSION".`,
+	}
 }
 
 func notReady(host string) *problem {
-	return &problem{http.StatusServiceUnavailable, fmt.Sprintf("No instance of the app at %s is ready.", host),
-		`Try again in a moment. "waypoint status" and "waypoint logs" tell its developers why.`, noInstanceReady}
+	return &problem{
+		status: http.StatusServiceUnavailable,
+		title:  fmt.Sprintf("No instance of the app at %s is ready.", host),
+		text:   `Try again in a moment. "waypoint status" and "waypoint logs" tell its developers why.`,
+		reason: noInstanceReady,
+	}
 }
 
 func starting() *problem {
-	return &problem{http.StatusServiceUnavailable, "This server has not caught up with its cluster since it started.",
-		`Try again in a moment. "waypoint operator members" tells its operators why.`, ""}
+	return &problem{
+		status: http.StatusServiceUnavailable,
+		title:  "This server has not caught up with its cluster since it started.",
+		text:   `Try again in a moment. "waypoint operator members" tells its operators why.`,
+	}
 }
 
 func tooBusy(host string) *problem {
-	return &problem{http.StatusServiceUnavailable, fmt.Sprintf("Too many requests wait for the app at %s.", host),
-		"Try again in a moment.", tooManyWaiting}
+	return &problem{
+		status: http.StatusServiceUnavailable,
+		title:  fmt.Sprintf("Too many requests wait for the app at %s.", host),
+		text:   "Try again in a moment.",
+		reason: tooManyWaiting,
+	}
 }
 
 func brokenAnswer(host string) *problem {
-	return &problem{http.StatusBadGateway, fmt.Sprintf("The app at %s closed the connection without an answer.", host),
-		`The request may have been carried out. "waypoint logs" tells its developers more.`, noAnswer}
+	return &problem{
+		status: http.StatusBadGateway,
+		title:  fmt.Sprintf("The app at %s closed the connection without an answer.", host),
+		text:   `The request may have been carried out. "waypoint logs" tells its developers more.`,
+		reason: noAnswer,
+	}
 }
 
 func invalidBody() *problem {
-	return &problem{http.StatusBadRequest, "The body of the request is incomplete or malformed.", "Send the request again.", ""}
+	return &problem{
+		status: http.StatusBadRequest,
+		title:  "The body of the request is incomplete or malformed.",
+		text:   "Send the request again.",
+	}
 }
 
 func stalledBody(limit time.Duration) *problem {
-	return &problem{http.StatusRequestTimeout, fmt.Sprintf("No more of the request's body has arrived for %s.", limit), "Send the request again.", ""}
+	return &problem{
+		status: http.StatusRequestTimeout,
+		title:  fmt.Sprintf("No more of the request's body has arrived for %s.", limit),
+		text:   "Send the request again.",
+	}
 }
 
 func ambiguousPath() *problem {
-	return &problem{http.StatusBadRequest, "The path can be read in more than one way.",
-		`Send it without "." and "..", and begin it without escaped or doubled slashes.`, ""}
+	return &problem{
+		status: http.StatusBadRequest,
+		title:  "The path can be read in more than one way.",
+		text:   `Send it without "." and "..", and begin it without escaped or doubled slashes.`,
+	}
 }
 
 func otherNetwork(host string, client netip.Addr, known bool) *problem {
@@ -77,40 +115,65 @@ func otherNetwork(host string, client netip.Addr, known bool) *problem {
 	if known {
 		from = fmt.Sprintf("Your address is %s.", client)
 	}
-	return &problem{http.StatusForbidden, fmt.Sprintf("%s is open to certain networks only.", host), from, ""}
+	return &problem{
+		status: http.StatusForbidden,
+		title:  fmt.Sprintf("%s is open to certain networks only.", host),
+		text:   from,
+	}
 }
 
 func needsPassword(host string) *problem {
-	return &problem{http.StatusUnauthorized, fmt.Sprintf("%s needs a user name and a password.", host), "Ask its developers for them.", ""}
+	return &problem{
+		status: http.StatusUnauthorized,
+		title:  fmt.Sprintf("%s needs a user name and a password.", host),
+		text:   "Ask its developers for them.",
+	}
 }
 
 func tooManyPasswords() *problem {
-	return &problem{http.StatusTooManyRequests, "Too many passwords wait to be checked.", "Try again in a moment.", ""}
+	return &problem{
+		status: http.StatusTooManyRequests,
+		title:  "Too many passwords wait to be checked.",
+		text:   "Try again in a moment.",
+	}
 }
 
 func unreadableRules(host string) *problem {
-	return &problem{http.StatusServiceUnavailable, fmt.Sprintf("This server cannot tell who may visit %s.", host),
-		"Try again in a moment. The server's log tells its operators why.", ""}
+	return &problem{
+		status: http.StatusServiceUnavailable,
+		title:  fmt.Sprintf("This server cannot tell who may visit %s.", host),
+		text:   "Try again in a moment. The server's log tells its operators why.",
+	}
 }
 
 func closedMeanwhile(host string) *problem {
-	return &problem{http.StatusServiceUnavailable, fmt.Sprintf("Access to %s has just changed.", host), "Try again.", ""}
+	return &problem{
+		status: http.StatusServiceUnavailable,
+		title:  fmt.Sprintf("Access to %s has just changed.", host),
+		text:   "Try again.",
+	}
 }
 
 func inMaintenance(host string) *problem {
-	return &problem{http.StatusServiceUnavailable, fmt.Sprintf("%s is down for maintenance.", host), "Try again later.", maintenance}
+	return &problem{
+		status: http.StatusServiceUnavailable,
+		title:  fmt.Sprintf("%s is down for maintenance.", host),
+		text:   "Try again later.",
+		reason: maintenance,
+	}
 }
 
-// setHeader sets what is the same for all forms of the problem. A Retry-After that is there stays.
+// setHeader sets the headers that all forms of the problem share. It keeps an existing Retry-After.
 func (p *problem) setHeader(header http.Header) {
 	header.Set("Cache-Control", "no-store")
 	header.Set("X-Content-Type-Options", "nosniff")
-	if (p.status == http.StatusServiceUnavailable || p.status == http.StatusTooManyRequests) && header.Get("Retry-After") == "" {
+	temporary := p.status == http.StatusServiceUnavailable || p.status == http.StatusTooManyRequests
+	if temporary && header.Get("Retry-After") == "" {
 		header.Set("Retry-After", "5")
 	}
 }
 
-// write sends the problem: as a small page to browsers, as text to all others.
+// write sends the problem as a small page to browsers, and as text to all other clients.
 func (p *problem) write(w http.ResponseWriter, r *http.Request) {
 	header := w.Header()
 	p.setHeader(header)

@@ -10,12 +10,16 @@ import (
 	"time"
 )
 
-// serve answers one request. It returns when the whole answer was sent or, for one that
+// serve answers one request. It returns when the whole answer has been sent or, if the request
 // has switched to another protocol, when the connection has ended.
 func (e *Edge) serve(w http.ResponseWriter, r *http.Request) {
 	host := hostOf(r.Host)
-	x := &exchange{edge: e, host: host, route: e.route(host),
-		answer: answer{ResponseWriter: w, last: &e.leaving, started: time.Now()}}
+	x := &exchange{
+		edge:   e,
+		host:   host,
+		route:  e.route(host),
+		answer: answer{ResponseWriter: w, last: &e.leaving, started: time.Now()},
+	}
 	w = &x.answer
 	defer x.end(r)
 	if !x.route.plain() && !x.admit(w, r) {
@@ -28,16 +32,18 @@ func (e *Edge) serve(w http.ResponseWriter, r *http.Request) {
 		Transport:  x,
 		BufferPool: x,
 		ModifyResponse: func(answer *http.Response) error {
-			w.Header()["Content-Type"] = nil // the app's if it has one, and no guess otherwise
+			// The nil value keeps net/http from guessing a type. The proxy adds the app's type if it has one.
+			w.Header()["Content-Type"] = nil
 			switch {
 			case answer.StatusCode < http.StatusContinue:
 				return fmt.Errorf("the app has answered with status %q, which is none", answer.Status)
 			case answer.StatusCode != http.StatusSwitchingProtocols:
 				closeUnread(r, answer.Header)
-			case unread(r):
+			case bodyUnread(r):
 				return errors.New("the app has switched protocols in the middle of the request")
 			default:
-				x.answer.begin(answer.StatusCode) // the proxy writes it to the connection
+				// The proxy writes this answer directly to the connection, without calling WriteHeader.
+				x.answer.begin(answer.StatusCode)
 			}
 			return nil
 		},
@@ -57,23 +63,28 @@ func (e *Edge) serve(w http.ResponseWriter, r *http.Request) {
 	proxy.ServeHTTP(w, r)
 }
 
-// rewrite makes the request for the app: with the host that the client has asked for, and
-// without anything that only proxies may say about a client.
+// rewrite makes the request for the app. It keeps the host that the client has asked for, and removes
+// the headers about the client that only a trusted proxy may send.
 func (e *Edge) rewrite(r *httputil.ProxyRequest) {
-	r.Out.URL.Scheme, r.Out.Host = "http", r.In.Host
-	r.Out.URL.RawQuery = r.In.URL.RawQuery // what is valid is for the app to say
-	if path, _, _ := strings.Cut(r.In.RequestURI, "?"); strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "//") {
-		r.Out.URL.Opaque = path // as the client has written it: "/a%2Fb|c" must not become "/a/b%7Cc"
+	r.Out.URL.Scheme = "http"
+	r.Out.Host = r.In.Host
+	// ReverseProxy has removed the parameters that it cannot parse, but only the app decides what is valid.
+	r.Out.URL.RawQuery = r.In.URL.RawQuery
+	path, _, _ := strings.Cut(r.In.RequestURI, "?")
+	if strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "//") {
+		// The app gets the path as the client has written it: "/a%2Fb|c" must not become "/a/b%7Cc".
+		r.Out.URL.Opaque = path
 	}
-	r.Out.Trailer = r.In.Trailer // they come after the body
+	// The requests share the map, because the values of trailers arrive only after the body.
+	r.Out.Trailer = r.In.Trailer
 	removeOwnCookies(r.Out.Header)
 	client, err := netip.ParseAddrPort(r.In.RemoteAddr)
 	if err == nil && e.trusts(client.Addr()) {
 		r.Out.Header["X-Forwarded-For"] = r.In.Header["X-Forwarded-For"]
 		e.setForwarded(r)
 		for _, name := range []string{"X-Forwarded-Host", "X-Forwarded-Proto"} {
-			if said := r.In.Header[name]; said != nil {
-				r.Out.Header[name] = said
+			if values := r.In.Header[name]; values != nil {
+				r.Out.Header[name] = values
 			}
 		}
 		return
@@ -98,7 +109,7 @@ func (x *exchange) fail(w http.ResponseWriter, r *http.Request, err error) {
 	var p *problem
 	if !errors.As(err, &p) {
 		if r.Context().Err() != nil {
-			panic(http.ErrAbortHandler) // the client has left
+			panic(http.ErrAbortHandler) // The client has left.
 		}
 		x.edge.cfg.Logger.Debug("request failed", "host", r.Host, "error", err)
 		p = brokenAnswer(hostOf(r.Host))

@@ -21,9 +21,9 @@ type answer struct {
 	http.ResponseWriter
 	last    *atomic.Bool // whether the connection ends with this answer
 	started time.Time    // when the request's header had arrived
-	began   time.Time    // when the answer began; zero: there is none
+	began   time.Time    // when the answer began; zero if there is no answer yet
 	status  int
-	bytes   uint64 // of the body
+	bytes   uint64 // how much of the body has been written
 }
 
 // Unwrap is for http.ResponseController.
@@ -32,12 +32,12 @@ func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 // WriteHeader implements http.ResponseWriter.
 func (a *answer) WriteHeader(status int) {
 	if status == http.StatusContinue {
-		return // net/http sends it when the body is read
+		return // Package net/http sends this status by itself when the body is read.
 	}
 	if status >= http.StatusOK {
 		a.begin(status)
 		if a.last.Load() {
-			a.Header().Set("Connection", "close") // with HTTP/2 the client gets a GOAWAY frame
+			a.Header().Set("Connection", "close") // With HTTP/2, the client gets a GOAWAY frame instead.
 		}
 	}
 	a.ResponseWriter.WriteHeader(status)
@@ -50,9 +50,12 @@ func (a *answer) Write(p []byte) (int, error) {
 	return n, err
 }
 
-func (a *answer) begin(status int) { a.status, a.began = status, time.Now() }
+func (a *answer) begin(status int) {
+	a.status = status
+	a.began = time.Now()
+}
 
-// end ends the request's stay at its backend and records how it was answered.
+// end releases the request's backend and records how the request was answered.
 func (x *exchange) end(r *http.Request) {
 	instance := ""
 	if x.backend != nil {
@@ -65,23 +68,32 @@ func (x *exchange) end(r *http.Request) {
 	if x.route.log == nil {
 		return
 	}
-	// A copy, because these are parts of a string with all of the request's first line.
-	method, path := r.Method, r.URL.EscapedPath()
-	method = strings.ToValidUTF8(method[:min(len(method), maxMethod)], "?") // with HTTP/2 it can be anything
+	method := r.Method[:min(len(r.Method), maxMethod)]
+	method = strings.ToValidUTF8(method, "?") // With HTTP/2, a method can contain any bytes.
+	path := r.URL.EscapedPath()
 	path = path[:min(len(path), maxPath)]
+	// The concatenation copies both with one allocation. The originals are parts of the request's whole first
+	// line, which the log must not keep in memory.
 	text := method + path
 	client, _ := x.edge.clientAddr(r)
 	x.route.log.Add(&logspb.Request{
-		Method: text[:len(method)], Path: text[len(method):], Host: x.route.host, Client: client.String(),
-		Status: uint32(x.answer.status), Bytes: x.answer.bytes, DurationNs: int64(time.Since(x.answer.started)),
-		InstanceId: instance, Failure: x.failure,
+		Method:     text[:len(method)],
+		Path:       text[len(method):],
+		Host:       x.route.host,
+		Client:     client.String(),
+		Status:     uint32(x.answer.status),
+		Bytes:      x.answer.bytes,
+		DurationNs: int64(time.Since(x.answer.started)),
+		InstanceId: instance,
+		Failure:    x.failure,
 	})
 }
 
-// clientAddr returns the IP address of a request's client: the last one that is not a trusted
-// proxy's. If a proxy has written something else in its place, it returns that proxy's, and false.
+// clientAddr returns the IP address of a request's client, which is the last hop that is not a trusted proxy.
+// If a trusted proxy has named its client by something other than an address, clientAddr returns the address of
+// the proxy, and false.
 func (e *Edge) clientAddr(r *http.Request) (client netip.Addr, known bool) {
-	remote, _ := netip.ParseAddrPort(r.RemoteAddr) // net/http has made it
+	remote, _ := netip.ParseAddrPort(r.RemoteAddr) // Package net/http has made this address, so it is valid.
 	client = remote.Addr().Unmap().WithZone("")
 	hops := r.Header["X-Forwarded-For"]
 	if len(hops) == 0 || !e.trusts(client) {
@@ -91,13 +103,13 @@ func (e *Edge) clientAddr(r *http.Request) (client netip.Addr, known bool) {
 	for i := len(hops) - 1; i >= 0 && e.trusts(client); i-- {
 		hop, err := netip.ParseAddr(strings.TrimSpace(hops[i]))
 		if err != nil {
-			withPort, err := netip.ParseAddrPort(strings.TrimSpace(hops[i])) // as Azure's gateways write it
+			withPort, err := netip.ParseAddrPort(strings.TrimSpace(hops[i])) // Azure's gateways add the port.
 			if err != nil {
 				return client, false
 			}
 			hop = withPort.Addr()
 		}
-		client = hop.Unmap().WithZone("") // which could be any text
+		client = hop.Unmap().WithZone("") // The zone is dropped, because it could be any text.
 	}
 	return client, true
 }

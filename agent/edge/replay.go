@@ -15,14 +15,14 @@ const maxReplay = 64 << 10
 
 var errNotKept = errors.New("the request's body is too large to be sent again")
 
-// replay lets several attempts read the body of a request from its beginning. A nil replay
-// is that of a request without a body.
+// replay lets several attempts read the body of a request from its beginning. A request
+// without a body has a nil replay.
 type replay struct {
 	mu   sync.Mutex
 	from io.Reader
 	kept []byte
-	read int64 // bytes read so far; more than kept if the body is too large
-	err  error // what from has ended with
+	read int64 // bytes read so far; more than len(kept) if the body is too large to be kept
+	err  error // the error with which reading from the client has ended
 }
 
 func newReplay(body io.Reader) *replay {
@@ -70,12 +70,13 @@ func (b *replayReader) Read(p []byte) (int, error) {
 		b.at += int64(n)
 		return n, nil
 	case b.at != r.read:
-		return 0, errNotKept // an earlier attempt has read on
+		return 0, errNotKept // An earlier attempt has read bytes that were not kept.
 	case r.err != nil:
 		return 0, r.err
 	}
 	var n int
-	err := task.Protect(func() (err error) { // http.Transport reads in a goroutine of its own
+	// http.Transport reads in a goroutine of its own, where a panic would end the node.
+	err := task.Protect(func() (err error) {
 		n, err = r.from.Read(p)
 		return err
 	})
@@ -85,7 +86,8 @@ func (b *replayReader) Read(p []byte) (int, error) {
 		r.kept = nil
 	}
 	r.read += int64(n)
-	b.at, r.err = r.read, err
+	b.at = r.read
+	r.err = err
 	return n, err
 }
 

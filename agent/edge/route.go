@@ -13,14 +13,14 @@ import (
 	"waypoint/fsm/state"
 )
 
-// route is where requests for a host, or for one of its paths, go. It never changes: a new one replaces it.
+// route is where requests for a host, or for one of its paths, go. It never changes: a new route replaces it.
 type route struct {
 	host     string
-	path     string                // empty: the route is that of the host
-	paths    []*hostnamepb.Path    // of the host; they have routes of their own
+	path     string                // empty for the route of the host itself
+	paths    []*hostnamepb.Path    // the host's paths, which have routes of their own
 	redirect string                // the host that clients are sent on to
 	site     *site                 // nil: requests are just passed on
-	numbered bool                  // the host is that of a single deployment
+	numbered bool                  // the host names one deployment by its number
 	app      *app                  // nil: the host is unknown
 	log      *accesslog.Deployment // nil: there is no deployment
 	backends []*backend            // the ready instances
@@ -34,10 +34,10 @@ type app struct {
 	ref     *apppb.Ref
 	waiting atomic.Int32 // requests that wait for a ready instance
 	metrics *appMetrics
-	site    *site // kept here, since it knows the passwords that have matched; guarded by Edge.mu
+	site    *site // outlives routes, because it caches the passwords that have matched; guarded by Edge.mu
 }
 
-// route returns the current route of a host, which one of its paths may follow: "example.com/api".
+// route returns the current route of a host. The host may be followed by one of its paths: "example.com/api".
 func (e *Edge) route(host string) *route {
 	e.mu.RLock()
 	r := e.routes[host]
@@ -51,7 +51,10 @@ func (e *Edge) route(host string) *route {
 		return r
 	}
 	r = e.findRoute(host)
-	if (r.problem == nil || len(r.paths) > 0) && (r.site == nil || !r.site.broken) { // there are endless hosts with a problem
+	// Routes with a problem are not cached, because clients can ask for endless unknown hosts.
+	leadsSomewhere := r.problem == nil || len(r.paths) > 0
+	rulesBroken := r.site != nil && r.site.broken
+	if leadsSomewhere && !rulesBroken {
 		e.routes[host] = r
 	}
 	return r
@@ -68,20 +71,24 @@ func (e *Edge) findRoute(name string) *route {
 		r.problem = unknownHost(name)
 		return r
 	}
-	r.app, r.redirect, r.numbered = e.app(ref), hostname.GetRedirect(), sequence != 0
+	r.app = e.app(ref)
+	r.redirect = hostname.GetRedirect()
+	r.numbered = sequence != 0
 	r.site = r.app.currentSite(tx, &e.cfg)
-	if len(hostname.GetPaths()) > 0 && !r.numbered && r.path == "" && tx.HostOf(hostname) != "" {
+	isMainRoute := !r.numbered && r.path == ""
+	if isMainRoute && len(hostname.GetPaths()) > 0 && tx.HostOf(hostname) != "" {
 		r.paths = hostname.GetPaths()
 	}
 	d := tx.ServingDeployment(ref)
 	if r.numbered {
 		d = tx.DeploymentNumbered(ref, sequence)
 	}
-	assigned := state.IsLabel(hostname.GetName()) && r.path == ""
+	// A name in the cluster's domain leads only to a deployment that wants such a name.
+	inClusterDomain := state.IsLabel(hostname.GetName()) && r.path == ""
 	switch {
 	case d == nil || d.GetStatus() == deploymentpb.Status_STATUS_DESTROYED:
 		r.problem = noDeployment(name, sequence)
-	case assigned && !state.HasHostname(d) || !state.Served(d):
+	case inClusterDomain && !state.HasHostname(d), !state.Served(d):
 		r.problem = unknownHost(name)
 	}
 	if r.problem != nil {
@@ -120,12 +127,12 @@ func (e *Edge) app(ref *apppb.Ref) *app {
 	return a
 }
 
-// backend returns the backend of an instance, whose row may be newer than the last one.
+// backend returns the backend of an instance, and updates it with the instance's row.
 // The caller has locked e.mu.
 func (e *Edge) backend(instance *deploymentpb.Instance) *backend {
 	b := e.backends[instance.GetId()]
 	if b == nil {
-		b = &backend{id: instance.GetId(), turns: make(chan struct{}, maxTurns)}
+		b = &backend{id: instance.GetId(), dials: make(chan struct{}, maxDials)}
 		e.backends[b.id] = b
 	}
 	b.update(instance)
@@ -141,11 +148,11 @@ func hostOf(text string) string {
 	return strings.ToLower(strings.TrimSuffix(text, "."))
 }
 
-// soonest returns when the first backend that is set aside may be tried again.
-func (r *route) soonest(now time.Time) time.Duration {
-	wait := maxAside
+// untilRetry returns the time until the first backend that has failed may be tried again.
+func (r *route) untilRetry(now time.Time) time.Duration {
+	wait := maxBackoff
 	for _, b := range r.backends {
-		wait = min(wait, b.asideUntil().Sub(now))
+		wait = min(wait, b.retryTime().Sub(now))
 	}
 	return max(wait, time.Millisecond)
 }

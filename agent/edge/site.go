@@ -13,7 +13,7 @@ import (
 	"waypoint/fsm/state"
 )
 
-// site is a row of the state, made ready for requests.
+// site holds the rules for the hostnames of an app, parsed from their row in the state.
 type site struct {
 	row      *hostnamepb.Site
 	networks []netip.Prefix
@@ -21,18 +21,20 @@ type site struct {
 	broken   bool   // the row could not be read, so nobody gets in
 }
 
-// currentSite returns nil if the app has none. The caller has locked Edge.mu.
+// currentSite returns the app's site, or nil if the app has no rules. The caller has locked Edge.mu.
 func (a *app) currentSite(tx *state.Tx, cfg *Config) *site {
 	row := tx.Site(a.ref)
 	switch {
 	case row == nil:
 		a.site = nil
 	case a.site == nil || a.site.row != row || a.site.broken:
-		var err error
-		if a.site, err = readSite(row, cfg); err != nil {
-			cfg.Logger.Error("cannot read the rules of a url block", "project", a.ref.GetProject(), "app", a.ref.GetApp(), "error", err)
-			a.site = &site{row: row, broken: true}
+		parsed, err := readSite(row, cfg)
+		if err != nil {
+			cfg.Logger.Error("cannot read the rules of a url block",
+				"project", a.ref.GetProject(), "app", a.ref.GetApp(), "error", err)
+			parsed = &site{row: row, broken: true}
 		}
+		a.site = parsed
 	}
 	return a.site
 }
@@ -62,7 +64,8 @@ func (r *route) plain() bool {
 	return r.site == nil && !r.private && r.redirect == "" && r.path == "" && len(r.paths) == 0
 }
 
-// admit leads the request to the route of its path, and reports whether it may go to an instance. If not, it has answered.
+// admit changes to the route of the request's path, and reports whether the request may go to an instance.
+// If not, admit has answered the request.
 func (x *exchange) admit(w http.ResponseWriter, r *http.Request) bool {
 	if x.route.redirect != "" {
 		x.redirect(w, r)
@@ -76,11 +79,11 @@ func (x *exchange) admit(w http.ResponseWriter, r *http.Request) bool {
 		x.refuse(w, r, p)
 		return false
 	}
-	return !x.route.private || x.edge.admit(w, r, x.host)
+	return !x.route.private || x.edge.admitPrivate(w, r, x.host)
 }
 
-// check returns why the site keeps a request from its app, nil if it does not. Those whom the networks keep out cannot try
-// passwords.
+// check returns why the site keeps a request from its app, or nil if the request may pass. It checks the networks
+// first, so that clients outside of them cannot try passwords.
 func (x *exchange) check(w http.ResponseWriter, r *http.Request) *problem {
 	s := x.route.site
 	if s.broken {
@@ -88,7 +91,8 @@ func (x *exchange) check(w http.ResponseWriter, r *http.Request) *problem {
 	}
 	if len(s.networks) > 0 {
 		client, known := x.edge.clientAddr(r)
-		if !known || !slices.ContainsFunc(s.networks, func(n netip.Prefix) bool { return n.Contains(client) }) {
+		allowed := known && slices.ContainsFunc(s.networks, func(n netip.Prefix) bool { return n.Contains(client) })
+		if !allowed {
 			return otherNetwork(x.host, client, known)
 		}
 	}
@@ -109,12 +113,13 @@ func (s *site) restricts() bool {
 	return s != nil && (s.broken || s.users != nil || len(s.networks) > 0)
 }
 
-// follow takes the newest route of a request that was admitted, and returns why it cannot go there. The app may have been
-// closed while the request waited.
+// follow changes an admitted request to the newest route, and returns why the request cannot take this route.
+// The app may have restricted its visitors while the request waited.
 func (x *exchange) follow(newest *route) *problem {
 	before := x.route
 	x.route = newest
-	if newest.site.restricts() && (!before.site.restricts() || before.app != newest.app) {
+	wasChecked := before.site.restricts() && before.app == newest.app
+	if newest.site.restricts() && !wasChecked {
 		return closedMeanwhile(x.host)
 	}
 	return newest.problem
@@ -138,24 +143,27 @@ func (x *exchange) refuse(w http.ResponseWriter, r *http.Request, p *problem) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Length", strconv.Itoa(len(page)))
 	w.WriteHeader(p.status)
-	_, _ = io.WriteString(w, page) // the client has left
+	_, _ = io.WriteString(w, page) // It fails only if the client has left.
 }
 
-// redirect sends a client to the same path and query at the route's other host: over HTTPS, unless it is one of this cluster that
-// visitors reach without.
+// redirect sends a client to the same path and query at the route's other host. The location uses HTTPS, unless
+// this cluster serves the other host and its visitors use plain HTTP.
 func (x *exchange) redirect(w http.ResponseWriter, r *http.Request) {
-	e, host := x.edge, x.route.redirect
+	host := x.route.redirect
 	base := "https://" + host + "/"
-	known, _ := e.cfg.Store.Read().FindHost(host)
-	// The domains of other projects do not count: any project can add one, also one that leads to a site elsewhere.
-	if known != nil && (state.IsLabel(known.GetName()) || known.GetApp().GetProject() == x.route.app.ref.GetProject()) {
-		url := e.URL(host)
-		if proxyHasTLS := r.TLS == nil && e.secure(r); !proxyHasTLS || strings.HasPrefix(url, "https:") {
+	known, _ := x.edge.cfg.Store.Read().FindHost(host)
+	// The domains of other projects do not count, because any project can add a domain, even a domain that
+	// leads to a server elsewhere.
+	sameProject := known.GetApp().GetProject() == x.route.app.ref.GetProject()
+	if known != nil && (state.IsLabel(known.GetName()) || sameProject) {
+		url := x.edge.URL(host)
+		proxyHasTLS := r.TLS == nil && x.edge.secure(r)
+		if !proxyHasTLS || strings.HasPrefix(url, "https:") {
 			base = url
 		}
 	}
 	target := r.RequestURI
-	if !strings.HasPrefix(target, "/") { // a whole URL, as clients send it to proxies
+	if !strings.HasPrefix(target, "/") { // The client has sent a whole URL, as it does to a proxy.
 		target = r.URL.RequestURI()
 	}
 	w.Header().Set("Location", base+strings.TrimPrefix(target, "/"))

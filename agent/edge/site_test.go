@@ -271,7 +271,7 @@ func TestGuessingTakesAFifthOfTheTimeAndLetsOthersIn(t *testing.T) {
 		var guessing sync.WaitGroup
 		never := func() bool { return false }
 		slow := func() { hashed.Add(1); <-time.After(cost) }
-		for i := range maxHashesOfOne + 10 {
+		for i := range maxHashesPerClient + 10 {
 			guessing.Go(func() {
 				if !h.run(context.Background(), netip.MustParseAddr(fmt.Sprintf("2001:db8::%x", i)), never, slow) {
 					refused.Add(1)

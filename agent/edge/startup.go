@@ -11,10 +11,10 @@ import (
 // certificate or rule.
 //
 // For the first Config.Wait, whole connections are held, since a TLS handshake needs the state too. A node that takes
-// longer, usually for lack of a quorum, serves the hosts that it knows and holds the requests for others.
+// longer, usually for lack of a quorum, serves the hosts that it knows and holds the requests for other hosts.
 type startup struct {
 	caughtUp <-chan struct{}
-	waiting  atomic.Int32 // requests
+	waiting  atomic.Int32 // the number of requests that are held
 }
 
 // over reports whether the node has caught up.
@@ -40,7 +40,7 @@ func (s *startup) await(ctx context.Context, deadline time.Time) {
 	}
 }
 
-// awaitRoute reports whether a request can be answered from the state, if necessary after waiting for it. An outdated
+// awaitRoute reports whether a request can be answered from the state, and waits for the state if needed. An outdated
 // state must not make the edge say that an app does not exist.
 func (e *Edge) awaitRoute(r *http.Request) bool {
 	if e.startup.over() || e.route(hostOf(r.Host)).problem == nil {

@@ -7,8 +7,8 @@ import (
 )
 
 // maxUnsent bounds what the kernel keeps of a transfer until the other side has room for it,
-// in bytes. Without a bound that is megabytes, and a Write waits until a third of them is
-// gone: then one that plays music while it arrives would seem to have stalled.
+// in bytes. Without a bound the kernel keeps megabytes, and a Write waits until a third of them is
+// gone. A client that plays music while it arrives would then seem to have stalled.
 const maxUnsent = 128 << 10
 
 // tuneConn applies maxUnsent to a connection, and makes it end soon after the other machine is lost.

@@ -23,35 +23,44 @@ const (
 var errBodyUnwanted = errors.New("the app does not want the request's body")
 
 // upload sends a request with a body in a goroutine of its own, because the app may answer before it has
-// read that. It is the body. A nil upload is that of a request without one.
+// read the body. The upload also serves as the body of the request that it sends. A request without a body
+// has a nil upload.
 type upload struct {
 	io.ReadCloser
-	expects bool                  // the first Read waits for wanted
-	wanted  chan bool             // of capacity 1
-	broken  atomic.Pointer[error] // of a Read
+	expects bool                  // the request has "Expect: 100-continue", so the first Read waits for wanted
+	wanted  chan bool             // receives whether the app wants the body
+	broken  atomic.Pointer[error] // the error of reading the body from the client
 	done    chan struct{}         // closed when err is final
 	err     error                 // nil only if the whole request was sent
 }
 
 func startUpload(conn *appConn, out *http.Request, body io.ReadCloser) *upload {
-	u := &upload{ReadCloser: body, wanted: make(chan bool, 1), done: make(chan struct{}), err: io.ErrUnexpectedEOF,
-		expects: httpguts.HeaderValuesContainsToken(out.Header["Expect"], "100-continue")}
+	u := &upload{
+		ReadCloser: body,
+		expects:    httpguts.HeaderValuesContainsToken(out.Header["Expect"], "100-continue"),
+		wanted:     make(chan bool, 1),
+		done:       make(chan struct{}),
+		err:        io.ErrUnexpectedEOF,
+	}
 	request := *out
 	request.Body = u
 	task.Start(func() {
 		defer close(u.done)
-		if u.err = conn.send(&request); u.err == nil {
+		u.err = conn.send(&request)
+		if u.err == nil {
 			return
 		}
-		// Request.Write hides the kinds of errors.
-		_, failed := conn.sent()
-		if broken := u.broken.Load(); broken != nil {
-			u.err = *broken
-		} else if failed != nil {
-			u.err = failed
+		// Request.Write hides the kinds of errors, so the original error of reading or writing replaces its error.
+		_, writeErr := conn.sent()
+		if readErr := u.broken.Load(); readErr != nil {
+			u.err = *readErr
+		} else if writeErr != nil {
+			u.err = writeErr
 		}
-		// An app that has closed the connection may have answered before. Any other one would wait for the rest.
-		if !errors.Is(u.err, errBodyUnwanted) && !errors.Is(failed, syscall.EPIPE) && !errors.Is(failed, syscall.ECONNRESET) {
+		// An app that has refused the body or closed the connection may have answered, and its answer must stay
+		// readable. Any other app would wait for the rest of the body, so its connection is closed.
+		closedByApp := errors.Is(writeErr, syscall.EPIPE) || errors.Is(writeErr, syscall.ECONNRESET)
+		if !closedByApp && !errors.Is(u.err, errBodyUnwanted) {
 			conn.Close()
 		}
 	}, func(error) { conn.Close() })
@@ -81,7 +90,7 @@ func (u *upload) isWanted() bool {
 	}
 }
 
-// proceed tells a body that waits for the app whether it is sent. The first call counts.
+// proceed tells a body that waits for the app whether to be sent. Only the first call counts.
 func (u *upload) proceed(wanted bool) {
 	if u != nil {
 		select {

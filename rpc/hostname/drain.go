@@ -26,9 +26,9 @@ type Edge interface {
 	URL(host string) string
 	// Ticket returns a URL that opens a private host.
 	Ticket(host string) (string, error)
-	// Drain waits until no requests are left, for at most protocol.DrainTimeout, and
+	// DrainRequests waits until no requests are left, for at most protocol.DrainTimeout, and
 	// returns how many are left.
-	Drain(ctx context.Context, req *nodepb.DrainRequest) (uint32, error)
+	DrainRequests(ctx context.Context, req *nodepb.DrainRequest) (uint32, error)
 }
 
 // Drain waits until no node has requests at the instances of a deployment, and they have no scheduled runs.
@@ -96,7 +96,7 @@ func (s *Service) drainNodes(ctx context.Context, tx *state.Tx, ask *nodepb.Drai
 
 func (s *Service) drainNode(ctx context.Context, nodeID string, req *nodepb.DrainRequest) (uint32, error) {
 	if nodeID == s.cfg.NodeID {
-		return s.cfg.Edge.Drain(ctx, req)
+		return s.cfg.Edge.DrainRequests(ctx, req)
 	}
 	ctx, cancel := context.WithTimeout(ctx, protocol.DrainTimeout+answerTime)
 	defer cancel()

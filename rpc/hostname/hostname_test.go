@@ -41,7 +41,7 @@ func (e *edge) URL(host string) string { return "http://" + host + ":9704/" }
 
 func (e *edge) Ticket(host string) (string, error) { return e.URL(host) + "?ticket", nil }
 
-func (e *edge) Drain(context.Context, *nodepb.DrainRequest) (uint32, error) {
+func (e *edge) DrainRequests(context.Context, *nodepb.DrainRequest) (uint32, error) {
 	return e.requests.Load(), nil
 }
 

@@ -91,7 +91,7 @@ type Tunnels interface {
 
 // Edge is this node's URL service.
 type Edge interface {
-	Drain(ctx context.Context, req *nodepb.DrainRequest) (requests uint32, err error)
+	DrainRequests(ctx context.Context, req *nodepb.DrainRequest) (requests uint32, err error)
 }
 
 // Requests are those that this node's URL service has answered.
@@ -259,7 +259,7 @@ func (s *Service) Connect(ctx context.Context, req *nodepb.ConnectRequest) (*nod
 
 // Drain waits until this node's URL service has no more requests at some instances.
 func (s *Service) Drain(ctx context.Context, req *nodepb.DrainRequest) (*nodepb.DrainResponse, error) {
-	requests, err := s.cfg.Edge.Drain(ctx, req)
+	requests, err := s.cfg.Edge.DrainRequests(ctx, req)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,6 @@
 // Package accesslog keeps the newest requests that a node's URL service has answered, for
-// each deployment, in bounded memory. The lines that apps write have no part in it, so
-// that many requests cannot displace them.
+// each deployment, in bounded memory. The lines that apps write are kept elsewhere, so
+// that many requests cannot displace those lines.
 //
 // It must not know how requests are answered.
 package accesslog
@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	totalBytes = 16 << 20 // of all deployments
-	maxBytes   = 4 << 20  // of one
-	// A reader that follows gets a batch when so many requests wait for it, or after
+	totalBytes = 16 << 20 // the memory for all deployments
+	maxBytes   = 4 << 20  // the memory for one deployment
+	// A reader that follows gets a batch when batchLines requests wait for it, or after
 	// batchPause, so that a busy app does not wake it for each request.
 	batchLines = 500
 	batchPause = 100 * time.Millisecond
@@ -29,7 +29,8 @@ const (
 
 // Log has the requests for all deployments. The zero value is empty.
 type Log struct {
-	// Collect gets each request, without an instance, and must not block. It may be nil. Set it before any other use.
+	// Collect is called with each request and an empty instance ID, and must not block. It may be nil. Set it
+	// before any other use of the log.
 	Collect func(deploymentID, instanceID string, lines ...*logspb.Line)
 
 	mu          sync.Mutex
@@ -41,12 +42,12 @@ type Log struct {
 type Deployment struct {
 	log  *Log
 	id   string
-	mu   sync.Mutex // keeps the lines in the order of their seqs
+	mu   sync.Mutex // keeps the lines in the order of their sequence numbers
 	ring *logs.Ring
 	line [1]*logspb.Line // saves an allocation for each request
 }
 
-// Deployment returns the requests for the deployment with the ID, which must exist.
+// Deployment returns the requests for the deployment with the ID. The deployment must exist in the state.
 func (l *Log) Deployment(id string) *Deployment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,8 +79,10 @@ func (d *Deployment) Add(request *logspb.Request) {
 	line := &logspb.Line{Source: logspb.Source_SOURCE_EDGE, Request: request}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	line.Seq, line.Time = d.ring.Last()+1, clock.Now().UnixNano()
-	if d.ring.Append(line) && d.log.Collect != nil {
+	line.Seq = d.ring.Last() + 1
+	line.Time = clock.Now().UnixNano()
+	appended := d.ring.Append(line)
+	if appended && d.log.Collect != nil {
 		d.line[0] = line
 		d.log.Collect(d.id, "", d.line[:]...)
 	}
