@@ -197,6 +197,8 @@ func manyMethods() map[string]string {
 		"rpc/node.Service":            "a method for each call that nodes make to each other",
 		"rpc/rpctest.Fixture":         "what the tests of all services need of a node",
 		"test/sessiontest.Node":       "what a node does with instances, and with their exec sessions",
+
+		"runner/plugin/docker/engine.Engine": "one connection, with each call that adds something to that of Docker's client",
 	}
 }
 

@@ -23,8 +23,8 @@ import (
 // StopSeconds is the time between SIGTERM and SIGKILL. The entrypoint kills its command after 25 seconds.
 const StopSeconds = 30
 
-// Containers returns the containers with these labels, running or not, by their number. Those of services
-// are not among them: the swarm looks after them.
+// Containers returns the containers with these labels, running or not, sorted by their instance numbers. It leaves out
+// the containers of services, because the swarm looks after them.
 func (e *Engine) Containers(ctx context.Context, labels map[string]string) ([]container.Summary, error) {
 	found, err := e.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: WithLabels(labels)})
 	if err != nil {
@@ -35,7 +35,7 @@ func (e *Engine) Containers(ctx context.Context, labels map[string]string) ([]co
 	return list, nil
 }
 
-// InstanceNumber returns the number of a container in its deployment, from 1.
+// InstanceNumber returns the number of a container in its deployment, from 1, or 0 for any other container.
 func InstanceNumber(c container.Summary) int {
 	n, err := strconv.Atoi(c.Labels[LabelInstance])
 	if err != nil {
@@ -70,8 +70,11 @@ func MountsOf(c container.Summary) []mount.Mount {
 	return all
 }
 
-// CreateContainer creates a container, and first those of its volumes that are missing: Podman would make them without their labels.
-func (e *Engine) CreateContainer(ctx context.Context, options client.ContainerCreateOptions) (client.ContainerCreateResult, error) {
+// CreateContainer creates a container. It first creates the container's missing volumes, because Podman would create
+// them without their labels.
+func (e *Engine) CreateContainer(
+	ctx context.Context, options client.ContainerCreateOptions,
+) (client.ContainerCreateResult, error) {
 	for _, m := range options.HostConfig.Mounts {
 		if m.Source == "" || m.VolumeOptions == nil || len(m.VolumeOptions.Labels) == 0 {
 			continue
@@ -94,26 +97,29 @@ func (e *Engine) StartContainers(ctx context.Context, list []container.Summary) 
 			return errs.New(errs.Invalid, "start container %s: %w", ContainerName(c), err)
 		}
 		if c.Labels[LabelNames] != "" {
-			ownHosts(ctx, e, c.ID)
+			makeHostsWritable(ctx, e, c.ID)
 		}
 		return nil
 	})
 }
 
-// StopContainers stops containers and waits until they have ended. It ignores those that are gone.
+// StopContainers stops containers and waits until they have ended. It ignores containers that are gone.
 func (e *Engine) StopContainers(ctx context.Context, list []container.Summary) error {
 	return Each(list, func(c container.Summary) error {
-		if _, err := e.ContainerStop(ctx, c.ID, client.ContainerStopOptions{}); err != nil && !errdefs.IsNotFound(err) {
+		_, err := e.ContainerStop(ctx, c.ID, client.ContainerStopOptions{})
+		if err != nil && !errdefs.IsNotFound(err) {
 			return errs.New(errs.Unavailable, "stop container %s: %w", ContainerName(c), err)
 		}
 		return nil
 	})
 }
 
-// RemoveContainers removes containers and the volumes without a name that they have made, unless the project has taken one over.
+// RemoveContainers removes containers. Their anonymous volumes are removed with them, unless the project has taken
+// one of these volumes over.
 func (e *Engine) RemoveContainers(ctx context.Context, list []container.Summary) error {
 	return Each(list, func(c container.Summary) error {
-		_, err := e.ContainerRemove(ctx, c.ID, client.ContainerRemoveOptions{RemoveVolumes: !hasProjectVolume(ctx, e, c), Force: true})
+		options := client.ContainerRemoveOptions{RemoveVolumes: !hasProjectVolume(ctx, e, c), Force: true}
+		_, err := e.ContainerRemove(ctx, c.ID, options)
 		if err != nil && !errdefs.IsNotFound(err) {
 			return errs.New(errs.Unavailable, "remove container %s: %w", ContainerName(c), err)
 		}
@@ -124,7 +130,8 @@ func (e *Engine) RemoveContainers(ctx context.Context, list []container.Summary)
 // anonymousName matches the names that an engine gives to anonymous volumes.
 var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
-// AnonymousMounts returns the mounts of a container's anonymous volumes, also of those that it has taken over.
+// AnonymousMounts returns the mounts of a container's anonymous volumes, including volumes that the container has taken
+// over from an earlier version.
 func AnonymousMounts(c container.Summary) []mount.Mount {
 	return slices.DeleteFunc(MountsOf(c), func(m mount.Mount) bool {
 		return m.Type != mount.TypeVolume || !anonymousName.MatchString(m.Source)
@@ -140,30 +147,43 @@ func hasProjectVolume(ctx context.Context, e *Engine, c container.Summary) bool 
 }
 
 // Exec runs a command in a container, and returns its exit code.
-func (e *Engine) Exec(ctx context.Context, id string, options client.ExecCreateOptions, stdout, stderr io.Writer) (code int, err error) {
-	defer func() {
-		if err != nil && ctx.Err() != nil {
-			err = context.Cause(ctx)
-		} else if err != nil {
-			err = errs.New(errs.Unavailable, "run a command in a container: %w", err)
-		}
-	}()
-	options.AttachStdout, options.AttachStderr = true, true
-	made, err := e.ExecCreate(ctx, id, options)
+func (e *Engine) Exec(
+	ctx context.Context, id string, options client.ExecCreateOptions, stdout, stderr io.Writer,
+) (int, error) {
+	code, err := e.exec(ctx, id, options, stdout, stderr)
+	switch {
+	case err == nil:
+		return code, nil
+	case ctx.Err() != nil:
+		return code, context.Cause(ctx)
+	}
+	return code, errs.New(errs.Unavailable, "run a command in a container: %w", err)
+}
+
+// exec is Exec with the errors of the client.
+func (e *Engine) exec(
+	ctx context.Context, id string, options client.ExecCreateOptions, stdout, stderr io.Writer,
+) (int, error) {
+	options.AttachStdout = true
+	options.AttachStderr = true
+	created, err := e.ExecCreate(ctx, id, options)
 	if err != nil {
 		return 0, err
 	}
-	attached, err := e.ExecAttach(ctx, made.ID, client.ExecAttachOptions{})
+	attached, err := e.ExecAttach(ctx, created.ID, client.ExecAttachOptions{})
 	if err != nil {
 		return 0, err
 	}
 	defer attached.Close()
-	defer context.AfterFunc(ctx, attached.Close)()
+	stopWatching := context.AfterFunc(ctx, attached.Close)
+	defer stopWatching()
 	if _, err := stdcopy.StdCopy(stdout, stderr, attached.Reader); err != nil {
 		return 0, err
 	}
-	for pause := backoff.New(10*time.Millisecond, time.Second); ; {
-		found, err := e.ExecInspect(ctx, made.ID, client.ExecInspectOptions{})
+	// The output can end before the engine has noticed that the command has exited.
+	pause := backoff.New(10*time.Millisecond, time.Second)
+	for {
+		found, err := e.ExecInspect(ctx, created.ID, client.ExecInspectOptions{})
 		if err != nil || !found.Running {
 			return found.ExitCode, err
 		}

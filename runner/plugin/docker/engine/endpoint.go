@@ -22,19 +22,26 @@ import (
 
 // Endpoint is how the Docker CLI reaches its engine.
 type Endpoint struct {
-	Host       string // such as "unix:///var/run/docker.sock"
-	Context    string // name of the CLI's context; empty: the default one
-	certs      string // directory that may have ca.pem, cert.pem and key.pem; empty: no TLS
-	skipVerify bool
+	Host    string // the engine's address, such as "unix:///var/run/docker.sock"
+	Context string // the name of the CLI's context; empty for the default context
+
+	certs      string // the directory that may have ca.pem, cert.pem and key.pem; empty without TLS
+	skipVerify bool   // the engine's certificate is not checked
 }
 
-// ConfigDir returns the directory of the Docker CLI's configuration, or "".
+// IsSocket reports whether the engine is reached by a Unix socket, so that it is on this machine.
+func (at Endpoint) IsSocket() bool { return strings.HasPrefix(at.Host, "unix://") }
+
+// ConfigDir returns the directory of the Docker CLI's configuration, or "" if the user has no home directory.
 func ConfigDir() string {
-	dir := os.Getenv("DOCKER_CONFIG")
-	if home, err := os.UserHomeDir(); dir == "" && err == nil {
-		return filepath.Join(home, ".docker")
+	if dir := os.Getenv("DOCKER_CONFIG"); dir != "" {
+		return dir
 	}
-	return dir
+	home, err := os.UserHomeDir()
+	if err != nil {
+		return ""
+	}
+	return filepath.Join(home, ".docker")
 }
 
 // findEndpoint finds the engine as the Docker CLI does: in DOCKER_HOST or in the selected context.
@@ -43,30 +50,35 @@ func findEndpoint() (Endpoint, error) {
 	dir := ConfigDir()
 	if at.Host == "" && dir != "" {
 		var err error
-		if at, err = contextEndpoint(dir); err != nil {
+		at, err = contextEndpoint(dir)
+		if err != nil {
 			return at, errs.New(errs.Invalid, "read the Docker CLI's context: %w; set DOCKER_HOST instead", err)
 		}
 	}
 	if at.Context == "" {
-		at.certs, at.skipVerify = os.Getenv(client.EnvOverrideCertPath), os.Getenv(client.EnvTLSVerify) == ""
+		// The default context takes its settings for TLS from the environment.
+		at.certs = os.Getenv(client.EnvOverrideCertPath)
+		at.skipVerify = os.Getenv(client.EnvTLSVerify) == ""
 		if !at.skipVerify || os.Getenv("DOCKER_TLS") != "" {
 			at.certs = cmp.Or(at.certs, dir, "/")
 		}
 	}
 	if strings.HasPrefix(at.Host, "ssh://") {
-		return at, errs.New(errs.Invalid, "cannot use the Docker engine at %s through SSH: start \"waypoint runner agent\" on that machine and add -remote", at.Host)
+		return at, errs.New(errs.Invalid, "cannot use the Docker engine at %s through SSH: "+
+			"start \"waypoint runner agent\" on that machine and add -remote", at.Host)
 	}
 	at.Host = cmp.Or(at.Host, client.DefaultDockerHost)
 	return at, nil
 }
 
-// contextEndpoint returns the endpoint of the context that is selected in the CLI's directory. It is empty for the
-// default one.
+// contextEndpoint returns the endpoint of the context that is selected in the CLI's directory. For the default context
+// it returns the zero value.
 func contextEndpoint(dir string) (Endpoint, error) {
 	name := os.Getenv("DOCKER_CONTEXT")
 	if name == "" {
 		var config struct{ CurrentContext string }
-		if err := readJSON(filepath.Join(dir, "config.json"), &config); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		err := readJSON(filepath.Join(dir, "config.json"), &config)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return Endpoint{}, err
 		}
 		name = config.CurrentContext
@@ -80,14 +92,17 @@ func contextEndpoint(dir string) (Endpoint, error) {
 			SkipTLSVerify bool
 		}
 	}
+	// The CLI names the directories of a context after the hash of the context's name.
 	sum := sha256.Sum256([]byte(name))
 	id := hex.EncodeToString(sum[:])
 	if err := readJSON(filepath.Join(dir, "contexts", "meta", id, "meta.json"), &meta); err != nil {
 		return Endpoint{}, err
 	}
-	at := Endpoint{Host: meta.Endpoints["docker"].Host, Context: name, skipVerify: meta.Endpoints["docker"].SkipTLSVerify}
+	docker := meta.Endpoints["docker"]
+	at := Endpoint{Host: docker.Host, Context: name, skipVerify: docker.SkipTLSVerify}
 	certs := filepath.Join(dir, "contexts", "tls", id, "docker")
-	if _, err := os.Stat(certs); at.skipVerify || !errors.Is(err, fs.ErrNotExist) {
+	_, err := os.Stat(certs)
+	if at.skipVerify || !errors.Is(err, fs.ErrNotExist) {
 		at.certs = certs
 	}
 	return at, nil
@@ -109,23 +124,30 @@ func (at Endpoint) client() (*client.Client, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the certificates in %s: %w", at.certs, err)
 		}
-		options = append(options, client.WithHTTPClient(&http.Client{Transport: &http.Transport{TLSClientConfig: config}, CheckRedirect: client.CheckRedirect}))
+		options = append(options, client.WithHTTPClient(&http.Client{
+			Transport:     &http.Transport{TLSClientConfig: config},
+			CheckRedirect: client.CheckRedirect,
+		}))
 	}
-	return client.New(append(options, client.WithHost(at.Host), client.WithAPIVersionFromEnv())...)
+	options = append(options, client.WithHost(at.Host), client.WithAPIVersionFromEnv())
+	return client.New(options...)
 }
 
-// tlsConfig reads the certificates. Without ca.pem, those of the operating system count.
+// tlsConfig reads the certificates. Without ca.pem, the authorities of the operating system are trusted.
 func (at Endpoint) tlsConfig() (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: at.skipVerify}
-	switch ca, err := os.ReadFile(filepath.Join(at.certs, "ca.pem")); {
+	ca, err := os.ReadFile(filepath.Join(at.certs, "ca.pem"))
+	switch {
 	case err == nil:
-		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(ca) {
+		config.RootCAs = x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM(ca) {
 			return nil, errors.New("ca.pem has no certificate")
 		}
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}
-	switch pair, err := tls.LoadX509KeyPair(filepath.Join(at.certs, "cert.pem"), filepath.Join(at.certs, "key.pem")); {
+	pair, err := tls.LoadX509KeyPair(filepath.Join(at.certs, "cert.pem"), filepath.Join(at.certs, "key.pem"))
+	switch {
 	case err == nil:
 		config.Certificates = []tls.Certificate{pair}
 	case !errors.Is(err, fs.ErrNotExist):
@@ -134,12 +156,16 @@ func (at Endpoint) tlsConfig() (*tls.Config, error) {
 	return config, nil
 }
 
-// otherSocket returns the socket of rootless Docker, Docker Desktop or Podman, if this user has one.
+// otherSocket returns the socket of rootless Docker, Docker Desktop or Podman, or "" if this user has no such socket.
 func otherSocket() string {
-	for _, pattern := range []string{
-		"$XDG_RUNTIME_DIR/docker.sock", "$HOME/.docker/run/docker.sock", "$HOME/.docker/desktop/docker.sock",
-		"$XDG_RUNTIME_DIR/podman/podman.sock", "/run/podman/podman.sock",
-	} {
+	patterns := []string{
+		"$XDG_RUNTIME_DIR/docker.sock",
+		"$HOME/.docker/run/docker.sock",
+		"$HOME/.docker/desktop/docker.sock",
+		"$XDG_RUNTIME_DIR/podman/podman.sock",
+		"/run/podman/podman.sock",
+	}
+	for _, pattern := range patterns {
 		path := os.ExpandEnv(pattern)
 		if info, err := os.Stat(path); err == nil && info.Mode().Type() == fs.ModeSocket {
 			return path

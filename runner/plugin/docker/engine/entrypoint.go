@@ -39,7 +39,12 @@ func (e *Engine) ReadEntrypoint(ctx context.Context, find plugin.Binary) ([]byte
 func (e *Engine) CopyEntrypoint(ctx context.Context, id, dir string, program []byte) error {
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
-	file := &tar.Header{Typeflag: tar.TypeReg, Name: path.Base(image.EntrypointPath), Mode: 0o755, Size: int64(len(program))}
+	file := &tar.Header{
+		Typeflag: tar.TypeReg,
+		Name:     path.Base(image.EntrypointPath),
+		Mode:     0o755,
+		Size:     int64(len(program)),
+	}
 	if err := w.WriteHeader(file); err != nil {
 		return err
 	}
@@ -53,35 +58,45 @@ func (e *Engine) CopyEntrypoint(ctx context.Context, id, dir string, program []b
 	return err
 }
 
-// EntrypointCommand runs the entrypoint of a container with an option. One of release 0.1, which a pushed image may have, takes that for a
-// command: it must not attach as another instance, nor try again.
+// EntrypointCommand returns a command that runs the entrypoint of a container with an option. A pushed image may have
+// the entrypoint of release 0.1, which takes the option for the app's command. The variables keep that entrypoint from
+// attaching as another instance, and from trying again.
 func EntrypointCommand(option string) client.ExecCreateOptions {
 	return client.ExecCreateOptions{
-		Cmd: []string{image.EntrypointPath, option}, WorkingDir: "/",
-		Env: []string{"WAYPOINT_ENTRYPOINT_DISABLE=1", "WAYPOINT_ENTRYPOINT_RESTART=never"},
+		Cmd:        []string{image.EntrypointPath, option},
+		WorkingDir: "/",
+		Env:        []string{"WAYPOINT_ENTRYPOINT_DISABLE=1", "WAYPOINT_ENTRYPOINT_RESTART=never"},
 	}
 }
 
-// ownHosts lets a container that runs as another user than root write its /etc/hosts, which lasts over restarts. If that fails, its
-// entrypoint says so when it matters. An entrypoint that the image has elsewhere is not run as root: the app may have replaced it.
-func ownHosts(ctx context.Context, e *Engine, id string) {
+// makeHostsWritable lets a container whose user is not root write its /etc/hosts. The permission lasts over restarts.
+// Failures are ignored, because the container's entrypoint reports them once it needs the file.
+func makeHostsWritable(ctx context.Context, e *Engine, id string) {
 	found, err := e.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
-	c := found.Container
-	if err != nil || slices.Contains([]string{"", "0", "root"}, c.Config.User) || c.HostConfig.ReadonlyRootfs || c.Path != image.EntrypointPath {
+	if err != nil {
 		return
+	}
+	c := found.Container
+	runsAsRoot := slices.Contains([]string{"", "0", "root"}, c.Config.User)
+	if runsAsRoot || c.HostConfig.ReadonlyRootfs {
+		return
+	}
+	if c.Path != image.EntrypointPath {
+		return // The app may have replaced an entrypoint at another path, so that program must not run as root.
 	}
 	options := EntrypointCommand("--own-hosts")
 	options.User = "0"
-	made, err := e.ExecCreate(ctx, id, options)
+	created, err := e.ExecCreate(ctx, id, options)
 	if err == nil {
-		_, _ = e.ExecStart(ctx, made.ID, client.ExecStartOptions{Detach: true})
+		_, _ = e.ExecStart(ctx, created.ID, client.ExecStartOptions{Detach: true})
 	}
 }
 
-// PrepareTasks lets the entrypoints in the containers that a swarm starts on this machine correct the names of apps, whatever
-// their user. It returns when ctx ends, and outlasts restarts of the engine.
+// PrepareTasks makes /etc/hosts writable in each container that a swarm starts on this machine, so that the entrypoint
+// can correct the names of apps as any user. It outlasts restarts of the engine, and returns when ctx ends.
 func PrepareTasks(ctx context.Context) {
-	for pause := backoff.New(time.Second, 15*time.Second); ; {
+	pause := backoff.New(time.Second, 15*time.Second)
+	for {
 		if e, err := Connect(ctx); err == nil {
 			prepareTasks(ctx, e)
 			e.Close()
@@ -92,23 +107,24 @@ func PrepareTasks(ctx context.Context) {
 	}
 }
 
-// prepareTasks is PrepareTasks until the engine fails.
+// prepareTasks is PrepareTasks for one connection. It returns when that connection fails.
 func prepareTasks(ctx context.Context, e *Engine) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	tasks := func() client.Filters { return client.Filters{}.Add("label", LabelNames, LabelTask) }
-	stream := e.Events(ctx, client.EventsListOptions{Filters: tasks().Add("type", string(events.ContainerEventType)).Add("event", string(events.ActionStart))})
-	found, err := e.ContainerList(ctx, client.ContainerListOptions{Filters: tasks()})
+	tasks := client.Filters{}.Add("label", LabelNames, LabelTask)
+	starts := tasks.Clone().Add("type", string(events.ContainerEventType)).Add("event", string(events.ActionStart))
+	stream := e.Events(ctx, client.EventsListOptions{Filters: starts})
+	found, err := e.ContainerList(ctx, client.ContainerListOptions{Filters: tasks})
 	if err != nil {
 		return
 	}
 	for _, c := range found.Items {
-		ownHosts(ctx, e, c.ID)
+		makeHostsWritable(ctx, e, c.ID)
 	}
 	for {
 		select {
 		case event := <-stream.Messages:
-			ownHosts(ctx, e, event.Actor.ID)
+			makeHostsWritable(ctx, e, event.Actor.ID)
 		case <-stream.Err:
 			return
 		}

@@ -18,8 +18,8 @@ import (
 	"waypoint/runner/plugin/registry"
 )
 
-// registryPatience is how long a deployment waits for a registry if the engine has an image that it can use instead.
-const registryPatience = 10 * time.Second
+// registryTimeout is how long a deployment waits for a registry if the engine has an image that can be used instead.
+const registryTimeout = 10 * time.Second
 
 // ImageStore has the images of an engine.
 type ImageStore struct{ *client.Client }
@@ -27,19 +27,22 @@ type ImageStore struct{ *client.Client }
 // Image is an image in the engine.
 type Image struct {
 	image.InspectResponse
-	Name string // by which it was found
-	// Incomplete says that the engine can run the image, but neither describe nor save it. Containerd's image store does not
-	// download a layer that it has unpacked before, also if that one was compressed differently (moby issue 49784).
+	Name string // the name by which the image was found
+	// Incomplete says that the engine can run the image, but can neither describe nor save it. Containerd's image store
+	// does not download a layer that it has unpacked before, even if the earlier layer was compressed differently (moby
+	// issue 49784).
 	Incomplete bool
 }
 
-// ImageName returns the name by which the engine knows an artifact's image or can get it.
+// ImageName returns the name by which the engine knows an artifact's image, or can pull it.
 func ImageName(a *plugin.Artifact) (string, error) {
-	switch i := a.Image; {
-	case i == nil && a.Values["name"] != "": // of use "exec"
-		return a.Values["name"], nil
+	i := a.Image
+	switch {
+	case i == nil && a.Values["name"] != "":
+		return a.Values["name"], nil // The builder "exec" names its image in this way.
 	case i == nil:
-		return "", errs.New(errs.Invalid, `use "docker": the build has made %s, not a container image: use "docker" in the build block too`, a.Description)
+		return "", errs.New(errs.Invalid, `use "docker": the build has made %s, not a container image: `+
+			`use "docker" in the build block too`, a.Description)
 	case i.Pushed && i.Digest != "" && !strings.Contains(i.Name, "@"):
 		return withoutTag(i.Name) + "@" + i.Digest, nil
 	default:
@@ -47,7 +50,7 @@ func ImageName(a *plugin.Artifact) (string, error) {
 	}
 }
 
-// withoutTag removes the tag from an image's name. A colon before the last slash is that of a port.
+// withoutTag removes the tag from an image's name. A colon before the last slash begins a port, not a tag.
 func withoutTag(name string) string {
 	if i := strings.LastIndexByte(name, ':'); i > strings.LastIndexByte(name, '/') {
 		return name[:i]
@@ -72,6 +75,7 @@ func (s ImageStore) Provide(ctx context.Context, a *plugin.Artifact, output io.W
 	return s.Inspect(ctx, name)
 }
 
+// Inspect returns an image of the engine. The error has the kind NotFound if the engine does not have the image.
 func (s ImageStore) Inspect(ctx context.Context, name string) (*Image, error) {
 	found, err := s.ImageInspect(ctx, name)
 	if errdefs.IsNotFound(err) {
@@ -83,51 +87,59 @@ func (s ImageStore) Inspect(ctx context.Context, name string) (*Image, error) {
 	described := &Image{InspectResponse: found.InspectResponse, Name: name, Incomplete: found.Os == ""}
 	if described.Incomplete {
 		if err := s.readConfig(ctx, described); err != nil {
-			return nil, errs.New(errs.Invalid, "read the configuration of image %s, which the engine has only in part: %w", name, err)
+			return nil, errs.New(errs.Invalid,
+				"read the configuration of image %s, which the engine has only in part: %w", name, err)
 		}
 	}
 	return described, nil
 }
 
-// HasOnlyTag reports whether an artifact has only the tag of an image in a registry, as those of "docker-ref" do.
+// HasOnlyTag reports whether an artifact names an image in a registry by its tag, without a digest. The artifacts of
+// the builder "docker-ref" do.
 func HasOnlyTag(a *plugin.Artifact) bool {
 	return a.Image != nil && a.Image.Pushed && a.Image.Digest == ""
 }
 
-// Refresh is provideImage, but pulls a tag again, because it may have moved. If that fails, it returns the image that the
-// engine has, and says so.
-func (s ImageStore) Refresh(ctx context.Context, a *plugin.Artifact, output io.Writer) (found *Image, pulled bool, err error) {
+// Refresh is like Provide, but it pulls a tag again, because the tag may have moved. If the pull fails, Refresh returns
+// the image that the engine has, and prints a note.
+func (s ImageStore) Refresh(
+	ctx context.Context, a *plugin.Artifact, output io.Writer,
+) (found *Image, pulled bool, err error) {
 	if !HasOnlyTag(a) {
 		found, err = s.Provide(ctx, a, output)
 		return found, false, err
 	}
 	name := a.Image.Name
-	own, _ := s.Inspect(ctx, name) // what matters of an error, the pull meets too
-	patience := time.Duration(0)
-	if own != nil {
-		patience = registryPatience
+	previous, _ := s.Inspect(ctx, name) // If the error matters, the pull fails with it too.
+	var timeout time.Duration
+	if previous != nil {
+		timeout = registryTimeout
 	}
-	if err = s.Pull(ctx, name, a, patience, output); err != nil {
-		if own == nil || ctx.Err() != nil {
+	if err := s.Pull(ctx, name, a, timeout, output); err != nil {
+		if previous == nil || ctx.Err() != nil {
 			return nil, false, err
 		}
-		ReportFallback(output, own, err)
-		return own, false, nil
+		ReportFallback(output, previous, err)
+		return previous, false, nil
 	}
-	if found, err = s.Inspect(ctx, name); err != nil {
+	found, err = s.Inspect(ctx, name)
+	if err != nil {
 		return nil, false, err
 	}
-	switch {
-	case own == nil || own.ID == found.ID:
-	case s.inRegistry(ctx, own, a):
-		s.removeUntagged(ctx, own.ID)
-	default:
-		fmt.Fprintf(output, "image %s has lost its tag, and stays because it may be the only copy; to deploy it, push it or give it a name that no registry has\n", own.shortID())
+	tagHasMoved := previous != nil && previous.ID != found.ID
+	if tagHasMoved {
+		if s.inRegistry(ctx, previous, a) {
+			s.removeUntagged(ctx, previous.ID)
+		} else {
+			fmt.Fprintf(output, "image %s has lost its tag, and stays because it may be the only copy; "+
+				"to deploy it, push it or give it a name that no registry has\n", previous.shortID())
+		}
 	}
 	fmt.Fprintf(output, "use %s as its registry has it now (image %s)\n", name, found.shortID())
 	return found, true, nil
 }
 
+// ReportFallback tells the user that the engine's own image is used, and why the registry's image is not.
 func ReportFallback(output io.Writer, own *Image, why error) {
 	fmt.Fprintf(output, "use the engine's own %s (image %s): %v\n", own.Name, own.shortID(), why)
 }
@@ -138,6 +150,7 @@ func (i *Image) shortID() string {
 	return id[:min(len(id), 12)]
 }
 
+// fetch loads an artifact's image from its archive, or pulls it.
 func (s ImageStore) fetch(ctx context.Context, name string, a *plugin.Artifact, output io.Writer) error {
 	if path := a.Values["archive"]; path != "" {
 		archive, err := os.Open(path)
@@ -148,13 +161,17 @@ func (s ImageStore) fetch(ctx context.Context, name string, a *plugin.Artifact, 
 		return s.load(ctx, archive)
 	}
 	if a.Image != nil && !a.Image.Pushed {
-		return errs.New(errs.NotFound, "image %s is no longer in the Docker engine: build it again with \"waypoint up\"", name)
+		return errs.New(errs.NotFound,
+			"image %s is no longer in the Docker engine: build it again with \"waypoint up\"", name)
 	}
 	return s.Pull(ctx, name, a, 0, output)
 }
 
-// Pull pulls an artifact's image by a name. Unless patience is 0, it gives up if the registry has not found the image by then.
-func (s ImageStore) Pull(ctx context.Context, name string, a *plugin.Artifact, patience time.Duration, output io.Writer) error {
+// Pull pulls an artifact's image by a name. Unless timeout is 0, Pull gives up if the registry has not found the image
+// within that time. The download itself has no time limit.
+func (s ImageStore) Pull(
+	ctx context.Context, name string, a *plugin.Artifact, timeout time.Duration, output io.Writer,
+) error {
 	login, err := registry.EngineLogin(name, a)
 	if err != nil {
 		return err
@@ -162,29 +179,39 @@ func (s ImageStore) Pull(ctx context.Context, name string, a *plugin.Artifact, p
 	fmt.Fprintf(output, "pull %s\n", name)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	answered := func() bool { return true }
-	if patience > 0 {
-		answered = time.AfterFunc(patience, func() { cancel(fmt.Errorf("the registry has not answered within %s", patience)) }).Stop
+	var timer *time.Timer
+	if timeout > 0 {
+		timer = time.AfterFunc(timeout, func() {
+			cancel(fmt.Errorf("the registry has not answered within %s", timeout))
+		})
 	}
-	pull, err := s.ImagePull(ctx, name, client.ImagePullOptions{RegistryAuth: login}) // the engine answers with its first progress
-	answered()
+	// ImagePull returns when the engine sends its first progress message.
+	pull, err := s.ImagePull(ctx, name, client.ImagePullOptions{RegistryAuth: login})
+	if timer != nil {
+		timer.Stop()
+	}
 	if err == nil {
 		err = pull.Wait(ctx)
 	}
 	if err != nil {
-		return errs.New(errs.Invalid, "pull image %s: %w%s", name, cmp.Or(context.Cause(ctx), err), pullRemedy(name, err))
+		cause := cmp.Or(context.Cause(ctx), err)
+		return errs.New(errs.Invalid, "pull image %s: %w%s", name, cause, pullRemedy(name, err))
 	}
 	return nil
 }
 
-// pullRemedy says what to set if the engine does not trust a registry, as the end of a message. Engines send only text.
+// pullRemedy returns the end of a message that says what to set if the engine does not trust a registry. It has to look
+// at the error's text, because engines send nothing else.
 func pullRemedy(name string, err error) string {
 	host, _, _ := strings.Cut(name, "/")
-	insecure := fmt.Sprintf(`add %q to insecure-registries in the engine's daemon.json (Podman: registries.conf); "insecure" in the project file is only for the runner`, host)
-	switch text := err.Error(); {
+	namesRegistry := host != name && strings.ContainsAny(host, ".:")
+	insecure := fmt.Sprintf(`add %q to insecure-registries in the engine's daemon.json (Podman: registries.conf); `+
+		`"insecure" in the project file is only for the runner`, host)
+	text := err.Error()
+	switch {
 	case strings.Contains(text, "server gave HTTP response to HTTPS client"):
 		return "; for a registry without TLS, " + insecure
-	case strings.Contains(text, "x509: certificate signed by unknown authority") && strings.ContainsAny(host, ".:") && host != name:
+	case strings.Contains(text, "x509: certificate signed by unknown authority") && namesRegistry:
 		return fmt.Sprintf("; save its authority's certificate as /etc/docker/certs.d/%s/ca.crt, or %s", host, insecure)
 	}
 	return ""

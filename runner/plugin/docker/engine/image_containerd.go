@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"encoding/json"
-	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -18,27 +17,33 @@ import (
 // This file finds out what containerd's image store does not tell about an image.
 
 // inRegistry reports whether the registry in an image's name is known to have that very image. The engine's list of
-// digests does not prove it: with containerd's image store and with Podman, images that were built here have one too.
+// digests does not prove it: with containerd's image store and with Podman, images that were built here have a digest
+// too.
 func (s ImageStore) inRegistry(ctx context.Context, i *Image, a *plugin.Artifact) bool {
 	login, err := registry.EngineLogin(i.Name, a)
 	if err != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, registryPatience)
+	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
-	return slices.ContainsFunc(i.RepoDigests, func(listed string) bool {
+	name, _, _ := strings.Cut(i.Name, "@")
+	options := client.DistributionInspectOptions{EncodedRegistryAuth: login}
+	for _, listed := range i.RepoDigests {
 		_, digest, _ := strings.Cut(listed, "@")
-		name, _, _ := strings.Cut(i.Name, "@")
-		_, err := s.DistributionInspect(ctx, withoutTag(name)+"@"+digest, client.DistributionInspectOptions{EncodedRegistryAuth: login})
-		return err == nil
-	})
+		if _, err := s.DistributionInspect(ctx, withoutTag(name)+"@"+digest, options); err == nil {
+			return true
+		}
+	}
+	return false
 }
 
-// readConfig sets the configuration and the platform of an incomplete image. A container inherits them, so one is created and never started.
+// readConfig sets the configuration and the platform of an incomplete image. A container inherits both from its image,
+// so readConfig creates a container, which it never starts.
 func (s ImageStore) readConfig(ctx context.Context, i *Image) error {
 	config := &container.Config{Image: i.ID, NetworkDisabled: true}
 	created, err := s.ContainerCreate(ctx, client.ContainerCreateOptions{Config: config})
-	if errdefs.IsInvalidArgument(err) { // the image has no command
+	lacksCommand := errdefs.IsInvalidArgument(err)
+	if lacksCommand {
 		config.Entrypoint = []string{"none"}
 		created, err = s.ContainerCreate(ctx, client.ContainerCreateOptions{Config: config})
 	}
@@ -46,7 +51,8 @@ func (s ImageStore) readConfig(ctx context.Context, i *Image) error {
 		return err
 	}
 	defer func() {
-		_, _ = s.ContainerRemove(context.WithoutCancel(ctx), created.ID, client.ContainerRemoveOptions{RemoveVolumes: true}) // it only takes space
+		options := client.ContainerRemoveOptions{RemoveVolumes: true}
+		_, _ = s.ContainerRemove(context.WithoutCancel(ctx), created.ID, options) // If it stays, it only takes space.
 	}()
 	found, err := s.ContainerInspect(ctx, created.ID, client.ContainerInspectOptions{})
 	if err != nil {
@@ -56,17 +62,19 @@ func (s ImageStore) readConfig(ctx context.Context, i *Image) error {
 		return err
 	}
 	inherited := found.Container.Config
-	if config.Entrypoint != nil {
+	if lacksCommand {
 		inherited.Entrypoint = nil
 	}
-	text, err := json.Marshal(inherited) // both types have the same fields in JSON
+	// The configurations of containers and images are different types with the same fields in JSON.
+	text, err := json.Marshal(inherited)
 	if err != nil {
 		return err
 	}
 	return json.Unmarshal(text, &i.Config)
 }
 
-// readPlatform sets an image's platform to that of its container, or of the engine if containers do not tell theirs.
+// readPlatform sets an image's platform to the platform of its container. If the engine does not report the platforms
+// of containers, the engine's own platform is used.
 func (s ImageStore) readPlatform(ctx context.Context, i *Image, c container.InspectResponse) error {
 	if manifest := c.ImageManifestDescriptor; manifest != nil && manifest.Platform != nil {
 		i.Os, i.Architecture = manifest.Platform.OS, manifest.Platform.Architecture
@@ -83,6 +91,7 @@ func (s ImageStore) checkComplete(ctx context.Context, name string) error {
 	if err != nil || !found.Incomplete {
 		return err
 	}
-	return errs.New(errs.Invalid, "the Docker engine can run image %s but not save it: it has skipped the download of a layer that another image has "+
-		"in another compression (https://github.com/moby/moby/issues/49784); upgrade Docker, or remove that image and the build cache; then pull or build again", name)
+	return errs.New(errs.Invalid, "the Docker engine can run image %s but not save it: it has skipped the download "+
+		"of a layer that another image has in another compression (https://github.com/moby/moby/issues/49784); "+
+		"upgrade Docker, or remove that image and the build cache; then pull or build again", name)
 }

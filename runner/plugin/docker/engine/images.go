@@ -15,7 +15,8 @@ import (
 	"waypoint/runner/plugin/registry"
 )
 
-// Images is the engine for the registry "docker", which pushes images that are in the engine.
+// Images gives other plugins, and the runner's registry, the images of this machine's engine. Unlike ImageStore it
+// needs no connection: each method connects by itself, so a machine needs Docker only when a method is called.
 type Images struct{}
 
 // Save returns an archive with an image.
@@ -36,7 +37,7 @@ func (Images) Save(ctx context.Context, name string) (io.ReadCloser, error) {
 	return &savedImage{saved, e}, nil
 }
 
-// savedImage is an archive that the engine sends.
+// savedImage is an archive that the engine sends. Closing it closes the connection to the engine too.
 type savedImage struct {
 	io.ReadCloser
 	engine *Engine
@@ -81,21 +82,20 @@ func (s ImageStore) load(ctx context.Context, archive io.Reader) error {
 		return errs.New(errs.Invalid, "load the image: %w", err)
 	}
 	defer loaded.Close()
-	// The engine answers before it has read the archive: errors are among its messages.
-	for messages := json.NewDecoder(loaded); ; {
+	// The engine answers before it has read the archive, so its errors are among the messages of the answer.
+	messages := json.NewDecoder(loaded)
+	for {
 		var message struct{ Error, Stream string }
 		err := messages.Decode(&message)
-		if errors.Is(err, io.EOF) {
+		switch {
+		case errors.Is(err, io.EOF):
 			return nil
-		}
-		if err == nil && message.Error != "" {
-			err = errors.New(message.Error)
-		}
-		if err == nil && strings.HasPrefix(message.Stream, unpackFailure) {
-			err = errors.New(strings.TrimSpace(message.Stream))
-		}
-		if err != nil {
+		case err != nil:
 			return errs.New(errs.Invalid, "load the image: %w", err)
+		case message.Error != "":
+			return errs.New(errs.Invalid, "load the image: %s", message.Error)
+		case strings.HasPrefix(message.Stream, unpackFailure):
+			return errs.New(errs.Invalid, "load the image: %s", strings.TrimSpace(message.Stream))
 		}
 	}
 }
@@ -109,7 +109,7 @@ func (Images) Connect(ctx context.Context) (*client.Client, error) {
 	return e.Client, nil
 }
 
-// InRegistry reports whether the registry in an image's name is known to have the image that the engine has by that name.
+// InRegistry reports whether the registry in an image's name is known to have the same image as the engine.
 func (Images) InRegistry(ctx context.Context, name string) bool {
 	e, err := Connect(ctx)
 	if err != nil {
@@ -142,8 +142,9 @@ func (Images) RegistrySettings(ctx context.Context) (registry.Settings, error) {
 	if err != nil || info.RegistryConfig == nil {
 		return registry.Settings{}, err
 	}
-	found := registry.Settings{Mirrors: info.RegistryConfig.Mirrors, InsecureNetworks: info.RegistryConfig.InsecureRegistryCIDRs}
-	for host, index := range info.RegistryConfig.IndexConfigs {
+	config := info.RegistryConfig
+	found := registry.Settings{Mirrors: config.Mirrors, InsecureNetworks: config.InsecureRegistryCIDRs}
+	for host, index := range config.IndexConfigs {
 		if index != nil && !index.Secure {
 			found.InsecureHosts = append(found.InsecureHosts, host)
 		}

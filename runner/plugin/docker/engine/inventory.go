@@ -16,12 +16,12 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// A volume of a project carries an ID, because names say nothing about its data: a new machine can have the name of a lost
-// one, and an engine makes any volume that a container asks for. The ID is a label. Labels cannot be added later, so a volume
-// that was made without it, as by release 0.2, has the label on an empty companion volume.
+// A volume of a project carries an ID, because its name says nothing about its data: a new machine can have the name of
+// a lost machine, and an engine creates any volume that a container asks for. The ID is a label. Labels cannot be added
+// later, so a volume that was created without the ID, as by release 0.2, has the label on an empty companion volume.
 const (
 	LabelVolumeID   = "waypoint.volume-id"
-	LabelGeneration = "waypoint.generation" // plugin.App.Generation of the project that has made the volume, unless it is 0
+	LabelGeneration = "waypoint.generation" // the plugin.App.Generation of the volume's project, unless that is 0
 	companionSuffix = ".waypoint-id"
 )
 
@@ -34,14 +34,15 @@ func VolumeLabels(app plugin.App) map[string]string {
 	return labels
 }
 
-// Inventory has the volumes of an engine's machine.
+// Inventory has the volumes of an engine's machine, as they were listed by NewInventory or created through it.
 type Inventory struct {
 	Engine   *Engine
 	Settings *system.Info
 	Volumes  map[string]volume.Volume // by name
-	partial  bool                     // a volume driver has not answered
+	partial  bool                     // volumes may be missing from the list, because a driver has not answered
 }
 
+// NewInventory lists the volumes of an engine.
 func NewInventory(ctx context.Context, e *Engine) (*Inventory, error) {
 	found, err := e.VolumeList(ctx, client.VolumeListOptions{})
 	if err != nil {
@@ -55,7 +56,7 @@ func NewInventory(ctx context.Context, e *Engine) (*Inventory, error) {
 	return i, err
 }
 
-// Machine returns the ID of the engine's machine. It changes when the machine joins a swarm.
+// Machine returns the ID of the engine's machine. The ID changes when the machine joins a swarm.
 func (i *Inventory) Machine() string { return cmp.Or(i.Settings.Swarm.NodeID, i.Settings.ID) }
 
 // Contains reports whether the machine has any volume of that name.
@@ -64,7 +65,7 @@ func (i *Inventory) Contains(name string) bool {
 	return found
 }
 
-// idOf returns the ID that a volume carries, or "" if it has none or does not exist.
+// idOf returns the ID that a volume carries, or "" if the volume has no ID or does not exist.
 func (i *Inventory) idOf(name string) string {
 	if !i.Contains(name) {
 		return ""
@@ -72,25 +73,33 @@ func (i *Inventory) idOf(name string) string {
 	return cmp.Or(i.Volumes[name].Labels[LabelVolumeID], i.Volumes[name+companionSuffix].Labels[LabelVolumeID])
 }
 
-// Expects reports whether a record places its volume on this machine, or on one of the same name.
+// Expects reports whether a record places its volume on this machine, or on a machine with the same name.
 func (i *Inventory) Expects(v plugin.Volume) bool {
-	return v.Host == i.Settings.Name || v.Machine != "" && v.Machine == i.Settings.Swarm.NodeID
+	sameNode := v.Machine != "" && v.Machine == i.Settings.Swarm.NodeID
+	return sameNode || v.Host == i.Settings.Name
 }
 
-// Has reports whether the machine has a recorded volume, and not just one of its name.
+// Has reports whether the machine has the very volume of a record, and not just a volume with the same name.
 func (i *Inventory) Has(v plugin.Volume) bool {
-	inPlace := i.Expects(v) || v.Machine == i.Settings.ID
-	if v.ID == "" { // A volume that appears after this one was missed is another one.
-		return inPlace && !v.Missing && i.Contains(v.Source)
+	recordedHere := i.Expects(v) || v.Machine == i.Settings.ID
+	if v.ID == "" {
+		// Once a volume without an ID has been missing, a volume that appears under its name is a new volume.
+		return recordedHere && !v.Missing && i.Contains(v.Source)
 	}
-	// As long as the volume is not missing, one with its ID on another machine is on a copy of the disk.
-	return (inPlace || v.Missing) && i.idOf(v.Source) == v.ID
+	// As long as the volume is not missing, a volume with its ID on another machine is on a copy of the disk.
+	return (recordedHere || v.Missing) && i.idOf(v.Source) == v.ID
 }
 
-// Describe returns a volume of this machine as the cluster is to record it. One without an ID gets a new one, which
-// identify has to give it.
+// Describe returns a volume of this machine as the cluster is to record it. If the volume has no ID, the result has a
+// new ID, which the caller passes to Identify or Create.
 func (i *Inventory) Describe(name, source string) plugin.Volume {
-	return plugin.Volume{Name: name, Source: source, Host: i.Settings.Name, Machine: i.Machine(), ID: cmp.Or(i.idOf(source), ids.New())}
+	return plugin.Volume{
+		Name:    name,
+		Source:  source,
+		Host:    i.Settings.Name,
+		Machine: i.Machine(),
+		ID:      cmp.Or(i.idOf(source), ids.New()),
+	}
 }
 
 // Identify gives an ID to an existing volume that has none. It returns the ID that the volume carries afterward.
@@ -98,15 +107,17 @@ func (i *Inventory) Identify(ctx context.Context, name, id string) (string, erro
 	if carried := i.idOf(name); carried != "" {
 		return carried, nil
 	}
-	// If somebody else has just created the companion, the engine returns that one.
-	made, err := i.Engine.VolumeCreate(ctx, client.VolumeCreateOptions{
-		Name: name + companionSuffix, Labels: map[string]string{LabelVolumeID: id},
-		DriverOpts: map[string]string{"type": "tmpfs", "device": "tmpfs"}, // "docker volume prune" skips volumes with options
+	// If another runner has just created the companion, the engine returns the existing companion with its ID.
+	created, err := i.Engine.VolumeCreate(ctx, client.VolumeCreateOptions{
+		Name:   name + companionSuffix,
+		Labels: map[string]string{LabelVolumeID: id},
+		// "docker volume prune" skips volumes that have options.
+		DriverOpts: map[string]string{"type": "tmpfs", "device": "tmpfs"},
 	})
 	if err != nil {
 		return "", errs.New(errs.Unavailable, "give volume %s an ID: %w", name, err)
 	}
-	i.Volumes[made.Volume.Name] = made.Volume
+	i.Volumes[created.Volume.Name] = created.Volume
 	return i.idOf(name), nil
 }
 
@@ -125,21 +136,24 @@ func (i *Inventory) Create(ctx context.Context, app plugin.App, name, id string)
 	return nil
 }
 
-// removeCompanion removes the companion of a volume that is gone, so that the next volume of that name does not get its ID.
+// removeCompanion removes the companion of a volume that is gone, so that the next volume with that name does not
+// inherit the ID.
 func (i *Inventory) removeCompanion(ctx context.Context, name string) error {
 	companion := name + companionSuffix
 	if i.Contains(name) || i.Volumes[companion].Labels[LabelVolumeID] == "" {
 		return nil
 	}
-	if _, err := i.Engine.VolumeRemove(ctx, companion, client.VolumeRemoveOptions{}); err != nil && !errdefs.IsNotFound(err) {
+	_, err := i.Engine.VolumeRemove(ctx, companion, client.VolumeRemoveOptions{})
+	if err != nil && !errdefs.IsNotFound(err) {
 		return errs.New(errs.Unavailable, "remove volume %s: %w", companion, err)
 	}
 	delete(i.Volumes, companion)
 	return nil
 }
 
-// FindVolumes compares recorded volumes with the engine of this machine, and gives an ID to those that have none. It returns
-// them in the same order: as they were found, with Missing set, or unchanged if this engine cannot tell.
+// FindVolumes compares recorded volumes with the engine of this machine, and gives an ID to each volume that it finds
+// without one. The result has an item for each record, in the same order: the volume as it was found, the record with
+// Missing set, or the unchanged record if this engine cannot tell.
 func FindVolumes(ctx context.Context, recorded []plugin.Volume) ([]plugin.Volume, error) {
 	e, err := Connect(ctx)
 	if err != nil {

@@ -16,20 +16,22 @@ const maxTail = 8 << 10
 // logTimeout is how long the swarm may take to get the last lines from another machine.
 const logTimeout = 5 * time.Second
 
-// ContainerTail returns the last lines of a container's output, or "" if the engine cannot read its logs. Lines is their
-// number, or "" for all.
+// ContainerTail returns the last lines of a container's output, or "" if the engine cannot read its logs. Lines
+// is their number, or "" for all.
 func (e *Engine) ContainerTail(ctx context.Context, id, lines string) string {
-	return tail(e.ContainerLogs(ctx, id, client.ContainerLogsOptions{ShowStdout: true, ShowStderr: true, Tail: lines}))
+	options := client.ContainerLogsOptions{ShowStdout: true, ShowStderr: true, Tail: lines}
+	return readTail(e.ContainerLogs(ctx, id, options))
 }
 
+// TaskTail returns the last lines of a task's output, or "" if the swarm cannot get them in time.
 func (e *Engine) TaskTail(ctx context.Context, id, lines string) string {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
-	return tail(e.TaskLogs(ctx, id, client.TaskLogsOptions{ShowStdout: true, ShowStderr: true, Tail: lines}))
+	return readTail(e.TaskLogs(ctx, id, client.TaskLogsOptions{ShowStdout: true, ShowStderr: true, Tail: lines}))
 }
 
-// tail returns the last lines of an instance, "" if the engine cannot read its logs.
-func tail(logs io.ReadCloser, err error) string {
+// readTail returns the end of the logs that the client has returned with this error, or "" if they cannot be read.
+func readTail(logs io.ReadCloser, err error) string {
 	if err != nil {
 		return ""
 	}

@@ -27,11 +27,12 @@ const (
 	LabelTask = "com.docker.swarm.task.id"
 )
 
+// WorkspaceLabels returns the labels of what the apps of a project share in a workspace, such as their network.
 func WorkspaceLabels(app plugin.App) map[string]string {
 	return map[string]string{LabelProject: app.Project, LabelWorkspace: app.Workspace}
 }
 
-// WithLabels returns the filter for objects with these labels.
+// WithLabels returns the filter for objects that have all of these labels.
 func WithLabels(labels map[string]string) client.Filters {
 	filters := client.Filters{}
 	for name, value := range labels {
@@ -40,7 +41,7 @@ func WithLabels(labels map[string]string) client.Filters {
 	return filters
 }
 
-// ObjectName joins names to one that engines accept.
+// ObjectName joins parts to a name that engines accept for containers, networks and volumes.
 func ObjectName(parts ...string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
@@ -53,7 +54,8 @@ func ObjectName(parts ...string) string {
 
 const maxSwarmName = 63
 
-// SwarmName makes a name of objectName one that swarms accept, too.
+// SwarmName turns a result of ObjectName into a name that swarms accept too. The end of a name that is too long is
+// replaced by a hash.
 func SwarmName(name string) string {
 	name = strings.ReplaceAll(name, ".", "-")
 	if len(name) <= maxSwarmName {

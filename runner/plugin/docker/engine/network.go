@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
@@ -16,8 +15,8 @@ import (
 // NetworkName returns the name of the network that the apps of a project share in a workspace.
 func NetworkName(app plugin.App) string { return ObjectName("waypoint", app.Project, app.Workspace) }
 
-// OverlayName is networkName for services. It is another name, because containers from before the swarm
-// may have a network on some of the machines: they could not join one with the same name.
+// OverlayName is NetworkName for services. The names differ because containers from before the swarm may still have a
+// bridge network on some machines, and those machines could not join an overlay network with the same name.
 func OverlayName(app plugin.App) string { return SwarmName(NetworkName(app) + "-swarm") }
 
 // ProvideNetwork creates a network, unless it exists.
@@ -36,24 +35,29 @@ func (e *Engine) createNetwork(ctx context.Context, name string, options client.
 	var created client.NetworkCreateResult
 	var err error
 	if options.Driver == "bridge" {
-		created.ID, err = subnets{e.Client, strings.HasPrefix(e.Endpoint.Host, "unix://")}.createBridge(ctx, name, options)
+		allocator := subnets{Client: e.Client, local: e.Endpoint.IsSocket()}
+		created.ID, err = allocator.createBridge(ctx, name, options)
 	} else {
 		created, err = e.Managers.NetworkCreate(ctx, name, options)
 	}
 	if errdefs.IsConflict(err) {
-		return nil // another app has created it in the meantime
+		return nil // Another app has created the network in the meantime.
 	}
 	if err != nil {
 		return err
 	}
-	// Engines before release 25 allow several networks with the same name, which cannot be used
-	// then. The one that was created first stays.
+	// Engines before release 25 allow several networks with the same name, and then none of them can be used. Only
+	// the network that was created first stays.
 	found, err := e.NetworkList(ctx, client.NetworkListOptions{Filters: WithLabels(options.Labels)})
 	if err != nil {
 		return err
 	}
-	same := slices.DeleteFunc(found.Items, func(n network.Summary) bool { return n.Name != name })
-	if len(same) > 0 && slices.MinFunc(same, func(a, b network.Summary) int { return a.Created.Compare(b.Created) }).ID != created.ID {
+	namesakes := slices.DeleteFunc(found.Items, func(n network.Summary) bool { return n.Name != name })
+	if len(namesakes) == 0 {
+		return nil
+	}
+	oldest := slices.MinFunc(namesakes, func(a, b network.Summary) int { return a.Created.Compare(b.Created) })
+	if oldest.ID != created.ID {
 		_, err = e.Managers.NetworkRemove(ctx, created.ID, client.NetworkRemoveOptions{})
 	}
 	return err
@@ -72,18 +76,18 @@ func (e *Engine) RemoveNetworks(ctx context.Context, app plugin.App) error {
 	}
 	for _, n := range found.Items {
 		if n.Scope == "local" && len(left) > 0 {
-			continue // the engine would remove it under containers that are stopped
+			continue // The engine would remove the network although stopped containers need it.
 		}
 		_, err := e.Managers.NetworkRemove(ctx, n.ID, client.NetworkRemoveOptions{})
-		if err != nil && !errdefs.IsNotFound(err) && !inUse(err) {
+		if err != nil && !errdefs.IsNotFound(err) && !isInUse(err) {
 			return errs.New(errs.Unavailable, "remove network %s: %w", n.Name, err)
 		}
 	}
 	return nil
 }
 
-// inUse reports whether an engine refuses to remove a network that something uses. Swarms have another
-// kind of error for that than engines.
-func inUse(err error) bool {
+// isInUse reports whether an error means that a network cannot be removed because something uses it. Swarms and engines
+// report that with different kinds of errors.
+func isInUse(err error) bool {
 	return errdefs.IsConflict(err) || errdefs.IsPermissionDenied(err) || errdefs.IsInvalidArgument(err)
 }

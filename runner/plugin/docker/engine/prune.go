@@ -18,12 +18,13 @@ import (
 	"waypoint/runner/plugin/image"
 )
 
-// KeptBuilds is how many builds of an app are kept that no deployment uses, to deploy them
-// later.
+// KeptBuilds is how many builds of an app are kept although no deployment uses them, so that they can still be
+// deployed.
 const KeptBuilds = 3
 
-// Prune removes images of an app that no container uses: all but the newest builds, and those that were pulled for
-// deployments. Former are the IDs of images that its containers had. What fails is tried again next time.
+// Prune removes the images of an app that no container uses, except for the newest builds. Former has the IDs of images
+// that the app's removed containers had, so that pulled images are removed too. Failures are only printed: the next
+// call tries again.
 func (s ImageStore) Prune(ctx context.Context, app plugin.App, output io.Writer, former ...string) {
 	images, containers, err := s.listAll(ctx)
 	if err != nil {
@@ -44,39 +45,43 @@ func (s ImageStore) Prune(ctx context.Context, app plugin.App, output io.Writer,
 	}
 }
 
-// unusedImages returns the names of each image of an app that can be removed. Those with other tags are not ours.
-func unusedImages(app plugin.App, images []imagetypes.Summary, used map[string]bool, former []string) (unused [][]string) {
+// unusedImages returns, for each image of an app that can be removed, the names to remove. An image with a tag that
+// Waypoint has not given it belongs to somebody else, and keeps that tag.
+func unusedImages(app plugin.App, images []imagetypes.Summary, used map[string]bool, former []string) [][]string {
+	var unused [][]string
 	var builds []string
 	for _, i := range images {
-		built := i.Labels[image.BuildLabel] == image.BuildID(app)
+		builtForApp := i.Labels[image.BuildLabel] == image.BuildID(app)
+		belongsToApp := builtForApp || slices.Contains(former, i.ID)
 		tags, digests := namesOf(i)
-		if len(tags) == 0 && !used[i.ID] && (built || slices.Contains(former, i.ID)) {
+		if belongsToApp && len(tags) == 0 && !used[i.ID] {
 			unused = append(unused, append(digests, i.ID))
 		}
 		for _, name := range tags {
-			if built && strings.HasPrefix(name, image.Repository(app)+":") && !used[name] {
+			if builtForApp && strings.HasPrefix(name, image.Repository(app)+":") && !used[name] {
 				builds = append(builds, name)
 			}
 		}
 	}
-	slices.Sort(builds) // tags begin with the time of the build
+	slices.Sort(builds) // Tags begin with the time of the build, so the oldest build comes first.
 	for _, name := range builds[:max(0, len(builds)-KeptBuilds)] {
 		unused = append(unused, []string{name})
 	}
 	return unused
 }
 
-// removeUntagged removes an image that has lost its tag to a newer one, unless it has another or a container.
+// removeUntagged removes an image that has lost its tag to a newer image, unless it has another tag or a container.
 func (s ImageStore) removeUntagged(ctx context.Context, id string) {
 	found, err := s.Inspect(ctx, id)
 	if err == nil && len(found.RepoTags) == 0 {
-		_, _ = s.removeImage(ctx, []string{id}) // it only takes space
+		_, _ = s.removeImage(ctx, []string{id}) // An image that stays only takes space.
 	}
 }
 
-// RemovePulled removes images that the engine has pulled for deployments, as each machine of a swarm does by itself: those
-// from a registry, such as "127.0.0.1:9705", those that were built for an app, and other versions of what instances
-// run here. An image stays if it has a tag or a container, or if keep returns true for one of its digests.
+// RemovePulled removes images that the engine has pulled for deployments, as each machine of a swarm does by itself.
+// These are the images from the registry at the address from, such as "127.0.0.1:9705", the images that were built for
+// an app, and other versions of the images that instances run here. An image stays if it has a tag or a container, or
+// if keep returns true for one of its digests.
 func (Images) RemovePulled(ctx context.Context, from string, keep func(digest string) bool) error {
 	e, err := Connect(ctx)
 	if err != nil {
@@ -87,34 +92,41 @@ func (Images) RemovePulled(ctx context.Context, from string, keep func(digest st
 	if err != nil {
 		return err
 	}
-	used, deployed := usedImages(containers), map[string]bool{}
+	used := usedImages(containers)
+	deployed := map[string]bool{} // the repositories of the images that instances run
 	for _, c := range containers {
 		if c.Labels[LabelDeployment] != "" {
-			deployed[repository(c.Image)] = true
+			deployed[repositoryOf(c.Image)] = true
 		}
 	}
-	var failed []error
+	isOfDeployment := func(name string) bool {
+		return strings.HasPrefix(name, from+"/") || deployed[repositoryOf(name)]
+	}
+	var failures []error
 	for _, i := range images {
 		tags, digests := namesOf(i)
-		ours := i.Labels[image.BuildLabel] != "" ||
-			slices.ContainsFunc(digests, func(name string) bool { return strings.HasPrefix(name, from+"/") || deployed[repository(name)] })
-		if !ours || len(tags) > 0 || len(digests) == 0 || used[i.ID] {
+		ours := i.Labels[image.BuildLabel] != "" || slices.ContainsFunc(digests, isOfDeployment)
+		pulledByDigest := len(tags) == 0 && len(digests) > 0
+		if !ours || !pulledByDigest || used[i.ID] {
 			continue
 		}
 		kept := false
 		for _, name := range digests {
+			// The loop does not end early, because the runner's registry notes each digest that it is asked about.
 			_, digest, _ := strings.Cut(name, "@")
-			kept = keep(digest) || kept
+			if keep(digest) {
+				kept = true
+			}
 		}
 		if !kept {
 			_, err := e.Images.removeImage(ctx, digests)
-			failed = append(failed, err)
+			failures = append(failures, err)
 		}
 	}
-	return errors.Join(failed...)
+	return errors.Join(failures...)
 }
 
-// listAll returns all images and containers, also those of services.
+// listAll returns all images and all containers, including the containers of services.
 func (s ImageStore) listAll(ctx context.Context) ([]imagetypes.Summary, []container.Summary, error) {
 	images, err := s.ImageList(ctx, client.ImageListOptions{})
 	if err != nil {
@@ -131,28 +143,32 @@ func (s ImageStore) listAll(ctx context.Context) ([]imagetypes.Summary, []contai
 func usedImages(containers []container.Summary) map[string]bool {
 	used := map[string]bool{}
 	for _, c := range containers {
-		used[familiar(c.Image)], used[c.ImageID] = true, true
+		used[familiarName(c.Image)] = true
+		used[c.ImageID] = true
 	}
 	return used
 }
 
-// namesOf returns the names of an image with a tag, and those with a digest. Containerd's image store lists both kinds in
-// RepoTags and only one in RepoDigests, and engines before release 24 list placeholders.
+// namesOf returns an image's names with a tag, and its names with a digest. Containerd's image store lists both kinds
+// in RepoTags and only one name in RepoDigests, and engines before release 24 list placeholders.
 func namesOf(i imagetypes.Summary) (tags, digests []string) {
-	for _, name := range slices.Concat(i.RepoTags, i.RepoDigests) {
-		switch name = familiar(name); {
-		case strings.HasPrefix(name, "<none>"), strings.HasPrefix(name, "sha256:"), slices.Contains(digests, name):
-		case strings.Contains(name, "@"):
+	for _, listed := range slices.Concat(i.RepoTags, i.RepoDigests) {
+		name := familiarName(listed)
+		isPlaceholder := strings.HasPrefix(name, "<none>") || strings.HasPrefix(name, "sha256:")
+		if isPlaceholder || slices.Contains(digests, name) {
+			continue
+		}
+		if strings.Contains(name, "@") {
 			digests = append(digests, name)
-		default:
+		} else {
 			tags = append(tags, name)
 		}
 	}
 	return tags, digests
 }
 
-// familiar removes the registry that Podman adds to names without one.
-func familiar(name string) string {
+// familiarName removes the registry that Podman adds to the name of an image that names no registry.
+func familiarName(name string) string {
 	for _, prefix := range []string{"docker.io/library/", "docker.io/", "localhost/"} {
 		if short, ok := strings.CutPrefix(name, prefix); ok {
 			return short
@@ -161,14 +177,14 @@ func familiar(name string) string {
 	return name
 }
 
-// repository returns the name of an image without tag and digest.
-func repository(name string) string {
-	name, _, _ = strings.Cut(familiar(name), "@")
+// repositoryOf returns the name of an image without tag and digest.
+func repositoryOf(name string) string {
+	name, _, _ = strings.Cut(familiarName(name), "@")
 	return withoutTag(name)
 }
 
-// removeImage removes these names of an image, and with its last one the image. It is no error if a container or another
-// image needs it.
+// removeImage removes these names of an image. The engine removes the image with its last name. It is no error if a
+// container or another image still needs the image.
 func (s ImageStore) removeImage(ctx context.Context, names []string) (removed bool, err error) {
 	for _, name := range names {
 		_, err := s.ImageRemove(ctx, name, client.ImageRemoveOptions{PruneChildren: true})

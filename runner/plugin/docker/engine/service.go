@@ -21,18 +21,18 @@ type Service struct {
 	swarm.Service
 }
 
-// Services returns the services with these labels. An engine that is not a manager has none.
+// Services returns the services with these labels. It returns nothing if the engine is not a manager of a swarm.
 func (e *Engine) Services(ctx context.Context, labels map[string]string) ([]*Service, error) {
 	found, err := e.Managers.ServiceList(ctx, client.ServiceListOptions{Filters: WithLabels(labels)})
-	if errdefs.IsUnavailable(err) || errdefs.IsNotFound(err) { // Podman does not know the call
-		return nil, nil
+	if errdefs.IsUnavailable(err) || errdefs.IsNotFound(err) {
+		return nil, nil // The engine is no manager, or it is Podman, which does not know the call.
 	}
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "list services: %w", err)
 	}
 	all := make([]*Service, len(found.Items))
 	for i, s := range found.Items {
-		all[i] = &Service{e, s}
+		all[i] = &Service{Engine: e, Service: s}
 	}
 	return all, nil
 }
@@ -55,7 +55,7 @@ func (s *Service) Mounts() []mount.Mount {
 	return nil
 }
 
-// UsesVolume reports whether the service has a volume.
+// UsesVolume reports whether the service mounts the volume with this name.
 func (s *Service) UsesVolume(volume string) bool {
 	return volume != "" && slices.ContainsFunc(s.Mounts(), func(m mount.Mount) bool {
 		return m.Type == mount.TypeVolume && m.Source == volume
@@ -66,7 +66,7 @@ func (s *Service) UsesVolume(volume string) bool {
 func (s *Service) PinnedNode() string {
 	if s.Spec.TaskTemplate.Placement != nil {
 		for _, constraint := range s.Spec.TaskTemplate.Placement.Constraints {
-			if id, ok := strings.CutPrefix(constraint, pinned); ok {
+			if id, ok := strings.CutPrefix(constraint, nodeConstraint); ok {
 				return id
 			}
 		}
@@ -91,71 +91,83 @@ func (s *Service) Pin(ctx context.Context, node string) error {
 	return nil
 }
 
+// Stop changes the service to no replicas, and waits until its tasks have ended.
 func (s *Service) Stop(ctx context.Context) error { return s.Resize(ctx, 0) }
 
+// Remove removes the service. It is no error if the service is gone.
 func (s *Service) Remove(ctx context.Context) error {
 	s.awaitReaper(ctx)
-	if _, err := s.Engine.Managers.ServiceRemove(ctx, s.ID, client.ServiceRemoveOptions{}); err != nil && !errdefs.IsNotFound(err) {
+	_, err := s.Engine.Managers.ServiceRemove(ctx, s.ID, client.ServiceRemoveOptions{})
+	if err != nil && !errdefs.IsNotFound(err) {
 		return errs.New(errs.Unavailable, "remove service %s: %w", s.Spec.Name, err)
 	}
 	return nil
 }
 
-// awaitReaper gives the swarm some time to delete the tasks that it has just ended, which it does after a quarter of a second.
-// The daemon, at least that of Docker 20.10, panics if a task is deleted while it removes the task's service.
+// awaitReaper gives the swarm some time to delete the tasks that have just ended, which the swarm does after a quarter
+// of a second. The daemon, at least in Docker 20.10, panics if a task is deleted while its service is being removed.
 func (s *Service) awaitReaper(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	isDue := func(t swarm.Task) bool {
+	awaitsDeletion := func(t swarm.Task) bool {
 		return t.DesiredState == swarm.TaskStateRemove && (TaskEnded(&t) || t.NodeID == "")
 	}
-	for pause := backoff.New(50*time.Millisecond, 200*time.Millisecond); ; {
+	pause := backoff.New(50*time.Millisecond, 200*time.Millisecond)
+	for {
 		tasks, err := s.Tasks(ctx)
-		if err != nil || !slices.ContainsFunc(tasks, isDue) || pause.Wait(ctx) != nil {
+		if err != nil || !slices.ContainsFunc(tasks, awaitsDeletion) || pause.Wait(ctx) != nil {
 			return
 		}
 	}
 }
 
-// askAgainAfter is how long a swarm has to tell the tasks that are too many to end. It tries that once for each change of
-// the service, and fails if a task changes at that moment, as one does that is just starting.
+// askAgainAfter is how long a swarm gets to tell surplus tasks to end. The swarm tries that only once for each change
+// of the service, and fails if a task changes at that moment, as a starting task does.
 const askAgainAfter = 2 * time.Second
 
-// Resize changes the number of instances, and waits until those that are too many have ended.
+// Resize changes the number of replicas, and waits until the surplus tasks have ended. It also gives the service the
+// labels in s.Spec.
 func (s *Service) Resize(ctx context.Context, replicas int) error {
-	var asked time.Time
+	change := func(spec *swarm.ServiceSpec) {
+		wasStopped := replicasOf(spec) == 0
+		count := uint64(replicas)
+		spec.Labels = s.Spec.Labels
+		spec.Mode = swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &count}}
+		if wasStopped && replicas > 0 {
+			// The services of release 0.2 do not require their volumes. They are changed only while they are stopped,
+			// because the change would restart running tasks.
+			RequireVolumes(spec)
+		}
+	}
 	pause := backoff.New(50*time.Millisecond, 500*time.Millisecond)
-	for ask := true; ; {
-		if ask {
-			err := s.Engine.Managers.ChangeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
-				n, stopped := uint64(replicas), replicasOf(spec) == 0
-				spec.Labels, spec.Mode = s.Spec.Labels, swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &n}}
-				if stopped && replicas > 0 { // Release 0.2 has made services without this. A change would restart running tasks.
-					RequireVolumes(spec)
-				}
-			})
+	var askedAt time.Time
+	mustAsk := true
+	for {
+		if mustAsk {
+			err := s.Engine.Managers.ChangeService(ctx, s.ID, change)
 			if errdefs.IsNotFound(err) && replicas == 0 {
 				return nil
 			}
 			if err != nil {
 				return errs.New(errs.Unavailable, "change service %s to %d instances: %w", s.Spec.Name, replicas, err)
 			}
-			asked = time.Now()
+			askedAt = time.Now()
 		}
-		left, staying, err := s.unfinished(ctx)
-		if err != nil || left <= replicas {
+		unfinished, staying, err := s.countUnfinished(ctx)
+		if err != nil || unfinished <= replicas {
 			return err
 		}
-		ask = staying > replicas && time.Since(asked) > askAgainAfter
+		mustAsk = staying > replicas && time.Since(askedAt) > askAgainAfter
 		if pause.Wait(ctx) != nil {
-			return errs.New(errs.Canceled, "wait until %d instances of service %s have ended: %w", left-replicas, s.Spec.Name, context.Cause(ctx))
+			return errs.New(errs.Canceled, "wait until %d instances of service %s have ended: %w",
+				unfinished-replicas, s.Spec.Name, context.Cause(ctx))
 		}
 	}
 }
 
-// unfinished returns the number of tasks that have not ended, and how many of them were not told to. Those on machines
-// that are down do not count: nobody knows when they end.
-func (s *Service) unfinished(ctx context.Context) (left, staying int, err error) {
+// countUnfinished returns the number of tasks that have not ended, and how many of these tasks the swarm has not told
+// to end. Tasks on machines that are down do not count, because nobody knows when they end.
+func (s *Service) countUnfinished(ctx context.Context) (unfinished, staying int, err error) {
 	tasks, err := s.Tasks(ctx)
 	if err != nil {
 		return 0, 0, err
@@ -164,21 +176,26 @@ func (s *Service) unfinished(ctx context.Context) (left, staying int, err error)
 	if err != nil {
 		return 0, 0, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
 	}
+	down := map[string]bool{}
+	for _, n := range nodes.Items {
+		down[n.ID] = n.Status.State == swarm.NodeStateDown
+	}
 	for _, t := range tasks {
-		lost := slices.ContainsFunc(nodes.Items, func(n swarm.Node) bool { return n.ID == t.NodeID && n.Status.State == swarm.NodeStateDown })
-		if TaskEnded(&t) || lost {
+		if TaskEnded(&t) || down[t.NodeID] {
 			continue
 		}
-		if left++; t.DesiredState == swarm.TaskStateRunning || t.DesiredState == swarm.TaskStateReady {
+		unfinished++
+		if t.DesiredState == swarm.TaskStateRunning || t.DesiredState == swarm.TaskStateReady {
 			staying++
 		}
 	}
-	return left, staying, nil
+	return unfinished, staying, nil
 }
 
 // Tasks returns the containers that the swarm runs, is to run or has run for the service.
 func (s *Service) Tasks(ctx context.Context) ([]swarm.Task, error) {
-	found, err := s.Engine.Managers.TaskList(ctx, client.TaskListOptions{Filters: client.Filters{}.Add("service", s.ID)})
+	ofService := client.Filters{}.Add("service", s.ID)
+	found, err := s.Engine.Managers.TaskList(ctx, client.TaskListOptions{Filters: ofService})
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "list the instances of service %s: %w", s.Spec.Name, err)
 	}

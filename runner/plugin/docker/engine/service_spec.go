@@ -17,12 +17,12 @@ const (
 	// MachineVariable gives a task the name of its machine. The swarm fills in the template for each task.
 	MachineVariable = plugin.EnvMachine + "={{.Node.Hostname}}"
 
-	// pinned begins the placement constraint of a service that must run on one node.
-	pinned = "node.id=="
+	// nodeConstraint begins the placement constraint of a service that must run on one node.
+	nodeConstraint = "node.id=="
 )
 
 // PinnedTo returns the placement constraints with which a service runs only on the node with this ID.
-func PinnedTo(node string) []string { return []string{pinned + node} }
+func PinnedTo(node string) []string { return []string{nodeConstraint + node} }
 
 // EscapeTemplates escapes what the swarm would take for templates in the values of variables.
 func EscapeTemplates(env []string) []string {
@@ -33,11 +33,12 @@ func EscapeTemplates(env []string) []string {
 	return escaped
 }
 
-// VolumeMissing is an option that no volume driver knows. An engine ignores the options of a volume that it has, and refuses
-// to create one with this option. Users read it in the error of the task.
+// VolumeMissing is an option that no volume driver knows. An engine ignores the options of a volume that it has, and
+// refuses to create a volume with this option. Users read the text in the error of the task.
 const VolumeMissing = "the volume is missing, and Waypoint starts nothing on an empty one"
 
-// WithDriverOptions returns the mount of a volume with driver options. The engine of a task creates such volumes first, in their order.
+// WithDriverOptions returns the mount of a volume with options for its driver. Before it starts a task, an engine
+// creates the volumes that have such options, in the order of the mounts.
 func WithDriverOptions(m mount.Mount, options map[string]string) mount.Mount {
 	own := mount.VolumeOptions{}
 	if m.VolumeOptions != nil {
@@ -48,8 +49,8 @@ func WithDriverOptions(m mount.Mount, options map[string]string) mount.Mount {
 	return m
 }
 
-// RequireVolume returns a mount with which a task fails if its volume is missing. Otherwise the swarm would create an empty one,
-// also when it restarts the task by itself.
+// RequireVolume returns a mount with which a task fails if its volume is missing. Otherwise the swarm would create an
+// empty volume, also when it restarts the task by itself.
 func RequireVolume(m mount.Mount) mount.Mount {
 	if m.Type != mount.TypeVolume {
 		return m
@@ -57,7 +58,7 @@ func RequireVolume(m mount.Mount) mount.Mount {
 	return WithDriverOptions(m, map[string]string{VolumeMissing: ""})
 }
 
-// RequireVolumes applies existing to the mounts of a service.
+// RequireVolumes applies RequireVolume to all mounts of a service.
 func RequireVolumes(spec *swarm.ServiceSpec) {
 	c := spec.TaskTemplate.ContainerSpec
 	for at, m := range c.Mounts {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"net/netip"
 	"strconv"
 	"strings"
 
@@ -18,14 +19,17 @@ func ParseResources(resources map[string]string) (container.Resources, error) {
 		switch name {
 		case "cpu":
 			cores, err := strconv.ParseFloat(text, 64)
-			if err != nil || !(cores > 0 && cores <= 4096) {
-				return limits, errs.New(errs.Invalid, `use "docker": resources: cpu must be a number of cores such as "0.5", not %q`, text)
+			inRange := cores > 0 && cores <= 4096 // NaN is not in range.
+			if err != nil || !inRange {
+				return limits, errs.New(errs.Invalid,
+					`use "docker": resources: cpu must be a number of cores such as "0.5", not %q`, text)
 			}
 			limits.NanoCPUs = int64(cores * 1e9)
 		case "memory":
 			size, err := units.RAMInBytes(text)
 			if err != nil || size <= 0 {
-				return limits, errs.New(errs.Invalid, `use "docker": resources: memory must be a size such as "256MB", not %q`, text)
+				return limits, errs.New(errs.Invalid,
+					`use "docker": resources: memory must be a size such as "256MB", not %q`, text)
 			}
 			limits.Memory = size
 		default:
@@ -35,19 +39,19 @@ func ParseResources(resources map[string]string) (container.Resources, error) {
 	return limits, nil
 }
 
-// LogLimits returns the configuration that limits the size of an instance's logs. It is empty if the engine
-// does so by itself.
+// LogLimits returns the configuration that limits the size of a container's logs. It is empty for the logging drivers
+// that need no limit from Waypoint.
 func LogLimits(settings *system.Info) container.LogConfig {
-	if settings.LoggingDriver == "" { // Podman, which has one file
+	switch settings.LoggingDriver {
+	case "": // Podman names no driver, and keeps only one file.
 		return container.LogConfig{Config: map[string]string{"max-size": "20m"}}
+	case "json-file":
+		return container.LogConfig{Type: "json-file", Config: map[string]string{"max-size": "10m", "max-file": "2"}}
 	}
-	if settings.LoggingDriver != "json-file" {
-		return container.LogConfig{}
-	}
-	return container.LogConfig{Type: settings.LoggingDriver, Config: map[string]string{"max-size": "10m", "max-file": "2"}}
+	return container.LogConfig{}
 }
 
-// SplitHost splits "name:address" or "name=address". An IPv6 address may be in brackets.
+// SplitHost splits an entry of extra_hosts, "name:address" or "name=address". An IPv6 address may be in brackets.
 func SplitHost(entry string) (name, addr string) {
 	at := strings.IndexAny(entry, ":=")
 	if at < 0 {
@@ -56,6 +60,13 @@ func SplitHost(entry string) (name, addr string) {
 	return entry[:at], strings.Trim(entry[at+1:], "[]")
 }
 
-// NoHealthcheck switches off an image's HEALTHCHECK where the cluster checks the instances itself. The swarm
-// would kill those that fail it, and keep their names from resolving until they pass.
+// IsExtraHost reports whether an entry of extra_hosts has a name and an address that engines accept.
+func IsExtraHost(entry string) bool {
+	name, addr := SplitHost(entry)
+	_, err := netip.ParseAddr(addr)
+	return name != "" && (err == nil || addr == "host-gateway")
+}
+
+// NoHealthcheck switches off an image's HEALTHCHECK, for containers that the cluster checks itself. A swarm would kill
+// the tasks that fail the check, and would keep their names from resolving until they pass.
 func NoHealthcheck() *container.HealthConfig { return &container.HealthConfig{Test: []string{"NONE"}} }

@@ -12,36 +12,45 @@ import (
 )
 
 const (
-	maxEnds = 3               // how often a container may end before it has failed
-	settled = 5 * time.Second // how long a container without a health check runs until it is ready
+	maxExits   = 3               // how often the container of an instance may exit before the instance has failed
+	settleTime = 5 * time.Second // how long a container without a health check runs until it is ready
 )
 
-// ContainerStatus returns the status of a container.
+// ContainerStatus returns the status of an instance that is a container.
 func ContainerStatus(c container.InspectResponse, now time.Time) plugin.InstanceStatus {
-	s := c.State
-	started, err := time.Parse(time.RFC3339Nano, s.StartedAt)
-	young := err != nil || now.Sub(started) < settled
+	state := c.State
+	startedAt, err := time.Parse(time.RFC3339Nano, state.StartedAt)
+	justStarted := err != nil || now.Sub(startedAt) < settleTime
+	running := state.Status == container.StateRunning
+	crashing := c.RestartCount >= maxExits
 	switch {
-	case c.RestartCount >= maxEnds && s.Status == container.StateRunning:
-		if young { // the engine forgets at each start how the container has ended, so the next end has to tell
-			return plugin.InstanceStatus{State: plugin.InstanceStarting}
+	case crashing && running && justStarted:
+		// The engine forgets the exit code at each start, so the failure is reported after the next exit.
+		return starting("")
+	case crashing && running:
+		return failed(fmt.Sprintf("ended %d times", c.RestartCount))
+	case crashing:
+		return failed(fmt.Sprintf("ended %d times, the last time %s", c.RestartCount, describeContainerEnd(c)))
+	case state.Status == container.StateExited || state.Status == container.StateDead:
+		return failed("ended " + describeContainerEnd(c))
+	case !running:
+		return starting("")
+	case state.Health != nil && state.Health.Status != container.NoHealthcheck:
+		if state.Health.Status != container.Healthy {
+			return starting(fmt.Sprintf("the image's health check says %q", state.Health.Status))
 		}
-		return plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: fmt.Sprintf("ended %d times", c.RestartCount)}
-	case c.RestartCount >= maxEnds:
-		return plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: fmt.Sprintf("ended %d times, the last time %s", c.RestartCount, describeContainerEnd(c))}
-	case s.Status == container.StateExited || s.Status == container.StateDead:
-		return plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: "ended " + describeContainerEnd(c)}
-	case s.Status != container.StateRunning:
-		return plugin.InstanceStatus{State: plugin.InstanceStarting}
-	case s.Health != nil && s.Health.Status != container.NoHealthcheck:
-		if s.Health.Status == container.Healthy {
-			return plugin.InstanceStatus{State: plugin.InstanceReady}
-		}
-		return plugin.InstanceStatus{State: plugin.InstanceStarting, Reason: fmt.Sprintf("the image's health check says %q", s.Health.Status)}
-	case young:
-		return plugin.InstanceStatus{State: plugin.InstanceStarting}
+	case justStarted:
+		return starting("")
 	}
 	return plugin.InstanceStatus{State: plugin.InstanceReady}
+}
+
+func starting(reason string) plugin.InstanceStatus {
+	return plugin.InstanceStatus{State: plugin.InstanceStarting, Reason: reason}
+}
+
+func failed(reason string) plugin.InstanceStatus {
+	return plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: reason}
 }
 
 // describeContainerEnd describes how a container has ended.
@@ -56,26 +65,34 @@ func describeContainerEnd(c container.InspectResponse) string {
 	return text
 }
 
-// SlotStatus returns the status of an instance from its tasks, at least one: the swarm replaces one that
-// has ended by another. If the instance has failed, last is the ID of the one that has ended last.
-func SlotStatus(tasks []swarm.Task, now time.Time) (status plugin.InstanceStatus, last string) {
+// SlotStatus returns the status of an instance of a service. The swarm replaces a task that has ended by a new task in
+// the same slot, so an instance has one or more tasks. SlotStatus sorts them, the newest first. If the instance has
+// failed, lastEnded is the ID of the task that has ended last.
+func SlotStatus(tasks []swarm.Task, now time.Time) (status plugin.InstanceStatus, lastEnded string) {
 	slices.SortFunc(tasks, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
 	newest := &tasks[0]
-	if newest.Status.State == swarm.TaskStateRunning && now.Sub(newest.Status.Timestamp) >= settled {
+	settled := now.Sub(newest.Status.Timestamp) >= settleTime
+	if newest.Status.State == swarm.TaskStateRunning && settled {
 		return plugin.InstanceStatus{State: plugin.InstanceReady}, ""
 	}
-	ends := slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool { return !TaskEnded(&t) || t.Status.State == swarm.TaskStateShutdown })
-	switch {
-	case len(ends) >= maxEnds:
-		return plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: fmt.Sprintf("ended %d times, the last time %s", len(ends), DescribeTaskEnd(&ends[0]))}, ends[0].ID
-	case len(ends) > 0 && !restarts(&ends[0]):
-		return plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: "ended " + DescribeTaskEnd(&ends[0])}, ends[0].ID
-	case len(ends) > 0:
-		return plugin.InstanceStatus{Reason: "ended " + DescribeTaskEnd(&ends[0])}, ""
-	case newest.Status.State == swarm.TaskStateStarting && now.Sub(newest.Status.Timestamp) >= settled && keepsHealthcheck(newest):
-		return plugin.InstanceStatus{Reason: "the image's health check has not passed"}, ""
+	// A task that the swarm has shut down, for example to move it, is no failure.
+	ended := slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool {
+		return !TaskEnded(&t) || t.Status.State == swarm.TaskStateShutdown
+	})
+	if len(ended) == 0 {
+		if newest.Status.State == swarm.TaskStateStarting && settled && keepsHealthcheck(newest) {
+			return starting("the image's health check has not passed"), ""
+		}
+		return starting(newest.Status.Err), "" // The error may be "no suitable node", for example.
 	}
-	return plugin.InstanceStatus{Reason: newest.Status.Err}, "" // such as "no suitable node"
+	last := &ended[0]
+	switch {
+	case len(ended) >= maxExits:
+		return failed(fmt.Sprintf("ended %d times, the last time %s", len(ended), DescribeTaskEnd(last))), last.ID
+	case !willRestart(last):
+		return failed("ended " + DescribeTaskEnd(last)), last.ID
+	}
+	return starting("ended " + DescribeTaskEnd(last)), ""
 }
 
 // keepsHealthcheck reports whether the swarm waits for the HEALTHCHECK of a task's image.
@@ -87,17 +104,20 @@ func keepsHealthcheck(t *swarm.Task) bool {
 // TaskEnded reports whether a task will never run again.
 func TaskEnded(t *swarm.Task) bool {
 	switch t.Status.State {
-	case swarm.TaskStateComplete, swarm.TaskStateShutdown, swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateRemove, swarm.TaskStateOrphaned:
+	case swarm.TaskStateComplete, swarm.TaskStateShutdown, swarm.TaskStateFailed,
+		swarm.TaskStateRejected, swarm.TaskStateRemove, swarm.TaskStateOrphaned:
 		return true
 	}
 	return false
 }
 
-// restarts reports whether the swarm starts another task instead of one that has ended.
-func restarts(t *swarm.Task) bool {
+// willRestart reports whether the swarm starts a new task in place of a task that has ended.
+func willRestart(t *swarm.Task) bool {
 	policy := t.Spec.RestartPolicy
-	return policy == nil || policy.Condition == swarm.RestartPolicyConditionAny ||
-		policy.Condition == swarm.RestartPolicyConditionOnFailure && t.Status.State != swarm.TaskStateComplete
+	if policy == nil || policy.Condition == swarm.RestartPolicyConditionAny {
+		return true
+	}
+	return policy.Condition == swarm.RestartPolicyConditionOnFailure && t.Status.State != swarm.TaskStateComplete
 }
 
 // DescribeTaskEnd describes how a task has ended.

@@ -23,7 +23,7 @@ func TestAContainerThatRunsAgainHasNoExitCode(t *testing.T) {
 		{container.StateRestarting, 1, time.Second, plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: "ended 3 times, the last time with exit code 1"}},
 	} {
 		state := &container.State{Status: test.status, ExitCode: test.code, StartedAt: now.Add(-test.age).Format(time.RFC3339Nano)}
-		if got := ContainerStatus(container.InspectResponse{RestartCount: maxEnds, State: state}, now); got != test.want {
+		if got := ContainerStatus(container.InspectResponse{RestartCount: maxExits, State: state}, now); got != test.want {
 			t.Errorf("%s for %s: %+v, want %+v", test.status, test.age, got, test.want)
 		}
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,13 +18,13 @@ import (
 	"waypoint/internal/ids"
 )
 
-// An engine's default address pools last for 30 networks, most of them with 65,536 addresses. So once it has some
-// networks, projects get a part of one such block each.
+// An engine's default address pools last for 30 networks, and most of these networks have 65,536 addresses. So once an
+// engine has some networks, each further project gets only a part of such a block.
 const (
-	labelBlock  = "waypoint.block" // of a network: the prefix that its subnet is a part of
-	fewNetworks = 8                // an engine with fewer chooses subnets itself
-	subnetBits  = 22               // a bridge has at most 1,023 containers anyway
-	subnetTries = 16               // other jobs may take the same subnet
+	labelBlock  = "waypoint.block" // on a network: the block that its subnet is a part of
+	fewNetworks = 8                // an engine with fewer networks chooses subnets itself
+	subnetBits  = 22               // the length of a subnet's prefix; a bridge has at most 1,023 containers anyway
+	subnetTries = 16               // how many subnets are tried, because other jobs may choose the same subnet
 )
 
 // subnets chooses the addresses of an engine's networks.
@@ -33,81 +34,102 @@ type subnets struct {
 }
 
 // createBridge creates a network for the containers of a project, and returns its ID.
-func (s subnets) createBridge(ctx context.Context, name string, options client.NetworkCreateOptions) (id string, err error) {
-	var tried []netip.Prefix // the engine does not list a network while it creates it
+func (s subnets) createBridge(ctx context.Context, name string, options client.NetworkCreateOptions) (string, error) {
+	// The engine does not list a network while it creates it, so a subnet that it has refused may still look free.
+	var tried []netip.Prefix
+	var refusal error
 	for range subnetTries {
-		sized := options
-		block, subnet, ferr := s.freeSubnet(ctx, options, tried)
-		if ferr != nil {
-			return "", ferr
+		block, subnet, err := s.freeSubnet(ctx, options, tried)
+		if err != nil {
+			return "", err
 		}
+		sized := options
 		if subnet.IsValid() {
-			sized.IPAM, sized.Labels = &network.IPAM{Config: []network.IPAMConfig{{Subnet: subnet}}}, maps.Clone(options.Labels)
+			sized.IPAM = &network.IPAM{Config: []network.IPAMConfig{{Subnet: subnet}}}
+			sized.Labels = maps.Clone(options.Labels)
 			sized.Labels[labelBlock] = block.String()
 		}
-		var created client.NetworkCreateResult
-		created, err = s.NetworkCreate(ctx, name, sized)
-		if taken := err != nil && strings.Contains(err.Error(), "overlap"); !taken && !poolsExhausted(err) {
+		created, err := s.NetworkCreate(ctx, name, sized)
+		isTaken := err != nil && strings.Contains(err.Error(), "overlap")
+		if !isTaken && !poolsExhausted(err) {
 			return created.ID, err
 		}
 		tried = append(tried, subnet)
+		refusal = err
 	}
-	return "", fmt.Errorf(`%w; remove unused networks with "docker network prune", or add default-address-pools to the engine's daemon.json`, err)
+	return "", fmt.Errorf(`%w; remove unused networks with "docker network prune", `+
+		`or add default-address-pools to the engine's daemon.json`, refusal)
 }
 
-// poolsExhausted recognizes the error of engines before and since release 27.
+// poolsExhausted reports whether an error means that the engine's address pools are used up. The text of that error
+// has changed with release 27.
 func poolsExhausted(err error) bool {
-	return err != nil && (strings.Contains(err.Error(), "non-overlapping IPv4 address pool") || strings.Contains(err.Error(), "fully subnetted"))
+	if err == nil {
+		return false
+	}
+	text := err.Error()
+	return strings.Contains(text, "non-overlapping IPv4 address pool") || strings.Contains(text, "fully subnetted")
 }
 
-// freeSubnet returns a subnet for a new network and the block that it is a part of; none if the engine is to choose.
-// Tried are its earlier results, which the engine has refused.
-func (s subnets) freeSubnet(ctx context.Context, options client.NetworkCreateOptions, tried []netip.Prefix) (block, subnet netip.Prefix, err error) {
+// freeSubnet returns a subnet for a new network, and the block that the subnet is a part of. Both are zero if the
+// engine is to choose. Tried has the subnets that the engine has refused for this network.
+func (s subnets) freeSubnet(
+	ctx context.Context, options client.NetworkCreateOptions, tried []netip.Prefix,
+) (block, subnet netip.Prefix, err error) {
 	found, err := s.NetworkList(ctx, client.NetworkListOptions{})
-	if err != nil || len(found.Items) < fewNetworks && len(tried) == 0 {
+	if err != nil {
 		return block, subnet, err
 	}
-	var blocks []netip.Prefix
+	if len(found.Items) < fewNetworks && len(tried) == 0 {
+		return block, subnet, nil
+	}
+	var blocks []netip.Prefix // the blocks that earlier projects have begun to divide
 	used := slices.Clone(tried)
 	for _, n := range found.Items {
-		if ours, err := netip.ParsePrefix(n.Labels[labelBlock]); err == nil && !slices.Contains(blocks, ours) {
-			blocks = append(blocks, ours)
+		divided, err := netip.ParsePrefix(n.Labels[labelBlock])
+		if err == nil && !slices.Contains(blocks, divided) {
+			blocks = append(blocks, divided)
 		}
 		for _, config := range n.IPAM.Config {
 			used = append(used, config.Subnet)
 		}
 	}
-	if block, subnet = firstFree(blocks, used); subnet.IsValid() {
+	block, subnet = firstFree(blocks, used)
+	if subnet.IsValid() {
 		return block, subnet, nil
 	}
 	next, err := s.nextBlock(ctx, options)
-	if blocks = []netip.Prefix{next}; poolsExhausted(err) {
-		blocks, err = s.spareBlocks(), nil
+	if poolsExhausted(err) {
+		block, subnet = firstFree(s.spareBlocks(), used)
+		return block, subnet, nil
 	}
-	block, subnet = firstFree(blocks, used)
+	block, subnet = firstFree([]netip.Prefix{next}, used)
 	return block, subnet, err
 }
 
-// nextBlock returns the subnet that the engine would give to a new network: it knows its pools and its machine's routes.
+// nextBlock returns the subnet that the engine would give to a new network. Only the engine knows its pools and its
+// machine's routes, so nextBlock creates a network and removes it again.
 func (s subnets) nextBlock(ctx context.Context, options client.NetworkCreateOptions) (block netip.Prefix, err error) {
-	probe, err := s.NetworkCreate(ctx, "waypoint-probe-"+ids.New(), options) // Destroy finds it by its labels
+	// If the job is interrupted, RemoveNetworks finds this network by its labels.
+	probe, err := s.NetworkCreate(ctx, "waypoint-probe-"+ids.New(), options)
 	if err != nil {
 		return block, err
 	}
-	found, err := s.NetworkInspect(ctx, probe.ID, client.NetworkInspectOptions{})
+	found, inspectErr := s.NetworkInspect(ctx, probe.ID, client.NetworkInspectOptions{})
 	for _, config := range found.Network.IPAM.Config {
 		if config.Subnet.Addr().Is4() {
 			block = config.Subnet
 		}
 	}
-	_, removed := s.NetworkRemove(ctx, probe.ID, client.NetworkRemoveOptions{})
-	if errdefs.IsNotFound(removed) {
+	_, removeErr := s.NetworkRemove(ctx, probe.ID, client.NetworkRemoveOptions{})
+	if errdefs.IsNotFound(removeErr) {
 		return block, nil
 	}
-	return block, errors.Join(err, removed)
+	return block, errors.Join(inspectErr, removeErr)
 }
 
-// spareBlocks returns private addresses outside of the default pools that the engine's machine is not in.
+// spareBlocks returns private blocks outside of the default pools, except for those in which the machine has an
+// address. It returns nothing for an engine on another machine, whose addresses are unknown.
 func (s subnets) spareBlocks() []netip.Prefix {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil || !s.local {
@@ -122,17 +144,19 @@ func (s subnets) spareBlocks() []netip.Prefix {
 	})
 }
 
-// firstFree returns the first subnet of one of the blocks that overlaps none in use. Blocks that are small enough are not divided.
+// firstFree returns the first subnet of the blocks that overlaps no used subnet. It skips blocks that are no bigger
+// than one subnet.
 func firstFree(blocks, used []netip.Prefix) (block, subnet netip.Prefix) {
 	for _, block := range blocks {
 		if !block.Addr().Is4() || block.Bits() >= subnetBits {
 			continue
 		}
-		first := block.Masked().Addr().As4()
-		for i := range 1 << (subnetBits - block.Bits()) {
-			offset := i << (32 - subnetBits)
-			addr := netip.AddrFrom4([4]byte{first[0] | byte(offset>>24), first[1] | byte(offset>>16), first[2] | byte(offset>>8), 0})
-			if subnet := netip.PrefixFrom(addr, subnetBits); !slices.ContainsFunc(used, subnet.Overlaps) {
+		first := binary.BigEndian.Uint32(block.Masked().Addr().AsSlice())
+		for i := range uint32(1) << (subnetBits - block.Bits()) {
+			var addr [4]byte
+			binary.BigEndian.PutUint32(addr[:], first|i<<(32-subnetBits))
+			subnet := netip.PrefixFrom(netip.AddrFrom4(addr), subnetBits)
+			if !slices.ContainsFunc(used, subnet.Overlaps) {
 				return block, subnet
 			}
 		}
