@@ -41,11 +41,11 @@ type Body struct {
 	findings
 }
 
-// findings is what the platform has found out about the data of a deployment.
+// findings is what the platform has found out about the data of a deployment. Its fields are not in the project file.
 type findings struct {
-	node       string   // of the swarm, on which the instances must run; "": any
-	shares     []byte   // for labelShares
-	otherNames []string // under which other versions of the app write to the same files
+	node       string   // the ID of the swarm's node on which the instances must run; empty if any node will do
+	shares     []byte   // the value of labelShares
+	otherNames []string // the names under which other versions of the app write to the same files
 }
 
 // maxReplicas limits the damage of a typo.
@@ -54,8 +54,8 @@ const maxReplicas = 1000
 // envPort is the variable with the port that the app is to listen on.
 const envPort = "PORT"
 
-// decode decodes and checks the body for a deployment.
-func decode(req *plugin.DeployRequest) (*Body, error) {
+// decodeBody decodes and checks the body for a deployment.
+func decodeBody(req *plugin.DeployRequest) (*Body, error) {
 	body := &Body{}
 	if err := req.Body.Decode(body, map[string]map[string]string{"artifact": req.Artifact.Values}); err != nil {
 		return nil, err
@@ -63,15 +63,17 @@ func decode(req *plugin.DeployRequest) (*Body, error) {
 	return body, body.complete(req.App, req.Port)
 }
 
-// complete sets the defaults and checks the body. Port is that of the url block.
+// complete sets the defaults and checks the body. The port is the one in the app's url block, or 0.
 func (b *Body) complete(app plugin.App, port int) error {
 	if b.Replicas == nil {
 		one := 1
 		b.Replicas = &one
 	}
-	if text, ok := b.StaticEnvironment[envPort]; ok && b.ServicePort == 0 && !b.NoPort {
+	text, setsPort := b.StaticEnvironment[envPort]
+	if setsPort && b.ServicePort == 0 && !b.NoPort {
 		var err error
-		if b.ServicePort, err = strconv.Atoi(text); err != nil {
+		b.ServicePort, err = strconv.Atoi(text)
+		if err != nil {
 			return errs.New(errs.Invalid, `use "docker": PORT must be a number, not %q`, text)
 		}
 	}
@@ -89,10 +91,12 @@ func (b *Body) check(app plugin.App) error {
 		return errs.New(errs.Invalid, `use "docker": service_port must be from 1 to 65535, not %d`, p)
 	}
 	if !slices.Contains([]string{"", "always", "on-failure", "never"}, b.Restart) {
-		return errs.New(errs.Invalid, `use "docker": restart must be "always", "on-failure" or "never", not %q`, b.Restart)
+		return errs.New(errs.Invalid,
+			`use "docker": restart must be "always", "on-failure" or "never", not %q`, b.Restart)
 	}
 	if b.NoPort && b.ServicePort != 0 {
-		return errs.New(errs.Invalid, `use "docker": no_port is for apps without a port: remove it, or the port %d`, b.ServicePort)
+		return errs.New(errs.Invalid,
+			`use "docker": no_port is for apps without a port: remove it, or the port %d`, b.ServicePort)
 	}
 	if err := b.tuning().check(); err != nil {
 		return err
@@ -107,13 +111,14 @@ func (b *Body) check(app plugin.App) error {
 	return err
 }
 
-// use applies what Plan has found out about the volumes.
-func (b *Body) use(known *data) {
-	b.node = known.Node
-	b.Volumes = slices.Concat(b.Volumes, known.ImageVolumes)
+// applyPlan applies what Plan has found out about the volumes. Afterward, Volumes has the engine's names.
+func (b *Body) applyPlan(data *deploymentData) {
+	b.node = data.Node
+	b.Volumes = slices.Concat(b.Volumes, data.ImageVolumes)
 	for i, text := range b.Volumes {
-		if name, target, _ := strings.Cut(text, ":"); known.Volumes[name] != "" {
-			b.Volumes[i] = known.Volumes[name] + ":" + target
+		name, target, _ := strings.Cut(text, ":")
+		if source := data.Volumes[name]; source != "" {
+			b.Volumes[i] = source + ":" + target
 		}
 	}
 }
@@ -127,10 +132,13 @@ func (b *Body) mounts(app plugin.App) ([]mount.Mount, error) {
 			return nil, err
 		}
 		if strings.Contains(m.Source, "/") {
-			return nil, errs.New(errs.Invalid, `use "docker": volumes: %q names a path, not a volume: move it to binds`, text)
+			return nil, errs.New(errs.Invalid,
+				`use "docker": volumes: %q names a path, not a volume: move it to binds`, text)
 		}
 		m.Type = mount.TypeVolume
-		if i < len(b.Volumes) { // The labels are for a volume that another machine of the swarm creates.
+		belongsToProject := i < len(b.Volumes)
+		if belongsToProject {
+			// Another machine of the swarm gives the volume these labels if it creates the volume.
 			m.VolumeOptions = &mount.VolumeOptions{Labels: engine.VolumeLabels(app)}
 		}
 		all = append(all, m)
@@ -142,7 +150,8 @@ func (b *Body) mounts(app plugin.App) ([]mount.Mount, error) {
 		}
 		if !filepath.IsAbs(m.Source) {
 			if app.Temporary {
-				return nil, errs.New(errs.Invalid, `use "docker": binds: %q is in the project's directory, which this machine has only during the job: use an absolute path, or copy it into the image`, text)
+				return nil, errs.New(errs.Invalid, `use "docker": binds: %q is in the project's directory, which `+
+					`this machine has only during the job: use an absolute path, or copy it into the image`, text)
 			}
 			m.Source = filepath.Join(app.Dir, m.Source)
 		}
@@ -161,20 +170,20 @@ func (b *Body) mounts(app plugin.App) ([]mount.Mount, error) {
 	return all, nil
 }
 
-// parseMount parses "source:/target" with an optional ":ro".
+// parseMount parses "source:/target" with an optional ":ro" or ":rw". The attribute is named in the error.
 func parseMount(attribute, text string) (mount.Mount, error) {
-	parts := strings.Split(text, ":")
-	if len(parts) == 2 {
-		parts = append(parts, "rw")
+	source, rest, _ := strings.Cut(text, ":")
+	target, mode, hasMode := strings.Cut(rest, ":")
+	validMode := !hasMode || mode == "ro" || mode == "rw"
+	if source == "" || !strings.HasPrefix(target, "/") || !validMode {
+		return mount.Mount{}, errs.New(errs.Invalid,
+			`use "docker": %s: %q is not of the form "source:/path" or "source:/path:ro"`, attribute, text)
 	}
-	if len(parts) != 3 || parts[0] == "" || !strings.HasPrefix(parts[1], "/") || parts[2] != "ro" && parts[2] != "rw" {
-		return mount.Mount{}, errs.New(errs.Invalid, `use "docker": %s: %q is not of the form "source:/path" or "source:/path:ro"`, attribute, text)
-	}
-	return mount.Mount{Source: parts[0], Target: parts[1], ReadOnly: parts[2] == "ro"}, nil
+	return mount.Mount{Source: source, Target: target, ReadOnly: mode == "ro"}, nil
 }
 
-// restartPolicy returns what the engine does when an instance has ended. "Always" does not
-// include instances that were stopped, because another version may have their volumes.
+// restartPolicy returns what the engine does when an instance has ended. Even with "always", the engine must not
+// restart an instance that was stopped, because another version may have its volumes by then.
 func (b *Body) restartPolicy() container.RestartPolicy {
 	switch b.Restart {
 	case "on-failure":

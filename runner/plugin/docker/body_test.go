@@ -30,7 +30,7 @@ func TestInvalidBodies(t *testing.T) {
 	} {
 		req := &plugin.DeployRequest{Artifact: &plugin.Artifact{}, Body: body[Body](func(b *Body) { *b = invalid })}
 		req.App.Temporary = true
-		if _, err := decode(req); !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) {
+		if _, err := decodeBody(req); !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: error is %v, want %q", invalid, err, want)
 		}
 	}
@@ -78,7 +78,7 @@ func TestPort(t *testing.T) {
 		if test.disabled {
 			req.Entrypoint.Binary = nil
 		}
-		decoded, err := decode(req)
+		decoded, err := decodeBody(req)
 		must.NoError(t, err)
 		command := []string{"app"}
 		if test.refused == "set command" {

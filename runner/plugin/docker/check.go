@@ -14,12 +14,17 @@ func (b *Body) Check(req *plugin.CheckRequest) error {
 		return err
 	}
 	if req.LacksImage() {
-		return errs.New(errs.Invalid, `use "docker": the build makes no container image: use "docker" in the build block too`)
+		return errs.New(errs.Invalid,
+			`use "docker": the build makes no container image: use "docker" in the build block too`)
+	}
+	if !req.Knows("volumes") {
+		return nil
 	}
 	for _, name := range req.BackedUp {
 		writes := func(text string) bool { return strings.HasPrefix(text, name+":") && !strings.HasSuffix(text, ":ro") }
-		if req.Knows("volumes") && !slices.ContainsFunc(b.Volumes, writes) {
-			return errs.New(errs.Invalid, `use "docker": app %s writes to no volume %q: name one of "volumes" in its backup block`, req.App.Name, name)
+		if !slices.ContainsFunc(b.Volumes, writes) {
+			return errs.New(errs.Invalid, `use "docker": app %s writes to no volume %q: `+
+				`name one of "volumes" in its backup block`, req.App.Name, name)
 		}
 	}
 	return nil

@@ -18,18 +18,19 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
+// maxHostname is the longest hostname that Linux and DNS accept.
 const maxHostname = 63
 
 // template is what the containers of a deployment have in common.
 type template struct {
-	name     string // of the containers, without their number
+	name     string // the name of the containers, without their number
 	config   container.Config
 	host     container.HostConfig
-	networks []string // to connect to; none: that of the machine
+	networks []string // the networks that the containers join; empty if they use the machine's network
 }
 
-// newTemplate returns the template for a new deployment. It uses the image by its name, so that
-// "docker ps" shows that.
+// newTemplate returns the template for a new deployment. It names the image instead of giving its ID, so that
+// "docker ps" shows the name.
 func newTemplate(req *plugin.DeployRequest, body *Body, l *launch, image string) (*template, error) {
 	mounts, err := body.mounts(req.App)
 	if err != nil {
@@ -39,14 +40,24 @@ func newTemplate(req *plugin.DeployRequest, body *Body, l *launch, image string)
 	if err != nil {
 		return nil, err
 	}
-	timeout := engine.StopSeconds
+	stopSeconds := engine.StopSeconds
 	t := &template{
 		name: containerName(req),
 		config: container.Config{
-			Image: image, Entrypoint: l.entrypoint, Cmd: l.command, Env: l.env, Labels: l.labels, User: body.User, StopTimeout: &timeout,
+			Image:       image,
+			Entrypoint:  l.entrypoint,
+			Cmd:         l.command,
+			Env:         l.env,
+			Labels:      l.labels,
+			User:        body.User,
+			StopTimeout: &stopSeconds,
 		},
 		host: container.HostConfig{
-			Mounts: mounts, Resources: limits, RestartPolicy: body.restartPolicy(), ReadonlyRootfs: body.ReadOnly, NetworkMode: network.NetworkHost,
+			Mounts:         mounts,
+			Resources:      limits,
+			RestartPolicy:  body.restartPolicy(),
+			ReadonlyRootfs: body.ReadOnly,
+			NetworkMode:    network.NetworkHost,
 		},
 	}
 	body.tuning().applyToContainer(&t.config, &t.host)
@@ -56,42 +67,55 @@ func newTemplate(req *plugin.DeployRequest, body *Body, l *launch, image string)
 	return t, nil
 }
 
-// containerName returns a name that is unique in the engine, because clusters that were made
-// anew count from v1 again.
+// containerName returns the name for the containers of a deployment. It ends with a part of the deployment's ID,
+// because a new cluster that uses the same engine counts from v1 again.
 func containerName(req *plugin.DeployRequest) string {
 	id := strings.ToLower(req.ID[max(0, len(req.ID)-6):])
 	return engine.ObjectName(req.App.Project, req.App.Name, fmt.Sprintf("v%d", req.Sequence), id)
 }
 
-// hostname returns the hostname of an instance. It stays the same in all versions: some databases name
-// their files after it.
+// hostname returns the hostname of an instance. The hostname is the same in all versions of the app, because some
+// databases name their files after it.
 func hostname(app, number string) string {
+	room := maxHostname - len("-") - len(strconv.Itoa(maxReplicas))
 	app = engine.ObjectName(app)
-	return app[:min(len(app), maxHostname-len("-")-len(strconv.Itoa(maxReplicas)))] + "-" + number
+	return app[:min(len(app), room)] + "-" + number
 }
 
-// create creates the container with a number, from 1, and returns its ID.
+// create creates the container with an instance number, counted from 1, and returns the container's ID.
 func (t *template) create(ctx context.Context, e *engine.Engine, number int) (string, error) {
-	config, host := t.config, t.host
+	instance := strconv.Itoa(number)
+	config := t.config
+	host := t.host
 	config.Labels = maps.Clone(config.Labels)
-	config.Labels[engine.LabelInstance] = strconv.Itoa(number)
+	config.Labels[engine.LabelInstance] = instance
 	app := engine.ObjectName(config.Labels[engine.LabelApp])
-	config.Hostname = cmp.Or(config.Labels[labelHostname], hostname(app, strconv.Itoa(number)))
+	config.Hostname = cmp.Or(config.Labels[labelHostname], hostname(app, instance))
 	aliases := strings.Fields(app + " " + strings.ReplaceAll(config.Labels[labelAliases], ",", " "))
-	options := client.ContainerCreateOptions{Name: t.name + "-" + strconv.Itoa(number), Config: &config, HostConfig: &host}
+
+	// A container is created with one network, and joins the others afterward.
+	options := client.ContainerCreateOptions{Name: t.name + "-" + instance, Config: &config, HostConfig: &host}
+	var otherNetworks []string
 	if len(t.networks) == 0 {
-		host.ExtraHosts = append(slices.Clip(host.ExtraHosts), config.Hostname+":127.0.0.1") // some programs look up their hostname
+		// Some programs look up their own hostname, which does not resolve in the machine's network.
+		host.ExtraHosts = append(slices.Clip(host.ExtraHosts), config.Hostname+":127.0.0.1")
 	} else {
-		host.NetworkMode = container.NetworkMode(t.networks[0])
-		options.NetworkingConfig = &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{t.networks[0]: {Aliases: aliases}}}
+		first := t.networks[0]
+		otherNetworks = t.networks[1:]
+		host.NetworkMode = container.NetworkMode(first)
+		options.NetworkingConfig = &network.NetworkingConfig{
+			EndpointsConfig: map[string]*network.EndpointSettings{first: {Aliases: aliases}},
+		}
 	}
 	created, err := e.CreateContainer(ctx, options)
 	if err != nil {
-		return "", errs.New(errs.Invalid, "create container %s: %s", options.Name, onMachine(err.Error(), machineName(ctx, e)))
+		reason := onMachine(err.Error(), machineName(ctx, e))
+		return "", errs.New(errs.Invalid, "create container %s: %s", options.Name, reason)
 	}
-	for _, name := range t.networks[min(1, len(t.networks)):] {
+	for _, name := range otherNetworks {
 		_, err := e.NetworkConnect(ctx, name, client.NetworkConnectOptions{
-			Container: created.ID, EndpointConfig: &network.EndpointSettings{Aliases: aliases},
+			Container:      created.ID,
+			EndpointConfig: &network.EndpointSettings{Aliases: aliases},
 		})
 		if err != nil {
 			return "", errs.New(errs.Invalid, "connect container %s to network %s: %w", options.Name, name, err)

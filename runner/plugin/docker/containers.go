@@ -18,7 +18,7 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// containerSet has the containers of a deployment, at least one, by their number.
+// containerSet has the containers of a deployment, at least one, sorted by their instance numbers.
 type containerSet struct {
 	engine *engine.Engine
 	list   []container.Summary
@@ -26,11 +26,14 @@ type containerSet struct {
 
 func (s containerSet) String() string { return fmt.Sprintf("%d containers", len(s.list)) }
 
-// findContainers returns the containers of a deployment. If it is in another engine, that is an error: it may be
-// running, although this one knows nothing of it.
-func findContainers(ctx context.Context, e *engine.Engine, d *plugin.Deployment, known *data) (instances, error) {
-	if host := e.DaemonHost(); known.Engine != host {
-		return nil, errs.New(errs.Conflict, "v%d is in the Docker engine at %s, not in that at %s: set DOCKER_HOST=%s", d.Sequence, known.Engine, host, known.Engine)
+// findContainers returns the containers of a deployment, or nil. It is an error if the deployment is in another engine,
+// because its containers may be running there.
+func findContainers(
+	ctx context.Context, e *engine.Engine, d *plugin.Deployment, data *deploymentData,
+) (instances, error) {
+	if host := e.DaemonHost(); data.Engine != host {
+		return nil, errs.New(errs.Conflict, "v%d is in the Docker engine at %s, not in that at %s: set DOCKER_HOST=%s",
+			d.Sequence, data.Engine, host, data.Engine)
 	}
 	list, err := e.Containers(ctx, map[string]string{engine.LabelDeployment: d.ID})
 	if err != nil || len(list) == 0 {
@@ -40,8 +43,11 @@ func findContainers(ctx context.Context, e *engine.Engine, d *plugin.Deployment,
 }
 
 // deployContainers runs a new deployment as containers.
-func deployContainers(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body) (*plugin.Deployed, error) {
-	if req.Entrypoint.Binary != nil && req.Entrypoint.Loopback() {
+func deployContainers(
+	ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body,
+) (*plugin.Deployed, error) {
+	hasEntrypoint := req.Entrypoint.Binary != nil
+	if hasEntrypoint && req.Entrypoint.Loopback() {
 		if err := e.CheckHostNetwork(ctx, req.Output); err != nil {
 			return nil, err
 		}
@@ -50,106 +56,130 @@ func deployContainers(ctx context.Context, e *engine.Engine, req *plugin.DeployR
 	if err != nil {
 		return nil, err
 	}
-	if err := checkImageVolumes(req.App, body, image.Config.Volumes, req.Output); err != nil {
+	config := image.Config
+	if err := checkImageVolumes(req.App, body, config.Volumes, req.Output); err != nil {
 		return nil, err
 	}
-	taken, err := makeRoom(ctx, e, req, body)
+	portTaken, err := makeRoom(ctx, e, req, body)
 	if err != nil {
 		return nil, err
 	}
-	config := image.Config
-	l, err := newLaunch(req, body, imageSettings{config.Entrypoint, config.Cmd, plugin.PortsOf(config.Env, config.ExposedPorts)}, taken)
+	ofImage := imageSettings{
+		entrypoint: config.Entrypoint,
+		command:    config.Cmd,
+		ports:      plugin.PortsOf(config.Env, config.ExposedPorts),
+	}
+	l, err := newLaunch(req, body, ofImage, portTaken)
 	if err != nil {
 		return nil, err
 	}
 	if err := checkInit(ctx, e, req, body, l); err != nil {
 		return nil, err
 	}
-	if signal := image.Config.StopSignal; signal != "" && req.Entrypoint.Binary != nil {
-		l.env = slices.Insert(l.env, 0, plugin.EnvStopSignal+"="+signal) // first, so that the project file can replace it
+	if hasEntrypoint && config.StopSignal != "" {
+		// The image's signal comes first, so that a signal in the project file replaces it.
+		l.env = slices.Insert(l.env, 0, plugin.EnvStopSignal+"="+config.StopSignal)
 	}
-	l.labels[engine.LabelSettings] = settingsOf(ctx, e, req, body, req.ID)
+	l.labels[engine.LabelSettings] = settingsDigest(ctx, e, req, body, req.ID)
 	settings, err := e.Settings(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if req.Entrypoint.Binary != nil {
+	if hasEntrypoint {
 		l.env = append(l.env, plugin.EnvMachine+"="+settings.Name)
 	}
+
 	t, err := newTemplate(req, body, l, image.Name)
 	if err != nil {
 		return nil, err
 	}
 	t.host.LogConfig = engine.LogLimits(settings)
-	var program *entrypoint
+	var entrypoint *entrypointVolume
 	if l.addEntrypoint {
-		if program, err = newEntrypoint(image, req.Entrypoint.Binary); err != nil {
+		entrypoint, err = newEntrypointVolume(image, req.Entrypoint.Binary)
+		if err != nil {
 			return nil, err
 		}
-		t.host.Mounts = append(t.host.Mounts, program.mount)
+		t.host.Mounts = append(t.host.Mounts, entrypoint.mount)
 	}
-	if err := t.connect(ctx, e, req, body, l); err != nil {
+	if err := t.provideNetworks(ctx, e, req, body, l); err != nil {
 		return nil, err
 	}
-	if err := createContainers(ctx, e, t, *body.Replicas, program); err != nil {
+	if err := createContainers(ctx, e, t, *body.Replicas, entrypoint); err != nil {
 		return nil, err
 	}
-	made := &plugin.Deployed{}
+	deployed := &plugin.Deployed{}
 	if l.hostNetwork {
-		made.OwnPorts = l.otherPorts
+		deployed.OwnPorts = l.otherPorts
 	}
-	made.Replaced, err = runContainers(ctx, e, l.labels, req.Output)
-	return made, err
+	deployed.Replaced, err = runContainers(ctx, e, l.labels, req.Output)
+	return deployed, err
 }
 
-// makeRoom removes the containers of an earlier attempt, see plugin.Deployed.OwnPorts. It reports whether the
-// port of the body is taken on this machine by something else than a version that is to be replaced.
-func makeRoom(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body) (taken bool, err error) {
+// makeRoom prepares a deployment that may need a fixed port of the machine. It removes the containers of an earlier
+// attempt (see plugin.Deployed.OwnPorts), and reports whether the port is taken. A port does not count as taken if it
+// belongs to another version of the app, because that version will be stopped.
+func makeRoom(
+	ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body,
+) (portTaken bool, err error) {
 	if body.ServicePort == 0 || !req.Entrypoint.Loopback() {
 		return false, nil
 	}
 	earlier, err := e.Containers(ctx, map[string]string{engine.LabelDeployment: req.ID})
-	if err == nil {
-		err = errors.Join(e.StopContainers(ctx, earlier), e.RemoveContainers(ctx, earlier))
-	}
-	port := strconv.Itoa(body.ServicePort)
-	if err != nil || plugin.CheckPort(port) == nil {
+	if err != nil {
 		return false, err
 	}
+	if err := errors.Join(e.StopContainers(ctx, earlier), e.RemoveContainers(ctx, earlier)); err != nil {
+		return false, err
+	}
+	port := strconv.Itoa(body.ServicePort)
+	if plugin.CheckPort(port) == nil {
+		return false, nil
+	}
 	versions, err := findRivals(ctx, e, appLabels(req.App))
-	return !slices.ContainsFunc(versions, func(r rival) bool { return both(wanted(r.labels), "port "+port) != "" }), err
+	mayHavePort := func(r rival) bool { return firstCommon(possibleClaims(r.labels), "port "+port) != "" }
+	return !slices.ContainsFunc(versions, mayHavePort), err
 }
 
-// connect provides the network of a deployment's containers, and their way to the servers.
-func (t *template) connect(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, l *launch) error {
+// provideNetworks creates the networks of a deployment's containers, and a relay to the servers if they need one.
+func (t *template) provideNetworks(
+	ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, l *launch,
+) error {
 	if l.hostNetwork {
-		fmt.Fprintln(req.Output, "the servers have only loopback addresses: the containers use the network of this machine")
+		fmt.Fprintln(req.Output,
+			"the servers have only loopback addresses: the containers use the network of this machine")
 		return nil
 	}
-	for _, name := range body.ownNetworks(engine.NetworkName(req.App)) {
-		if err := e.ProvideNetwork(ctx, name, client.NetworkCreateOptions{Driver: "bridge", Labels: engine.WorkspaceLabels(req.App)}); err != nil {
+	common := engine.NetworkName(req.App)
+	for _, name := range body.ownNetworks(common) {
+		options := client.NetworkCreateOptions{Driver: "bridge", Labels: engine.WorkspaceLabels(req.App)}
+		if err := e.ProvideNetwork(ctx, name, options); err != nil {
 			return err
 		}
 	}
-	t.config.Env = append(t.config.Env, l.networkVariable(ctx, e, engine.NetworkName(req.App))...)
+	t.config.Env = append(t.config.Env, l.networkVariable(ctx, e, common)...)
 	if !l.relay {
 		return nil
 	}
 	if !body.ProjectNetwork {
-		fmt.Fprintln(req.Output, "the containers cannot share the network of this machine: they get their own, where localhost is not this machine")
+		fmt.Fprintln(req.Output, "the containers cannot share the network of this machine: "+
+			"they get their own, where localhost is not this machine")
 	}
 	return relay{e, req.ID}.create(ctx, req.Entrypoint.ServerAddrs, t)
 }
 
-// createContainers creates the containers of a deployment. Program is nil if the image has what it needs.
-func createContainers(ctx context.Context, e *engine.Engine, t *template, replicas int, program *entrypoint) error {
+// createContainers creates the containers of a deployment. The entrypoint is nil if the containers need no volume with
+// that program.
+func createContainers(
+	ctx context.Context, e *engine.Engine, t *template, replicas int, entrypoint *entrypointVolume,
+) error {
 	for number := 1; number <= replicas; number++ {
 		id, err := t.create(ctx, e, number)
 		if err != nil {
 			return err
 		}
-		if number == 1 && program != nil {
-			if err := program.provide(ctx, e, id, t); err != nil {
+		if number == 1 && entrypoint != nil {
+			if err := entrypoint.provide(ctx, e, id, t); err != nil {
 				return err
 			}
 		}
@@ -157,9 +187,11 @@ func createContainers(ctx context.Context, e *engine.Engine, t *template, replic
 	return nil
 }
 
-// runContainers starts the containers of a deployment that do not run, instead of others that exclude them.
-// Labels are those of a container.
-func runContainers(ctx context.Context, e *engine.Engine, labels map[string]string, output io.Writer) (replaced bool, err error) {
+// runContainers starts the stopped containers of the deployment with these labels. It first stops the app's versions
+// that cannot run at the same time, and reports whether there were any.
+func runContainers(
+	ctx context.Context, e *engine.Engine, labels map[string]string, output io.Writer,
+) (replaced bool, err error) {
 	list, err := e.Containers(ctx, map[string]string{engine.LabelDeployment: labels[engine.LabelDeployment]})
 	if err != nil {
 		return false, err
@@ -173,7 +205,7 @@ func runContainers(ctx context.Context, e *engine.Engine, labels map[string]stri
 		if err := checkPort(labels[labelExclusive]); err != nil {
 			return err
 		}
-		if err := (relay{e, labels[engine.LabelDeployment]}).do(ctx, e.StartContainers); err != nil {
+		if err := (relay{e, labels[engine.LabelDeployment]}).withContainer(ctx, e.StartContainers); err != nil {
 			return err
 		}
 		return e.StartContainers(ctx, list)
@@ -198,18 +230,19 @@ func (s containerSet) Remove(ctx context.Context) error {
 	return s.engine.RemoveContainers(ctx, s.list)
 }
 
-// scale removes the containers with the highest numbers. The first one always stays, stopped if need
-// be, because others are made after it.
+// scale removes the containers with the highest numbers, or adds containers. The first container always stays, stopped
+// if need be, because new containers are copies of it.
 func (s containerSet) scale(ctx context.Context, replicas int, output io.Writer) error {
 	first := s.list[0]
 	if replicas > 1 && strings.Contains(first.Labels[labelExclusive], "port ") {
-		return errs.New(errs.Invalid, "v%s can have only one instance: it has a fixed port in the network of this machine; set replicas and run \"waypoint up\"", first.Labels[engine.LabelVersion])
+		return errs.New(errs.Invalid, "v%s can have only one instance: it has a fixed port in the network of "+
+			"this machine; set replicas and run \"waypoint up\"", first.Labels[engine.LabelVersion])
 	}
-	if surplus := s.list[min(len(s.list), replicas):]; len(surplus) > 0 {
-		if err := s.engine.StopContainers(ctx, surplus); err != nil {
+	if replicas < len(s.list) {
+		if err := s.engine.StopContainers(ctx, s.list[replicas:]); err != nil {
 			return err
 		}
-		return s.engine.RemoveContainers(ctx, surplus[max(0, 1-replicas):])
+		return s.engine.RemoveContainers(ctx, s.list[max(replicas, 1):])
 	}
 	t, err := templateOf(ctx, s.engine, first)
 	if err != nil {
@@ -226,35 +259,51 @@ func (s containerSet) scale(ctx context.Context, replicas int, output io.Writer)
 	return s.start(ctx, output)
 }
 
-// templateOf returns the template after which a container was made.
+// templateOf returns the template from which a container was created.
 func templateOf(ctx context.Context, e *engine.Engine, c container.Summary) (*template, error) {
 	found, err := e.ContainerInspect(ctx, c.ID, client.ContainerInspectOptions{})
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "inspect container %s: %w", engine.ContainerName(c), err)
 	}
-	i := found.Container
-	t := &template{name: strings.TrimSuffix(engine.ContainerName(c), "-"+c.Labels[engine.LabelInstance]), config: *i.Config, host: *i.HostConfig}
-	if now, err := e.Images.Inspect(ctx, t.config.Image); err != nil || now.ID != c.ImageID {
-		t.config.Image = c.ImageID // the tag has moved
+	inspected := found.Container
+	t := &template{
+		name:   strings.TrimSuffix(engine.ContainerName(c), "-"+c.Labels[engine.LabelInstance]),
+		config: *inspected.Config,
+		host:   *inspected.HostConfig,
 	}
-	t.host.Resources = container.Resources{NanoCPUs: t.host.NanoCPUs, Memory: t.host.Memory, Ulimits: t.host.Ulimits, PidsLimit: t.host.PidsLimit} // Podman reports others that it does not accept
+	tagged, err := e.Images.Inspect(ctx, t.config.Image)
+	if err != nil || tagged.ID != c.ImageID {
+		t.config.Image = c.ImageID // The tag is gone, or has moved to another image.
+	}
+	// Podman reports more resources than it accepts, and reports ulimits by the names that the kernel has for them.
+	t.host.Resources = container.Resources{
+		NanoCPUs:  t.host.NanoCPUs,
+		Memory:    t.host.Memory,
+		Ulimits:   t.host.Ulimits,
+		PidsLimit: t.host.PidsLimit,
+	}
 	for _, limit := range t.host.Ulimits {
-		limit.Name = strings.ToLower(strings.TrimPrefix(limit.Name, "RLIMIT_")) // and these by the names of the kernel
+		limit.Name = strings.ToLower(strings.TrimPrefix(limit.Name, "RLIMIT_"))
 	}
-	if !i.HostConfig.NetworkMode.IsHost() {
-		first := engine.NetworkName(plugin.App{Project: c.Labels[engine.LabelProject], Workspace: c.Labels[engine.LabelWorkspace]}) // Podman's NetworkMode is "bridge"
-		others := slices.Sorted(maps.Keys(i.NetworkSettings.Networks))
-		if t.networks = others; c.Labels[labelSegments] == "" {
-			t.networks = append([]string{first}, slices.DeleteFunc(others, func(name string) bool { return name == first })...)
-		}
+	if inspected.HostConfig.NetworkMode.IsHost() {
+		return t, nil
+	}
+	t.networks = slices.Sorted(maps.Keys(inspected.NetworkSettings.Networks))
+	if c.Labels[labelSegments] == "" {
+		// The project's common network comes first. NetworkMode cannot tell its name, because Podman reports "bridge".
+		app := plugin.App{Project: c.Labels[engine.LabelProject], Workspace: c.Labels[engine.LabelWorkspace]}
+		common := engine.NetworkName(app)
+		others := slices.DeleteFunc(t.networks, func(name string) bool { return name == common })
+		t.networks = append([]string{common}, others...)
 	}
 	return t, nil
 }
 
-// imagesOf returns the IDs of the images that the instances of a deployment have in this engine.
+// imagesOf returns the IDs of the images that the containers of a deployment have in this engine. It returns nothing
+// for a service, whose images each machine removes with engine.Images.RemovePulled.
 func imagesOf(found instances) []string {
 	if set, ok := found.(containerSet); ok {
 		return []string{set.list[0].ImageID}
 	}
-	return nil // see RemovePulled
+	return nil
 }

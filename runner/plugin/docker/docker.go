@@ -1,11 +1,13 @@
-// Package docker is the builder and the platform "docker": it builds images with the Docker
-// CLI, and runs instances in the Docker engine: as containers or, if the engine is in a swarm, as
-// a service.
+// Package docker is the platform "docker": it runs instances in the Docker engine, as containers or, if the engine is
+// in a swarm, as a service.
 //
-// All that a deployment has there carries labels with its ID, so that Destroy finds it
-// wherever Deploy was interrupted. The engine restarts containers whose command has exited.
-// The images of containers stay as they are: a volume has the entrypoint. Those of services have it
-// in a layer, because each machine has volumes of its own.
+// Everything that a deployment has in the engine carries a label with the deployment's ID, so that Destroy finds it
+// wherever Deploy was interrupted. The engine restarts containers whose command has exited. Containers get the
+// entrypoint in a volume, so their images stay as they are. Services get it in a layer of their image, because each
+// machine has volumes of its own.
+//
+// The package does not know the cluster: all that it needs is in its requests. Its tests share one real engine with
+// the tests of package engine and of that package's other users.
 package docker
 
 import (
@@ -38,41 +40,49 @@ var (
 // NewBody implements plugin.Configurable.
 func (Platform) NewBody() any { return &Body{} }
 
-// data is the data of a deployment: where it has its containers or its service.
-type data struct {
-	Engine  string            `json:"engine,omitempty"`  // address; for containers
-	Swarm   string            `json:"swarm,omitempty"`   // ID; for a service
-	Node    string            `json:"node,omitempty"`    // of the swarm that has the volumes
-	Volumes map[string]string `json:"volumes,omitempty"` // names in the engine by those in the project file
-	// ImageVolumes are added to Body.Volumes for what the image declares: see Body.KeepImageVolumes.
+// deploymentData is what the cluster stores for a deployment: where its containers or its service are, and which
+// volumes they have.
+type deploymentData struct {
+	Engine  string            `json:"engine,omitempty"`  // the address of the engine that has the containers
+	Swarm   string            `json:"swarm,omitempty"`   // the ID of the swarm that has the service
+	Node    string            `json:"node,omitempty"`    // the ID of the swarm's node that has the volumes
+	Volumes map[string]string `json:"volumes,omitempty"` // the engine's names of volumes, by their names in the file
+	// ImageVolumes are added to Body.Volumes for the paths that the image declares: see Body.KeepImageVolumes.
 	ImageVolumes []string `json:"image_volumes,omitempty"`
 }
 
-func decodeData(encoded []byte) (*data, error) {
-	var known data
-	if err := json.Unmarshal(encoded, &known); err != nil {
+func decodeData(encoded []byte) (*deploymentData, error) {
+	var data deploymentData
+	if err := json.Unmarshal(encoded, &data); err != nil {
 		return nil, errs.New(errs.Internal, "decode the deployment's data: %w", err)
 	}
-	return &known, nil
+	return &data, nil
 }
 
-// instances is what a deployment has in an engine: containers, or a service. Its text says which,
-// for messages.
+// instances is what a deployment has in an engine: a containerSet or a service.
 type instances interface {
-	fmt.Stringer
+	// String describes the instances for messages, as "2 containers" or "service shop-web-v1".
+	String() string
+	// allLabels returns the labels of the service, or of the first container.
 	allLabels() map[string]string
 	status(ctx context.Context) ([]plugin.InstanceStatus, error)
-	mounts(ctx context.Context) ([]mount.Mount, error)    // of each instance
-	checkStart(ctx context.Context, shareData bool) error // says why they cannot have their data now
+	// mounts returns the mounts that each instance has.
+	mounts(ctx context.Context) ([]mount.Mount, error)
+	// checkStart returns an error if the instances cannot have their data now.
+	checkStart(ctx context.Context, shareData bool) error
 	scale(ctx context.Context, replicas int, output io.Writer) error
-	start(ctx context.Context, output io.Writer) error // those that do not run
-	Stop(ctx context.Context) error                    // and wait until they have ended
-	Remove(ctx context.Context) error                  // after stop
+	// start starts the instances that do not run.
+	start(ctx context.Context, output io.Writer) error
+	// Stop stops the instances and waits until they have ended.
+	Stop(ctx context.Context) error
+	// Remove removes the instances, which must have been stopped.
+	Remove(ctx context.Context) error
 }
 
-// open connects to the engine of a deployment and returns what it has there: nil if there is nothing.
-func open(ctx context.Context, d *plugin.Deployment) (*engine.Engine, instances, error) {
-	known, err := decodeData(d.Data)
+// openInstances connects to the engine and returns the instances of a deployment, or nil if the engine has nothing left
+// of them. The caller closes the engine.
+func openInstances(ctx context.Context, d *plugin.Deployment) (*engine.Engine, instances, error) {
+	data, err := decodeData(d.Data)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -81,10 +91,10 @@ func open(ctx context.Context, d *plugin.Deployment) (*engine.Engine, instances,
 		return nil, nil, err
 	}
 	find := findContainers
-	if known.Swarm != "" {
+	if data.Swarm != "" {
 		find = findService
 	}
-	found, err := find(ctx, e, d, known)
+	found, err := find(ctx, e, d, data)
 	if err != nil {
 		e.Close()
 		return nil, nil, err
@@ -94,7 +104,7 @@ func open(ctx context.Context, d *plugin.Deployment) (*engine.Engine, instances,
 
 // Plan implements plugin.Platform.
 func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Plan, error) {
-	body, err := decode(req)
+	body, err := decodeBody(req)
 	if err != nil {
 		return nil, err
 	}
@@ -106,22 +116,24 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 		return nil, err
 	}
 	defer e.Close()
-	known := data{}
-	if known.Swarm, err = e.SwarmID(ctx); err != nil {
-		return nil, err
-	}
-	if known.Swarm == "" {
-		known.Engine = e.DaemonHost()
-	}
-	req, err = planImageVolumes(ctx, e, req, body, &known)
+	swarmID, err := e.SwarmID(ctx)
 	if err != nil {
 		return nil, err
 	}
-	l, err := newLocator(ctx, e, req, known.Swarm != "")
+	inSwarm := swarmID != ""
+	data := &deploymentData{Swarm: swarmID}
+	if !inSwarm {
+		data.Engine = e.DaemonHost()
+	}
+	req, err = planImageVolumes(ctx, e, req, body, data)
 	if err != nil {
 		return nil, err
 	}
-	volumes, err := l.locate(ctx, body, &known)
+	l, err := newLocator(ctx, e, req, inSwarm)
+	if err != nil {
+		return nil, err
+	}
+	volumes, err := l.locate(ctx, body, data)
 	if err != nil {
 		return nil, err
 	}
@@ -132,44 +144,49 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 	if err != nil {
 		return nil, err
 	}
-	encoded, err := json.Marshal(known)
+	encoded, err := json.Marshal(data)
 	if err != nil {
 		return nil, errs.New(errs.Internal, "encode the deployment's data: %w", err)
 	}
 	return &plugin.Plan{
-		Instances: *body.Replicas, Entrypoint: req.Entrypoint.Binary != nil, HostBound: known.Swarm == "", Data: encoded, Shared: written(mounts), Volumes: volumes,
+		Instances:  *body.Replicas,
+		Entrypoint: req.Entrypoint.Binary != nil,
+		HostBound:  !inSwarm,
+		Data:       encoded,
+		Shared:     writtenStorage(mounts),
+		Volumes:    volumes,
 	}, nil
 }
 
 // Deploy implements plugin.Platform. It creates all that it needs before it stops another version that
 // cannot run at the same time.
 func (Platform) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plugin.Deployed, error) {
-	body, err := decode(req)
+	body, err := decodeBody(req)
 	if err != nil {
 		return nil, err
 	}
-	known, err := decodeData(req.Data)
+	data, err := decodeData(req.Data)
 	if err != nil {
 		return nil, err
 	}
-	body.use(known)
+	body.applyPlan(data)
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer e.Close()
-	volumes, err := engine.NewInventory(ctx, e)
+	inventory, err := engine.NewInventory(ctx, e)
 	if err != nil {
 		return nil, err
 	}
-	if err := provideVolumes(ctx, volumes, req, body); err != nil {
+	if err := provideVolumes(ctx, inventory, req, body); err != nil {
 		return nil, err
 	}
-	if err := checkDeploy(ctx, volumes, req, body); err != nil {
+	if err := checkDeploy(ctx, inventory, req, body); err != nil {
 		return nil, err
 	}
 	body.createBinds(e, req.App)
-	if known.Swarm == "" {
+	if data.Swarm == "" {
 		return deployContainers(ctx, e, req, body)
 	}
 	replaced, err := deployService(ctx, e, req, body)
@@ -178,7 +195,7 @@ func (Platform) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plugin.
 
 // Destroy implements plugin.Platform. Volumes from the project file stay.
 func (Platform) Destroy(ctx context.Context, req *plugin.DestroyRequest) error {
-	e, found, err := open(ctx, &req.Deployment)
+	e, found, err := openInstances(ctx, &req.Deployment)
 	if err != nil {
 		return err
 	}
@@ -207,7 +224,7 @@ func (Platform) Destroy(ctx context.Context, req *plugin.DestroyRequest) error {
 
 // Status implements plugin.StatusReporter.
 func (Platform) Status(ctx context.Context, d *plugin.Deployment) ([]plugin.InstanceStatus, error) {
-	e, found, err := open(ctx, d)
+	e, found, err := openInstances(ctx, d)
 	if err != nil {
 		return nil, err
 	}
@@ -223,7 +240,7 @@ func (Platform) Scale(ctx context.Context, req *plugin.ScaleRequest) error {
 	if n := req.Instances; n < 0 || n > maxReplicas {
 		return errs.New(errs.Invalid, `use "docker": replicas must be from 0 to %d, not %d`, maxReplicas, n)
 	}
-	return change(ctx, &req.Deployment, func(found instances) error {
+	return changeInstances(ctx, &req.Deployment, func(found instances) error {
 		if req.Instances > 0 {
 			if err := found.checkStart(ctx, req.ShareData); err != nil {
 				return err
@@ -238,7 +255,7 @@ func (Platform) Lost() ([]string, error) { return nil, nil }
 
 // Restore implements plugin.Restorer.
 func (Platform) Restore(ctx context.Context, req *plugin.RestoreRequest) error {
-	return change(ctx, &req.Deployment, func(found instances) error {
+	return changeInstances(ctx, &req.Deployment, func(found instances) error {
 		if !req.Undo {
 			if err := found.checkStart(ctx, req.ShareData); err != nil {
 				return err
@@ -248,23 +265,24 @@ func (Platform) Restore(ctx context.Context, req *plugin.RestoreRequest) error {
 	})
 }
 
-// change calls fn with the instances of a deployment. It is an error if there is nothing left of them.
-func change(ctx context.Context, d *plugin.Deployment, fn func(instances) error) error {
-	e, found, err := open(ctx, d)
+// changeInstances calls fn with the instances of a deployment. It is an error if nothing is left of them.
+func changeInstances(ctx context.Context, d *plugin.Deployment, fn func(instances) error) error {
+	e, found, err := openInstances(ctx, d)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
 	if found == nil {
-		return errs.New(errs.NotFound, "v%d has nothing left in the Docker engine: deploy it again with \"waypoint up\"", d.Sequence)
+		return errs.New(errs.NotFound,
+			"v%d has nothing left in the Docker engine: deploy it again with \"waypoint up\"", d.Sequence)
 	}
 	return fn(found)
 }
 
-// Suspend implements plugin.Suspender: the apps of the project must find only the serving version
-// by its name, and machines have memory for one.
+// Suspend implements plugin.Suspender. Versions that do not serve are stopped, because the other apps must find only
+// the serving version by the app's name, and because a machine may have memory for only one version.
 func (Platform) Suspend(ctx context.Context, req *plugin.SuspendRequest) error {
-	e, found, err := open(ctx, &req.Deployment)
+	e, found, err := openInstances(ctx, &req.Deployment)
 	if err != nil {
 		return err
 	}
@@ -279,5 +297,5 @@ func (Platform) Suspend(ctx context.Context, req *plugin.SuspendRequest) error {
 	if err := found.Stop(ctx); err != nil {
 		return err
 	}
-	return relay{e, req.ID}.do(ctx, e.StopContainers)
+	return relay{e, req.ID}.withContainer(ctx, e.StopContainers)
 }

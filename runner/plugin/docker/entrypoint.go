@@ -22,15 +22,15 @@ import (
 // labelEntrypoint is the label of volumes with the entrypoint.
 const labelEntrypoint = "waypoint.entrypoint"
 
-// entrypoint is the program in a volume of its own, which all containers share. So it needs
+// entrypointVolume is a volume with the entrypoint, which all containers share. In this way the entrypoint needs
 // neither a change of images nor a writable root file system.
-type entrypoint struct {
+type entrypointVolume struct {
 	program []byte
 	mount   mount.Mount
 }
 
-// newEntrypoint reads the entrypoint for an image.
-func newEntrypoint(i *engine.Image, find plugin.Binary) (*entrypoint, error) {
+// newEntrypointVolume reads the entrypoint for an image's platform. The volume is named after the program's hash.
+func newEntrypointVolume(i *engine.Image, find plugin.Binary) (*entrypointVolume, error) {
 	file, err := find(i.Os, i.Architecture)
 	if err != nil {
 		return nil, err
@@ -40,24 +40,28 @@ func newEntrypoint(i *engine.Image, find plugin.Binary) (*entrypoint, error) {
 		return nil, errs.New(errs.Invalid, "read the entrypoint: %w", err)
 	}
 	sum := sha256.Sum256(program)
-	return &entrypoint{program, mount.Mount{
-		Type: mount.TypeVolume, Source: "waypoint-entrypoint-" + hex.EncodeToString(sum[:8]), Target: path.Dir(image.EntrypointPath), ReadOnly: true,
+	volume := mount.Mount{
+		Type:          mount.TypeVolume,
+		Source:        "waypoint-entrypoint-" + hex.EncodeToString(sum[:8]),
+		Target:        path.Dir(image.EntrypointPath),
+		ReadOnly:      true,
 		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: map[string]string{labelEntrypoint: "true"}},
-	}}, nil
+	}
+	return &entrypointVolume{program: program, mount: volume}, nil
 }
 
-// provide writes the program to the volume, unless it is there. User is the ID of a container
-// that uses the volume, so that nobody removes it.
-func (p *entrypoint) provide(ctx context.Context, e *engine.Engine, user string, t *template) error {
-	found, err := e.ContainerStatPath(ctx, user, client.ContainerStatPathOptions{Path: image.EntrypointPath})
-	if err == nil && found.Stat.Size == int64(len(p.program)) {
+// provide writes the program to the volume, unless it is there. The container with the given ID must mount the volume,
+// which keeps other jobs from removing the volume in the meantime.
+func (v *entrypointVolume) provide(ctx context.Context, e *engine.Engine, containerID string, t *template) error {
+	found, err := e.ContainerStatPath(ctx, containerID, client.ContainerStatPathOptions{Path: image.EntrypointPath})
+	if err == nil && found.Stat.Size == int64(len(v.program)) {
 		return nil
 	}
 	if err != nil && !errdefs.IsNotFound(err) {
 		return errs.New(errs.Unavailable, "look for the entrypoint in the container: %w", err)
 	}
-	// Files can be copied only to a container that may write to the volume. This one never starts.
-	writable := p.mount
+	// Files can be copied only through a container that may write to the volume. This container never starts.
+	writable := v.mount
 	writable.ReadOnly = false
 	writer, err := e.ContainerCreate(ctx, client.ContainerCreateOptions{
 		Config:     &container.Config{Image: t.config.Image, Entrypoint: t.config.Entrypoint, Labels: t.config.Labels},
@@ -66,17 +70,18 @@ func (p *entrypoint) provide(ctx context.Context, e *engine.Engine, user string,
 	if err != nil {
 		return errs.New(errs.Invalid, "create a container to copy the entrypoint: %w", err)
 	}
-	err = e.CopyEntrypoint(ctx, writer.ID, p.mount.Target, p.program)
-	_, rerr := e.ContainerRemove(ctx, writer.ID, client.ContainerRemoveOptions{RemoveVolumes: true})
-	if err = errors.Join(err, rerr); err != nil {
-		return errs.New(errs.Invalid, "copy the entrypoint to volume %s: %w", p.mount.Source, err)
+	copyErr := e.CopyEntrypoint(ctx, writer.ID, v.mount.Target, v.program)
+	_, removeErr := e.ContainerRemove(ctx, writer.ID, client.ContainerRemoveOptions{RemoveVolumes: true})
+	if err := errors.Join(copyErr, removeErr); err != nil {
+		return errs.New(errs.Invalid, "copy the entrypoint to volume %s: %w", v.mount.Source, err)
 	}
 	return nil
 }
 
 // removeEntrypoints removes the volumes with entrypoints that no container uses.
 func removeEntrypoints(ctx context.Context, e *engine.Engine) error {
-	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: engine.WithLabels(map[string]string{labelEntrypoint: "true"})})
+	ofEntrypoints := engine.WithLabels(map[string]string{labelEntrypoint: "true"})
+	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: ofEntrypoints})
 	if err != nil {
 		return errs.New(errs.Unavailable, "list volumes: %w", err)
 	}

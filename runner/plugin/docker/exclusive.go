@@ -14,103 +14,127 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// rival is a container or service that runs and belongs to another deployment of the app.
+// rival is a running container or service that may have to stop so that another deployment can start.
 type rival struct {
 	labels      map[string]string
 	stop, start func(context.Context) error
 }
 
-// replaceRivals stops the app's other deployments that exclude one with these labels, and calls start. It
-// reports whether there were any. If start fails, they run again.
-func replaceRivals(ctx context.Context, e *engine.Engine, labels map[string]string, output io.Writer, start func() error) (replaced bool, err error) {
-	others, err := excludedRivals(ctx, e, labels, output)
+// replaceRivals stops the app's other deployments that cannot run beside the deployment with these labels, and then
+// calls start. It reports whether it has stopped any. If start fails, the stopped deployments are started again.
+func replaceRivals(
+	ctx context.Context, e *engine.Engine, labels map[string]string, output io.Writer, start func() error,
+) (replaced bool, err error) {
+	rivals, err := excludedRivals(ctx, e, labels, output)
 	if err != nil {
 		return false, err
 	}
-	err = engine.Each(others, func(r rival) error { return r.stop(ctx) })
+	err = engine.Each(rivals, func(r rival) error { return r.stop(ctx) })
 	if err == nil {
 		err = start()
 	}
 	if err != nil {
-		again := context.WithoutCancel(ctx)
-		return false, errors.Join(err, engine.Each(others, func(r rival) error { return r.start(again) }))
+		uncanceled := context.WithoutCancel(ctx)
+		undoErr := engine.Each(rivals, func(r rival) error { return r.start(uncanceled) })
+		return false, errors.Join(err, undoErr)
 	}
-	return len(others) > 0, nil
+	return len(rivals) > 0, nil
 }
 
-// excludedRivals returns what runs of the app's other deployments and uses something that only one can
-// use. Labels are those of the deployment that is to start.
-func excludedRivals(ctx context.Context, e *engine.Engine, labels map[string]string, output io.Writer) ([]rival, error) {
-	if wanted(labels) == "" {
+// excludedRivals returns the containers and services of the app's other deployments that use a volume, directory or
+// port which the deployment with these labels needs for itself. It tells the user about each such version.
+func excludedRivals(
+	ctx context.Context, e *engine.Engine, labels map[string]string, output io.Writer,
+) ([]rival, error) {
+	if possibleClaims(labels) == "" {
 		return nil, nil
 	}
 	all, err := findRivals(ctx, e, map[string]string{
-		engine.LabelProject: labels[engine.LabelProject], engine.LabelApp: labels[engine.LabelApp], engine.LabelWorkspace: labels[engine.LabelWorkspace],
+		engine.LabelProject:   labels[engine.LabelProject],
+		engine.LabelApp:       labels[engine.LabelApp],
+		engine.LabelWorkspace: labels[engine.LabelWorkspace],
 	})
 	if err != nil {
 		return nil, err
 	}
-	told := map[string]bool{}
-	return slices.DeleteFunc(all, func(r rival) bool {
-		shared := conflict(r.labels, labels)
-		if r.labels[engine.LabelDeployment] == labels[engine.LabelDeployment] || shared == "" {
-			return true
+	var excluded []rival
+	announced := map[string]bool{} // by version
+	for _, r := range all {
+		shared := conflictBetween(r.labels, labels)
+		if shared == "" || r.labels[engine.LabelDeployment] == labels[engine.LabelDeployment] {
+			continue
 		}
-		if version := r.labels[engine.LabelVersion]; !told[version] {
-			told[version] = true
-			fmt.Fprintf(output, "stop v%s before v%s starts: both use %s\n", version, labels[engine.LabelVersion], shared)
+		excluded = append(excluded, r)
+		if version := r.labels[engine.LabelVersion]; !announced[version] {
+			announced[version] = true
+			fmt.Fprintf(output, "stop v%s before v%s starts: both use %s\n",
+				version, labels[engine.LabelVersion], shared)
 		}
-		return false
-	}), nil
+	}
+	return excluded, nil
 }
 
-// findRivals returns what runs of an app. It may have been deployed before the engine joined a swarm.
-func findRivals(ctx context.Context, e *engine.Engine, app map[string]string) ([]rival, error) {
-	containers, err := e.Containers(ctx, app)
+// findRivals returns the running containers and services with these labels. An app can have both, if it was deployed
+// before the engine joined a swarm.
+func findRivals(ctx context.Context, e *engine.Engine, labels map[string]string) ([]rival, error) {
+	containers, err := e.Containers(ctx, labels)
 	if err != nil {
 		return nil, err
 	}
-	services, err := e.Services(ctx, app)
+	services, err := e.Services(ctx, labels)
 	if err != nil {
 		return nil, err
 	}
 	var all []rival
 	for _, c := range containers {
-		if engine.IsRunning(c) {
-			one := containerSet{e, []container.Summary{c}}
-			all = append(all, rival{exclusiveLabels(c.Labels, engine.MountsOf(c)), one.Stop, func(ctx context.Context) error { return e.StartContainers(ctx, one.list) }})
+		if !engine.IsRunning(c) {
+			continue
 		}
+		only := []container.Summary{c}
+		all = append(all, rival{
+			labels: exclusiveLabels(c.Labels, engine.MountsOf(c)),
+			stop:   func(ctx context.Context) error { return e.StopContainers(ctx, only) },
+			start:  func(ctx context.Context) error { return e.StartContainers(ctx, only) },
+		})
 	}
 	for _, s := range services {
-		if n := s.Replicas(); n > 0 {
-			all = append(all, rival{exclusiveLabels(s.Spec.Labels, s.Mounts()), s.Stop, func(ctx context.Context) error { return s.Resize(ctx, n) }})
+		replicas := s.Replicas()
+		if replicas == 0 {
+			continue
 		}
+		all = append(all, rival{
+			labels: exclusiveLabels(s.Spec.Labels, s.Mounts()),
+			stop:   s.Stop,
+			start:  func(ctx context.Context) error { return s.Resize(ctx, replicas) },
+		})
 	}
 	return all, nil
 }
 
-// wanted returns what only one deployment can use, and the one with these labels may: also the ports that its app may
-// have opened instead of PORT.
-func wanted(labels map[string]string) string {
+// possibleClaims returns, in the form of labelExclusive, all that the deployment with these labels may need for itself.
+// Besides the value of that label, these are the ports that its app may open instead of PORT.
+func possibleClaims(labels map[string]string) string {
 	if labels[labelOtherPorts] == "" {
 		return labels[labelExclusive]
 	}
 	return labels[labelExclusive] + ",port " + strings.ReplaceAll(labels[labelOtherPorts], ",", ",port ")
 }
 
-// conflict returns what keeps a deployment with the labels next from starting while another one runs, or "".
-func conflict(running, next map[string]string) string {
-	if item := both(running[labelExclusive], wanted(next)); item != "" {
+// conflictBetween returns the volume, directory or port that keeps the next deployment from starting beside a running
+// deployment, or "". Both are given by their labels.
+func conflictBetween(running, next map[string]string) string {
+	if item := firstCommon(running[labelExclusive], possibleClaims(next)); item != "" {
 		return item
 	}
-	if port := both(wanted(running), next[labelExclusive]); checkPort(port) != nil {
+	// A port that the running app only may have opened is a conflict if it is in use.
+	if port := firstCommon(possibleClaims(running), next[labelExclusive]); checkPort(port) != nil {
 		return port
 	}
 	return ""
 }
 
-// both returns the first item that two comma-separated lists have in common, or "".
-func both(a, b string) string {
+// firstCommon returns the first item that two comma-separated lists have in common, or "".
+func firstCommon(a, b string) string {
 	other := strings.Split(b, ",")
 	for item := range strings.SplitSeq(a, ",") {
 		if item != "" && slices.Contains(other, item) {
@@ -120,7 +144,7 @@ func both(a, b string) string {
 	return ""
 }
 
-// checkPort returns an error if another process has a port that the containers are to use.
+// checkPort returns an error if a process has the port in a list in the form of labelExclusive.
 func checkPort(exclusive string) error {
 	for item := range strings.SplitSeq(exclusive, ",") {
 		if port, ok := strings.CutPrefix(item, "port "); ok {

@@ -19,15 +19,15 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// An image declares with VOLUME where its program keeps data. Unless something is mounted at exactly that path, the engine gives
-// each new container an anonymous volume there, even below another mount. Docker Compose hands it on to the next container.
-// With Body.KeepImageVolumes, such a path gets a volume of the project instead.
+// An image declares with VOLUME where its program keeps data. Unless something is mounted at exactly that path, the
+// engine gives each new container an anonymous volume there, even below another mount. Docker Compose hands that volume
+// on to the next container. With Body.KeepImageVolumes, such a path gets a volume of the project instead.
 
 // notInName matches what package projectfile/compose replaces in the name for a volume that has only a path.
 var notInName = regexp.MustCompile(`^\d|\W`)
 
-// unmounted returns the paths that an image declares as volumes, and at which the body mounts nothing. Directories for
-// temporary files are not among them.
+// unmounted returns the paths that an image declares as volumes, and at which the body mounts nothing. It leaves out
+// directories for temporary files.
 func (b *Body) unmounted(app plugin.App, declared map[string]struct{}) ([]string, error) {
 	mounts, err := b.mounts(app)
 	if err != nil {
@@ -50,18 +50,22 @@ func isTemporary(dir string) bool {
 	})
 }
 
-// keepsImageVolumes reports whether the volumes of the image are to last. Several instances would have to share them, whereas
-// the image expects each to have its own.
+// keepsImageVolumes reports whether the volumes of the image are to last. They cannot last with several instances,
+// which would have to share them, whereas the image expects each instance to have its own.
 func (b *Body) keepsImageVolumes() bool { return b.KeepImageVolumes && *b.Replicas == 1 }
 
-// planImageVolumes adds a volume to found for each path that the image declares and the project file does not mount. It returns
-// a copy of the request that also has records of the anonymous volumes that the deployment takes over from an earlier version.
-func planImageVolumes(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, found *data) (*plugin.DeployRequest, error) {
+// planImageVolumes adds a volume to data for each path that the image declares and the project file does not mount. It
+// returns a copy of the request that also has records of the anonymous volumes that the deployment takes over from an
+// earlier version.
+func planImageVolumes(
+	ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, data *deploymentData,
+) (*plugin.DeployRequest, error) {
 	if !body.keepsImageVolumes() {
 		return req, nil
 	}
 	image, err := e.Images.Provide(ctx, req.Artifact, req.Output)
-	if err != nil { // The deployment reports this error, or gets the image in another way and calls checkImageVolumes.
+	if err != nil {
+		// Deploy reports this error, or it gets the image in another way and calls checkImageVolumes.
 		return req, context.Cause(ctx)
 	}
 	paths, err := body.unmounted(req.App, image.Config.Volumes)
@@ -72,7 +76,7 @@ func planImageVolumes(ctx context.Context, e *engine.Engine, req *plugin.DeployR
 	extended.Known.Volumes = slices.Clone(req.Known.Volumes)
 	for _, dir := range paths {
 		name := notInName.ReplaceAllString(req.App.Name+dir, "-")
-		found.ImageVolumes = append(found.ImageVolumes, name+":"+dir)
+		data.ImageVolumes = append(data.ImageVolumes, name+":"+dir)
 		if slices.ContainsFunc(req.Known.Volumes, func(v plugin.Volume) bool { return v.Name == name }) {
 			continue
 		}
@@ -81,14 +85,15 @@ func planImageVolumes(ctx context.Context, e *engine.Engine, req *plugin.DeployR
 			return nil, err
 		}
 		if source != "" {
-			extended.Known.Volumes = append(extended.Known.Volumes, plugin.Volume{Name: name, Source: source, Host: machineName(ctx, e)})
+			takenOver := plugin.Volume{Name: name, Source: source, Host: machineName(ctx, e)}
+			extended.Known.Volumes = append(extended.Known.Volumes, takenOver)
 		}
 	}
 	return &extended, nil
 }
 
-// anonymousVolume returns the name of the anonymous volume that the running version of an app has at a path, or else that of its
-// newest version. It returns "" if there is none.
+// anonymousVolume returns the name of the anonymous volume that an app has at a path, or "". It prefers the running
+// version of the app, and then the newest version.
 func anonymousVolume(ctx context.Context, e *engine.Engine, app plugin.App, dir string) (string, error) {
 	list, err := e.Containers(ctx, appLabels(app))
 	if err != nil {
@@ -105,28 +110,30 @@ func anonymousVolume(ctx context.Context, e *engine.Engine, app plugin.App, dir 
 	return "", nil
 }
 
-// recency orders the containers of an app: one that runs comes after all others, and then the version decides.
+// recency ranks the containers of an app: a running container ranks above all others, and then the version decides.
 func recency(c container.Summary) uint64 {
-	version, _ := strconv.ParseUint(c.Labels[engine.LabelVersion], 10, 32) // Without the label it is the oldest.
+	// A container without the label has version 0.
+	version, _ := strconv.ParseUint(c.Labels[engine.LabelVersion], 10, 32)
 	if engine.IsRunning(c) {
 		return version + 1<<32
 	}
 	return version
 }
 
-// checkImageVolumes warns about each volume of a deployment's image whose files the next deployment will not have. It returns an
-// error if they were meant to last.
+// checkImageVolumes warns about each volume of a deployment's image whose files the next deployment will not have. It
+// returns an error instead if these files were meant to last.
 func checkImageVolumes(app plugin.App, body *Body, declared map[string]struct{}, output io.Writer) error {
 	paths, err := body.unmounted(app, declared)
 	if err != nil || len(paths) == 0 {
 		return err
 	}
 	if body.keepsImageVolumes() {
-		return errs.New(errs.Conflict, `the image keeps data in VOLUME %s, which was not known when this deployment was planned, so that data would not last: `+
-			`run "waypoint up" again, or mount a volume there`, paths[0])
+		return errs.New(errs.Conflict, `the image keeps data in VOLUME %s, which was not known when this deployment `+
+			`was planned, so that data would not last: run "waypoint up" again, or mount a volume there`, paths[0])
 	}
 	for _, dir := range paths {
-		fmt.Fprintf(output, "warning: the image keeps data in VOLUME %s, and each new instance starts without it: mount a volume at that path, or a tmpfs if it need not last\n", dir)
+		fmt.Fprintf(output, "warning: the image keeps data in VOLUME %s, and each new instance starts without it: "+
+			"mount a volume at that path, or a tmpfs if it need not last\n", dir)
 	}
 	return nil
 }

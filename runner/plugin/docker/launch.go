@@ -21,15 +21,17 @@ const (
 	labelSegments   = "waypoint.segments"    // what the app joins instead of the project's common network: "back,front"
 )
 
-// launch is what the instances of a deployment start, as containers or otherwise.
+// launch is how the instances of a deployment start, whether they are containers or the tasks of a service.
 type launch struct {
 	entrypoint, command []string
 	env                 []string
 	labels              map[string]string
-	addEntrypoint       bool  // the image lacks the entrypoint that it is to start
-	hostNetwork         bool  // otherwise the entrypoint cannot reach the servers
-	relay               bool  // it reaches them through a relay, because the instances cannot share the machine's network
-	otherPorts          []int // on which the app may listen instead of PORT
+	addEntrypoint       bool  // the instances start Waypoint's entrypoint, and their image lacks it
+	otherPorts          []int // the ports on which the app may listen instead of PORT
+
+	// If the servers have only loopback addresses, one of these is set so that the entrypoint reaches them.
+	hostNetwork bool // the instances share the machine's network
+	relay       bool // the instances have a network of their own, and a relay
 }
 
 // imageSettings is what an image says about its containers.
@@ -38,115 +40,130 @@ type imageSettings struct {
 	ports               plugin.ImagePorts
 }
 
-// newLaunch returns how to start the instances of an image. Taken says that something else on the machine has the port of the body.
-func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, taken bool) (*launch, error) {
-	under := req.Entrypoint.Binary != nil
-	l := &launch{entrypoint: image.entrypoint, command: image.command, labels: labels(req, body)}
-	if err := l.setCommand(body, under); err != nil {
+// newLaunch returns how to start the instances of an image. PortTaken says that another program on the machine has the
+// body's port.
+func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, portTaken bool) (*launch, error) {
+	underEntrypoint := req.Entrypoint.Binary != nil
+	segments := body.tuning().Segments
+	l := &launch{entrypoint: image.entrypoint, command: image.command, labels: instanceLabels(req, body)}
+	if err := l.setCommand(body, underEntrypoint); err != nil {
 		return nil, err
 	}
-	if under && req.Entrypoint.Loopback() {
-		l.relay = body.ProjectNetwork || len(body.Networks)+len(body.tuning().Segments) > 0 || body.ServicePort != 0 && (*body.Replicas > 1 || taken)
+	if underEntrypoint && req.Entrypoint.Loopback() {
+		asksForNetworks := body.ProjectNetwork || len(body.Networks) > 0 || len(segments) > 0
+		portWouldClash := body.ServicePort != 0 && (*body.Replicas > 1 || portTaken)
+		l.relay = asksForNetworks || portWouldClash
 		l.hostNetwork = !l.relay
 	}
-	port, variables := body.ServicePort, map[string]string{}
-	switch {
-	case port != 0:
-	case body.NoPort:
-		variables[envNoPort] = "1"
-	case !under:
-		port = plugin.DefaultPort
-	default:
-		port = l.choosePort(image.ports, req.Serving.Port, variables)
+
+	variables := map[string]string{}
+	port := body.ServicePort
+	if port == 0 {
+		switch {
+		case body.NoPort:
+			variables[envNoPort] = "1"
+		case underEntrypoint:
+			port = l.choosePort(image.ports, req.Serving.Port, variables)
+		default:
+			port = plugin.DefaultPort
+		}
 	}
 	if l.relay {
 		variables[envRelay] = relayDir
 	}
-	if under {
+	if underEntrypoint {
 		body.tuning().addVariables(variables)
 	}
-	if segments := body.tuning().Segments; len(segments) > 0 {
+	l.env = environment(req, body, port, variables)
+
+	if len(segments) > 0 {
 		l.labels[labelSegments] = strings.Join(segments, ",")
-	} else if under && !l.hostNetwork {
+	} else if underEntrypoint && !l.hostNetwork {
 		l.labels[engine.LabelNames] = "true"
 	}
-	l.env = environment(req, body, port, variables)
 	exclusive, err := l.exclusive(req.App, body, port)
 	l.labels[labelExclusive] = strings.Join(exclusive, ",")
 	return l, err
 }
 
-// choosePort returns PORT for an app whose project file has none, and adds the entrypoint's variables about other ports. In
-// the machine's network it is 0, so that an app that listens on PORT leaves the image's own port to one that cannot.
+// choosePort returns PORT for an app whose project file names no port, and adds the entrypoint's variables about other
+// ports. In the machine's network the result is 0, which lets the entrypoint choose a free port. So an app that listens
+// on PORT leaves the image's own port to an app that ignores PORT.
 func (l *launch) choosePort(image plugin.ImagePorts, serving int, variables map[string]string) (port int) {
 	if !l.hostNetwork {
 		port = image.Port()
 	}
-	if l.otherPorts = image.Others(port, serving); len(l.otherPorts) > 0 {
+	l.otherPorts = image.Others(port, serving)
+	if len(l.otherPorts) > 0 {
 		variables[plugin.EnvOtherPorts] = plugin.JoinPorts(l.otherPorts)
 	}
 	if l.hostNetwork {
 		l.labels[labelOtherPorts] = plugin.JoinPorts(l.otherPorts)
 	} else if port != plugin.DefaultPort {
-		// Release 0.1 gave each app that port, and other apps have it in their URLs.
+		// Release 0.1 gave each app the default port, and other apps have that port in their URLs.
 		variables[plugin.EnvForwardPort] = strconv.Itoa(plugin.DefaultPort)
 	}
 	return port
 }
 
-// setCommand replaces the image's command by that of the body, and lets the entrypoint start it.
+// setCommand replaces the image's command by the body's command, and lets Waypoint's entrypoint start it.
 func (l *launch) setCommand(body *Body, underEntrypoint bool) error {
 	program := image.EntrypointPath
-	old := slices.Concat(l.entrypoint, l.command)
-	present := image.StartsEntrypoint(old)
-	if present {
-		program = old[0] // somebody may have installed it elsewhere
+	ofImage := slices.Concat(l.entrypoint, l.command)
+	imageHasEntrypoint := image.StartsEntrypoint(ofImage)
+	if imageHasEntrypoint {
+		program = ofImage[0] // The image's author may have installed the program at another path.
 	}
 	if len(body.Entrypoint) > 0 {
-		l.entrypoint, l.command = body.Entrypoint, nil
+		l.entrypoint = body.Entrypoint
+		l.command = nil
 	}
 	if len(body.Command) > 0 {
 		l.command = body.Command
 	}
-	all := slices.Concat(l.entrypoint, l.command)
-	if len(all) == 0 {
+	argv := slices.Concat(l.entrypoint, l.command)
+	if len(argv) == 0 {
 		return errs.New(errs.Invalid, `use "docker": set command: the image has neither ENTRYPOINT nor CMD`)
 	}
-	if underEntrypoint && !image.StartsEntrypoint(all) {
-		l.entrypoint, l.addEntrypoint = slices.Concat([]string{program}, l.entrypoint), !present
+	if underEntrypoint && !image.StartsEntrypoint(argv) {
+		l.entrypoint = slices.Concat([]string{program}, l.entrypoint)
+		l.addEntrypoint = !imageHasEntrypoint
 	}
 	return nil
 }
 
-// exclusive returns what only one deployment can use at a time. Several replicas say that the app's instances can share a
-// directory.
+// exclusive returns the volumes, directories and ports that only one version of the app can use at a time.
 func (l *launch) exclusive(app plugin.App, body *Body, port int) ([]string, error) {
 	mounts, err := body.mounts(app)
 	if err != nil {
 		return nil, err
 	}
-	all := slices.DeleteFunc(append(written(mounts), body.otherNames...), func(item string) bool { return *body.Replicas > 1 && strings.HasPrefix(item, "directory ") })
+	all := append(writtenStorage(mounts), body.otherNames...)
+	if *body.Replicas > 1 {
+		// Instances that share a directory with each other can share it with another version too.
+		all = slices.DeleteFunc(all, func(item string) bool { return strings.HasPrefix(item, "directory ") })
+	}
 	if l.hostNetwork && port != 0 {
 		all = append(all, "port "+strconv.Itoa(port))
 	}
 	return all, nil
 }
 
-// environment returns the variables that are added to those of the image. Without a port,
-// the entrypoint chooses one.
+// environment returns the variables that are added to those of the image. If port is 0, the entrypoint chooses a port.
 func environment(req *plugin.DeployRequest, body *Body, port int, defaults map[string]string) []string {
 	all := maps.Clone(defaults)
 	maps.Copy(all, body.StaticEnvironment)
 	var env []string
 	if !body.NoPort {
 		delete(all, envPort)
-		env = []string{envPort} // removes that of the image
+		entry := envPort // A name without a value removes the image's variable.
+		if port != 0 {
+			entry += "=" + strconv.Itoa(port)
+		}
+		env = append(env, entry)
 	}
 	if req.Entrypoint.Binary != nil {
 		maps.Copy(all, req.Entrypoint.Environment(req.ID))
-	}
-	if port != 0 {
-		env[0] += "=" + strconv.Itoa(port)
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		env = append(env, name+"="+all[name])
@@ -156,17 +173,20 @@ func environment(req *plugin.DeployRequest, body *Body, port int, defaults map[s
 
 // appLabels returns the labels of everything that belongs to an app in a workspace.
 func appLabels(app plugin.App) map[string]string {
-	return map[string]string{engine.LabelProject: app.Project, engine.LabelApp: app.Name, engine.LabelWorkspace: app.Workspace}
+	return map[string]string{
+		engine.LabelProject:   app.Project,
+		engine.LabelApp:       app.Name,
+		engine.LabelWorkspace: app.Workspace,
+	}
 }
 
-// labels returns the labels of all instances: those of the body and ours.
-func labels(req *plugin.DeployRequest, body *Body) map[string]string {
-	all := maps.Clone(body.Labels)
-	if all == nil {
-		all = map[string]string{}
-	}
+// instanceLabels returns the labels that all instances of a deployment have: the body's labels, and Waypoint's own.
+func instanceLabels(req *plugin.DeployRequest, body *Body) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, body.Labels)
 	maps.Copy(all, appLabels(req.App))
-	all[engine.LabelDeployment], all[engine.LabelVersion] = req.ID, strconv.FormatUint(req.Sequence, 10)
+	all[engine.LabelDeployment] = req.ID
+	all[engine.LabelVersion] = strconv.FormatUint(req.Sequence, 10)
 	var external []string
 	for _, text := range body.ExternalVolumes {
 		name, _, _ := strings.Cut(text, ":")

@@ -10,37 +10,44 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// location is a volume or directory that a program writes to. The same files can have several names: a path can be spelled
-// in many ways, and a volume is a directory too.
+// location is a volume or directory that a program writes to. The same files can have several names: a path can be
+// spelled in many ways, and a volume is a directory too.
 type location struct {
-	name     string // as in labelExclusive: "volume shop_data", "directory /srv/db"
-	path     string // on the machine, without symbolic links; empty: unknown
+	name     string // the name in the form of labelExclusive: "volume shop_data", "directory /srv/db"
+	path     string // the path on the machine, without symbolic links; empty if it is unknown
 	byUser   bool   // the user has chosen the path, not the engine
-	target   string // in the container
-	external bool   // it is the volume of somebody else
+	target   string // the path in the container
+	external bool   // the program has the volume from external_volumes
 }
 
-// writtenLocations returns where a program with these mounts writes. Labels are those of the program.
+// writtenLocations returns the locations that a program with these mounts and labels writes to.
 func writtenLocations(i *engine.Inventory, mounts []mount.Mount, labels map[string]string) []location {
 	var all []location
 	for _, m := range mounts {
-		names := written([]mount.Mount{m})
+		names := writtenStorage([]mount.Mount{m})
 		if len(names) == 0 {
 			continue
 		}
 		l := location{name: names[0], path: m.Source, byUser: true, target: m.Target}
 		if m.Type == mount.TypeVolume {
 			v := i.Volumes[m.Source]
-			l.path, l.byUser = v.Mountpoint, false
-			if strings.Contains(v.Options["o"], "bind") {
-				l.path, l.byUser = v.Options["device"], true
+			// A volume with the option "bind" is another name for a directory that the user has chosen.
+			l.byUser = strings.Contains(v.Options["o"], "bind")
+			l.path = v.Mountpoint
+			if l.byUser {
+				l.path = v.Options["device"]
 			}
-			l.external = slices.Contains(strings.Split(labels[labelExternal], ","), m.Source)
+			l.external = hasExternalVolume(labels, m.Source)
 		}
 		l.path = canonicalPath(l.path)
 		all = append(all, l)
 	}
 	return all
+}
+
+// hasExternalVolume reports whether the container or service with these labels has a volume from external_volumes.
+func hasExternalVolume(labels map[string]string, volume string) bool {
+	return slices.Contains(strings.Split(labels[labelExternal], ","), volume)
 }
 
 // canonicalPath resolves the symbolic links in a path, as far as it exists on this machine.
@@ -59,12 +66,17 @@ func canonicalPath(path string) string {
 	return path
 }
 
-// same reports whether both are the same volume or directory.
-func (l location) same(other location) bool {
-	return l.name == other.name || l.path != "" && l.path == other.path
+// isSame reports whether both locations are the same volume or directory.
+func (l location) isSame(other location) bool {
+	samePath := l.path != "" && l.path == other.path
+	return samePath || l.name == other.name
 }
 
-// overlaps is like same, but is also true if one is a directory inside of the other.
+// overlaps reports whether both locations are the same, or the user has chosen one directory inside of the other.
 func (l location) overlaps(other location) bool {
-	return l.same(other) || l.byUser && other.byUser && (within(l.path, other.path) || within(other.path, l.path))
+	if l.isSame(other) {
+		return true
+	}
+	nested := isWithin(l.path, other.path) || isWithin(other.path, l.path)
+	return nested && l.byUser && other.byUser
 }

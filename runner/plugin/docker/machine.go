@@ -14,12 +14,14 @@ import (
 // missingSource is in the engine's error for a bind mount of a path that its machine does not have.
 const missingSource = "bind source path does not exist"
 
-// onMachine adds the machine to the reason for a failure, which may be about its files, ports or memory.
+// onMachine adds the machine's name to the reason for a failure, because the reason may be about that machine's files,
+// ports or memory.
 func onMachine(reason, host string) string {
 	if host == "" {
 		return reason
 	}
-	if reason += " (on machine " + host + ")"; strings.Contains(reason, missingSource) {
+	reason += " (on machine " + host + ")"
+	if strings.Contains(reason, missingSource) {
 		reason += ": create it there, or use a volume"
 	}
 	return reason
@@ -34,10 +36,11 @@ func machineName(ctx context.Context, e *engine.Engine) string {
 	return settings.Name
 }
 
-// failedOn returns the name of the machine on which the last of these tasks has failed, "" if it is not known.
-// The newest is first.
+// failedOn returns the name of the machine on which the newest failed task has run, or "" if that is not known. The
+// tasks must be sorted, the newest first.
 func failedOn(ctx context.Context, s *engine.Service, tasks []swarm.Task) string {
-	at := slices.IndexFunc(tasks, func(t swarm.Task) bool { return engine.TaskEnded(&t) && t.Status.State != swarm.TaskStateShutdown })
+	hasFailed := func(t swarm.Task) bool { return engine.TaskEnded(&t) && t.Status.State != swarm.TaskStateShutdown }
+	at := slices.IndexFunc(tasks, hasFailed)
 	if at < 0 || tasks[at].NodeID == "" {
 		return ""
 	}

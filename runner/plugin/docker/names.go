@@ -17,47 +17,57 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// The engine leads the name of an app to all its containers. Where that is wrong, the entrypoint of each other container
-// corrects it in /etc/hosts, as the cluster tells it. This file has what the entrypoint needs of the platform for that.
+// The engine resolves the name of an app to all its containers, also to those of a version that does not serve. So the
+// entrypoint of each other container corrects the name in /etc/hosts, as the cluster tells it to. This file has what
+// the platform contributes to that.
 const (
 	envNetwork = "WAYPOINT_ENTRYPOINT_NETWORK"
-	// How long other apps may go on using a version's addresses after the release of the next one.
-	namesWritten = time.Second                  // until their entrypoints have changed /etc/hosts
-	namesReread  = namesWritten + 5*time.Second // and Go programs, which cache it, have read it again
+	// namesWritten is how long the entrypoints of other apps may need after a release to change /etc/hosts.
+	namesWritten = time.Second
+	// namesReread is how long Go programs may need after a release to see the change, because they cache /etc/hosts.
+	namesReread = namesWritten + 5*time.Second
 	// subnetTimeout is how long a swarm may take to give a new network its subnet.
 	subnetTimeout = 10 * time.Second
 )
 
-// networkVariable returns the variable that tells the entrypoint about the project's network. Without one, names are left to the engine.
+// networkVariable returns the variable that tells the entrypoint about the project's network. If it returns nothing,
+// the entrypoint leaves all names to the engine.
 func (l *launch) networkVariable(ctx context.Context, e *engine.Engine, name string) []string {
 	if l.labels[engine.LabelNames] == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, subnetTimeout)
 	defer cancel()
-	for pause := backoff.New(20*time.Millisecond, time.Second); ; {
+	pause := backoff.New(20*time.Millisecond, time.Second)
+	for {
 		found, err := e.NetworkInspect(ctx, name, client.NetworkInspectOptions{})
 		for _, config := range found.Network.IPAM.Config {
 			if config.Subnet.Addr().Is4() {
 				return []string{envNetwork + "=" + name + "," + config.Subnet.String()}
 			}
 		}
-		if err == nil && found.Network.Scope == "local" || pause.Wait(ctx) != nil {
+		// Only the network of a swarm gets its subnet later.
+		isLocal := err == nil && found.Network.Scope == "local"
+		if isLocal || pause.Wait(ctx) != nil {
 			return nil
 		}
 	}
 }
 
-// awaitNames waits until other apps no longer lead the app's name to a deployment that runs and has been replaced.
+// awaitNames waits until other apps no longer resolve the app's name to a deployment that was replaced and still runs.
 func awaitNames(ctx context.Context, e *engine.Engine, req *plugin.SuspendRequest) error {
 	labels := engine.WorkspaceLabels(req.App)
 	labels[engine.LabelNames] = "true"
-	all, err := findRivals(ctx, e, labels)
-	if err != nil || !slices.ContainsFunc(all, func(r rival) bool { return r.labels[engine.LabelDeployment] == req.ID }) {
+	running, err := findRivals(ctx, e, labels)
+	if err != nil {
 		return err
 	}
-	callers := map[string]bool{}
-	for _, r := range all {
+	stillRuns := slices.ContainsFunc(running, func(r rival) bool { return r.labels[engine.LabelDeployment] == req.ID })
+	if !stillRuns {
+		return nil
+	}
+	callers := map[string]bool{} // the IDs of the other apps' deployments
+	for _, r := range running {
 		if r.labels[engine.LabelApp] != req.App.Name {
 			callers[r.labels[engine.LabelDeployment]] = true
 		}
@@ -65,25 +75,30 @@ func awaitNames(ctx context.Context, e *engine.Engine, req *plugin.SuspendReques
 	if len(callers) == 0 {
 		return nil
 	}
-	written, reread := time.After(namesWritten), time.After(namesReread)
-	if engine.Each(slices.Collect(maps.Keys(callers)), func(id string) error { return checkFreshHosts(ctx, e, id) }) != nil {
-		fmt.Fprintf(req.Output, "wait %s: Go programs in other apps may still use the address of v%d\n", namesReread, req.Sequence)
-		written = reread
+	// Both timers start now, so that the check of the callers does not add to the wait.
+	done := time.After(namesWritten)
+	reread := time.After(namesReread)
+	check := func(deployment string) error { return checkRereadsHosts(ctx, e, deployment) }
+	if engine.Each(slices.Collect(maps.Keys(callers)), check) != nil {
+		fmt.Fprintf(req.Output, "wait %s: Go programs in other apps may still use the address of v%d\n",
+			namesReread, req.Sequence)
+		done = reread
 	}
 	select {
-	case <-written:
+	case <-done:
 		return nil
 	case <-ctx.Done():
 		return errs.New(errs.Canceled, "wait until other apps use the released version: %w", context.Cause(ctx))
 	}
 }
 
-// checkFreshHosts returns an error unless the programs of a deployment read /etc/hosts for each lookup. One container on this
-// machine speaks for all.
-func checkFreshHosts(ctx context.Context, e *engine.Engine, deployment string) error {
+// checkRereadsHosts returns an error unless the programs of a deployment read /etc/hosts for each lookup. It asks the
+// entrypoint of one container on this machine, because all containers of a deployment run the same programs.
+func checkRereadsHosts(ctx context.Context, e *engine.Engine, deployment string) error {
 	ctx, cancel := context.WithTimeout(ctx, namesReread)
 	defer cancel()
-	found, err := e.ContainerList(ctx, client.ContainerListOptions{Filters: engine.WithLabels(map[string]string{engine.LabelDeployment: deployment})})
+	ofDeployment := engine.WithLabels(map[string]string{engine.LabelDeployment: deployment})
+	found, err := e.ContainerList(ctx, client.ContainerListOptions{Filters: ofDeployment})
 	if err != nil {
 		return err
 	}

@@ -19,27 +19,32 @@ import (
 	"waypoint/runner/plugin/image"
 )
 
-// checkInit returns an error if the entrypoint would start an init system that must be PID 1 itself. If the
-// engine cannot show the image's files, there is none: the entrypoint looks again, and warns.
+// checkInit returns an error if the entrypoint would start an init system that must be PID 1 itself. It returns no
+// error if the engine cannot show the image's files: the entrypoint checks again when it starts, and warns.
 func checkInit(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, l *launch) error {
 	argv := slices.Concat(l.entrypoint, l.command)
 	if req.Entrypoint.Binary == nil || !image.StartsEntrypoint(argv) || !pid1.Suspect(argv) {
 		return nil
 	}
-	if argv = argv[1:]; len(argv) > 0 && argv[0] == "--" {
-		argv = argv[1:]
+	command := argv[1:] // what the entrypoint starts
+	if len(command) > 0 && command[0] == "--" {
+		command = command[1:]
 	}
-	name := initOf(ctx, e, req, body, l, argv)
+	name := initOf(ctx, e, req, body, l, command)
 	if name == "" {
 		return nil
 	}
-	return errs.New(errs.Invalid, `use "docker": %q starts %s, which runs only as PID 1, and that is Waypoint's entrypoint: `+
-		`add disable_entrypoint = true to the block of app %q, which then has no URL, logs, exec and configuration; `+
-		`or start the app's program itself, with entrypoint = ["PROGRAM"] in use "docker"`, strings.Join(argv, " "), name, req.App.Name)
+	return errs.New(errs.Invalid,
+		`use "docker": %q starts %s, which runs only as PID 1, and that is Waypoint's entrypoint: `+
+			`add disable_entrypoint = true to the block of app %q, which then has no URL, logs, exec and `+
+			`configuration; or start the app's program itself, with entrypoint = ["PROGRAM"] in use "docker"`,
+		strings.Join(command, " "), name, req.App.Name)
 }
 
 // initOf returns the init system that a command starts in the artifact's image, or "".
-func initOf(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, l *launch, argv []string) string {
+func initOf(
+	ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, l *launch, argv []string,
+) string {
 	mounts, err := body.mounts(req.App)
 	if err != nil {
 		return ""
@@ -48,22 +53,25 @@ func initOf(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, bo
 	if err != nil {
 		return ""
 	}
-	// Files can be read only from a container. This one never starts.
-	reader, err := e.ContainerCreate(ctx, client.ContainerCreateOptions{Config: &container.Config{Image: found.Name, Entrypoint: argv, Labels: l.labels}})
+	// The files of an image can be read only through a container. This container never starts.
+	config := &container.Config{Image: found.Name, Entrypoint: argv, Labels: l.labels}
+	reader, err := e.ContainerCreate(ctx, client.ContainerCreateOptions{Config: config})
 	if err != nil {
 		return ""
 	}
 	defer func() {
-		_, _ = e.ContainerRemove(context.WithoutCancel(ctx), reader.ID, client.ContainerRemoveOptions{RemoveVolumes: true})
+		options := client.ContainerRemoveOptions{RemoveVolumes: true}
+		_, _ = e.ContainerRemove(context.WithoutCancel(ctx), reader.ID, options)
 	}()
-	command := pid1.Command{Argv: argv, Dir: found.Config.WorkingDir, Read: func(name string) *pid1.File {
+	read := func(name string) *pid1.File {
 		for _, m := range mounts {
 			if strings.HasPrefix(name+"/", path.Clean(m.Target)+"/") {
-				return nil // instances have another file there
+				return nil // The mount hides the image's file from the instances.
 			}
 		}
 		return readHead(ctx, e, reader.ID, name)
-	}}
+	}
+	command := pid1.Command{Argv: argv, Dir: found.Config.WorkingDir, Read: read}
 	for _, entry := range slices.Concat(found.Config.Env, l.env) {
 		if value, ok := strings.CutPrefix(entry, "PATH="); ok {
 			command.Path = value
@@ -78,7 +86,7 @@ func readHead(ctx context.Context, e *engine.Engine, id, name string) *pid1.File
 	if err != nil {
 		return nil
 	}
-	name = cmp.Or(found.Stat.LinkTarget, name) // the engine has followed all links
+	name = cmp.Or(found.Stat.LinkTarget, name) // The engine has followed all links.
 	copied, err := e.CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: name})
 	if err != nil {
 		return nil

@@ -15,80 +15,114 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// place returns the machine of the swarm on which a deployment with these volumes and directories must run: that which has
-// them, or else that of the engine. The cluster knows of the recorded volumes where they are. Where others are follows from
-// services that have them already.
-func (l *locator) place(mounts []mount.Mount, recorded []plugin.Volume) (*swarm.Node, error) {
-	var node *swarm.Node
-	because := ""
-	settle := func(found *swarm.Node, storage, name string) error {
-		if node != nil && found.ID != node.ID {
-			return errs.New(errs.Invalid, `use "docker": %s and %s are on different machines: use one of them, or another volume`, because, storage)
-		}
-		if err := checkNode(found, storage, name); err != nil {
-			return err
-		}
-		node, because = found, storage
-		return nil
-	}
+// chooseNode returns the node of the swarm on which a deployment with these mounts must run. That is the node that has
+// the volumes and directories, or else the engine's own node. The cluster's records say where the recorded volumes are.
+// Where other storage is follows from the services that mount it already.
+func (l *locator) chooseNode(mounts []mount.Mount, recorded []plugin.Volume) (*swarm.Node, error) {
+	var choice nodeChoice
 	for _, v := range recorded {
-		found := l.nodeOf(v)
-		if found == nil {
-			return nil, errs.New(errs.Conflict, "%s is on %s, which has left the swarm, and no runner has found the volume since: let that machine join again, %s",
-				v.Source, v.Host, hereRemedy(v.Name))
+		node := l.nodeOf(v)
+		if node == nil {
+			return nil, errs.New(errs.Conflict, "%s is on %s, which has left the swarm, and no runner has found "+
+				"the volume since: let that machine join again, %s", v.Source, v.Host, lostVolumeRemedy(v.Name))
 		}
-		if err := settle(found, v.Source, v.Name); err != nil {
+		if err := choice.require(node, v.Source, v.Name); err != nil {
 			return nil, err
 		}
 	}
-	mounts = slices.DeleteFunc(slices.Clone(mounts), func(m mount.Mount) bool {
-		return slices.ContainsFunc(recorded, func(v plugin.Volume) bool { return v.Source == m.Source }) || m.Type == mount.TypeBind && node != nil
+	// Once a recorded volume has decided on a node, directories are used on that node.
+	undecided := slices.DeleteFunc(slices.Clone(mounts), func(m mount.Mount) bool {
+		isRecorded := slices.ContainsFunc(recorded, func(v plugin.Volume) bool { return v.Source == m.Source })
+		return isRecorded || (m.Type == mount.TypeBind && choice.node != nil)
 	})
+	if !l.req.Known.Here {
+		if err := l.followServices(&choice, undecided); err != nil {
+			return nil, err
+		}
+	}
+	if choice.node == nil {
+		return l.node(l.Settings.Swarm.NodeID), nil
+	}
+	return choice.node, nil
+}
+
+// followServices requires the node of each pinned service that has one of these mounts too.
+func (l *locator) followServices(choice *nodeChoice, mounts []mount.Mount) error {
 	for _, s := range l.services {
 		storage := commonMount(s, l.req.App, mounts)
-		if storage == "" || s.PinnedNode() == "" || l.req.Known.Here {
+		if storage == "" || s.PinnedNode() == "" {
 			continue
 		}
-		found := l.node(s.PinnedNode())
-		if found == nil && l.req.Known.Recorded && (!strings.HasPrefix(storage, "/") || commonMount(s, l.req.App, writable(mounts)) != "") {
-			return nil, errs.New(errs.Conflict, "%s is on a machine that has left the swarm: let it join again, %s", storage, hereRemedy("VOLUME"))
-		}
-		if found == nil {
+		if node := l.node(s.PinnedNode()); node != nil {
+			if err := choice.require(node, storage, "VOLUME"); err != nil {
+				return err
+			}
 			continue
 		}
-		if err := settle(found, storage, "VOLUME"); err != nil {
-			return nil, err
+		// The service's node has left the swarm. That does not matter for a directory that is only read.
+		isVolume := !strings.HasPrefix(storage, "/")
+		dataIsLost := isVolume || commonMount(s, l.req.App, writable(mounts)) != ""
+		if dataIsLost && l.req.Known.Recorded {
+			return errs.New(errs.Conflict, "%s is on a machine that has left the swarm: let it join again, %s",
+				storage, lostVolumeRemedy("VOLUME"))
 		}
-	}
-	if node == nil {
-		node = l.node(l.Settings.Swarm.NodeID)
-	}
-	return node, nil
-}
-
-// writable returns the mounts of volumes and directories that instances write to.
-func writable(mounts []mount.Mount) []mount.Mount {
-	return slices.DeleteFunc(slices.Clone(mounts), func(m mount.Mount) bool { return len(written([]mount.Mount{m})) == 0 })
-}
-
-// checkNode returns an error if the machine with some storage cannot start tasks. Name is that of the volume in the project file.
-func checkNode(node *swarm.Node, storage, name string) error {
-	// A new leader of the swarm takes half a minute to declare a machine down, but knows at once which managers it reaches.
-	unreachable := node.Status.State != swarm.NodeStateReady && node.ManagerStatus != nil && node.ManagerStatus.Reachability == swarm.ReachabilityUnreachable
-	switch host := node.Description.Hostname; {
-	case node.Status.State == swarm.NodeStateDown || unreachable:
-		return errs.New(errs.Conflict, "%s is on %s, which is down: start that machine, %s", storage, host, hereRemedy(name))
-	case node.Spec.Availability == swarm.NodeAvailabilityDrain || node.Spec.Availability == swarm.NodeAvailabilityPause:
-		return errs.New(errs.Conflict, `%s is on %s, which takes no tasks: run "docker node update --availability=active %[2]s", %s`, storage, host, hereRemedy(name))
 	}
 	return nil
 }
 
-// usableNode returns the machine that a service must run on, or an error if that cannot start tasks.
+// nodeChoice is the node on which a deployment must run, as far as its storage has been looked at.
+type nodeChoice struct {
+	node    *swarm.Node // nil as long as any node will do
+	storage string      // the volume or directory that requires the node
+}
+
+// require records that some storage is on a node. It returns an error if earlier storage is on another node, or if the
+// node cannot start tasks. The name is what the project file calls the volume.
+func (c *nodeChoice) require(node *swarm.Node, storage, name string) error {
+	if c.node != nil && node.ID != c.node.ID {
+		return errs.New(errs.Invalid,
+			`use "docker": %s and %s are on different machines: use one of them, or another volume`, c.storage, storage)
+	}
+	if err := checkNode(node, storage, name); err != nil {
+		return err
+	}
+	c.node = node
+	c.storage = storage
+	return nil
+}
+
+// writable returns the mounts of volumes and directories that instances write to.
+func writable(mounts []mount.Mount) []mount.Mount {
+	isNotWritten := func(m mount.Mount) bool { return len(writtenStorage([]mount.Mount{m})) == 0 }
+	return slices.DeleteFunc(slices.Clone(mounts), isNotWritten)
+}
+
+// checkNode returns an error if the node with some storage cannot start tasks. The name is what the project file calls
+// the volume.
+func checkNode(node *swarm.Node, storage, name string) error {
+	host := node.Description.Hostname
+	// A new leader of the swarm takes half a minute to declare a machine down, but it knows at once which managers it
+	// can reach.
+	isLostManager := node.ManagerStatus != nil && node.ManagerStatus.Reachability == swarm.ReachabilityUnreachable
+	isDown := node.Status.State == swarm.NodeStateDown || (isLostManager && node.Status.State != swarm.NodeStateReady)
+	if isDown {
+		return errs.New(errs.Conflict, "%s is on %s, which is down: start that machine, %s",
+			storage, host, lostVolumeRemedy(name))
+	}
+	switch node.Spec.Availability {
+	case swarm.NodeAvailabilityDrain, swarm.NodeAvailabilityPause:
+		return errs.New(errs.Conflict, `%s is on %s, which takes no tasks: `+
+			`run "docker node update --availability=active %[2]s", %s`, storage, host, lostVolumeRemedy(name))
+	}
+	return nil
+}
+
+// usableNode returns the node that a service is pinned to, or an error if that node cannot start tasks.
 func usableNode(ctx context.Context, s *engine.Service) (*swarm.Node, error) {
 	found, err := s.Engine.Managers.NodeInspect(ctx, s.PinnedNode(), client.NodeInspectOptions{})
 	if errdefs.IsNotFound(err) {
-		return nil, errs.New(errs.Conflict, `the app's data is on a machine that has left the swarm: run "waypoint up", or restore a backup with "waypoint volume restore -host=HOST VOLUME"`)
+		return nil, errs.New(errs.Conflict, `the app's data is on a machine that has left the swarm: `+
+			`run "waypoint up", or restore a backup with "waypoint volume restore -host=HOST VOLUME"`)
 	}
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "inspect the machine of service %s: %w", s.Spec.Name, err)
@@ -96,7 +130,7 @@ func usableNode(ctx context.Context, s *engine.Service) (*swarm.Node, error) {
 	return &found.Node, checkNode(&found.Node, "the app's data", "VOLUME")
 }
 
-// node returns a machine of the swarm, nil if it has left.
+// node returns the node with an ID, or nil if it has left the swarm.
 func (l *locator) node(id string) *swarm.Node {
 	if at := slices.IndexFunc(l.nodes, func(n swarm.Node) bool { return n.ID == id }); at >= 0 {
 		return &l.nodes[at]
@@ -104,25 +138,27 @@ func (l *locator) node(id string) *swarm.Node {
 	return nil
 }
 
-// nodeOf returns the machine that has a recorded volume, nil if it has left. A machine that joins again has another ID, which
-// its runner records when it finds the volume. Only volumes without an ID are looked for on a machine of the same name.
+// nodeOf returns the node that has a recorded volume, or nil if that node has left the swarm. A machine that joins
+// again has another node ID, which its runner records when it finds the volume. Only a volume without an ID is looked
+// for on a node with the recorded host name.
 func (l *locator) nodeOf(v plugin.Volume) *swarm.Node {
-	if l.here(v) {
+	if l.isHere(v) {
 		return l.node(l.Settings.Swarm.NodeID)
 	}
 	if found := l.node(v.Machine); found != nil || v.ID != "" {
 		return found
 	}
-	var same *swarm.Node
-	for i, n := range l.nodes {
-		if n.Description.Hostname == v.Host {
-			if same != nil && same.Status.State != swarm.NodeStateDown && n.Status.State != swarm.NodeStateDown {
-				return nil // nobody knows which one
-			}
-			if same == nil || n.Status.State != swarm.NodeStateDown {
-				same = &l.nodes[i]
-			}
+	isUp := func(n *swarm.Node) bool { return n.Status.State != swarm.NodeStateDown }
+	var best *swarm.Node
+	for i := range l.nodes {
+		n := &l.nodes[i]
+		switch {
+		case n.Description.Hostname != v.Host:
+		case best != nil && isUp(best) && isUp(n):
+			return nil // Two running machines have that name, and either could have the volume.
+		case best == nil || isUp(n):
+			best = n
 		}
 	}
-	return same
+	return best
 }

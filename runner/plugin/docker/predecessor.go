@@ -11,22 +11,24 @@ import (
 
 // Volumes outlive their project. This file keeps a new project of the same name from getting them unasked.
 
-// checkLeft returns an error if a destroyed project has left data under the name of a volume that is new to the project.
-// Source is the name that the volume would have in the engine.
-func (l *locator) checkLeft(name, source string) error {
-	if err := l.checkOwner(source); err != nil || l.req.Known.Here {
+// checkInheritance returns an error if a destroyed project has left data under the name of a volume that is new to this
+// project. The source is the name that the volume would have in the engine.
+func (l *locator) checkInheritance(name, source string) error {
+	if err := l.checkOwner(source); err != nil {
 		return err
 	}
 	at := slices.IndexFunc(l.req.Known.Left, func(v plugin.Volume) bool { return v.Name == name })
-	if at < 0 {
+	if at < 0 || l.req.Known.Here {
 		return nil
 	}
 	left := l.req.Known.Left[at]
-	if left.Missing || l.Expects(left) || l.Contains(source) { // This machine knows that it is gone, or has the project's own.
+	// If the old volume was on this machine, checkOwner has found that it is gone. A volume that checkOwner has
+	// accepted is the project's own.
+	if left.Missing || l.Expects(left) || l.Contains(source) {
 		return nil
 	}
-	return errs.New(errs.Conflict, "volume %s on %s has the data of a destroyed project %s. To use that data, %s; to start without it, add -volumes-here",
-		left.Source, left.Host, l.req.App.Project, l.req.Known.InheritRemedy)
+	return errs.New(errs.Conflict, "volume %s on %s has the data of a destroyed project %s. To use that data, %s; "+
+		"to start without it, add -volumes-here", left.Source, left.Host, l.req.App.Project, l.req.Known.InheritRemedy)
 }
 
 // checkOwner returns an error if a volume on the engine's machine belongs to a destroyed project of the same name.
@@ -34,15 +36,17 @@ func (l *locator) checkOwner(source string) error {
 	if !l.Contains(source) || l.Has(bySource(l.req.Known.Volumes, source)) {
 		return nil
 	}
+	// Volumes of release 0.1 have no labels, so only the cluster's records can tell that they were left behind.
+	leftBehind := bySource(l.req.Known.Left, source).Name != ""
 	labels := l.Volumes[source].Labels
-	left := bySource(l.req.Known.Left, source).Name != "" // Volumes of release 0.1 have no labels.
 	if labels[engine.LabelProject] == l.req.App.Project {
 		generation, _ := strconv.ParseUint(labels[engine.LabelGeneration], 10, 32) // Without the label it is 0.
-		left = generation < uint64(l.req.Known.Since)
+		leftBehind = generation < uint64(l.req.Known.Since)
 	}
-	if !left {
+	if !leftBehind {
 		return nil
 	}
-	return errs.New(errs.Conflict, `volume %s on %s has the data of a destroyed project %s. To use that data, %s; to start without it, `+
-		`give the volume another name, or delete the data with "docker volume rm %[1]s"`, source, l.Settings.Name, l.req.App.Project, l.req.Known.InheritRemedy)
+	return errs.New(errs.Conflict, `volume %s on %s has the data of a destroyed project %s. To use that data, %s; `+
+		`to start without it, give the volume another name, or delete the data with "docker volume rm %[1]s"`,
+		source, l.Settings.Name, l.req.App.Project, l.req.Known.InheritRemedy)
 }

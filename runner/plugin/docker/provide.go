@@ -19,14 +19,15 @@ import (
 )
 
 const (
-	labelProbe = "waypoint.probe" // of a probe's service: the ID of the deployment
+	labelProbe = "waypoint.probe" // on the service of a probe: the ID of the deployment
 	// probeEnd is the last volume of a probe. It never exists, so the task ends before the machine pulls the image.
-	probeEnd     = "waypoint-end-of-probe"
-	probeTimeout = 2 * time.Minute // a swarm notices within a minute that a machine is down
+	probeEnd = "waypoint-end-of-probe"
+	// probeTimeout is longer than the minute that a swarm needs to notice that a machine is down.
+	probeTimeout = 2 * time.Minute
 )
 
-// provideVolumes creates the new volumes of a deployment on the machine that is to run it, and returns an error if another
-// volume is missing there. Nothing has been stopped for the deployment yet.
+// provideVolumes creates the new volumes of a deployment on the machine that is to run it, and returns an error if an
+// older volume is missing there. It is called before anything is stopped for the deployment.
 func provideVolumes(ctx context.Context, i *engine.Inventory, req *plugin.DeployRequest, body *Body) error {
 	mounts, err := body.mounts(req.App)
 	if err != nil {
@@ -37,22 +38,31 @@ func provideVolumes(ctx context.Context, i *engine.Inventory, req *plugin.Deploy
 		return probe{i.Engine, req.ID}.run(ctx, req, body.node, mounts)
 	}
 	for _, m := range mounts {
-		planned := bySource(req.Volumes, m.Source)
-		switch {
-		case isExternal(m):
-		case i.Contains(m.Source) && planned.ID != "":
-			_, err = i.Identify(ctx, m.Source, planned.ID)
-		case i.Contains(m.Source):
-		case planned.ID != "" && planned.ID == bySource(req.Known.Volumes, m.Source).ID: // It was removed since the plan.
-			err = errMissing(planned)
-		default:
-			err = i.Create(ctx, req.App, m.Source, cmp.Or(planned.ID, ids.New()))
+		if isExternal(m) {
+			continue
 		}
-		if err != nil {
+		if err := provideVolume(ctx, i, req, m.Source); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// provideVolume makes sure that the engine has one volume of the project, with an ID.
+func provideVolume(ctx context.Context, i *engine.Inventory, req *plugin.DeployRequest, source string) error {
+	planned := bySource(req.Volumes, source)
+	if i.Contains(source) {
+		if planned.ID == "" {
+			return nil
+		}
+		_, err := i.Identify(ctx, source, planned.ID)
+		return err
+	}
+	existedAtPlan := planned.ID != "" && planned.ID == bySource(req.Known.Volumes, source).ID
+	if existedAtPlan {
+		return errMissing(planned)
+	}
+	return i.Create(ctx, req.App, source, cmp.Or(planned.ID, ids.New()))
 }
 
 // bySource returns the volume with that name in the engine, or the zero value.
@@ -68,47 +78,35 @@ func bySource(volumes []plugin.Volume, source string) plugin.Volume {
 // isExternal reports whether the mount of a volume is from Body.ExternalVolumes.
 func isExternal(m mount.Mount) bool { return m.VolumeOptions == nil }
 
-// probe is a short-lived service that reaches the volumes of another machine of the swarm. Its task never starts.
+// probe is a short-lived service that creates and checks volumes on another machine of the swarm. Its task never
+// starts: the machine's engine prepares the mounts in their order, and the task's error names the volume that it lacks.
 type probe struct {
 	engine     *engine.Engine
 	deployment string
 }
 
-// run is provideVolumes for that machine. It also returns an error if the machine does not answer.
+// run does what provideVolumes does, on the node with this ID. It also returns an error if the node does not answer.
 func (p probe) run(ctx context.Context, req *plugin.DeployRequest, node string, volumes []mount.Mount) error {
-	services, err := p.engine.Services(ctx, nil)
+	spec, err := p.serviceSpec(ctx, req, node, volumes)
 	if err != nil {
 		return err
 	}
-	var mounts []mount.Mount
-	for _, m := range volumes {
-		inUse := slices.ContainsFunc(services, func(s *engine.Service) bool { return s.PinnedNode() == node && s.UsesVolume(m.Source) })
-		if inUse || isExternal(m) || bySource(req.Known.Volumes, m.Source).Name != "" {
-			mounts = append(mounts, engine.RequireVolume(m))
-		} else {
-			mounts = append(mounts, engine.WithDriverOptions(m, nil)) // The runner on that machine gives it an ID.
-		}
-	}
-	mounts = append(mounts, engine.RequireVolume(mount.Mount{Type: mount.TypeVolume, Source: probeEnd, Target: "/" + probeEnd}))
-	spec := swarm.ServiceSpec{
-		Annotations: swarm.Annotations{Name: engine.SwarmName(containerName(req) + "-probe"), Labels: map[string]string{labelProbe: p.deployment}},
-		TaskTemplate: swarm.TaskSpec{
-			ContainerSpec: &swarm.ContainerSpec{Image: "127.0.0.1:0/" + probeEnd, Mounts: mounts},
-			RestartPolicy: &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone},
-			Placement:     &swarm.Placement{Constraints: engine.PinnedTo(node)},
-		},
-	}
-	made, err := p.engine.Managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: spec})
+	created, err := p.engine.Managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: spec})
 	if err != nil {
 		return errs.New(errs.Unavailable, "create service %s: %w", spec.Name, err)
 	}
-	s := &engine.Service{Engine: p.engine, Service: swarm.Service{ID: made.ID, Spec: spec}}
-	reason, host, err := p.await(ctx, s)
-	if err = cmp.Or(err, s.Remove(context.WithoutCancel(ctx))); err != nil || strings.Contains(reason, probeEnd) {
+	s := &engine.Service{Engine: p.engine, Service: swarm.Service{ID: created.ID, Spec: spec}}
+	reason, host, awaitErr := p.await(ctx, s)
+	removeErr := s.Remove(context.WithoutCancel(ctx))
+	if err := cmp.Or(awaitErr, removeErr); err != nil {
 		return err
 	}
+	if strings.Contains(reason, probeEnd) {
+		return nil // The engine has come to the last mount, so it has all the others.
+	}
 	for _, m := range volumes {
-		if !strings.Contains(reason, "create "+m.Source+":") || !strings.Contains(reason, engine.VolumeMissing) {
+		isMissing := strings.Contains(reason, "create "+m.Source+":") && strings.Contains(reason, engine.VolumeMissing)
+		if !isMissing {
 			continue
 		}
 		if isExternal(m) {
@@ -119,11 +117,48 @@ func (p probe) run(ctx context.Context, req *plugin.DeployRequest, node string, 
 	return errs.New(errs.Unavailable, "provide the volumes on %s: %s", host, reason)
 }
 
+// serviceSpec returns the service of the probe. It requires the volumes that should exist, and creates the others.
+func (p probe) serviceSpec(
+	ctx context.Context, req *plugin.DeployRequest, node string, volumes []mount.Mount,
+) (swarm.ServiceSpec, error) {
+	services, err := p.engine.Services(ctx, nil)
+	if err != nil {
+		return swarm.ServiceSpec{}, err
+	}
+	var mounts []mount.Mount
+	for _, m := range volumes {
+		usedThere := slices.ContainsFunc(services, func(s *engine.Service) bool {
+			return s.PinnedNode() == node && s.UsesVolume(m.Source)
+		})
+		recorded := bySource(req.Known.Volumes, m.Source).Name != ""
+		if usedThere || recorded || isExternal(m) {
+			mounts = append(mounts, engine.RequireVolume(m))
+		} else {
+			// The runner on that machine gives the new volume its ID.
+			mounts = append(mounts, engine.WithDriverOptions(m, nil))
+		}
+	}
+	end := mount.Mount{Type: mount.TypeVolume, Source: probeEnd, Target: "/" + probeEnd}
+	mounts = append(mounts, engine.RequireVolume(end))
+	return swarm.ServiceSpec{
+		Annotations: swarm.Annotations{
+			Name:   engine.SwarmName(containerName(req) + "-probe"),
+			Labels: map[string]string{labelProbe: p.deployment},
+		},
+		TaskTemplate: swarm.TaskSpec{
+			ContainerSpec: &swarm.ContainerSpec{Image: "127.0.0.1:0/" + probeEnd, Mounts: mounts},
+			RestartPolicy: &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone},
+			Placement:     &swarm.Placement{Constraints: engine.PinnedTo(node)},
+		},
+	}, nil
+}
+
 // await returns why the task of the probe has ended, and the name of its machine.
 func (p probe) await(ctx context.Context, s *engine.Service) (reason, host string, err error) {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	for pause := backoff.New(50*time.Millisecond, time.Second); ; {
+	pause := backoff.New(50*time.Millisecond, time.Second)
+	for {
 		node, err := usableNode(ctx, s)
 		if err != nil {
 			return "", "", err
@@ -139,7 +174,8 @@ func (p probe) await(ctx context.Context, s *engine.Service) (reason, host strin
 			}
 		}
 		if pause.Wait(limited) != nil {
-			return "", "", errs.New(errs.Unavailable, "wait for an answer from %s, which has the app's data: %w", host, context.Cause(limited))
+			return "", "", errs.New(errs.Unavailable, "wait for an answer from %s, which has the app's data: %w",
+				host, context.Cause(limited))
 		}
 	}
 }

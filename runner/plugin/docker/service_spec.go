@@ -16,10 +16,12 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// newServiceSpec returns the service for a new deployment. It has no replicas yet, so that a
-// version that excludes it can be stopped first.
-func newServiceSpec(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, l *launch, image string) (*swarm.ServiceSpec, error) {
-	mounts, err := body.mounts(req.App)
+// newServiceSpec returns the service for a new deployment. The service has no replicas yet, so that a version that
+// cannot run beside it can be stopped first.
+func newServiceSpec(
+	ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, l *launch, image string,
+) (*swarm.ServiceSpec, error) {
+	task, err := newContainerSpec(req, body, l, image)
 	if err != nil {
 		return nil, err
 	}
@@ -35,44 +37,68 @@ func newServiceSpec(ctx context.Context, e *engine.Engine, req *plugin.DeployReq
 	if body.node != "" {
 		placement.Constraints = engine.PinnedTo(body.node)
 	}
-	grace, delay, none := engine.StopSeconds*time.Second, engine.RestartDelay, uint64(0)
-	own := maps.Clone(l.labels)
-	own[engine.LabelReplicas] = strconv.Itoa(*body.Replicas)
+	labels := maps.Clone(l.labels)
+	labels[engine.LabelReplicas] = strconv.Itoa(*body.Replicas)
+	restartDelay := engine.RestartDelay
+	var noReplicas uint64
 	spec := &swarm.ServiceSpec{
-		Annotations:  swarm.Annotations{Name: engine.SwarmName(containerName(req)), Labels: own},
-		Mode:         swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &none}},
+		Annotations:  swarm.Annotations{Name: engine.SwarmName(containerName(req)), Labels: labels},
+		Mode:         swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &noReplicas}},
 		EndpointSpec: &swarm.EndpointSpec{Mode: swarm.ResolutionModeDNSRR},
 		TaskTemplate: swarm.TaskSpec{
-			ContainerSpec: &swarm.ContainerSpec{
-				Image: image, Command: l.entrypoint, Args: l.command, Env: engine.EscapeTemplates(l.env), Labels: l.labels, User: body.User, ReadOnly: body.ReadOnly,
-				Hostname: hostname(req.App.Name, "{{.Task.Slot}}"), Mounts: mounts, StopGracePeriod: &grace,
+			ContainerSpec: task,
+			Resources: &swarm.ResourceRequirements{
+				Limits: &swarm.Limit{NanoCPUs: limits.NanoCPUs, MemoryBytes: limits.Memory},
 			},
-			Resources:     &swarm.ResourceRequirements{Limits: &swarm.Limit{NanoCPUs: limits.NanoCPUs, MemoryBytes: limits.Memory}},
-			RestartPolicy: &swarm.RestartPolicy{Condition: body.restartCondition(), Delay: &delay},
+			RestartPolicy: &swarm.RestartPolicy{Condition: body.restartCondition(), Delay: &restartDelay},
 			Placement:     placement,
 		},
 	}
-	if c := spec.TaskTemplate.ContainerSpec; req.Entrypoint.Binary != nil {
-		c.Env, c.Healthcheck = append(c.Env, engine.MachineVariable), engine.NoHealthcheck()
-	} else {
-		c.Healthcheck = startupHealthcheck()
-	}
-	for _, name := range slices.Sorted(maps.Keys(req.Hosts)) {
-		spec.TaskTemplate.ContainerSpec.Hosts = append(spec.TaskTemplate.ContainerSpec.Hosts, req.Hosts[name]+" "+name)
-	}
-	if limits := engine.LogLimits(settings); limits.Type != "" {
-		spec.TaskTemplate.LogDriver = &swarm.Driver{Name: limits.Type, Options: limits.Config}
+	if logs := engine.LogLimits(settings); logs.Type != "" {
+		spec.TaskTemplate.LogDriver = &swarm.Driver{Name: logs.Type, Options: logs.Config}
 	}
 	engine.RequireVolumes(spec)
 	aliases := append([]string{engine.ObjectName(req.App.Name)}, body.tuning().Aliases...)
 	for _, name := range append(body.ownNetworks(engine.OverlayName(req.App)), body.Networks...) {
-		spec.TaskTemplate.Networks = append(spec.TaskTemplate.Networks, swarm.NetworkAttachmentConfig{Target: name, Aliases: aliases})
+		attachment := swarm.NetworkAttachmentConfig{Target: name, Aliases: aliases}
+		spec.TaskTemplate.Networks = append(spec.TaskTemplate.Networks, attachment)
 	}
 	return spec, body.tuning().applyToTask(&spec.TaskTemplate, e.ClientVersion())
 }
 
-// startupHealthcheck lets an image's HEALTHCHECK, if it has one, say when an instance is ready, but never that it is
-// unhealthy. The engine takes the other fields from the image.
+// newContainerSpec returns the container of each task of a new deployment.
+func newContainerSpec(req *plugin.DeployRequest, body *Body, l *launch, image string) (*swarm.ContainerSpec, error) {
+	mounts, err := body.mounts(req.App)
+	if err != nil {
+		return nil, err
+	}
+	grace := engine.StopSeconds * time.Second
+	spec := &swarm.ContainerSpec{
+		Image:           image,
+		Command:         l.entrypoint,
+		Args:            l.command,
+		Env:             engine.EscapeTemplates(l.env),
+		Labels:          l.labels,
+		User:            body.User,
+		ReadOnly:        body.ReadOnly,
+		Hostname:        hostname(req.App.Name, "{{.Task.Slot}}"),
+		Mounts:          mounts,
+		StopGracePeriod: &grace,
+	}
+	if req.Entrypoint.Binary != nil {
+		spec.Env = append(spec.Env, engine.MachineVariable)
+		spec.Healthcheck = engine.NoHealthcheck()
+	} else {
+		spec.Healthcheck = startupHealthcheck()
+	}
+	for _, name := range slices.Sorted(maps.Keys(req.Hosts)) {
+		spec.Hosts = append(spec.Hosts, req.Hosts[name]+" "+name)
+	}
+	return spec, nil
+}
+
+// startupHealthcheck lets an image's HEALTHCHECK, if there is one, say when an instance is ready, but never that the
+// instance is unhealthy. The engine takes the other fields from the image.
 func startupHealthcheck() *container.HealthConfig {
 	return &container.HealthConfig{Retries: math.MaxInt32}
 }
@@ -88,19 +114,19 @@ func (b *Body) restartCondition() swarm.RestartPolicyCondition {
 	return swarm.RestartPolicyConditionAny
 }
 
-// commonMount returns the source of a mount that the service has too, or "". All apps share volumes, but
-// the same directory of another app may well be on another machine.
+// commonMount returns the source of the first of an app's mounts that a service has too, or "". Directories count only
+// for the app's own services, because another app may well have a directory with the same path on another machine.
 func commonMount(s *engine.Service, app plugin.App, mounts []mount.Mount) string {
-	c := s.Spec.TaskTemplate.ContainerSpec
-	if c == nil {
-		return ""
-	}
-	ours := true
+	sameApp := true
 	for name, value := range appLabels(app) {
-		ours = ours && s.Spec.Labels[name] == value
+		sameApp = sameApp && s.Spec.Labels[name] == value
 	}
 	for _, m := range mounts {
-		if (ours || m.Type == mount.TypeVolume) && slices.ContainsFunc(c.Mounts, func(o mount.Mount) bool { return o.Type == m.Type && o.Source == m.Source }) {
+		if m.Type != mount.TypeVolume && !sameApp {
+			continue
+		}
+		isSame := func(other mount.Mount) bool { return other.Type == m.Type && other.Source == m.Source }
+		if slices.ContainsFunc(s.Mounts(), isSame) {
 			return m.Source
 		}
 	}

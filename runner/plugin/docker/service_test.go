@@ -163,12 +163,12 @@ func checkCanCorrectNames(b *fixture, c inspected) {
 // checkGoIsNoticed starts a Go program, the entrypoint, in containers that have none.
 func checkGoIsNoticed(b *fixture, d plugin.Deployment, list []inspected) {
 	e := b.engine()
-	wait.For(b.T, timeout, "no Go program", func() bool { return checkFreshHosts(b.Context(), e, d.ID) == nil })
+	wait.For(b.T, timeout, "no Go program", func() bool { return checkRereadsHosts(b.Context(), e, d.ID) == nil })
 	for _, c := range list {
 		dockerd.Docker(b, "exec", "--detach", "--env=WAYPOINT_ENTRYPOINT_DISABLE=1", c.ID, engine.EntrypointCommand("").Cmd[0], "sleep", "600")
 	}
-	wait.For(b.T, timeout, "a Go program", func() bool { return checkFreshHosts(b.Context(), e, d.ID) != nil })
-	if checkFreshHosts(b.Context(), e, "elsewhere") == nil {
+	wait.For(b.T, timeout, "a Go program", func() bool { return checkRereadsHosts(b.Context(), e, d.ID) != nil })
+	if checkRereadsHosts(b.Context(), e, "elsewhere") == nil {
 		b.Error("a deployment without containers here counts as known")
 	}
 }
@@ -312,7 +312,7 @@ func testServiceAfterContainers(b *fixture, older plugin.Deployment, req *plugin
 	l, err := newLocator(b.Context(), b.engine(), req, true)
 	must.NoError(b, err)
 	l.Settings.Swarm.NodeID = "other"
-	node, err := l.place([]mount.Mount{{Type: mount.TypeVolume, Source: volumeOf(b)}}, nil)
+	node, err := l.chooseNode([]mount.Mount{{Type: mount.TypeVolume, Source: volumeOf(b)}}, nil)
 	if want := dockerd.Docker(b, "info", "--format={{.Swarm.NodeID}}"); err != nil || node == nil || node.ID != want {
 		b.Errorf("the volume's machine is %+v, %v; want %s", node, err, want)
 	}

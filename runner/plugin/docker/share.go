@@ -16,7 +16,7 @@ import (
 // swarmImage is the image of a service.
 type swarmImage struct {
 	*registry.Shared
-	offline bool // no registry has it: each engine must have its own
+	offline bool // no registry has the image, so each engine must have its own copy
 }
 
 // shareImage returns the image of a deployment under a name by which all machines of the swarm get it.
@@ -24,58 +24,71 @@ func shareImage(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest
 	if engine.HasOnlyTag(req.Artifact) {
 		return shareTag(ctx, e, req)
 	}
-	shared, err := share(ctx, req, req.Artifact)
-	if i := req.Artifact.Image; err == nil || ctx.Err() != nil || i == nil || !i.Pushed {
+	shared, err := shareArtifact(ctx, req, req.Artifact)
+	isInRegistry := req.Artifact.Image != nil && req.Artifact.Image.Pushed
+	if err == nil || ctx.Err() != nil || !isInRegistry {
 		return shared, err
 	}
-	name, _ := engine.ImageName(req.Artifact) // Plan has checked it
-	own, missing := e.Images.Inspect(ctx, name)
-	if missing != nil || !registry.ServesLoopback(ctx) {
+	// The registry has failed, but this engine may have a copy that the runners' registries can pass on.
+	name, _ := engine.ImageName(req.Artifact) // Plan has checked the name.
+	own, inspectErr := e.Images.Inspect(ctx, name)
+	if inspectErr != nil || !registry.ServesLoopback(ctx) {
 		return shared, err
 	}
 	engine.ReportFallback(req.Output, own, err)
 	return shareOwn(ctx, req, own)
 }
 
-// shareTag is shareImage for an image that is only known by its tag. This engine decides which one that is.
+// shareTag is shareImage for an image that is known only by its tag. This engine decides which image the tag means.
 func shareTag(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest) (swarmImage, error) {
 	own, pulled, err := e.Images.Refresh(ctx, req.Artifact, req.Output)
 	if err != nil {
-		// The runner may reach the registry, and the image may be for other machines.
-		if shared, other := share(ctx, req, req.Artifact); other == nil {
-			fmt.Fprintf(req.Output, "use %s as the runner has read it from its registry: %v\n", req.Artifact.Description, err)
-			return shared, nil
+		// The runner may reach a registry that the engine does not, and the image may be only for other machines.
+		shared, shareErr := shareArtifact(ctx, req, req.Artifact)
+		if shareErr != nil {
+			return swarmImage{}, err
 		}
-		return swarmImage{}, err
+		fmt.Fprintf(req.Output, "use %s as the runner has read it from its registry: %v\n",
+			req.Artifact.Description, err)
+		return shared, nil
 	}
-	if pulled && mixedSwarm(ctx, e) { // an engine has pulled only its own architecture
-		return share(ctx, req, req.Artifact)
+	if pulled && isMixedSwarm(ctx, e) {
+		// The engine has pulled the image only for its own architecture.
+		return shareArtifact(ctx, req, req.Artifact)
 	}
-	fromRegistry := pulled && !registry.LoginExpires(req.Artifact)
-	if req.Entrypoint.Binary != nil || !fromRegistry && registry.ServesLoopback(ctx) {
+	othersCanPull := pulled && !registry.LoginExpires(req.Artifact)
+	needsEntrypointLayer := req.Entrypoint.Binary != nil
+	if needsEntrypointLayer || (!othersCanPull && registry.ServesLoopback(ctx)) {
 		if pulled && own.Incomplete {
-			return share(ctx, req, req.Artifact)
+			return shareArtifact(ctx, req, req.Artifact) // The engine cannot save its copy.
 		}
 		return shareOwn(ctx, req, own)
 	}
-	c := own.Config
-	return swarmImage{&registry.Shared{Artifact: req.Artifact, Entrypoint: c.Entrypoint, Command: c.Cmd, Ports: plugin.PortsOf(c.Env, c.ExposedPorts), Volumes: c.Volumes}, !pulled}, nil
+	unchanged := &registry.Shared{
+		Artifact:   req.Artifact,
+		Entrypoint: own.Config.Entrypoint,
+		Command:    own.Config.Cmd,
+		Ports:      plugin.PortsOf(own.Config.Env, own.Config.ExposedPorts),
+		Volumes:    own.Config.Volumes,
+	}
+	return swarmImage{Shared: unchanged, offline: !pulled}, nil
 }
 
-func share(ctx context.Context, req *plugin.DeployRequest, a *plugin.Artifact) (swarmImage, error) {
-	shared, err := registry.Push{Engine: engine.Images{}}.Share(ctx, &plugin.PushRequest{
-		App: req.App, Artifact: a, Entrypoint: req.Entrypoint.Binary, Output: req.Output,
-	}, req.ID)
+// shareArtifact makes an artifact's image available to all machines, with the entrypoint if the deployment has one.
+func shareArtifact(ctx context.Context, req *plugin.DeployRequest, a *plugin.Artifact) (swarmImage, error) {
+	push := &plugin.PushRequest{App: req.App, Artifact: a, Entrypoint: req.Entrypoint.Binary, Output: req.Output}
+	shared, err := registry.Push{Engine: engine.Images{}}.Share(ctx, push, req.ID)
 	return swarmImage{Shared: shared}, err
 }
 
 // shareOwn gives the other machines the image that this engine has.
 func shareOwn(ctx context.Context, req *plugin.DeployRequest, own *engine.Image) (swarmImage, error) {
-	return share(ctx, req, &plugin.Artifact{Description: req.Artifact.Description, Image: &plugin.Image{Name: own.Name}})
+	local := &plugin.Artifact{Description: req.Artifact.Description, Image: &plugin.Image{Name: own.Name}}
+	return shareArtifact(ctx, req, local)
 }
 
-// mixedSwarm reports whether the machines have different architectures, or may have.
-func mixedSwarm(ctx context.Context, e *engine.Engine) bool {
+// isMixedSwarm reports whether the machines have different architectures. In doubt it returns true.
+func isMixedSwarm(ctx context.Context, e *engine.Engine) bool {
 	nodes, err := e.Managers.NodeList(ctx, client.NodeListOptions{})
 	return err != nil || slices.ContainsFunc(nodes.Items, func(n swarm.Node) bool {
 		return n.Description.Platform != nodes.Items[0].Description.Platform

@@ -12,9 +12,9 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// written returns the volumes and directories that instances with these mounts write to, such as "volume data". Files
-// and sockets are not among them.
-func written(mounts []mount.Mount) []string {
+// writtenStorage returns the volumes and directories that instances with these mounts write to, such as "volume data".
+// It leaves out single files and sockets.
+func writtenStorage(mounts []mount.Mount) []string {
 	var all []string
 	for _, m := range mounts {
 		switch {
@@ -28,7 +28,8 @@ func written(mounts []mount.Mount) []string {
 	return all
 }
 
-// isDirectory is true for what this machine does not have: the engine may be on another one.
+// isDirectory reports whether a path is a directory. A path that this machine does not have counts as a directory,
+// because the engine may be on another machine.
 func isDirectory(path string) bool {
 	info, err := os.Stat(path)
 	return err != nil || info.IsDir()
@@ -37,9 +38,9 @@ func isDirectory(path string) bool {
 // Shared implements plugin.Sharer.
 func (Platform) Shared(ctx context.Context, d *plugin.Deployment) ([]string, error) {
 	var all []string
-	err := change(ctx, d, func(found instances) error {
+	err := changeInstances(ctx, d, func(found instances) error {
 		mounts, err := found.mounts(ctx)
-		all = written(mounts)
+		all = writtenStorage(mounts)
 		return err
 	})
 	return all, err
@@ -55,14 +56,16 @@ func (s containerSet) mounts(ctx context.Context) ([]mount.Mount, error) {
 
 func (s service) mounts(context.Context) ([]mount.Mount, error) { return s.Mounts(), nil }
 
-// exclusiveLabels returns the labels of a container or service with what only one deployment can use. They lack the volumes
-// that the engine has made for an image's VOLUME. Release 0.1 did not have directories among them either, and no label if there
-// was nothing else.
+// exclusiveLabels returns a copy of the labels of a container or service, in which labelExclusive is complete. The
+// stored label lacks the volumes that the engine has created for an image's VOLUME. Release 0.1 left out directories,
+// and set no label if there was nothing else.
 func exclusiveLabels(labels map[string]string, mounts []mount.Mount) map[string]string {
-	exclusive, labeled := labels[labelExclusive]
-	all := strings.FieldsFunc(exclusive, func(r rune) bool { return r == ',' })
-	for _, item := range written(mounts) {
-		if (!labeled || strings.HasPrefix(item, "volume ")) && !slices.Contains(all, item) {
+	stored, hasLabel := labels[labelExclusive]
+	all := strings.FieldsFunc(stored, func(r rune) bool { return r == ',' })
+	for _, item := range writtenStorage(mounts) {
+		// A directory that is missing from an existing label may be meant to be shared: see launch.exclusive.
+		isExclusive := !hasLabel || strings.HasPrefix(item, "volume ")
+		if isExclusive && !slices.Contains(all, item) {
 			all = append(all, item)
 		}
 	}

@@ -2,7 +2,6 @@ package docker
 
 import (
 	"maps"
-	"net/netip"
 	"os"
 	"path"
 	"regexp"
@@ -43,15 +42,16 @@ type Tuning struct {
 }
 
 const (
-	envGrace   = "WAYPOINT_ENTRYPOINT_GRACE"
-	envNoPort  = "WAYPOINT_ENTRYPOINT_NO_PORT"
-	killMargin = 5 * time.Second // the engine waits so much longer than the entrypoint
+	envGrace  = "WAYPOINT_ENTRYPOINT_GRACE"
+	envNoPort = "WAYPOINT_ENTRYPOINT_NO_PORT"
+	// killMargin is how much longer than the entrypoint the engine waits before it kills an instance.
+	killMargin = 5 * time.Second
 )
 
-// networkWord matches the names of hosts and segments. Labels list them with commas.
+// networkWord matches the names of hosts and segments. It allows no comma, because labels list these names with commas.
 var networkWord = regexp.MustCompile(`^\w[\w.-]{0,252}$`)
 
-// tuning returns the block "container", which may be missing.
+// tuning returns the block "container", or empty settings if the body has no such block.
 func (b *Body) tuning() *Tuning {
 	if b.Container == nil {
 		return &Tuning{}
@@ -63,14 +63,20 @@ func (t *Tuning) check() error {
 	invalid := func(attribute, text, form string) error {
 		return errs.New(errs.Invalid, `use "docker": %s: %q is not %s`, attribute, text, form)
 	}
-	for attribute, names := range map[string][]string{"aliases": t.Aliases, "segments": t.Segments, "hostname": strings.Fields(t.Hostname)} {
-		if at := slices.IndexFunc(names, func(name string) bool { return !networkWord.MatchString(name) }); at >= 0 {
-			return invalid(attribute, names[at], `a name of letters, digits, "_", "." and "-"`)
+	namesByAttribute := map[string][]string{
+		"aliases":  t.Aliases,
+		"segments": t.Segments,
+		"hostname": strings.Fields(t.Hostname),
+	}
+	for attribute, names := range namesByAttribute {
+		for _, name := range names {
+			if !networkWord.MatchString(name) {
+				return invalid(attribute, name, `a name of letters, digits, "_", "." and "-"`)
+			}
 		}
 	}
 	for _, entry := range t.ExtraHosts {
-		name, addr := engine.SplitHost(entry)
-		if _, err := netip.ParseAddr(addr); name == "" || err != nil && addr != "host-gateway" {
+		if !engine.IsExtraHost(entry) {
 			return invalid("extra_hosts", entry, `of the form "db.internal:10.0.0.5"`)
 		}
 	}
@@ -93,12 +99,13 @@ func (t *Tuning) check() error {
 	return nil
 }
 
-// grace is 0 if the block does not set it. So is shmSize.
+// grace returns stop_timeout, or 0 if the block does not set it.
 func (t *Tuning) grace() time.Duration {
 	d, _ := amount.ParseDuration(t.StopTimeout)
 	return d
 }
 
+// shmSize returns shm_size in bytes, or 0 if the block does not set it.
 func (t *Tuning) shmSize() int64 {
 	size, _ := units.RAMInBytes(t.ShmSize)
 	return max(size, 0)
@@ -123,8 +130,10 @@ func (t *Tuning) addVariables(variables map[string]string) {
 	}
 }
 
+// applyToContainer applies the settings to the configuration of a container.
 func (t *Tuning) applyToContainer(config *container.Config, host *container.HostConfig) {
-	config.WorkingDir, config.StopSignal = t.WorkingDir, t.StopSignal
+	config.WorkingDir = t.WorkingDir
+	config.StopSignal = t.StopSignal
 	if t.grace() > 0 {
 		*config.StopTimeout = int((t.grace() + killMargin).Seconds())
 	}
@@ -134,7 +143,11 @@ func (t *Tuning) applyToContainer(config *container.Config, host *container.Host
 	if len(t.Aliases) > 0 {
 		config.Labels[labelAliases] = strings.Join(t.Aliases, ",")
 	}
-	host.CapAdd, host.CapDrop, host.Sysctls, host.ShmSize, host.Ulimits = t.CapAdd, t.CapDrop, t.Sysctls, t.shmSize(), t.ulimits()
+	host.CapAdd = t.CapAdd
+	host.CapDrop = t.CapDrop
+	host.Sysctls = t.Sysctls
+	host.ShmSize = t.shmSize()
+	host.Ulimits = t.ulimits()
 	if t.PidsLimit > 0 {
 		host.PidsLimit = &t.PidsLimit
 	}
@@ -147,10 +160,15 @@ func (t *Tuning) applyToContainer(config *container.Config, host *container.Host
 	}
 }
 
-// applyToTask is applyToContainer for a service, in an engine with this version of the API.
+// applyToTask applies the settings to the tasks of a service, for an engine with this version of the API.
 func (t *Tuning) applyToTask(task *swarm.TaskSpec, apiVersion string) error {
 	c := task.ContainerSpec
-	c.Dir, c.StopSignal, c.CapabilityAdd, c.CapabilityDrop, c.Sysctls, c.Ulimits = t.WorkingDir, t.StopSignal, t.CapAdd, t.CapDrop, t.Sysctls, t.ulimits()
+	c.Dir = t.WorkingDir
+	c.StopSignal = t.StopSignal
+	c.CapabilityAdd = t.CapAdd
+	c.CapabilityDrop = t.CapDrop
+	c.Sysctls = t.Sysctls
+	c.Ulimits = t.ulimits()
 	task.Resources.Limits.Pids = max(t.PidsLimit, 0)
 	if t.grace() > 0 {
 		*c.StopGracePeriod = t.grace() + killMargin
@@ -159,28 +177,35 @@ func (t *Tuning) applyToTask(task *swarm.TaskSpec, apiVersion string) error {
 		c.Hostname = t.Hostname
 	}
 	if size := t.shmSize(); size > 0 {
-		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeTmpfs, Target: "/dev/shm", TmpfsOptions: &mount.TmpfsOptions{SizeBytes: size}})
+		c.Mounts = append(c.Mounts, mount.Mount{
+			Type:         mount.TypeTmpfs,
+			Target:       "/dev/shm",
+			TmpfsOptions: &mount.TmpfsOptions{SizeBytes: size},
+		})
 	}
 	for _, entry := range t.ExtraHosts {
 		name, addr := engine.SplitHost(entry)
 		c.Hosts = append(c.Hosts, addr+" "+name)
 	}
 	if t.NoNewPrivileges {
-		if minor, _ := strconv.Atoi(strings.TrimPrefix(apiVersion, "1.")); minor < 44 { // it would ignore the field
-			return errs.New(errs.Invalid, `use "docker": no_new_privileges needs Docker 25 or later in a swarm: upgrade the engines, or remove it`)
+		// An engine with an API before 1.44 would ignore the setting without an error.
+		minor, _ := strconv.Atoi(strings.TrimPrefix(apiVersion, "1."))
+		if minor < 44 {
+			return errs.New(errs.Invalid, `use "docker": no_new_privileges needs Docker 25 or later in a swarm: `+
+				`upgrade the engines, or remove it`)
 		}
 		c.Privileges = &swarm.Privileges{NoNewPrivileges: true}
 	}
 	return nil
 }
 
-// createBinds creates the missing directories of binds, if the body asks for that. One that only root can create is
-// left to the engine: newer ones create it, and others report it.
+// createBinds creates the missing directories of binds, if the body asks for that. A directory that only root can
+// create is left to the engine: newer engines create it, and older engines report that it is missing.
 func (b *Body) createBinds(e *engine.Engine, app plugin.App) {
-	if !b.tuning().CreateBinds || !strings.HasPrefix(e.Endpoint.Host, "unix://") {
+	if !b.tuning().CreateBinds || !e.Endpoint.IsSocket() {
 		return
 	}
-	mounts, _ := b.mounts(app) // decode has checked them
+	mounts, _ := b.mounts(app) // decodeBody has checked the mounts.
 	for _, m := range mounts {
 		if m.Type == mount.TypeBind {
 			_ = os.MkdirAll(m.Source, 0o755)
@@ -188,7 +213,8 @@ func (b *Body) createBinds(e *engine.Engine, app plugin.App) {
 	}
 }
 
-// ownNetworks returns the networks of the project that instances join. Common is the one for all of its apps.
+// ownNetworks returns the networks of the project that instances join: the segments, or else the project's common
+// network, which has the given name.
 func (b *Body) ownNetworks(common string) []string {
 	if len(b.tuning().Segments) == 0 {
 		return []string{common}

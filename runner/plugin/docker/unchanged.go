@@ -16,18 +16,19 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// Unchanged implements plugin.Comparer. The plans of both are the same.
+// Unchanged implements plugin.Comparer. The caller has found that the request has the same plan as the current
+// deployment.
 func (Platform) Unchanged(ctx context.Context, current *plugin.Deployment, req *plugin.DeployRequest) (bool, error) {
-	body, err := decode(req)
+	body, err := decodeBody(req)
 	if err != nil {
 		return false, err
 	}
-	known, err := decodeData(current.Data)
+	data, err := decodeData(current.Data)
 	if err != nil {
 		return false, err
 	}
-	body.use(known)
-	e, found, err := open(ctx, current)
+	body.applyPlan(data)
+	e, found, err := openInstances(ctx, current)
 	if err != nil {
 		return false, err
 	}
@@ -37,18 +38,20 @@ func (Platform) Unchanged(ctx context.Context, current *plugin.Deployment, req *
 	}
 	labels := found.allLabels()
 	if labels[labelExclusive] == "" {
-		return false, nil
+		return false, nil // A new version would not interrupt the current one.
 	}
-	var said strings.Builder // a deployment says it again
+	// The output of the pull is held back, because a deployment would print it again.
+	var pullOutput strings.Builder
 	if engine.HasOnlyTag(req.Artifact) {
-		if _, _, err := e.Images.Refresh(ctx, req.Artifact, &said); err != nil {
+		if _, _, err := e.Images.Refresh(ctx, req.Artifact, &pullOutput); err != nil {
 			return false, err
 		}
 	}
-	if settings := settingsOf(ctx, e, req, body, current.ID); settings == "" || settings != labels[engine.LabelSettings] {
+	digest := settingsDigest(ctx, e, req, body, current.ID)
+	if digest == "" || digest != labels[engine.LabelSettings] {
 		return false, nil
 	}
-	fmt.Fprint(req.Output, said.String())
+	fmt.Fprint(req.Output, pullOutput.String())
 	return true, nil
 }
 
@@ -56,18 +59,20 @@ func (s containerSet) allLabels() map[string]string { return s.list[0].Labels }
 
 func (s service) allLabels() map[string]string { return s.Spec.Labels }
 
-// settingsOf returns a digest of the image and all settings of a deployment. It is empty if they can change without a
-// change in the project file. The deployment's ID makes it useless for guessing the settings of others.
-func settingsOf(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, id string) string {
+// settingsDigest returns a digest of the image and all settings of a deployment. It returns "" if the settings can
+// change without a change in the project file. The digest includes the deployment's ID, which makes it useless for
+// guessing the settings of other deployments.
+func settingsDigest(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, id string) string {
 	image := imageIdentity(ctx, e, req.Artifact)
 	mounts, err := body.mounts(req.App)
 	if image == "" || err != nil {
 		return ""
 	}
 	for _, m := range mounts {
-		inside := m.Type == mount.TypeBind && within(req.App.Dir, m.Source)
-		if inside && (m.ReadOnly || !isDirectory(m.Source)) {
-			return "" // a file with settings, such as postgresql.conf, which programs only read when they start
+		inAppDir := m.Type == mount.TypeBind && isWithin(req.App.Dir, m.Source)
+		if inAppDir && (m.ReadOnly || !isDirectory(m.Source)) {
+			// The mount probably has settings, such as postgresql.conf, which programs read only when they start.
+			return ""
 		}
 	}
 	text, err := json.Marshal([]any{id, image, body, mounts, req.Settings, req.Entrypoint.Binary != nil})
@@ -94,7 +99,8 @@ func imageIdentity(ctx context.Context, e *engine.Engine, a *plugin.Artifact) st
 	return found.ID
 }
 
-func within(dir, path string) bool {
+// isWithin reports whether a path is the directory or is below it.
+func isWithin(dir, path string) bool {
 	relative, err := filepath.Rel(dir, path)
 	return err == nil && filepath.IsLocal(relative)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
@@ -16,129 +15,147 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// labelExternal lists the volumes that a container has from somebody else.
+// labelExternal lists the volumes that a container or service has from external_volumes.
 const labelExternal = "waypoint.external"
 
-// hereRemedy says what users can do about a volume that they cannot reach. Name is that in the project file.
-func hereRemedy(name string) string {
-	return fmt.Sprintf(`restore a backup with "waypoint volume restore -host=HOST %s", or add -volumes-here to go on without that data`, name)
+// lostVolumeRemedy says what users can do about a volume that they cannot reach. The name is what the project file
+// calls the volume.
+func lostVolumeRemedy(name string) string {
+	return fmt.Sprintf(`restore a backup with "waypoint volume restore -host=HOST %s", `+
+		`or add -volumes-here to go on without that data`, name)
 }
 
 func errMissing(v plugin.Volume) error {
-	return errs.New(errs.Conflict, "volume %s is missing on %s: that machine was removed or replaced, or the volume was deleted. "+
-		"The app would start without its data: %s", v.Name, v.Host, hereRemedy(v.Name))
+	return errs.New(errs.Conflict, "volume %s is missing on %s: that machine was removed or replaced, or the volume "+
+		"was deleted. The app would start without its data: %s", v.Name, v.Host, lostVolumeRemedy(v.Name))
 }
 
 func errNoExternal(name, host string) error {
-	return errs.New(errs.NotFound, `use "docker": external_volumes: there is no volume %s on %s: create it with "docker volume create %[1]s", or use volumes for a new one`,
-		name, host)
+	return errs.New(errs.NotFound, `use "docker": external_volumes: there is no volume %s on %s: `+
+		`create it with "docker volume create %[1]s", or use volumes for a new one`, name, host)
 }
 
 // locator finds out which volumes a deployment gets, and where it can run with them.
 type locator struct {
 	*engine.Inventory
 	req      *plugin.DeployRequest
-	services []*engine.Service // of the swarm, if the engine is in one
-	nodes    []swarm.Node      // likewise
+	services []*engine.Service // all services of the swarm; empty if the engine is in no swarm
+	nodes    []swarm.Node      // all nodes of the swarm; empty if the engine is in no swarm
 }
 
 func newLocator(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, inSwarm bool) (*locator, error) {
-	volumes, err := engine.NewInventory(ctx, e)
+	inventory, err := engine.NewInventory(ctx, e)
 	if err != nil {
 		return nil, err
 	}
-	l := &locator{Inventory: volumes, req: req}
 	if !inSwarm {
-		return l, nil
+		return &locator{Inventory: inventory, req: req}, nil
 	}
-	if l.services, err = e.Services(ctx, nil); err != nil {
-		return l, err
+	services, err := e.Services(ctx, nil)
+	if err != nil {
+		return nil, err
 	}
 	nodes, err := e.Managers.NodeList(ctx, client.NodeListOptions{})
 	if err != nil {
-		return l, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
+		return nil, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
 	}
-	l.nodes = nodes.Items
-	return l, nil
+	return &locator{Inventory: inventory, req: req, services: services, nodes: nodes.Items}, nil
 }
 
-// locate returns the volumes of the project that a deployment writes to. It adds to found where all are, and applies that to
-// the body.
-func (l *locator) locate(ctx context.Context, body *Body, found *data) ([]plugin.Volume, error) {
-	found.Volumes = map[string]string{}
+// locate returns the volumes of the project that a deployment writes to. It adds to data the engine's names of all
+// volumes, and their node if the engine is in a swarm. Afterward the body has the engine's names too.
+func (l *locator) locate(ctx context.Context, body *Body, data *deploymentData) ([]plugin.Volume, error) {
+	data.Volumes = map[string]string{}
 	var written, recorded []plugin.Volume
-	for _, text := range slices.Concat(body.Volumes, found.ImageVolumes) {
+	for _, text := range slices.Concat(body.Volumes, data.ImageVolumes) {
 		m, err := parseMount("volumes", text)
 		if err != nil {
 			return nil, err
 		}
-		v, known, err := l.find(ctx, m)
+		v, isRecorded, err := l.find(ctx, m)
 		if err != nil {
 			return nil, err
 		}
-		found.Volumes[m.Source] = v.Source
-		if known {
+		data.Volumes[m.Source] = v.Source
+		if isRecorded {
 			recorded = append(recorded, v)
 		}
 		if !m.ReadOnly {
 			written = append(written, v)
 		}
 	}
-	for _, text := range body.ExternalVolumes {
-		m, err := parseMount("external_volumes", text)
-		if err != nil {
-			return nil, err
-		}
-		if !l.exists(m.Source) {
-			return nil, errNoExternal(m.Source, l.Settings.Name)
-		}
-		if err := l.checkOwner(m.Source); err != nil {
-			return nil, err
-		}
+	if err := l.checkExternal(body.ExternalVolumes); err != nil {
+		return nil, err
 	}
-	body.use(found)
+	body.applyPlan(data)
 	mounts, err := body.mounts(l.req.App)
-	mounts = slices.DeleteFunc(mounts, func(m mount.Mount) bool { return m.Type == mount.TypeTmpfs })
-	if err != nil || len(l.nodes) == 0 || len(mounts) == 0 {
-		return written, err
-	}
-	node, err := l.place(mounts, recorded)
 	if err != nil {
 		return nil, err
 	}
-	found.Node = node.ID
+	mounts = slices.DeleteFunc(mounts, func(m mount.Mount) bool { return m.Type == mount.TypeTmpfs })
+	if len(l.nodes) == 0 || len(mounts) == 0 {
+		return written, nil
+	}
+	node, err := l.chooseNode(mounts, recorded)
+	if err != nil {
+		return nil, err
+	}
+	data.Node = node.ID
 	for i := range written {
-		written[i].Host, written[i].Machine = node.Description.Hostname, node.ID
-		if node.ID != l.Machine() { // The ID of a volume there is only known from its record.
-			written[i].ID = bySource(recorded, written[i].Source).ID
+		v := &written[i]
+		v.Host = node.Description.Hostname
+		v.Machine = node.ID
+		if node.ID != l.Machine() {
+			// The ID of a volume on another machine is known only from its record.
+			v.ID = bySource(recorded, v.Source).ID
 		}
 	}
 	return written, nil
 }
 
-// find returns the volume for a mount whose source is a name in the project file. It reports whether the cluster knew it.
+// checkExternal returns an error if an entry of external_volumes does not exist, or was left by a destroyed project.
+func (l *locator) checkExternal(entries []string) error {
+	for _, text := range entries {
+		m, err := parseMount("external_volumes", text)
+		if err != nil {
+			return err
+		}
+		if !l.exists(m.Source) {
+			return errNoExternal(m.Source, l.Settings.Name)
+		}
+		if err := l.checkOwner(m.Source); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// find returns the volume for a mount whose source is a name in the project file. It reports whether the result is the
+// volume that the cluster has recorded under that name.
 func (l *locator) find(ctx context.Context, m mount.Mount) (v plugin.Volume, recorded bool, err error) {
 	at := slices.IndexFunc(l.req.Known.Volumes, func(v plugin.Volume) bool { return v.Name == m.Source })
 	if at >= 0 {
 		v = l.req.Known.Volumes[at]
 		switch {
-		case l.here(v):
+		case l.isHere(v):
 			return l.Describe(v.Name, v.Source), true, nil
 		case l.req.Known.Here:
-		case v.Missing || l.Expects(v) && !l.onOtherNode(v):
+			// With -volumes-here the user gives the recorded volume up, so this machine gets a new one.
+		case v.Missing || (l.Expects(v) && !l.onOtherNode(v)):
 			return v, true, errMissing(v)
 		case len(l.nodes) > 0:
-			return v, true, nil
+			return v, true, nil // The swarm can run the deployment where the volume is.
 		default:
-			return v, true, errs.New(errs.Conflict, `volume %q is on %s, not on %s: deploy there ("waypoint up -remote -host=%s"), %s`,
-				v.Name, v.Host, l.Settings.Name, v.Host, hereRemedy(v.Name))
+			return v, true, errs.New(errs.Conflict,
+				`volume %q is on %s, not on %s: deploy there ("waypoint up -remote -host=%s"), %s`,
+				v.Name, v.Host, l.Settings.Name, v.Host, lostVolumeRemedy(v.Name))
 		}
 	}
-	source, err := l.choose(ctx, m)
+	source, err := l.chooseSource(ctx, m)
 	if err != nil {
 		return v, false, err
 	}
-	if err := l.checkLeft(m.Source, source); err != nil {
+	if err := l.checkInheritance(m.Source, source); err != nil {
 		return v, false, err
 	}
 	if !l.Contains(source) && source != m.Source {
@@ -147,10 +164,10 @@ func (l *locator) find(ctx context.Context, m mount.Mount) (v plugin.Volume, rec
 	return l.Describe(m.Source, source), false, nil
 }
 
-// here reports whether a recorded volume is on the engine's machine, which may have another ID since.
-func (l *locator) here(v plugin.Volume) bool { return l.Has(v) && !l.onOtherNode(v) }
+// isHere reports whether a recorded volume is on the engine's machine, whose ID may have changed since the record.
+func (l *locator) isHere(v plugin.Volume) bool { return l.Has(v) && !l.onOtherNode(v) }
 
-// onOtherNode reports whether the machine of a record is another one of the swarm, and is up.
+// onOtherNode reports whether a record names another node of the swarm, and that node is up.
 func (l *locator) onOtherNode(v plugin.Volume) bool {
 	node := l.node(v.Machine)
 	return node != nil && node.ID != l.Machine() && node.Status.State == swarm.NodeStateReady
@@ -165,72 +182,89 @@ func ownName(app plugin.App, name string) string {
 	return engine.ObjectName(project) + "_" + name
 }
 
-// choose returns the name in the engine for a volume that the cluster does not know. It is that of a new volume, unless
-// release 0.1 has made one, whose name is that in the project file.
-func (l *locator) choose(ctx context.Context, m mount.Mount) (string, error) {
+// chooseSource returns the engine's name for a volume that the cluster has not recorded. That is the name from ownName,
+// unless release 0.1 has created the volume under its name in the project file.
+func (l *locator) chooseSource(ctx context.Context, m mount.Mount) (string, error) {
 	if !l.req.Known.Recorded {
-		return m.Source, nil
+		return m.Source, nil // The servers are too old to record volumes.
 	}
 	own := ownName(l.req.App, m.Source)
-	there, exists := l.Volumes[own]
-	if exists && there.Labels[engine.LabelProject] == l.req.App.Project && there.Labels[engine.LabelWorkspace] == l.req.App.Workspace {
+	existing, ownExists := l.Volumes[own]
+	if ownExists && l.isOfWorkspace(existing.Labels) {
 		return own, nil
 	}
-	user := ""
-	switch {
-	case l.exists(m.Source):
-		var err error
-		if user, err = l.otherUser(ctx, m); err != nil || user == "" {
+	if l.exists(m.Source) {
+		writer, err := l.otherWriter(ctx, m)
+		if err != nil || writer == "" {
 			return m.Source, err
 		}
-		own = m.Source
-	case exists:
-		user = "something else, such as Docker Compose"
-	default:
-		return own, nil
+		return "", errForeignVolume(m.Source, writer, m.Target)
 	}
-	return "", errs.New(errs.Conflict, "volume %s belongs to %s. To share it, write external_volumes = [\"%s:%s\"] instead of volumes; for one of its own, choose another name"+
-		" (in a Compose file, stop its containers and give the volume \"name: %s\" and \"external: true\")", own, user, own, m.Target, own)
+	if ownExists {
+		return "", errForeignVolume(own, "something else, such as Docker Compose", m.Target)
+	}
+	return own, nil
 }
 
-// exists reports whether a machine has a volume, as far as the engine knows.
+func errForeignVolume(source, owner, target string) error {
+	return errs.New(errs.Conflict, `volume %[1]s belongs to %[2]s. To share it, write `+
+		`external_volumes = ["%[1]s:%[3]s"] instead of volumes; for one of its own, choose another name `+
+		`(in a Compose file, stop its containers and give the volume "name: %[1]s" and "external: true")`,
+		source, owner, target)
+}
+
+// isOfWorkspace reports whether an object with these labels belongs to the deployment's project and workspace.
+func (l *locator) isOfWorkspace(labels map[string]string) bool {
+	return labels[engine.LabelProject] == l.req.App.Project && labels[engine.LabelWorkspace] == l.req.App.Workspace
+}
+
+// exists reports whether any machine has a volume with this name, as far as the engine knows. With -volumes-here, only
+// the engine's own machine counts.
 func (l *locator) exists(name string) bool {
-	return l.Contains(name) || !l.req.Known.Here && slices.ContainsFunc(l.services, func(s *engine.Service) bool { return s.UsesVolume(name) })
+	if l.Contains(name) {
+		return true
+	}
+	usesVolume := func(s *engine.Service) bool { return s.UsesVolume(name) }
+	return !l.req.Known.Here && slices.ContainsFunc(l.services, usesVolume)
 }
 
-// otherUser returns who else writes to a volume of release 0.1, for messages. Newer deployments are in the cluster's records.
-func (l *locator) otherUser(ctx context.Context, m mount.Mount) (string, error) {
+// otherWriter describes, for messages, who else writes to a volume of release 0.1. It returns "" if nobody does. The
+// volumes of newer releases need no such search, because they are in the cluster's records.
+func (l *locator) otherWriter(ctx context.Context, m mount.Mount) (string, error) {
 	if m.ReadOnly {
 		return "", nil
 	}
-	found, err := l.Engine.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("volume", m.Source)})
+	withVolume := client.Filters{}.Add("volume", m.Source)
+	found, err := l.Engine.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: withVolume})
 	if err != nil {
 		return "", errs.New(errs.Unavailable, "list the containers of volume %s: %w", m.Source, err)
 	}
+	writesVolume := func(p container.MountPoint) bool { return p.Name == m.Source && p.RW }
 	for _, c := range found.Items {
-		writes := slices.ContainsFunc(c.Mounts, func(p container.MountPoint) bool { return p.Name == m.Source && p.RW })
-		if user := l.stranger(c.Labels, m.Source); writes && user != "" {
-			return user, nil
+		if !slices.ContainsFunc(c.Mounts, writesVolume) {
+			continue
 		}
-		if writes && c.Labels[engine.LabelProject] == "" && engine.IsRunning(c) {
+		if project := l.otherProject(c.Labels, m.Source); project != "" {
+			return project, nil
+		}
+		if c.Labels[engine.LabelProject] == "" && engine.IsRunning(c) {
 			return "container " + engine.ContainerName(c), nil
 		}
 	}
 	for _, s := range l.services {
-		if user := l.stranger(s.Spec.Labels, m.Source); user != "" && s.UsesVolume(m.Source) {
-			return user, nil
+		if project := l.otherProject(s.Spec.Labels, m.Source); project != "" && s.UsesVolume(m.Source) {
+			return project, nil
 		}
 	}
 	return "", nil
 }
 
-// stranger returns the project of a container or service with these labels, unless it is the own one, or has the volume
-// from somebody else.
-func (l *locator) stranger(labels map[string]string, volume string) string {
-	project, workspace := labels[engine.LabelProject], labels[engine.LabelWorkspace]
-	if project == "" || project == l.req.App.Project && workspace == l.req.App.Workspace ||
-		slices.Contains(strings.Split(labels[labelExternal], ","), volume) {
+// otherProject describes the project and workspace of a container or service with these labels. It returns "" if they
+// are the deployment's own, or if the container or service has the volume only from external_volumes.
+func (l *locator) otherProject(labels map[string]string, volume string) string {
+	project := labels[engine.LabelProject]
+	if project == "" || l.isOfWorkspace(labels) || hasExternalVolume(labels, volume) {
 		return ""
 	}
-	return fmt.Sprintf("project %s in workspace %s", project, workspace)
+	return fmt.Sprintf("project %s in workspace %s", project, labels[engine.LabelWorkspace])
 }

@@ -15,45 +15,53 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// Two programs that write to the same files destroy most databases. The versions of one app take turns, see exclusive.go. This
-// file keeps an app from starting while anything else writes to its files, unless the user wants both.
+// Two programs that write to the same files destroy most databases. The versions of one app take turns: see
+// exclusive.go. This file keeps an app from starting while anything else writes to its files, unless the user wants
+// both to write.
 const (
 	// labelShares has writer.shares as JSON, for starts without the project file. Releases before 0.3 did not set it.
-	labelShares  = "waypoint.shares"
-	labelService = "com.docker.swarm.service.name" // of containers that belong to a service
+	labelShares = "waypoint.shares"
+	// labelService is set by the swarm on the containers of its services.
+	labelService = "com.docker.swarm.service.name"
 )
 
 // writer is a container or service with writable mounts, or a deployment that is about to start.
 type writer struct {
-	name      string // the same for all versions of an app: "app shop/default/db", "container x", "service y"
+	// name is the same for all versions of an app: "app shop/default/db", "container x" or "service y".
+	name      string
 	labels    map[string]string
 	runs      bool
 	locations []location
-	// shares has, by the name of another writer, the names of the own locations that the user wants both to write to.
-	// It is nil if the writer has no such record.
+	// shares maps the name of another writer to the names of this writer's locations that the user wants both to write
+	// to. It is nil if the writer has no such record.
 	shares map[string][]string
 }
 
-// newWriter returns the writer for a container or service. Name is used unless it belongs to an app.
+// newWriter returns the writer for a container or service. The given name is used unless the labels name an app or a
+// service.
 func newWriter(i *engine.Inventory, name string, labels map[string]string, mounts []mount.Mount, runs bool) writer {
 	w := writer{name: name, labels: labels, runs: runs, locations: writtenLocations(i, mounts, labels)}
-	if labels[labelService] != "" {
+	switch {
+	case w.isApp():
+		w.name = "app " + w.project() + "/" + w.workspace() + "/" + w.app()
+	case labels[labelService] != "":
 		w.name = "service " + labels[labelService]
 	}
-	if w.isApp() {
-		w.name = "app " + labels[engine.LabelProject] + "/" + labels[engine.LabelWorkspace] + "/" + labels[engine.LabelApp]
-	}
-	_ = json.Unmarshal([]byte(labels[labelShares]), &w.shares) // Without the label it stays nil.
+	_ = json.Unmarshal([]byte(labels[labelShares]), &w.shares) // Without the label, shares stays nil.
 	return w
 }
 
-func (w writer) isApp() bool {
-	return w.labels[engine.LabelProject] != "" && w.labels[engine.LabelApp] != ""
-}
+func (w writer) project() string { return w.labels[engine.LabelProject] }
 
-// inWorkspaceOf reports whether both are apps of one project and workspace.
+func (w writer) workspace() string { return w.labels[engine.LabelWorkspace] }
+
+func (w writer) app() string { return w.labels[engine.LabelApp] }
+
+func (w writer) isApp() bool { return w.project() != "" && w.app() != "" }
+
+// inWorkspaceOf reports whether w is an app in the same project and workspace as another writer.
 func (w writer) inWorkspaceOf(other writer) bool {
-	return w.isApp() && w.labels[engine.LabelProject] == other.labels[engine.LabelProject] && w.labels[engine.LabelWorkspace] == other.labels[engine.LabelWorkspace]
+	return w.isApp() && w.project() == other.project() && w.workspace() == other.workspace()
 }
 
 func (w writer) writesTo(l location) bool { return slices.ContainsFunc(w.locations, l.overlaps) }
@@ -65,8 +73,8 @@ func (w writer) share(other string, l location) {
 	}
 }
 
-// findWriters returns those on a machine of the swarm, or on the engine's machine if node is empty. Of other machines, the
-// engine knows only the services.
+// findWriters returns the writers on a node of the swarm, or on the engine's machine if node is empty. On other
+// machines the engine knows only the services.
 func findWriters(ctx context.Context, i *engine.Inventory, node string) ([]writer, error) {
 	services, err := i.Engine.Services(ctx, nil)
 	if err != nil {
@@ -77,9 +85,9 @@ func findWriters(ctx context.Context, i *engine.Inventory, node string) ([]write
 	}
 	var all []writer
 	for _, s := range services {
-		c := s.Spec.TaskTemplate.ContainerSpec
-		if c != nil && s.PinnedNode() == node && s.Spec.Labels[labelProbe] == "" {
-			all = append(all, newWriter(i, "service "+s.Spec.Name, s.Spec.Labels, c.Mounts, s.Replicas() > 0))
+		isProbe := s.Spec.Labels[labelProbe] != ""
+		if s.PinnedNode() == node && !isProbe {
+			all = append(all, newWriter(i, "service "+s.Spec.Name, s.Spec.Labels, s.Mounts(), s.Replicas() > 0))
 		}
 	}
 	if node != i.Settings.Swarm.NodeID {
@@ -90,7 +98,8 @@ func findWriters(ctx context.Context, i *engine.Inventory, node string) ([]write
 		return nil, errs.New(errs.Unavailable, "list containers: %w", err)
 	}
 	for _, c := range found.Items {
-		all = append(all, newWriter(i, "container "+engine.ContainerName(c), c.Labels, engine.MountsOf(c), engine.IsRunning(c)))
+		name := "container " + engine.ContainerName(c)
+		all = append(all, newWriter(i, name, c.Labels, engine.MountsOf(c), engine.IsRunning(c)))
 	}
 	return all, nil
 }
@@ -110,9 +119,10 @@ func (w writer) clashes(all []writer) []clash {
 		}
 		for _, own := range w.locations {
 			for _, theirs := range other.locations {
-				// Of other containers, only the same directory counts: monitoring tools and file managers mount whole disks.
-				if own.same(theirs) || other.isApp() && own.overlaps(theirs) {
-					found = append(found, clash{own, theirs, other})
+				// For containers that are no apps, only the very same directory counts, because monitoring tools and
+				// file managers mount whole disks.
+				if own.isSame(theirs) || (other.isApp() && own.overlaps(theirs)) {
+					found = append(found, clash{own: own, theirs: theirs, other: other})
 				}
 			}
 		}
@@ -122,15 +132,19 @@ func (w writer) clashes(all []writer) []clash {
 
 // accepts reports whether w may start in spite of a clash.
 func (w writer) accepts(c clash, all []writer) bool {
-	if slices.Contains(w.shares[c.other.name], c.own.name) || slices.Contains(c.other.shares[w.name], c.theirs.name) {
+	other := c.other
+	if slices.Contains(w.shares[other.name], c.own.name) || slices.Contains(other.shares[w.name], c.theirs.name) {
 		return true
 	}
-	if w.shares == nil && c.other.shares == nil { // Neither has a record, and release 0.2 has let them run together.
-		return true
+	if w.shares == nil && other.shares == nil {
+		return true // Neither writer has a record, and release 0.2 has let them run together.
 	}
-	// To name a volume of another project in external_volumes is to share it, unless that is a copy of the same app.
-	isCopy := w.labels[engine.LabelApp] == c.other.labels[engine.LabelApp] && c.own.target == c.theirs.target
-	if c.other.isApp() && !c.other.inWorkspaceOf(w) && c.own.name == c.theirs.name && c.own.external != c.theirs.external && !isCopy {
+	// To name a volume of another project in external_volumes is to share it, unless that project has a copy of the
+	// same app.
+	inOtherWorkspace := other.isApp() && !other.inWorkspaceOf(w)
+	oneBorrowsVolume := c.own.name == c.theirs.name && c.own.external != c.theirs.external
+	isCopy := w.app() == other.app() && c.own.target == c.theirs.target
+	if inOtherWorkspace && oneBorrowsVolume && !isCopy {
 		return true
 	}
 	// Nothing changes for the data if a version of the app is writing to it already.
@@ -139,18 +153,18 @@ func (w writer) accepts(c clash, all []writer) bool {
 	})
 }
 
-// checkDeploy returns an error if another program writes to the data of a new deployment. Otherwise it notes in the body with
-// whom the deployment shares data, and what the app's other versions call that data.
+// checkDeploy returns an error if another program writes to the data of a new deployment. Otherwise it notes in the
+// body with whom the deployment shares data, and what the app's other versions call that data.
 func checkDeploy(ctx context.Context, i *engine.Inventory, req *plugin.DeployRequest, body *Body) error {
 	mounts, err := body.mounts(req.App)
-	if err != nil || len(written(mounts)) == 0 {
+	if err != nil || len(writtenStorage(mounts)) == 0 {
 		return err
 	}
 	all, err := findWriters(ctx, i, body.node)
 	if err != nil {
 		return err
 	}
-	w := newWriter(i, "", labels(req, body), mounts, false)
+	w := newWriter(i, "", instanceLabels(req, body), mounts, false)
 	w.shares = map[string][]string{}
 	for _, sibling := range req.Siblings {
 		shareWithSibling(i, w, req, sibling)
@@ -177,9 +191,10 @@ func shareWithSibling(i *engine.Inventory, w writer, req *plugin.DeployRequest, 
 		return
 	}
 	body := &Body{}
-	err := sibling.Body.Decode(body, map[string]map[string]string{"artifact": req.Artifact.Values})
+	decodeErr := sibling.Body.Decode(body, map[string]map[string]string{"artifact": req.Artifact.Values})
 	mounts, mountsErr := body.mounts(sibling.App)
-	unknown := err != nil || mountsErr != nil // The body may need values of that app's own artifact.
+	// The sibling's body may need values of its own artifact. Then its mounts are unknown, and it may share anything.
+	unknown := decodeErr != nil || mountsErr != nil
 	for at, m := range mounts {
 		if m.Type == mount.TypeVolume && !isExternal(m) {
 			mounts[at].Source = sourceOf(req, w, m.Source)
@@ -193,20 +208,21 @@ func shareWithSibling(i *engine.Inventory, w writer, req *plugin.DeployRequest, 
 	}
 }
 
-// sourceOf returns the name in the engine of a volume of the project file, as far as it concerns w.
+// sourceOf returns the engine's name for a volume of the project file. The result is exact only if w writes to that
+// volume, and no other volume matters to the caller.
 func sourceOf(req *plugin.DeployRequest, w writer, name string) string {
 	for _, v := range req.Known.Volumes {
 		if v.Name == name && w.writesTo(location{name: "volume " + v.Source}) {
 			return v.Source
 		}
 	}
-	if w.writesTo(location{name: "volume " + name}) { // It has its name from release 0.1.
-		return name
+	if w.writesTo(location{name: "volume " + name}) {
+		return name // Release 0.1 has created the volume under its name in the project file.
 	}
 	return ownName(req.App, name)
 }
 
-// inheritShares keeps what the user has said for another version of the app.
+// inheritShares keeps the sharing that the user has allowed for another version of the app.
 func (w writer) inheritShares(version writer) {
 	for other, names := range version.shares {
 		for _, own := range w.locations {
@@ -217,12 +233,13 @@ func (w writer) inheritShares(version writer) {
 	}
 }
 
-// otherNames returns the names under which another version of the app has the files of w for itself, unless w has the same.
+// otherNames returns the names under which another version of the app claims the files of w for itself. It leaves out
+// the names that w uses too.
 func (w writer) otherNames(version writer) []string {
 	var names []string
 	for _, theirs := range version.locations {
 		renamed := !slices.ContainsFunc(w.locations, func(own location) bool { return own.name == theirs.name })
-		if renamed && w.writesTo(theirs) && both(version.labels[labelExclusive], theirs.name) != "" {
+		if renamed && w.writesTo(theirs) && firstCommon(version.labels[labelExclusive], theirs.name) != "" {
 			names = append(names, theirs.name)
 		}
 	}
@@ -237,19 +254,24 @@ func (s containerSet) checkStart(ctx context.Context, shareData bool) error {
 }
 
 func (s service) checkStart(ctx context.Context, shareData bool) error {
-	if s.PinnedNode() == "" { // It has no volumes or directories.
-		return nil
+	node := s.PinnedNode()
+	if node == "" {
+		return nil // The service has no volumes or directories.
 	}
-	if _, err := usableNode(ctx, s.Service); err != nil || shareData {
+	if _, err := usableNode(ctx, s.Service); err != nil {
 		return err
 	}
-	return checkWriters(ctx, s.Engine, s, s.PinnedNode())
+	if shareData {
+		return nil
+	}
+	return checkWriters(ctx, s.Engine, s, node)
 }
 
-// checkWriters returns an error if another program writes to the data of an existing deployment. Node is as for writers.
+// checkWriters returns an error if another program writes to the data of an existing deployment. The node is the ID of
+// the deployment's node, or "" for the engine's machine.
 func checkWriters(ctx context.Context, e *engine.Engine, found instances, node string) error {
 	mounts, err := found.mounts(ctx)
-	if err != nil || len(written(mounts)) == 0 {
+	if err != nil || len(writtenStorage(mounts)) == 0 {
 		return err
 	}
 	i, err := engine.NewInventory(ctx, e)
@@ -269,23 +291,30 @@ func checkWriters(ctx context.Context, e *engine.Engine, found instances, node s
 	return nil
 }
 
-// refusal returns the error for a clash. Siblings are those of the project file, if the job has one.
+// refusal returns the error for a clash. If the job has a project file, the siblings are the other apps in that file.
 func (c clash) refusal(w writer, siblings []plugin.Sibling, hasFile bool) error {
-	project, workspace, app := c.other.labels[engine.LabelProject], c.other.labels[engine.LabelWorkspace], c.other.labels[engine.LabelApp]
+	app := c.other.app()
 	inFile := slices.ContainsFunc(siblings, func(s plugin.Sibling) bool { return s.App.Name == app })
-	who, remedy := "app "+app, fmt.Sprintf(`Stop that one first with "waypoint scale %s=0"`, app)
+	who := "app " + app
+	var remedy string
 	switch {
 	case !c.other.isApp():
-		who, remedy = c.other.name, "Stop that "+strings.Fields(c.other.name)[0]+" first"
+		kind := strings.Fields(c.other.name)[0] // "container" or "service"
+		who = c.other.name
+		remedy = "Stop that " + kind + " first"
 	case !c.other.inWorkspaceOf(w):
-		who = fmt.Sprintf("app %s of project %s in workspace %s", app, project, workspace)
-		remedy = fmt.Sprintf(`Give each its own data, or stop that one first with "waypoint scale -project=%s -workspace=%s %s=0"`, project, workspace, app)
+		who = fmt.Sprintf("app %s of project %s in workspace %s", app, c.other.project(), c.other.workspace())
+		remedy = fmt.Sprintf(`Give each its own data, or stop that one first with `+
+			`"waypoint scale -project=%s -workspace=%s %s=0"`, c.other.project(), c.other.workspace(), app)
 	case hasFile && inFile:
-		remedy = fmt.Sprintf(`The project file has changed for that app: deploy it first with "waypoint up -app=%s"`, app)
+		remedy = fmt.Sprintf(`The project file has changed for that app: `+
+			`deploy it first with "waypoint up -app=%s"`, app)
 	case hasFile:
 		who += ", which is no longer in the project file,"
 		remedy = `If it was renamed, end it first with "waypoint up -remove-orphans"`
+	default:
+		remedy = fmt.Sprintf(`Stop that one first with "waypoint scale %s=0"`, app)
 	}
-	return errs.New(errs.Conflict, "%s is writing to %s, and %s would write to the same files, which destroys most databases. %s. "+
-		"If both are made for that, add -share-data", who, c.theirs.name, w.labels[engine.LabelApp], remedy)
+	return errs.New(errs.Conflict, "%s is writing to %s, and %s would write to the same files, which destroys most "+
+		"databases. %s. If both are made for that, add -share-data", who, c.theirs.name, w.app(), remedy)
 }
