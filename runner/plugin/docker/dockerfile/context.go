@@ -19,11 +19,11 @@ import (
 
 const maxIgnoreFile = 1 << 20 // bytes
 
-// notAPath matches the contexts and Dockerfiles that the Docker CLI gets elsewhere.
+// notAPath matches the contexts and Dockerfiles that are no files: standard input, URLs and Git repositories.
 var notAPath = regexp.MustCompile(`^(-$|\w+://|[\w.-]+@[\w.-]+:|github\.com/)`)
 
-// localFiles returns the context of a build in the app's directory, and the paths that its Dockerfile may have. The
-// context is empty if either is not on this machine.
+// localFiles returns the directory that is the context of a build, and the paths that its Dockerfile may have. Relative
+// paths are resolved in dir. The context is empty if the context or the Dockerfile is not on this machine.
 func (b *Body) localFiles(dir string) (context string, dockerfiles []string) {
 	if notAPath.MatchString(b.Context) || notAPath.MatchString(b.Dockerfile) {
 		return "", nil
@@ -36,7 +36,8 @@ func (b *Body) localFiles(dir string) (context string, dockerfiles []string) {
 	}
 	context = absolute(b.Context)
 	if b.Dockerfile != "" {
-		return context, []string{absolute(b.Dockerfile), filepath.Join(context, b.Dockerfile)} // Podman looks there too
+		// Podman looks for a named Dockerfile in the context too.
+		return context, []string{absolute(b.Dockerfile), filepath.Join(context, b.Dockerfile)}
 	}
 	for _, name := range []string{"Dockerfile", "dockerfile", "Containerfile"} {
 		dockerfiles = append(dockerfiles, filepath.Join(context, name))
@@ -51,18 +52,22 @@ func mayExist(path string) bool {
 
 // checkFiles returns an error if the context or the Dockerfile is certainly missing.
 func (b *Body) checkFiles(dir string) error {
-	switch context, dockerfiles := b.localFiles(dir); {
-	case context == "":
-	case !mayExist(context):
+	context, dockerfiles := b.localFiles(dir)
+	if context == "" {
+		return nil
+	}
+	if !mayExist(context) {
 		return errs.New(errs.Invalid, `use "docker": there is no directory %s: correct context`, context)
-	case !slices.ContainsFunc(dockerfiles, mayExist):
-		return errs.New(errs.Invalid, `use "docker": there is no file %s: set dockerfile, or build without one with use "pack"`, dockerfiles[0])
+	}
+	if !slices.ContainsFunc(dockerfiles, mayExist) {
+		return errs.New(errs.Invalid,
+			`use "docker": there is no file %s: set dockerfile, or build without one with use "pack"`, dockerfiles[0])
 	}
 	return nil
 }
 
-// warnOfOwnFolders names Waypoint's own directories if the build can copy them, as in a home directory. The Docker CLI
-// has no way to leave them out but .dockerignore.
+// warnOfOwnFolders prints a warning for each of Waypoint's own directories that the build can copy, as happens if the
+// context is a home directory. Only .dockerignore can make the Docker CLI leave a directory out.
 func (b *Body) warnOfOwnFolders(dir string, output io.Writer) {
 	context, dockerfiles := b.localFiles(dir)
 	if context == "" {
@@ -72,12 +77,14 @@ func (b *Body) warnOfOwnFolders(dir string, output io.Writer) {
 	if !mayExist(file) {
 		file = filepath.Join(context, ".dockerignore")
 	}
-	text, _ := textfile.ReadFile(file, maxIgnoreFile) // then nothing is left out
+	text, _ := textfile.ReadFile(file, maxIgnoreFile) // A file that cannot be read leaves nothing out.
 	rules := ignore.ParseDocker(string(text))
 	for _, own := range statedir.OwnPaths() {
-		below, err := filepath.Rel(withoutLinks(context), withoutLinks(own))
-		if err == nil && filepath.IsLocal(below) && mayExist(own) && rules.Match(filepath.ToSlash(below), true) != ignore.Ignored {
-			fmt.Fprintf(output, "Warning: COPY can put Waypoint's tokens and state into the image: add the line %s to %s\n", below, file)
+		relative, err := filepath.Rel(withoutLinks(context), withoutLinks(own))
+		inContext := err == nil && filepath.IsLocal(relative) && mayExist(own)
+		if inContext && rules.Match(filepath.ToSlash(relative), true) != ignore.Ignored {
+			fmt.Fprintf(output, "Warning: COPY can put Waypoint's tokens and state into the image: "+
+				"add the line %s to %s\n", relative, file)
 		}
 	}
 }

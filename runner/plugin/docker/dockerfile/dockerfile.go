@@ -5,6 +5,7 @@
 package dockerfile
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -51,8 +52,7 @@ type Body struct {
 // NewBody implements plugin.Configurable.
 func (Builder) NewBody() any { return &Body{} }
 
-// Build implements plugin.Builder. Each build has a tag of its own, so that deployments keep
-// their images.
+// Build implements plugin.Builder. Each build has a tag of its own, so that deployments keep their images.
 func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Artifact, error) {
 	var body Body
 	if err := req.Body.Decode(&body, nil); err != nil {
@@ -66,7 +66,8 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 		return nil, err
 	}
 	defer e.Close()
-	repository, tag := image.Repository(req.App), ids.New()
+	repository := image.Repository(req.App)
+	tag := ids.New()
 	name := repository + ":" + tag
 	if err := body.Run(ctx, req, e, name); err != nil {
 		return nil, err
@@ -77,36 +78,44 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 	}
 	e.Images.Prune(ctx, req.App, req.Output)
 	return &plugin.Artifact{
-		Description: name, HostBound: true, Image: &plugin.Image{Name: name, Digest: built.ID},
-		Values: map[string]string{"image": repository, "tag": tag},
+		Description: name,
+		HostBound:   true,
+		Image:       &plugin.Image{Name: name, Digest: built.ID},
+		Values:      map[string]string{"image": repository, "tag": tag},
 	}, nil
 }
 
 const buildxRemedy = "install docker-buildx-plugin (docker-buildx on Debian), or put another docker first in PATH"
 
-// Run runs "docker build".
+// Run runs "docker build" in the directory of the request's app, and gives the image a name. It ignores the request's
+// own body.
 func (b *Body) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engine, name string) error {
-	f, err := e.Flavor(ctx)
+	flavor, err := e.Flavor(ctx)
 	if err != nil {
 		return err
 	}
-	if err := b.checkEngine(f); err != nil {
+	if err := b.checkEngine(flavor); err != nil {
 		return err
 	}
-	command, err := buildCommand(ctx, f, e.Endpoint)
+	command, err := buildCommand(ctx, flavor, e.Endpoint)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(b.cacheArguments(), needsBuildx) && !strings.Contains(buildHelp(ctx, command[0]), "--cache-to") {
-		return errs.New(errs.Invalid, "%s knows only images and %q as caches: %s", command[0], inlineCache, buildxRemedy)
+	program := command[0]
+	wantsBuildx := slices.ContainsFunc(b.cacheArguments(), needsBuildx)
+	if wantsBuildx && !strings.Contains(buildHelp(ctx, program), "--cache-to") {
+		return errs.New(errs.Invalid, "%s knows only images and %q as caches: %s", program, inlineCache, buildxRemedy)
 	}
 	b.warnOfOwnFolders(req.App.Dir, req.Output)
+
 	args, env := b.arguments()
-	args = slices.Concat(command, []string{"--tag=" + name, "--label=" + image.BuildLabel + "=" + image.BuildID(req.App)}, args)
+	naming := []string{"--tag=" + name, "--label=" + image.BuildLabel + "=" + image.BuildID(req.App)}
 	maps.Copy(env, builderVariables(e.Endpoint))
-	env["DOCKER_BUILDKIT"], env["BUILDKIT_PROGRESS"] = "1", "plain"
-	env["BUILDX_NO_DEFAULT_ATTESTATIONS"] = "1" // with containerd's image store, they give the same image another ID each time
-	if f.Podman {
+	env["BUILDKIT_PROGRESS"] = "plain"
+	// With containerd's image store, attestations would give the same image another ID in each build.
+	env["BUILDX_NO_DEFAULT_ATTESTATIONS"] = "1"
+	env["DOCKER_BUILDKIT"] = "1"
+	if flavor.Podman {
 		env["DOCKER_BUILDKIT"] = "0"
 	}
 	logOut, err := b.Auth.logIn(env, req.Output)
@@ -114,40 +123,59 @@ func (b *Body) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engi
 		return err
 	}
 	defer logOut()
-	err = subprocess.Run(ctx, subprocess.Command{Args: args, Name: "docker build", Dir: req.App.Dir, Env: env, Output: req.Output})
-	if err != nil && ctx.Err() == nil && !f.Podman && buildHelp(ctx, command[0]) == "" {
-		return errs.New(errs.Invalid, "%s has no BuildKit: %s", command[0], plugin.Remedy(ctx, buildxRemedy))
+
+	err = subprocess.Run(ctx, subprocess.Command{
+		Args:   slices.Concat(command, naming, args),
+		Name:   "docker build",
+		Dir:    req.App.Dir,
+		Env:    env,
+		Output: req.Output,
+	})
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	if !flavor.Podman && buildHelp(ctx, program) == "" {
+		return errs.New(errs.Invalid, "%s has no BuildKit: %s", program, plugin.Remedy(ctx, buildxRemedy))
 	}
 	return err
 }
 
 // buildCommand returns the program that builds images in an engine, and its first arguments.
-func buildCommand(ctx context.Context, f engine.Flavor, at engine.Endpoint) ([]string, error) {
-	program, err := exec.LookPath("docker")
+func buildCommand(ctx context.Context, flavor engine.Flavor, at engine.Endpoint) ([]string, error) {
+	docker, err := exec.LookPath("docker")
 	if err == nil {
-		command := []string{program, "build"}
-		if at.Context != "" { // some releases ignore DOCKER_CONTEXT if DOCKER_HOST is empty
-			command = slices.Insert(command, 1, "--context="+at.Context)
+		command := []string{docker}
+		if at.Context != "" {
+			// Some releases of the CLI ignore DOCKER_CONTEXT if DOCKER_HOST is empty.
+			command = append(command, "--context="+at.Context)
 		}
-		if f.Podman {
+		command = append(command, "build")
+		if flavor.Podman {
 			command = append(command, "--force-rm")
 		}
 		return command, nil
 	}
-	if program, missing := exec.LookPath("podman"); missing == nil && f.Podman {
-		return []string{program, "--url=" + at.Host, "build", "--format=docker"}, nil
-	}
-	return nil, errs.New(errs.Invalid, "find the Docker CLI, which builds images: %w; %s", err, plugin.Remedy(ctx, "install docker-ce-cli, or docker.io on Debian"))
-}
-
-// arguments returns the arguments of "docker build" after the name, and variables with the
-// values of the secrets: arguments are visible to other users of the machine.
-func (b *Body) arguments() (args []string, env map[string]string) {
-	for _, option := range [][2]string{{"--file=", b.Dockerfile}, {"--target=", b.Target}, {"--platform=", b.Platform}, {"--network=", b.Network}} {
-		if option[1] != "" {
-			args = append(args, option[0]+option[1])
+	if flavor.Podman {
+		if podman, err := exec.LookPath("podman"); err == nil {
+			return []string{podman, "--url=" + at.Host, "build", "--format=docker"}, nil
 		}
 	}
+	remedy := plugin.Remedy(ctx, "install docker-ce-cli, or docker.io on Debian")
+	return nil, errs.New(errs.Invalid, "find the Docker CLI, which builds images: %w; %s", err, remedy)
+}
+
+// arguments returns the arguments of "docker build" that follow the image's name. The values of secrets are returned as
+// variables, because other users of the machine can read a program's arguments.
+func (b *Body) arguments() (args []string, env map[string]string) {
+	addIfSet := func(option, value string) {
+		if value != "" {
+			args = append(args, option+value)
+		}
+	}
+	addIfSet("--file=", b.Dockerfile)
+	addIfSet("--target=", b.Target)
+	addIfSet("--platform=", b.Platform)
+	addIfSet("--network=", b.Network)
 	if b.NoCache {
 		args = append(args, "--no-cache")
 	}
@@ -168,15 +196,11 @@ func (b *Body) arguments() (args []string, env map[string]string) {
 		env[variable] = b.Secrets[id]
 		args = append(args, "--secret=id="+id+",env="+variable)
 	}
-	folder := b.Context
-	if folder == "" {
-		folder = "."
-	}
-	return append(args, folder), env
+	return append(args, cmp.Or(b.Context, ".")), env
 }
 
-// buildHelp returns the help of a Docker CLI for builds with BuildKit. It is empty if the CLI lacks the plugin that newer
-// releases need for that.
+// buildHelp returns the help of a Docker CLI for builds with BuildKit. The help is empty if the CLI lacks the plugin
+// buildx, which newer releases need for BuildKit.
 func buildHelp(ctx context.Context, program string) string {
 	cmd := exec.CommandContext(ctx, program, "build", "--help")
 	cmd.Env = subprocess.Environ(map[string]string{"DOCKER_BUILDKIT": "1"})
@@ -187,8 +211,8 @@ func buildHelp(ctx context.Context, program string) string {
 	return string(help)
 }
 
-// builderVariables returns the variables with which "docker build" uses the BuildKit inside this engine: other builders keep
-// the image to themselves. That builder has the name of the context, which the CLI gets as an argument.
+// builderVariables returns the variables with which "docker build" uses the BuildKit inside the engine. Other builders
+// would not give the image to the engine. The engine's builder is named after the CLI's context.
 func builderVariables(at engine.Endpoint) map[string]string {
 	if at.Context != "" {
 		return map[string]string{"BUILDX_BUILDER": at.Context}
@@ -198,8 +222,11 @@ func builderVariables(at engine.Endpoint) map[string]string {
 
 // Check implements plugin.Checker.
 func (b *Body) Check(req *plugin.CheckRequest) error {
-	if err := b.check(); err != nil || !req.FinalFiles || !req.Knows("context", "dockerfile") {
+	if err := b.check(); err != nil {
 		return err
+	}
+	if !req.FinalFiles || !req.Knows("context", "dockerfile") {
+		return nil
 	}
 	return b.checkFiles(req.App.Dir)
 }

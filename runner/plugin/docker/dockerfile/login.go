@@ -30,23 +30,29 @@ type Auth struct {
 	Email         string `hcl:"email,optional"`
 }
 
-// key returns the registry as the Docker CLI's configuration names it, or "".
-func (a *Auth) key() string {
-	host := strings.TrimPrefix(strings.TrimPrefix(cmp.Or(a.Hostname, a.ServerAddress), "https://"), "http://")
-	host, _, _ = strings.Cut(host, "/")
+// registryKey returns the name that the registry has in the Docker CLI's configuration, or "" if the block names none.
+func (a *Auth) registryKey() string {
+	address := cmp.Or(a.Hostname, a.ServerAddress)
+	address = strings.TrimPrefix(address, "https://")
+	address = strings.TrimPrefix(address, "http://")
+	host, _, _ := strings.Cut(address, "/")
 	if slices.Contains([]string{"docker.io", "index.docker.io", "registry-1.docker.io"}, host) {
 		return "https://index.docker.io/v1/"
 	}
 	return host
 }
 
-// logIn adds a variable to env with which the Docker CLI has this login besides its own, until remove is called. The block may be nil.
-func (a *Auth) logIn(env map[string]string, output io.Writer) (remove func() error, err error) {
-	if a == nil || a.key() == "" {
-		if a != nil { // a guess could send the password to another registry
-			fmt.Fprintln(output, "warning: the auth block has no effect without the hostname of its registry")
-		}
-		return func() error { return nil }, nil
+// logIn adds a variable to env with which the Docker CLI has this login besides its own logins, until logOut is called.
+// The receiver may be nil.
+func (a *Auth) logIn(env map[string]string, output io.Writer) (logOut func() error, err error) {
+	nothingToDo := func() error { return nil }
+	if a == nil {
+		return nothingToDo, nil
+	}
+	if a.registryKey() == "" {
+		// The registry is not guessed, because a wrong guess would send the password to somebody else.
+		fmt.Fprintln(output, "warning: the auth block has no effect without the hostname of its registry")
+		return nothingToDo, nil
 	}
 	temp, err := statedir.NewTemp("login")
 	if err != nil {
@@ -59,46 +65,63 @@ func (a *Auth) logIn(env map[string]string, output io.Writer) (remove func() err
 	return temp.Remove, nil
 }
 
-// writeConfig fills a directory with links to the CLI's contexts and plugins, and with its configuration and the login.
+// writeConfig makes the directory "to" a copy of the CLI's directory "from", with this login added.
 func (a *Auth) writeConfig(from, to string) error {
-	const name = "config.json"
-	var config map[string]any
-	if from != "" {
-		from, err := filepath.Abs(from)
-		if err != nil {
-			return err
-		}
-		entries, _ := os.ReadDir(from) // the CLI works without it
-		for _, entry := range entries {
-			if entry.Name() == name {
-				config, err = readConfig(filepath.Join(from, name))
-			} else {
-				err = os.Symlink(filepath.Join(from, entry.Name()), filepath.Join(to, entry.Name()))
-			}
-			if err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-		}
+	config, err := linkConfigDir(from, to)
+	if err != nil {
+		return err
+	}
+	if config == nil {
+		config = map[string]any{}
 	}
 	login := map[string]string{"auth": a.Auth, "identitytoken": a.IdentityToken, "registrytoken": a.RegistryToken}
 	if a.Username != "" {
 		login["auth"] = base64.StdEncoding.EncodeToString([]byte(a.Username + ":" + a.Password))
 	}
-	if config == nil {
-		config = map[string]any{}
-	}
-	for section, value := range map[string]any{"auths": login, "credHelpers": ""} { // no helper: the file counts, not a credential store
+	setForRegistry := func(section string, value any) {
 		entries, _ := config[section].(map[string]any)
 		if entries == nil {
 			entries = map[string]any{}
 		}
-		entries[a.key()], config[section] = value, entries
+		entries[a.registryKey()] = value
+		config[section] = entries
 	}
+	setForRegistry("auths", login)
+	// Without a credential helper, the CLI takes the login from the file and not from a credential store.
+	setForRegistry("credHelpers", "")
 	text, err := json.Marshal(config)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(to, name), text, 0o600)
+	return os.WriteFile(filepath.Join(to, configFile), text, 0o600)
+}
+
+// configFile is the name of the file with the Docker CLI's settings and logins.
+const configFile = "config.json"
+
+// linkConfigDir links all entries of the CLI's directory into another directory, such as its contexts and plugins. It
+// does not link configFile, but returns that file's content, or nil if there is no such file.
+func linkConfigDir(from, to string) (config map[string]any, err error) {
+	if from == "" {
+		return nil, nil
+	}
+	from, err = filepath.Abs(from)
+	if err != nil {
+		return nil, err
+	}
+	entries, _ := os.ReadDir(from) // The CLI works without its directory.
+	for _, entry := range entries {
+		path := filepath.Join(from, entry.Name())
+		if entry.Name() == configFile {
+			config, err = readConfig(path)
+		} else {
+			err = os.Symlink(path, filepath.Join(to, entry.Name()))
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	return config, nil
 }
 
 // readConfig reads the configuration file of the Docker CLI.

@@ -1,7 +1,6 @@
 package dockerfile
 
 import (
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -18,9 +17,9 @@ func (b *Body) check() error {
 		return errs.New(errs.Invalid, `use "docker": network must be "default", "host" or "none", not %q`, b.Network)
 	}
 	for _, entry := range b.ExtraHosts {
-		name, addr := engine.SplitHost(entry)
-		if _, err := netip.ParseAddr(addr); name == "" || err != nil && addr != "host-gateway" {
-			return errs.New(errs.Invalid, `use "docker": extra_hosts: %q is not of the form "db.internal:10.0.0.5"`, entry)
+		if !engine.IsExtraHost(entry) {
+			return errs.New(errs.Invalid,
+				`use "docker": extra_hosts: %q is not of the form "db.internal:10.0.0.5"`, entry)
 		}
 	}
 	if slices.Contains(slices.Concat(b.SSH, b.CacheFrom, b.CacheTo), "") {
@@ -29,16 +28,22 @@ func (b *Body) check() error {
 	return nil
 }
 
-// checkEngine returns an error for what an engine cannot do.
-func (b *Body) checkEngine(f engine.Flavor) error {
-	if f.Podman && len(b.Secrets)+len(b.SSH)+len(b.CacheFrom)+len(b.CacheTo) > 0 {
-		return errs.New(errs.Invalid, `use "docker": secrets, ssh, cache_from and cache_to need BuildKit, which Podman lacks: remove them, or run "podman build" with use "exec"`)
+// checkEngine returns an error if the body asks for something that this kind of engine cannot do.
+func (b *Body) checkEngine(flavor engine.Flavor) error {
+	needsBuildKit := len(b.Secrets)+len(b.SSH)+len(b.CacheFrom)+len(b.CacheTo) > 0
+	if flavor.Podman && needsBuildKit {
+		return errs.New(errs.Invalid, `use "docker": secrets, ssh, cache_from and cache_to need BuildKit, `+
+			`which Podman lacks: remove them, or run "podman build" with use "exec"`)
 	}
-	const remedy = `needs containerd's image store: set "features": {"containerd-snapshotter": true} in the engine's daemon.json`
-	if !f.Containerd && slices.ContainsFunc(b.CacheTo, func(cache string) bool { return !isInline(cache) }) {
+	if flavor.Containerd {
+		return nil
+	}
+	const remedy = `needs containerd's image store: ` +
+		`set "features": {"containerd-snapshotter": true} in the engine's daemon.json`
+	if slices.ContainsFunc(b.CacheTo, func(cache string) bool { return !isInline(cache) }) {
 		return errs.New(errs.Invalid, `use "docker": this cache_to %s, or use %q`, remedy, inlineCache)
 	}
-	if !f.Containerd && !f.Podman && strings.Contains(b.Platform, ",") {
+	if !flavor.Podman && strings.Contains(b.Platform, ",") {
 		return errs.New(errs.Invalid, `use "docker": more than one platform %s`, remedy)
 	}
 	return nil
@@ -46,7 +51,8 @@ func (b *Body) checkEngine(f engine.Flavor) error {
 
 func isInline(cache string) bool { return slices.Contains(strings.Split(cache, ","), inlineCache) }
 
-// cacheArguments returns the arguments for caches, where possible in a form that the CLI knows without its plugin buildx.
+// cacheArguments returns the arguments for caches. Where possible they have a form that the CLI knows without its
+// plugin buildx.
 func (b *Body) cacheArguments() (args []string) {
 	for _, cache := range b.CacheFrom {
 		if image, ok := strings.CutPrefix(cache, "type=registry,ref="); ok && !strings.Contains(image, ",") {
@@ -64,8 +70,10 @@ func (b *Body) cacheArguments() (args []string) {
 	return args
 }
 
-// needsBuildx reports whether the CLI understands one of cacheArguments only with that plugin.
+// needsBuildx reports whether the CLI understands an argument from cacheArguments only with its plugin buildx.
 func needsBuildx(arg string) bool {
-	from, ok := strings.CutPrefix(arg, "--cache-from=")
-	return ok && strings.Contains(from, "=") || strings.HasPrefix(arg, "--cache-to=")
+	if from, ok := strings.CutPrefix(arg, "--cache-from="); ok {
+		return strings.Contains(from, "=") // Without buildx, the CLI takes only the names of images.
+	}
+	return strings.HasPrefix(arg, "--cache-to=")
 }
