@@ -83,7 +83,9 @@ func (j *openJob) explainAbsence(ctx context.Context) error {
 
 // backupTo makes the backup in one place, and deletes the expired backups there. The report gets the contents of the
 // place that has the most backups.
-func (j *openJob) backupTo(ctx context.Context, place string, repo *restic.Repository, report *volumepb.ReportRequest) error {
+func (j *openJob) backupTo(
+	ctx context.Context, place string, repo *restic.Repository, report *volumepb.ReportRequest,
+) error {
 	progress := j.startProgress("to " + place)
 	snapshots, err := repo.Open(ctx, true)
 	if err != nil {
@@ -142,7 +144,7 @@ func (j *openJob) backupsBegan() time.Time {
 func (j *openJob) emptyFormerKeepers(ctx context.Context, current []string) (emptied []string) {
 	expiredUntil := j.AssignedAt.Add(-j.retention())
 	if j.backupsBegan().After(expiredUntil) {
-		return nil // Nothing expires yet: see restic.Expired.
+		return nil // Nothing expires yet: restic.Expired says why.
 	}
 	for _, k := range j.backups.GetKeepers() {
 		host := k.GetHost()

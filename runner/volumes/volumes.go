@@ -140,7 +140,9 @@ type repositoryFunc func(context.Context, *restic.Repository) error
 
 // withRepository calls fn with the repository in one of the places. Restic runs in the shell, with its cache in the
 // given directory. Errors begin with the place.
-func (j *openJob) withRepository(ctx context.Context, place string, shell restic.Shell, cache string, fn repositoryFunc) error {
+func (j *openJob) withRepository(
+	ctx context.Context, place string, shell restic.Shell, cache string, fn repositoryFunc,
+) error {
 	repo := &restic.Repository{Shell: shell, Passwords: j.work.GetPasswords(), Cache: cache, Output: j.Output}
 	var err error
 	if j.hasBucket() {

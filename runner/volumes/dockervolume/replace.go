@@ -18,8 +18,8 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// swapScript replaces the files of a volume by restored ones, after it has copied them. It goes on if the runner ends. With the
-// exit code swapUndone the volume is as it was. Its argument is the command that copies.
+// swapScript copies the files of a volume to /before, and then replaces them by the restored files. It goes on even if
+// the runner ends. Its argument is the command that copies. If it exits with swapUndone, the volume is as it was.
 const (
 	swapScript = `touch /tmp/busy; trap 'rm /tmp/busy' EXIT
 		clear() { find /data -mindepth 1 -maxdepth 1 -exec rm -rf {} +; }
@@ -32,14 +32,16 @@ const (
 
 // Replacement is the input of Volume.Replace.
 type Replacement struct {
-	From   *Toolbox // of Scratch, with the new files in ScratchDir + DataDir
-	Image  string   // with a shell
-	Before string   // name for a new volume, which gets the files that the volume has now
-	// Serving are the IDs of deployments that should run. They are started if nothing with the volume runs, as after an
-	// interrupted restore.
-	Serving   []string
-	Elsewhere []string     // the project's other volumes that are not on this machine
-	Done      func() error // is called when the volume has the new files, before anything starts
+	From   *Toolbox // a toolbox from Scratch that has the new files in ScratchDir + DataDir
+	Image  string   // the image of the toolbox that copies the files; it needs a shell
+	Before string   // the name for a new volume, which gets the files that the volume has now
+	// Serving has the IDs of the deployments that should run. They are started if nothing with the volume runs, as
+	// after an interrupted restore.
+	Serving []string
+	// Elsewhere has the engine's names of the project's volumes that are not on this machine.
+	Elsewhere []string
+	// Done is called when the volume has the new files, before anything is started.
+	Done func() error
 	// Entrypoint finds the program that copies the files.
 	Entrypoint plugin.Binary
 }
@@ -57,117 +59,159 @@ func (u volumeUser) String() string {
 
 // CheckReplace returns an error if Replace could not stop all that uses the volume.
 func (v *Volume) CheckReplace(ctx context.Context, serving []string) error {
-	_, err := v.containers(ctx, serving)
+	_, err := v.containerUsers(ctx, serving)
 	return err
 }
 
-// Replace stops what uses the volume, replaces its files, and starts that again. Services of the swarm move to this machine
-// unless they need something else of another one. It returns the IDs of the deployments that run afterward.
+// Replace stops the containers and services that use the volume, replaces its files, and starts them again. A service
+// moves to this machine, unless it also needs storage on another machine. Replace returns the IDs of the deployments
+// that it has started.
 func (v *Volume) Replace(ctx context.Context, r Replacement) (started []string, err error) {
-	users, err := v.containers(ctx, r.Serving)
+	users, err := v.containerUsers(ctx, r.Serving)
 	if err != nil {
 		return nil, err
 	}
-	services, err := v.services(ctx, r.Elsewhere)
+	services, err := v.servicesToRestart(ctx, r.Elsewhere)
 	if err != nil {
 		return nil, err
 	}
 	for _, s := range services {
 		users = append(users, serviceUser(s))
 	}
-	stopped := slices.DeleteFunc(slices.Clone(users), func(u volumeUser) bool { return !u.runs })
-	v.announce("stop", stopped)
-	err = engine.Each(stopped, func(u volumeUser) error { return u.stop(ctx) })
-	ctx = context.WithoutCancel(ctx) // half of this is worse than all
-	intact := true
+	running := slices.DeleteFunc(slices.Clone(users), func(u volumeUser) bool { return !u.runs })
+	v.announce("stop", running)
+	err = engine.Each(running, func(u volumeUser) error { return u.stop(ctx) })
+
+	// From here on the job cannot be canceled, because a half-done replacement is worse than a complete one. After a
+	// failure, the users are started again if the volume still has a complete set of files.
+	ctx = context.WithoutCancel(ctx)
 	if err == nil {
+		var intact bool
 		intact, err = v.swap(ctx, r)
-	}
-	if !intact {
-		return nil, err
+		if !intact {
+			return nil, err
+		}
 	}
 	if err == nil {
 		err = r.Done()
 	}
+	toStart := running
 	if err == nil {
 		err = engine.Each(services, func(s *engine.Service) error { return s.Pin(ctx, v.Machine) })
-		if len(stopped) == 0 {
-			stopped = slices.DeleteFunc(users, func(u volumeUser) bool { return !slices.Contains(r.Serving, u.labels[engine.LabelDeployment]) })
+		if len(running) == 0 {
+			toStart = slices.DeleteFunc(users, func(u volumeUser) bool {
+				return !slices.Contains(r.Serving, u.labels[engine.LabelDeployment])
+			})
 		}
 	}
-	v.announce("start", stopped)
-	for _, u := range stopped {
+	v.announce("start", toStart)
+	for _, u := range toStart {
 		started = append(started, u.labels[engine.LabelDeployment])
 	}
-	return started, errors.Join(err, engine.Each(stopped, func(u volumeUser) error { return u.start(ctx) }))
+	startErr := engine.Each(toStart, func(u volumeUser) error { return u.start(ctx) })
+	return started, errors.Join(err, startErr)
 }
 
+// announce prints a line such as "stop web v3, worker v2".
 func (v *Volume) announce(verb string, users []volumeUser) {
+	if len(users) == 0 {
+		return
+	}
 	var names []string
 	for _, u := range users {
 		names = append(names, u.String())
 	}
-	if slices.Sort(names); len(names) > 0 {
-		fmt.Fprintln(v.output, verb, strings.Join(slices.Compact(names), ", "))
-	}
+	slices.Sort(names)
+	fmt.Fprintln(v.output, verb, strings.Join(slices.Compact(names), ", "))
 }
 
-// containers returns the containers of deployments that have the volume, without those of services.
-func (v *Volume) containers(ctx context.Context, serving []string) (users []volumeUser, err error) {
-	found, err := v.engine.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("volume", v.name)})
+// containerUsers returns the containers of deployments that mount the volume, except for the containers of services. It
+// returns an error if a container that this engine cannot stop and start again uses the volume.
+func (v *Volume) containerUsers(ctx context.Context, serving []string) ([]volumeUser, error) {
+	withVolume := client.Filters{}.Add("volume", v.name)
+	found, err := v.engine.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: withVolume})
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "list the containers of volume %s: %w", v.name, err)
 	}
+	isManager := v.inventory.Settings.Swarm.ControlAvailable
+	var users []volumeUser
 	for _, c := range found.Items {
-		switch id, one := c.Labels[engine.LabelDeployment], []container.Summary{c}; {
-		case id == "" && engine.IsRunning(c):
-			return nil, errs.New(errs.Conflict, "container %s uses volume %s and is not of a deployment: stop it, or wait until it has ended", engine.ContainerName(c), v.name)
-		case c.Labels[engine.LabelTask] != "" && !v.settings.Swarm.ControlAvailable && (engine.IsRunning(c) || slices.Contains(serving, id)):
-			return nil, errs.New(errs.Conflict, "%s is a worker of the swarm and cannot stop %s: run \"waypoint scale %[2]s=0\" before the restore, and scale it up after it",
+		deployment := c.Labels[engine.LabelDeployment]
+		isTask := c.Labels[engine.LabelTask] != ""
+		runs := engine.IsRunning(c)
+		switch {
+		case deployment == "" && runs:
+			return nil, errs.New(errs.Conflict, "container %s uses volume %s and is not of a deployment: "+
+				"stop it, or wait until it has ended", engine.ContainerName(c), v.name)
+		case isTask && !isManager && (runs || slices.Contains(serving, deployment)):
+			return nil, errs.New(errs.Conflict, "%s is a worker of the swarm and cannot stop %s: "+
+				"run \"waypoint scale %[2]s=0\" before the restore, and scale it up after it",
 				v.Host, c.Labels[engine.LabelApp])
-		case id != "" && c.Labels[engine.LabelTask] == "":
+		case deployment != "" && !isTask:
+			only := []container.Summary{c}
 			users = append(users, volumeUser{
 				labels: c.Labels,
-				stop:   func(ctx context.Context) error { return v.engine.StopContainers(ctx, one) },
-				start:  func(ctx context.Context) error { return v.engine.StartContainers(ctx, one) },
-				runs:   engine.IsRunning(c),
+				stop:   func(ctx context.Context) error { return v.engine.StopContainers(ctx, only) },
+				start:  func(ctx context.Context) error { return v.engine.StartContainers(ctx, only) },
+				runs:   runs,
 			})
 		}
 	}
 	return users, nil
 }
 
-// services returns the services with the volume that are on this machine, or of the project and can move here.
-func (v *Volume) services(ctx context.Context, elsewhere []string) (found []*engine.Service, err error) {
+// servicesToRestart returns the services of deployments that mount the volume, and that are on this machine or can move
+// here.
+func (v *Volume) servicesToRestart(ctx context.Context, elsewhere []string) ([]*engine.Service, error) {
 	all, err := v.engine.Services(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	for _, s := range slices.DeleteFunc(all, func(s *engine.Service) bool { return !s.UsesVolume(v.name) }) {
-		movable := s.Spec.Labels[engine.LabelProject] == v.app.Project && s.Spec.Labels[engine.LabelWorkspace] == v.app.Workspace
-		for _, m := range s.Spec.TaskTemplate.ContainerSpec.Mounts {
-			if m.Type == mount.TypeTmpfs || m.Source == v.name {
-				continue
-			}
-			here := m.Type == mount.TypeVolume && !slices.Contains(elsewhere, m.Source)
-			if here {
-				if here, err = hasVolume(ctx, v.engine, m.Source); err != nil {
-					return nil, err
-				}
-			}
-			movable = movable && here
+	var found []*engine.Service
+	for _, s := range all {
+		if !s.UsesVolume(v.name) {
+			continue
 		}
-		if s.Spec.Labels[engine.LabelDeployment] != "" && (movable || s.PinnedNode() == v.Machine) {
+		movable, err := v.canMoveHere(ctx, s, elsewhere)
+		if err != nil {
+			return nil, err
+		}
+		isDeployment := s.Spec.Labels[engine.LabelDeployment] != ""
+		if isDeployment && (movable || s.PinnedNode() == v.Machine) {
 			found = append(found, s)
 		}
 	}
 	return found, nil
 }
 
+// canMoveHere reports whether a service belongs to the volume's workspace, mounts no directory, and finds all its other
+// volumes on this machine.
+func (v *Volume) canMoveHere(ctx context.Context, s *engine.Service, elsewhere []string) (bool, error) {
+	labels := s.Spec.Labels
+	if labels[engine.LabelProject] != v.app.Project || labels[engine.LabelWorkspace] != v.app.Workspace {
+		return false, nil
+	}
+	for _, m := range s.Mounts() {
+		if m.Type == mount.TypeTmpfs || m.Source == v.name {
+			continue
+		}
+		if m.Type != mount.TypeVolume || slices.Contains(elsewhere, m.Source) {
+			return false, nil
+		}
+		isHere, err := hasVolume(ctx, v.engine, m.Source)
+		if err != nil || !isHere {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// serviceUser returns the user for a service. It is started with the replicas that it has now or, if it is stopped,
+// with the replicas in its label.
 func serviceUser(s *engine.Service) volumeUser {
 	replicas := s.Replicas()
 	if replicas == 0 {
-		replicas, _ = strconv.Atoi(s.Spec.Labels[engine.LabelReplicas]) // without it, it stays stopped
+		replicas, _ = strconv.Atoi(s.Spec.Labels[engine.LabelReplicas]) // Without the label the service stays stopped.
 	}
 	return volumeUser{
 		labels: s.Spec.Labels,
@@ -177,37 +221,43 @@ func serviceUser(s *engine.Service) volumeUser {
 	}
 }
 
-// swap replaces the files. It reports whether the volume has all of the old ones or all of the new ones.
+// swap replaces the files. The volume is intact if it has either all of the old files or all of the new files.
 func (v *Volume) swap(ctx context.Context, r Replacement) (intact bool, err error) {
 	before := r.Before
 	if !v.Exists {
-		before = "" // there is nothing to keep
+		before = "" // There are no files to keep, so an anonymous volume will do.
 	}
-	labels := engine.VolumeLabels(v.app) // for a new volume
+	// The engine uses these labels only if it has to create the volume.
+	labels := engine.VolumeLabels(v.app)
 	labels[engine.LabelVolumeID] = ids.New()
-	t, err := v.toolbox(ctx, r.Image, container.HostConfig{VolumesFrom: []string{r.From.id}, Mounts: []mount.Mount{
-		volumeAt(v.name, DataDir, labels), volumeAt(before, "/before", nil),
-	}})
+	t, err := v.startToolbox(ctx, r.Image, container.HostConfig{
+		VolumesFrom: []string{r.From.id},
+		Mounts:      []mount.Mount{volumeAt(v.name, DataDir, labels), volumeAt(before, "/before", nil)},
+	})
 	if err != nil {
 		return true, err
 	}
-	code, err := t.exec(ctx, []string{"sh", "-c", swapScript, "sh", v.copyCommand(ctx, t, r.Entrypoint)}, nil, v.output, v.output)
+	command := []string{"sh", "-c", swapScript, "sh", v.copyCommand(ctx, t, r.Entrypoint)}
+	code, err := t.exec(ctx, command, nil, v.output, v.output)
 	t.Close(ctx)
 	switch {
 	case err == nil && code == 0:
 		return true, nil
 	case err == nil && code == swapUndone:
-		made := before
+		created := before
 		if !v.Exists {
-			made = v.name // an empty one would be backed up, and deployed
+			created = v.name // If the empty volume stayed, it would be backed up and deployed.
 		}
-		_, err = v.engine.VolumeRemove(ctx, made, client.VolumeRemoveOptions{})
-		return true, errors.Join(errs.New(errs.Conflict, "cannot copy the files, so volume %s is as it was: check the free space of %s", v.name, v.Host), err)
+		_, removeErr := v.engine.VolumeRemove(ctx, created, client.VolumeRemoveOptions{})
+		undone := errs.New(errs.Conflict,
+			"cannot copy the files, so volume %s is as it was: check the free space of %s", v.name, v.Host)
+		return true, errors.Join(undone, removeErr)
 	case err == nil:
 		err = fmt.Errorf("exit code %d", code)
 	}
 	if before != "" {
 		err = fmt.Errorf("%w; its earlier files are in volume %s", err, before)
 	}
-	return false, errs.New(errs.Conflict, "volume %s is incomplete, and its apps stay stopped until it is restored again: %w", v.name, err)
+	return false, errs.New(errs.Conflict,
+		"volume %s is incomplete, and its apps stay stopped until it is restored again: %w", v.name, err)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
-	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
@@ -22,42 +21,49 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// Where toolboxes have their volumes.
+// The directories at which toolboxes have their volumes.
 const (
-	DataDir    = "/data"    // the files of the volume
+	DataDir    = "/data"    // has the files of the volume
 	CacheDir   = "/cache"   // stays for the next backup of any volume
-	ScratchDir = "/restore" // empty at first
-
-	cacheVolume = "waypoint-backup-cache"
+	ScratchDir = "/restore" // is empty at first, and is removed with the toolbox
 )
+
+// cacheVolume is the engine's name for the volume at CacheDir.
+const cacheVolume = "waypoint-backup-cache"
 
 // Volume is a volume of a project in the engine of this machine, for jobs that back it up or restore it.
 type Volume struct {
-	Host, Machine string // of the engine, as in plugin.Volume
-	Exists        bool
+	Host    string // the name of the engine's machine
+	Machine string // the ID of the engine's machine, as in plugin.Volume
+	Exists  bool   // the engine had a volume with this name when it was opened
 
-	engine   *engine.Engine
-	settings *system.Info
-	volumes  *engine.Inventory // when the volume was opened
-	app      plugin.App
-	name     string
-	output   io.Writer
+	engine    *engine.Engine
+	inventory *engine.Inventory // the engine's volumes when this volume was opened
+	app       plugin.App
+	name      string
+	output    io.Writer
 }
 
-// Open connects to the engine. Name is that in the engine. Call Close afterward.
+// Open connects to the engine for the volume that has this name there, whether it exists or not. The caller closes it.
 func Open(ctx context.Context, app plugin.App, name string, output io.Writer) (*Volume, error) {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	i, err := engine.NewInventory(ctx, e)
+	inventory, err := engine.NewInventory(ctx, e)
 	if err != nil {
 		e.Close()
 		return nil, err
 	}
 	return &Volume{
-		Host: i.Settings.Name, Machine: i.Machine(), Exists: i.Contains(name),
-		engine: e, settings: i.Settings, volumes: i, app: app, name: name, output: output,
+		Host:      inventory.Settings.Name,
+		Machine:   inventory.Machine(),
+		Exists:    inventory.Contains(name),
+		engine:    e,
+		inventory: inventory,
+		app:       app,
+		name:      name,
+		output:    output,
 	}, nil
 }
 
@@ -72,10 +78,10 @@ func hasVolume(ctx context.Context, e *engine.Engine, name string) (bool, error)
 // Close disconnects.
 func (v *Volume) Close() { v.engine.Close() }
 
-// Is reports whether this is the recorded volume, and not just one of its name.
-func (v *Volume) Is(recorded plugin.Volume) bool { return v.volumes.Has(recorded) }
+// Is reports whether this is the very volume of a record, and not just a volume with the same name.
+func (v *Volume) Is(recorded plugin.Volume) bool { return v.inventory.Has(recorded) }
 
-// Identify returns the ID that the volume carries now, and gives it one if it has none. The volume must exist.
+// Identify returns the ID that the volume carries now. A volume without an ID gets one. The volume must exist.
 func (v *Volume) Identify(ctx context.Context) (string, error) {
 	now, err := engine.NewInventory(ctx, v.engine)
 	if err != nil {
@@ -84,14 +90,16 @@ func (v *Volume) Identify(ctx context.Context) (string, error) {
 	return now.Identify(ctx, v.name, ids.New())
 }
 
-// Reader starts a toolbox with DataDir, which it cannot change, and CacheDir. The volume must exist: the engine would make it.
+// Reader starts a toolbox with CacheDir and a read-only DataDir. The volume must exist, or the engine would create an
+// empty volume.
 func (v *Volume) Reader(ctx context.Context, image string) (*Toolbox, error) {
 	data := volumeAt(v.name, DataDir, nil)
 	data.ReadOnly = true
-	return v.toolbox(ctx, image, container.HostConfig{Mounts: []mount.Mount{data, volumeAt(cacheVolume, CacheDir, nil)}})
+	cache := volumeAt(cacheVolume, CacheDir, nil)
+	return v.startToolbox(ctx, image, container.HostConfig{Mounts: []mount.Mount{data, cache}})
 }
 
 // Scratch starts a toolbox with ScratchDir, and without the volume.
 func (v *Volume) Scratch(ctx context.Context, image string) (*Toolbox, error) {
-	return v.toolbox(ctx, image, container.HostConfig{Mounts: []mount.Mount{volumeAt("", ScratchDir, nil)}})
+	return v.startToolbox(ctx, image, container.HostConfig{Mounts: []mount.Mount{volumeAt("", ScratchDir, nil)}})
 }

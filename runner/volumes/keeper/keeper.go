@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	maxFile = 1 << 30 // bytes; restic's largest files have 128 MiB
-	// maxReserve is the space that backups leave free, or a tenth of a small disk: the machine has its own apps.
+	maxFile = 1 << 30 // the largest file that is accepted, in bytes; restic's largest files have 128 MiB
+	// maxReserve is the space that backups leave free for the machine's own apps. On a small disk they leave a tenth.
 	maxReserve = 2 << 30
 	listType   = "application/vnd.x.restic.rest.v2"
 )
@@ -56,29 +56,41 @@ func (dir repository) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// serve answers a request. The paths are "/" for the whole repository, "/config", "/KIND/" for a list of files, and
+// "/KIND/HASH" for a file.
 func (dir repository) serve(w http.ResponseWriter, r *http.Request) error {
-	path, kind, name := filepath.Join(string(dir), r.URL.Path), "", ""
-	switch parts := filePath.FindStringSubmatch(r.URL.Path); {
+	path := filepath.Join(string(dir), r.URL.Path)
+	switch {
 	case r.URL.Path == "/" && r.Method == http.MethodPost:
 		return os.MkdirAll(path, 0o700)
 	case r.URL.Path == "/" && r.Method == http.MethodDelete:
 		return os.RemoveAll(path)
 	case r.URL.Path == "/config":
-	case parts == nil:
-		return fs.ErrNotExist
-	case parts[2] == "":
-		return list(w, path)
-	default:
-		if kind, name = parts[1], parts[2]; kind == "data" {
-			path = filepath.Join(string(dir), kind, name[:2], name)
-		}
+		return dir.serveFile(w, r, path, "", "")
 	}
+	parts := filePath.FindStringSubmatch(r.URL.Path)
+	if parts == nil {
+		return fs.ErrNotExist
+	}
+	kind, hash := parts[1], parts[2]
+	if hash == "" {
+		return serveList(w, path)
+	}
+	if kind == "data" {
+		// On a disk, restic spreads its data over subfolders.
+		path = filepath.Join(string(dir), kind, hash[:2], hash)
+	}
+	return dir.serveFile(w, r, path, kind, hash)
+}
+
+// serveFile stores, deletes or sends one file. Kind and hash are empty for the repository's configuration.
+func (dir repository) serveFile(w http.ResponseWriter, r *http.Request, path, kind, hash string) error {
 	switch r.Method {
 	case http.MethodPost:
 		if err := dir.checkSpace(kind); err != nil {
 			return err
 		}
-		return dir.save(path, name, http.MaxBytesReader(w, r.Body, maxFile))
+		return dir.save(path, hash, http.MaxBytesReader(w, r.Body, maxFile))
 	case http.MethodDelete:
 		return os.Remove(path)
 	}
@@ -88,13 +100,15 @@ func (dir repository) serve(w http.ResponseWriter, r *http.Request) error {
 	}
 	defer file.Close()
 	info, err := file.Stat()
-	if err == nil {
-		http.ServeContent(w, r, "", info.ModTime(), file)
+	if err != nil {
+		return err
 	}
-	return err
+	http.ServeContent(w, r, "", info.ModTime(), file)
+	return nil
 }
 
-func list(w http.ResponseWriter, dir string) error {
+// serveList sends the names and sizes of the files in a folder and its subfolders.
+func serveList(w http.ResponseWriter, dir string) error {
 	type file struct {
 		Name string `json:"name"`
 		Size int64  `json:"size"`
@@ -103,12 +117,13 @@ func list(w http.ResponseWriter, dir string) error {
 	err := filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
 		if err == nil && fileName.MatchString(entry.Name()) {
 			var info fs.FileInfo
-			if info, err = entry.Info(); err == nil {
-				files = append(files, file{entry.Name(), info.Size()})
+			info, err = entry.Info()
+			if err == nil {
+				files = append(files, file{Name: entry.Name(), Size: info.Size()})
 			}
 		}
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil
+			return nil // The folder has no files yet, or a file has just been deleted.
 		}
 		return err
 	})
@@ -119,7 +134,8 @@ func list(w http.ResponseWriter, dir string) error {
 	return json.NewEncoder(w).Encode(files)
 }
 
-// checkSpace refuses data on a disk that is nearly full. Locks and indexes are needed to delete some.
+// checkSpace refuses data on a disk that is nearly full. Files of other kinds are accepted, because restic has to write
+// locks and indexes in order to delete data.
 func (dir repository) checkSpace(kind string) error {
 	if kind != "data" {
 		return nil
@@ -131,7 +147,8 @@ func (dir repository) checkSpace(kind string) error {
 	return nil
 }
 
-// save writes a file completely or not at all. Sum is the SHA-256 of its content; the one file without it is never replaced.
+// save writes a file completely or not at all. Sum is the SHA-256 of the content. It is empty only for the repository's
+// configuration, which is never replaced.
 func (dir repository) save(path, sum string, content io.Reader) error {
 	if _, err := os.Stat(path); err == nil && sum == "" {
 		return fs.ErrExist
@@ -139,11 +156,12 @@ func (dir repository) save(path, sum string, content io.Reader) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	draft, err := os.OpenFile(filepath.Join(string(dir), "draft-"+rand.Text()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	draftPath := filepath.Join(string(dir), "draft-"+rand.Text())
+	draft, err := os.OpenFile(draftPath, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	defer os.Remove(draft.Name()) // fails if it was kept
+	defer os.Remove(draftPath) // This fails once the draft has been renamed.
 	hash := sha256.New()
 	_, err = io.Copy(io.MultiWriter(draft, hash), content)
 	if err := errors.Join(err, draft.Sync(), draft.Close()); err != nil {
@@ -152,7 +170,7 @@ func (dir repository) save(path, sum string, content io.Reader) error {
 	if sum != "" && sum != hex.EncodeToString(hash.Sum(nil)) {
 		return errs.New(errs.Invalid, "the content does not have the hash in its name")
 	}
-	if err := os.Rename(draft.Name(), path); err != nil {
+	if err := os.Rename(draftPath, path); err != nil {
 		return err
 	}
 	parent, err := os.Open(filepath.Dir(path))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"log"
 	"net"
 	"net/http"
 	"path/filepath"
@@ -25,8 +24,8 @@ const (
 
 type stream = grpc.BidiStreamingClient[volumepb.Chunk, volumepb.Chunk]
 
-// Serve serves the connection that a node has announced, with the repositories in dir, until it or ctx ends. Streams
-// with ctx must go to that node.
+// Serve serves the connection that a node has announced, until the connection or ctx ends. The repositories are in dir.
+// Streams that are opened with ctx must go to the announcing node.
 func Serve(ctx context.Context, api volumepb.VolumeServiceClient, dir string, keep *runnerpb.Keep) error {
 	if !folderName.MatchString(keep.GetRepository()) {
 		return errs.New(errs.Invalid, "%.100q is not the name of a repository", keep.GetRepository())
@@ -37,18 +36,22 @@ func Serve(ctx context.Context, api volumepb.VolumeServiceClient, dir string, ke
 	if err != nil {
 		return err
 	}
-	_ = s.Send(&volumepb.Chunk{Ticket: keep.GetTicket()}) // if it fails, Recv returns why
+	_ = s.Send(&volumepb.Chunk{Ticket: keep.GetTicket()}) // If Send fails, Recv returns the reason.
 	ours, theirs := net.Pipe()
 	closed := make(chan struct{})
 	server := &http.Server{
-		Handler: repository(filepath.Join(dir, keep.GetRepository())), ReadHeaderTimeout: idleTimeout, IdleTimeout: idleTimeout, ErrorLog: log.New(io.Discard, "", 0),
+		Handler:           repository(filepath.Join(dir, keep.GetRepository())),
+		ReadHeaderTimeout: idleTimeout,
+		IdleTimeout:       idleTimeout,
+		ErrorLog:          discardLog(),
 		ConnState: func(_ net.Conn, state http.ConnState) {
 			if state == http.StateClosed {
 				close(closed)
 			}
 		},
 	}
-	_ = server.Serve(&oneConn{conn: theirs}) // it returns after it has started to serve the connection
+	// Serve returns at its second Accept, while a goroutine of the server goes on serving the connection.
+	_ = server.Serve(&oneConn{conn: theirs})
 	err = pipe(s, ours)
 	<-closed
 	return err
@@ -79,10 +82,10 @@ func pipe(s stream, conn net.Conn) error {
 	defer conn.Close()
 	sending.Go(func() {
 		for {
-			data := make([]byte, chunkSize) // a sent message must not change
+			data := make([]byte, chunkSize) // A message must not change after it has been sent.
 			n, err := conn.Read(data)
 			if err != nil || s.Send(&volumepb.Chunk{Data: data[:n]}) != nil {
-				_ = s.CloseSend() // the node ends the stream when it has passed everything on
+				_ = s.CloseSend() // The node ends the stream when it has passed everything on.
 				return
 			}
 		}
@@ -95,6 +98,6 @@ func pipe(s stream, conn net.Conn) error {
 		if err != nil {
 			return err
 		}
-		_, _ = conn.Write(chunk.GetData()) // if it is closed, the stream is about to end
+		_, _ = conn.Write(chunk.GetData()) // If the connection is closed, the stream is about to end.
 	}
 }

@@ -21,51 +21,69 @@ type Summary struct {
 
 // progressWriter reads restic's messages in JSON: it reports the percentage that is done, and decodes the summary.
 func progressWriter(progress func(percent int), summary any) io.Writer {
-	return &lineWriter{each: func(line []byte) {
+	return &lineWriter{onLine: func(line []byte) {
 		var message struct {
 			Type string  `json:"message_type"`
 			Done float64 `json:"percent_done"`
 		}
-		_ = json.Unmarshal(line, &message) // older releases print text too
+		_ = json.Unmarshal(line, &message) // Older releases print lines of text too.
 		switch message.Type {
 		case "status":
 			progress(int(100 * message.Done))
 		case "summary":
-			_ = json.Unmarshal(line, summary) // it is only for display
+			_ = json.Unmarshal(line, summary) // The summary is only shown to users.
 		}
 	}}
 }
 
-// Backup backs up a directory, as a snapshot with this time.
-func (r *Repository) Backup(ctx context.Context, dir string, at time.Time, progress func(percent int)) (Summary, error) {
-	var summary Summary
-	args := []string{"backup", "--json", "--cleanup-cache", "--host=" + host, "--time=" + at.UTC().Format(time.DateTime), dir}
-	if used, known := r.used(ctx, dir); known {
+// Backup backs up a directory, as a snapshot with the given time.
+func (r *Repository) Backup(
+	ctx context.Context, dir string, at time.Time, progress func(percent int),
+) (Summary, error) {
+	args := []string{
+		"backup", "--json", "--cleanup-cache",
+		"--host=" + snapshotHost,
+		"--time=" + at.UTC().Format(time.DateTime),
+		dir,
+	}
+	if used, known := r.usedSpace(ctx, dir); known {
 		args = append(args, fmt.Sprint("--tag=", usedTag, used))
 	}
+	var summary Summary
 	err := r.run(ctx, progressWriter(progress, &summary), nil, args...)
-	const incomplete = 3
-	var exit *exitError
-	if !errors.As(err, &exit) || exit.code != incomplete {
+	const exitIncomplete = 3 // Restic has made a snapshot, but could not read all files.
+	exit, ok := errors.AsType[*exitError](err)
+	if !ok || exit.code != exitIncomplete {
 		return summary, err
 	}
-	if exit.lost != "" { // apps delete files while they are backed up: that is no failure
-		return summary, errs.New(errs.Conflict, "the backup is incomplete: %s", exit.lost)
+	if exit.unreadable != "" {
+		return summary, errs.New(errs.Conflict, "the backup is incomplete: %s", exit.unreadable)
 	}
-	return summary, nil
+	return summary, nil // The app has only deleted files during the backup, which is no failure.
 }
 
-// Expired returns how many of the snapshots, oldest first, are to be deleted now. None is before keep has passed since
-// the volume's backups began: the first ones may be of an empty volume in place of a lost one. Deleting rewrites
-// much of a repository, so it waits until the oldest is expired by a tenth of keep, or a day.
+// Expired returns how many of the snapshots, oldest first, are to be deleted now. Keep is how long snapshots are kept,
+// and since is when the backups of the volume began.
 func Expired(list []Snapshot, keep time.Duration, since, now time.Time) int {
-	const always = 2 // of the newest ones stay
-	limit := now.Add(-keep)
-	if len(list) <= always || since.After(limit) || list[0].Time.After(limit.Add(-min(keep/10, 24*time.Hour))) {
+	const alwaysKept = 2 // of the newest snapshots
+	if len(list) <= alwaysKept {
 		return 0
 	}
-	old, _ := slices.BinarySearchFunc(list[:len(list)-always], limit, func(s Snapshot, t time.Time) int { return s.Time.Compare(t) })
-	return old
+	expiredUntil := now.Add(-keep)
+	if since.After(expiredUntil) {
+		// The newest backups may be of an empty volume that has replaced a lost volume, so all older backups stay.
+		return 0
+	}
+	// Deleting rewrites much of a repository, so it waits until the oldest snapshot has been expired for a while.
+	slack := min(keep/10, 24*time.Hour)
+	if list[0].Time.After(expiredUntil.Add(-slack)) {
+		return 0
+	}
+	deletable := list[:len(list)-alwaysKept]
+	count, _ := slices.BinarySearchFunc(deletable, expiredUntil, func(s Snapshot, t time.Time) int {
+		return s.Time.Compare(t)
+	})
+	return count
 }
 
 // Forget deletes snapshots, and the data that only they have.

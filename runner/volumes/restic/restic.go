@@ -22,17 +22,17 @@ type Shell interface {
 	Run(ctx context.Context, command, env []string, stdout, stderr io.Writer) (code int, err error)
 }
 
-// Repository is a repository, and how to reach it. Secrets are passed in the variables of single commands.
+// Repository is a repository, and how to reach it. Secrets are passed only in the variables of single commands.
 type Repository struct {
 	Shell     Shell
 	URL       string
-	Passwords []string // the current one first, then earlier ones
-	Env       []string // for the store: "AWS_ACCESS_KEY_ID=..."
-	CA        string   // PEM; empty: the authorities of the image
-	Cache     string   // directory
+	Passwords []string // the current password first, then earlier passwords
+	Env       []string // variables for the store, such as "AWS_ACCESS_KEY_ID=..."
+	CA        string   // the store's certificate authority as PEM; empty to trust the image's authorities
+	Cache     string   // the directory for restic's cache
 	Output    io.Writer
 
-	password string // that has opened it
+	password string // the password that Open has found to work
 }
 
 // Snapshot is a backup.
@@ -42,73 +42,93 @@ type Snapshot struct {
 	Tags []string  `json:"tags"`
 }
 
-// host is the host name of our snapshots, on whichever machine they are made. Others are left alone.
-const host = "waypoint"
+// snapshotHost is the host name of Waypoint's snapshots, on whichever machine they are made. Snapshots with another
+// host name are left alone.
+const snapshotHost = "waypoint"
 
-// launch starts restic, which takes certificates and a new password only as files.
-const launch = `if [ -n "$CA" ]; then printf '%s\n' "$CA" >/tmp/ca.pem; set -- --cacert=/tmp/ca.pem "$@"; fi
+// launchScript starts restic, which takes certificates and a new password only as files.
+const launchScript = `if [ -n "$CA" ]; then printf '%s\n' "$CA" >/tmp/ca.pem; set -- --cacert=/tmp/ca.pem "$@"; fi
 	if [ -n "$NEW" ]; then printf %s "$NEW" >/dev/shm/new; set -- "$@" --new-password-file=/dev/shm/new; fi
 	exec restic "$@"`
 
-// exitError is a failure of restic. Release 0.14 has one exit code for nearly all, so only the text tells them apart.
+// exitError is a failure of restic. Release 0.14 has one exit code for nearly all failures, so only their text tells
+// them apart.
 type exitError struct {
-	code  int
-	lines []string // the last ones of standard error
-	lost  string   // the first line about a file that exists and could not be read
+	code       int
+	lines      []string // the last lines of standard error
+	unreadable string   // the first line about a file that exists and could not be read
 }
 
 func (e *exitError) Error() string {
-	lines := e.lines
-	if at := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, "Fatal: ") }); at >= 0 {
-		lines = lines[at : at+1]
-	}
-	if len(lines) == 0 {
+	if len(e.lines) == 0 {
 		return fmt.Sprintf("restic exited with code %d", e.code)
 	}
-	return "restic: " + strings.TrimSuffix(strings.TrimPrefix(lines[len(lines)-1], "Fatal: "), ".")
-}
-
-// says reports whether err is a failure of restic with this text.
-func says(err error, text string) bool {
-	var exit *exitError
-	return errors.As(err, &exit) && slices.ContainsFunc(exit.lines, func(line string) bool { return strings.Contains(line, text) })
-}
-
-// run calls restic. If a process that has ended has left a lock, it removes that and calls it again.
-func (r *Repository) run(ctx context.Context, stdout io.Writer, env []string, args ...string) error {
-	err := r.once(ctx, stdout, env, args...)
-	if says(err, "already locked") {
-		if err = r.once(ctx, io.Discard, nil, "unlock"); err == nil {
-			err = r.once(ctx, stdout, env, args...)
-		}
+	// The first fatal error says the most. Without a fatal error, the last line does.
+	const fatal = "Fatal: "
+	line := e.lines[len(e.lines)-1]
+	if at := slices.IndexFunc(e.lines, func(line string) bool { return strings.HasPrefix(line, fatal) }); at >= 0 {
+		line = strings.TrimPrefix(e.lines[at], fatal)
 	}
-	return err
+	return "restic: " + strings.TrimSuffix(line, ".")
 }
 
-func (r *Repository) once(ctx context.Context, stdout io.Writer, env []string, args ...string) error {
+// addLine records a line of standard error.
+func (e *exitError) addLine(line []byte) {
 	const maxLines = 100
-	exit := &exitError{}
-	stderr := &lineWriter{each: func(line []byte) {
-		if text := plain(line); text != "" {
-			if strings.HasPrefix(text, unreadable) && !strings.Contains(text, "no such file") && !strings.Contains(text, `"Err":2}`) {
-				exit.lost = cmp.Or(exit.lost, text)
-			}
-			exit.lines = append(exit.lines[max(0, len(exit.lines)-maxLines):], text)
-		}
-	}}
-	env = slices.Concat(r.Env, env, []string{
-		"RESTIC_REPOSITORY=" + r.URL, "RESTIC_PASSWORD=" + r.password, "RESTIC_CACHE_DIR=" + r.Cache, "RESTIC_PROGRESS_FPS=0.5", "CA=" + r.CA, "TZ=UTC",
-	})
-	var err error
-	if exit.code, err = r.Shell.Run(ctx, append([]string{"sh", "-c", launch, "sh"}, args...), env, stdout, stderr); err != nil || exit.code == 0 {
+	text := plainText(line)
+	if text == "" {
+		return
+	}
+	wasDeleted := strings.Contains(text, "no such file") || strings.Contains(text, `"Err":2}`) // 2 is ENOENT.
+	if strings.HasPrefix(text, unreadablePrefix) && !wasDeleted {
+		e.unreadable = cmp.Or(e.unreadable, text)
+	}
+	newest := e.lines[max(0, len(e.lines)-maxLines):]
+	e.lines = append(newest, text)
+}
+
+// isFailureWith reports whether err is a failure of restic whose output has this text.
+func isFailureWith(err error, text string) bool {
+	exit, ok := errors.AsType[*exitError](err)
+	return ok && slices.ContainsFunc(exit.lines, func(line string) bool { return strings.Contains(line, text) })
+}
+
+// run calls restic. If the repository is locked, run removes the locks of ended processes and calls restic again.
+func (r *Repository) run(ctx context.Context, stdout io.Writer, env []string, args ...string) error {
+	err := r.runOnce(ctx, stdout, env, args...)
+	if !isFailureWith(err, "already locked") {
 		return err
 	}
-	stderr.each(stderr.rest)
+	if err := r.runOnce(ctx, io.Discard, nil, "unlock"); err != nil {
+		return err
+	}
+	return r.runOnce(ctx, stdout, env, args...)
+}
+
+// runOnce calls restic with additional variables. If restic fails, the error is an *exitError.
+func (r *Repository) runOnce(ctx context.Context, stdout io.Writer, env []string, args ...string) error {
+	env = slices.Concat(r.Env, env, []string{
+		"RESTIC_REPOSITORY=" + r.URL,
+		"RESTIC_PASSWORD=" + r.password,
+		"RESTIC_CACHE_DIR=" + r.Cache,
+		"RESTIC_PROGRESS_FPS=0.5",
+		"CA=" + r.CA,
+		"TZ=UTC",
+	})
+	command := append([]string{"sh", "-c", launchScript, "sh"}, args...)
+	exit := &exitError{}
+	stderr := &lineWriter{onLine: exit.addLine}
+	code, err := r.Shell.Run(ctx, command, env, stdout, stderr)
+	if err != nil || code == 0 {
+		return err
+	}
+	exit.code = code
+	exit.addLine(stderr.rest) // The last line may have no newline.
 	return exit
 }
 
-// plain returns a line of standard error as text. With --json, some of them are objects.
-func plain(line []byte) string {
+// plainText returns a line of standard error as text. With --json, some lines are JSON objects.
+func plainText(line []byte) string {
 	var object struct {
 		Message string          `json:"message"`
 		Item    string          `json:"item"`
@@ -118,24 +138,26 @@ func plain(line []byte) string {
 	case json.Unmarshal(line, &object) != nil:
 		return string(bytes.TrimSpace(line))
 	case object.Error != nil:
-		return unreadable + object.Item + ": " + string(object.Error)
+		return unreadablePrefix + object.Item + ": " + string(object.Error)
 	}
 	first, rest, _ := strings.Cut(object.Message, "\n")
-	if strings.Contains(rest, missing) {
-		return first + " " + missing
+	if strings.Contains(rest, noRepository) {
+		return first + " " + noRepository
 	}
 	return first
 }
 
 const (
-	unreadable = "cannot read "
-	missing    = "Is there a repository"
+	// unreadablePrefix begins what plainText returns for an error about a file.
+	unreadablePrefix = "cannot read "
+	// noRepository is in restic's message about a repository that does not exist.
+	noRepository = "Is there a repository"
 )
 
-// lineWriter calls a function with each line.
+// lineWriter calls a function with each line that is written to it.
 type lineWriter struct {
-	each func(line []byte)
-	rest []byte
+	onLine func(line []byte)
+	rest   []byte // the beginning of a line whose end has not been written yet
 }
 
 func (w *lineWriter) Write(p []byte) (int, error) {
@@ -146,36 +168,43 @@ func (w *lineWriter) Write(p []byte) (int, error) {
 		if !found && len(line) < maxLine {
 			return len(p), nil
 		}
-		w.each(line)
+		w.onLine(line)
 		w.rest = rest
 	}
 }
 
-// Open finds the password that opens the repository, and returns the snapshots, oldest first. With prepare, it makes
-// the repository if there is none, and replaces an earlier password by the current one.
+// Open finds the password that opens the repository, and returns the snapshots, oldest first. With prepare, it creates
+// the repository if there is none, and replaces an earlier password by the current password.
 func (r *Repository) Open(ctx context.Context, prepare bool) (list []Snapshot, err error) {
-	for _, r.password = range r.Passwords {
-		if list, err = r.snapshots(ctx); !says(err, "wrong password") {
+	wrongPassword := false
+	for _, password := range r.Passwords {
+		r.password = password
+		list, err = r.snapshots(ctx)
+		wrongPassword = isFailureWith(err, "wrong password")
+		if !wrongPassword {
 			break
 		}
 	}
 	switch {
-	case says(err, "wrong password"):
-		return nil, errs.New(errs.Conflict, `the backups there have another password: set it as "password" in the backup block, or choose another path in "to"`)
-	case says(err, missing) && prepare:
-		return nil, r.run(ctx, io.Discard, nil, "init") // which refuses if there is one after all
-	case err == nil && prepare && r.password != r.Passwords[0]:
-		if err := r.run(ctx, io.Discard, []string{"NEW=" + r.Passwords[0]}, "key", "passwd"); err != nil {
+	case wrongPassword:
+		return nil, errs.New(errs.Conflict, `the backups there have another password: `+
+			`set it as "password" in the backup block, or choose another path in "to"`)
+	case prepare && isFailureWith(err, noRepository):
+		// This is safe, because "init" refuses to overwrite a repository that exists after all.
+		return nil, r.run(ctx, io.Discard, nil, "init")
+	case prepare && err == nil && r.password != r.Passwords[0]:
+		current := r.Passwords[0]
+		if err := r.run(ctx, io.Discard, []string{"NEW=" + current}, "key", "passwd"); err != nil {
 			return nil, fmt.Errorf("change the password: %w", err)
 		}
-		r.password = r.Passwords[0]
+		r.password = current
 		fmt.Fprintln(r.Output, "the backups have the new password")
 	}
 	return list, err
 }
 
 func (r *Repository) snapshots(ctx context.Context) (list []Snapshot, err error) {
-	err = r.query(ctx, &list, "snapshots", "--host="+host)
+	err = r.query(ctx, &list, "snapshots", "--host="+snapshotHost)
 	slices.SortStableFunc(list, func(a, b Snapshot) int { return a.Time.Compare(b.Time) })
 	return list, err
 }
@@ -187,8 +216,10 @@ func (r *Repository) query(ctx context.Context, answer any, args ...string) erro
 		return err
 	}
 	text := bytes.TrimSpace(out.Bytes())
-	if err := json.Unmarshal(text[bytes.LastIndexByte(text, '\n')+1:], answer); err != nil {
-		return errs.New(errs.Invalid, "decode the output of restic %s: %w; use an image with restic 0.14 or newer", args[0], err)
+	lastLine := text[bytes.LastIndexByte(text, '\n')+1:]
+	if err := json.Unmarshal(lastLine, answer); err != nil {
+		return errs.New(errs.Invalid,
+			"decode the output of restic %s: %w; use an image with restic 0.14 or newer", args[0], err)
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package restic
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"strconv"
@@ -11,13 +10,16 @@ import (
 	"waypoint/internal/amount"
 )
 
-// usedTag begins the tag of a snapshot that says how many bytes its files took on their disk. Restic records only their
-// lengths, which can be far more for sparse files.
+// usedTag begins the tag of a snapshot that says how many bytes its files took on their disk. Restic records only the
+// lengths of the files, which can be far greater for sparse files.
 const usedTag = "disk-usage="
 
-// Restore writes the files of a snapshot into a directory and verifies them. It first checks that the disk has room for so
-// many copies of them, and returns their size. It takes no lock, so that it works with one that a lost machine has left.
-func (r *Repository) Restore(ctx context.Context, s Snapshot, dir string, copies uint64, progress func(percent int)) (uint64, error) {
+// Restore writes the files of a snapshot into a directory, verifies them, and returns their size. It first checks that
+// the disk has room for the given number of copies. It takes no lock, so that it works in spite of a lock that a lost
+// machine has left.
+func (r *Repository) Restore(
+	ctx context.Context, s Snapshot, dir string, copies uint64, progress func(percent int),
+) (uint64, error) {
 	var stats struct {
 		Size uint64 `json:"total_size"`
 	}
@@ -25,15 +27,18 @@ func (r *Repository) Restore(ctx context.Context, s Snapshot, dir string, copies
 		return 0, err
 	}
 	args := []string{"restore", "--json", "--no-lock", "--verify", "--target=" + dir, s.ID}
-	used, restored := s.diskUsage(stats.Size), stats.Size
+	// Further copies keep the holes of sparse files. Whether the first copy does depends on restic's release.
+	sparseSize := s.diskUsage(stats.Size)
+	firstCopy := stats.Size
 	if r.restoresSparse(ctx) {
 		args = append(args, "--sparse")
-		restored = used
+		firstCopy = sparseSize
 	}
-	const reserve = 64 << 20 // for the apps of the machine
-	need := restored + (copies-1)*used + reserve
-	if free, known := r.free(ctx, dir); known && free < need {
-		return 0, errs.New(errs.Exhausted, "this needs %s on the disk of the Docker engine, and %s are free", amount.Bytes(need), amount.Bytes(free))
+	const reserve = 64 << 20 // bytes that stay free for the machine's apps
+	need := firstCopy + (copies-1)*sparseSize + reserve
+	if free, known := r.freeSpace(ctx, dir); known && free < need {
+		return 0, errs.New(errs.Exhausted, "this needs %s on the disk of the Docker engine, and %s are free",
+			amount.Bytes(need), amount.Bytes(free))
 	}
 	err := r.run(ctx, progressWriter(progress, &struct{}{}), nil, args...)
 	return stats.Size, err
@@ -54,28 +59,33 @@ func (s Snapshot) diskUsage(size uint64) uint64 {
 // restoresSparse reports whether restic can restore files with holes, as it can from release 0.15 on.
 func (r *Repository) restoresSparse(ctx context.Context) bool {
 	var help strings.Builder
-	_ = r.once(ctx, &help, nil, "restore", "--help") // then the restore fails too, and says why
+	_ = r.runOnce(ctx, &help, nil, "restore", "--help") // If this fails, the restore fails too and says why.
 	return strings.Contains(help.String(), "--sparse")
 }
 
-// used returns how many bytes the files in a directory take on their disk.
-func (r *Repository) used(ctx context.Context, dir string) (uint64, bool) {
+// usedSpace returns how many bytes the files in a directory take on their disk, and whether that is known.
+func (r *Repository) usedSpace(ctx context.Context, dir string) (uint64, bool) {
 	var out strings.Builder
-	_, _ = r.Shell.Run(ctx, []string{"du", "-sk", dir}, nil, &out, io.Discard) // it also prints the sum if a file has been deleted meanwhile
+	// If a file is deleted in the meantime, du fails, but it still prints the sum.
+	_, _ = r.Shell.Run(ctx, []string{"du", "-sk", dir}, nil, &out, io.Discard)
 	sum, _, _ := strings.Cut(out.String(), "\t")
-	kib, err := strconv.ParseUint(sum, 10, 54)
-	return kib << 10, err == nil
+	return parseKiB(sum)
 }
 
-// free returns how many bytes can be written to a directory.
-func (r *Repository) free(ctx context.Context, dir string) (uint64, bool) {
-	var out bytes.Buffer
-	_, _ = r.Shell.Run(ctx, []string{"df", "-Pk", dir}, nil, &out, io.Discard) // then there is no number
-	const fromEnd = 3                                                          // "Available Capacity Mounted"
+// freeSpace returns how many bytes can be written to a directory, and whether that is known.
+func (r *Repository) freeSpace(ctx context.Context, dir string) (uint64, bool) {
+	var out strings.Builder
+	_, _ = r.Shell.Run(ctx, []string{"df", "-Pk", dir}, nil, &out, io.Discard) // If df fails, it prints no number.
+	// The last three columns are "Available", "Capacity" and "Mounted on".
 	fields := strings.Fields(out.String())
-	if len(fields) < fromEnd {
+	if len(fields) < 3 {
 		return 0, false
 	}
-	kib, err := strconv.ParseUint(fields[len(fields)-fromEnd], 10, 54)
+	return parseKiB(fields[len(fields)-3])
+}
+
+// parseKiB converts a number of KiB to bytes, and reports whether the text is such a number.
+func parseKiB(text string) (uint64, bool) {
+	kib, err := strconv.ParseUint(text, 10, 64-10) // The result must fit into 64 bits.
 	return kib << 10, err == nil
 }
