@@ -29,25 +29,27 @@ import (
 )
 
 const (
-	timeout   = 20 * time.Second // for a whole request
-	maxAnswer = 16 << 10         // bytes that are read of an error
+	timeout   = 20 * time.Second // the limit for a whole request
+	maxAnswer = 16 << 10         // how many bytes of a store's error are read
 
-	// The object that tryWrite leaves in the store.
+	// checkName and checkText are the name and the content of the object that tryWrite leaves in the store.
 	checkName = "waypoint-check"
 	checkText = "Waypoint wrote this file to check that it can keep backups here. You can delete it.\n"
 )
 
-// tryWrite writes a small object into a folder of the bucket. A key that can only read would pass any other request.
+// tryWrite writes a small object into a folder of the bucket. Only a write shows that a key may do more than read.
 func tryWrite(ctx context.Context, store *backuppb.Store, folder string) error {
 	return send(ctx, store, http.MethodPut, path.Join(folder, checkName), nil, checkText)
 }
 
-// Check returns an error if a store does not answer, or refuses the region or the key. Newer releases of restic would retry that
-// for a quarter of an hour. Other answers are left to restic, which creates a missing bucket, for example.
+// Check returns an error if a store does not answer, or refuses the region or the key. Newer releases of restic would
+// retry after these errors for a quarter of an hour. Other answers are left to restic, which creates a missing bucket,
+// for example.
 func Check(ctx context.Context, store *backuppb.Store) error {
-	err := send(ctx, store, http.MethodGet, "", url.Values{"list-type": {"2"}, "max-keys": {"1"}, "prefix": {store.GetPath()}}, "")
-	var refused *refusal
-	if errors.As(err, &refused) && !refused.aboutRegion() && !refused.aboutKey() {
+	listOne := url.Values{"list-type": {"2"}, "max-keys": {"1"}, "prefix": {store.GetPath()}}
+	err := send(ctx, store, http.MethodGet, "", listOne, "")
+	refused, isRefusal := errors.AsType[*refusal](err)
+	if isRefusal && !refused.aboutRegion() && !refused.aboutKey() {
 		return nil
 	}
 	return err
@@ -66,12 +68,14 @@ func send(ctx context.Context, store *backuppb.Store, method, object string, que
 		config.RootCAs = x509.NewCertPool()
 		config.RootCAs.AppendCertsFromPEM([]byte(store.GetCa()))
 	}
-	resp, err := (&http.Transport{TLSClientConfig: config, DisableKeepAlives: true}).RoundTrip(req)
+	transport := &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}
+	resp, err := transport.RoundTrip(req)
 	switch {
-	case errors.As(err, &x509.SystemRootsError{}): // the image that makes the backups has its own
-		return nil
+	case errors.As(err, &x509.SystemRootsError{}):
+		return nil // This machine has no certificate authorities, but the image that makes the backups has its own.
 	case errors.As(err, &x509.UnknownAuthorityError{}):
-		return errs.New(errs.Invalid, `the certificate of %s is from an unknown authority: set "ca" in the backup block`, req.URL.Host)
+		return errs.New(errs.Invalid,
+			`the certificate of %s is from an unknown authority: set "ca" in the backup block`, req.URL.Host)
 	case err != nil:
 		return errs.New(errs.Unavailable, "cannot reach %s: %w", store.GetEndpoint(), err)
 	}
@@ -80,11 +84,14 @@ func send(ctx context.Context, store *backuppb.Store, method, object string, que
 		return nil
 	}
 	refused := &refusal{store: store, status: resp.StatusCode, Region: resp.Header.Get("X-Amz-Bucket-Region")}
-	_ = xml.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(refused) // a proxy may answer with HTML: then the status must do
+	// A proxy in front of the store may answer with HTML. Then the refusal has only the status.
+	_ = xml.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(refused)
 	return errs.New(errs.Invalid, "%w", refused)
 }
 
-func signedRequest(ctx context.Context, store *backuppb.Store, method, object string, query url.Values, body string) (*http.Request, error) {
+func signedRequest(
+	ctx context.Context, store *backuppb.Store, method, object string, query url.Values, body string,
+) (*http.Request, error) {
 	address, err := objectURL(store, object)
 	if err != nil {
 		return nil, err
@@ -94,27 +101,30 @@ func signedRequest(ctx context.Context, store *backuppb.Store, method, object st
 	if err != nil {
 		return nil, err
 	}
-	if body != "" { // buckets with Object Lock insist on this checksum
+	if body != "" {
+		// Buckets with Object Lock insist on this checksum.
 		sum := md5.Sum([]byte(body))
 		req.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
 	}
 	sum := sha256.Sum256([]byte(body))
 	payload := hex.EncodeToString(sum[:])
 	req.Header.Set("X-Amz-Content-Sha256", payload)
-	signer := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }) // S3 escapes paths once, other services twice
+	// S3 escapes paths once, whereas other services of AWS escape them twice.
+	signer := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true })
 	key := aws.Credentials{AccessKeyID: store.GetAccessKeyId(), SecretAccessKey: store.GetSecretAccessKey()}
 	return req, signer.SignHTTP(ctx, key, req, payload, "s3", store.GetRegion(), time.Now())
 }
 
-// objectURL has the bucket in the path, except at the providers for which restic has it in the host name. Certificates do not
-// cover a bucket with a dot there.
+// objectURL returns the URL of an object. The bucket is in the path, except at the providers for which restic puts it
+// in the host name. A bucket with a dot is always in the path, because certificates do not cover such a host name.
 func objectURL(store *backuppb.Store, object string) (*url.URL, error) {
 	address, err := url.Parse(store.GetEndpoint())
 	if err != nil {
 		return nil, err
 	}
 	host := address.Hostname()
-	if (strings.HasSuffix(host, ".amazonaws.com") || strings.HasSuffix(host, ".aliyuncs.com")) && !strings.Contains(store.GetBucket(), ".") {
+	prefersHostName := strings.HasSuffix(host, ".amazonaws.com") || strings.HasSuffix(host, ".aliyuncs.com")
+	if prefersHostName && !strings.Contains(store.GetBucket(), ".") {
 		address.Host = store.GetBucket() + "." + address.Host
 		address.Path = "/" + object
 	} else {

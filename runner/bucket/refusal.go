@@ -11,22 +11,29 @@ import (
 	"waypoint/api/backuppb"
 )
 
-// refusal is an answer of a store that is no success. Its exported fields are those of S3's errors.
+// refusal is a store's answer that is no success. Its exported fields are decoded from the XML of S3's errors.
 type refusal struct {
 	Code    string
 	Message string
-	Region  string // of the bucket, if the store tells it
+	Region  string // the region of the bucket, if the store names it
 
 	store  *backuppb.Store
 	status int
 }
 
+// namesOtherRegion reports whether the store has said that the bucket is in another region than the configured region.
+func (r *refusal) namesOtherRegion() bool { return r.Region != "" && r.Region != r.store.GetRegion() }
+
 func (r *refusal) aboutRegion() bool {
-	otherRegion := r.Region != "" && r.Region != r.store.GetRegion()
-	if otherRegion && (r.status == http.StatusMovedPermanently || r.status == http.StatusBadRequest) {
+	if r.namesOtherRegion() && (r.status == http.StatusMovedPermanently || r.status == http.StatusBadRequest) {
 		return true
 	}
-	return slices.Contains([]string{"AuthorizationHeaderMalformed", "PermanentRedirect", "InvalidRegion", "InvalidRegionName", "IllegalLocationConstraintException"}, r.Code)
+	switch r.Code {
+	case "AuthorizationHeaderMalformed", "PermanentRedirect", "InvalidRegion", "InvalidRegionName",
+		"IllegalLocationConstraintException":
+		return true
+	}
+	return false
 }
 
 func (r *refusal) aboutKey() bool {
@@ -36,21 +43,23 @@ func (r *refusal) aboutKey() bool {
 func (r *refusal) noBucket() bool { return r.Code == "NoSuchBucket" }
 
 func (r *refusal) Error() string {
-	said := cmp.Or(r.Code, fmt.Sprintf("status %d", r.status))
+	answer := cmp.Or(r.Code, fmt.Sprintf("status %d", r.status))
 	if r.Message != "" {
-		said += ": " + strings.TrimRight(r.Message, ". \n")
+		answer += ": " + strings.TrimRight(r.Message, ". \n")
 	}
-	return fmt.Sprintf("%s (%s)", r.meaning(), printable(said))
+	return fmt.Sprintf("%s (%s)", r.meaning(), printable(answer))
 }
 
 // meaning says what is wrong in the terms of the backup block.
 func (r *refusal) meaning() string {
 	key := describeKey(r.store)
 	switch {
-	case r.aboutRegion() && r.Region != "" && r.Region != r.store.GetRegion():
-		return fmt.Sprintf("the bucket is not in region %s: set region = %q in the backup block", r.store.GetRegion(), printable(r.Region))
+	case r.aboutRegion() && r.namesOtherRegion():
+		return fmt.Sprintf("the bucket is not in region %s: set region = %q in the backup block",
+			r.store.GetRegion(), printable(r.Region))
 	case r.aboutRegion():
-		return fmt.Sprintf(`the store refuses region %s: check "region" and "endpoint" in the backup block`, r.store.GetRegion())
+		return fmt.Sprintf(`the store refuses region %s: check "region" and "endpoint" in the backup block`,
+			r.store.GetRegion())
 	case r.aboutKey():
 		return "the store does not accept " + key
 	case r.noBucket():
@@ -66,11 +75,13 @@ func (r *refusal) meaning() string {
 // printable makes a store's text fit into one short line.
 func printable(text string) string {
 	const maxRunes = 200
-	runes := slices.DeleteFunc([]rune(strings.Join(strings.Fields(text), " ")), func(r rune) bool { return !unicode.IsPrint(r) })
+	oneLine := strings.Join(strings.Fields(text), " ")
+	runes := slices.DeleteFunc([]rune(oneLine), func(r rune) bool { return !unicode.IsPrint(r) })
 	return string(runes[:min(len(runes), maxRunes)])
 }
 
-// describeKey names a key by the end of its ID, as the tools of AWS do. Viewers read the output of jobs.
+// describeKey names a key by the end of its ID, as the tools of AWS do. The whole ID stays hidden, because viewers
+// can read the output of jobs.
 func describeKey(store *backuppb.Store) string {
 	const shown = 4
 	id := []rune(store.GetAccessKeyId())
