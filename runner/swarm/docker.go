@@ -16,39 +16,40 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// Docker changes which swarm the Docker engine of this machine is in, and who manages it. The zero
-// value is ready for use.
+// Docker is the Engine that the Docker CLI would use on this machine. Each method connects by itself.
 type Docker struct{}
 
 // State is what an engine knows about the swarm that it is in.
 type State struct {
 	Inactive bool   // the engine is in no swarm
-	Starting bool   // it looks for the managers of its swarm
-	Problem  string // why it cannot take part, or finds no leader
-	Unfit    string // why it can never be in a swarm; only set if it is in none
+	Starting bool   // the engine is looking for the managers of its swarm
+	Problem  string // why the engine cannot take part in its swarm, or finds no leader
+	Unfit    string // why the engine can never be in a swarm; set only if it is in none
 
-	Manager   bool
-	Managers  []string // host:port of each, sorted
-	ID        string   // of the swarm; only managers know the rest
-	JoinToken string   // for workers
-	Nodes     []Node   // sorted by ID
+	Manager  bool     // the engine is a manager
+	Managers []string // the host:port of each manager, sorted
+
+	// Only managers know these fields.
+	ID        string // the ID of the swarm
+	JoinToken string // the token with which workers join
+	Nodes     []Node // sorted by ID
 }
 
 // Node is one engine of a swarm.
 type Node struct {
 	ID      string
 	Host    string
-	Manager bool // or becomes one
-	Ready   bool // the other managers reach this one, or the worker takes tasks
-	Down    bool // the managers have lost contact with it
+	Manager bool // the node is a manager, or is becoming one
+	Ready   bool // for a manager: the other managers reach it; for a worker: it takes tasks
+	Down    bool // the managers have lost contact with the node
 	Unknown bool // a new leader of the swarm has not heard from the node yet, and has not given up on it either
 }
 
 const (
 	managerPort  = "2377"
-	roleTimeout  = time.Minute            // for a node to become a manager, or to stop being one
-	roleInterval = 200 * time.Millisecond // between looks at it
-	// ports are those at which the machines of a swarm must reach each other.
+	roleTimeout  = time.Minute            // how long a node may take to become a manager or a worker
+	roleInterval = 200 * time.Millisecond // the time between two checks of a node's role
+	// ports are the ports at which the machines of a swarm must reach each other, for messages.
 	ports = "2377/tcp, 7946/tcp, 7946/udp and 4789/udp"
 )
 
@@ -78,11 +79,12 @@ func (Docker) State(ctx context.Context) (*State, error) {
 	case swarm.LocalNodeStateError:
 		s.Problem = cmp.Or(info.Error, "it cannot take part")
 	default:
-		f, err := e.Flavor(ctx)
+		flavor, err := e.Flavor(ctx)
 		if err != nil {
 			return nil, err
 		}
-		s.Inactive, s.Unfit = true, whyUnfit(f)
+		s.Inactive = true
+		s.Unfit = whyUnfit(flavor)
 	}
 	if !s.Manager || s.Problem != "" {
 		return s, nil
@@ -90,7 +92,7 @@ func (Docker) State(ctx context.Context) (*State, error) {
 	return s, addManagerState(ctx, e, s)
 }
 
-// addManagerState adds what only managers know.
+// addManagerState adds to a state what only managers know.
 func addManagerState(ctx context.Context, e *engine.Engine, s *State) error {
 	found, err := e.SwarmInspect(ctx, client.SwarmInspectOptions{})
 	if err != nil {
@@ -100,16 +102,20 @@ func addManagerState(ctx context.Context, e *engine.Engine, s *State) error {
 	if err != nil {
 		return errs.New(errs.Unavailable, "list the nodes of the swarm: %w", err)
 	}
-	s.ID, s.JoinToken, s.Managers = found.Swarm.ID, found.Swarm.JoinTokens.Worker, nil
+	s.ID = found.Swarm.ID
+	s.JoinToken = found.Swarm.JoinTokens.Worker
+	s.Managers = nil // The list of nodes replaces the peers that the engine has reported.
 	for _, n := range nodes.Items {
 		node := Node{
-			ID: n.ID, Host: n.Description.Hostname, Manager: n.Spec.Role == swarm.NodeRoleManager,
+			ID:      n.ID,
+			Host:    n.Description.Hostname,
+			Manager: n.Spec.Role == swarm.NodeRoleManager,
 			Ready:   n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive,
 			Down:    n.Status.State == swarm.NodeStateDown,
 			Unknown: n.Status.State == swarm.NodeStateUnknown,
 		}
 		if node.Manager {
-			node.Ready = isManager(n)
+			node.Ready = isReachableManager(n)
 		}
 		if n.ManagerStatus != nil && n.ManagerStatus.Addr != "" {
 			s.Managers = append(s.Managers, n.ManagerStatus.Addr)
@@ -121,11 +127,20 @@ func addManagerState(ctx context.Context, e *engine.Engine, s *State) error {
 	return nil
 }
 
-func isManager(n swarm.Node) bool {
+func isReachableManager(n swarm.Node) bool {
 	return n.ManagerStatus != nil && n.ManagerStatus.Reachability == swarm.ReachabilityReachable
 }
 
-// Init makes a swarm with this engine as its manager. The other engines reach it at the IP address.
+// hasRole reports whether a node has finished becoming a manager or a worker. A lost manager has not become a worker
+// until the other managers have removed it from their quorum.
+func hasRole(n swarm.Node, role swarm.NodeRole) bool {
+	if role == swarm.NodeRoleManager {
+		return isReachableManager(n)
+	}
+	return n.ManagerStatus == nil
+}
+
+// Init makes a swarm with this engine as its manager. The other engines reach the manager at the given IP address.
 func (Docker) Init(ctx context.Context, addr string) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
@@ -133,7 +148,10 @@ func (Docker) Init(ctx context.Context, addr string) error {
 	}
 	defer e.Close()
 	_, err = e.SwarmInit(ctx, client.SwarmInitOptions{
-		ListenAddr: listenAddr(addr), AdvertiseAddr: addr, DefaultAddrPool: []netip.Prefix{networksFor(addr)}, SubnetSize: 24,
+		ListenAddr:      listenAddr(addr),
+		AdvertiseAddr:   addr,
+		DefaultAddrPool: []netip.Prefix{networksFor(addr)},
+		SubnetSize:      24,
 	})
 	if err != nil {
 		return errs.New(errs.Unavailable, "make a swarm at %s: %w", addr, err)
@@ -141,28 +159,34 @@ func (Docker) Init(ctx context.Context, addr string) error {
 	return nil
 }
 
-// Join makes the engine a worker of the swarm that has these managers. If that fails, the engine is in
-// no swarm.
+// Join makes the engine a worker of the swarm that has these managers. If that fails, the engine is in no swarm.
 func (Docker) Join(ctx context.Context, addr string, managers []string, token string) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
-	_, err = e.SwarmJoin(ctx, client.SwarmJoinOptions{ListenAddr: listenAddr(addr), AdvertiseAddr: addr, RemoteAddrs: managers, JoinToken: token})
+	_, err = e.SwarmJoin(ctx, client.SwarmJoinOptions{
+		ListenAddr:    listenAddr(addr),
+		AdvertiseAddr: addr,
+		RemoteAddrs:   managers,
+		JoinToken:     token,
+	})
 	if err == nil {
 		return nil
 	}
-	// After 20 s, the engine goes on in the background.
-	_, left := e.SwarmLeave(context.WithoutCancel(ctx), client.SwarmLeaveOptions{Force: true})
-	if left != nil && !errdefs.IsUnavailable(left) { // "This node is not part of a swarm"
-		return errs.New(errs.Unavailable, "join the swarm of %s: %w; then leave it: %w", strings.Join(managers, ", "), err, left)
+	// After 20 seconds the engine reports an error but keeps trying in the background, so it is told to leave. If it is
+	// in no swarm, it answers with Unavailable.
+	_, leaveErr := e.SwarmLeave(context.WithoutCancel(ctx), client.SwarmLeaveOptions{Force: true})
+	names := strings.Join(managers, ", ")
+	if leaveErr != nil && !errdefs.IsUnavailable(leaveErr) {
+		return errs.New(errs.Unavailable, "join the swarm of %s: %w; then leave it: %w", names, err, leaveErr)
 	}
-	return errs.New(errs.Unavailable, "join the swarm of %s: %w", strings.Join(managers, ", "), err)
+	return errs.New(errs.Unavailable, "join the swarm of %s: %w", names, err)
 }
 
-// SetManager makes a node of the swarm a manager or a worker, and waits until it is one. Only
-// managers can do this.
+// SetManager makes a node of the swarm a manager or a worker, and waits until the node has that role. This engine must
+// be a manager.
 func (Docker) SetManager(ctx context.Context, node string, manager bool) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
@@ -178,7 +202,8 @@ func (Docker) SetManager(ctx context.Context, node string, manager bool) error {
 	if manager {
 		spec.Role = swarm.NodeRoleManager
 	}
-	if _, err := e.NodeUpdate(ctx, node, client.NodeUpdateOptions{Version: found.Node.Version, Spec: spec}); err != nil {
+	_, err = e.NodeUpdate(ctx, node, client.NodeUpdateOptions{Version: found.Node.Version, Spec: spec})
+	if err != nil {
 		return errs.New(errs.Unavailable, "make node %s of the swarm a %s: %w", node, spec.Role, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, roleTimeout)
@@ -186,22 +211,21 @@ func (Docker) SetManager(ctx context.Context, node string, manager bool) error {
 	tick := time.NewTicker(roleInterval)
 	defer tick.Stop()
 	for {
-		// The swarm may have no leader for a moment.
+		// Errors are ignored, because the swarm may have no leader for a moment.
 		found, err = e.NodeInspect(ctx, node, client.NodeInspectOptions{})
-		// A manager that is lost is one until the others have removed it from their quorum.
-		if err == nil && (manager && isManager(found.Node) || !manager && found.Node.ManagerStatus == nil) {
+		if err == nil && hasRole(found.Node, spec.Role) {
 			return nil
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return errs.New(errs.Deadline, "node %s of the swarm has not become a %s within %s: check that the machines reach each other at the ports %s",
-				node, spec.Role, roleTimeout, ports)
+			return errs.New(errs.Deadline, "node %s of the swarm has not become a %s within %s: "+
+				"check that the machines reach each other at the ports %s", node, spec.Role, roleTimeout, ports)
 		}
 	}
 }
 
-// Remove removes a node that is down from the swarm. It must not be a manager.
+// Remove removes a node that is down from the swarm. The node must not be a manager.
 func (Docker) Remove(ctx context.Context, node string) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
@@ -214,7 +238,8 @@ func (Docker) Remove(ctx context.Context, node string) error {
 	return nil
 }
 
-// listenAddr returns the address for all of the machine's addresses of this kind.
+// listenAddr returns the address at which a manager listens on all of the machine's addresses, in the IP version of
+// addr.
 func listenAddr(addr string) string {
 	if strings.Contains(addr, ":") {
 		return "[::]:" + managerPort
@@ -222,8 +247,8 @@ func listenAddr(addr string) string {
 	return "0.0.0.0:" + managerPort
 }
 
-// networksFor returns where the swarm takes the addresses of its networks from: the half of
-// 10.0.0.0/8 that this machine is not in. Otherwise containers might not reach the servers.
+// networksFor returns the pool from which the swarm takes the subnets of its networks: the half of 10.0.0.0/8 that the
+// machine's address is not in. If the two overlapped, containers might not reach the servers.
 func networksFor(addr string) netip.Prefix {
 	lower := netip.MustParsePrefix("10.0.0.0/9")
 	if ip, err := netip.ParseAddr(addr); err == nil && lower.Contains(ip) {
@@ -232,7 +257,7 @@ func networksFor(addr string) netip.Prefix {
 	return lower
 }
 
-// whyUnfit says why the engine cannot be a machine of a swarm; "" if it can.
+// whyUnfit says why an engine cannot be in a swarm, or returns "" if it can.
 func whyUnfit(f engine.Flavor) string {
 	switch {
 	case f.Podman:

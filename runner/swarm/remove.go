@@ -13,16 +13,19 @@ import (
 
 // Removal is what Remove has done.
 type Removal struct {
-	Nodes    []string // IDs that the machine had in the swarm
-	Replaced bool     // another machine of that name is still in the swarm
+	Nodes    []string // the IDs that the machine had in the swarm
+	Replaced bool     // another machine with the same name is still in the swarm
 }
 
-// Lost reports whether something was on the removed machine, given that it was recorded for its name and this machine ID.
+// Lost reports whether a volume or database member was on the removed machine. The caller has found that its record has
+// the machine's name, and passes the record's machine ID.
 func (r Removal) Lost(machine string) bool { return !r.Replaced || slices.Contains(r.Nodes, machine) }
 
-// Remove removes a lost machine from the swarm. It may be there more than once, if it was replaced by another one of that name.
-// The engine of this machine must be a manager.
-func (m *Member) Remove(ctx context.Context, fence *deploymentpb.Fence, host string, output io.Writer) (Removal, error) {
+// Remove removes a lost machine from the swarm. The swarm can have several nodes with the machine's name, if it was
+// replaced by a machine with the same name; only the nodes that are down are removed. This engine must be a manager.
+func (m *Member) Remove(
+	ctx context.Context, fence *deploymentpb.Fence, host string, output io.Writer,
+) (Removal, error) {
 	if err := awaitKnown(ctx, m.config.Engine, host, output); err != nil {
 		return Removal{}, err
 	}
@@ -34,10 +37,12 @@ func (m *Member) Remove(ctx context.Context, fence *deploymentpb.Fence, host str
 	if err != nil {
 		return Removal{}, err
 	}
-	removal := Removal{Replaced: slices.ContainsFunc(v.engine.Nodes, func(n Node) bool { return n.Host == host && !n.Down })}
+	isSuccessor := func(n Node) bool { return n.Host == host && !n.Down }
+	removal := Removal{Replaced: slices.ContainsFunc(v.engine.Nodes, isSuccessor)}
 	for _, node := range lost {
 		removal.Nodes = append(removal.Nodes, node.ID)
-		if node.Manager { // Docker refuses to remove one
+		if node.Manager {
+			// Docker refuses to remove a manager.
 			fmt.Fprintf(output, "making %s a worker\n", host)
 			if err := m.config.Engine.SetManager(ctx, node.ID, false); err != nil {
 				return Removal{}, err
@@ -74,23 +79,16 @@ func awaitKnown(ctx context.Context, engine Engine, host string, output io.Write
 }
 
 // lostNodes returns the nodes of a machine that are down.
-func lostNodes(e *State, host string) (lost []Node, err error) {
-	known := false
-	for _, node := range e.Nodes {
-		if node.Host != host {
-			continue
-		}
-		known = true
-		if node.Down {
-			lost = append(lost, node)
-		}
+func lostNodes(e *State, host string) ([]Node, error) {
+	if !e.Manager {
+		return nil, errs.New(errs.Unavailable,
+			"the Docker engine of this machine does not manage the swarm any more: try again")
 	}
-	switch {
-	case !e.Manager:
-		return nil, errs.New(errs.Unavailable, "the Docker engine of this machine does not manage the swarm any more: try again")
-	case !known:
+	if !slices.ContainsFunc(e.Nodes, func(n Node) bool { return n.Host == host }) {
 		return nil, errs.New(errs.NotFound, "the swarm has no machine %q: see \"docker node ls\" on a manager", host)
-	case len(lost) == 0:
+	}
+	lost := slices.DeleteFunc(slices.Clone(e.Nodes), func(n Node) bool { return n.Host != host || !n.Down })
+	if len(lost) == 0 {
 		return nil, errs.New(errs.Conflict, "%s is not down: switch it off, and try again after half a minute", host)
 	}
 	return lost, nil

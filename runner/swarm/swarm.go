@@ -24,13 +24,18 @@ import (
 
 // Config says how an engine becomes part of the swarm.
 type Config struct {
-	Addr     string        // IP address at which other engines reach this one; default: the local address of the route to the servers
-	New      bool          // make another swarm if the cluster's cannot be joined
-	Engine   Engine        // default: the one that the Docker CLI would use
-	Interval time.Duration // between looks at the engine; default: 15 s
+	// Addr is the IP address at which other engines reach this engine. The default is the local address of the route to
+	// the servers.
+	Addr string
+	// New allows the runner to make another swarm if the cluster's swarm cannot be joined.
+	New bool
+	// Engine is the engine of this machine. The default is Docker.
+	Engine Engine
+	// Interval is the time between two checks of the engine. The default is 15 seconds.
+	Interval time.Duration
 }
 
-// Engine is a Docker engine. Docker is one.
+// Engine is what this package needs of a Docker engine. Docker implements it, and documents the methods.
 type Engine interface {
 	State(ctx context.Context) (*State, error)
 	Init(ctx context.Context, addr string) error
@@ -40,24 +45,27 @@ type Engine interface {
 }
 
 const (
-	interval    = 15 * time.Second
-	stepTimeout = 2 * time.Minute
-	maxSteps    = 100 // of one Run
+	defaultInterval = 15 * time.Second
+	stepTimeout     = 2 * time.Minute
+	maxSteps        = 100 // how many steps one call of Run may take
 
 	// electionTime is how long a swarm may be without a leader before this is a problem.
 	electionTime = time.Minute
-	// rebootTime is how long a manager may be down before another one takes its place.
+	// rebootTime is how long a manager may be down before another node takes its place.
 	rebootTime = 10 * time.Minute
+
+	// thisEngine is the key in Member.downSince for problems of this machine's engine.
+	thisEngine = ""
 )
 
 // Member is the engine of one machine as a part of the swarm.
 type Member struct {
 	config  Config
 	cluster runnerpb.RunnerServiceClient
-	servers func() []string // addresses of the cluster's servers
+	servers func() []string // returns the addresses of the cluster's servers
 
 	mu        sync.Mutex
-	downSince map[string]time.Time // by ID of the node; "": this engine
+	downSince map[string]time.Time // by the ID of a node, or thisEngine
 }
 
 // New returns the member for the engine of this machine.
@@ -65,28 +73,36 @@ func New(config Config, cluster grpc.ClientConnInterface, servers func() []strin
 	if config.Engine == nil {
 		config.Engine = Docker{}
 	}
-	config.Interval = cmp.Or(config.Interval, interval)
-	return &Member{config: config, cluster: runnerpb.NewRunnerServiceClient(cluster), servers: servers, downSince: map[string]time.Time{}}
+	config.Interval = cmp.Or(config.Interval, defaultInterval)
+	return &Member{
+		config:    config,
+		cluster:   runnerpb.NewRunnerServiceClient(cluster),
+		servers:   servers,
+		downSince: map[string]time.Time{},
+	}
 }
 
 // Interval returns the time between calls of Look.
 func (m *Member) Interval() time.Duration { return m.config.Interval }
 
-// Look returns what the engine is in the cluster's swarm, and whether Run has something to do or to
-// complain about.
+// Look returns the engine's role in the cluster's swarm, and whether Run has something to do or a problem to report.
 func (m *Member) Look(ctx context.Context) (role runnerpb.SwarmRole, due bool, err error) {
-	role = runnerpb.SwarmRole_SWARM_ROLE_NONE
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	v, err := m.view(ctx, nil)
 	if err != nil {
-		return role, false, err
+		return runnerpb.SwarmRole_SWARM_ROLE_NONE, false, err
 	}
 	next, problem := v.next()
+	if problem != nil {
+		// A problem that the engine itself reports may be only an election, which needs no job.
+		mayBeElecting := v.engine.Problem != "" && m.noteDown(thisEngine, true) <= electionTime
+		return runnerpb.SwarmRole_SWARM_ROLE_NONE, !mayBeElecting, nil
+	}
 	switch {
-	case problem != nil:
-		return role, v.engine.Problem == "" || m.downFor("", true) > electionTime, nil
-	case v.swarm == nil || v.engine.Inactive || v.engine.Starting: // the cluster may still get another swarm
+	case v.swarm == nil || v.engine.Inactive || v.engine.Starting:
+		// As long as the cluster has recorded no swarm, it may still get another swarm than this engine's.
+		role = runnerpb.SwarmRole_SWARM_ROLE_NONE
 	case v.engine.Manager:
 		role = runnerpb.SwarmRole_SWARM_ROLE_MANAGER
 	default:
@@ -95,26 +111,32 @@ func (m *Member) Look(ctx context.Context) (role runnerpb.SwarmRole, due bool, e
 	return role, next.action != nothing, nil
 }
 
-// view asks the engine and the cluster. The fence is that of the job, if there is one.
+// view asks the engine and the cluster what they know about the swarm. The fence is nil outside of a job.
 func (m *Member) view(ctx context.Context, fence *deploymentpb.Fence) (view, error) {
-	engine, err := m.config.Engine.State(ctx)
+	state, err := m.config.Engine.State(ctx)
 	if err != nil {
 		return view{}, err
 	}
-	known, err := m.cluster.GetSwarm(ctx, &runnerpb.GetSwarmRequest{Fence: fence})
+	recorded, err := m.cluster.GetSwarm(ctx, &runnerpb.GetSwarmRequest{Fence: fence})
 	if err != nil {
 		return view{}, fmt.Errorf("ask the cluster for its swarm: %w", err)
 	}
-	v := view{engine: engine, swarm: known.GetSwarm(), alive: known.GetManagers(), servers: int(known.GetServers()), down: map[string]bool{}}
-	m.downFor("", engine.Problem != "")
-	for _, node := range engine.Nodes {
-		v.down[node.ID] = m.downFor(node.ID, !node.Ready) > rebootTime
+	m.noteDown(thisEngine, state.Problem != "")
+	longDown := map[string]bool{}
+	for _, node := range state.Nodes {
+		longDown[node.ID] = m.noteDown(node.ID, !node.Ready) > rebootTime
 	}
-	return v, nil
+	return view{
+		engine:       state,
+		swarm:        recorded.GetSwarm(),
+		liveManagers: recorded.GetManagers(),
+		servers:      int(recorded.GetServers()),
+		longDown:     longDown,
+	}, nil
 }
 
-// downFor returns for how long this runner has seen a node only down.
-func (m *Member) downFor(node string, down bool) time.Duration {
+// noteDown notes whether a node is down now, and returns for how long it has been down each time this runner looked.
+func (m *Member) noteDown(node string, down bool) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !down {
@@ -127,8 +149,8 @@ func (m *Member) downFor(node string, down bool) time.Duration {
 	return time.Since(m.downSince[node])
 }
 
-// Run does all that there is to do, and returns what the engine is then. The fence is that of the job
-// that this is done for: no other one changes the swarm in the meantime.
+// Run takes steps until the swarm is as it should be, and returns a message about the engine's role. The fence belongs
+// to the job that calls Run, and no other job changes the swarm in the meantime.
 func (m *Member) Run(ctx context.Context, fence *deploymentpb.Fence, output io.Writer) (string, error) {
 	for range maxSteps {
 		v, err := m.view(ctx, fence)
@@ -140,7 +162,7 @@ func (m *Member) Run(ctx context.Context, fence *deploymentpb.Fence, output io.W
 			return "", err
 		}
 		if next.action == nothing {
-			return describe(v.engine), nil
+			return describeRole(v.engine), nil
 		}
 		if err := m.do(ctx, job{fence, output}, v, next); err != nil {
 			return "", err
@@ -149,7 +171,7 @@ func (m *Member) Run(ctx context.Context, fence *deploymentpb.Fence, output io.W
 	return "", errs.New(errs.Conflict, "the swarm has changed %d times and is still not as it should be", maxSteps)
 }
 
-func describe(e *State) string {
+func describeRole(e *State) string {
 	role := "a worker"
 	switch {
 	case e.Starting:
@@ -166,6 +188,7 @@ type job struct {
 	output io.Writer
 }
 
+// do takes one step.
 func (m *Member) do(ctx context.Context, j job, v view, next step) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -180,7 +203,8 @@ func (m *Member) do(ctx context.Context, j job, v view, next step) error {
 		fmt.Fprintf(j.output, "making %s a manager\n", next.node.Host)
 		return m.config.Engine.SetManager(ctx, next.node.ID, true)
 	case demote:
-		fmt.Fprintf(j.output, "%s is down: making it a worker, so that the quorum does not depend on it\n", next.node.Host)
+		fmt.Fprintf(j.output, "%s is down: making it a worker, so that the quorum does not depend on it\n",
+			next.node.Host)
 		return m.config.Engine.SetManager(ctx, next.node.ID, false)
 	}
 	return errs.New(errs.Internal, "the swarm has no action %d", next.action)
@@ -195,63 +219,67 @@ func (m *Member) initialize(ctx context.Context, j job) error {
 	if err := m.config.Engine.Init(ctx, addr); err != nil {
 		return err
 	}
-	return m.record(ctx, j) // at once: without it, the next machine would make another swarm
+	// The swarm is recorded at once, or the next machine would make another swarm.
+	return m.record(ctx, j)
 }
 
 // record tells the other machines how to join the swarm that this engine manages.
 func (m *Member) record(ctx context.Context, j job) error {
-	e, err := m.config.Engine.State(ctx)
+	state, err := m.config.Engine.State(ctx)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(j.output, "recording the managers of the swarm: %s\n", strings.Join(e.Managers, ", "))
-	_, err = m.cluster.SetSwarm(ctx, &runnerpb.SetSwarmRequest{Fence: j.fence, Swarm: &runnerpb.Swarm{
-		Id: e.ID, Managers: e.Managers, JoinToken: e.JoinToken,
-	}})
-	if err != nil {
+	fmt.Fprintf(j.output, "recording the managers of the swarm: %s\n", strings.Join(state.Managers, ", "))
+	managed := &runnerpb.Swarm{Id: state.ID, Managers: state.Managers, JoinToken: state.JoinToken}
+	if _, err := m.cluster.SetSwarm(ctx, &runnerpb.SetSwarmRequest{Fence: j.fence, Swarm: managed}); err != nil {
 		return fmt.Errorf("record the swarm: %w", err)
 	}
 	return nil
 }
 
-// join makes the engine a worker of the cluster's swarm. One that was a manager and has lost its data is still among
-// those that are recorded: it asks the others.
+// join makes the engine a worker of the cluster's swarm. If that fails and Config.New allows it, join makes a swarm.
 func (m *Member) join(ctx context.Context, j job, v view) error {
 	addr, err := m.addr()
 	if err != nil {
 		return err
 	}
-	managers := slices.DeleteFunc(slices.Clone(v.swarm.GetManagers()), func(manager string) bool {
+	// An engine that was a manager and has lost its data is still among the recorded managers. It asks the others.
+	others := slices.DeleteFunc(slices.Clone(v.swarm.GetManagers()), func(manager string) bool {
 		host, _, err := net.SplitHostPort(manager)
 		return err == nil && host == addr
 	})
-	if len(managers) == 0 {
-		err = errs.New(errs.Unavailable, "the engine of this machine was the only manager of the swarm, and has lost its data")
+	if len(others) == 0 {
+		err = errs.New(errs.Unavailable,
+			"the engine of this machine was the only manager of the swarm, and has lost its data")
 	} else {
-		fmt.Fprintf(j.output, "joining the swarm of %s as %s\n", strings.Join(managers, ", "), addr)
-		err = m.config.Engine.Join(ctx, addr, managers, v.swarm.GetJoinToken())
+		fmt.Fprintf(j.output, "joining the swarm of %s as %s\n", strings.Join(others, ", "), addr)
+		err = m.config.Engine.Join(ctx, addr, others, v.swarm.GetJoinToken())
 	}
 	switch {
 	case err == nil || ctx.Err() != nil:
 		return err
-	case len(v.alive) > 0:
-		return errs.New(errs.Unavailable, "%w. The swarm is alive: %s can manage it. Check that the machines reach each other at the ports %s. "+
-			"To give that swarm up, run \"docker swarm leave --force\" there first", err, strings.Join(v.alive, ", "), ports)
+	case len(v.liveManagers) > 0:
+		return errs.New(errs.Unavailable, "%w. The swarm is alive: %s can manage it. "+
+			"Check that the machines reach each other at the ports %s. "+
+			"To give that swarm up, run \"docker swarm leave --force\" there first",
+			err, strings.Join(v.liveManagers, ", "), ports)
 	case m.config.New:
 		fmt.Fprintln(j.output, err)
 		return m.initialize(ctx, j)
 	}
-	return errs.New(errs.Unavailable, "%w. The machines must reach each other at the ports %s. No runner is connected whose engine manages the swarm: "+
-		"start those that are left. If all managers are lost for good, start this runner once with -swarm-new, which makes another swarm", err, ports)
+	return errs.New(errs.Unavailable, "%w. The machines must reach each other at the ports %s. "+
+		"No runner is connected whose engine manages the swarm: start those that are left. "+
+		"If all managers are lost for good, start this runner once with -swarm-new, which makes another swarm",
+		err, ports)
 }
 
-// addr returns the IP address at which other engines reach this one.
+// addr returns the IP address at which other engines reach this engine.
 func (m *Member) addr() (string, error) {
 	if m.config.Addr != "" {
 		return m.config.Addr, nil
 	}
 	for _, server := range m.servers() {
-		conn, err := net.Dial("udp", server) // sends nothing
+		conn, err := net.Dial("udp", server) // Dialing UDP only chooses a route, and sends nothing.
 		if err != nil {
 			continue
 		}
