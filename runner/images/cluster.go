@@ -18,37 +18,41 @@ import (
 const (
 	retryMin = 100 * time.Millisecond
 	retryMax = 5 * time.Second
-	// giveUp is how long a download goes on without progress. A registry whose node has died is
-	// back after less than 20 s.
-	giveUp = time.Minute
+	// stallLimit is how long a download goes on without progress. A registry whose node has died is back within 20
+	// seconds.
+	stallLimit = time.Minute
 )
 
-// cluster is the registries of the cluster: the store of this one, and the way to the others.
+// cluster gives access to the blobs of all registries in the cluster: to this registry's store, and through the nodes
+// to the other registries.
 type cluster struct {
-	registry string // ID of this registry
-	api      imagepb.ImageServiceClient
-	store    *store
-	logger   hclog.Logger
-	ctx      context.Context // of downloads, which outlive the requests that have started them
-	tasks    sync.WaitGroup  // the downloads
+	registryID string // the ID of this registry
+	api        imagepb.ImageServiceClient
+	store      *store
+	logger     hclog.Logger
+	ctx        context.Context // the context of downloads, which outlive the requests that have started them
+	tasks      sync.WaitGroup  // the running downloads
 
 	mu        sync.Mutex
 	downloads map[v1.Hash]*download
 }
 
-// open returns a blob, which may still be on its way from another registry. ctx is for all that the
-// caller does with it.
+// open returns a blob, which may still be on its way from another registry. The context applies to reading the blob
+// too.
 func (c *cluster) open(ctx context.Context, digest v1.Hash) (io.ReadSeekCloser, error) {
 	file, err := c.store.open(digest)
 	if !errs.Is(err, errs.NotFound) {
 		return file, err
 	}
 	d := c.download(digest)
-	if err := d.wait(ctx, func() bool { return d.file != "" }); err != nil {
+	hasBegun := func() bool { return d.file != "" }
+	if err := d.wait(ctx, hasBegun); err != nil {
 		return nil, err
 	}
-	if file, err = os.Open(d.file); err != nil {
-		file, err = c.store.open(digest) // it has just been completed
+	file, err = os.Open(d.file)
+	if err != nil {
+		// The download has just ended, and its file has moved into the store.
+		file, err = c.store.open(digest)
 	}
 	if err != nil {
 		return nil, err
@@ -56,7 +60,7 @@ func (c *cluster) open(ctx context.Context, digest v1.Hash) (io.ReadSeekCloser, 
 	return &reader{ctx: ctx, download: d, file: file}, nil
 }
 
-// fetch returns when a blob is in the store.
+// fetch makes sure that a blob is in the store.
 func (c *cluster) fetch(ctx context.Context, digest v1.Hash) error {
 	err := c.store.touch(digest)
 	if !errs.Is(err, errs.NotFound) {
@@ -65,7 +69,7 @@ func (c *cluster) fetch(ctx context.Context, digest v1.Hash) error {
 	return c.download(digest).wait(ctx, func() bool { return false })
 }
 
-// manifest returns a manifest, which is in the store then.
+// manifest fetches a manifest into the store and returns it.
 func (c *cluster) manifest(ctx context.Context, digest v1.Hash) ([]byte, error) {
 	if err := c.fetch(ctx, digest); err != nil {
 		return nil, err
@@ -73,17 +77,17 @@ func (c *cluster) manifest(ctx context.Context, digest v1.Hash) ([]byte, error) 
 	return c.store.read(digest)
 }
 
-// complete fetches what belongs to an image and is missing in the store.
-func (c *cluster) complete(ctx context.Context, manifest []byte) error {
+// fetchParts fetches all blobs of an image that are missing in the store.
+func (c *cluster) fetchParts(ctx context.Context, manifest []byte) error {
 	return walk(manifest, func(digest v1.Hash) error { return c.fetch(ctx, digest) }, c.store.read)
 }
 
-// copy makes another registry fetch an image, which gets the name there too unless it is "". It
-// fails with errs.NotFound if there is no other registry.
+// copy makes another registry fetch an image. Unless name is "", the image gets that name there too. The error has the
+// kind NotFound if there is no other registry.
 func (c *cluster) copy(ctx context.Context, digest v1.Hash, name string) error {
-	policy := resume.Policy{MinPause: retryMin, MaxPause: retryMax, Limit: giveUp, Retry: interruption}
+	policy := resume.Policy{MinPause: retryMin, MaxPause: retryMax, Limit: stallLimit, Retry: isInterruption}
 	return policy.Run(ctx, func(ctx context.Context, _ func()) error {
-		stream, err := c.api.Copy(ctx, &imagepb.Request{Digest: digest.String(), Registry: c.registry, Name: name})
+		stream, err := c.api.Copy(ctx, &imagepb.Request{Digest: digest.String(), Registry: c.registryID, Name: name})
 		if err != nil {
 			return err
 		}
@@ -91,8 +95,8 @@ func (c *cluster) copy(ctx context.Context, digest v1.Hash, name string) error {
 	})
 }
 
-// interruption reports whether another try may succeed.
-func interruption(err error) bool {
+// isInterruption reports whether another try may succeed after an error.
+func isInterruption(err error) bool {
 	return errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Conflict)
 }
 
@@ -100,38 +104,44 @@ func interruption(err error) bool {
 func (c *cluster) download(digest v1.Hash) *download {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	d := c.downloads[digest]
-	if d == nil {
-		d = &download{digest: digest, changed: make(chan struct{})}
-		if c.store.touch(digest) == nil { // another download has just ended
-			d.ended = true
-			return d
-		}
-		c.downloads[digest] = d
-		c.tasks.Go(func() {
-			err := c.run(d)
-			c.mu.Lock()
-			delete(c.downloads, digest)
-			c.mu.Unlock()
-			d.update(func() { d.ended, d.err = true, err })
-		})
+	if d := c.downloads[digest]; d != nil {
+		return d
 	}
+	d := &download{digest: digest, changed: make(chan struct{})}
+	if c.store.touch(digest) == nil {
+		d.ended = true // Another download of the blob has just ended.
+		return d
+	}
+	c.downloads[digest] = d
+	c.tasks.Go(func() {
+		err := c.runDownload(d)
+		c.mu.Lock()
+		delete(c.downloads, digest)
+		c.mu.Unlock()
+		d.update(func() {
+			d.ended = true
+			d.err = err
+		})
+	})
 	return d
 }
 
-// run downloads a blob. If the registry that sends it fails, another one sends the rest.
-func (c *cluster) run(d *download) error {
-	file, err := c.store.draft("download-")
+// runDownload downloads a blob. If the registry that sends the blob fails, another registry sends the rest.
+func (c *cluster) runDownload(d *download) error {
+	file, err := c.store.createDraft("download-")
 	if err != nil {
 		return err
 	}
-	defer os.Remove(file.Name()) // fails if it was kept
+	defer os.Remove(file.Name()) // This fails once the draft has been committed.
 	defer file.Close()
 	to := c.store.writer(file)
-	policy := resume.Policy{MinPause: retryMin, MaxPause: retryMax, Limit: giveUp, Retry: func(err error) bool {
+	retry := func(err error) bool {
 		c.logger.Debug("a download was interrupted", "digest", d.digest, "bytes", d.written, "error", err)
-		return interruption(err) || errs.Is(err, errs.NotFound) && d.written > 0
-	}}
+		// A registry that has sent a part of the blob has it, and may connect again.
+		senderIsAway := errs.Is(err, errs.NotFound) && d.written > 0
+		return isInterruption(err) || senderIsAway
+	}
+	policy := resume.Policy{MinPause: retryMin, MaxPause: retryMax, Limit: stallLimit, Retry: retry}
 	err = policy.Run(c.ctx, func(ctx context.Context, progress func()) error {
 		before := d.written
 		err := c.receive(ctx, d, file, to)
@@ -143,12 +153,13 @@ func (c *cluster) run(d *download) error {
 	if err != nil {
 		return err
 	}
-	return c.store.keep(file.Name(), d.digest)
+	return c.store.commitDraft(file.Name(), d.digest)
 }
 
 // receive receives what is missing of a blob.
 func (c *cluster) receive(ctx context.Context, d *download, file *os.File, to io.Writer) error {
-	stream, err := c.api.Get(ctx, &imagepb.Request{Digest: d.digest.String(), Offset: uint64(d.written), Registry: c.registry})
+	req := &imagepb.Request{Digest: d.digest.String(), Offset: uint64(d.written), Registry: c.registryID}
+	stream, err := c.api.Get(ctx, req)
 	if err != nil {
 		return err
 	}

@@ -12,18 +12,20 @@ import (
 	"waypoint/errs"
 )
 
-// download is a blob on its way from another registry. Its fields are written by one goroutine.
+// download is a blob on its way from another registry. Only one goroutine writes its fields.
 type download struct {
 	digest v1.Hash
 
-	mu            sync.Mutex
-	changed       chan struct{} // closed at each change
-	file          string        // that has what has arrived; "" until the size is known
-	size, written int64         // bytes
-	ended         bool          // and in the store, if err is nil
-	err           error
+	mu      sync.Mutex
+	changed chan struct{} // is closed and replaced at each change
+	file    string        // the path of the draft with the bytes that have arrived; "" until the size is known
+	size    int64         // the length of the whole blob
+	written int64         // how many bytes have arrived
+	ended   bool          // the download has ended; if err is nil, the blob is in the store
+	err     error
 }
 
+// update applies a change under the lock, and wakes all callers of wait.
 func (d *download) update(change func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -32,11 +34,13 @@ func (d *download) update(change func()) {
 	d.changed = make(chan struct{})
 }
 
-// wait returns when enough returns true or the download has ended.
+// wait returns when enough returns true or the download has ended. It calls enough under the lock.
 func (d *download) wait(ctx context.Context, enough func() bool) error {
 	for {
 		d.mu.Lock()
-		done, err, changed := enough() || d.ended, d.err, d.changed
+		done := enough() || d.ended
+		err := d.err
+		changed := d.changed
 		d.mu.Unlock()
 		if done {
 			return err
@@ -52,7 +56,10 @@ func (d *download) wait(ctx context.Context, enough func() bool) error {
 // add writes a part to the file.
 func (d *download) add(part *imagepb.Part, file string, to io.Writer) error {
 	if d.file == "" {
-		d.update(func() { d.file, d.size = file, int64(part.GetSize()) })
+		d.update(func() {
+			d.file = file
+			d.size = int64(part.GetSize())
+		})
 	}
 	if int64(len(part.GetData())) > d.size-d.written {
 		return errs.New(errs.Invalid, "%s is longer than the %d bytes that were announced", d.digest, d.size)
@@ -67,14 +74,15 @@ type reader struct {
 	ctx      context.Context
 	download *download
 	file     *os.File
-	at       int64
+	offset   int64
 }
 
 // Read implements io.Reader.
 func (r *reader) Read(p []byte) (int, error) {
-	d, available := r.download, int64(0)
+	d := r.download
+	var available int64
 	err := d.wait(r.ctx, func() bool {
-		available = d.written - r.at
+		available = d.written - r.offset
 		return available > 0 || d.written == d.size
 	})
 	if err != nil {
@@ -83,8 +91,8 @@ func (r *reader) Read(p []byte) (int, error) {
 	if available <= 0 {
 		return 0, io.EOF
 	}
-	n, err := r.file.ReadAt(p[:min(int64(len(p)), available)], r.at)
-	r.at += int64(n)
+	n, err := r.file.ReadAt(p[:min(int64(len(p)), available)], r.offset)
+	r.offset += int64(n)
 	return n, err
 }
 
@@ -92,14 +100,14 @@ func (r *reader) Read(p []byte) (int, error) {
 func (r *reader) Seek(offset int64, whence int) (int64, error) {
 	switch whence {
 	case io.SeekCurrent:
-		offset += r.at
+		offset += r.offset
 	case io.SeekEnd:
 		offset += r.download.size
 	}
 	if offset < 0 {
 		return 0, os.ErrInvalid
 	}
-	r.at = offset
+	r.offset = offset
 	return offset, nil
 }
 

@@ -21,14 +21,16 @@ import (
 )
 
 // endpoint matches the paths of the specification: repository, kind and reference.
-var endpoint = regexp.MustCompile(`^/v2/([a-z0-9]+(?:(?:\.|__?|-+|/)[a-z0-9]+)*)/(manifests|blobs/uploads|blobs|tags)/([^/]*)$`)
+var endpoint = regexp.MustCompile(
+	`^/v2/([a-z0-9]+(?:(?:\.|__?|-+|/)[a-z0-9]+)*)/(manifests|blobs/uploads|blobs|tags)/([^/]*)$`,
+)
 
 // handler serves the Docker engine.
 type handler struct {
 	cluster *cluster
 	store   *store
 	logger  hclog.Logger
-	uploads sync.Map // those that a request uses
+	uploads sync.Map // the IDs of the uploads that a request is using now
 }
 
 // request is a request for something in a repository.
@@ -41,14 +43,15 @@ type request struct {
 
 // ServeHTTP implements http.Handler.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	connlimit.Release(r.Context()) // only programs of this machine reach the registry, and images take long
+	// Newer connections must not replace this one: images take long, and only this machine reaches the registry.
+	connlimit.Release(r.Context())
 	w.Header().Set("Docker-Distribution-API-Version", "registry/2.0")
 	err := task.Protect(func() error { return h.route(w, r) })
 	if err == nil {
 		return
 	}
-	level, kind := hclog.Debug, errs.KindOf(err)
-	if kind == errs.Internal {
+	level := hclog.Debug
+	if errs.KindOf(err) == errs.Internal {
 		level = hclog.Error
 	}
 	h.logger.Log(level, "request failed", "method", r.Method, "path", r.URL.Path, "error", err)
@@ -56,7 +59,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	problem := map[string]string{"code": code, "message": err.Error()}
-	_ = json.NewEncoder(w).Encode(map[string]any{"errors": []any{problem}}) // fails if the client has gone
+	_ = json.NewEncoder(w).Encode(map[string]any{"errors": []any{problem}}) // This fails only if the client has gone.
 }
 
 // codedError is an error with a status and a code of the specification.
@@ -68,7 +71,7 @@ type codedError struct {
 
 func (e *codedError) Unwrap() error { return e.error }
 
-// withCode gives an error a status and a code if it is of a kind and has none yet.
+// withCode gives an error of this kind a status and a code, unless the error has them already.
 func withCode(err error, kind errs.Kind, status int, code string) error {
 	if _, coded := errors.AsType[*codedError](err); coded || !errs.Is(err, kind) {
 		return err
@@ -105,12 +108,16 @@ func (h *handler) route(w http.ResponseWriter, r *http.Request) error {
 	if r.URL.Path == "/v2/" || r.URL.Path == "/v2" {
 		return nil
 	}
-	found := endpoint.FindStringSubmatch(r.URL.Path)
-	if found == nil || found[2] == "tags" && found[3] != "list" {
-		return errs.New(errs.NotFound, "this registry serves only manifests, blobs and lists of tags")
+	match := endpoint.FindStringSubmatch(r.URL.Path)
+	if match == nil {
+		return errUnknownPath()
 	}
-	err := h.serve(&request{Request: r, w: w, repository: found[1], reference: found[3]}, found[2])
-	switch found[2] {
+	repository, kind, reference := match[1], match[2], match[3]
+	if kind == "tags" && reference != "list" {
+		return errUnknownPath()
+	}
+	err := h.serve(&request{Request: r, w: w, repository: repository, reference: reference}, kind)
+	switch kind {
 	case "manifests":
 		err = withCode(err, errs.NotFound, http.StatusNotFound, "MANIFEST_UNKNOWN")
 		return withCode(err, errs.Invalid, http.StatusBadRequest, "MANIFEST_INVALID")
@@ -121,7 +128,11 @@ func (h *handler) route(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-// serve answers a request for a kind of endpoint. Nothing can be deleted: any user of the machine could
+func errUnknownPath() error {
+	return errs.New(errs.NotFound, "this registry serves only manifests, blobs and lists of tags")
+}
+
+// serve answers a request for a kind of endpoint. Images cannot be deleted, because any user of the machine could then
 // take away the image of a service.
 func (h *handler) serve(req *request, kind string) error {
 	switch req.Method + " " + kind {
@@ -147,24 +158,33 @@ func (h *handler) serve(req *request, kind string) error {
 	return errs.New(errs.Unimplemented, "this registry does not support %s here", req.Method)
 }
 
-// checkLocal refuses web pages, which a browser on this machine may show: those whose name
-// resolves to a loopback address, and those that send requests to other servers than their own.
+// checkLocal refuses the requests of web pages that a browser on this machine shows. A page can reach the registry by a
+// name of its own that resolves to a loopback address, or by a request to another origin.
 func checkLocal(r *http.Request) error {
 	host, _, err := net.SplitHostPort(r.Host)
 	if err != nil {
 		host = r.Host
 	}
 	addr, err := netip.ParseAddr(host)
-	if host != "localhost" && (err != nil || !addr.IsLoopback()) || r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" {
-		return errs.New(errs.PermissionDenied, "this registry is only for the Docker engine of its machine, not for browsers: use its loopback address")
+	namesLoopback := host == "localhost" || (err == nil && addr.IsLoopback())
+	fromBrowser := r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != ""
+	if !namesLoopback || fromBrowser {
+		return errs.New(errs.PermissionDenied,
+			"this registry is only for the Docker engine of its machine, not for browsers: use its loopback address")
 	}
 	return nil
 }
 
-// getManifest sends a manifest. Only those with a digest can come from other registries.
+// namesDigest reports whether the reference of a manifest is a digest, and not a tag.
+func (r *request) namesDigest() bool { return strings.Contains(r.reference, ":") }
+
+// getManifest sends a manifest. It can come from another registry only if the request names its digest.
 func (h *handler) getManifest(r *request) error {
-	digest, err := parseDigest(r.reference)
-	if !strings.Contains(r.reference, ":") {
+	var digest v1.Hash
+	var err error
+	if r.namesDigest() {
+		digest, err = parseDigest(r.reference)
+	} else {
 		digest, err = h.store.tagged(r.repository + ":" + r.reference)
 	}
 	if err != nil {
@@ -185,27 +205,29 @@ func (h *handler) getManifest(r *request) error {
 	return nil
 }
 
-// putManifest completes a push. It answers when another runner has the image too, if there is one.
+// putManifest completes a push. If there is another runner, it answers only when that runner has the image too.
 func (h *handler) putManifest(r *request) error {
 	raw, err := readManifest(r.Body)
 	if err != nil {
-		return interrupted(err)
+		return uploadError(err)
 	}
 	digest, _, err := v1.SHA256(bytes.NewReader(raw))
 	if err != nil {
 		return err
 	}
-	name := r.repository + ":" + r.reference
-	if strings.Contains(r.reference, ":") {
-		name = ""
+	var name string // stays empty for a push by digest
+	if r.namesDigest() {
+		if r.reference != digest.String() {
+			return errs.New(errs.Invalid, "the manifest has the digest %s, not %s", digest, r.reference)
+		}
+	} else {
+		if !validTag.MatchString(r.reference) {
+			return errs.New(errs.Invalid,
+				"%.200q is not a tag: use up to 128 letters, digits, dots, dashes and underscores", r.reference)
+		}
+		name = r.repository + ":" + r.reference
 	}
-	if name == "" && r.reference != digest.String() {
-		return errs.New(errs.Invalid, "the manifest has the digest %s, not %s", digest, r.reference)
-	}
-	if name != "" && !validTag.MatchString(r.reference) {
-		return errs.New(errs.Invalid, "%.200q is not a tag: use up to 128 letters, digits, dots, dashes and underscores", r.reference)
-	}
-	if err := h.cluster.complete(r.Context(), raw); err != nil {
+	if err := h.cluster.fetchParts(r.Context(), raw); err != nil {
 		return withCode(err, errs.NotFound, http.StatusBadRequest, "MANIFEST_BLOB_UNKNOWN")
 	}
 	if err := h.store.put(raw, digest); err != nil {
@@ -217,14 +239,15 @@ func (h *handler) putManifest(r *request) error {
 		}
 	}
 	if err := h.cluster.copy(r.Context(), digest, name); err != nil && !errs.Is(err, errs.NotFound) {
-		h.logger.Warn("only this machine has a pushed image: it cannot be copied to another runner", "repository", r.repository, "digest", digest, "error", err)
+		h.logger.Warn("only this machine has a pushed image: it cannot be copied to another runner",
+			"repository", r.repository, "digest", digest, "error", err)
 	}
 	r.created("manifests", digest)
 	return nil
 }
 
-// getBlob sends a blob. A HEAD request asks whether a blob must be pushed: it must if it is only in
-// another registry, since that may lose it.
+// getBlob sends a blob. With a HEAD request an engine asks whether it must push the blob. Only this registry's store
+// counts for that question, because another registry may lose its copy.
 func (h *handler) getBlob(r *request) error {
 	digest, err := parseDigest(r.reference)
 	if err != nil {

@@ -30,16 +30,16 @@ import (
 
 // Config configures a registry.
 type Config struct {
-	Addr   string // host:port; default: registry.LoopbackAddr
-	Dir    string // for the images; made if it is missing
+	Addr   string // the host:port to listen on; the default is registry.LoopbackAddr
+	Dir    string // the directory for the images, which is created if it is missing
 	Conn   grpc.ClientConnInterface
 	Logger hclog.Logger
-	Engine Engine // that pulls from the registry; nil: its images stay
-	// Unused is the time after which images that no deployment uses are deleted; 7 days.
+	Engine Engine // the engine that pulls from the registry; if it is nil, no images are removed from an engine
+	// Unused is the time after which images that no deployment uses are deleted. The default is 7 days.
 	Unused time.Duration
 }
 
-// Engine is a Docker engine. engine.Images is one.
+// Engine is what the registry needs of a Docker engine. engine.Images implements it.
 type Engine interface {
 	RemovePulled(ctx context.Context, from string, keep func(digest string) bool) error
 }
@@ -49,8 +49,8 @@ const (
 	headerTimeout = 10 * time.Second
 	idleTimeout   = time.Minute
 
-	// A stream that answers requests for a copy is busy for long. Copies need blobs from other
-	// registries, so they must not use up the streams for those.
+	// A registry answers other registries on two kinds of streams. A copy keeps its stream busy for long, and needs
+	// blobs from other registries, so copies must not use up the streams for blobs.
 	blobStreams = 8
 	copyStreams = 2
 )
@@ -71,7 +71,8 @@ func New(cfg Config) (*Registry, error) {
 	}
 	listener, err := net.Listen("tcp", cfg.Addr)
 	if err != nil {
-		return nil, errs.New(errs.Unavailable, "serve images to the Docker engine: %w: stop the other program that uses this address, such as a second runner", err)
+		return nil, errs.New(errs.Unavailable, "serve images to the Docker engine: %w: "+
+			"stop the other program that uses this address, such as a second runner", err)
 	}
 	store, err := openStore(cfg.Dir)
 	if err != nil {
@@ -87,8 +88,12 @@ func (r *Registry) Addr() string { return r.listener.Addr().String() }
 func (r *Registry) Run(ctx context.Context) error {
 	running, cancel := context.WithCancel(ctx)
 	c := &cluster{
-		registry: ids.New(), api: imagepb.NewImageServiceClient(r.cfg.Conn), store: r.store, logger: r.cfg.Logger,
-		ctx: running, downloads: map[v1.Hash]*download{},
+		registryID: ids.New(),
+		api:        imagepb.NewImageServiceClient(r.cfg.Conn),
+		store:      r.store,
+		logger:     r.cfg.Logger,
+		ctx:        running,
+		downloads:  map[v1.Hash]*download{},
 	}
 	defer c.tasks.Wait()
 	defer cancel()
@@ -97,7 +102,8 @@ func (r *Registry) Run(ctx context.Context) error {
 		func(ctx context.Context) error { return r.prune(ctx, c) },
 	}
 	for i := range blobStreams + copyStreams {
-		parts = append(parts, func(ctx context.Context) error { return c.provide(ctx, i < copyStreams) })
+		forCopies := i < copyStreams
+		parts = append(parts, func(ctx context.Context) error { return c.provide(ctx, forCopies) })
 	}
 	err := task.Run(running, parts...)
 	if ctx.Err() != nil {
@@ -114,11 +120,12 @@ func (r *Registry) serve(ctx context.Context, c *cluster) error {
 		IdleTimeout:       idleTimeout,
 		ErrorLog:          r.cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
-	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
+	stopWatching := context.AfterFunc(ctx, func() { _ = server.Close() })
+	defer stopWatching()
 	return server.Serve(connlimit.Listen(r.listener, server, maxConns))
 }
 
-// openStore makes the folders, and removes what was not complete when the program ended.
+// openStore makes the folders, and removes the drafts that an earlier run of the program has left.
 func openStore(dir string) (*store, error) {
 	s := &store{dir: dir}
 	err := os.RemoveAll(s.path(drafts))

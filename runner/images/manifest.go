@@ -26,19 +26,24 @@ func parseManifest(raw []byte) (*manifest, error) {
 	if err := json.Unmarshal(raw, m); err != nil {
 		return nil, errs.New(errs.Invalid, "read a manifest: %w", err)
 	}
-	if m.SchemaVersion != 2 || m.Config == nil && m.Manifests == nil {
+	isImage := m.Config != nil
+	isIndex := m.Manifests != nil
+	if m.SchemaVersion != 2 || (!isImage && !isIndex) {
 		return nil, errs.New(errs.Invalid, "this is no manifest of schema version 2")
 	}
-	if m.MediaType == "" { // optional in those of OCI
-		if m.MediaType = types.OCIManifestSchema1; m.Config == nil {
-			m.MediaType = types.OCIImageIndex
+	// In OCI's manifests the media type is optional.
+	if m.MediaType == "" {
+		m.MediaType = types.OCIImageIndex
+		if isImage {
+			m.MediaType = types.OCIManifestSchema1
 		}
 	}
 	return m, nil
 }
 
-// needs returns what belongs to the image. Layers that may not be distributed are not in registries.
-func (m *manifest) needs() []v1.Descriptor {
+// parts returns the blobs that the manifest refers to. It leaves out layers that may not be distributed, because no
+// registry has them.
+func (m *manifest) parts() []v1.Descriptor {
 	var list []v1.Descriptor
 	if m.Config != nil {
 		list = append(list, *m.Config)
@@ -60,35 +65,45 @@ func readManifest(content io.Reader) ([]byte, error) {
 	return raw, err
 }
 
-// walk calls visit once for each blob that belongs to an image. Read returns a manifest that has
-// been visited, or nil to leave it out.
+// walk calls visit once for each blob that belongs to an image. For each manifest in an index it calls read after
+// visit, and goes on with that manifest's blobs. Read may return nil to leave these blobs out.
 func walk(raw []byte, visit func(v1.Hash) error, read func(v1.Hash) ([]byte, error)) error {
 	seen := map[v1.Hash]bool{}
-	var waiting []v1.Hash // manifests in an index
-	for {
+	var queue []v1.Hash // the manifests that have been visited and not read yet
+	visitParts := func(raw []byte) error {
 		m, err := parseManifest(raw)
 		if err != nil {
 			return err
 		}
-		for _, d := range m.needs() {
-			if seen[d.Digest] {
+		for _, part := range m.parts() {
+			if seen[part.Digest] {
 				continue
 			}
-			seen[d.Digest] = true
-			if err := visit(d.Digest); err != nil {
+			seen[part.Digest] = true
+			if err := visit(part.Digest); err != nil {
 				return err
 			}
-			if d.MediaType.IsImage() || d.MediaType.IsIndex() {
-				waiting = append(waiting, d.Digest)
+			if part.MediaType.IsImage() || part.MediaType.IsIndex() {
+				queue = append(queue, part.Digest)
 			}
 		}
-		for raw = nil; raw == nil; waiting = waiting[1:] {
-			if len(waiting) == 0 {
-				return nil
-			}
-			if raw, err = read(waiting[0]); err != nil {
-				return err
-			}
+		return nil
+	}
+	if err := visitParts(raw); err != nil {
+		return err
+	}
+	for len(queue) > 0 {
+		next, err := read(queue[0])
+		if err != nil {
+			return err
+		}
+		queue = queue[1:]
+		if next == nil {
+			continue
+		}
+		if err := visitParts(next); err != nil {
+			return err
 		}
 	}
+	return nil
 }

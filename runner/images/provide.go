@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	partSize = 64 << 10 // bytes
-	// copySign is the time between two signs that an image is still being copied.
-	copySign = 5 * time.Second
+	partSize = 64 << 10 // how many bytes of a blob one message has
+	// copyHeartbeat is the time between two messages that say that an image is still being copied.
+	copyHeartbeat = 5 * time.Second
 )
 
-// provide answers requests of other registries, one at a time, until ctx ends. Copies are whole
-// images that this registry is to fetch.
+// provide answers the requests of other registries, one at a time, until ctx ends. With copies, these are requests to
+// fetch a whole image. Otherwise they are requests to send a blob.
 func (c *cluster) provide(ctx context.Context, copies bool) error {
 	policy := resume.Policy{MinPause: retryMin, MaxPause: retryMax, Retry: func(err error) bool {
 		c.logger.Debug("offering images again after an interruption", "error", err)
@@ -31,26 +31,27 @@ func (c *cluster) provide(ctx context.Context, copies bool) error {
 	return nil
 }
 
-// answerAll answers the requests of one stream. It returns why that has ended.
+// answerAll answers the requests of one stream, and returns why the stream has ended.
 func (c *cluster) answerAll(ctx context.Context, copies bool, progress func()) error {
 	stream, err := c.api.Provide(ctx)
 	if err != nil {
 		return err
 	}
+	answer := c.sendBlob
+	if copies {
+		answer = c.copyHere
+	}
+	send := func(part *imagepb.Part) error { return stream.Send(&imagepb.Offer{Part: part}) }
 	// If Send fails, Recv returns the reason.
-	_ = stream.Send(&imagepb.Offer{Registry: c.registry, Copies: copies})
+	_ = stream.Send(&imagepb.Offer{Registry: c.registryID, Copies: copies})
 	for {
 		req, err := stream.Recv()
 		if err != nil {
 			return err
 		}
 		progress()
-		send := func(part *imagepb.Part) error { return stream.Send(&imagepb.Offer{Part: part}) }
-		answer := c.sendBlob
-		if copies {
-			answer = c.copyHere
-		}
-		_ = stream.Send(&imagepb.Offer{End: true, Error: errs.ToProto(answer(ctx, req, send))})
+		failure := answer(ctx, req, send)
+		_ = stream.Send(&imagepb.Offer{End: true, Error: errs.ToProto(failure)})
 	}
 }
 
@@ -73,8 +74,9 @@ func (c *cluster) sendBlob(_ context.Context, req *imagepb.Request, send func(*i
 		return err
 	}
 	offset := int64(req.GetOffset())
-	for content := io.NewSectionReader(file, offset, size-offset); ; {
-		data := make([]byte, partSize) // a sent message must not change
+	content := io.NewSectionReader(file, offset, size-offset)
+	for {
+		data := make([]byte, partSize) // A message must not change after it has been sent.
 		n, err := content.Read(data)
 		if errors.Is(err, io.EOF) {
 			return nil
@@ -104,13 +106,13 @@ func (c *cluster) copyHere(ctx context.Context, req *imagepb.Request, send func(
 	defer cancel()
 	done := make(chan error, 1)
 	working.Go(func() {
-		err := c.complete(ctx, manifest)
+		err := c.fetchParts(ctx, manifest)
 		if err == nil && req.GetName() != "" {
 			err = c.store.tag(req.GetName(), digest)
 		}
 		done <- err
 	})
-	tick := time.NewTicker(copySign)
+	tick := time.NewTicker(copyHeartbeat)
 	defer tick.Stop()
 	for {
 		if err := send(&imagepb.Part{}); err != nil {

@@ -13,7 +13,7 @@ import (
 
 const (
 	pruneEvery   = time.Hour
-	pruneTimeout = time.Minute // for the cluster to say what is in use
+	pruneTimeout = time.Minute // how long the cluster may take to say which images are in use
 )
 
 // prune regularly deletes images that are not used, in the registry and its engine, until ctx ends.
@@ -37,21 +37,25 @@ func (r *Registry) prune(ctx context.Context, c *cluster) error {
 	}
 }
 
-// pruneEngine removes what the engine has pulled and neither a deployment nor a container uses. It returns the digests of
-// such images, and removes only those that the last call has returned too: a new one may be about to get its container.
+// pruneEngine removes the images that the engine has pulled and that neither a deployment nor a container uses. It
+// returns the digests of such idle images, and removes only those that were idle at the last call too, because a new
+// image may be about to get its container.
 func (r *Registry) pruneEngine(ctx context.Context, used, wasIdle map[string]bool) (idle map[string]bool, err error) {
 	if r.cfg.Engine == nil {
 		return nil, nil
 	}
 	idle = map[string]bool{}
-	return idle, r.cfg.Engine.RemovePulled(ctx, r.Addr(), func(digest string) bool {
+	keep := func(digest string) bool {
 		idle[digest] = !used[digest]
 		return used[digest] || !wasIdle[digest]
-	})
+	}
+	err = r.cfg.Engine.RemovePulled(ctx, r.Addr(), keep)
+	return idle, err
 }
 
-// pruneOnce deletes what was last used before a time and belongs to no deployment. If the cluster
-// does not say what does, it deletes nothing. It returns the digests of the deployments' images, as far as it knows them.
+// pruneOnce deletes the files that were last used before a time and belong to no deployment. It deletes nothing if the
+// cluster does not say which images are in use. It returns the digests of the deployments' images, as far as it knows
+// them.
 func (c *cluster) pruneOnce(ctx context.Context, before time.Time) (used map[string]bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pruneTimeout)
 	defer cancel()
@@ -76,13 +80,15 @@ func (c *cluster) pruneOnce(ctx context.Context, before time.Time) (used map[str
 
 // deleteBefore deletes what was last used before a time.
 func (c *cluster) deleteBefore(before time.Time) error {
-	files, bytes := 0, int64(0)
+	var files int
+	var bytes int64
 	for _, dir := range []string{tags, blobs, drafts} {
-		err := c.each(dir, func(path string, info fs.FileInfo) error {
+		err := c.eachFile(dir, func(path string, info fs.FileInfo) error {
 			if !info.ModTime().Before(before) {
 				return nil
 			}
-			files, bytes = files+1, bytes+info.Size()
+			files++
+			bytes += info.Size()
 			return os.Remove(path)
 		})
 		if err != nil {
@@ -95,15 +101,17 @@ func (c *cluster) deleteBefore(before time.Time) error {
 	return nil
 }
 
-// touchTagged notes that the images of deployments are used: those that have their IDs as tags. It adds their digests to used.
+// touchTagged notes that the images are used whose tag is the ID of one of these deployments, and adds their digests to
+// used.
 func (c *cluster) touchTagged(deployments []string, used map[string]bool) error {
 	exists := map[string]bool{}
 	for _, id := range deployments {
 		exists[strings.ToLower(id)] = true
 	}
-	return c.each(tags, func(path string, _ fs.FileInfo) error {
+	return c.eachFile(tags, func(path string, _ fs.FileInfo) error {
 		digest, name, err := readTag(path)
-		if err != nil || !exists[strings.ToLower(name[strings.LastIndexByte(name, ':')+1:])] {
+		tag := name[strings.LastIndexByte(name, ':')+1:]
+		if err != nil || !exists[strings.ToLower(tag)] {
 			return nil
 		}
 		used[digest.String()] = true
@@ -111,8 +119,8 @@ func (c *cluster) touchTagged(deployments []string, used map[string]bool) error 
 	})
 }
 
-// each calls fn for the files in a folder of the store.
-func (c *cluster) each(dir string, fn func(path string, info fs.FileInfo) error) error {
+// eachFile calls fn for the files in a folder of the store.
+func (c *cluster) eachFile(dir string, fn func(path string, info fs.FileInfo) error) error {
 	entries, err := os.ReadDir(c.store.path(dir))
 	if err != nil {
 		return err
@@ -122,7 +130,8 @@ func (c *cluster) each(dir string, fn func(path string, info fs.FileInfo) error)
 		if err == nil {
 			err = fn(c.store.path(dir, entry.Name()), info)
 		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // it was completed or replaced
+		// A file that is gone was a draft that has been committed, or a tag that has been replaced.
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

@@ -26,11 +26,11 @@ const (
 	tags   = "tags"   // files with a digest and a name
 )
 
-// keepFree is how many bytes of the disk images never use: a server may need them for its log.
+// keepFree is how many bytes of the disk images never use, because a server may need them for its log.
 const keepFree = 1 << 30
 
-// store keeps blobs, that is layers, configurations and manifests, by their digest. The time at
-// which a file was modified is that at which it was last used.
+// store keeps blobs by their digest: layers, configurations and manifests. The modification time of a file says when it
+// was last used.
 type store struct{ dir string }
 
 func (s *store) path(elements ...string) string {
@@ -73,8 +73,9 @@ func (s *store) read(digest v1.Hash) ([]byte, error) {
 	return readManifest(file)
 }
 
-// draft makes an empty file for a blob. The caller keeps or removes it, and closes it.
-func (s *store) draft(name string) (*os.File, error) {
+// createDraft creates an empty file for a blob, whose name begins with the given name. The caller closes the file, and
+// commits or removes it.
+func (s *store) createDraft(name string) (*os.File, error) {
 	file, err := os.CreateTemp(s.path(drafts), name)
 	if err != nil {
 		return nil, errs.New(errs.Internal, "store a part of an image: %w", err)
@@ -82,13 +83,13 @@ func (s *store) draft(name string) (*os.File, error) {
 	return file, nil
 }
 
-// writer returns what adds content to a draft.
+// writer returns a writer that adds content to a draft, and fails before the disk is full.
 func (s *store) writer(draft *os.File) io.Writer {
 	return &bulk.Writer{File: draft, KeepFree: keepFree}
 }
 
-// keep makes a draft a blob if it has the digest. Nobody may write to it any more.
-func (s *store) keep(draft string, digest v1.Hash) error {
+// commitDraft makes a draft a blob if its content has the digest. Nobody may write to the draft any more.
+func (s *store) commitDraft(draft string, digest v1.Hash) error {
 	file, err := os.Open(draft)
 	if err != nil {
 		return errs.New(errs.Internal, "store %s: %w", digest, err)
@@ -121,12 +122,12 @@ func (s *store) put(content []byte, digest v1.Hash) error {
 	return nil
 }
 
-// touchImage notes that an image is used, with what is here of it.
+// touchImage notes that an image is used, and so are those of its blobs that this store has.
 func (s *store) touchImage(digest v1.Hash) error {
 	read := func(digest v1.Hash) ([]byte, error) {
 		raw, err := s.read(digest)
 		if errs.Is(err, errs.NotFound) {
-			return nil, nil // engines pull only the image for their architecture
+			return nil, nil // Engines pull only the image for their own architecture.
 		}
 		return raw, err
 	}
@@ -142,7 +143,8 @@ func (s *store) touchImage(digest v1.Hash) error {
 	}, read)
 }
 
-// tagFile returns the file of a name, "repository:tag". Names can be longer than those of files.
+// tagFile returns the file for a name of the form "repository:tag". The file is named after a hash, because the name
+// can be too long for a file.
 func (s *store) tagFile(name string) string {
 	sum := sha256.Sum256([]byte(name))
 	return s.path(tags, hex.EncodeToString(sum[:]))
@@ -160,7 +162,8 @@ func (s *store) tag(name string, digest v1.Hash) error {
 func (s *store) tagged(name string) (v1.Hash, error) {
 	digest, _, err := readTag(s.tagFile(name))
 	if errors.Is(err, fs.ErrNotExist) {
-		return digest, errs.New(errs.NotFound, "this registry does not have %s: use the digest for an image of another machine", name)
+		return digest, errs.New(errs.NotFound,
+			"this registry does not have %s: use the digest for an image of another machine", name)
 	}
 	return digest, err
 }
@@ -175,8 +178,10 @@ func (s *store) listTags(repository string) ([]string, error) {
 	for _, entry := range entries {
 		path := s.path(tags, entry.Name())
 		_, name, err := readTag(path)
-		// Other files are tags that are being written or deleted.
-		if tag, ok := strings.CutPrefix(name, repository+":"); ok && err == nil && path == s.tagFile(name) {
+		if err != nil || path != s.tagFile(name) {
+			continue // The file is a tag that is being written or deleted.
+		}
+		if tag, ok := strings.CutPrefix(name, repository+":"); ok {
 			list = append(list, tag)
 		}
 	}

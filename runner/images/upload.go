@@ -16,9 +16,11 @@ import (
 	"waypoint/errs"
 )
 
-const uploadPrefix = "upload-" // of the drafts that engines send
+// uploadPrefix begins the names of the drafts that engines send.
+const uploadPrefix = "upload-"
 
-var noTime time.Time // of blobs, which never change
+// noTime is the modification time of blobs, which never change.
+var noTime time.Time
 
 // created answers that a manifest or blob has been stored.
 func (r *request) created(kind string, digest v1.Hash) {
@@ -27,15 +29,15 @@ func (r *request) created(kind string, digest v1.Hash) {
 	r.w.WriteHeader(http.StatusCreated)
 }
 
-// startUpload answers with the address for a blob, or that the blob need not be sent. With a digest,
-// the request has the whole blob.
+// startUpload answers with the address to which a blob can be sent, or says that the blob need not be sent. A request
+// with a digest has the whole blob in its body.
 func (h *handler) startUpload(r *request) error {
 	query := r.URL.Query()
 	if mount, err := parseDigest(query.Get("mount")); err == nil && h.store.touch(mount) == nil {
 		r.created("blobs", mount)
 		return nil
 	}
-	file, err := h.store.draft(uploadPrefix)
+	file, err := h.store.createDraft(uploadPrefix)
 	if err != nil {
 		return err
 	}
@@ -44,7 +46,7 @@ func (h *handler) startUpload(r *request) error {
 	}
 	r.reference = strings.TrimPrefix(filepath.Base(file.Name()), uploadPrefix)
 	if query.Has("digest") {
-		defer os.Remove(file.Name()) // fails if it was kept
+		defer os.Remove(file.Name()) // This fails once the draft has been committed.
 		return h.finishUpload(r)
 	}
 	r.continuesAt(0)
@@ -60,20 +62,22 @@ func (r *request) continuesAt(size int64) {
 	header.Set("Range", fmt.Sprintf("0-%d", max(0, size-1)))
 }
 
-// withUpload calls fn with the file of an upload, which no other request uses meanwhile, and its size.
+// withUpload calls fn with the file of an upload and the file's size. No other request uses the upload in the meantime.
 func (h *handler) withUpload(r *request, fn func(file *os.File, size int64) error) error {
 	if _, used := h.uploads.LoadOrStore(r.reference, true); used {
-		return &codedError{errs.New(errs.Invalid, "another request uses this upload: start a new one"), http.StatusBadRequest, "BLOB_UPLOAD_INVALID"}
+		err := errs.New(errs.Invalid, "another request uses this upload: start a new one")
+		return &codedError{err, http.StatusBadRequest, "BLOB_UPLOAD_INVALID"}
 	}
 	defer h.uploads.Delete(r.reference)
 	file, err := os.OpenFile(h.store.path(drafts, uploadPrefix+r.reference), os.O_WRONLY|os.O_APPEND, 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		return &codedError{errs.New(errs.NotFound, "this upload has ended: start a new one"), http.StatusNotFound, "BLOB_UPLOAD_UNKNOWN"}
+		err := errs.New(errs.NotFound, "this upload has ended: start a new one")
+		return &codedError{err, http.StatusNotFound, "BLOB_UPLOAD_UNKNOWN"}
 	}
 	if err != nil {
 		return errs.New(errs.Internal, "continue an upload: %w", err)
 	}
-	defer file.Close() // keep reads and syncs what was written
+	defer file.Close() // Its error does not matter, because commitDraft reads and syncs what was written.
 	size, err := file.Seek(0, io.SeekEnd)
 	if err != nil {
 		return errs.New(errs.Internal, "continue an upload: %w", err)
@@ -90,15 +94,15 @@ func (h *handler) receive(r *request, fn func(path string, size int64) error) er
 		}
 		n, err := io.Copy(h.store.writer(file), r.Body)
 		if err != nil {
-			return interrupted(err)
+			return uploadError(err)
 		}
 		return fn(file.Name(), size+n)
 	})
 }
 
-// interrupted returns the error of storing the body of a request. If it has no kind and is not that
-// of a file, the client has gone.
-func interrupted(err error) error {
+// uploadError classifies an error that has occurred while the body of a request was stored. An error that has no kind
+// and is not about a file means that the client has gone.
+func uploadError(err error) error {
 	var file *fs.PathError
 	if errs.Is(err, errs.Internal) && !errors.As(err, &file) {
 		return errs.New(errs.Canceled, "receive a part of an image: %w", err)
@@ -108,8 +112,12 @@ func interrupted(err error) error {
 
 // checkRange refuses a part that does not begin where the upload ends.
 func checkRange(header string, size int64) error {
+	if header == "" {
+		return nil
+	}
 	var first, last int64
-	if _, err := fmt.Sscanf(header, "%d-%d", &first, &last); header != "" && (err != nil || first != size) {
+	_, err := fmt.Sscanf(header, "%d-%d", &first, &last)
+	if err != nil || first != size {
 		return errs.New(errs.Invalid, "the upload continues at byte %d, not with %q", size, header)
 	}
 	return nil
@@ -148,7 +156,7 @@ func (h *handler) finishUpload(r *request) error {
 		return err
 	}
 	return h.receive(r, func(path string, _ int64) error {
-		if err := h.store.keep(path, digest); err != nil {
+		if err := h.store.commitDraft(path, digest); err != nil {
 			return errors.Join(err, os.Remove(path))
 		}
 		r.created("blobs", digest)
