@@ -126,7 +126,8 @@ test_backups() {
 	trap 'kill -QUIT $(jobs -p) 2>/dev/null || true; wait || true; rm -rf $volume/test' EXIT
 	mkdir --mode=700 $dir
 	pgbackrest restore --pg1-path=$dir/data --archive-mode=off --lock-path=$dir/lock
-	postgres -D $dir/data -c listen_addresses= -c unix_socket_directories=$dir -c hba_file=$dir/data/pg_hba.conf -c ident_file=$dir/data/pg_ident.conf \
+	# The port is part of the socket's name, and the backup has the port from before the database took another one's place.
+	postgres -D $dir/data -p "$PGPORT" -c listen_addresses= -c unix_socket_directories=$dir -c hba_file=$dir/data/pg_hba.conf -c ident_file=$dir/data/pg_ident.conf \
 		-c hot_standby=off -c synchronous_standby_names= -c shared_buffers=32MB -c fsync=off -c max_logical_replication_workers=0 2>$dir/log &
 	server=$!
 	until pg_isready --quiet --host=$dir; do
