@@ -15,30 +15,33 @@ import (
 // keptArtifacts is how many artifacts a host keeps of jobs whose folders are removed.
 const keptArtifacts = 10
 
-// keep moves a built file or directory out of the job's folder if that will be removed, so that
-// a later job can deploy it.
-func (f *projectFolder) keep(artifact *plugin.Artifact, build string) error {
-	path := artifact.Values["path"]
-	if f.temp == nil || path != f.temp.Path && !strings.HasPrefix(path, f.temp.Path+string(filepath.Separator)) {
+// keepArtifact copies a built file or directory out of the job's folder if that folder will be removed, so that a later
+// job can deploy the artifact.
+func (f *projectFolder) keepArtifact(artifact *plugin.Artifact, buildID string) error {
+	if f.temp == nil {
 		return nil
 	}
-	state, err := local.DefaultStateDir()
+	path := artifact.Values["path"]
+	inFolder := path == f.temp.Path || strings.HasPrefix(path, f.temp.Path+string(filepath.Separator))
+	if !inFolder {
+		return nil
+	}
+	artifacts, err := stateDir("artifacts")
 	if err != nil {
 		return err
 	}
-	all := filepath.Join(filepath.Dir(state), "artifacts")
-	to := filepath.Join(all, build, filepath.Base(path))
-	if err := local.CopyArtifact(path, to); err != nil {
+	kept := filepath.Join(artifacts, buildID, filepath.Base(path))
+	if err := local.CopyArtifact(path, kept); err != nil {
 		return errs.New(errs.Internal, "keep the build's output: %w", err)
 	}
 	if artifact.Description == path {
-		artifact.Description = to
+		artifact.Description = kept
 	}
-	artifact.Values["path"] = to
-	return pruneArtifacts(all)
+	artifact.Values["path"] = kept
+	return pruneArtifacts(artifacts)
 }
 
-// pruneArtifacts removes all but the newest. Their names, the IDs of builds, begin with the time.
+// pruneArtifacts removes all but the newest artifacts. Their names are the IDs of builds, which begin with the time.
 func pruneArtifacts(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

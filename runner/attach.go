@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	outputChunk    = 31 << 10 // bytes of output per message
+	outputChunk    = 31 << 10 // how many bytes of output one message has at most
 	welcomeTimeout = 10 * time.Second
-	renewDefault   = 5 * time.Second
-	maxRenewals    = 32 // number of pending renewals that a stream remembers
+	renewDefault   = 5 * time.Second // the longest time between two renewals
+	maxRenewals    = 32              // how many unanswered renewals a stream remembers
 )
 
 type (
@@ -23,20 +23,29 @@ type (
 	attachStream = attach.Stream[runnerpb.Up, runnerpb.Down]
 )
 
-// newAttachClient returns the client for the runner's streams. They do not overlap, because a
-// hello must list all attempts, and the old stream could bring another. Attempts run with ctx.
+// newAttachClient returns the client for the runner's streams. Attempts run with ctx. A new stream is opened only after
+// the old stream has ended, because its hello must list all attempts, and the old stream could bring another attempt.
 func (r *Runner) newAttachClient(ctx context.Context) *attachClient {
 	c := r.config
 	return &attachClient{
-		Cluster: c.Client, Open: runnerpb.NewRunnerServiceClient(c.Client.Conn()).Session, WelcomeTimeout: welcomeTimeout,
-		Ping: &runnerpb.Up{Kind: &runnerpb.Up_Ping{Ping: true}}, PingInterval: protocol.RunnerPing,
+		Cluster:        c.Client,
+		Open:           runnerpb.NewRunnerServiceClient(c.Client.Conn()).Session,
+		WelcomeTimeout: welcomeTimeout,
+		Ping:           &runnerpb.Up{Kind: &runnerpb.Up_Ping{Ping: true}},
+		PingInterval:   protocol.RunnerPing,
 		NewHandler: func(s *attachStream) attach.Handler[runnerpb.Up, runnerpb.Down] {
-			return &attachment{runner: r, running: ctx, stream: s, sent: map[attemptKey]*sent{}, renewals: map[uint64]time.Time{}}
+			return &attachment{
+				runner:   r,
+				running:  ctx,
+				stream:   s,
+				sent:     map[attemptKey]*sentState{},
+				renewals: map[uint64]time.Time{},
+			}
 		},
-		Permanent: permanent,
+		Permanent: isPermanent,
 		OnError:   func(err error) { c.Logger.Warn("lost the connection to the cluster, retrying", "error", err) },
 		OnAttach: func(s *attachStream, _ bool) {
-			r.once.Do(func() { close(r.attached) })
+			r.attachOnce.Do(func() { close(r.attached) })
 			c.Logger.Info("connected to the cluster", "runner", r.id, "node", s.Node, "generation", s.Generation)
 		},
 	}
@@ -45,36 +54,43 @@ func (r *Runner) newAttachClient(ctx context.Context) *attachClient {
 // attachment is the attach.Handler of one stream.
 type attachment struct {
 	runner  *Runner
-	running context.Context // of attempts, which outlive the stream
+	running context.Context // the context of attempts, which outlive the stream
 	stream  *attachStream
-	sent    map[attemptKey]*sent // after the welcome, only Send uses it
+	sent    map[attemptKey]*sentState // needs no lock, because only Send uses it after the welcome
 
 	mu       sync.Mutex
-	renewals map[uint64]time.Time // when each pending renewal was sent
-	renewID  uint64
+	renewals map[uint64]time.Time // when each unanswered renewal was sent, by its ID
+	renewID  uint64               // the ID of the last renewal
 }
 
-// sent tracks what a stream has sent of an attempt.
-type sent struct {
-	offset uint64
-	stages []int // versions of the stages
-	finish bool
+// sentState is what a stream has sent of an attempt.
+type sentState struct {
+	offset uint64 // the position in the attempt's output up to which the node has it
+	stages []int  // for each stage, the version that was sent last
+	finish bool   // the attempt's result has been sent
 }
 
 // Hello describes the runner and lists its attempts.
 func (s *attachment) Hello() *runnerpb.Up {
 	c := s.runner.config
 	hello := &runnerpb.Hello{Runner: &runnerpb.Runner{
-		Id: s.runner.id, Name: c.Name, Local: c.Local, Host: c.Host, Labels: c.Labels,
-		Slots: uint32(c.Slots), Generation: s.stream.Generation, Build: version.Build(), SwarmRole: s.runner.swarm.currentRole(),
+		Id:         s.runner.id,
+		Name:       c.Name,
+		Local:      c.Local,
+		Host:       c.Host,
+		Labels:     c.Labels,
+		Slots:      uint32(c.Slots),
+		Generation: s.stream.Generation,
+		Build:      version.Build(),
+		SwarmRole:  s.runner.swarm.currentRole(),
 	}}
-	for _, a := range s.runner.current() {
+	for _, a := range s.runner.currentAttempts() {
 		hello.Work = append(hello.Work, &runnerpb.Work{Fence: a.key.fence(), OutputBytes: a.buf.Total()})
 	}
 	return &runnerpb.Up{Kind: &runnerpb.Up_Hello{Hello: hello}}
 }
 
-// Welcome notes how much output the node has.
+// Welcome notes the servers' addresses, and how much of each attempt's output the node has already.
 func (s *attachment) Welcome(down *runnerpb.Down) (servers []string, ok bool) {
 	welcome := down.GetWelcome()
 	if welcome == nil {
@@ -82,7 +98,7 @@ func (s *attachment) Welcome(down *runnerpb.Down) (servers []string, ok bool) {
 	}
 	s.runner.servers.Store(&welcome.ServerAddrs)
 	for _, resume := range welcome.GetResume() {
-		s.sent[keyOf(resume.GetFence())] = &sent{offset: resume.GetOutputOffset()}
+		s.sent[keyOf(resume.GetFence())] = &sentState{offset: resume.GetOutputOffset()}
 	}
 	return welcome.GetServerAddrs(), true
 }
@@ -113,6 +129,8 @@ func (s *attachment) Receive(down *runnerpb.Down) {
 	}
 }
 
+// renewed handles the answer to a renewal: it extends the leases that the cluster has renewed, and stops the attempts
+// whose renewal it has refused.
 func (s *attachment) renewed(answer *runnerpb.Renewed) {
 	s.mu.Lock()
 	at, known := s.renewals[answer.GetId()]
@@ -137,17 +155,18 @@ func (s *attachment) renewed(answer *runnerpb.Renewed) {
 func (s *attachment) Send(ctx context.Context) error {
 	renew := time.NewTimer(0)
 	defer renew.Stop()
-	renewed := map[attemptKey]bool{} // attempts that this stream has renewed at least once
+	renewed := map[attemptKey]bool{} // the attempts that this stream has renewed at least once
 	for {
 		more, err := s.flush()
 		if err != nil {
 			return err
 		}
-		if s.unrenewed(renewed) {
+		if s.hasUnrenewed(renewed) {
 			renew.Reset(0)
 		}
 		if more {
-			s.runner.signal() // not in a loop here: a flood of output must not delay renewals
+			// The rest is sent in the next round, because a flood of output must not delay renewals.
+			s.runner.signal()
 		}
 		select {
 		case <-ctx.Done():
@@ -167,9 +186,9 @@ func (s *attachment) Send(ctx context.Context) error {
 	}
 }
 
-// unrenewed reports whether there is an attempt that this stream has not renewed.
-func (s *attachment) unrenewed(renewed map[attemptKey]bool) bool {
-	for _, a := range s.runner.current() {
+// hasUnrenewed reports whether there is an attempt that this stream has not renewed.
+func (s *attachment) hasUnrenewed(renewed map[attemptKey]bool) bool {
+	for _, a := range s.runner.currentAttempts() {
 		if !renewed[a.key] {
 			return true
 		}
@@ -182,7 +201,7 @@ func (s *attachment) renew(renewed map[attemptKey]bool) (time.Duration, error) {
 	interval := renewDefault
 	request := &runnerpb.Renew{}
 	clear(renewed)
-	for _, a := range s.runner.current() {
+	for _, a := range s.runner.currentAttempts() {
 		request.Fences = append(request.Fences, a.key.fence())
 		interval = min(interval, a.renewInterval())
 		renewed[a.key] = true
@@ -204,10 +223,10 @@ func (s *attachment) renew(renewed map[attemptKey]bool) (time.Duration, error) {
 	return interval, s.stream.Send(&runnerpb.Up{Kind: &runnerpb.Up_Renew{Renew: request}})
 }
 
-// flush sends new stages, output and results. It sends at most one chunk of output per
-// attempt; more means that there may be another.
+// flush sends new stages, output and results. It sends at most one chunk of output for each attempt, and reports
+// whether more output may be waiting.
 func (s *attachment) flush() (more bool, err error) {
-	for _, a := range s.runner.current() {
+	for _, a := range s.runner.currentAttempts() {
 		again, err := s.flushAttempt(a)
 		if err != nil {
 			return false, err
@@ -217,36 +236,36 @@ func (s *attachment) flush() (more bool, err error) {
 	return more, nil
 }
 
+// flushAttempt is flush for one attempt. The result is sent only after all output.
 func (s *attachment) flushAttempt(a *attempt) (more bool, err error) {
-	done := s.sent[a.key]
-	if done == nil {
-		done = &sent{}
-		s.sent[a.key] = done
+	sent := s.sent[a.key]
+	if sent == nil {
+		sent = &sentState{}
+		s.sent[a.key] = sent
 	}
 	stages, finish := a.progress()
 	for i, stage := range stages {
-		if i == len(done.stages) {
-			done.stages = append(done.stages, 0)
+		if i == len(sent.stages) {
+			sent.stages = append(sent.stages, 0)
 		}
-		if done.stages[i] == stage.version {
+		if sent.stages[i] == stage.version {
 			continue
 		}
-		if err := s.stream.Send(&runnerpb.Up{Kind: &runnerpb.Up_Stage{
-			Stage: &runnerpb.Stage{Fence: a.key.fence(), Stage: stage.Stage},
-		}}); err != nil {
+		update := &runnerpb.Stage{Fence: a.key.fence(), Stage: stage.Stage}
+		if err := s.stream.Send(&runnerpb.Up{Kind: &runnerpb.Up_Stage{Stage: update}}); err != nil {
 			return false, err
 		}
-		done.stages[i] = stage.version
+		sent.stages[i] = stage.version
 	}
-	if data, at, _, _ := a.buf.ReadFrom(done.offset, outputChunk); len(data) > 0 {
-		done.offset = at + uint64(len(data))
-		return true, s.stream.Send(&runnerpb.Up{Kind: &runnerpb.Up_Output{
-			Output: &runnerpb.Output{Fence: a.key.fence(), Offset: at, Data: data},
-		}})
+	data, offset, _, _ := a.buf.ReadFrom(sent.offset, outputChunk)
+	if len(data) > 0 {
+		sent.offset = offset + uint64(len(data))
+		output := &runnerpb.Output{Fence: a.key.fence(), Offset: offset, Data: data}
+		return true, s.stream.Send(&runnerpb.Up{Kind: &runnerpb.Up_Output{Output: output}})
 	}
-	if finish == nil || done.finish {
+	if finish == nil || sent.finish {
 		return false, nil
 	}
-	done.finish = true
+	sent.finish = true
 	return false, s.stream.Send(&runnerpb.Up{Kind: &runnerpb.Up_Finish{Finish: finish}})
 }

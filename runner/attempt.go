@@ -36,35 +36,36 @@ func (k attemptKey) fence() *deploymentpb.Fence {
 	return &deploymentpb.Fence{JobId: k.job, Attempt: k.attempt}
 }
 
-// attempt is an attempt to run a job, from its assignment until the cluster has recorded
-// its end. It is the io.Writer for its output.
+// attempt is an attempt to run a job, from its assignment until the cluster has recorded its end. It is also the
+// io.Writer for the job's output.
 type attempt struct {
 	runner *Runner
 	key    attemptKey
 	job    *jobpb.Job
 	lease  time.Duration
-	margin time.Duration
-	buf    *headtail.Buffer
+	margin time.Duration     // how long before the end of its lease the attempt stops
+	buf    *headtail.Buffer  // has the beginning and the end of the output
 	output *redact.Writer    // writes to buf, without the secrets of the job
-	stored map[string]string // the project's values for the variables of its file
-	token  string            // for the calls of the job
+	stored map[string]string // the values that the cluster has for the variables of the project file
+	token  string            // the token for the calls of the job
 	git    *gitpb.Source     // the project's repository, if the job is built from it
 	cancel context.CancelCauseFunc
 
-	registration *runnerpb.Registration // nil from a node of release 0.1
+	// registration is what the cluster knew about the project at the assignment. A node of release 0.1 sends none.
+	registration *runnerpb.Registration
 
 	mu          sync.Mutex
-	confirmed   chan struct{} // closed by the first renewal
+	confirmed   chan struct{} // is closed by the first renewal
 	isConfirmed bool          // confirmed is closed
-	expires     time.Time     // end of the lease minus margin, by this machine's clock
+	expires     time.Time     // the end of the lease minus the margin, by this machine's clock
 	stages      []stageState
-	finish      *runnerpb.Finish // set when the attempt has ended
+	finish      *runnerpb.Finish // is set when the attempt has ended
 }
 
 // stageState is the latest state of a stage.
 type stageState struct {
 	*jobpb.Stage
-	version int
+	version int // counts the stage's changes, so that a stream knows what it has sent
 }
 
 func newAttempt(r *Runner, assign *runnerpb.Assign) *attempt {
@@ -73,19 +74,24 @@ func newAttempt(r *Runner, assign *runnerpb.Assign) *attempt {
 	if lease <= 0 {
 		lease = protocol.JobLease
 	}
-	a := &attempt{
-		runner: r, job: job, key: attemptKey{job.GetId(), job.GetAttempt()},
-		lease: lease, margin: lease / (protocol.JobLease / time.Second) * (protocol.JobLeaseMargin / time.Second),
-		buf:          headtail.New(maxOutput),
+	// The margin is the same share of any lease. The constants are in seconds here, so that the product fits.
+	margin := lease / (protocol.JobLease / time.Second) * (protocol.JobLeaseMargin / time.Second)
+	buf := headtail.New(maxOutput)
+	return &attempt{
+		runner:       r,
+		key:          attemptKey{job.GetId(), job.GetAttempt()},
+		job:          job,
+		lease:        lease,
+		margin:       margin,
+		buf:          buf,
+		output:       redact.New(buf),
 		stored:       assign.GetProjectVariables(),
 		token:        assign.GetToken(),
 		git:          assign.GetGit(),
 		registration: assign.GetRegistration(),
 		confirmed:    make(chan struct{}),
+		expires:      time.Now().Add(lease - margin),
 	}
-	a.output = redact.New(a.buf)
-	a.expires = time.Now().Add(a.lease - a.margin)
-	return a
 }
 
 // renewInterval returns the time between renewals of the lease.
@@ -151,38 +157,45 @@ func (a *attempt) enforceLease(ctx context.Context) {
 	}
 }
 
-// end reports the result of the attempt. It reports nothing if the attempt is stale or
-// its lease expired, because the cluster handles these cases itself.
+// end reports the result of the attempt. It reports nothing if the attempt is stale or its lease has expired, because
+// the cluster handles these cases itself.
 func (a *attempt) end(ctx context.Context, err error) {
-	_ = a.output.Flush() // the buffer never fails
+	_ = a.output.Flush() // Writing to the buffer never fails.
 	a.buf.Close()
+	logger := a.runner.config.Logger
 	cause := context.Cause(ctx)
-	another := errors.Is(cause, errStopped) && a.job.GetSpec().GetLost() != nil // runner will do it once the lease has expired
-	if errors.Is(cause, errLeaseLost) || errors.Is(cause, errStale) || another {
-		a.runner.config.Logger.Warn("abandoned an attempt", "job", a.key.job, "attempt", a.key.attempt, "cause", cause)
+	// A job that cleans up after a lost runner must not fail because this runner stops too. Another runner gets the job
+	// once the lease has expired.
+	leftToOthers := errors.Is(cause, errStopped) && a.job.GetSpec().GetLost() != nil
+	if errors.Is(cause, errLeaseLost) || errors.Is(cause, errStale) || leftToOthers {
+		logger.Warn("abandoned an attempt", "job", a.key.job, "attempt", a.key.attempt, "cause", cause)
 		a.runner.forget(a.key)
 		return
 	}
-	finish := &runnerpb.Finish{Fence: a.key.fence(), State: jobpb.State_STATE_SUCCEEDED}
+	finish := &runnerpb.Finish{Fence: a.key.fence()}
 	switch {
 	case err == nil:
+		finish.State = jobpb.State_STATE_SUCCEEDED
 	case errors.Is(cause, errCanceled):
-		finish.State, finish.Error = jobpb.State_STATE_CANCELED, cause.Error()
+		finish.State = jobpb.State_STATE_CANCELED
+		finish.Error = cause.Error()
 	case errors.Is(cause, errStopped):
-		finish.State, finish.Error = jobpb.State_STATE_FAILED, cause.Error()
+		finish.State = jobpb.State_STATE_FAILED
+		finish.Error = cause.Error()
 	default:
-		finish.State, finish.Error = jobpb.State_STATE_FAILED, text(a.output.Text(err.Error()))
+		finish.State = jobpb.State_STATE_FAILED
+		finish.Error = recordText(a.output.Text(err.Error()))
 	}
-	a.pack(finish)
+	a.packOutput(finish)
 	a.mu.Lock()
 	a.finish = finish
 	a.mu.Unlock()
-	a.runner.config.Logger.Info("job ended", "job", a.key.job, "attempt", a.key.attempt, "state", finish.GetState())
+	logger.Info("job ended", "job", a.key.job, "attempt", a.key.attempt, "state", finish.GetState())
 	a.runner.signal()
 }
 
-// pack compresses the output into finish, and truncates it until it fits.
-func (a *attempt) pack(finish *runnerpb.Finish) {
+// packOutput compresses the output into finish. It truncates the output until the result fits into a log entry.
+func (a *attempt) packOutput(finish *runnerpb.Finish) {
 	finish.OutputBytes = a.buf.Total()
 	if finish.OutputBytes == 0 {
 		return
@@ -195,9 +208,10 @@ func (a *attempt) pack(finish *runnerpb.Finish) {
 	}
 	defer encoder.Close()
 	for limit := maxOutput; ; limit /= 2 {
-		var text []byte
-		text, finish.OutputTruncated = a.buf.Bytes(limit)
-		if finish.OutputZstd = encoder.EncodeAll(text, nil); len(finish.OutputZstd) <= maxStoredZstd {
+		text, truncated := a.buf.Bytes(limit)
+		finish.OutputTruncated = truncated
+		finish.OutputZstd = encoder.EncodeAll(text, nil)
+		if len(finish.OutputZstd) <= maxStoredZstd {
 			return
 		}
 	}
@@ -210,13 +224,14 @@ func (a *attempt) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// update records the state of a stage.
-func (a *attempt) update(s *jobpb.Stage) {
+// updateStage records the state of a stage.
+func (a *attempt) updateStage(s *jobpb.Stage) {
 	defer a.runner.signal()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i := range a.stages {
-		if old := &a.stages[i]; old.GetName() == s.GetName() && old.GetApp() == s.GetApp() {
+		old := &a.stages[i]
+		if old.GetName() == s.GetName() && old.GetApp() == s.GetApp() {
 			*old = stageState{s, old.version + 1}
 			return
 		}

@@ -26,33 +26,37 @@ func (s backupStage) api() volumepb.VolumeServiceClient {
 	return volumepb.NewVolumeServiceClient(s.config.Client.Conn())
 }
 
-// check finds what would make run fail, before a deployment with this plan begins.
+// check returns the errors that run would have, before a deployment with this plan begins.
 func (s backupStage) check(ctx context.Context, plan *plugin.Plan) error {
 	if len(s.app.Backups) == 0 {
 		return nil
 	}
 	_, err := s.api().List(ctx, &volumepb.ListRequest{App: s.ref()})
-	if errs.Is(err, errs.Unimplemented) || err == nil && !s.known.Recorded {
-		return errBackupsTooNew()
-	}
-	if err != nil {
+	if err != nil && !errs.Is(err, errs.Unimplemented) {
 		return err
+	}
+	if err != nil || !s.known.Recorded {
+		return errBackupsTooNew()
 	}
 	for _, b := range s.app.Backups {
 		if !slices.ContainsFunc(plan.Volumes, func(v plugin.Volume) bool { return v.Name == b.Volume }) {
-			return errs.New(errs.Invalid, "%s: app %s writes to no volume %q: name one of \"volumes\" in its use \"docker\" block", b.Position, s.app.Name, b.Volume)
+			return errs.New(errs.Invalid, "%s: app %s writes to no volume %q: "+
+				"name one of \"volumes\" in its use \"docker\" block", b.Position, s.app.Name, b.Volume)
 		}
 	}
 	return nil
 }
 
 func errBackupsTooNew() error {
-	return errs.New(errs.Unimplemented, "backups of volumes need release 0.2 on all servers: see \"waypoint operator upgrade check\"")
+	return errs.New(errs.Unimplemented,
+		"backups of volumes need release 0.2 on all servers: see \"waypoint operator upgrade check\"")
 }
 
-// run has no stage for an app that neither has nor had backups.
+// run configures the backups. For an app that neither has nor had backups, the job shows no stage.
 func (s backupStage) run(ctx context.Context) error {
-	if len(s.app.Backups) == 0 && !slices.ContainsFunc(s.attempt.registration.GetBackedUp(), func(ref *apppb.Ref) bool { return proto.Equal(ref, s.ref()) }) {
+	isThisApp := func(ref *apppb.Ref) bool { return proto.Equal(ref, s.ref()) }
+	hadBackups := slices.ContainsFunc(s.attempt.registration.GetBackedUp(), isThisApp)
+	if len(s.app.Backups) == 0 && !hadBackups {
 		return nil
 	}
 	return s.stage("backups", s.app.Name, func() (string, error) {
@@ -60,7 +64,11 @@ func (s backupStage) run(ctx context.Context) error {
 		var parts []string
 		for _, b := range s.app.Backups {
 			req.Schedules = append(req.Schedules, &volumepb.Schedule{
-				Volume: b.Volume, Store: cmp.Or(s.buckets[b.Volume].Store, b.Store), Every: durationpb.New(b.Every), Keep: durationpb.New(b.Keep), Image: b.Image,
+				Volume: b.Volume,
+				Store:  cmp.Or(s.buckets[b.Volume].Store, b.Store),
+				Every:  durationpb.New(b.Every),
+				Keep:   durationpb.New(b.Keep),
+				Image:  b.Image,
 			})
 			parts = append(parts, fmt.Sprintf("%s every %s to %s", b.Volume, amount.Span(b.Every), b.Store.Location()))
 		}
@@ -79,20 +87,26 @@ func (s backupStage) run(ctx context.Context) error {
 	})
 }
 
-// advice says what the user must do for the backups to be of use. It returns warnings, each after a semicolon.
-func (s backupStage) advice(ctx context.Context) (text string) {
-	answer, _ := s.api().List(ctx, &volumepb.ListRequest{App: s.ref()}) // "waypoint status" says it too
+// advice prints what the user must do for the backups to be of use. It returns warnings for the stage's message, each
+// after a semicolon.
+func (s backupStage) advice(ctx context.Context) (warnings string) {
+	// An error is ignored, because "waypoint status" shows the problems too.
+	answer, _ := s.api().List(ctx, &volumepb.ListRequest{App: s.ref()})
 	for _, v := range answer.GetVolumes() {
-		at := slices.IndexFunc(s.app.Backups, func(b projectfile.VolumeBackup) bool { return b.Volume == v.GetVolume().GetName() })
+		name := v.GetVolume().GetName()
+		at := slices.IndexFunc(s.app.Backups, func(b projectfile.VolumeBackup) bool { return b.Volume == name })
 		if at < 0 {
 			continue
 		}
-		if v.GetBackups().GetStatus().GetBackedUpAt() == nil && s.app.Backups[at].Store.GetPassword() == "" {
-			s.printf("keep the output of \"waypoint volume password %s\" outside of the cluster: the backups cannot be read without it\n", v.GetVolume().GetName())
+		neverBackedUp := v.GetBackups().GetStatus().GetBackedUpAt() == nil
+		passwordIsGenerated := s.app.Backups[at].Store.GetPassword() == ""
+		if neverBackedUp && passwordIsGenerated {
+			s.printf("keep the output of \"waypoint volume password %s\" outside of the cluster: "+
+				"the backups cannot be read without it\n", name)
 		}
-		if problem := v.GetProblem(); problem != "" && !strings.Contains(text, problem) {
-			text += "; warning: " + problem
+		if problem := v.GetProblem(); problem != "" && !strings.Contains(warnings, problem) {
+			warnings += "; warning: " + problem
 		}
 	}
-	return text
+	return warnings
 }

@@ -11,41 +11,50 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-const maxDescription = 1 << 10 // bytes
+// maxDescription is how many bytes of an artifact's description are recorded.
+const maxDescription = 1 << 10
 
 // buildStage builds an artifact, and pushes it if the app has a registry.
 type buildStage struct{ appPipeline }
 
+// run records the build, makes the artifact, and records the result even if the build fails or is canceled.
 func (s buildStage) run(ctx context.Context) (*deploymentpb.Artifact, error) {
 	name := pluginName(s.app.Build)
 	created, err := s.deployments.CreateBuild(ctx, &deploymentpb.CreateBuildRequest{
-		App: s.ref(), Fence: s.fence, Plugin: name, Source: s.folder.source,
+		App:    s.ref(),
+		Fence:  s.fence,
+		Plugin: name,
+		Source: s.folder.source,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("record the build: %w", err)
 	}
 	finish := &deploymentpb.FinishBuildRequest{Id: created.GetBuild().GetId(), Fence: s.fence}
-	artifact, err := s.makeArtifact(ctx)
+	artifact, err := s.build(ctx)
+	if err == nil && s.app.Registry != nil {
+		artifact, err = s.push(ctx, artifact)
+	}
 	if err == nil {
-		err = s.folder.keep(artifact, finish.GetId())
+		err = s.folder.keepArtifact(artifact, finish.GetId())
 	}
 	if err == nil {
 		finish.Artifact, err = s.toRecord(artifact, name)
 	}
-	finish.Error = s.failure(err)
-	recorded, cancel := recording(ctx)
+	finish.Error = s.errorText(err)
+	recordCtx, cancel := recordContext(ctx)
 	defer cancel()
-	finished, ferr := s.deployments.FinishBuild(recorded, finish)
+	finished, recordErr := s.deployments.FinishBuild(recordCtx, finish)
 	if err != nil {
 		return nil, err
 	}
-	if ferr != nil {
-		return nil, fmt.Errorf("record the build: %w", ferr)
+	if recordErr != nil {
+		return nil, fmt.Errorf("record the build: %w", recordErr)
 	}
 	return finished.GetArtifact(), nil
 }
 
-func (s buildStage) makeArtifact(ctx context.Context) (artifact *plugin.Artifact, err error) {
+// build runs the stage "build" with its hooks.
+func (s buildStage) build(ctx context.Context) (artifact *plugin.Artifact, err error) {
 	err = s.stage("build", s.app.Name, func() (string, error) {
 		builder, body, err := findPlugin(s.app.Build, s.config.Plugins.Builder)
 		if err != nil {
@@ -60,9 +69,11 @@ func (s buildStage) makeArtifact(ctx context.Context) (artifact *plugin.Artifact
 		}
 		return artifact.Description, s.hooks(ctx, s.app.Build, projectfile.After)
 	})
-	if err != nil || s.app.Registry == nil {
-		return artifact, err
-	}
+	return artifact, err
+}
+
+// push runs the stage "push" with its hooks, and returns the artifact as the registry has it.
+func (s buildStage) push(ctx context.Context, built *plugin.Artifact) (pushed *plugin.Artifact, err error) {
 	err = s.stage("push", s.app.Name, func() (string, error) {
 		registry, body, err := findPlugin(s.app.Registry, s.config.Plugins.Registry)
 		if err != nil {
@@ -71,37 +82,47 @@ func (s buildStage) makeArtifact(ctx context.Context) (artifact *plugin.Artifact
 		if err := s.hooks(ctx, s.app.Registry, projectfile.Before); err != nil {
 			return "", err
 		}
-		built := artifact.Image
-		artifact, err = registry.Push(ctx, &plugin.PushRequest{
-			App: s.pluginApp(), Body: body, Artifact: artifact, Entrypoint: s.config.entrypoint(s.app), Output: s.attempt,
+		builtImage := built.Image
+		pushed, err = registry.Push(ctx, &plugin.PushRequest{
+			App:        s.pluginApp(),
+			Body:       body,
+			Artifact:   built,
+			Entrypoint: s.config.entrypoint(s.app),
+			Output:     s.attempt,
 		})
 		if err != nil {
 			return "", err
 		}
-		if built != nil && artifact.Image != nil {
-			artifact.Image.Built = built.Digest
+		if builtImage != nil && pushed.Image != nil {
+			pushed.Image.Built = builtImage.Digest
 		}
-		return artifact.Description, s.hooks(ctx, s.app.Registry, projectfile.After)
+		return pushed.Description, s.hooks(ctx, s.app.Registry, projectfile.After)
 	})
-	return artifact, err
+	return pushed, err
 }
 
-// toRecord converts an artifact for the cluster.
-func (s buildStage) toRecord(artifact *plugin.Artifact, name string) (*deploymentpb.Artifact, error) {
+// toRecord converts an artifact for the cluster. The builder is the name of the plugin that has built the artifact.
+func (s buildStage) toRecord(artifact *plugin.Artifact, builder string) (*deploymentpb.Artifact, error) {
 	data, err := json.Marshal(artifact.Values)
 	if err != nil {
 		return nil, errs.New(errs.Internal, "encode the artifact: %w", err)
 	}
-	record := &deploymentpb.Artifact{Plugin: name, Description: description(s.attempt.output.Text(artifact.Description)), Data: data}
+	description := s.attempt.output.Text(artifact.Description)
+	description = description[:min(len(description), maxDescription)]
+	record := &deploymentpb.Artifact{Plugin: builder, Description: recordText(description), Data: data}
 	if artifact.HostBound {
 		record.Host = s.config.Host
 	}
-	if i := artifact.Image; i != nil {
-		record.Image = &deploymentpb.Image{Name: i.Name, Digest: i.Digest, Pushed: i.Pushed, Entrypoint: i.Entrypoint, Built: i.Built}
-		record.Image.EnvPort, record.Image.ExposedPort = uint32(i.Ports.Env), uint32(i.Ports.Exposed)
+	if image := artifact.Image; image != nil {
+		record.Image = &deploymentpb.Image{
+			Name:        image.Name,
+			Digest:      image.Digest,
+			Pushed:      image.Pushed,
+			Entrypoint:  image.Entrypoint,
+			Built:       image.Built,
+			EnvPort:     uint32(image.Ports.Env),
+			ExposedPort: uint32(image.Ports.Exposed),
+		}
 	}
 	return record, nil
 }
-
-// description returns the artifact's description, truncated for the record.
-func description(of string) string { return text(of[:min(len(of), maxDescription)]) }

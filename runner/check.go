@@ -8,9 +8,8 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// Check returns the mistakes in the stages of the apps that can be found before anything is
-// built, with their position in the file. What the apps need and this runner lacks is
-// errs.Unimplemented.
+// Check returns the mistakes in the stages of the apps that can be found before anything is built, with their positions
+// in the file. If an app needs something that this runner lacks, the error has the kind Unimplemented.
 func Check(apps []*projectfile.App, table *plugin.Table) []error {
 	var found []error
 	for _, app := range apps {
@@ -42,8 +41,8 @@ func CheckDatabases(project *projectfile.Project) []error {
 	return found
 }
 
-// checkStage checks the plugin of a stage. later are the objects that its body can use
-// when the stage runs.
+// checkStage checks the plugin of a stage. The names in later are the objects, such as "artifact", that the body can
+// use only when the stage runs.
 func checkStage[P any](stage *projectfile.Stage, find func(name string) (P, error), later ...string) error {
 	if stage == nil || stage.Use == nil {
 		return nil

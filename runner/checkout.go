@@ -3,27 +3,29 @@ package runner
 import (
 	"context"
 	"fmt"
-	"path/filepath"
-	"strings"
 
-	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/gitpb"
 	"waypoint/errs"
 	"waypoint/internal/git/checkout"
 	"waypoint/internal/git/remote"
 	"waypoint/internal/statedir"
-	"waypoint/runner/plugin/local"
 )
 
-// openCheckout checks the commit out that the job is to be built from.
+// openCheckout checks out the commit that the job is to be built from.
 func (s fetchStage) openCheckout(ctx context.Context) (*projectFolder, error) {
 	temp, err := statedir.NewTemp("job")
 	if err != nil {
 		return nil, err
 	}
 	from := s.spec.GetSource()
-	f := &projectFolder{temp: temp, source: &deploymentpb.Source{Url: from.GetUrl(), Ref: from.GetRef(), Commit: from.GetCommit(), Path: from.GetPath()}}
+	source := &deploymentpb.Source{
+		Url:    from.GetUrl(),
+		Ref:    from.GetRef(),
+		Commit: from.GetCommit(),
+		Path:   from.GetPath(),
+	}
+	f := &projectFolder{temp: temp, source: source}
 	err = s.stage("fetch", "", func() (string, error) { return s.fetch(ctx, f) })
 	if err != nil {
 		s.remove(f)
@@ -32,55 +34,74 @@ func (s fetchStage) openCheckout(ctx context.Context) (*projectFolder, error) {
 	return f, nil
 }
 
-// fetch fills the folder, unless nothing has changed since the version that serves.
+// fetch fills the folder, and returns a message for users. For a job that polling has queued, it marks the folder as
+// unchanged instead if nothing has changed since the version that serves.
 func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error) {
-	url, err := remote.ParseURL(f.source.GetUrl())
+	source := f.source
+	url, err := remote.ParseURL(source.GetUrl())
 	if err != nil {
 		return "", err
 	}
 	credentials := credentialsOf(s.attempt.git)
-	if f.source.GetCommit() == "" {
-		if f.source.Commit, err = newestCommit(ctx, url, credentials, f.source.GetRef()); err != nil {
+	if source.GetCommit() == "" {
+		source.Commit, err = newestCommit(ctx, url, credentials, source.GetRef())
+		if err != nil {
 			return "", err
 		}
 	}
 	request := checkout.Request{
-		URL: url, Credentials: credentials, Commit: f.source.GetCommit(), Ref: f.source.GetRef(), Path: f.source.GetPath(),
-		Submodules: s.attempt.git.GetSubmodules(), Output: s.attempt,
+		URL:         url,
+		Credentials: credentials,
+		Commit:      source.GetCommit(),
+		Ref:         source.GetRef(),
+		Path:        source.GetPath(),
+		Submodules:  s.attempt.git.GetSubmodules(),
+		Output:      s.attempt,
 	}
-	if s.attempt.job.GetCreatedBy() == "" { // by polling
-		serving, err := s.servingCommit(ctx, f.source.GetUrl())
+	queuedByPolling := s.attempt.job.GetCreatedBy() == ""
+	if queuedByPolling {
+		serving, err := s.servingCommit(ctx, source.GetUrl())
 		if err != nil {
 			return "", err
 		}
-		if f.unchanged = serving == request.Commit; f.unchanged {
-			return short(serving) + " serves already", nil
+		if serving == request.Commit {
+			f.unchanged = true
+			return shortCommit(serving) + " serves already", nil
 		}
 		if s.attempt.git.GetOnlyPath() {
 			request.Previous = serving
 		}
 	}
-	state, err := local.DefaultStateDir()
+	cacheDir, err := stateDir("git")
 	if err != nil {
 		return "", err
 	}
-	f.checkout, err = checkout.Cache{Dir: filepath.Join(filepath.Dir(state), "git")}.Open(ctx, request, f.temp.Path)
+	f.checkout, err = checkout.Cache{Dir: cacheDir}.Open(ctx, request, f.temp.Path)
 	if err != nil {
 		return "", err
 	}
-	if f.path, f.unchanged = f.checkout.Folder, f.checkout.Unchanged; f.unchanged {
-		return fmt.Sprintf("%s changes nothing in %s", short(request.Commit), f.source.GetPath()), nil
+	f.path = f.checkout.Folder
+	f.unchanged = f.checkout.Unchanged
+	message := shortCommit(request.Commit)
+	if f.unchanged {
+		return fmt.Sprintf("%s changes nothing in %s", message, source.GetPath()), nil
 	}
-	text := strings.TrimPrefix(request.Ref+" at "+short(request.Commit), " at ")
+	if request.Ref != "" {
+		message = request.Ref + " at " + message
+	}
 	if tag := f.checkout.Tag; tag != "" && tag != request.Ref {
-		text += ", tag " + tag
+		message += ", tag " + tag
 	}
-	return text, nil
+	return message, nil
 }
 
 func credentialsOf(s *gitpb.Source) remote.Credentials {
-	secret := s.GetCredentials()
-	return remote.Credentials{Username: s.GetUsername(), Password: secret.GetPassword(), Key: secret.GetSshKey(), HostKeys: s.GetHostKeys()}
+	return remote.Credentials{
+		Username: s.GetUsername(),
+		Password: s.GetCredentials().GetPassword(),
+		Key:      s.GetCredentials().GetSshKey(),
+		HostKeys: s.GetHostKeys(),
+	}
 }
 
 func newestCommit(ctx context.Context, url *remote.URL, credentials remote.Credentials, ref string) (string, error) {
@@ -94,10 +115,10 @@ func newestCommit(ctx context.Context, url *remote.URL, credentials remote.Crede
 	return "", errs.New(errs.NotFound, "%s has no branch or tag %q", url, ref)
 }
 
-// servingCommit returns the commit of a repository from which all apps of the project serve in the
-// job's workspace, "" if there is no such commit.
+// servingCommit returns the commit of a repository from which all apps of the project serve in the job's workspace, or
+// "" if there is no such commit.
 func (s fetchStage) servingCommit(ctx context.Context, url string) (string, error) {
-	status, err := s.deployments.Status(ctx, &deploymentpb.StatusRequest{App: &apppb.Ref{Project: s.spec.GetProject(), Workspace: s.spec.GetWorkspace()}})
+	status, err := s.deployments.Status(ctx, &deploymentpb.StatusRequest{App: s.appRef("")})
 	if err != nil {
 		return "", fmt.Errorf("find the commit that serves: %w", err)
 	}
@@ -106,12 +127,14 @@ func (s fetchStage) servingCommit(ctx context.Context, url string) (string, erro
 		if app.GetReleased() == nil {
 			return "", nil
 		}
-		answer, err := s.deployments.GetDeployment(ctx, &deploymentpb.GetDeploymentRequest{Id: app.GetReleased().GetId()})
+		req := &deploymentpb.GetDeploymentRequest{Id: app.GetReleased().GetId()}
+		answer, err := s.deployments.GetDeployment(ctx, req)
 		if err != nil {
 			return "", fmt.Errorf("find the commit that serves: %w", err)
 		}
 		from := answer.GetBuild().GetSource()
-		if from.GetUrl() != url || i > 0 && from.GetCommit() != commit {
+		differsFromOthers := i > 0 && from.GetCommit() != commit
+		if from.GetUrl() != url || differsFromOthers {
 			return "", nil
 		}
 		commit = from.GetCommit()
@@ -119,4 +142,4 @@ func (s fetchStage) servingCommit(ctx context.Context, url string) (string, erro
 	return commit, nil
 }
 
-func short(commit string) string { return commit[:min(len(commit), 10)] }
+func shortCommit(commit string) string { return commit[:min(len(commit), 10)] }

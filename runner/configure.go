@@ -9,8 +9,8 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// configure gives a deployment whose instances have not started the configuration of the
-// project file. Instances of other deployments keep theirs.
+// configure gives a new deployment the configuration from the project file, before its instances start. The instances
+// of other deployments keep their configuration.
 func (s *deployStage) configure(ctx context.Context, deployment string) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -20,7 +20,7 @@ func (s *deployStage) configure(ctx context.Context, deployment string) error {
 			return fmt.Errorf("set the configuration policy of app %s: %w", s.app.Name, err)
 		}
 	}
-	changes := variables(s.app, s.ref(), deployment)
+	changes := configChanges(s.app, s.ref(), deployment)
 	if len(changes) == 0 {
 		return nil
 	}
@@ -30,16 +30,24 @@ func (s *deployStage) configure(ctx context.Context, deployment string) error {
 	return nil
 }
 
-// variables returns the app's variables for one deployment.
-func variables(app *projectfile.App, ref *apppb.Ref, deployment string) []*configpb.Change {
-	scope := &configpb.Scope{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace(), Deployment: deployment}
+// configChanges returns the changes that give one deployment the app's variables and files.
+func configChanges(app *projectfile.App, ref *apppb.Ref, deployment string) []*configpb.Change {
+	scope := &configpb.Scope{
+		Project:    ref.GetProject(),
+		App:        ref.GetApp(),
+		Workspace:  ref.GetWorkspace(),
+		Deployment: deployment,
+	}
 	var changes []*configpb.Change
 	for name, value := range app.Env {
 		changes = append(changes, &configpb.Change{Scope: scope, Name: name, Value: value})
 	}
 	for _, file := range app.Files {
 		changes = append(changes, &configpb.Change{
-			Scope: scope, Name: file.Name, Value: file.Content, File: &configpb.File{Path: file.Path, Mode: file.Mode, Owner: file.Owner},
+			Scope: scope,
+			Name:  file.Name,
+			Value: file.Content,
+			File:  &configpb.File{Path: file.Path, Mode: file.Mode, Owner: file.Owner},
 		})
 	}
 	return changes

@@ -14,9 +14,11 @@ import (
 // releaseWait is how long a release waits for instances that are not ready.
 const releaseWait = 10 * time.Second
 
-// release releases the deployment with a plugin and records that, which directs
-// the requests of the app's URLs to it.
-func (d deployment) release(ctx context.Context, name string, releaser plugin.Releaser, req *plugin.ReleaseRequest) error {
+// release releases the deployment with the named plugin, and records the release. That record directs the requests of
+// the app's URLs to the deployment.
+func (d deployment) release(
+	ctx context.Context, name string, releaser plugin.Releaser, req *plugin.ReleaseRequest,
+) error {
 	h, err := d.history(ctx, d.row.GetApp())
 	if err != nil {
 		return err
@@ -25,7 +27,10 @@ func (d deployment) release(ctx context.Context, name string, releaser plugin.Re
 		return err
 	}
 	created, err := d.deployments.CreateRelease(ctx, &deploymentpb.CreateReleaseRequest{
-		App: d.row.GetApp(), Fence: d.fence, DeploymentId: d.row.GetId(), Plugin: name,
+		App:          d.row.GetApp(),
+		Fence:        d.fence,
+		DeploymentId: d.row.GetId(),
+		Plugin:       name,
 	})
 	if err != nil {
 		return fmt.Errorf("record the release: %w", err)
@@ -34,78 +39,100 @@ func (d deployment) release(ctx context.Context, name string, releaser plugin.Re
 	req.Output = d.attempt
 	released, err := releaser.Release(ctx, req)
 	if err == nil {
-		finish.Url, finish.Data = released.URL, released.Data
+		finish.Url = released.URL
+		finish.Data = released.Data
 	}
-	finish.Error = d.failure(err)
-	recorded, cancel := recording(ctx)
+	finish.Error = d.errorText(err)
+	recordCtx, cancel := recordContext(ctx)
 	defer cancel()
-	if _, ferr := d.deployments.FinishRelease(recorded, finish); ferr != nil && err == nil {
-		return fmt.Errorf("record the release: %w", ferr)
+	_, recordErr := d.deployments.FinishRelease(recordCtx, finish)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		d.suspendPrevious(ctx, h)
+	if recordErr != nil {
+		return fmt.Errorf("record the release: %w", recordErr)
 	}
-	return err
+	d.suspendPrevious(ctx, h)
+	return nil
 }
 
-// prepare waits until the deployment can be released. If it has served before, its instances may
-// have to be started. If they do not become ready, the serving deployment gets back what they
-// have taken from it, such as a volume.
+// prepare waits until the deployment can be released. If the deployment has served before and was suspended, prepare
+// starts its instances. To start them, the platform may stop the serving deployment, for example to free a volume. So
+// if the instances do not become ready, the serving deployment is started again.
 func (d deployment) prepare(ctx context.Context, h history) error {
-	if h.of(d.row.GetId()) == nil || h.serving().GetDeploymentId() == d.row.GetId() || d.suspender() == nil {
+	hasServed := h.releaseOf(d.row.GetId()) != nil
+	servesNow := h.serving().GetDeploymentId() == d.row.GetId()
+	if !hasServed || servesNow || d.suspender() == nil {
 		return d.checkServing(ctx)
 	}
-	err := d.start(ctx)
-	if err == nil {
-		if _, err = d.awaitReady(ctx, connectLimit+d.row.GetService().StartLimit()); err == nil {
-			err = d.checkServing(ctx)
-		}
-	}
+	err := d.resume(ctx)
 	if err == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
 	defer cancel()
-	serving, serr := d.get(ctx, h.serving().GetDeploymentId())
-	if serr != nil {
-		return fmt.Errorf("%w; find the serving deployment: %w", err, serr)
+	serving, findErr := d.getDeployment(ctx, h.serving().GetDeploymentId())
+	if findErr != nil {
+		return fmt.Errorf("%w; find the serving deployment: %w", err, findErr)
 	}
 	d.deployment(serving).startAgain(ctx)
 	return err
 }
 
-// checkServing returns an error if no instance of the deployment is ready, so that a release
-// would only make requests fail.
+// resume starts the instances of a suspended deployment, and waits until they can serve.
+func (d deployment) resume(ctx context.Context) error {
+	if err := d.start(ctx); err != nil {
+		return err
+	}
+	if _, err := d.awaitReady(ctx, d.startLimit()); err != nil {
+		return err
+	}
+	return d.checkServing(ctx)
+}
+
+// checkServing returns an error if no instance of the deployment is ready, because a release would then only make
+// requests fail.
 func (d deployment) checkServing(ctx context.Context) error {
 	ready, err := d.awaitReady(ctx, cmp.Or(d.config.releaseWait, releaseWait))
-	switch {
-	case err != nil || !d.row.GetEntrypoint() || ready >= int(d.row.GetInstances()):
+	if err != nil {
 		return err
-	case ready == 0:
-		return errs.New(errs.Conflict, "no instance of v%d is ready: see \"waypoint instance list -deployment=v%d\"", d.row.GetSequence(), d.row.GetSequence())
 	}
-	d.printf("%d of %d instances of v%d are ready\n", ready, d.row.GetInstances(), d.row.GetSequence())
+	wanted := int(d.row.GetInstances())
+	version := d.row.GetSequence()
+	switch {
+	case !d.row.GetEntrypoint() || ready >= wanted:
+		return nil
+	case ready == 0:
+		return errs.New(errs.Conflict,
+			"no instance of v%d is ready: see \"waypoint instance list -deployment=v%d\"", version, version)
+	}
+	d.printf("%d of %d instances of v%d are ready\n", ready, wanted, version)
 	return nil
 }
 
-// suspendPrevious stops the instances of the deployment that has served until the release of d. A
-// failure does not fail the release.
+// suspendPrevious stops the instances of the deployment that has served until the release of d. The history is from
+// before that release. A failure is only printed, because the release has succeeded.
 func (d deployment) suspendPrevious(ctx context.Context, h history) {
 	last := h.serving()
 	if last == nil || last.GetDeploymentId() == d.row.GetId() {
 		return
 	}
-	row, err := d.get(ctx, last.GetDeploymentId())
+	row, err := d.getDeployment(ctx, last.GetDeploymentId())
+	previous := d.deployment(row)
 	if err == nil {
-		old := d.deployment(row)
-		platform := old.suspender()
-		if platform == nil || !old.here() || row.GetStatus() != deploymentpb.Status_STATUS_SUCCEEDED {
-			return
-		}
-		old.drain(ctx)
-		err = platform.Suspend(ctx, &plugin.SuspendRequest{Deployment: *old.describe(), Output: d.attempt})
+		err = previous.suspend(ctx)
 	}
-	if err != nil && !d.deployment(row).lostWithSwarm(ctx, err) {
+	if err != nil && !previous.lostWithSwarm(ctx, err) {
 		d.printf("v%d keeps running: %v\n", last.GetDeploymentSequence(), err)
 	}
+}
+
+// suspend stops the instances of the deployment, if its platform does that and this machine can reach them.
+func (d deployment) suspend(ctx context.Context) error {
+	platform := d.suspender()
+	if platform == nil || !d.isHere() || d.row.GetStatus() != deploymentpb.Status_STATUS_SUCCEEDED {
+		return nil
+	}
+	d.awaitRequests(ctx)
+	return platform.Suspend(ctx, &plugin.SuspendRequest{Deployment: *d.describe(), Output: d.attempt})
 }

@@ -10,20 +10,25 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/runner/databases"
+	"waypoint/runner/projectfile"
 )
 
 // databaseStage works on the databases of the job's project and workspace.
 type databaseStage struct{ *operation }
 
 func (s databaseStage) job() *databases.Job {
-	j := &databases.Job{
-		Conn: s.config.Client.Conn(), Fence: s.fence, Project: s.spec.GetProject(), Workspace: s.spec.GetWorkspace(), Hide: s.hide,
-		Host: s.config.Host, Entrypoint: s.config.findEntrypoint, Output: s.attempt, SkipStoreCheck: s.spec.GetSkipStoreCheck(),
+	return &databases.Job{
+		Conn:           s.config.Client.Conn(),
+		Fence:          s.fence,
+		Project:        s.spec.GetProject(),
+		Workspace:      s.spec.GetWorkspace(),
+		Hide:           s.hide,
+		Host:           s.config.Host,
+		Servers:        s.attempt.runner.serverAddrs(),
+		Entrypoint:     s.config.findEntrypoint,
+		Output:         s.attempt,
+		SkipStoreCheck: s.spec.GetSkipStoreCheck(),
 	}
-	if servers := s.attempt.runner.servers.Load(); servers != nil {
-		j.Servers = *servers
-	}
-	return j
 }
 
 // run does a job about one database.
@@ -31,7 +36,9 @@ func (s databaseStage) run(ctx context.Context) error {
 	work := s.spec.GetDatabase()
 	switch s.spec.GetOperation() {
 	case jobpb.Operation_OPERATION_DATABASE_DESTROY:
-		return s.stage("destroy", work.GetName(), func() (string, error) { return s.job().Destroy(ctx, work.GetName(), work.GetForce()) })
+		return s.stage("destroy", work.GetName(), func() (string, error) {
+			return s.job().Destroy(ctx, work.GetName(), work.GetForce())
+		})
 	case jobpb.Operation_OPERATION_DATABASE_REPLACE:
 		return s.stage("replace", work.GetName(), func() (string, error) { return s.job().Replace(ctx, work) })
 	}
@@ -41,10 +48,10 @@ func (s databaseStage) run(ctx context.Context) error {
 	})
 }
 
-// provide makes the databases of a project file what it says, and tells its apps how to reach them. A job for one app may
-// not change them.
+// provide makes the databases what the project file says, and tells the file's apps how to reach them.
 func (s databaseStage) provide(ctx context.Context, p *pipeline) error {
-	job, variables := s.job(), databases.Variables(p.project.Databases)
+	job := s.job()
+	variables := databases.Variables(p.project.Databases)
 	p.hosts = map[string]string{}
 	if err := s.checkBlocks(ctx, p); err != nil {
 		return err
@@ -52,11 +59,7 @@ func (s databaseStage) provide(ctx context.Context, p *pipeline) error {
 	for _, block := range p.project.Databases {
 		var status *databasepb.Status
 		err := s.stage("database", block.Name, func() (_ string, err error) {
-			if s.spec.GetApp() == "" {
-				status, err = job.Apply(ctx, block, s.spec.GetForce())
-			} else if status, err = job.Find(ctx, block.Name); err == nil && status.GetDatabase().GetState() != databasepb.State_STATE_READY {
-				err = errs.New(errs.NotFound, "it does not run yet: run \"waypoint up\" without -app")
-			}
+			status, err = s.applyOrFind(ctx, job, block)
 			return status.GetSummary(), err
 		})
 		if err != nil {
@@ -68,19 +71,36 @@ func (s databaseStage) provide(ctx context.Context, p *pipeline) error {
 			return fmt.Errorf("get the URL of database %s: %w", block.Name, err)
 		}
 		if u, err := url.Parse(address); err == nil {
-			p.project.Secrets["database."+block.Name], _ = u.User.Password()
+			password, _ := u.User.Password()
+			p.project.Secrets["database."+block.Name] = password
 		}
 		if ip := db.GetSpec().GetPlacement().GetProxyIp(); ip != "" {
 			p.hosts[block.Name] = ip
 		}
+		variable := variables[block.Name]
 		for _, app := range p.project.Apps {
-			if _, own := app.Env[variables[block.Name]]; !own {
-				app.Env[variables[block.Name]] = address
+			if _, setsItself := app.Env[variable]; !setsItself {
+				app.Env[variable] = address
 			}
 		}
 	}
 	s.setSecrets(p.project.Secrets)
 	return nil
+}
+
+// applyOrFind makes a database what its block says. A job for one app may not change databases, so it only checks that
+// the database runs.
+func (s databaseStage) applyOrFind(
+	ctx context.Context, job *databases.Job, block *projectfile.Database,
+) (*databasepb.Status, error) {
+	if s.spec.GetApp() == "" {
+		return job.Apply(ctx, block, s.spec.GetForce())
+	}
+	status, err := job.Find(ctx, block.Name)
+	if err == nil && status.GetDatabase().GetState() != databasepb.State_STATE_READY {
+		err = errs.New(errs.NotFound, "it does not run yet: run \"waypoint up\" without -app")
+	}
+	return status, err
 }
 
 // checkBlocks refuses to move a serving app of the job to an empty database, unless the user has allowed that.

@@ -17,37 +17,42 @@ import (
 // deployStage starts the instances of a new deployment and waits until they are ready.
 type deployStage struct {
 	appPipeline
-	replaced bool // the platform has stopped the instances of other deployments for it
+	replaced bool // the platform has stopped the instances of other deployments for the new deployment
 	hadRules bool // the cluster had rules for the app's URLs when the deployment began
 }
 
-// run deploys record. If it is nil, it deploys the artifact that the job selects, by
-// default the latest. It returns nil if the app has not changed and would be interrupted.
+// run deploys an artifact. If record is nil, it deploys the artifact that the job selects, by default the latest. It
+// returns no deployment if the app has not changed and a new version would interrupt it.
 func (s *deployStage) run(ctx context.Context, record *deploymentpb.Artifact) (d *deploymentpb.Deployment, err error) {
 	if same := s.unchanged(ctx, record); same != nil {
 		if err := s.setRules(ctx); err != nil {
 			return nil, err
 		}
-		return nil, s.skip("deploy", fmt.Sprintf("v%d has not changed, and would have to stop for a new version; deploy it anyway with -force", same.GetSequence()))
+		why := fmt.Sprintf("v%d has not changed, and would have to stop for a new version; "+
+			"deploy it anyway with -force", same.GetSequence())
+		return nil, s.skip("deploy", why)
 	}
-	err = s.stage("deploy", s.app.Name, func() (string, error) {
+	err = s.stage("deploy", s.app.Name, func() (_ string, err error) {
 		if record == nil {
-			if record, err = s.findArtifact(ctx); err != nil {
+			record, err = s.findArtifact(ctx)
+			if err != nil {
 				return "", err
 			}
 		}
 		if err := s.hooks(ctx, s.app.Deploy, projectfile.Before); err != nil {
 			return "", err
 		}
-		if d, err = s.deployArtifact(ctx, record); err != nil {
+		d, err = s.deployArtifact(ctx, record)
+		if err != nil {
 			return "", err
 		}
-		return deployed(d), s.hooks(ctx, s.app.Deploy, projectfile.After)
+		return describeDeployment(d), s.hooks(ctx, s.app.Deploy, projectfile.After)
 	})
 	return d, err
 }
 
-func deployed(d *deploymentpb.Deployment) string {
+// describeDeployment returns a message such as "v3 on host a: 2 instances".
+func describeDeployment(d *deploymentpb.Deployment) string {
 	text := fmt.Sprintf("v%d", d.GetSequence())
 	if d.GetHost() != "" {
 		text += " on host " + d.GetHost()
@@ -70,8 +75,10 @@ func (s *deployStage) findArtifact(ctx context.Context) (*deploymentpb.Artifact,
 	return answer.GetArtifact(), err
 }
 
-// plan returns what the app's platform will do to deploy an artifact.
-func (s *deployStage) plan(ctx context.Context, record *deploymentpb.Artifact) (plugin.Platform, *plugin.DeployRequest, *plugin.Plan, error) {
+// plan returns the app's platform, the request for it, and what the platform will do to deploy an artifact.
+func (s *deployStage) plan(
+	ctx context.Context, record *deploymentpb.Artifact,
+) (plugin.Platform, *plugin.DeployRequest, *plugin.Plan, error) {
 	platform, body, err := findPlugin(s.app.Deploy, s.config.Plugins.Platform)
 	if err != nil {
 		return nil, nil, nil, err
@@ -82,8 +89,17 @@ func (s *deployStage) plan(ctx context.Context, record *deploymentpb.Artifact) (
 	}
 	s.setLogin(artifact)
 	req := &plugin.DeployRequest{
-		App: s.pluginApp(), Body: body, Artifact: artifact, Port: int(s.app.Service.GetPort()), Settings: settingsOf(s.app), Output: s.attempt,
-		Known: s.known, Siblings: siblingsOf(s.appPipeline), ShareData: s.spec.GetShareData(), Hosts: s.hosts, Entrypoint: plugin.Entrypoint{Binary: s.config.entrypoint(s.app)},
+		App:        s.pluginApp(),
+		Body:       body,
+		Artifact:   artifact,
+		Port:       int(s.app.Service.GetPort()),
+		Settings:   settingsOf(s.app),
+		Output:     s.attempt,
+		Known:      s.known,
+		Siblings:   s.siblings(),
+		ShareData:  s.spec.GetShareData(),
+		Hosts:      s.hosts,
+		Entrypoint: plugin.Entrypoint{Binary: s.config.entrypoint(s.app)},
 	}
 	plan, err := platform.Plan(ctx, req)
 	if err == nil {
@@ -92,15 +108,25 @@ func (s *deployStage) plan(ctx context.Context, record *deploymentpb.Artifact) (
 	return platform, req, plan, err
 }
 
-func (s *deployStage) deployArtifact(ctx context.Context, record *deploymentpb.Artifact) (*deploymentpb.Deployment, error) {
+// deployArtifact plans a deployment, records it, and runs it.
+func (s *deployStage) deployArtifact(
+	ctx context.Context, record *deploymentpb.Artifact,
+) (*deploymentpb.Deployment, error) {
 	platform, req, plan, err := s.plan(ctx, record)
 	if err != nil {
 		return nil, err
 	}
 	create := &deploymentpb.CreateDeploymentRequest{
-		App: s.ref(), Fence: s.fence, ArtifactId: record.GetId(), Plugin: pluginName(s.app.Deploy),
-		Instances: uint32(plan.Instances), Entrypoint: plan.Entrypoint, Data: plan.Data, Service: s.app.Service,
-		Storage: storage(plan, s.attempt.registration.GetRecordsVolumeIds()), Schedules: s.app.Schedules,
+		App:        s.ref(),
+		Fence:      s.fence,
+		ArtifactId: record.GetId(),
+		Plugin:     pluginName(s.app.Deploy),
+		Instances:  uint32(plan.Instances),
+		Entrypoint: plan.Entrypoint,
+		Data:       plan.Data,
+		Service:    s.app.Service,
+		Storage:    storageRecord(plan, s.attempt.registration.GetRecordsVolumeIds()),
+		Schedules:  s.app.Schedules,
 	}
 	if plan.HostBound {
 		create.Host = s.config.Host
@@ -109,47 +135,57 @@ func (s *deployStage) deployArtifact(ctx context.Context, record *deploymentpb.A
 	if err != nil {
 		return nil, fmt.Errorf("record the deployment: %w", err)
 	}
-	req.ID, req.Sequence, req.Data = created.GetDeployment().GetId(), created.GetDeployment().GetSequence(), plan.Data
+	d := created.GetDeployment()
+	req.ID = d.GetId()
+	req.Sequence = d.GetSequence()
+	req.Data = plan.Data
 	req.Volumes = plan.Volumes
-	req.Entrypoint.ServerAddrs, req.Entrypoint.ServerCA = created.GetServerAddrs(), created.GetServerCa()
+	req.Entrypoint.ServerAddrs = created.GetServerAddrs()
+	req.Entrypoint.ServerCA = created.GetServerCa()
 	req.Entrypoint.Token = created.GetEntrypointToken()
 	if !plan.PrintsToken {
 		s.hide(req.Entrypoint.Token)
 	}
 	s.hadRules = created.GetHasRules()
-	return s.runDeploy(ctx, platform, req, created.GetDeployment())
+	return s.runDeploy(ctx, platform, req, d)
 }
 
-// runDeploy makes a deployment and records the result. If that fails, it destroys the
-// deployment.
-func (s *deployStage) runDeploy(ctx context.Context, platform plugin.Platform, req *plugin.DeployRequest, d *deploymentpb.Deployment) (*deploymentpb.Deployment, error) {
+// runDeploy starts the instances of a recorded deployment, and records the result. If the instances do not become
+// ready, it discards the deployment.
+func (s *deployStage) runDeploy(
+	ctx context.Context, platform plugin.Platform, req *plugin.DeployRequest, d *deploymentpb.Deployment,
+) (*deploymentpb.Deployment, error) {
 	url, err := s.startInstances(ctx, platform, req, d)
-	finish := &deploymentpb.FinishDeploymentRequest{Id: d.GetId(), Fence: s.fence, Url: url, Error: s.failure(err)}
-	recorded, cancel := recording(ctx)
+	finish := &deploymentpb.FinishDeploymentRequest{Id: d.GetId(), Fence: s.fence, Url: url, Error: s.errorText(err)}
+	recordCtx, cancel := recordContext(ctx)
 	defer cancel()
-	finished, ferr := s.deployments.FinishDeployment(recorded, finish)
+	finished, recordErr := s.deployments.FinishDeployment(recordCtx, finish)
 	if err != nil {
 		s.discard(ctx, d)
 		return nil, fmt.Errorf("v%d: %w", d.GetSequence(), err)
 	}
-	if ferr != nil {
-		return nil, fmt.Errorf("record the deployment: %w", ferr)
+	if recordErr != nil {
+		return nil, fmt.Errorf("record the deployment: %w", recordErr)
 	}
 	return finished.GetDeployment(), nil
 }
 
 // startInstances configures and starts the instances and waits until they are ready. It
 // returns the URL that the platform has given the deployment, if any.
-func (s *deployStage) startInstances(ctx context.Context, platform plugin.Platform, req *plugin.DeployRequest, d *deploymentpb.Deployment) (url string, err error) {
+func (s *deployStage) startInstances(
+	ctx context.Context, platform plugin.Platform, req *plugin.DeployRequest, d *deploymentpb.Deployment,
+) (url string, err error) {
 	if len(d.GetSchedules()) < len(s.app.Schedules) {
-		return "", errs.New(errs.Unimplemented, "schedule blocks need release 0.2 on all servers: see \"waypoint operator upgrade check\"")
+		return "", errs.New(errs.Unimplemented,
+			"schedule blocks need release 0.2 on all servers: see \"waypoint operator upgrade check\"")
 	}
 	if err := s.configure(ctx, d.GetId()); err != nil {
 		return "", err
 	}
-	// A deployment that fails must not open the one that serves, and a new one must never be open.
-	early := s.app.Rules.Restricts() || !s.hadRules
-	if early {
+	// Rules that restrict access are set before the instances start, so that the new deployment is never unprotected.
+	// Rules that may lift a restriction are set afterward, so that a failed deployment does not expose the serving one.
+	rulesFirst := s.app.Rules.Restricts() || !s.hadRules
+	if rulesFirst {
 		if err := s.setRules(ctx); err != nil {
 			return "", err
 		}
@@ -159,38 +195,45 @@ func (s *deployStage) startInstances(ctx context.Context, platform plugin.Platfo
 	if len(s.app.Schedules) > 0 {
 		runs = s.runningSchedules(ctx, s.ref())
 	}
-	made, err := platform.Deploy(ctx, req)
+	deployed, err := platform.Deploy(ctx, req)
 	if err != nil {
 		return "", err
 	}
-	if s.replaced = made.Replaced; s.replaced {
+	s.replaced = deployed.Replaced
+	if s.replaced {
 		for _, run := range runs {
 			s.warnOfRun(run)
 		}
 	}
 	failed, err := s.deployment(d).readiness(platform).await(ctx)
-	if port := s.contestedPort(ctx, made.OwnPorts, failed); port != 0 {
+	if port := s.contestedPort(ctx, deployed.OwnPorts, failed); port != 0 {
 		failed, err = s.redeploy(ctx, platform, req, d, port)
 	}
 	if err != nil {
 		s.showLastLines(ctx, d, failed)
-	} else if !early {
+	} else if !rulesFirst {
 		err = s.setRules(ctx)
 	}
-	return made.URL, err
+	return deployed.URL, err
 }
 
 // fromRecord is the inverse of buildStage.toRecord. It returns an error if the artifact exists only
 // on another machine.
 func (s *deployStage) fromRecord(record *deploymentpb.Artifact) (*plugin.Artifact, error) {
 	if host := record.GetHost(); host != "" && host != s.config.Host {
-		return nil, errs.New(errs.Invalid, "artifact %s exists only on host %s, not on %s: build it again, or use a runner on that host",
-			record.GetDescription(), host, s.config.Host)
+		return nil, errs.New(errs.Invalid, "artifact %s exists only on host %s, not on %s: "+
+			"build it again, or use a runner on that host", record.GetDescription(), host, s.config.Host)
 	}
 	artifact := &plugin.Artifact{Description: record.GetDescription(), HostBound: record.GetHost() != ""}
-	if i := record.GetImage(); i != nil {
-		artifact.Image = &plugin.Image{Name: i.GetName(), Digest: i.GetDigest(), Pushed: i.GetPushed(), Entrypoint: i.GetEntrypoint(), Built: i.GetBuilt()}
-		artifact.Image.Ports = plugin.ImagePorts{Env: int(i.GetEnvPort()), Exposed: int(i.GetExposedPort())}
+	if image := record.GetImage(); image != nil {
+		artifact.Image = &plugin.Image{
+			Name:       image.GetName(),
+			Digest:     image.GetDigest(),
+			Pushed:     image.GetPushed(),
+			Entrypoint: image.GetEntrypoint(),
+			Built:      image.GetBuilt(),
+			Ports:      plugin.ImagePorts{Env: int(image.GetEnvPort()), Exposed: int(image.GetExposedPort())},
+		}
 	}
 	if len(record.GetData()) == 0 {
 		return artifact, nil
@@ -201,8 +244,8 @@ func (s *deployStage) fromRecord(record *deploymentpb.Artifact) (*plugin.Artifac
 	return artifact, nil
 }
 
-// storage returns what the cluster records of a plan's volumes.
-func storage(plan *plugin.Plan, withIDs bool) *deploymentpb.Storage {
+// storageRecord returns what the cluster records of a plan's volumes.
+func storageRecord(plan *plugin.Plan, withIDs bool) *deploymentpb.Storage {
 	record := &deploymentpb.Storage{Shared: plan.Shared, Writers: uint32(plan.Instances)}
 	for _, v := range plan.Volumes {
 		used := &deploymentpb.Volume{Name: v.Name, Source: v.Source, Host: v.Host, Machine: v.Machine}
@@ -214,8 +257,8 @@ func storage(plan *plugin.Plan, withIDs bool) *deploymentpb.Storage {
 	return record
 }
 
-// siblingsOf returns the other apps that the project file deploys.
-func siblingsOf(s appPipeline) []plugin.Sibling {
+// siblings returns the other apps that the project file deploys.
+func (s *deployStage) siblings() []plugin.Sibling {
 	var all []plugin.Sibling
 	for _, app := range s.project.Apps {
 		if app.Name == s.app.Name || app.Deploy == nil {

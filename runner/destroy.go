@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
@@ -14,8 +13,8 @@ import (
 // JobDeployments is how many deployments one job can name: the limit of deployment_ids in job.proto.
 const JobDeployments = 1000
 
-// destroyStage destroys the deployments that the job selects, by default all of its app in
-// its workspace. It needs no project file.
+// destroyStage destroys the deployments that the job selects, by default all deployments of its app in its workspace.
+// It needs no project file.
 type destroyStage struct{ *operation }
 
 func (s destroyStage) run(ctx context.Context) error {
@@ -25,12 +24,13 @@ func (s destroyStage) run(ctx context.Context) error {
 		}
 		var list []*deploymentpb.Deployment
 		for _, id := range s.spec.GetDeploymentIds() {
-			d, err := s.get(ctx, id)
+			d, err := s.getDeployment(ctx, id)
 			if err != nil {
 				return "", err
 			}
 			if d.GetApp().GetProject() != s.spec.GetProject() {
-				return "", errs.New(errs.Invalid, "deployment %s does not belong to project %s", id, s.spec.GetProject())
+				return "", errs.New(errs.Invalid, "deployment %s does not belong to project %s",
+					id, s.spec.GetProject())
 			}
 			if d.GetStatus() != deploymentpb.Status_STATUS_DESTROYED {
 				list = append(list, d)
@@ -47,69 +47,70 @@ func (s destroyStage) run(ctx context.Context) error {
 	})
 }
 
-// destroyListed lists and destroys the deployments of an app, or of all if it is empty, until the list has no new ones.
+// destroyListed destroys all deployments of an app, or of all apps if the name is empty. It lists the deployments again
+// and again, until the list has none that it has not seen.
 func (s destroyStage) destroyListed(ctx context.Context, app string) (string, error) {
-	ref := &apppb.Ref{Project: s.spec.GetProject(), App: app, Workspace: s.spec.GetWorkspace()}
 	seen := map[string]bool{}
 	var all []*deploymentpb.Deployment
 	for {
-		list, err := s.list(ctx, ref)
+		list, err := s.listDeployments(ctx, s.appRef(app))
 		if err != nil {
 			return "", err
 		}
-		var fresh []*deploymentpb.Deployment
+		var unseen []*deploymentpb.Deployment
 		for _, d := range list {
 			if !seen[d.GetId()] {
 				seen[d.GetId()] = true
-				fresh = append(fresh, d)
+				unseen = append(unseen, d)
 			}
 		}
-		if all = append(all, fresh...); len(fresh) == 0 {
+		if len(unseen) == 0 {
 			return s.summary(all), nil
 		}
-		if err := s.destroyReleases(ctx, fresh); err != nil {
+		all = append(all, unseen...)
+		if err := s.destroyReleases(ctx, unseen); err != nil {
 			return "", err
 		}
-		if _, err := s.destroyAll(ctx, fresh); err != nil {
+		if _, err := s.destroyAll(ctx, unseen); err != nil {
 			return "", err
 		}
 	}
 }
 
-// destroyAll destroys the deployments, and queues jobs for those on other hosts. It
-// continues after a failure and returns the first error.
+// destroyAll destroys the deployments that this machine can reach, and queues jobs for the deployments on other hosts.
+// It continues after a failure, and returns the first error.
 func (s destroyStage) destroyAll(ctx context.Context, list []*deploymentpb.Deployment) (string, error) {
-	var first error
-	away := map[string][]*deploymentpb.Deployment{}
+	var firstErr error
+	elsewhere := map[string][]*deploymentpb.Deployment{} // by host
 	for _, d := range list {
-		if !s.deployment(d).here() {
-			away[d.GetHost()] = append(away[d.GetHost()], d)
+		if !s.deployment(d).isHere() {
+			elsewhere[d.GetHost()] = append(elsewhere[d.GetHost()], d)
 			continue
 		}
 		if err := s.deployment(d).destroy(ctx); err != nil {
 			s.printf("destroy v%d: %v\n", d.GetSequence(), err)
-			if first == nil {
-				first = fmt.Errorf("destroy v%d: %w", d.GetSequence(), err)
+			if firstErr == nil {
+				firstErr = fmt.Errorf("destroy v%d: %w", d.GetSequence(), err)
 			}
 		}
 		if ctx.Err() != nil {
-			return "", first
+			return "", firstErr
 		}
 	}
-	for host, there := range away {
-		for part := range slices.Chunk(there, JobDeployments) {
-			if err := s.delegate(ctx, host, part); err != nil && first == nil {
-				first = fmt.Errorf("queue a job for host %s: %w", host, err)
+	for host, deployments := range elsewhere {
+		for part := range slices.Chunk(deployments, JobDeployments) {
+			if err := s.queueOnHost(ctx, host, part); err != nil && firstErr == nil {
+				firstErr = fmt.Errorf("queue a job for host %s: %w", host, err)
 			}
 		}
 	}
-	return s.summary(list), first
+	return s.summary(list), firstErr
 }
 
 func (s destroyStage) summary(list []*deploymentpb.Deployment) string {
-	here, away := 0, 0
+	var here, away int
 	for _, d := range list {
-		if s.deployment(d).here() {
+		if s.deployment(d).isHere() {
 			here++
 		} else {
 			away++
@@ -122,40 +123,46 @@ func (s destroyStage) summary(list []*deploymentpb.Deployment) string {
 	return text
 }
 
-// deploymentsWithJob returns the IDs of the deployments for which a job with this operation
-// is queued or running on a host.
-func deploymentsWithJob(ctx context.Context, jobs jobpb.JobServiceClient, op jobpb.Operation, project, host string) (map[string]bool, error) {
-	queued, err := jobs.List(ctx, &jobpb.ListRequest{
-		Project: project, States: []jobpb.State{jobpb.State_STATE_QUEUED, jobpb.State_STATE_RUNNING},
+// beingDestroyed returns the IDs of the project's deployments that a queued or running job destroys on a host.
+func (s destroyStage) beingDestroyed(ctx context.Context, host string) (map[string]bool, error) {
+	pending, err := s.jobs.List(ctx, &jobpb.ListRequest{
+		Project: s.spec.GetProject(),
+		States:  []jobpb.State{jobpb.State_STATE_QUEUED, jobpb.State_STATE_RUNNING},
 	})
 	if err != nil {
 		return nil, err
 	}
-	known := map[string]bool{}
-	for _, job := range queued.GetJobs() {
-		if job.GetSpec().GetOperation() == op && job.GetSpec().GetTarget().GetHost() == host {
-			for _, id := range job.GetSpec().GetDeploymentIds() {
-				known[id] = true
+	ids := map[string]bool{}
+	for _, job := range pending.GetJobs() {
+		spec := job.GetSpec()
+		if spec.GetOperation() == jobpb.Operation_OPERATION_DESTROY && spec.GetTarget().GetHost() == host {
+			for _, id := range spec.GetDeploymentIds() {
+				ids[id] = true
 			}
 		}
 	}
-	return known, nil
+	return ids, nil
 }
 
-// delegate queues a job to destroy deployments on another host, unless there already is
-// one.
-func (s destroyStage) delegate(ctx context.Context, host string, list []*deploymentpb.Deployment) error {
-	known, err := deploymentsWithJob(ctx, s.jobs, jobpb.Operation_OPERATION_DESTROY, s.spec.GetProject(), host)
+// queueOnHost queues a job that destroys deployments on another host. It leaves out the deployments that have such a
+// job already.
+func (s destroyStage) queueOnHost(ctx context.Context, host string, list []*deploymentpb.Deployment) error {
+	hasJob, err := s.beingDestroyed(ctx, host)
 	if err != nil {
 		return err
 	}
 	spec := &jobpb.Spec{
-		Operation: jobpb.Operation_OPERATION_DESTROY, Project: s.spec.GetProject(), App: s.spec.GetApp(),
-		Workspace: s.spec.GetWorkspace(), Target: &jobpb.Target{Host: host}, MaxAttempts: 3,
-		PruneRetain: s.spec.GetPruneRetain(), // nonzero for a prune, see stillSurplus
+		Operation:   jobpb.Operation_OPERATION_DESTROY,
+		Project:     s.spec.GetProject(),
+		App:         s.spec.GetApp(),
+		Workspace:   s.spec.GetWorkspace(),
+		Target:      &jobpb.Target{Host: host},
+		MaxAttempts: 3,
+		// For a prune this is not 0, and makes the job call stillSurplus.
+		PruneRetain: s.spec.GetPruneRetain(),
 	}
 	for _, d := range list {
-		if !known[d.GetId()] {
+		if !hasJob[d.GetId()] {
 			spec.DeploymentIds = append(spec.DeploymentIds, d.GetId())
 			spec.Plugin = d.GetPlugin()
 		}

@@ -10,12 +10,14 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// destroyReleases removes what the releases of an app have made before its last
-// deployments are destroyed.
+// destroyReleases removes what the releases of an app have made, for each app whose last deployments are in the list.
+// It is called before these deployments are destroyed.
 func (s destroyStage) destroyReleases(ctx context.Context, list []*deploymentpb.Deployment) error {
-	apps := map[[2]string]*apppb.Ref{}
+	type appKey struct{ app, workspace string }
+	apps := map[appKey]*apppb.Ref{}
 	for _, d := range list {
-		apps[[2]string{d.GetApp().GetApp(), d.GetApp().GetWorkspace()}] = d.GetApp()
+		ref := d.GetApp()
+		apps[appKey{ref.GetApp(), ref.GetWorkspace()}] = ref
 	}
 	for _, ref := range apps {
 		if err := s.destroyReleasesOf(ctx, ref, list); err != nil {
@@ -25,27 +27,30 @@ func (s destroyStage) destroyReleases(ctx context.Context, list []*deploymentpb.
 	return nil
 }
 
+// destroyReleasesOf is destroyReleases for one app.
 func (s destroyStage) destroyReleasesOf(ctx context.Context, ref *apppb.Ref, list []*deploymentpb.Deployment) error {
-	existing, err := s.list(ctx, ref)
+	existing, err := s.listDeployments(ctx, ref)
 	if err != nil {
 		return err
 	}
 	for _, d := range existing {
-		if !contains(list, d.GetId()) {
-			return nil
+		if !containsID(list, d.GetId()) {
+			return nil // The app keeps a deployment.
 		}
 	}
 	answer, err := s.deployments.ListReleases(ctx, &deploymentpb.ListReleasesRequest{App: ref})
 	if err != nil {
 		return fmt.Errorf("list releases: %w", err)
 	}
-	newest := map[string][]byte{} // data by plugin
+	// Each plugin gets the data of its newest successful release or, if none has succeeded, of its oldest release.
+	dataByPlugin := map[string][]byte{}
 	for _, release := range slices.Backward(answer.GetReleases()) {
-		if _, ok := newest[release.GetPlugin()]; !ok || release.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
-			newest[release.GetPlugin()] = release.GetData()
+		_, seen := dataByPlugin[release.GetPlugin()]
+		if !seen || release.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
+			dataByPlugin[release.GetPlugin()] = release.GetData()
 		}
 	}
-	for name, data := range newest {
+	for name, data := range dataByPlugin {
 		releaser, err := s.config.Plugins.Releaser(name)
 		if err != nil {
 			return err
@@ -55,7 +60,8 @@ func (s destroyStage) destroyReleasesOf(ctx context.Context, ref *apppb.Ref, lis
 			continue
 		}
 		s.printf("destroy the release of %s\n", ref.GetApp())
-		if err := destroyer.DestroyRelease(ctx, &plugin.DestroyReleaseRequest{App: s.appOf(ref), Data: data, Output: s.attempt}); err != nil {
+		req := &plugin.DestroyReleaseRequest{App: s.appOf(ref), Data: data, Output: s.attempt}
+		if err := destroyer.DestroyRelease(ctx, req); err != nil {
 			return fmt.Errorf("destroy the release: %w", err)
 		}
 	}

@@ -14,42 +14,44 @@ import (
 )
 
 const (
-	failedShown    = 3  // instances whose last lines are shown
-	lastLines      = 20 // of each
+	failedShown    = 3  // for how many failed instances the last lines are shown
+	lastLines      = 20 // how many lines are shown for each of these instances
 	logsTimeout    = 5 * time.Second
-	discardTimeout = 2 * time.Minute // to destroy a deployment that has failed
+	discardTimeout = 2 * time.Minute // the limit for cleaning up after a deployment that has failed
 )
 
 // showLastLines prints the last lines of the instances because of which a deployment has failed.
 func (s *deployStage) showLastLines(ctx context.Context, d *deploymentpb.Deployment, instances []instance) {
 	wantsPID1 := false
 	for _, i := range instances[:min(len(instances), failedShown)] {
-		text := i.output
-		if i.id != "" {
-			text = lastOutput(ctx, s.operation, i.id, lastLines)
-		}
-		if text = strings.TrimRight(text, "\n"); text != "" {
+		text := strings.TrimRight(s.lastOutput(ctx, i, lastLines), "\n")
+		if text != "" {
 			s.printf("last lines of %s:\n  | %s\n", i.name, strings.ReplaceAll(text, "\n", "\n  | "))
 		}
 		wantsPID1 = wantsPID1 || asksForPID1(text)
 	}
 	if wantsPID1 && d.GetEntrypoint() {
-		s.printf("the command seems to run only as PID 1, and that is Waypoint's entrypoint: add disable_entrypoint = true to the block of app %q\n", d.GetApp().GetApp())
+		s.printf("the command seems to run only as PID 1, and that is Waypoint's entrypoint: "+
+			"add disable_entrypoint = true to the block of app %q\n", d.GetApp().GetApp())
 	}
 }
 
-// asksForPID1 reports whether a program has complained that it is not the first process, and the entrypoint, which
-// knows the usual init systems, has not explained that.
+// asksForPID1 reports whether a program has complained that it is not the first process. It returns false if the
+// entrypoint, which knows the usual init systems, has explained the complaint already.
 func asksForPID1(output string) bool {
 	complaint := regexp.MustCompile(`(?i)\b(only|must|unless|needs?|requires?)\b.{0,30}\b(pid ?|process (no\.? )?)1\b`)
 	return complaint.MatchString(output) && !strings.Contains(output, "disable_entrypoint")
 }
 
-// lastOutput returns the last lines of an instance, as far as the cluster still has them.
-func lastOutput(ctx context.Context, s *operation, id string, lines uint32) string {
+// lastOutput returns the last lines of an instance, as far as the cluster still has them. For an instance that the
+// cluster does not know, it returns the lines from the platform.
+func (s *deployStage) lastOutput(ctx context.Context, i instance, lines uint32) string {
+	if i.id == "" {
+		return i.output
+	}
 	ctx, cancel := context.WithTimeout(ctx, logsTimeout)
 	defer cancel()
-	stream, err := s.logs.Stream(ctx, &logspb.StreamRequest{InstanceId: id, Tail: lines})
+	stream, err := s.logs.Stream(ctx, &logspb.StreamRequest{InstanceId: i.id, Tail: lines})
 	if err != nil {
 		return ""
 	}
@@ -58,7 +60,7 @@ func lastOutput(ctx context.Context, s *operation, id string, lines uint32) stri
 		answer, err := stream.Recv()
 		if err != nil {
 			if !errors.Is(err, io.EOF) {
-				s.printf("read the output of instance %s: %v\n", shortID(id), err)
+				s.printf("read the output of instance %s: %v\n", shortID(i.id), err)
 			}
 			return text.String()
 		}
@@ -73,8 +75,8 @@ func lastOutput(ctx context.Context, s *operation, id string, lines uint32) stri
 	}
 }
 
-// discard destroys a failed deployment, even if the job was canceled, unless the user wants to
-// keep it. The serving one gets its instances back.
+// discard destroys a failed deployment, even if the job was canceled, unless the user wants to keep it. If the serving
+// deployment was stopped for the failed deployment, it is started again.
 func (s *deployStage) discard(ctx context.Context, d *deploymentpb.Deployment) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
 	defer cancel()
@@ -95,10 +97,10 @@ func (s *deployStage) discard(ctx context.Context, d *deploymentpb.Deployment) {
 	}
 }
 
-// discardUnreleased discards the deployment unless a release of it has begun: that may have
-// directed traffic to it.
+// discardUnreleased discards the deployment unless its release has begun, because the release may have directed traffic
+// to it.
 func (s *deployStage) discardUnreleased(ctx context.Context, d *deploymentpb.Deployment) {
-	listing, cancel := recording(ctx)
+	listing, cancel := recordContext(ctx)
 	defer cancel()
 	answer, err := s.deployments.ListReleases(listing, &deploymentpb.ListReleasesRequest{App: s.ref()})
 	begun := slices.ContainsFunc(answer.GetReleases(), func(r *deploymentpb.Release) bool {

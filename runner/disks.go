@@ -8,21 +8,24 @@ import (
 	"waypoint/internal/task"
 )
 
-// reportDisks says how full the file systems are that images, volumes and builds usually fill. One that hangs
-// must not keep the stream from renewing leases.
+// reportDisks tells the node how full the file systems are that images, volumes and builds usually fill. It measures in
+// the background, because a file system that hangs must not keep the stream from renewing leases.
 func (s *attachment) reportDisks() {
-	if !s.runner.measuring.CompareAndSwap(false, true) {
+	if !s.runner.measuringDisks.CompareAndSwap(false, true) {
 		return
 	}
-	task.Start(func() {
-		defer s.runner.measuring.Store(false)
-		own, _ := statedir.Path("") // otherwise it is left out
+	measure := func() {
+		defer s.runner.measuringDisks.Store(false)
+		own, _ := statedir.Path("") // After an error the path is empty, and is left out.
 		disks := &runnerpb.Disks{}
-		for _, u := range diskspace.Of("/", "/var/lib/docker", own) {
-			disks.Disks = append(disks.Disks, &runnerpb.Disk{Path: shorten.Prefix(u.Path, maxDiskPath), Used: u.Used, Free: u.Free})
+		for _, usage := range diskspace.Of("/", "/var/lib/docker", own) {
+			disk := &runnerpb.Disk{Path: shorten.Prefix(usage.Path, maxDiskPath), Used: usage.Used, Free: usage.Free}
+			disks.Disks = append(disks.Disks, disk)
 		}
-		_ = s.stream.Send(&runnerpb.Up{Kind: &runnerpb.Up_Disks{Disks: disks}}) // the node asks again
-	}, func(err error) { s.runner.config.Logger.Error("cannot measure the disks", "error", err) })
+		_ = s.stream.Send(&runnerpb.Up{Kind: &runnerpb.Up_Disks{Disks: disks}}) // The node asks again later.
+	}
+	onPanic := func(err error) { s.runner.config.Logger.Error("cannot measure the disks", "error", err) }
+	task.Start(measure, onPanic)
 }
 
 // maxDiskPath is the limit of runnerpb.Disk.Path.

@@ -11,7 +11,7 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// entrypoint finds the entrypoint for an app. It is nil if the app runs without.
+// entrypoint returns the function that finds the entrypoint for an app, or nil if the app runs without the entrypoint.
 func (c Config) entrypoint(app *projectfile.App) plugin.Binary {
 	if app.NoEntrypoint {
 		return nil
@@ -21,9 +21,9 @@ func (c Config) entrypoint(app *projectfile.App) plugin.Binary {
 
 const entrypointName = "waypoint-entrypoint"
 
-// findEntrypoint returns the absolute path of the entrypoint for an operating system and
-// architecture. Releases have the program for their own platform under its plain name, and
-// those for others with "-linux-arm64" and the like, all beside the program waypoint.
+// findEntrypoint returns the absolute path of the entrypoint for an operating system and architecture. A release has
+// all entrypoints beside the program waypoint: the entrypoint for its own platform under the plain name, and the others
+// with a suffix such as "-linux-arm64".
 func (c Config) findEntrypoint(system, arch string) (string, error) {
 	name := entrypointName + "-" + system + "-" + arch
 	native := system == runtime.GOOS && arch == runtime.GOARCH

@@ -26,9 +26,9 @@ const downloadTimeout = 10 * time.Minute
 // projectFolder is the folder with the project file of a job.
 type projectFolder struct {
 	path      string
-	source    *deploymentpb.Source // the commit that it was taken from; nil: unknown
-	temp      *statedir.Temp       // that has the folder; nil: it is a user's own
-	checkout  *checkout.Checkout   // that has the folder; nil: none
+	source    *deploymentpb.Source // the commit that the files were taken from; nil if that is unknown
+	temp      *statedir.Temp       // the temporary directory that has the folder; nil for a user's own folder
+	checkout  *checkout.Checkout   // the Git checkout that has the folder, or nil
 	unchanged bool                 // the commit that polling has found need not be deployed
 }
 
@@ -44,7 +44,8 @@ func localFolder(ctx context.Context, spec *jobpb.Spec) (*projectFolder, error) 
 	f := &projectFolder{path: path}
 	switch spec.GetOperation() {
 	case jobpb.Operation_OPERATION_BUILD, jobpb.Operation_OPERATION_UP:
-		if f.source = FindSource(ctx, f.path); f.source != nil {
+		f.source = FindSource(ctx, f.path)
+		if f.source != nil {
 			err = checkLFS(ctx, f.path)
 		}
 	case jobpb.Operation_OPERATION_DEPLOY:
@@ -55,12 +56,18 @@ func localFolder(ctx context.Context, spec *jobpb.Spec) (*projectFolder, error) 
 
 // load evaluates the project file for a job, with the cluster's values for variables.
 func (f *projectFolder) load(spec *jobpb.Spec, stored map[string]string) (*projectfile.Project, error) {
-	options := projectfile.Options{Workspace: spec.GetWorkspace(), Stored: stored, Given: spec.GetVariables(), Environ: subprocess.Environ(nil)}
-	options.Name, options.Temporary = spec.GetProject(), f.temp != nil
+	options := projectfile.Options{
+		Name:      spec.GetProject(),
+		Workspace: spec.GetWorkspace(),
+		Stored:    stored,
+		Given:     spec.GetVariables(),
+		Environ:   subprocess.Environ(nil),
+		Temporary: f.temp != nil,
+	}
 	if s := f.source; s != nil {
 		options.Commit = &eval.Commit{Hash: s.GetCommit(), Tag: s.GetRef(), URL: s.GetUrl(), Modified: s.GetModified()}
-		if f.checkout != nil { // the ref may be a branch
-			options.Commit.Tag = f.checkout.Tag
+		if f.checkout != nil {
+			options.Commit.Tag = f.checkout.Tag // The ref of a checkout may be a branch.
 		}
 	}
 	return projectfile.LoadProject(projectfile.In(f.path, options), options)
@@ -69,7 +76,8 @@ func (f *projectFolder) load(spec *jobpb.Spec, stored map[string]string) (*proje
 // fetchStage gets the folder of a job.
 type fetchStage struct{ *operation }
 
-// run returns the folder that the job names, or a copy that the caller removes.
+// run returns the job's folder: an uploaded copy, a checkout, or a user's own folder on this machine. The caller passes
+// it to remove afterward.
 func (s fetchStage) run(ctx context.Context) (*projectFolder, error) {
 	switch {
 	case s.spec.GetUploadId() != "":
@@ -112,12 +120,13 @@ func (s fetchStage) download(ctx context.Context, to *statedir.Temp) error {
 	ctx, cancel := context.WithTimeout(ctx, downloadTimeout)
 	defer cancel()
 	client := uploadpb.NewUploadServiceClient(s.config.Client.Conn())
-	policy := resume.Policy{MinPause: retryMin, MaxPause: retryMax, Retry: func(err error) bool { return errs.Is(err, errs.Unavailable) }}
+	retry := func(err error) bool { return errs.Is(err, errs.Unavailable) }
+	policy := resume.Policy{MinPause: retryMin, MaxPause: retryMax, Retry: retry}
 	err := policy.Run(ctx, func(ctx context.Context, _ func()) error {
 		if err := to.Clear(); err != nil {
 			return err
 		}
-		files, err := get(ctx, client, s.spec.GetUploadId(), to.Path)
+		files, err := receiveFolder(ctx, client, s.spec.GetUploadId(), to.Path)
 		if err == nil {
 			s.printf("the project's folder has %d files\n", files)
 		}
@@ -129,7 +138,8 @@ func (s fetchStage) download(ctx context.Context, to *statedir.Temp) error {
 	return nil
 }
 
-func get(ctx context.Context, client uploadpb.UploadServiceClient, id, dir string) (files int, err error) {
+// receiveFolder writes the files of an upload into a directory, and returns their number.
+func receiveFolder(ctx context.Context, client uploadpb.UploadServiceClient, id, dir string) (files int, err error) {
 	stream, err := client.Get(ctx, &uploadpb.GetRequest{Id: id})
 	if err != nil {
 		return 0, errs.FromStatus(err)

@@ -9,12 +9,12 @@ import (
 	"waypoint/api/deploymentpb"
 )
 
-// minRetain is how many deployments a prune keeps at least: the serving one, and the one
-// that served before it, so that a rollback takes seconds.
+// minRetain is how many deployments a prune keeps at least: the serving deployment and its predecessor, so that a
+// rollback takes only seconds.
 const minRetain = 2
 
-// history is the newest successful release of each deployment, newest first. The first
-// one serves.
+// history has the newest successful release of each of an app's deployments, newest first. The deployment of the first
+// release serves.
 type history []*deploymentpb.Release
 
 func (o *operation) history(ctx context.Context, ref *apppb.Ref) (history, error) {
@@ -24,7 +24,8 @@ func (o *operation) history(ctx context.Context, ref *apppb.Ref) (history, error
 	}
 	var h history
 	for _, release := range answer.GetReleases() {
-		if release.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED && h.of(release.GetDeploymentId()) == nil {
+		succeeded := release.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED
+		if succeeded && h.releaseOf(release.GetDeploymentId()) == nil {
 			h = append(h, release)
 		}
 	}
@@ -39,8 +40,8 @@ func (h history) serving() *deploymentpb.Release {
 	return h[0]
 }
 
-// of returns the newest release of a deployment, or nil if it was never released.
-func (h history) of(deployment string) *deploymentpb.Release {
+// releaseOf returns the newest release of a deployment, or nil if it was never released.
+func (h history) releaseOf(deployment string) *deploymentpb.Release {
 	for _, release := range h {
 		if release.GetDeploymentId() == deployment {
 			return release
@@ -49,22 +50,23 @@ func (h history) of(deployment string) *deploymentpb.Release {
 	return nil
 }
 
-// surplus returns which of the deployments, all that are not destroyed, a prune destroys:
-// all but the retain ones that were released last. Those that were never released go once
-// a newer one serves.
+// surplus returns the deployments that a prune destroys. The list has all deployments that are not destroyed yet. A
+// prune keeps the retain deployments that were released last, and the deployments that are still being made. A
+// deployment that was never released is kept until a newer deployment serves.
 func (h history) surplus(list []*deploymentpb.Deployment, retain int) []*deploymentpb.Deployment {
-	kept := map[string]bool{}
+	retained := map[string]bool{}
 	for _, release := range h {
-		if len(kept) < max(retain, minRetain) && contains(list, release.GetDeploymentId()) {
-			kept[release.GetDeploymentId()] = true
+		if len(retained) < max(retain, minRetain) && containsID(list, release.GetDeploymentId()) {
+			retained[release.GetDeploymentId()] = true
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(list), func(d *deploymentpb.Deployment) bool {
-		next := h.of(d.GetId()) == nil && d.GetSequence() > h.serving().GetDeploymentSequence()
-		return kept[d.GetId()] || next || d.GetStatus() == deploymentpb.Status_STATUS_RUNNING
+		awaitsRelease := h.releaseOf(d.GetId()) == nil && d.GetSequence() > h.serving().GetDeploymentSequence()
+		inProgress := d.GetStatus() == deploymentpb.Status_STATUS_RUNNING
+		return retained[d.GetId()] || awaitsRelease || inProgress
 	})
 }
 
-func contains(list []*deploymentpb.Deployment, id string) bool {
+func containsID(list []*deploymentpb.Deployment, id string) bool {
 	return slices.ContainsFunc(list, func(d *deploymentpb.Deployment) bool { return d.GetId() == id })
 }

@@ -7,57 +7,62 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// maxEnds is how often an instance may end before its deployment has failed.
-const maxEnds = 3
+// maxExits is how often an instance may exit before its deployment has failed.
+const maxExits = 3
 
-// instance is what a deployment waits for.
+// instance is the state of an instance that a deployment waits for, as the cluster or the platform knows it.
 type instance struct {
-	id      string // of its row; empty: the cluster does not know it
+	id      string // the ID of the instance's row; empty if the cluster does not know the instance
 	name    string // for messages: "instance PQS5XX"
 	state   string // for messages: "starting", "restarting: exited with code 3"
 	ready   bool
-	failure string // why the deployment has failed: "ended 3 times, ..."; empty: it has not
-	output  string // its last lines, if only the platform has them
+	failure string // why the instance makes its deployment fail, as in "ended 3 times, ..."; empty if it does not
+	output  string // the instance's last lines, if only the platform has them
 }
 
-// fromRows converts rows of the cluster. It remembers in served which instances have been
-// ready.
-func fromRows(rows []*deploymentpb.Instance, served map[string]bool) []instance {
-	endedOn := map[string]int{} // by host: platforms replace an instance that has exited
-	newest := map[string]*deploymentpb.Instance{}
+// fromRows converts the cluster's rows of instances. It notes in wasReady which instances have been ready, because such
+// an instance does not fail its deployment by becoming unready.
+func fromRows(rows []*deploymentpb.Instance, wasReady map[string]bool) []instance {
+	// Platforms replace an instance that has exited by a new instance, so exits are counted for each host.
+	exitsOn := map[string]int{}
+	lastExitedOn := map[string]*deploymentpb.Instance{}
 	for _, row := range rows {
-		if row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED && !row.GetAskedToEnd() {
-			endedOn[row.GetHost()]++
-			if row.GetId() >= newest[row.GetHost()].GetId() {
-				newest[row.GetHost()] = row
-			}
+		if row.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_EXITED || row.GetAskedToEnd() {
+			continue
+		}
+		host := row.GetHost()
+		exitsOn[host]++
+		if row.GetId() >= lastExitedOn[host].GetId() { // IDs begin with the time.
+			lastExitedOn[host] = row
 		}
 	}
 	var list []instance
 	for _, row := range rows {
 		i := instance{id: row.GetId(), name: "instance " + shortID(row.GetId())}
-		ends := endedOn[row.GetHost()]
+		exits := exitsOn[row.GetHost()]
 		switch row.GetState() {
 		case deploymentpb.InstanceState_INSTANCE_STATE_EXITED:
 			i.state = fmt.Sprintf("exited with code %d", row.GetExitCode())
-			if newest[row.GetHost()] != row {
-				ends = 0 // only one of those that have replaced each other is the failure
+			if lastExitedOn[row.GetHost()] != row {
+				exits = 0 // Of the instances that have replaced each other, only the last one is reported.
 			}
 		case deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED:
 			i.state = phaseText(row)
 			i.ready = row.GetPhase() == deploymentpb.Phase_PHASE_READY
-			served[i.id] = served[i.id] || i.ready
-			if row.GetPhase() == deploymentpb.Phase_PHASE_UNREADY && !served[i.id] {
+			wasReady[i.id] = wasReady[i.id] || i.ready
+			if row.GetPhase() == deploymentpb.Phase_PHASE_UNREADY && !wasReady[i.id] {
 				i.failure = "is not ready: " + row.GetPhaseReason()
 			}
-			if ends = int(row.GetChildStarts()); row.GetChildPid() != 0 {
-				ends--
+			// The entrypoint restarts the app itself. Each start has ended, unless the app runs now.
+			exits = int(row.GetChildStarts())
+			if row.GetChildPid() != 0 {
+				exits--
 			}
 		default:
 			i.state = "has lost contact to the cluster"
 		}
-		if ends >= maxEnds {
-			i.failure = fmt.Sprintf("ended %d times, the last time with exit code %d", ends, lastExitCode(row))
+		if exits >= maxExits {
+			i.failure = fmt.Sprintf("ended %d times, the last time with exit code %d", exits, lastExitCode(row))
 		}
 		list = append(list, i)
 	}
@@ -71,7 +76,7 @@ func lastExitCode(row *deploymentpb.Instance) int32 {
 	return row.GetLastExitCode()
 }
 
-// phaseText returns "ready", or why the instance is not.
+// phaseText returns "ready", or why the instance is not ready.
 func phaseText(row *deploymentpb.Instance) string {
 	if row.GetPhase() == deploymentpb.Phase_PHASE_UNSPECIFIED {
 		return row.GetPhaseReason()
@@ -82,13 +87,16 @@ func phaseText(row *deploymentpb.Instance) string {
 	return row.GetPhase().Text() + ": " + row.GetPhaseReason()
 }
 
+// fromPlatform converts what a platform reports about an instance.
 func fromPlatform(s plugin.InstanceStatus) instance {
-	i := instance{name: "instance " + s.Name, state: "starting", ready: s.State == plugin.InstanceReady, output: s.Output}
+	i := instance{name: "instance " + s.Name, state: "starting", output: s.Output}
 	switch s.State {
 	case plugin.InstanceReady:
 		i.state = "ready"
+		i.ready = true
 	case plugin.InstanceFailed:
-		i.state, i.failure = s.Reason, s.Reason
+		i.state = s.Reason
+		i.failure = s.Reason
 		return i
 	}
 	if s.Reason != "" {

@@ -5,8 +5,8 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// setLogin gives an artifact the login to the registry of its image that the project file has. Records
-// have no secrets, so that each deployment reads it again.
+// setLogin gives an artifact the login that the project file has for the registry of its image. The cluster's records
+// of artifacts have no secrets, so each deployment reads the login from the file again.
 func (s *deployStage) setLogin(artifact *plugin.Artifact) {
 	if artifact.Image == nil || !artifact.Image.Pushed {
 		return
@@ -15,8 +15,10 @@ func (s *deployStage) setLogin(artifact *plugin.Artifact) {
 	if login == "" && err == nil {
 		login, err = findLogin(s.app.Build, s.config.Plugins.Builder, artifact)
 	}
-	if err != nil { // an expression needs what only the build knows
-		s.printf("pull %s with the Docker CLI's login, because that of the project file is not known here: %v\n", artifact.Description, err)
+	if err != nil {
+		// An expression in the body needs a value that only the build knows.
+		s.printf("pull %s with the Docker CLI's login, because that of the project file is not known here: %v\n",
+			artifact.Description, err)
 		return
 	}
 	artifact.Image.Login = login
@@ -24,7 +26,9 @@ func (s *deployStage) setLogin(artifact *plugin.Artifact) {
 }
 
 // findLogin returns the login in the body of a stage's plugin, if there is one.
-func findLogin[P any](stage *projectfile.Stage, find func(name string) (P, error), artifact *plugin.Artifact) (string, error) {
+func findLogin[P any](
+	stage *projectfile.Stage, find func(name string) (P, error), artifact *plugin.Artifact,
+) (string, error) {
 	if stage == nil {
 		return "", nil
 	}

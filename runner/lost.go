@@ -15,16 +15,18 @@ import (
 // platformTimeout is how long a job waits for a platform that starts later than the runner, as after a reboot.
 const platformTimeout = 2 * time.Minute
 
-// undoLost undoes what a job has left half done whose runner was lost: the deployment that it has begun is destroyed,
-// and the serving one started again.
+// undoLost undoes the half-done work of a job whose runner was lost. It destroys the deployment that the job has begun,
+// and starts the serving deployment again.
 func (s restoreStage) undoLost(ctx context.Context) error {
 	return s.stage("restore", s.spec.GetApp(), func() (string, error) {
 		lost := s.spec.GetLost()
 		s.printf("the runner of job %s on host %s was lost\n", lost.GetJobId(), lost.GetHost())
 		pause := backoff.New(time.Second, 10*time.Second)
-		for begun := time.Now(); ; {
+		begun := time.Now()
+		for {
 			message, err := s.undoOnce(ctx)
-			if !errs.Is(err, errs.Unavailable) || time.Since(begun) > platformTimeout || pause.Wait(ctx) != nil {
+			mayRetry := errs.Is(err, errs.Unavailable) && time.Since(begun) <= platformTimeout
+			if !mayRetry || pause.Wait(ctx) != nil {
 				return message, err
 			}
 			s.printf("%v; trying again\n", err)
@@ -32,38 +34,49 @@ func (s restoreStage) undoLost(ctx context.Context) error {
 	})
 }
 
-// undoOnce starts the serving deployment even if the other one cannot be destroyed.
+// undoOnce is one try of undoLost. It starts the serving deployment even if the begun deployment cannot be destroyed.
 func (s restoreStage) undoOnce(ctx context.Context) (string, error) {
 	var done []string
-	var failed error
-	each := func(ids []string, fn func(*deploymentpb.Deployment) (string, error)) {
-		for _, id := range ids {
-			d, err := s.get(ctx, id)
-			if err == nil && d.GetStatus() != deploymentpb.Status_STATUS_DESTROYED {
-				var text string
-				if text, err = fn(d); err == nil && text != "" {
-					done = append(done, fmt.Sprintf("v%d %s", d.GetSequence(), text))
-				}
-			}
-			failed = errors.Join(failed, err)
+	var failures []error
+	// apply calls fn with a deployment, unless that is destroyed. Fn returns what it has done, or "".
+	apply := func(id string, fn func(context.Context, *deploymentpb.Deployment) (string, error)) error {
+		d, err := s.getDeployment(ctx, id)
+		if err != nil || d.GetStatus() == deploymentpb.Status_STATUS_DESTROYED {
+			return err
 		}
+		result, err := fn(ctx, d)
+		if err == nil && result != "" {
+			done = append(done, fmt.Sprintf("v%d %s", d.GetSequence(), result))
+		}
+		return err
 	}
-	each(s.spec.GetLost().GetDeploymentIds(), func(d *deploymentpb.Deployment) (string, error) { return "destroyed", s.deployment(d).destroy(ctx) })
-	each(s.spec.GetDeploymentIds(), func(d *deploymentpb.Deployment) (string, error) { return s.runServing(ctx, d) })
-	return strings.Join(done, ", "), failed
+	destroy := func(ctx context.Context, d *deploymentpb.Deployment) (string, error) {
+		return "destroyed", s.deployment(d).destroy(ctx)
+	}
+	for _, id := range s.spec.GetLost().GetDeploymentIds() {
+		failures = append(failures, apply(id, destroy))
+	}
+	for _, id := range s.spec.GetDeploymentIds() {
+		failures = append(failures, apply(id, s.runServing))
+	}
+	return strings.Join(done, ", "), errors.Join(failures...)
 }
 
-// runServing starts the instances of a deployment that do not run, if it serves. If the lost job has released it, that may
-// not have come to stop the one before.
+// runServing starts the stopped instances of a deployment, if the deployment serves.
 func (s restoreStage) runServing(ctx context.Context, d *deploymentpb.Deployment) (string, error) {
 	h, err := s.history(ctx, d.GetApp())
-	if err != nil || h.serving().GetDeploymentId() != d.GetId() || s.deployment(d).suspender() == nil {
+	if err != nil {
 		return "", err
+	}
+	if h.serving().GetDeploymentId() != d.GetId() || s.deployment(d).suspender() == nil {
+		return "", nil
 	}
 	if err := s.deployment(d).undoStop(ctx); err != nil {
 		return "", err
 	}
-	if h.serving().GetFence().GetJobId() == s.spec.GetLost().GetJobId() {
+	releasedByLostJob := h.serving().GetFence().GetJobId() == s.spec.GetLost().GetJobId()
+	if releasedByLostJob {
+		// The job may have been lost before it could stop the previous deployment.
 		s.deployment(d).suspendPrevious(ctx, h[1:])
 	}
 	return "runs", nil

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	callTimeout   = 2 * time.Minute  // for one call, long enough to survive an election
-	recordTimeout = 30 * time.Second // for recording a result, even if the job was canceled
-	maxText       = 4 << 10          // bytes of an error or a stage's message
+	callTimeout   = 2 * time.Minute  // the limit for one call, long enough to survive an election
+	recordTimeout = 30 * time.Second // the limit for recording a result, which happens even if the job was canceled
+	maxText       = 4 << 10          // how many bytes of an error or of a stage's message are recorded
 	noopPlugin    = "noop"
 )
 
@@ -32,8 +32,8 @@ type operation struct {
 	config  Config
 	spec    *jobpb.Spec
 	fence   *deploymentpb.Fence
-	secrets map[string]string // for plugins, by the name of the variable; hidden in the output
-	hidden  []string          // all secrets that the job has had so far
+	secrets map[string]string // the secrets that plugins get, by the names of their variables
+	hidden  []string          // all secrets that the job has had so far, which its output hides
 
 	projects    projectpb.ProjectServiceClient
 	configs     configpb.ConfigClient
@@ -45,7 +45,10 @@ type operation struct {
 func newOperation(a *attempt) *operation {
 	conn := a.runner.config.Client.Conn()
 	o := &operation{
-		attempt: a, config: a.runner.config, spec: a.job.GetSpec(), fence: a.key.fence(),
+		attempt:     a,
+		config:      a.runner.config,
+		spec:        a.job.GetSpec(),
+		fence:       a.key.fence(),
 		projects:    projectpb.NewProjectServiceClient(conn),
 		configs:     configpb.NewConfigClient(conn),
 		deployments: deploymentpb.NewDeploymentServiceClient(conn),
@@ -57,7 +60,7 @@ func newOperation(a *attempt) *operation {
 	return o
 }
 
-// run runs the operation.
+// run runs the stage for the job's operation.
 func (o *operation) run(ctx context.Context) error {
 	if o.config.Local {
 		ctx = plugin.WithLocal(ctx)
@@ -75,7 +78,9 @@ func (o *operation) run(ctx context.Context) error {
 		return restoreStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_SWARM:
 		return swarmStage{o}.run(ctx)
-	case jobpb.Operation_OPERATION_DATABASE_RESTORE, jobpb.Operation_OPERATION_DATABASE_REPLACE, jobpb.Operation_OPERATION_DATABASE_DESTROY:
+	case jobpb.Operation_OPERATION_DATABASE_RESTORE,
+		jobpb.Operation_OPERATION_DATABASE_REPLACE,
+		jobpb.Operation_OPERATION_DATABASE_DESTROY:
 		return databaseStage{o}.run(ctx)
 	}
 	if o.spec.AboutVolume() {
@@ -84,24 +89,26 @@ func (o *operation) run(ctx context.Context) error {
 	return (&pipeline{operation: o}).run(ctx)
 }
 
-// stage runs a stage and reports its progress. fn returns a message for users.
+// stage runs a stage and reports its progress. Fn does the work, and returns a message for users.
 func (o *operation) stage(name, app string, fn func() (string, error)) error {
-	o.update(name, app, jobpb.StageState_STAGE_STATE_RUNNING, "")
+	o.updateStage(name, app, jobpb.StageState_STAGE_STATE_RUNNING, "")
 	title := strings.TrimSpace(name + " " + app)
 	o.printf("==> %s\n", title)
 	message, err := fn()
 	if err != nil {
-		o.update(name, app, jobpb.StageState_STAGE_STATE_FAILED, err.Error())
+		o.updateStage(name, app, jobpb.StageState_STAGE_STATE_FAILED, err.Error())
 		o.printf("%s failed: %v\n", title, err)
 		return fmt.Errorf("%s: %w", title, err)
 	}
-	o.update(name, app, jobpb.StageState_STAGE_STATE_SUCCEEDED, message)
+	o.updateStage(name, app, jobpb.StageState_STAGE_STATE_SUCCEEDED, message)
 	o.printf("%s\n", message)
 	return nil
 }
 
-func (o *operation) update(name, app string, state jobpb.StageState, message string) {
-	o.attempt.update(&jobpb.Stage{Name: name, App: app, State: state, Message: text(o.attempt.output.Text(message))})
+// updateStage reports the state of a stage, with a message that has no secrets.
+func (o *operation) updateStage(name, app string, state jobpb.StageState, message string) {
+	message = recordText(o.attempt.output.Text(message))
+	o.attempt.updateStage(&jobpb.Stage{Name: name, App: app, State: state, Message: message})
 }
 
 func (o *operation) printf(format string, args ...any) { fmt.Fprintf(o.attempt, format, args...) }
@@ -121,19 +128,27 @@ func (o *operation) hide(secrets ...string) {
 // appOf describes an app to plugins, without its directory.
 func (o *operation) appOf(ref *apppb.Ref) plugin.App {
 	return plugin.App{
-		Project: ref.GetProject(), Name: ref.GetApp(), Workspace: ref.GetWorkspace(), Secrets: o.secrets,
+		Project:    ref.GetProject(),
+		Name:       ref.GetApp(),
+		Workspace:  ref.GetWorkspace(),
+		Secrets:    o.secrets,
 		Generation: o.attempt.registration.GetPredecessor().NextGeneration(),
 	}
 }
 
-// get returns a deployment by its ID.
-func (o *operation) get(ctx context.Context, id string) (*deploymentpb.Deployment, error) {
+// appRef selects an app in the job's project and workspace, or all apps there if the name is empty.
+func (o *operation) appRef(app string) *apppb.Ref {
+	return &apppb.Ref{Project: o.spec.GetProject(), App: app, Workspace: o.spec.GetWorkspace()}
+}
+
+// getDeployment returns a deployment by its ID.
+func (o *operation) getDeployment(ctx context.Context, id string) (*deploymentpb.Deployment, error) {
 	answer, err := o.deployments.GetDeployment(ctx, &deploymentpb.GetDeploymentRequest{Id: id})
 	return answer.GetDeployment(), err
 }
 
-// list returns the deployments that are not destroyed, newest first.
-func (o *operation) list(ctx context.Context, ref *apppb.Ref) ([]*deploymentpb.Deployment, error) {
+// listDeployments returns the deployments that are not destroyed, newest first.
+func (o *operation) listDeployments(ctx context.Context, ref *apppb.Ref) ([]*deploymentpb.Deployment, error) {
 	answer, err := o.deployments.ListDeployments(ctx, &deploymentpb.ListDeploymentsRequest{App: ref})
 	if err != nil {
 		return nil, fmt.Errorf("list deployments: %w", err)
@@ -141,21 +156,22 @@ func (o *operation) list(ctx context.Context, ref *apppb.Ref) ([]*deploymentpb.D
 	return answer.GetDeployments(), nil
 }
 
-// recording returns a context for recording a result, which must happen even if the job
+// recordContext returns a context for recording a result, which must happen even if the job
 // was canceled.
-func recording(ctx context.Context) (context.Context, context.CancelFunc) {
+func recordContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 }
 
-// failure returns the text of an error for the record, "" for nil.
-func (o *operation) failure(err error) string {
+// errorText returns the text of an error for a record, without secrets. It returns "" for nil.
+func (o *operation) errorText(err error) string {
 	if err == nil {
 		return ""
 	}
-	return text(o.attempt.output.Text(err.Error()))
+	return recordText(o.attempt.output.Text(err.Error()))
 }
 
-// text prepares s for a record that viewers read: it masks tokens, truncates s to 4 KiB and makes it valid UTF-8.
-func text(s string) string {
+// recordText prepares a text for a record that viewers read. It masks tokens, truncates the text to maxText, and makes
+// it valid UTF-8.
+func recordText(s string) string {
 	return strings.ToValidUTF8(token.Mask(s[:min(len(s), maxText)]), "?")
 }

@@ -12,43 +12,51 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// OrphansStage is the name of the stage that every job with remove_orphans has, unless its runner is too old for that.
+// OrphansStage is the name of the stage that every job with remove_orphans has, unless its runner is too old to remove
+// orphans.
 const OrphansStage = "remove orphans"
 
-// orphans is what runs in the job's workspace although the project file no longer deploys it, because it was renamed or removed there.
+// orphans are the apps and databases that run in the job's workspace although the project file no longer has them,
+// because they were renamed or removed there.
 type orphans struct {
 	*pipeline
 	apps      []*runnerpb.DeployedApp
 	databases []string
 }
 
-// findOrphans compares the project file with what was deployed when the job began. No other job has changed that since, as far as
-// this one may remove it.
-func findOrphans(p *pipeline) (*orphans, error) {
+// findOrphans compares the project file with what was deployed when the job began. If this job removes orphans, no
+// other job can have changed the workspace since.
+func (p *pipeline) findOrphans() (*orphans, error) {
 	deployed := p.attempt.registration.GetDeployed()
-	switch {
-	case !p.spec.GetRemoveOrphans():
-	case p.spec.GetApp() != "":
-		return nil, errs.New(errs.Invalid, "a job for one app cannot remove others: leave out -app or -remove-orphans")
-	case deployed == nil:
-		return nil, errs.New(errs.Unimplemented, `-remove-orphans needs release 0.3 on all servers: until then, use "waypoint destroy -app=NAME"`)
+	if p.spec.GetRemoveOrphans() {
+		if p.spec.GetApp() != "" {
+			return nil, errs.New(errs.Invalid,
+				"a job for one app cannot remove others: leave out -app or -remove-orphans")
+		}
+		if deployed == nil {
+			return nil, errs.New(errs.Unimplemented,
+				`-remove-orphans needs release 0.3 on all servers: until then, use "waypoint destroy -app=NAME"`)
+		}
 	}
 	o := &orphans{pipeline: p}
 	for _, running := range deployed.GetApps() {
 		app := p.project.App(running.GetName())
-		if (app == nil || app.Deploy == nil) && !slices.Contains(p.project.Disabled, running.GetName()) {
+		fileDeploysIt := app != nil && app.Deploy != nil
+		if !fileDeploysIt && !slices.Contains(p.project.Disabled, running.GetName()) {
 			o.apps = append(o.apps, running)
 		}
 	}
 	for _, name := range deployed.GetDatabases() {
-		if !slices.ContainsFunc(p.project.Databases, func(block *projectfile.Database) bool { return block.Name == name }) {
+		hasName := func(block *projectfile.Database) bool { return block.Name == name }
+		if !slices.ContainsFunc(p.project.Databases, hasName) {
 			o.databases = append(o.databases, name)
 		}
 	}
 	return o, nil
 }
 
-// remove destroys the deployments of the apps. Their volumes, variables and hostnames stay, and so do the databases.
+// remove destroys the deployments of the orphaned apps, and takes each destroyed app off the list that warn prints.
+// The apps' volumes, variables and hostnames stay, and so do the databases.
 func (o *orphans) remove(ctx context.Context) error {
 	return o.stage(OrphansStage, "", func() (string, error) {
 		if len(o.apps) == 0 {
@@ -64,28 +72,31 @@ func (o *orphans) remove(ctx context.Context) error {
 			o.apps = o.apps[1:]
 			results = append(results, app.GetName()+": "+result)
 			for _, domain := range app.GetDomains() {
-				o.printf("Warning: %s still leads to app %s: move it with \"waypoint hostname delete\" and \"waypoint hostname add\"\n", domain, app.GetName())
+				o.printf("Warning: %s still leads to app %s: "+
+					"move it with \"waypoint hostname delete\" and \"waypoint hostname add\"\n", domain, app.GetName())
 			}
 		}
 		return strings.Join(results, "; "), nil
 	})
 }
 
-// warn names what is left.
+// warn tells the user about the orphans that still run.
 func (o *orphans) warn() {
-	command, workspace := "up", ""
+	command := "up"
 	if o.spec.GetOperation() == jobpb.Operation_OPERATION_DEPLOY {
 		command = "deploy"
 	}
+	workspaceFlag := ""
 	if o.project.Workspace != projectfile.DefaultWorkspace {
-		workspace = " -workspace=" + o.project.Workspace
+		workspaceFlag = " -workspace=" + o.project.Workspace
 	}
 	for _, app := range o.apps {
-		o.printf("Warning: the project file no longer deploys app %s, but it still runs%s. To end it: waypoint %s -remove-orphans%s\n",
-			app.GetName(), describeOrphan(app), command, workspace)
+		o.printf("Warning: the project file no longer deploys app %s, but it still runs%s. "+
+			"To end it: waypoint %s -remove-orphans%s\n", app.GetName(), describeOrphan(app), command, workspaceFlag)
 	}
 	for _, name := range o.databases {
-		o.printf("Warning: database %s is not in the project file, but it still runs. To delete it with its data: waypoint database destroy %[1]s%s\n", name, workspace)
+		o.printf("Warning: database %s is not in the project file, but it still runs. "+
+			"To delete it with its data: waypoint database destroy %[1]s%s\n", name, workspaceFlag)
 	}
 }
 

@@ -45,7 +45,7 @@ func TestOrphansAreWhatTheFileNoLongerDeploys(t *testing.T) {
 				}
 			}`, "[debug gone] [old]"},
 	} {
-		found, err := findOrphans(pipelineFor(t, name, c.text, deployed))
+		found, err := pipelineFor(t, name, c.text, deployed).findOrphans()
 		must.NoError(t, err)
 		var apps []string
 		for _, app := range found.apps {
@@ -54,7 +54,7 @@ func TestOrphansAreWhatTheFileNoLongerDeploys(t *testing.T) {
 		if got := fmt.Sprint(apps, found.databases); got != c.want {
 			t.Errorf("%s: the orphans are %s, want %s", name, got, c.want)
 		}
-		if _, err := findOrphans(pipelineFor(t, name, c.text, nil)); !errs.Is(err, errs.Unimplemented) {
+		if _, err := pipelineFor(t, name, c.text, nil).findOrphans(); !errs.Is(err, errs.Unimplemented) {
 			t.Errorf("%s: with a server of release 0.2: %v", name, err)
 		}
 	}

@@ -24,28 +24,39 @@ type pipeline struct {
 	*operation
 	folder  *projectFolder
 	project *projectfile.Project
-	known   plugin.KnownVolumes
-	hosts   map[string]string                 // addresses of the databases in a swarm, by their names
-	buckets map[string]bucket.Decision        // for the backups of volumes, by their names
-	built   map[string]*deploymentpb.Artifact // by app, if all were built before the first deployment
+	known   plugin.KnownVolumes               // what the cluster knows about the volumes of the workspace
+	hosts   map[string]string                 // the addresses of the databases in a swarm, by their names
+	buckets map[string]bucket.Decision        // the buckets for the backups of volumes, by the volumes' names
+	built   map[string]*deploymentpb.Artifact // the artifacts by app, if buildAll has built them ahead
 }
 
-func (p *pipeline) run(ctx context.Context) (err error) {
-	if file := p.config.Project; file.validFor(p.attempt) {
-		p.folder, p.project = file.folder, file.project
-	} else {
-		if p.folder, err = (fetchStage{p.operation}).run(ctx); err != nil {
-			return err
-		}
-		defer fetchStage{p.operation}.remove(p.folder)
-		if p.folder.unchanged {
-			return nil
-		}
-		if p.project, err = p.folder.load(p.spec, p.attempt.stored); err != nil {
-			return err
-		}
-		defer p.project.Close()
+// run gets and evaluates the project file, and runs the job's operation with it.
+func (p *pipeline) run(ctx context.Context) error {
+	if loaded := p.config.Project; loaded.validFor(p.attempt) {
+		p.folder = loaded.folder
+		p.project = loaded.project
+		return p.runProject(ctx)
 	}
+	fetch := fetchStage{p.operation}
+	var err error
+	p.folder, err = fetch.run(ctx)
+	if err != nil {
+		return err
+	}
+	defer fetch.remove(p.folder)
+	if p.folder.unchanged {
+		return nil
+	}
+	p.project, err = p.folder.load(p.spec, p.attempt.stored)
+	if err != nil {
+		return err
+	}
+	defer p.project.Close()
+	return p.runProject(ctx)
+}
+
+// runProject checks the evaluated project file, and runs the stages of the job's apps.
+func (p *pipeline) runProject(ctx context.Context) error {
 	p.setSecrets(p.project.Secrets)
 	for _, warning := range p.project.Warnings {
 		p.printf("Warning: %s\n", hclfile.Mistakes{warning})
@@ -54,48 +65,52 @@ func (p *pipeline) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(append(CheckDatabases(p.project), Check(apps, p.config.Plugins)...)...); err != nil {
+	mistakes := append(CheckDatabases(p.project), Check(apps, p.config.Plugins)...)
+	if err := errors.Join(mistakes...); err != nil {
 		return err
 	}
-	options := CheckOptions{Operation: p.spec.GetOperation(), Temporary: p.folder.temp != nil}
+	op := p.spec.GetOperation()
+	options := CheckOptions{Operation: op, Temporary: p.folder.temp != nil}
 	if err := errors.Join(CheckValues(p.project, apps, p.config.Plugins, options)...); err != nil {
 		return err
 	}
 	if err := p.register(ctx); err != nil {
 		return err
 	}
-	if op := p.spec.GetOperation(); op == jobpb.Operation_OPERATION_UP || op == jobpb.Operation_OPERATION_DEPLOY {
-		return deployApps(ctx, p, apps)
+	if op == jobpb.Operation_OPERATION_UP || op == jobpb.Operation_OPERATION_DEPLOY {
+		return p.deployApps(ctx, apps)
 	}
-	return runApps(ctx, p, apps)
+	return p.runApps(ctx, apps)
 }
 
-// deployApps runs the operations that deploy. They are also about databases, and about what the project file no longer has.
-func deployApps(ctx context.Context, p *pipeline, apps []*projectfile.App) error {
-	orphans, err := findOrphans(p)
+// deployApps runs the operations "up" and "deploy". Before it deploys the apps, it provides the databases and, if the
+// user asks for that, removes the apps that the project file no longer has.
+func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) error {
+	orphans, err := p.findOrphans()
 	if err != nil {
 		return err
 	}
-	defer orphans.warn() // also after a failure, which they may have caused
-	if err := chooseBackupKeys(ctx, p, apps); err != nil {
+	defer orphans.warn() // The orphans are named after a failure too, because they may have caused it.
+	if err := p.chooseBackupKeys(ctx, apps); err != nil {
 		return err
 	}
 	if err := (databaseStage{p.operation}).provide(ctx, p); err != nil {
 		return err
 	}
 	if p.spec.GetRemoveOrphans() {
-		if err := buildAll(ctx, p, apps); err != nil {
+		if err := p.buildAll(ctx, apps); err != nil {
 			return err
 		}
 		if err := orphans.remove(ctx); err != nil {
 			return err
 		}
 	}
-	return runApps(ctx, p, apps)
+	return p.runApps(ctx, apps)
 }
 
-// buildAll builds the apps of an "up" ahead, so that a renamed app serves until its successor can start, or if a build fails.
-func buildAll(ctx context.Context, p *pipeline, apps []*projectfile.App) error {
+// buildAll builds the apps of an "up" before the orphans are removed. So a renamed app serves under its old name until
+// its successor can start, and keeps serving if a build fails.
+func (p *pipeline) buildAll(ctx context.Context, apps []*projectfile.App) error {
 	if p.spec.GetOperation() != jobpb.Operation_OPERATION_UP {
 		return nil
 	}
@@ -113,7 +128,7 @@ func buildAll(ctx context.Context, p *pipeline, apps []*projectfile.App) error {
 	return nil
 }
 
-func runApps(ctx context.Context, p *pipeline, apps []*projectfile.App) error {
+func (p *pipeline) runApps(ctx context.Context, apps []*projectfile.App) error {
 	for _, app := range apps {
 		if err := (appPipeline{p, app}).run(ctx); err != nil {
 			return err
@@ -125,7 +140,8 @@ func runApps(ctx context.Context, p *pipeline, apps []*projectfile.App) error {
 // apps returns the apps of the job from the project file.
 func (p *pipeline) apps() ([]*projectfile.App, error) {
 	if p.project.Name != p.spec.GetProject() {
-		return nil, errs.New(errs.Invalid, "%s belongs to project %q, but the job is for %q", p.project.Path, p.project.Name, p.spec.GetProject())
+		return nil, errs.New(errs.Invalid, "%s belongs to project %q, but the job is for %q",
+			p.project.Path, p.project.Name, p.spec.GetProject())
 	}
 	name := p.spec.GetApp()
 	if name == "" {
@@ -138,26 +154,34 @@ func (p *pipeline) apps() ([]*projectfile.App, error) {
 	return []*projectfile.App{app}, nil
 }
 
-// register applies the project if its file has apps that the cluster does not know, as after a
-// new commit, and notes the volumes of the workspace.
+// register tells the cluster about the project's apps if the file has an app that the cluster does not know, as after a
+// new commit. It also notes the volumes of the workspace.
 func (p *pipeline) register(ctx context.Context) error {
-	known := p.attempt.registration
-	volumes, recorded := known.GetVolumes(), known.GetRecordsVolumes()
-	if slices.ContainsFunc(p.project.Names(), func(app string) bool { return !slices.Contains(known.GetApps(), app) }) {
+	registration := p.attempt.registration
+	records := registration.GetVolumes()
+	recordsVolumes := registration.GetRecordsVolumes()
+	isNew := func(app string) bool { return !slices.Contains(registration.GetApps(), app) }
+	if slices.ContainsFunc(p.project.Names(), isNew) {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		answer, err := p.projects.ApplyProject(ctx, &projectpb.ApplyProjectRequest{Name: p.project.Name, Apps: p.project.Names()})
+		req := &projectpb.ApplyProjectRequest{Name: p.project.Name, Apps: p.project.Names()}
+		answer, err := p.projects.ApplyProject(ctx, req)
 		if err != nil {
 			return fmt.Errorf("register the project: %w", err)
 		}
-		volumes, recorded = answer.GetProject().GetVolumes(), answer.GetRecordsVolumes()
+		records = answer.GetProject().GetVolumes()
+		recordsVolumes = answer.GetRecordsVolumes()
 	}
+	predecessor := registration.GetPredecessor()
 	p.known = plugin.KnownVolumes{
-		Recorded: recorded, Here: p.spec.GetVolumesHere(), Volumes: p.inWorkspace(volumes),
-		Since: known.GetPredecessor().GetInheritance().GetVolumesSince(), Left: p.inWorkspace(known.GetPredecessor().LeftVolumes()),
+		Recorded:      recordsVolumes,
+		Here:          p.spec.GetVolumesHere(),
+		Volumes:       p.inWorkspace(records),
+		Since:         predecessor.GetInheritance().GetVolumesSince(),
+		Left:          p.inWorkspace(predecessor.LeftVolumes()),
 		InheritRemedy: projectpb.InheritRemedy(p.project.Name, "volumes"),
 	}
-	observeVolumes(ctx, p, volumes)
+	p.observeVolumes(ctx, records)
 	return nil
 }
 
@@ -202,7 +226,8 @@ func (p appPipeline) run(ctx context.Context) error {
 		}
 		return backupStage{p}.run(ctx)
 	}
-	return errs.New(errs.Unimplemented, "this runner does not support the operation %s; upgrade it", p.spec.GetOperation())
+	return errs.New(errs.Unimplemented, "this runner does not support the operation %s; upgrade it",
+		p.spec.GetOperation())
 }
 
 // up builds, deploys and releases the app.
@@ -210,20 +235,24 @@ func (p appPipeline) up(ctx context.Context) error {
 	if p.app.Build == nil && p.app.Deploy == nil {
 		return p.skip("build", "not in the project file")
 	}
-	artifact, built := p.built[p.app.Name]
-	var err error
-	if !built {
+	artifact, builtAhead := p.built[p.app.Name]
+	if !builtAhead {
+		var err error
 		artifact, err = buildStage{p}.run(ctx)
+		if err != nil {
+			return err
+		}
 	}
-	if err != nil || p.app.Deploy == nil {
-		return err
+	if p.app.Deploy == nil {
+		return nil
 	}
 	deploy := &deployStage{appPipeline: p}
 	d, err := deploy.run(ctx, artifact)
 	if err != nil || d == nil {
 		return err
 	}
-	if err = (releaseStage{p}).run(ctx, d); err != nil {
+	err = releaseStage{p}.run(ctx, d)
+	if err != nil {
 		deploy.discardUnreleased(ctx, d)
 	}
 	return err
@@ -231,7 +260,7 @@ func (p appPipeline) up(ctx context.Context) error {
 
 // skip reports a skipped stage.
 func (p appPipeline) skip(name, why string) error {
-	p.update(name, p.app.Name, jobpb.StageState_STAGE_STATE_SKIPPED, why)
+	p.updateStage(name, p.app.Name, jobpb.StageState_STAGE_STATE_SKIPPED, why)
 	p.printf("==> %s %s: skipped, %s\n", name, p.app.Name, why)
 	return nil
 }
@@ -258,10 +287,17 @@ func (p appPipeline) ref() *apppb.Ref {
 
 // pluginApp describes the app to plugins.
 func (p appPipeline) pluginApp() plugin.App {
-	a := p.appOf(p.ref())
-	a.Dir, a.Temporary = p.app.Dir, p.folder.temp != nil
+	app := p.appOf(p.ref())
+	app.Dir = p.app.Dir
+	app.Temporary = p.folder.temp != nil
 	if s := p.folder.source; s != nil {
-		a.Source = &plugin.Source{URL: s.GetUrl(), Ref: s.GetRef(), Commit: s.GetCommit(), Path: s.GetPath(), Modified: s.GetModified()}
+		app.Source = &plugin.Source{
+			URL:      s.GetUrl(),
+			Ref:      s.GetRef(),
+			Commit:   s.GetCommit(),
+			Path:     s.GetPath(),
+			Modified: s.GetModified(),
+		}
 	}
-	return a
+	return app
 }

@@ -21,23 +21,51 @@ import (
 
 // BuiltIn returns the plugins that every runner has.
 func BuiltIn() (*plugin.Table, error) {
-	state, err := local.DefaultStateDir()
+	instancesDir, err := local.DefaultStateDir()
 	if err != nil {
 		return nil, err
 	}
+	imagesDir, err := stateDir("images")
+	if err != nil {
+		return nil, err
+	}
+	images := engine.Images{}
 	return &plugin.Table{
 		Builders: map[string]plugin.Builder{
-			"docker": dockerfile.Builder{}, "docker-pull": registry.Pull{Engine: engine.Images{}}, "docker-ref": registry.Ref{}, "exec": execbuild.Builder{},
-			"files": files.Builder{StateDir: filepath.Join(filepath.Dir(state), "images"), Engine: engine.Images{}},
-			"pack":  pack.Builder{Engine: engine.Images{}}, noopPlugin: noop.Noop{},
+			"docker":      dockerfile.Builder{},
+			"docker-pull": registry.Pull{Engine: images},
+			"docker-ref":  registry.Ref{},
+			"exec":        execbuild.Builder{},
+			"files":       files.Builder{StateDir: imagesDir, Engine: images},
+			"pack":        pack.Builder{Engine: images},
+			noopPlugin:    noop.Noop{},
 		},
-		Registries: map[string]plugin.Registry{"docker": registry.Push{Engine: engine.Images{}}, noopPlugin: noop.Noop{}},
+		Registries: map[string]plugin.Registry{
+			"docker":   registry.Push{Engine: images},
+			noopPlugin: noop.Noop{},
+		},
 		Platforms: map[string]plugin.Platform{
-			"docker": docker.Platform{}, "external": external.Platform{}, "kubernetes": kubernetes.Platform{},
-			"local": local.New(local.Config{StateDir: state}), noopPlugin: noop.Noop{},
+			"docker":     docker.Platform{},
+			"external":   external.Platform{},
+			"kubernetes": kubernetes.Platform{},
+			"local":      local.New(local.Config{StateDir: instancesDir}),
+			noopPlugin:   noop.Noop{},
 		},
-		Releasers: map[string]plugin.Releaser{"kubernetes": kubernetes.Releaser{}, noopPlugin: noop.Noop{}},
+		Releasers: map[string]plugin.Releaser{
+			"kubernetes": kubernetes.Releaser{},
+			noopPlugin:   noop.Noop{},
+		},
 	}, nil
+}
+
+// stateDir returns the path of a directory in which the runner keeps files between jobs. These directories are beside
+// the directory of the platform "local".
+func stateDir(name string) (string, error) {
+	ofLocal, err := local.DefaultStateDir()
+	if err != nil {
+		return "", err
+	}
+	return filepath.Join(filepath.Dir(ofLocal), name), nil
 }
 
 // pluginName returns the name of a stage's plugin. The default is noop.

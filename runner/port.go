@@ -11,13 +11,15 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// searchedLines is how many of an instance's last lines may name the cause of its end, before a stack trace.
+// searchedLines is how many of an instance's last lines are searched for the cause of its exit. A long stack trace may
+// follow that cause.
 const searchedLines = 200
 
-// inUse matches what programs print about EADDRINUSE.
-var inUse = regexp.MustCompile(`(?i)EADDRINUSE|already in use|address in use|port \d+ is in use`)
+// addressInUse matches what programs print about EADDRINUSE.
+var addressInUse = regexp.MustCompile(`(?i)EADDRINUSE|already in use|address in use|port \d+ is in use`)
 
-// describeServing returns what a platform may learn from the released deployment. A new one does not depend on that.
+// describeServing returns what a platform may learn from the serving deployment. A new deployment does not depend on
+// this information, so errors are ignored.
 func (s *deployStage) describeServing(ctx context.Context) plugin.Serving {
 	d := s.serving(ctx)
 	if d == nil || d.GetPlugin() != pluginName(s.app.Deploy) {
@@ -25,7 +27,7 @@ func (s *deployStage) describeServing(ctx context.Context) plugin.Serving {
 	}
 	found := plugin.Serving{ID: d.GetId(), Sequence: d.GetSequence()}
 	if d.GetService().GetWorker() || len(d.GetService().GetHealth().GetCommand()) > 0 {
-		return found // its instances are ready without a port
+		return found // Its instances are ready without listening on a port.
 	}
 	rows, _ := s.deployment(d).instances(ctx, false)
 	for _, row := range rows {
@@ -36,46 +38,55 @@ func (s *deployStage) describeServing(ctx context.Context) plugin.Serving {
 	return found
 }
 
-// contestedPort returns the one of the ports for which instances have failed because something else on this machine has it,
-// or 0. Only an attempt can tell whether an app ignores PORT.
+// contestedPort returns the port because of which instances have failed, if another program on this machine has that
+// port. Otherwise it returns 0. The ports are those that the app may open instead of PORT. Only by starting an app can
+// the runner tell whether it ignores PORT.
 func (s *deployStage) contestedPort(ctx context.Context, ports []int, failed []instance) int {
 	if len(ports) == 0 || len(failed) == 0 {
 		return 0
 	}
-	output := failed[0].output
-	if failed[0].id != "" {
-		output = lastOutput(ctx, s.operation, failed[0].id, searchedLines)
-	}
-	taken := slices.DeleteFunc(slices.Clone(ports), func(port int) bool { return plugin.CheckPort(strconv.Itoa(port)) == nil })
+	output := s.lastOutput(ctx, failed[0], searchedLines)
+	isFree := func(port int) bool { return plugin.CheckPort(strconv.Itoa(port)) == nil }
+	taken := slices.DeleteFunc(slices.Clone(ports), isFree)
 	return portInUse(output, taken)
 }
 
-// portInUse returns the one of the ports of which an app's output says that it is in use, or 0. If it names none, it is the first.
+// portInUse returns the port that an app's output says is in use, or 0 if the output has no such complaint. If the
+// complaint names none of the given ports, portInUse returns the first of them.
 func portInUse(output string, ports []int) int {
-	found := 0
+	if len(ports) == 0 {
+		return 0
+	}
+	guess := 0
 	for line := range strings.Lines(output) {
-		if len(ports) == 0 || !inUse.MatchString(line) {
+		if !addressInUse.MatchString(line) {
 			continue
 		}
 		numbers := strings.FieldsFunc(line, func(r rune) bool { return r < '0' || r > '9' })
-		if i := slices.IndexFunc(ports, func(port int) bool { return slices.Contains(numbers, strconv.Itoa(port)) }); i >= 0 {
-			return ports[i]
+		for _, port := range ports {
+			if slices.Contains(numbers, strconv.Itoa(port)) {
+				return port
+			}
 		}
-		found = ports[0]
+		guess = ports[0]
 	}
-	return found
+	return guess
 }
 
-// redeploy replaces the instances of a new deployment by ones with a fixed port, and waits until these are ready.
-func (s *deployStage) redeploy(ctx context.Context, platform plugin.Platform, req *plugin.DeployRequest, d *deploymentpb.Deployment, port int) ([]instance, error) {
-	s.printf("the app ignores PORT, and port %d is in use: starting again with that port; to skip the first attempt, write url { port = %d }\n", port, port)
+// redeploy replaces the instances of a new deployment by instances with a fixed port, and waits until these are ready.
+func (s *deployStage) redeploy(
+	ctx context.Context, platform plugin.Platform, req *plugin.DeployRequest, d *deploymentpb.Deployment, port int,
+) ([]instance, error) {
+	s.printf("the app ignores PORT, and port %d is in use: starting again with that port; "+
+		"to skip the first attempt, write url { port = %d }\n", port, port)
 	req.Port = port
-	made, err := platform.Deploy(ctx, req)
+	deployed, err := platform.Deploy(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	s.replaced = s.replaced || made.Replaced
-	// The instances of the first attempt have ended by now. A new one that has too is replaced again.
+	s.replaced = s.replaced || deployed.Replaced
+	// The instances of the first attempt have ended by now, so all instances that are not attached are ignored. If that
+	// includes a new instance, the platform replaces it, and its successor counts.
 	rows, err := s.deployment(d).instances(ctx, true)
 	if err != nil {
 		return nil, err

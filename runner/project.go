@@ -8,8 +8,8 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// maxProjectAge is how long a Project stays valid. While a job waits for another one, its folder
-// may change, and the file and the commit must be those of what is built.
+// maxProjectAge is how long a Project stays valid. While a job waits for another job, its folder may change, and the
+// project file and the commit must match the files that are built.
 const maxProjectAge = 2 * time.Second
 
 // Project is a project file that is evaluated before its job is submitted, so that mistakes
@@ -37,8 +37,8 @@ func LoadProject(ctx context.Context, spec *jobpb.Spec) (*Project, error) {
 // Close deletes the results of the file's templates.
 func (p *Project) Close() error { return p.project.Close() }
 
-// validFor reports whether an attempt would get the same from the file. Only attempts get the
-// values that the cluster has for variables.
+// validFor reports whether an attempt would get the same result if it evaluated the file itself. It would not if the
+// cluster has values for variables, because only attempts get these values. The receiver may be nil.
 func (p *Project) validFor(a *attempt) bool {
 	return p != nil && len(a.stored) == 0 && time.Since(p.loaded) < maxProjectAge
 }

@@ -12,43 +12,53 @@ import (
 	"waypoint/runner/plugin"
 )
 
+// Platforms cannot be watched, so they are polled.
 const (
-	// Platforms have no watches. They are asked often if only they know whether instances are ready,
-	// and otherwise now and then for those that fail before they reach the cluster.
-	readyPoll   = 200 * time.Millisecond
+	// readyPoll is the interval if only the platform knows whether instances are ready.
+	readyPoll = 200 * time.Millisecond
+	// failurePoll is the interval if the platform is asked only for instances that fail before they reach the cluster.
 	failurePoll = time.Second
-	// connectLimit is how long the instances may take to connect to the cluster. Then each
-	// has its own time to start.
-	connectLimit = 30 * time.Second
 )
+
+// connectLimit is how long instances may take to connect to the cluster. Afterward each has its own time to start.
+const connectLimit = 30 * time.Second
 
 // readiness waits for the instances of a new deployment.
 type readiness struct {
 	deployment *deploymentpb.Deployment
-	rows       func(context.Context) ([]*deploymentpb.Instance, error)
-	status     func(context.Context) ([]plugin.InstanceStatus, error) // nil: the platform does not report it
-	watchers   []watcher
-	printf     func(format string, args ...any)
-	limit      time.Duration
+	// rows returns the cluster's rows of the instances, including those that have ended.
+	rows func(context.Context) ([]*deploymentpb.Instance, error)
+	// status asks the platform about the instances. It is nil if the platform does not report their status.
+	status   func(context.Context) ([]plugin.InstanceStatus, error)
+	watchers []watcher
+	printf   func(format string, args ...any)
+	limit    time.Duration
 
-	shown   map[string]string // by instance: the state that was printed last
-	ready   map[string]bool   // instances that have been ready
-	ignored map[string]bool   // instances of an earlier attempt
+	shown    map[string]string // the state that was printed last, by the instance's name
+	wasReady map[string]bool   // the IDs of the instances that have been ready
+	ignored  map[string]bool   // the IDs of the instances of an earlier attempt
 }
 
 func (d deployment) readiness(platform plugin.Platform) *readiness {
 	r := &readiness{
-		deployment: d.row, printf: d.printf, limit: connectLimit + d.row.GetService().StartLimit(),
-		shown: map[string]string{}, ready: map[string]bool{}, ignored: map[string]bool{},
-		rows: func(ctx context.Context) ([]*deploymentpb.Instance, error) { return d.instances(ctx, true) },
+		deployment: d.row,
+		rows:       func(ctx context.Context) ([]*deploymentpb.Instance, error) { return d.instances(ctx, true) },
+		printf:     d.printf,
+		limit:      d.startLimit(),
+		shown:      map[string]string{},
+		wasReady:   map[string]bool{},
+		ignored:    map[string]bool{},
 	}
 	interval := readyPoll
 	if d.row.GetEntrypoint() {
-		r.watchers, interval = []watcher{d.watch}, failurePoll
+		r.watchers = append(r.watchers, d.watch)
+		interval = failurePoll
 	}
 	if reporter, ok := platform.(plugin.StatusReporter); ok {
-		r.status = func(ctx context.Context) ([]plugin.InstanceStatus, error) { return reporter.Status(ctx, d.describe()) }
-		r.watchers = append(r.watchers, func(ctx context.Context, changed chan<- struct{}) { poll(ctx, interval, changed) })
+		r.status = func(ctx context.Context) ([]plugin.InstanceStatus, error) {
+			return reporter.Status(ctx, d.describe())
+		}
+		r.watchers = append(r.watchers, pollEvery(interval))
 	}
 	return r
 }
@@ -63,9 +73,11 @@ func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 		return nil, nil
 	}
 	var instances []instance
+	var lookErr error
 	decided := waitUntil(ctx, r.limit, r.watchers, func() bool {
-		if instances, err = r.look(ctx); err != nil {
-			return false // the next look may succeed, at the latest after a heartbeat of the watch
+		instances, lookErr = r.look(ctx)
+		if lookErr != nil {
+			return false // The next look may succeed. It comes at the latest with a heartbeat of the watch.
 		}
 		r.show(instances)
 		failed = slices.DeleteFunc(slices.Clone(instances), func(i instance) bool { return i.failure == "" })
@@ -78,12 +90,14 @@ func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 		return nil, nil
 	case ctx.Err() != nil:
 		return nil, errs.New(errs.Canceled, "wait for the instances: %w", context.Cause(ctx))
+	case lookErr != nil:
+		return nil, fmt.Errorf("check the instances: %w", lookErr)
 	}
-	return r.late(ctx, instances, err)
+	return r.explainTimeout(ctx, instances)
 }
 
-// look returns the instances as the cluster knows them, and those that have failed before
-// they reached it. Without the entrypoint, only the platform knows them.
+// look returns the instances that the cluster knows, and the instances that have failed before they reached the
+// cluster. Without the entrypoint, it returns what the platform knows.
 func (r *readiness) look(ctx context.Context) ([]instance, error) {
 	var instances []instance
 	if r.deployment.GetEntrypoint() {
@@ -91,9 +105,11 @@ func (r *readiness) look(ctx context.Context) ([]instance, error) {
 		if err != nil {
 			return nil, err
 		}
-		instances = fromRows(slices.DeleteFunc(rows, func(row *deploymentpb.Instance) bool { return r.ignored[row.GetId()] }), r.ready)
+		rows = slices.DeleteFunc(rows, func(row *deploymentpb.Instance) bool { return r.ignored[row.GetId()] })
+		instances = fromRows(rows, r.wasReady)
 	}
-	if r.status == nil || slices.ContainsFunc(instances, func(i instance) bool { return i.failure != "" }) {
+	hasFailure := slices.ContainsFunc(instances, func(i instance) bool { return i.failure != "" })
+	if r.status == nil || hasFailure {
 		return instances, nil
 	}
 	list, err := r.status(ctx)
@@ -118,11 +134,8 @@ func (r *readiness) show(instances []instance) {
 	}
 }
 
-// late returns the error when time has run out. err is that of the last look.
-func (r *readiness) late(ctx context.Context, instances []instance, err error) ([]instance, error) {
-	if err != nil {
-		return nil, fmt.Errorf("check the instances: %w", err)
-	}
+// explainTimeout returns the error for instances that have not become ready in time, and the instances to show.
+func (r *readiness) explainTimeout(ctx context.Context, instances []instance) ([]instance, error) {
 	wanted := int(r.deployment.GetInstances())
 	if len(instances) < wanted {
 		return instances, errs.New(errs.Deadline, "%d of %d instances connected to the cluster within %s; %s",

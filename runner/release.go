@@ -13,12 +13,13 @@ import (
 // releaseStage directs the app's traffic to a deployment and prunes old ones.
 type releaseStage struct{ appPipeline }
 
-// run releases d. If that is nil, it takes the one that the job selects, by default the latest
-// that succeeded.
+// run releases d. If d is nil, it releases the deployment that the job selects, by default the latest successful
+// deployment.
 func (s releaseStage) run(ctx context.Context, d *deploymentpb.Deployment) error {
 	err := s.stage("release", s.app.Name, func() (_ string, err error) {
 		if d == nil {
-			if d, err = s.findDeployment(ctx); err != nil {
+			d, err = s.findDeployment(ctx)
+			if err != nil {
 				return "", err
 			}
 			if err := (databaseStage{s.operation}).checkRelease(ctx, d); err != nil {
@@ -50,9 +51,9 @@ func (s releaseStage) run(ctx context.Context, d *deploymentpb.Deployment) error
 
 func (s releaseStage) findDeployment(ctx context.Context) (*deploymentpb.Deployment, error) {
 	if wanted := s.spec.GetDeploymentIds(); len(wanted) > 0 {
-		return s.get(ctx, wanted[0])
+		return s.getDeployment(ctx, wanted[0])
 	}
-	list, err := s.list(ctx, s.ref())
+	list, err := s.listDeployments(ctx, s.ref())
 	if err != nil {
 		return nil, err
 	}
@@ -61,6 +62,6 @@ func (s releaseStage) findDeployment(ctx context.Context) (*deploymentpb.Deploym
 			return d, nil
 		}
 	}
-	return nil, errs.New(errs.NotFound, "app %s has no successful deployment in workspace %s; create one with \"waypoint deploy\"",
-		s.app.Name, s.project.Workspace)
+	return nil, errs.New(errs.NotFound, "app %s has no successful deployment in workspace %s; "+
+		"create one with \"waypoint deploy\"", s.app.Name, s.project.Workspace)
 }

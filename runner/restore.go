@@ -12,24 +12,24 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// restoreLost queues a job for each app whose instances this host has lost, as after a
-// reboot. It retries until that has worked once or ctx ends.
+// restoreLost queues a job for each deployment whose instances this host has lost, as after a reboot. It retries until
+// it has succeeded once, or ctx ends.
 func (r *Runner) restoreLost(ctx context.Context) {
-	select {
-	case <-r.attached:
-	case <-ctx.Done():
+	if !r.awaitAttached(ctx) {
 		return
 	}
-	for pause := backoff.New(time.Second, time.Minute); ctx.Err() == nil; {
+	pause := backoff.New(time.Second, time.Minute)
+	for ctx.Err() == nil {
 		err := r.submitRestores(ctx)
-		if err == nil || permanent(err) {
-			if err != nil {
-				r.config.Logger.Error("cannot restore the instances that this host has lost", "error", err)
-			}
+		if err == nil {
+			return
+		}
+		if isPermanent(err) {
+			r.config.Logger.Error("cannot restore the instances that this host has lost", "error", err)
 			return
 		}
 		r.config.Logger.Warn("cannot restore the instances that this host has lost yet, retrying", "error", err)
-		_ = pause.Wait(ctx) // the loop checks ctx
+		_ = pause.Wait(ctx) // The loop checks ctx.
 	}
 }
 
@@ -54,20 +54,27 @@ func (r *Runner) submitRestores(ctx context.Context) error {
 	return nil
 }
 
-// submitRestore queues a job for a deployment, in place of one that is queued.
+// submitRestore queues a job that restores a deployment. The job replaces any such job that is still queued.
 func (r *Runner) submitRestore(ctx context.Context, platform, deployment string) error {
-	answer, err := jobpb.NewJobServiceClient(r.config.Client.Conn()).Submit(ctx, &jobpb.SubmitRequest{Supersede: true, Spec: &jobpb.Spec{
-		Operation: jobpb.Operation_OPERATION_RESTORE, Target: &jobpb.Target{Host: r.config.Host}, DeploymentIds: []string{deployment},
-		Plugin: platform, MaxAttempts: 3,
-	}})
+	spec := &jobpb.Spec{
+		Operation:     jobpb.Operation_OPERATION_RESTORE,
+		Target:        &jobpb.Target{Host: r.config.Host},
+		DeploymentIds: []string{deployment},
+		Plugin:        platform,
+		MaxAttempts:   3,
+	}
+	jobs := jobpb.NewJobServiceClient(r.config.Client.Conn())
+	answer, err := jobs.Submit(ctx, &jobpb.SubmitRequest{Supersede: true, Spec: spec})
 	if errs.Is(err, errs.NotFound) {
-		return nil // the cluster does not know the deployment anymore
+		return nil // The cluster no longer knows the deployment.
 	}
-	if err == nil {
-		spec := answer.GetJob().GetSpec()
-		r.config.Logger.Info("this host has lost instances: restoring them", "app", spec.GetApp(), "deployment", deployment, "job", answer.GetJob().GetId())
+	if err != nil {
+		return err
 	}
-	return err
+	job := answer.GetJob()
+	r.config.Logger.Info("this host has lost instances: restoring them",
+		"app", job.GetSpec().GetApp(), "deployment", deployment, "job", job.GetId())
+	return nil
 }
 
 // restoreStage starts the missing instances of the job's deployments on this host.
@@ -80,12 +87,12 @@ func (s restoreStage) run(ctx context.Context) error {
 	return s.stage("restore", s.spec.GetApp(), func() (string, error) {
 		restored := 0
 		for _, id := range s.spec.GetDeploymentIds() {
-			d, err := s.get(ctx, id)
+			d, err := s.getDeployment(ctx, id)
 			if err != nil {
 				return "", err
 			}
 			if d.GetStatus() != deploymentpb.Status_STATUS_SUCCEEDED {
-				continue // it was destroyed in the meantime
+				continue // The deployment was destroyed in the meantime.
 			}
 			if err := s.deployment(d).start(ctx); err != nil {
 				return "", err

@@ -14,40 +14,40 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// rollbackStage releases the deployment that the job names or, for each app of the job, the newest one
-// that was released before and is older than the serving one. It needs no project file.
+// rollbackStage releases the deployment that the job names. If the job names none, the stage releases for each app the
+// newest deployment that was released before and is older than the serving deployment. It needs no project file.
 type rollbackStage struct{ *operation }
 
-// run skips apps that have no such deployment, unless there is no other. It checks all apps before it changes any.
+// run checks all apps before it changes any. It skips an app that has no deployment to go back to, and fails only if no
+// app has such a deployment.
 func (s rollbackStage) run(ctx context.Context) error {
 	apps, err := s.apps(ctx)
 	if err != nil {
 		return err
 	}
-	var none error
 	type step struct {
 		target *deploymentpb.Deployment
 		last   *deploymentpb.Release
 	}
 	var steps []step
+	var notFound error
 	for _, app := range apps {
-		ref := &apppb.Ref{Project: s.spec.GetProject(), App: app, Workspace: s.spec.GetWorkspace()}
-		target, last, err := s.find(ctx, ref)
-		switch {
-		case errs.Is(err, errs.NotFound):
-			none = err
-			s.update("rollback", app, jobpb.StageState_STAGE_STATE_SKIPPED, err.Error())
+		target, last, err := s.find(ctx, s.appRef(app))
+		if errs.Is(err, errs.NotFound) {
+			notFound = err
+			s.updateStage("rollback", app, jobpb.StageState_STAGE_STATE_SKIPPED, err.Error())
 			continue
-		case err != nil:
+		}
+		if err != nil {
 			return err
 		}
-		if err := (databaseStage(s)).checkRelease(ctx, target); err != nil {
+		if err := databaseStage(s).checkRelease(ctx, target); err != nil {
 			return err
 		}
 		steps = append(steps, step{target, last})
 	}
 	if len(steps) == 0 {
-		return none
+		return notFound
 	}
 	for _, step := range steps {
 		if err := s.release(ctx, step.target, step.last); err != nil {
@@ -57,7 +57,7 @@ func (s rollbackStage) run(ctx context.Context) error {
 	return nil
 }
 
-// apps returns the app of the job, or all of the project.
+// apps returns the job's app, or all apps of the project.
 func (s rollbackStage) apps(ctx context.Context) ([]string, error) {
 	if app := s.spec.GetApp(); app != "" {
 		return []string{app}, nil
@@ -74,37 +74,43 @@ func (s rollbackStage) apps(ctx context.Context) ([]string, error) {
 }
 
 // find returns the deployment to go back to, and its newest release.
-func (s rollbackStage) find(ctx context.Context, ref *apppb.Ref) (*deploymentpb.Deployment, *deploymentpb.Release, error) {
+func (s rollbackStage) find(
+	ctx context.Context, ref *apppb.Ref,
+) (*deploymentpb.Deployment, *deploymentpb.Release, error) {
 	h, err := s.history(ctx, ref)
 	if err != nil {
 		return nil, nil, err
 	}
-	list, err := s.list(ctx, ref)
+	list, err := s.listDeployments(ctx, ref)
 	if err != nil {
 		return nil, nil, err
 	}
 	if ids := s.spec.GetDeploymentIds(); len(ids) > 0 {
-		return named(list, h, ids[0])
+		return findNamed(list, h, ids[0])
 	}
-	for _, d := range list { // newest first
-		last := h.of(d.GetId())
+	for _, d := range list { // The list begins with the newest deployment.
+		last := h.releaseOf(d.GetId())
 		if last != nil && d.GetSequence() < h.serving().GetDeploymentSequence() {
 			return d, last, nil
 		}
 	}
-	return nil, nil, errs.New(errs.NotFound, "app %s has no earlier release in workspace %s to go back to", ref.GetApp(), ref.GetWorkspace())
+	return nil, nil, errs.New(errs.NotFound, "app %s has no earlier release in workspace %s to go back to",
+		ref.GetApp(), ref.GetWorkspace())
 }
 
-// named returns a deployment by its ID, and its newest release. One that was never released is released as
-// the serving one was.
-func named(list []*deploymentpb.Deployment, h history, id string) (*deploymentpb.Deployment, *deploymentpb.Release, error) {
+// findNamed returns the deployment with an ID, and its newest release. For a deployment that was never released, it
+// returns the release of the serving deployment, so that the rollback releases it in the same way.
+func findNamed(
+	list []*deploymentpb.Deployment, h history, id string,
+) (*deploymentpb.Deployment, *deploymentpb.Release, error) {
 	i := slices.IndexFunc(list, func(d *deploymentpb.Deployment) bool { return d.GetId() == id })
 	if i < 0 {
 		return nil, nil, errs.New(errs.NotFound, "deployment %s no longer exists", id)
 	}
-	last := cmp.Or(h.of(id), h.serving())
+	last := cmp.Or(h.releaseOf(id), h.serving())
 	if last == nil {
-		return nil, nil, errs.New(errs.Conflict, "the app was never released: run \"waypoint release\" in the project's directory")
+		return nil, nil, errs.New(errs.Conflict,
+			"the app was never released: run \"waypoint release\" in the project's directory")
 	}
 	return list[i], last, nil
 }

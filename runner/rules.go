@@ -12,15 +12,15 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// checkRules refuses a deployment that would be open although its url block says otherwise.
+// checkRules refuses a deployment that anybody could reach although its url block restricts access.
 func checkRules(app *projectfile.App, plan *plugin.Plan) error {
 	if app.Rules.Restricts() && !plan.Entrypoint {
-		return errOpen(app)
+		return errUnprotected(app)
 	}
 	return nil
 }
 
-func errOpen(app *projectfile.App) error {
+func errUnprotected(app *projectfile.App) error {
 	return errs.New(errs.Invalid, "app %s runs without the entrypoint, so its requests do not pass the URL service: "+
 		"remove htpasswd and allow from its url block, or use the entrypoint", app.Name)
 }
@@ -30,9 +30,11 @@ func (s *deployStage) setRules(ctx context.Context) error {
 	if !s.hadRules && proto.Size(s.app.Rules) == 0 {
 		return nil
 	}
-	_, err := hostnamepb.NewSiteServiceClient(s.config.Client.Conn()).SetRules(ctx, &hostnamepb.SetRulesRequest{App: s.ref(), Fence: s.fence, Rules: s.app.Rules})
+	sites := hostnamepb.NewSiteServiceClient(s.config.Client.Conn())
+	_, err := sites.SetRules(ctx, &hostnamepb.SetRulesRequest{App: s.ref(), Fence: s.fence, Rules: s.app.Rules})
 	if errs.Is(err, errs.Unimplemented) {
-		return errs.New(errs.Unimplemented, "htpasswd, allow, compress and pages in a url block need release 0.2 on all servers: see \"waypoint operator upgrade check\"")
+		return errs.New(errs.Unimplemented, "htpasswd, allow, compress and pages in a url block need release 0.2 "+
+			"on all servers: see \"waypoint operator upgrade check\"")
 	}
 	if err != nil {
 		return fmt.Errorf("set the rules of the url block: %w", err)

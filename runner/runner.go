@@ -38,21 +38,26 @@ type Cluster interface {
 // Config is the configuration of a runner.
 type Config struct {
 	Client Cluster
-	Name   string            // shown to users; default: Host
-	Local  bool              // inside a CLI command: runs only jobs that target its id
-	Host   string            // stable name of this machine; default: the host name
-	Labels map[string]string // jobs can select runners by label
-	Slots  int               // number of concurrent jobs; default: 1
-	// EntrypointBinary is the path of waypoint-entrypoint. By default, the runner
-	// looks for it next to this program and then in PATH when it needs it.
-	EntrypointBinary string
-	Plugins          *plugin.Table // default: BuiltIn
-	Swarm            *swarm.Config // puts the Docker engine of this machine into the cluster's swarm; nil: leaves it alone
-	ServeImages      bool          // to the Docker engine of this machine, at registry.LoopbackAddr; see package runner/images
-	Project          *Project      // of the one job of a local runner; nil: the job evaluates the file
-	Logger           hclog.Logger
+	Name   string            // the name that users see; the default is Host
+	Local  bool              // the runner is inside a CLI command, and runs only jobs that target its ID
+	Host   string            // a stable name for this machine; the default is the host name
+	Labels map[string]string // jobs can select runners by their labels
+	Slots  int               // how many jobs run at a time; the default is 1
+	Logger hclog.Logger
 
-	releaseWait time.Duration // tests shorten it
+	// EntrypointBinary is the path of waypoint-entrypoint. By default, the runner looks for that program next to its
+	// own program and then in PATH, when it needs it.
+	EntrypointBinary string
+	// Plugins are the plugins that project files can use. The default is BuiltIn.
+	Plugins *plugin.Table
+	// Swarm puts the Docker engine of this machine into the cluster's swarm. If it is nil, the engine is left alone.
+	Swarm *swarm.Config
+	// ServeImages serves a registry to the Docker engine of this machine, at registry.LoopbackAddr. See package images.
+	ServeImages bool
+	// Project is the evaluated project file for the one job of a local runner. Without it, the job evaluates the file.
+	Project *Project
+
+	releaseWait time.Duration // replaces the constant releaseWait in tests
 }
 
 // The causes for which an attempt is stopped.
@@ -64,34 +69,34 @@ var (
 )
 
 const (
-	stopTimeout    = 5 * time.Second        // for the cluster to record ended attempts when the runner stops
-	goodbyeTimeout = time.Second            // for the node to receive the goodbye
-	retryMin       = 100 * time.Millisecond // until a broken stream is opened again
-	retryMax       = 5 * time.Second
-	maxSeen        = 4096 // number of attempts that are remembered to ignore repeated assignments
+	stopTimeout    = 5 * time.Second        // how long a stopping runner waits for the cluster to record its attempts
+	goodbyeTimeout = time.Second            // how long it then waits for the node to receive the goodbye
+	retryMin       = 100 * time.Millisecond // the shortest pause before a broken stream is opened again
+	retryMax       = 5 * time.Second        // the longest such pause
+	maxSeen        = 4096                   // how many attempts are remembered in order to ignore repeated assignments
 )
 
-// Runner is one runner.
+// Runner runs the jobs that the cluster assigns to it.
 type Runner struct {
-	config   Config
-	id       string
-	attached chan struct{}
-	leaving  chan struct{} // closed when it is time for the goodbye
-	wake     chan struct{} // has a value while the stream may have something to send
-	once     sync.Once     // closes attached
-	tasks    sync.WaitGroup
-	keeping  sync.WaitGroup           // connections to the backups on this machine
-	servers  atomic.Pointer[[]string] // addresses that entrypoints may use; nil before the first welcome
-	swarm    *swarmMember             // nil if this runner leaves its engine alone
+	config      Config
+	id          string
+	attached    chan struct{}            // is closed when the runner has connected for the first time
+	attachOnce  sync.Once                // closes attached
+	leaving     chan struct{}            // is closed when it is time for the goodbye
+	wake        chan struct{}            // has a value while the stream may have something to send
+	tasks       sync.WaitGroup           // the running attempts
+	backupConns sync.WaitGroup           // the connections to the backups that this machine keeps
+	servers     atomic.Pointer[[]string] // the addresses that entrypoints may use; nil before the first welcome
+	swarm       *swarmMember             // nil if this runner leaves its engine alone
 
-	measuring atomic.Bool // the disks
+	measuringDisks atomic.Bool // reportDisks is measuring, or hangs
 
-	mu       sync.Mutex
-	stopping bool
-	attempts map[attemptKey]*attempt
-	seen     map[attemptKey]bool
-	order    []attemptKey  // keys of seen, oldest first
-	idle     chan struct{} // closed when stopping and attempts is empty
+	mu        sync.Mutex
+	stopping  bool
+	attempts  map[attemptKey]*attempt
+	seen      map[attemptKey]bool // the attempts that have been started, including those that have ended
+	seenOrder []attemptKey        // the keys of seen, oldest first
+	idle      chan struct{}       // is closed when the runner is stopping and has no more attempts
 }
 
 // New returns a runner. Call Run to start it.
@@ -128,11 +133,29 @@ func New(config Config) *Runner {
 	return r
 }
 
-// ID returns the runner's id, which jobs can target.
+// ID returns the runner's ID, which jobs can target.
 func (r *Runner) ID() string { return r.id }
 
-// Attached is closed when the runner has connected for the first time.
+// Attached returns a channel that is closed when the runner has connected for the first time.
 func (r *Runner) Attached() <-chan struct{} { return r.attached }
+
+// awaitAttached waits until the runner has connected for the first time. It returns false if ctx ends first.
+func (r *Runner) awaitAttached(ctx context.Context) bool {
+	select {
+	case <-r.attached:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// serverAddrs returns the servers' addresses from the last welcome, or nil before the first welcome.
+func (r *Runner) serverAddrs() []string {
+	if addrs := r.servers.Load(); addrs != nil {
+		return *addrs
+	}
+	return nil
+}
 
 // Run runs jobs until ctx ends. Then it stops its attempts, reports that to the cluster
 // and returns ctx's error. It also returns on permanent errors, such as a revoked token.
@@ -148,11 +171,13 @@ func (r *Runner) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// The stream and the attempts outlive ctx, so that the runner can report that it has stopped its attempts.
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	failed := make(chan error, 2)
 	var background sync.WaitGroup
-	home, detached := r.newAttachClient(running), make(chan struct{})
+	home := r.newAttachClient(running)
+	detached := make(chan struct{})
 	background.Go(func() {
 		defer close(detached)
 		if err := home.Run(running); err != nil {
@@ -169,7 +194,8 @@ func (r *Runner) Run(ctx context.Context) error {
 		background.Go(func() { r.watchVolumes(running) })
 		if r.swarm != nil {
 			background.Go(func() { r.swarm.run(running) })
-			if r.config.Swarm.Engine == nil { // the real one
+			usesRealEngine := r.config.Swarm.Engine == nil
+			if usesRealEngine {
 				background.Go(func() { engine.PrepareTasks(running) })
 			}
 			background.Go(func() { databases.Watch(running, r.config.Client.Conn(), r.config.Logger) })
@@ -190,12 +216,11 @@ func (r *Runner) Run(ctx context.Context) error {
 	}
 	cancel()
 	background.Wait()
-	r.keeping.Wait()
+	r.backupConns.Wait()
 	return err
 }
 
-// stop stops all attempts, waits for them, and then waits up to stopTimeout until the
-// cluster has recorded that.
+// stop stops all attempts and waits for them. Then it waits up to stopTimeout until the cluster has recorded their end.
 func (r *Runner) stop(ctx context.Context) {
 	r.mu.Lock()
 	r.stopping = true
@@ -235,10 +260,10 @@ func (r *Runner) assign(ctx context.Context, assign *runnerpb.Assign) {
 // remember records that an attempt has been started. The caller holds mu.
 func (r *Runner) remember(key attemptKey) {
 	r.seen[key] = true
-	r.order = append(r.order, key)
-	if len(r.order) > maxSeen {
-		delete(r.seen, r.order[0])
-		r.order = r.order[1:]
+	r.seenOrder = append(r.seenOrder, key)
+	if len(r.seenOrder) > maxSeen {
+		delete(r.seen, r.seenOrder[0])
+		r.seenOrder = r.seenOrder[1:]
 	}
 }
 
@@ -262,8 +287,8 @@ func (r *Runner) attempt(key attemptKey) *attempt {
 	return r.attempts[key]
 }
 
-// current returns all attempts that have not been forgotten.
-func (r *Runner) current() []*attempt {
+// currentAttempts returns all attempts that have not been forgotten.
+func (r *Runner) currentAttempts() []*attempt {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	list := make([]*attempt, 0, len(r.attempts))
@@ -284,8 +309,8 @@ func notify(ch chan<- struct{}) {
 	}
 }
 
-// permanent reports whether retrying cannot fix an error.
-func permanent(err error) bool {
+// isPermanent reports whether retrying cannot fix an error.
+func isPermanent(err error) bool {
 	switch errs.KindOf(err) {
 	case errs.Unauthenticated, errs.PermissionDenied, errs.Protocol, errs.Invalid, errs.Unimplemented:
 		return true

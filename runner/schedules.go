@@ -7,10 +7,11 @@ import (
 	"waypoint/api/schedulepb"
 )
 
-// runningSchedules returns the newest run of each schedule of an app, if that is running. They are only for messages,
-// so there are none if the cluster does not answer.
+// runningSchedules returns the newest run of each of an app's schedules, if that run has not ended. The runs are only
+// for messages, so the result is empty if the cluster does not answer.
 func (o *operation) runningSchedules(ctx context.Context, ref *apppb.Ref) (runs []*schedulepb.Run) {
-	answer, _ := schedulepb.NewScheduleServiceClient(o.config.Client.Conn()).List(ctx, &schedulepb.ListRequest{App: ref})
+	api := schedulepb.NewScheduleServiceClient(o.config.Client.Conn())
+	answer, _ := api.List(ctx, &schedulepb.ListRequest{App: ref})
 	for _, status := range answer.GetSchedules() {
 		if run := status.GetLastRun(); run.GetState() == schedulepb.State_STATE_RUNNING {
 			runs = append(runs, run)
@@ -32,6 +33,8 @@ func (d deployment) warnOfRuns(ctx context.Context) {
 }
 
 func (o *operation) warnOfRun(run *schedulepb.Run) {
-	o.printf("Warning: run %d of schedule %s is stopped with v%d before it has ended; to repeat it: waypoint schedule run -app=%s -workspace=%s %[2]s\n",
-		run.GetSequence(), run.GetName(), run.GetDeploymentSequence(), run.GetApp().GetApp(), run.GetApp().GetWorkspace())
+	app := run.GetApp()
+	o.printf("Warning: run %d of schedule %s is stopped with v%d before it has ended; "+
+		"to repeat it: waypoint schedule run -app=%s -workspace=%s %[2]s\n",
+		run.GetSequence(), run.GetName(), run.GetDeploymentSequence(), app.GetApp(), app.GetWorkspace())
 }

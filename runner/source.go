@@ -14,9 +14,9 @@ import (
 
 const gitTimeout = 10 * time.Second
 
-// FindSource returns the Git commit that is checked out in a directory, or nil if there is
-// none or git is not installed. A build does not depend on it. Its ref is the commit's tag with
-// the highest version, if it has one.
+// FindSource returns the Git commit that is checked out in a directory. It returns nil if there is no commit or git is
+// not installed, because a build does not depend on the commit. If the commit has tags, the result's ref is the tag
+// with the highest version.
 func FindSource(ctx context.Context, dir string) *deploymentpb.Source {
 	git := localGit(ctx)
 	commit, err := git(dir, "rev-parse", "--verify", "HEAD")
@@ -29,15 +29,16 @@ func FindSource(ctx context.Context, dir string) *deploymentpb.Source {
 	}
 	source := &deploymentpb.Source{Commit: strings.TrimSpace(commit), Modified: changes != ""}
 	tags, err := git(dir, "tag", "--points-at", "HEAD", "--sort=-version:refname", "--no-column")
-	if tag, _, _ := strings.Cut(tags, "\n"); err == nil && remote.CheckRef(tag) == nil {
-		source.Ref = tag
+	highest, _, _ := strings.Cut(tags, "\n")
+	if err == nil && remote.CheckRef(highest) == nil {
+		source.Ref = highest
 	}
 	return source
 }
 
 // checkLFS refuses a user's own directory if it has pointers of Git LFS instead of files.
 func checkLFS(ctx context.Context, dir string) error {
-	pointers, _ := localGit(ctx).Pointers(dir) // it need not be in a repository
+	pointers, _ := localGit(ctx).Pointers(dir) // The directory need not be in a repository.
 	return pointers.Refuse(lfs.Pull)
 }
 

@@ -15,31 +15,27 @@ import (
 // maxSwarmPause is the longest time between jobs about the swarm that do not succeed.
 const maxSwarmPause = time.Hour
 
-// swarmMember keeps the Docker engine of this machine in the cluster's swarm. It does nothing by itself:
-// it queues jobs for its own runner, which exclude each other in the whole cluster. Its methods for
-// the attach stream work without one.
+// swarmMember keeps the Docker engine of this machine in the cluster's swarm. It changes nothing itself, but queues
+// jobs for its own runner, because the cluster runs only one such job at a time. The methods currentRole and
+// roleChanged accept a nil receiver, for runners that leave their engine alone.
 type swarmMember struct {
 	*swarm.Member
-	runner  *Runner
-	role    atomic.Int32  // a runnerpb.SwarmRole
-	changed chan struct{} // has a value when the stream has to send another role
-	worked  chan struct{} // has a value when a job has ended
+	runner   *Runner
+	role     atomic.Int32  // a runnerpb.SwarmRole
+	changed  chan struct{} // has a value when the stream has to send another role
+	jobEnded chan struct{} // has a value when a job about the swarm has ended
 }
 
 func newSwarmMember(r *Runner) *swarmMember {
-	m := &swarmMember{runner: r, changed: make(chan struct{}, 1), worked: make(chan struct{}, 1)}
+	m := &swarmMember{runner: r, changed: make(chan struct{}, 1), jobEnded: make(chan struct{}, 1)}
 	m.Member = swarm.New(*r.config.Swarm, r.config.Client.Conn(), m.servers)
 	m.role.Store(int32(runnerpb.SwarmRole_SWARM_ROLE_NONE))
 	return m
 }
 
-// servers returns the servers' addresses, first that of the current one.
+// servers returns the servers' addresses, beginning with the server that the runner is connected to.
 func (m *swarmMember) servers() []string {
-	addrs := []string{m.runner.config.Client.Current()}
-	if learned := m.runner.servers.Load(); learned != nil {
-		addrs = append(addrs, *learned...)
-	}
-	return addrs
+	return append([]string{m.runner.config.Client.Current()}, m.runner.serverAddrs()...)
 }
 
 func (m *swarmMember) currentRole() runnerpb.SwarmRole {
@@ -56,37 +52,39 @@ func (m *swarmMember) roleChanged() <-chan struct{} {
 	return m.changed
 }
 
-// run looks at the engine until ctx ends, and queues a job when there is something to do.
+// run checks the engine regularly until ctx ends, and queues a job when there is something to do.
 func (m *swarmMember) run(ctx context.Context) {
-	select {
-	case <-m.runner.attached:
-	case <-ctx.Done():
+	if !m.runner.awaitAttached(ctx) {
 		return
 	}
 	tick := time.NewTicker(m.Interval())
 	defer tick.Stop()
 	pause := backoff.New(m.Interval(), maxSwarmPause)
-	var job, logged string
-	var next time.Time // when another job may be queued
+	var lastJob string      // the ID of the job that was queued last
+	var nextJobAt time.Time // when another job may be queued
+	var loggedErr string    // the error that was logged last, so that it is not logged again and again
 	for ctx.Err() == nil {
 		due, err := m.look(ctx)
-		if err == nil && due && time.Now().After(next) {
-			last := job
-			if job, err = m.submit(ctx, last); job != last {
-				next = time.Now().Add(pause.Next())
+		if err == nil && due && time.Now().After(nextJobAt) {
+			var job string
+			job, err = m.submit(ctx, lastJob)
+			if job != lastJob {
+				lastJob = job
+				nextJobAt = time.Now().Add(pause.Next())
 			}
 		}
 		switch {
-		case err != nil && err.Error() != logged && ctx.Err() == nil:
-			logged = err.Error()
-			m.runner.config.Logger.Warn("cannot look after the swarm of this machine's Docker engine, retrying", "error", err)
+		case err != nil && err.Error() != loggedErr && ctx.Err() == nil:
+			loggedErr = err.Error()
+			m.runner.config.Logger.Warn("cannot look after the swarm of this machine's Docker engine, retrying",
+				"error", err)
 		case err == nil && !due:
 			pause.Reset()
-			logged = ""
+			loggedErr = ""
 		}
 		select {
 		case <-tick.C:
-		case <-m.worked:
+		case <-m.jobEnded:
 		case <-ctx.Done():
 		}
 	}
@@ -102,27 +100,33 @@ func (m *swarmMember) look(ctx context.Context) (due bool, err error) {
 	return due, err
 }
 
-// submit queues a job, unless the last one has not ended, and returns the ID of the newest one.
+// submit queues a job and returns its ID. If the last job has not ended, or after an error, it returns that job's ID.
 func (m *swarmMember) submit(ctx context.Context, last string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	jobs := jobpb.NewJobServiceClient(m.runner.config.Client.Conn())
 	if last != "" {
 		answer, err := jobs.Get(ctx, &jobpb.GetRequest{Id: last})
-		if err != nil && !errs.Is(err, errs.NotFound) || err == nil && answer.GetJob().GetEndedAt() == nil {
+		if err != nil && !errs.Is(err, errs.NotFound) {
 			return last, err
 		}
+		if err == nil && answer.GetJob().GetEndedAt() == nil {
+			return last, nil
+		}
 	}
-	answer, err := jobs.Submit(ctx, &jobpb.SubmitRequest{Supersede: true, Spec: &jobpb.Spec{
-		Operation: jobpb.Operation_OPERATION_SWARM, Target: &jobpb.Target{RunnerId: m.runner.id, Host: m.runner.config.Host}, MaxAttempts: 1,
-	}})
+	spec := &jobpb.Spec{
+		Operation:   jobpb.Operation_OPERATION_SWARM,
+		Target:      &jobpb.Target{RunnerId: m.runner.id, Host: m.runner.config.Host},
+		MaxAttempts: 1,
+	}
+	answer, err := jobs.Submit(ctx, &jobpb.SubmitRequest{Supersede: true, Spec: spec})
 	if err != nil {
 		return last, err
 	}
 	return answer.GetJob().GetId(), nil
 }
 
-// swarmStage does the work of such a job.
+// swarmStage runs a job about the swarm: it brings the swarm into order, or removes a lost machine.
 type swarmStage struct{ *operation }
 
 func (s swarmStage) run(ctx context.Context) error {
@@ -130,7 +134,7 @@ func (s swarmStage) run(ctx context.Context) error {
 	if m == nil {
 		return errs.New(errs.Invalid, "this runner leaves its Docker engine alone: start it with -swarm")
 	}
-	defer notify(m.worked)
+	defer notify(m.jobEnded)
 	return s.stage("swarm", "", func() (string, error) {
 		if lost := s.spec.GetLostMachine(); lost != "" {
 			return s.removeMachine(ctx, m.Member, lost)

@@ -21,21 +21,22 @@ func (s swarmStage) removeMachine(ctx context.Context, member *swarm.Member, hos
 	if err != nil {
 		return "", err
 	}
-	volumes, volumesErr := s.loseVolumes(ctx, host, removal)
-	members, membersErr := s.lostMembers(ctx, host, removal)
+	volumeCount, volumesErr := s.loseVolumes(ctx, host, removal)
+	memberCount, membersErr := s.lostMembers(ctx, host, removal)
 	var lost []string
-	if volumes > 0 {
-		lost = append(lost, amount.Count(volumes, "volume"))
+	if volumeCount > 0 {
+		lost = append(lost, amount.Count(volumeCount, "volume"))
 	}
-	if members > 0 {
-		lost = append(lost, amount.Count(members, "database member"))
+	if memberCount > 0 {
+		lost = append(lost, amount.Count(memberCount, "database member"))
 	}
 	message := host + " is removed from the swarm"
 	if len(lost) > 0 {
 		message += ", and with it " + strings.Join(lost, " and ")
 	}
 	if err := errors.Join(volumesErr, membersErr); err != nil {
-		s.printf("cannot name all that was on %s; see \"waypoint volume list\" and \"waypoint database status\": %v\n", host, err)
+		s.printf("cannot name all that was on %s; see \"waypoint volume list\" and \"waypoint database status\": %v\n",
+			host, err)
 	}
 	return message, nil
 }
@@ -57,12 +58,14 @@ func (s swarmStage) loseVolumes(ctx context.Context, host string, removal swarm.
 		count++
 		remedy := `it has no backup; to go on without its data, run "waypoint up -volumes-here"`
 		if at := record.GetBackups().GetStatus().GetBackedUpAt(); at != nil {
-			remedy = fmt.Sprintf(`restore its backup of %s with "waypoint volume restore -project=%s -workspace=%s -host=HOST %s"`,
+			remedy = fmt.Sprintf(`restore its backup of %s with `+
+				`"waypoint volume restore -project=%s -workspace=%s -host=HOST %s"`,
 				volumes.TimeText(at.AsTime()), record.GetProject(), v.GetWorkspace(), v.GetName())
 		}
-		s.printf("lost: volume %s of project %s in workspace %s; %s\n", v.GetName(), record.GetProject(), v.GetWorkspace(), remedy)
+		s.printf("lost: volume %s of project %s in workspace %s; %s\n",
+			v.GetName(), record.GetProject(), v.GetWorkspace(), remedy)
 		_, err := api.Observe(ctx, &volumepb.ObserveRequest{Project: record.GetProject(), Recorded: v})
-		if !errs.Is(err, errs.Unimplemented) { // Servers of release 0.2 do not record it.
+		if !errs.Is(err, errs.Unimplemented) { // Servers of release 0.2 do not record missing volumes.
 			failures = append(failures, err)
 		}
 	}
@@ -71,20 +74,28 @@ func (s swarmStage) loseVolumes(ctx context.Context, host string, removal swarm.
 
 // lostMembers names the databases that had a member on a removed machine, and returns their number.
 func (s swarmStage) lostMembers(ctx context.Context, host string, removal swarm.Removal) (int, error) {
-	answer, err := databasepb.NewDatabaseServiceClient(s.config.Client.Conn()).ListDatabases(ctx, &databasepb.ListDatabasesRequest{})
+	api := databasepb.NewDatabaseServiceClient(s.config.Client.Conn())
+	answer, err := api.ListDatabases(ctx, &databasepb.ListDatabasesRequest{})
+	if err != nil {
+		return 0, err
+	}
+	isLost := func(m *databasepb.Member) bool { return m.GetHost() == host && removal.Lost(m.GetMachine()) }
 	count := 0
 	for _, status := range answer.GetDatabases() {
 		db := status.GetDatabase()
 		members := db.GetSpec().GetPlacement().GetMembers()
-		if !slices.ContainsFunc(members, func(m *databasepb.Member) bool { return m.GetHost() == host && removal.Lost(m.GetMachine()) }) {
+		if !slices.ContainsFunc(members, isLost) {
 			continue
 		}
 		count++
-		what, remedy := "a member", `"waypoint up" replaces it with a copy of the others' data`
+		what := "a member"
+		remedy := `"waypoint up" replaces it with a copy of the others' data`
 		if len(members) == 1 {
-			what, remedy = "the only member", `if its backups are in a bucket, see "waypoint database restore -help"`
+			what = "the only member"
+			remedy = `if its backups are in a bucket, see "waypoint database restore -help"`
 		}
-		s.printf("lost: %s of database %s of project %s in workspace %s; %s\n", what, db.Name(), db.GetApp().GetProject(), db.GetApp().GetWorkspace(), remedy)
+		s.printf("lost: %s of database %s of project %s in workspace %s; %s\n",
+			what, db.Name(), db.GetApp().GetProject(), db.GetApp().GetWorkspace(), remedy)
 	}
-	return count, err
+	return count, nil
 }

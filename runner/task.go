@@ -20,16 +20,21 @@ func (s releaseStage) beforeRelease(ctx context.Context, d *deploymentpb.Deploym
 	if err != nil {
 		return err
 	}
-	if h.of(d.GetId()) != nil {
+	if h.releaseOf(d.GetId()) != nil {
 		s.printf("before_release: skipped, v%d was released before\n", d.GetSequence())
 		return nil
 	}
 	s.printf("before_release: %q\n", s.app.BeforeRelease)
 	code, err := exec.Run(ctx, execpb.NewExecClient(s.config.Client.Conn()), exec.Config{
 		Open: &execpb.Open{
-			App: d.GetApp(), DeploymentId: d.GetId(), Argv: s.app.BeforeRelease, JobId: s.fence.GetJobId(), JobAttempt: s.fence.GetAttempt(),
+			App:          d.GetApp(),
+			DeploymentId: d.GetId(),
+			Argv:         s.app.BeforeRelease,
+			JobId:        s.fence.GetJobId(),
+			JobAttempt:   s.fence.GetAttempt(),
 		},
-		Stdout: s.attempt, Stderr: s.attempt,
+		Stdout: s.attempt,
+		Stderr: s.attempt,
 	})
 	if err != nil {
 		return fmt.Errorf("before_release: %w", err)

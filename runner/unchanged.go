@@ -15,8 +15,9 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// unchanged returns the serving deployment if it is healthy and the same as a new one of the artifact, for which its
-// platform would have to stop it. Otherwise it returns nil, also after an error: the deployment meets it again.
+// unchanged returns the serving deployment if a new deployment of the artifact would be the same, and the platform
+// would have to stop the serving deployment for it. Otherwise it returns nil. It also returns nil after an error, which
+// the new deployment then meets again and reports.
 func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifact) *deploymentpb.Deployment {
 	if s.spec.GetForce() {
 		return nil
@@ -28,14 +29,21 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 	status := answer.GetApps()[0]
 	s.hadRules = status.GetSite() != nil
 	d := status.GetReleased()
-	if d.GetId() == "" || d.GetId() != status.GetDeployment().GetId() || !status.GetHealthy() || d.GetPlugin() != pluginName(s.app.Deploy) || !s.deployment(d).here() {
+	servesAndIsNewest := d.GetId() != "" && d.GetId() == status.GetDeployment().GetId()
+	if !servesAndIsNewest || !status.GetHealthy() {
 		return nil
 	}
-	if !slices.EqualFunc(d.GetSchedules(), s.app.Schedules, func(a, b *deploymentpb.ScheduleSpec) bool { return proto.Equal(a, b) }) {
+	serving := s.deployment(d)
+	if d.GetPlugin() != pluginName(s.app.Deploy) || !serving.isHere() {
+		return nil
+	}
+	sameSchedule := func(a, b *deploymentpb.ScheduleSpec) bool { return proto.Equal(a, b) }
+	if !slices.EqualFunc(d.GetSchedules(), s.app.Schedules, sameSchedule) {
 		return nil
 	}
 	if record == nil {
-		if record, err = s.findArtifact(ctx); err != nil {
+		record, err = s.findArtifact(ctx)
+		if err != nil {
 			return nil
 		}
 	}
@@ -44,23 +52,28 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 		return nil
 	}
 	comparer, ok := platform.(plugin.Comparer)
-	if !ok || !d.GetEntrypoint() && !runs(ctx, platform, s.deployment(d).describe()) {
+	if !ok {
 		return nil
 	}
-	if same, err := comparer.Unchanged(ctx, s.deployment(d).describe(), req); err != nil || !same {
+	// Without the entrypoint, the cluster does not know whether the instances are healthy.
+	if !d.GetEntrypoint() && !allInstancesReady(ctx, platform, serving.describe()) {
+		return nil
+	}
+	if same, err := comparer.Unchanged(ctx, serving.describe(), req); err != nil || !same {
 		return nil
 	}
 	return d
 }
 
-// runs reports whether the platform runs all instances of a deployment, as far as it knows.
-func runs(ctx context.Context, platform plugin.Platform, d *plugin.Deployment) bool {
+// allInstancesReady reports whether all instances of a deployment are ready, as far as the platform knows.
+func allInstancesReady(ctx context.Context, platform plugin.Platform, d *plugin.Deployment) bool {
 	reporter, ok := platform.(plugin.StatusReporter)
 	if !ok {
 		return true
 	}
 	list, err := reporter.Status(ctx, d)
-	return err == nil && !slices.ContainsFunc(list, func(s plugin.InstanceStatus) bool { return s.State != plugin.InstanceReady })
+	isUnready := func(s plugin.InstanceStatus) bool { return s.State != plugin.InstanceReady }
+	return err == nil && !slices.ContainsFunc(list, isUnready)
 }
 
 // settingsOf returns a digest of what the project file says about the instances of an app outside of its use block.

@@ -3,14 +3,11 @@ package runner
 import (
 	"context"
 	"errors"
-	"path/filepath"
 
-	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/volumepb"
-	"waypoint/runner/plugin/local"
 	"waypoint/runner/volumes"
 	"waypoint/runner/volumes/keeper"
 )
@@ -25,7 +22,7 @@ func (s volumeStage) run(ctx context.Context) error {
 		Spec:       s.spec,
 		AssignedAt: s.attempt.job.GetAssignedAt().AsTime(),
 		Host:       s.config.Host,
-		App:        s.appOf(&apppb.Ref{Project: s.spec.GetProject(), Workspace: s.spec.GetWorkspace()}),
+		App:        s.appOf(s.appRef("")),
 		Entrypoint: s.config.findEntrypoint,
 		Output:     s.attempt,
 		Hide:       s.hide,
@@ -38,7 +35,7 @@ func (s volumeStage) run(ctx context.Context) error {
 		verb, run = "test", job.Test
 	}
 	name := verb + " " + s.spec.GetVolume()
-	job.Progress = func(message string) { s.update(name, "", jobpb.StageState_STAGE_STATE_RUNNING, message) }
+	job.Progress = func(message string) { s.updateStage(name, "", jobpb.StageState_STAGE_STATE_RUNNING, message) }
 	err := s.stage(name, "", func() (string, error) { return run(ctx) })
 	// The status of the volume shows the error next to the volume's name, so the stage's name is removed from it.
 	return errors.Unwrap(err)
@@ -47,11 +44,10 @@ func (s volumeStage) run(ctx context.Context) error {
 // serveBackups serves, in the background, a connection to the backups that this machine keeps for another machine.
 // The connection ends at the latest with ctx.
 func (r *Runner) serveBackups(ctx context.Context, keep *runnerpb.Keep) {
-	r.keeping.Go(func() {
-		state, err := local.DefaultStateDir()
+	r.backupConns.Go(func() {
+		dir, err := stateDir("backups")
 		if err == nil {
-			api := volumepb.NewVolumeServiceClient(r.config.Client.Conn())
-			err = keeper.Serve(ctx, api, filepath.Join(filepath.Dir(state), "backups"), keep)
+			err = keeper.Serve(ctx, volumepb.NewVolumeServiceClient(r.config.Client.Conn()), dir, keep)
 		}
 		if err != nil && ctx.Err() == nil {
 			r.config.Logger.Warn("a connection to the backups on this machine has failed",
@@ -62,18 +58,16 @@ func (r *Runner) serveBackups(ctx context.Context, keep *runnerpb.Keep) {
 
 // watchVolumes runs volumes.Watch once the runner has attached.
 func (r *Runner) watchVolumes(ctx context.Context) {
-	select {
-	case <-r.attached:
+	if r.awaitAttached(ctx) {
 		api := volumepb.NewVolumeServiceClient(r.config.Client.Conn())
 		volumes.Watch(ctx, api, r.config.Host, r.config.Logger)
-	case <-ctx.Done():
 	}
 }
 
 // observeVolumes brings the records of this machine's volumes up to date before a deployment. That is needed for
 // machines without a permanent runner, where nothing calls watchVolumes. A failure does not matter, because the
 // platform looks at the volumes itself.
-func observeVolumes(ctx context.Context, p *pipeline, recorded []*deploymentpb.Volume) {
+func (p *pipeline) observeVolumes(ctx context.Context, recorded []*deploymentpb.Volume) {
 	op := p.spec.GetOperation()
 	deploys := op == jobpb.Operation_OPERATION_UP || op == jobpb.Operation_OPERATION_DEPLOY
 	if !deploys || !p.attempt.registration.GetRecordsVolumeIds() {

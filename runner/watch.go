@@ -12,41 +12,47 @@ import (
 	"waypoint/internal/task"
 )
 
-// instances returns the cluster's rows of the deployment's instances.
+// instances returns the cluster's rows of the deployment's instances. With ended, it includes those that have ended.
 func (d deployment) instances(ctx context.Context, ended bool) ([]*deploymentpb.Instance, error) {
-	answer, err := d.deployments.ListInstances(ctx, &deploymentpb.ListInstancesRequest{DeploymentId: d.row.GetId(), Ended: ended})
+	req := &deploymentpb.ListInstancesRequest{DeploymentId: d.row.GetId(), Ended: ended}
+	answer, err := d.deployments.ListInstances(ctx, req)
 	return answer.GetInstances(), err
 }
 
-// watch notifies changed when these rows may have changed, until ctx ends.
+// watch is the watcher for the cluster's rows of the deployment's instances.
 func (d deployment) watch(ctx context.Context, changed chan<- struct{}) {
 	api := deploymentpb.NewWatchServiceClient(d.config.Client.Conn())
-	policy := resume.Policy{MinPause: retryMin, MaxPause: time.Second, Retry: func(err error) bool { return !permanent(err) }}
+	retry := func(err error) bool { return !isPermanent(err) }
+	policy := resume.Policy{MinPause: retryMin, MaxPause: time.Second, Retry: retry}
 	_ = policy.Run(ctx, func(ctx context.Context, progress func()) error {
 		stream, err := api.Watch(ctx, &deploymentpb.WatchRequest{DeploymentId: d.row.GetId()})
 		for err == nil {
-			if _, err = stream.Recv(); err == nil {
+			_, err = stream.Recv()
+			if err == nil {
 				progress()
 			}
 			notify(changed)
 		}
 		return err
 	})
-	poll(ctx, readyPoll, changed) // nodes of release 0.1 do not let jobs watch
+	// Nodes of release 0.1 do not let jobs watch.
+	pollEvery(readyPoll)(ctx, changed)
 }
 
-// poll notifies changed at each interval until ctx ends.
-func poll(ctx context.Context, interval time.Duration, changed chan<- struct{}) {
-	for task.Sleep(ctx, interval) == nil {
-		notify(changed)
+// pollEvery returns a watcher that notifies at each interval.
+func pollEvery(interval time.Duration) watcher {
+	return func(ctx context.Context, changed chan<- struct{}) {
+		for task.Sleep(ctx, interval) == nil {
+			notify(changed)
+		}
 	}
 }
 
 // A watcher notifies changed when there is a reason to look again, until ctx ends.
 type watcher func(ctx context.Context, changed chan<- struct{})
 
-// waitUntil calls done at once, after each change and at the time limit, until it returns true.
-// It reports whether it has, before ctx ended.
+// waitUntil calls done at once, after each notification by a watcher, and at the time limit, until done returns true.
+// It reports whether done has returned true before ctx ended.
 func waitUntil(ctx context.Context, limit time.Duration, watchers []watcher, done func() bool) bool {
 	if done() {
 		return true
@@ -71,16 +77,15 @@ func waitUntil(ctx context.Context, limit time.Duration, watchers []watcher, don
 	}
 }
 
-// awaitReady waits until all instances of a running deployment are ready, but not longer
-// than limit, and returns how many are. Without the entrypoint the cluster does not know.
+// awaitReady waits until all instances of a running deployment are ready, but no longer than the limit, and returns how
+// many are ready. Without the entrypoint the cluster does not know the instances, so all of them count as ready.
 func (d deployment) awaitReady(ctx context.Context, limit time.Duration) (ready int, err error) {
 	wanted := int(d.row.GetInstances())
 	if !d.row.GetEntrypoint() {
 		return wanted, nil
 	}
-	// A node that is cut off from the others reports no change.
-	recheck := func(ctx context.Context, changed chan<- struct{}) { poll(ctx, failurePoll, changed) }
-	done := waitUntil(ctx, limit, []watcher{d.watch, recheck}, func() bool {
+	// A node that is cut off from the others reports no change, so the rows are polled too.
+	done := waitUntil(ctx, limit, []watcher{d.watch, pollEvery(failurePoll)}, func() bool {
 		var rows []*deploymentpb.Instance
 		rows, err = d.instances(ctx, false)
 		ready = countReady(fromRows(rows, map[string]bool{}))
@@ -90,7 +95,8 @@ func (d deployment) awaitReady(ctx context.Context, limit time.Duration) (ready 
 	case err != nil:
 		return 0, fmt.Errorf("list the instances of v%d: %w", d.row.GetSequence(), err)
 	case !done && ctx.Err() != nil:
-		return ready, errs.New(errs.Canceled, "wait for the instances of v%d: %w", d.row.GetSequence(), context.Cause(ctx))
+		return ready, errs.New(errs.Canceled, "wait for the instances of v%d: %w",
+			d.row.GetSequence(), context.Cause(ctx))
 	}
 	return ready, nil
 }

@@ -199,6 +199,7 @@ func manyMethods() map[string]string {
 		"test/sessiontest.Node":       "what a node does with instances, and with their exec sessions",
 
 		"runner/plugin/docker/engine.Engine": "one connection, with each call that adds something to that of Docker's client",
+		"runner.deployStage":                 "the longest stage, with what it embeds: its app, its project file and its job",
 	}
 }
 
