@@ -10,7 +10,7 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// releaseStage directs the app's traffic to a deployment and prunes old ones.
+// releaseStage directs the app's traffic to a deployment and prunes old deployments.
 type releaseStage struct{ appPipeline }
 
 // run releases d. If d is nil, it releases the deployment that the job selects, by default the latest successful

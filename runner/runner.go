@@ -28,7 +28,7 @@ import (
 	"waypoint/runner/swarm"
 )
 
-// Cluster is the connection to the cluster. *client.Client is one.
+// Cluster is the connection to the cluster. *client.Client implements it.
 type Cluster interface {
 	attach.Cluster
 	Conn() grpc.ClientConnInterface

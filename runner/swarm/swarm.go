@@ -1,7 +1,7 @@
 // Package swarm puts the Docker engine of a runner's machine into the swarm of the cluster's
 // machines, and keeps enough of them as its managers.
 //
-// It must not know who decides when that is done, nor what runs in the swarm.
+// It must not know how the jobs that call it are queued, nor what runs in the swarm.
 package swarm
 
 import (

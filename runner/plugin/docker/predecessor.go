@@ -9,7 +9,8 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// Volumes outlive their project. This file keeps a new project of the same name from getting them unasked.
+// Volumes outlive their project. This file keeps a new project of the same name from getting these volumes
+// unasked.
 
 // checkInheritance returns an error if a destroyed project has left data under the name of a volume that is new to this
 // project. The source is the name that the volume would have in the engine.
