@@ -1,6 +1,6 @@
-// Package access has the rules of who may do what: the rights of each role, and the
-// one function that decides whether a caller may do something to an object. It must not
-// know calls, commands or the state, which find out what they concern and ask here.
+// Package access has the rules of who may do what: the rights of each role, and the one function that decides
+// whether a caller may do something to an object. It must not know calls, commands or the state: their code finds
+// out which object is concerned, and then asks this package.
 package access
 
 import (
@@ -15,8 +15,8 @@ import (
 	"waypoint/errs"
 )
 
-// Object is what a call or a command concerns. Without a project, that is the whole
-// cluster or all of its projects; other empty fields stand for everything in the project.
+// Object is what a call or a command concerns. An Object without a project is the whole cluster or all of its
+// projects. Any other empty field stands for everything in the project.
 type Object struct {
 	Project, App, Workspace, Deployment string
 }
@@ -25,7 +25,7 @@ type Object struct {
 type Scope struct {
 	who    string           // for errors: "the role viewer"
 	rights []policypb.Right // in any order
-	within []Object         // nil: everywhere
+	within []Object         // the objects to which the rights are limited; nil: no limit
 	former []string         // projects that the token was for until they were destroyed
 }
 
@@ -34,7 +34,7 @@ func Everything() Scope {
 	return Scope{who: "a server", rights: append(Rights(authpb.Role_ROLE_ADMIN), policypb.Right_RIGHT_ATTACH)}
 }
 
-// OfToken returns the scope of the holder of a token. That of a join or database token, or of none,
+// OfToken returns the scope of the holder of a token. The scope of a join token, a database token or a nil token
 // allows nothing.
 func OfToken(token *authpb.Token) Scope {
 	switch token.GetKind() {
@@ -42,18 +42,25 @@ func OfToken(token *authpb.Token) Scope {
 		role := RoleOf(token)
 		scope := Scope{who: "the role " + RoleName(role), rights: Rights(role)}
 		if len(token.GetProjects()) > 0 {
-			scope.within, scope.former = []Object{}, DestroyedProjectsOf(token)
+			scope.within = []Object{} // not nil: the token stays limited if all of its projects are destroyed
+			scope.former = DestroyedProjectsOf(token)
 		}
 		for _, project := range ProjectsOf(token) {
 			scope.within = append(scope.within, Object{Project: project})
 		}
 		return scope
 	case authpb.TokenKind_TOKEN_KIND_RUNNER:
-		return Scope{who: "a runner", rights: []policypb.Right{
-			policypb.Right_RIGHT_READ, policypb.Right_RIGHT_CHANGE, policypb.Right_RIGHT_RUN, // and only few methods and jobs
-		}}
+		// Besides these rights, a runner is limited to a few methods and jobs.
+		return Scope{
+			who:    "a runner",
+			rights: []policypb.Right{policypb.Right_RIGHT_READ, policypb.Right_RIGHT_CHANGE, policypb.Right_RIGHT_RUN},
+		}
 	case authpb.TokenKind_TOKEN_KIND_ENTRYPOINT:
-		return Scope{who: "an entrypoint", rights: []policypb.Right{policypb.Right_RIGHT_ATTACH}, within: []Object{{Deployment: token.GetSubject()}}}
+		return Scope{
+			who:    "an entrypoint",
+			rights: []policypb.Right{policypb.Right_RIGHT_ATTACH},
+			within: []Object{{Deployment: token.GetSubject()}},
+		}
 	}
 	return Scope{who: "nobody"}
 }
@@ -70,9 +77,9 @@ func OfJob(spec *jobpb.Spec) Scope {
 	return scope
 }
 
-// Check returns nil if the caller may do this to the object, and else an error of kind
-// PermissionDenied that says what is missing. Whoever asks about an object that the caller
-// cannot see must not show this error but say that there is no such object.
+// Check returns nil if the caller has the right for the object, and otherwise an error of kind PermissionDenied
+// that says what is missing. If the caller may not see the object at all (see Sees), do not show this error: say
+// that there is no such object.
 func (s Scope) Check(right policypb.Right, o Object) error {
 	if o.Project == "" && (right == policypb.Right_RIGHT_CHANGE || right == policypb.Right_RIGHT_EXEC) {
 		right = policypb.Right_RIGHT_ADMINISTER
@@ -88,7 +95,8 @@ func (s Scope) Check(right policypb.Right, o Object) error {
 		return nil
 	}
 	if slices.Contains(s.former, o.Project) {
-		return errs.New(errs.PermissionDenied, "the token was for a project %q that has been destroyed: use a new token; to keep this one, %s",
+		return errs.New(errs.PermissionDenied,
+			"the token was for a project %q that has been destroyed: use a new token; to keep this one, %s",
 			o.Project, projectpb.InheritRemedy(o.Project, "tokens"))
 	}
 	return errs.New(errs.PermissionDenied, "this is about %s, and the token is for %s only", o, s.where())
@@ -103,15 +111,15 @@ func (s Scope) contains(inside func(Object) bool) bool {
 	return s.within == nil || slices.ContainsFunc(s.within, inside)
 }
 
-// Holds returns nil if the caller has the right anywhere. It is for calls whose object is
-// found out later.
+// Holds returns nil if the caller has the right for any object. It is for calls whose object is found out later.
 func (s Scope) Holds(right policypb.Right) error {
 	if slices.Contains(s.rights, right) {
 		return nil
 	}
 	for _, role := range Roles() {
 		if slices.Contains(Rights(role), right) {
-			return errs.New(errs.PermissionDenied, "%s does not allow this: it needs the role %s, for %s", s.who, RoleName(role), describe(right))
+			return errs.New(errs.PermissionDenied, "%s does not allow this: it needs the role %s, for %s",
+				s.who, RoleName(role), describe(right))
 		}
 	}
 	return errs.New(errs.PermissionDenied, "%s may not do this: it is for %s", s.who, describe(right))
@@ -127,7 +135,8 @@ func (s Scope) Covers(other Scope) bool {
 	if s.within == nil {
 		return true
 	}
-	return other.within != nil && !slices.ContainsFunc(other.within, func(o Object) bool { return !slices.ContainsFunc(s.within, o.inside) })
+	outside := func(o Object) bool { return !slices.ContainsFunc(s.within, o.inside) }
+	return other.within != nil && !slices.ContainsFunc(other.within, outside)
 }
 
 // All reports whether the caller sees the objects of all projects.
@@ -137,7 +146,8 @@ func (s Scope) All() bool {
 
 // inside reports whether the object is the outer one or a part of it.
 func (o Object) inside(outer Object) bool {
-	return fits(outer.Project, o.Project) && fits(outer.App, o.App) && fits(outer.Workspace, o.Workspace) && fits(outer.Deployment, o.Deployment)
+	return fits(outer.Project, o.Project) && fits(outer.App, o.App) &&
+		fits(outer.Workspace, o.Workspace) && fits(outer.Deployment, o.Deployment)
 }
 
 // concerns reports whether the object is a part of the other one or applies to it, as the

@@ -32,8 +32,7 @@ func Rights(role authpb.Role) []policypb.Right {
 	return nil // a role of a newer release
 }
 
-// RoleOf returns the role of a user token. One from before there were roles is an
-// administrator's.
+// RoleOf returns the role of a user token. A token that was made before roles existed is an administrator's.
 func RoleOf(token *authpb.Token) authpb.Role {
 	if token.GetRole() == authpb.Role_ROLE_UNSPECIFIED {
 		return authpb.Role_ROLE_ADMIN
@@ -86,7 +85,8 @@ func Describe(token *authpb.Token) string {
 	return text
 }
 
-// ProjectsOf returns those of a token's projects that have not been destroyed. Unlike in the token, none does not mean all.
+// ProjectsOf returns the projects of a token that have not been destroyed. An empty result does not mean all
+// projects, as an empty list in the token does.
 func ProjectsOf(token *authpb.Token) []string {
 	return slices.DeleteFunc(slices.Clone(token.GetProjects()), func(project string) bool {
 		_, destroyed := token.GetDestroyedProjects()[project]
@@ -94,7 +94,7 @@ func ProjectsOf(token *authpb.Token) []string {
 	})
 }
 
-// DestroyedProjectsOf returns those of a token's projects that have been destroyed, sorted.
+// DestroyedProjectsOf returns the projects of a token that have been destroyed, sorted.
 func DestroyedProjectsOf(token *authpb.Token) []string {
 	if len(token.GetDestroyedProjects()) == 0 {
 		return nil
@@ -113,11 +113,12 @@ func ListProjects(projects, destroyed []string) string {
 	return strings.Join(names, ", ")
 }
 
-// Manages reports whether the holder of one token may see and revoke another: an administrator
-// each, other users their own and those that they have made for users.
+// Manages reports whether the holder of the token by may see and revoke the other token. An administrator manages
+// all tokens. Other users manage their own token and the user tokens that they have created.
 func Manages(by, other *authpb.Token) bool {
 	if OfToken(by).Holds(policypb.Right_RIGHT_ADMINISTER) == nil {
 		return true
 	}
-	return other.GetKind() == authpb.TokenKind_TOKEN_KIND_USER && (other.GetId() == by.GetId() || other.GetCreatedBy() == by.GetId())
+	ownOrCreated := other.GetId() == by.GetId() || other.GetCreatedBy() == by.GetId()
+	return other.GetKind() == authpb.TokenKind_TOKEN_KIND_USER && ownOrCreated
 }

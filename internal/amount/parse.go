@@ -2,6 +2,7 @@ package amount
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"regexp"
 	"strings"
@@ -20,10 +21,11 @@ func ParseDuration(text string) (time.Duration, error) {
 	var total time.Duration
 	for {
 		part := durationPart.FindStringSubmatch(text)
-		if part != nil && part[2] == "" && part[0] == text {
-			return 0, errors.New("add a unit, as in " + part[1] + "s, " + part[1] + "m, " + part[1] + "h or " + part[1] + "d")
+		isBareNumber := part != nil && part[2] == "" && part[0] == text
+		if isBareNumber {
+			return 0, fmt.Errorf("add a unit, as in %[1]ss, %[1]sm, %[1]sh or %[1]sd", part[1])
 		}
-		if part == nil || part[2] == "M" { // minutes or months
+		if part == nil || part[2] == "M" { // "M" could mean minutes or months
 			return 0, errors.New(useDuration)
 		}
 		unit, times := durationUnit(strings.ToLower(part[2]))
@@ -34,7 +36,9 @@ func ParseDuration(text string) (time.Duration, error) {
 		if err != nil || d > (math.MaxInt64-total)/times {
 			return 0, errors.New("use less than 292 years")
 		}
-		if total, text = total+d*times, text[len(part[0]):]; text == "" {
+		total += d * times
+		text = text[len(part[0]):]
+		if text == "" {
 			return total, nil
 		}
 	}
@@ -42,7 +46,8 @@ func ParseDuration(text string) (time.Duration, error) {
 
 const useDuration = "use a duration such as 90s, 10m, 1h30m, 30d or 2w"
 
-// durationUnit returns a unit of package time, or "", and how many of it a word means.
+// durationUnit translates a word into a multiple of a unit of package time: "days" is 24 times "h". The unit is ""
+// if the word is unknown.
 func durationUnit(word string) (unit string, times time.Duration) {
 	switch word {
 	case "ms":

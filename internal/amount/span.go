@@ -17,7 +17,8 @@ func Span(d time.Duration) string {
 		if d < unit.size {
 			continue
 		}
-		text, next := fmt.Sprintf("%d%s", d/unit.size, unit.name), units[i+1]
+		text := fmt.Sprintf("%d%s", d/unit.size, unit.name)
+		next := units[i+1]
 		if rest := d % unit.size / next.size; rest > 0 {
 			text += fmt.Sprintf("%d%s", rest, next.name)
 		}

@@ -13,12 +13,13 @@ import (
 )
 
 const (
-	// TestEvery is the time between restore tests. The first follows the first backup.
+	// TestEvery is the time between restore tests. The first test follows the first backup.
 	TestEvery = 7 * day
 
-	// A backup is late after its interval and a grace of half of it, within these bounds.
+	// A backup is late after its interval plus a grace period, which is half of the interval within these bounds.
 	minGrace, maxGrace = 10 * time.Minute, 6 * time.Hour
-	// firstGrace is how long the first backup may take. Until it has ended, nothing can be restored, and it may hang.
+	// firstGrace is how long the first backup may take. It is short because nothing can be restored until that
+	// backup has ended, and the backup may hang.
 	firstGrace = 15 * time.Minute
 	// testGrace is how long a restore test may be overdue.
 	testGrace = day
@@ -32,30 +33,36 @@ type Alarm struct {
 	Message    string // for users, about the worse of the two: "no backup for 3h (due every 1h): connection refused"
 }
 
-// Check returns the alarm for backups that are due at this interval. A single failed backup raises
-// none, because the next attempt may succeed in time. A failed restore test does, and so does
-// a first backup that takes long. A nil status means that backups are off.
+// Check returns the alarm for backups that are due at the given interval. A single failed backup raises no alarm,
+// because the next attempt may succeed in time. A failed restore test raises one, and so does a first backup that
+// takes long. A nil status means that backups are off.
 func Check(s *backuppb.Status, every time.Duration, now time.Time) Alarm {
 	if s == nil {
 		return Alarm{}
 	}
+	// What has never happened counts from the time when backups were turned on.
 	age := func(at *timestamppb.Timestamp) time.Duration { return now.Sub(latest(at, s.GetSince())) }
 	backupError := unresolved(s.GetBackupFailure(), s.GetBackedUpAt())
 	testError := unresolved(s.GetTestFailure(), s.GetTestedAt())
+	backupAge := age(s.GetBackedUpAt())
+	testAge := age(s.GetTestedAt())
+	grace := min(max(every/2, minGrace), maxGrace)
 	a := Alarm{
-		BackupLate: age(s.GetBackedUpAt()) > every+min(max(every/2, minGrace), maxGrace),
-		TestLate:   testError != "" || age(s.GetTestedAt()) > TestEvery+testGrace,
+		BackupLate: backupAge > every+grace,
+		TestLate:   testError != "" || testAge > TestEvery+testGrace,
 	}
 	switch {
-	case !a.BackupLate && s.GetBackedUpAt() == nil && age(nil) > firstGrace:
+	case !a.BackupLate && s.GetBackedUpAt() == nil && backupAge > firstGrace:
 		a.BackupLate = true
-		a.Message = fmt.Sprintf("the first backup has not succeeded within %s%s", amount.Span(age(nil)), backupError)
+		a.Message = fmt.Sprintf("the first backup has not succeeded within %s%s", amount.Span(backupAge), backupError)
 	case a.BackupLate:
-		a.Message = fmt.Sprintf("no backup for %s (due every %s)%s", amount.Span(age(s.GetBackedUpAt())), amount.Span(every), backupError)
+		a.Message = fmt.Sprintf("no backup for %s (due every %s)%s",
+			amount.Span(backupAge), amount.Span(every), backupError)
 	case testError != "":
-		a.Message = fmt.Sprintf("the restore test failed %s ago%s", amount.Span(now.Sub(s.GetTestFailure().GetAt().AsTime())), testError)
+		failedAgo := now.Sub(s.GetTestFailure().GetAt().AsTime())
+		a.Message = fmt.Sprintf("the restore test failed %s ago%s", amount.Span(failedAgo), testError)
 	case a.TestLate:
-		a.Message = fmt.Sprintf("no restore test for %s (due every %s)", amount.Span(age(s.GetTestedAt())), amount.Span(TestEvery))
+		a.Message = fmt.Sprintf("no restore test for %s (due every %s)", amount.Span(testAge), amount.Span(TestEvery))
 	}
 	return a
 }

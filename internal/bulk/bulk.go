@@ -8,8 +8,8 @@ import (
 	"waypoint/internal/diskspace"
 )
 
-// syncEvery is how many bytes are written before they are synced to the disk: a write of
-// the cluster's log would have to wait for more.
+// syncEvery is how many bytes are written between two syncs. With more unsynced bytes, a write to the cluster's log
+// would have to wait for them.
 const syncEvery = 8 << 20
 
 // Writer syncs a file regularly while it is written.
@@ -19,13 +19,14 @@ type Writer struct {
 	// are fewer.
 	KeepFree int64
 
-	dirty int
+	dirty int // bytes written since the last sync
 }
 
 // Write implements io.Writer.
 func (w *Writer) Write(p []byte) (int, error) {
 	n, err := w.File.Write(p)
-	if w.dirty += n; err != nil || w.dirty < syncEvery {
+	w.dirty += n
+	if err != nil || w.dirty < syncEvery {
 		return n, err
 	}
 	w.dirty = 0
@@ -41,7 +42,8 @@ func (w *Writer) checkRoom() error {
 	}
 	free, err := diskspace.Free(w.File.Name())
 	if err == nil && free < w.KeepFree {
-		return errs.New(errs.Exhausted, "the disk of %s has less than %d MiB left: free some space", w.File.Name(), w.KeepFree>>20)
+		return errs.New(errs.Exhausted, "the disk of %s has less than %d MiB left: free some space",
+			w.File.Name(), w.KeepFree>>20)
 	}
 	return err
 }

@@ -25,18 +25,18 @@ const (
 	idleAfter = 5        // intervals without load until a process counts as idle
 
 	growStep   = 4 << 20 // bytes above the previous maximum that count as growth
-	growStepOf = 16      // and at least that part of it
-	growAfter  = 3       // intervals without growth until it counts as ended
+	growStepOf = 16      // growth is also at least the previous maximum divided by this
+	growAfter  = 3       // intervals without growth until the growth counts as ended
 
-	busyRoom = 64 << 20 // minimum bytes between two collections while busy
-	growRoom = 32 << 20 // the same while the live heap grows
-	idleRoom = 4 << 20  // the same while idle
-	busyPart = 100      // percent of the live heap
-	growPart = 25
-	idlePart = 25
+	busyRoom    = 64 << 20 // minimum bytes between two collections while busy
+	growRoom    = 32 << 20 // minimum bytes between two collections while the live heap grows
+	idleRoom    = 4 << 20  // minimum bytes between two collections while idle
+	busyPercent = 100      // lowest GOGC while busy: the room in percent of the live heap
+	growPercent = 25
+	idlePercent = 25
 
 	idleSpare   = 8 << 20 // unused bytes that are worth releasing when a process becomes idle
-	idleSpareOf = 8       // and at least that part of the live heap
+	idleSpareOf = 8       // they must also be at least the live heap divided by this
 
 	// whileStarting is for a process that loads a snapshot: nearly everything that
 	// it allocates stays live.
@@ -49,7 +49,7 @@ type Pace struct {
 	percent int
 	before  uint64 // bytes allocated until the last interval
 	idle    int    // intervals in a row without load
-	top     uint64 // largest live heap since the process was idle
+	peak    uint64 // largest live heap since the process was idle
 	steady  int    // intervals in a row without growth
 	set     func(percent int)
 	release func() // returns unused memory to the system
@@ -58,16 +58,20 @@ type Pace struct {
 // Starting sets GOGC for a process that starts. If GOGC is set in the environment,
 // that value stays.
 func Starting() *Pace {
-	p := &Pace{steady: growAfter, set: func(percent int) { debug.SetGCPercent(percent) }, release: debug.FreeOSMemory}
-	if chosen() {
+	p := &Pace{
+		steady:  growAfter,
+		set:     func(percent int) { debug.SetGCPercent(percent) },
+		release: debug.FreeOSMemory,
+	}
+	if setByUser() {
 		p.set, p.release = func(int) {}, func() {}
 	}
 	p.change(whileStarting)
 	return p
 }
 
-// chosen reports whether GOGC was set to another value than the default.
-func chosen() bool {
+// setByUser reports whether GOGC was set to another value than the default.
+func setByUser() bool {
 	sample := []metrics.Sample{{Name: "/gc/gogc:percent"}}
 	metrics.Read(sample)
 	return sample[0].Value.Uint64() != 100
@@ -90,7 +94,7 @@ func (p *Pace) Run(ctx context.Context, started <-chan struct{}) error {
 		case <-tick.C:
 			p.adapt(measure())
 		case <-collected:
-			p.hurry(measure())
+			p.adaptIfBusy(measure())
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -111,9 +115,9 @@ func notify(ctx context.Context, collected chan<- struct{}) {
 	}, struct{}{})
 }
 
-// hurry adapts GOGC before the next interval if an idle process has become busy:
+// adaptIfBusy adapts GOGC before the next interval if an idle process has become busy:
 // with so little memory between collections it would collect all the time.
-func (p *Pace) hurry(use, allocated, spare uint64) {
+func (p *Pace) adaptIfBusy(use, allocated, spare uint64) {
 	if p.idle >= idleAfter && allocated-p.before >= busyRate {
 		p.adapt(use, allocated, spare)
 	}
@@ -123,15 +127,22 @@ func (p *Pace) hurry(use, allocated, spare uint64) {
 // far, and the bytes that the process holds beyond the live ones.
 func measure() (use, allocated, spare uint64) {
 	samples := []metrics.Sample{
-		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}, {Name: "/gc/heap/allocs:bytes"},
-		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/unused:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/gc/scan/stack:bytes"},
+		{Name: "/gc/heap/allocs:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/unused:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
 	}
 	metrics.Read(samples)
-	live, has := samples[0].Value.Uint64(), uint64(0)
+	live := samples[0].Value.Uint64()
+	stacks := samples[1].Value.Uint64()
+	allocated = samples[2].Value.Uint64()
+	var held uint64
 	for _, s := range samples[3:] {
-		has += s.Value.Uint64()
+		held += s.Value.Uint64()
 	}
-	return live + samples[1].Value.Uint64(), samples[2].Value.Uint64(), has - min(has, live)
+	return live + stacks, allocated, held - min(held, live)
 }
 
 // adapt sets GOGC by what has happened since the last interval.
@@ -141,25 +152,27 @@ func (p *Pace) adapt(use, allocated, spare uint64) {
 		rate = 0 // it was allocated during the start
 	}
 	p.before = allocated
-	if p.steady++; p.top != 0 && use > p.top+max(growStep, p.top/growStepOf) {
+	p.steady++
+	if p.peak != 0 && use > p.peak+max(growStep, p.peak/growStepOf) {
 		p.steady = 0
 	}
-	p.top = max(p.top, use)
-	if p.idle++; rate >= busyRate {
+	p.peak = max(p.peak, use)
+	p.idle++
+	if rate >= busyRate {
 		p.idle = 0
 	}
 	if p.idle == idleAfter && spare >= idleSpare && spare >= use/idleSpareOf {
 		p.release()
 	}
-	room, part := uint64(busyRoom), uint64(busyPart)
+	var room, minPercent uint64 = busyRoom, busyPercent
 	switch {
 	case p.idle >= idleAfter:
-		room, part = idleRoom, idlePart
-		p.top = use
+		room, minPercent = idleRoom, idlePercent
+		p.peak = use
 	case p.steady < growAfter:
-		room, part = growRoom, growPart
+		room, minPercent = growRoom, growPercent
 	}
-	percent := int(min(max(part, room*100/max(use, 1)), maxPercent))
+	percent := int(min(max(minPercent, room*100/max(use, 1)), maxPercent))
 	// Each change stops the world for a moment.
 	if d := percent - p.percent; d > p.percent/8 || -d > p.percent/8 {
 		p.change(percent)

@@ -56,12 +56,12 @@ func TestGOGCFollowsTheLoad(t *testing.T) {
 		{"a short pause", idleAfter - 1, 8 * mib, mib, 800},
 		{"idle again", 1, 8 * mib, mib, 50},
 		{"busy, and the heap grows", 1, 24 * mib, 100 * mib, 133},
-		{"it continues to grow", 1, 200 * mib, 100 * mib, growPart},
-		{"it stops growing", growAfter, 200 * mib, 100 * mib, busyPart},
-		{"it shrinks", 1, 180 * mib, 100 * mib, busyPart},
-		{"it fluctuates", 1, 210 * mib, 100 * mib, busyPart},
-		{"idle with a large heap", idleAfter, 200 * mib, mib, idlePart},
-		{"busy with a large heap", 1, 200 * mib, 20 * mib, busyPart},
+		{"it continues to grow", 1, 200 * mib, 100 * mib, growPercent},
+		{"it stops growing", growAfter, 200 * mib, 100 * mib, busyPercent},
+		{"it shrinks", 1, 180 * mib, 100 * mib, busyPercent},
+		{"it fluctuates", 1, 210 * mib, 100 * mib, busyPercent},
+		{"idle with a large heap", idleAfter, 200 * mib, mib, idlePercent},
+		{"busy with a large heap", 1, 200 * mib, 20 * mib, busyPercent},
 		{"busy with a tiny heap", 1, mib, 20 * mib, maxPercent},
 	} {
 		adaptTimes(p, step.times, step.use, step.rate)
@@ -80,11 +80,11 @@ func TestLoadAfterIdlenessIsNoticedAtOnce(t *testing.T) {
 	const mib = 1 << 20
 	p := &Pace{set: func(int) {}, release: func() {}, before: 1, steady: growAfter}
 	adaptTimes(p, idleAfter, 8*mib, mib)
-	p.hurry(8*mib, p.before+mib, 0)
+	p.adaptIfBusy(8*mib, p.before+mib, 0)
 	if p.percent != 50 {
 		t.Errorf("after little load: %d %%", p.percent)
 	}
-	p.hurry(8*mib, p.before+busyRate, 0)
+	p.adaptIfBusy(8*mib, p.before+busyRate, 0)
 	if p.percent != 800 {
 		t.Errorf("after much load: %d %%", p.percent)
 	}

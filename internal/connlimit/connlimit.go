@@ -1,5 +1,5 @@
-// Package connlimit bounds the connections that unauthenticated clients can hold open. A new
-// one replaces the oldest, so that they can neither exhaust memory nor lock others out.
+// Package connlimit bounds the connections that unauthenticated clients can hold open. A new connection replaces
+// the oldest, so that such clients can neither exhaust memory nor lock others out.
 package connlimit
 
 import (
@@ -50,8 +50,8 @@ type Member struct {
 	entry *list.Element // nil: it is not in the set
 }
 
-// Join adds the connection, unless it is in the set, and closes the oldest one if there are
-// too many. It returns false if the set was closed, and then closes the connection.
+// Join adds the connection unless it is already in the set, and closes the oldest connection if there are too many.
+// If the set was closed, Join closes the connection and returns false.
 func (m *Member) Join() bool {
 	s := m.set
 	s.mu.Lock()

@@ -6,8 +6,8 @@ import (
 	"net/http"
 )
 
-// Listen returns inner for an HTTP/1 server, with at most limit accepted connections open at a
-// time. Those whose request its handler has released do not count, and are not replaced.
+// Listen wraps inner for an HTTP/1 server, so that at most limit accepted connections are open at a time. A
+// connection whose handler has called Release does not count, and is not replaced.
 func Listen(inner net.Listener, server *http.Server, limit int) net.Listener {
 	server.ConnContext = func(ctx context.Context, accepted net.Conn) context.Context {
 		return context.WithValue(ctx, memberKey{}, memberOf(accepted))
@@ -20,9 +20,9 @@ func Listen(inner net.Listener, server *http.Server, limit int) net.Listener {
 	return &listener{Listener: inner, open: Set{limit: limit}}
 }
 
-// Release keeps newer connections from replacing that of a request, until its answer has ended: for
-// WebSockets and others that may take long, from clients who have shown that they may use the server.
-// It does nothing without a limit.
+// Release keeps newer connections from replacing the connection of a request until the response has ended. It is
+// for WebSockets and other long requests from clients who have shown that they may use the server. It does nothing
+// if the server does not use Listen.
 func Release(request context.Context) {
 	if member, ok := request.Value(memberKey{}).(*Member); ok {
 		member.Leave()

@@ -1,5 +1,6 @@
-// Package cron finds the times of a crontab expression in a time zone. A library reads the expression and finds times
-// on a wall clock; this package maps them to instants, also where that clock jumps. It must not know what runs then.
+// Package cron finds the times of a crontab expression in a time zone. A library reads the expression and finds
+// times on a wall clock; this package maps them to instants, also where the wall clock jumps. It must not know what
+// runs at those times.
 package cron
 
 import (
@@ -17,18 +18,19 @@ const (
 	searchYears = 41  // a February 29 that is a Sunday can be 40 years away
 )
 
-// Times are those of an expression in a zone.
+// Times are the times at which an expression is due in a zone.
 type Times struct {
 	wall  *crontab.SpecSchedule // in UTC, which never jumps
 	zone  *time.Location
-	fixed bool // it names times of the day, not an interval
+	fixed bool // the expression names times of the day, not an interval
 }
 
 // Zone returns a zone of the IANA database.
 func Zone(name string) (*time.Location, error) {
 	zone, err := time.LoadLocation(name)
-	// These are the zone of one machine, or files that only some have.
-	local := name == "" || name == "Local" || name == "localtime" || strings.HasPrefix(name, "posix") || strings.HasPrefix(name, "right/")
+	// These names stand for the zone of one machine, or for files that only some machines have.
+	local := name == "" || name == "Local" || name == "localtime" ||
+		strings.HasPrefix(name, "posix") || strings.HasPrefix(name, "right/")
 	if err != nil || local {
 		return nil, fmt.Errorf("unknown time zone %q: use a name like \"Europe/Berlin\" or \"UTC\"", name)
 	}
@@ -42,15 +44,19 @@ func Parse(expression, zoneName string) (*Times, error) {
 		return nil, err
 	}
 	fields := strings.Fields(expression)
+	isName := len(fields) == 1 && fields[0][0] == '@'
 	switch {
 	case len(expression) > maxLength:
 		return nil, fmt.Errorf("it has more than %d bytes", maxLength)
 	case strings.Contains(expression, "="):
 		return nil, errors.New("the time zone is not part of the expression")
-	case len(fields) != 5 && (len(fields) != 1 || fields[0][0] != '@'):
-		return nil, errors.New(`it must have five fields (minute, hour, day of month, month, day of week) as in "0 3 * * *", or be a name like "@daily"`)
+	case len(fields) != 5 && !isName:
+		return nil, errors.New(
+			`it must have five fields (minute, hour, day of month, month, day of week) as in "0 3 * * *", ` +
+				`or be a name like "@daily"`)
 	}
-	parser := crontab.MustNewParser(crontab.Minute | crontab.Hour | crontab.Dom | crontab.Month | crontab.Dow | crontab.Descriptor | crontab.Extended)
+	const fiveFields = crontab.Minute | crontab.Hour | crontab.Dom | crontab.Month | crontab.Dow
+	parser := crontab.MustNewParser(fiveFields | crontab.Descriptor | crontab.Extended)
 	parsed, err := parser.WithMaxSearchYears(searchYears).Parse(strings.Join(fields, " "))
 	if err != nil {
 		return nil, err
@@ -58,7 +64,8 @@ func Parse(expression, zoneName string) (*Times, error) {
 	wall, ok := parsed.(*crontab.SpecSchedule)
 	if ok {
 		wall.Location = time.UTC
-		// In Vixie cron, both day fields must match if one begins with "*". The library knows that of "*" but not of "*/2".
+		// In Vixie cron, both day fields must match if one of them begins with "*". The library follows this rule
+		// for "*" but not for "*/2".
 		wall.DowOrDom = len(fields) == 5 && fields[2][0] != '*' && fields[4][0] != '*'
 	}
 	if !ok || wall.Minute == 0 || wall.Hour == 0 || wall.Next(time.Unix(0, 0)).IsZero() {
@@ -70,19 +77,22 @@ func Parse(expression, zoneName string) (*Times, error) {
 
 // Next returns the first time after another, or the zero time if there is none.
 //
-// Where the clock jumps, it does what Vixie cron does. An expression whose minute or hour begins with "*" follows the
-// clock. For others, times that are skipped fall on the moment of the jump, and those that repeat count the first time.
+// Where the clock jumps, Next does what Vixie cron does. An expression whose minute or hour begins with "*" follows
+// the clock. For other expressions, a time that the clock skips is due at the moment of the jump, and a time that
+// the clock repeats is due only the first time.
 func (t *Times) Next(after time.Time) time.Time {
 	limit := after.AddDate(searchYears, 0, 0)
 	// These are the start and the result of the last search on the wall clock.
 	var searchedFrom, wall time.Time
-	for within := after; within.Before(limit); { // each turn looks at a period with one offset
+	// Each iteration searches one period in which the zone's offset from UTC does not change.
+	for within := after; within.Before(limit); {
 		offset := t.offset(within)
 		start, end := within.In(t.zone).ZoneBounds()
 		if !end.IsZero() && !end.After(within) { // as on the last day of a leap year
 			end = within.Add(24 * time.Hour)
 		}
 		if t.fixed && !start.IsZero() {
+			// If the clock was set back at the start of the period, the times that it repeats are not due again.
 			repeated := t.offset(start.Add(-time.Second)) - offset
 			if until := start.Add(repeated - time.Second); until.After(after) {
 				after = until
@@ -91,17 +101,20 @@ func (t *Times) Next(after time.Time) time.Time {
 		// A time that is years away is searched for once, and not again in each period.
 		from := after.UTC().Add(offset)
 		if from.Before(searchedFrom) || !from.Before(wall) {
-			searchedFrom, wall = from, t.wall.Next(from)
+			searchedFrom = from
+			wall = t.wall.Next(from)
 		}
-		switch next := wall.Add(-offset); {
+		next := wall.Add(-offset)
+		switch {
 		case wall.IsZero():
 			return time.Time{}
 		case end.IsZero() || next.Before(end):
 			return next
 		case t.fixed && wall.Before(end.Add(t.offset(end))):
-			return end.UTC()
+			return end.UTC() // the clock skips the time
 		}
-		after, within = end.Add(-time.Second), end
+		after = end.Add(-time.Second)
+		within = end
 	}
 	return time.Time{}
 }

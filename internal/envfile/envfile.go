@@ -1,6 +1,6 @@
-// Package envfile reads .env files with the parser of Docker Compose, and adds what that does not
-// tell: lines, what was left out, and errors without the values, which are often passwords. It must
-// not know what the variables are for.
+// Package envfile reads .env files with the parser of Docker Compose, and adds what that parser does not report:
+// line numbers, what was left out, and errors without the values, which are often passwords. It must not know what
+// the variables are for.
 package envfile
 
 import (
@@ -27,16 +27,16 @@ const (
 
 // Entry is an assignment.
 type Entry struct {
-	Line        int // at which it begins
+	Line        int // on which the assignment begins
 	Name, Value string
 	NoValue     bool     // the line has only the name, and the environment lacks it
 	Inherited   []string // variables of the environment that the value is made from
 	Blank       bool     // the value refers to a variable that is not set, and lacks that part
 }
 
-// Parse returns the assignments of a file as it was saved, in its order. As in Docker Compose,
-// references and names without a value stand for variables of the environment, or else for earlier
-// ones. Errors begin with the line.
+// Parse returns the assignments of a file in their order; raw is the file as an editor saved it. As in Docker
+// Compose, a reference or a name without a value stands for a variable of the environment, or else for an earlier
+// variable of the file. Errors begin with the line number.
 func Parse(raw []byte, environment func(name string) (string, bool)) ([]Entry, error) {
 	text, err := textfile.Normalize(raw)
 	if err != nil {
@@ -49,8 +49,10 @@ func Parse(raw []byte, environment func(name string) (string, bool)) ([]Entry, e
 	for line := range strings.Lines(string(text) + "\n") {
 		number++
 		isOpen := statement.Len() > 0
-		if statement.WriteString(line); statement.Len() > maxStatement {
-			return nil, fmt.Errorf("line %d has a value of more than %d KiB, or lacks a closing quote", first, maxStatement>>10)
+		statement.WriteString(line)
+		if statement.Len() > maxStatement {
+			return nil, fmt.Errorf("line %d has a value of more than %d KiB, or lacks a closing quote",
+				first, maxStatement>>10)
 		}
 		if isOpen && !strings.ContainsAny(line, `"'`) {
 			continue
@@ -74,9 +76,9 @@ var errOpen = errors.New("lacks a closing quote")
 // parser passes one statement at a time to the library.
 type parser struct {
 	environment func(string) (string, bool)
-	values      map[string]string // so far
+	values      map[string]string // of the statements that were parsed so far
 	entries     []Entry
-	expanded    int
+	expanded    int // bytes that references have stood for so far
 }
 
 // onlyName matches a statement without a value.
@@ -86,38 +88,51 @@ func (p *parser) parse(statement string, line int) error {
 	entry := Entry{Line: line}
 	var unset, earlier []string
 	values, err := dotenv.UnmarshalWithLookup(statement, func(name string) (string, bool) {
-		value, ok := p.environment(name)
-		if ok {
-			entry.Inherited = append(entry.Inherited, name)
-		} else if value, ok = p.values[name]; !ok {
-			unset = append(unset, name)
-		} else {
-			earlier = append(earlier, name)
+		value, inherited := p.environment(name)
+		ok := inherited
+		if !inherited {
+			value, ok = p.values[name]
 		}
-		if p.expanded += len(value); p.expanded > maxExpanded {
+		switch {
+		case inherited:
+			entry.Inherited = append(entry.Inherited, name)
+		case ok:
+			earlier = append(earlier, name)
+		default:
+			unset = append(unset, name)
+		}
+		p.expanded += len(value)
+		if p.expanded > maxExpanded {
 			return "", true
 		}
 		return value, ok
 	})
+	isAssigned := func(name string) bool {
+		_, assigned := values[name]
+		return assigned
+	}
 	switch {
 	case err != nil:
 		return explain(err, statement)
 	case p.expanded > maxExpanded:
 		return fmt.Errorf("makes the values larger than %d MiB: use fewer references", maxExpanded>>20)
-	case len(values) > 1 && slices.ContainsFunc(earlier, func(name string) bool { _, set := values[name]; return set }):
+	case len(values) > 1 && slices.ContainsFunc(earlier, isAssigned):
 		// The library does not tell whether the reference comes before or after the new value.
-		return errors.New("has several assignments, and uses a variable that one of them changes: give each a line of its own")
+		return errors.New(
+			"has several assignments, and uses a variable that one of them changes: give each a line of its own")
 	}
 	if name := onlyName.FindStringSubmatch(statement); name != nil && len(values) == 0 {
 		p.entries = append(p.entries, Entry{Line: line, Name: name[1], NoValue: true})
 	}
 	entry.Inherited = slices.Compact(slices.Sorted(slices.Values(entry.Inherited)))
-	entry.Blank = slices.ContainsFunc(slices.Compact(slices.Sorted(slices.Values(unset))), func(name string) bool { return lacksDefault(statement, name) })
+	unset = slices.Compact(slices.Sorted(slices.Values(unset)))
+	entry.Blank = slices.ContainsFunc(unset, func(name string) bool { return lacksDefault(statement, name) })
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if err := checkEncoding(values[name]); err != nil {
 			return err
 		}
-		entry.Name, entry.Value, p.values[name] = name, values[name], values[name]
+		entry.Name, entry.Value = name, values[name]
+		p.values[name] = entry.Value
 		p.entries = append(p.entries, entry)
 	}
 	return nil
@@ -129,7 +144,7 @@ func lacksDefault(statement, name string) bool {
 }
 
 func checkEncoding(text string) error {
-	if problem := (*textfile.Error)(nil); errors.As(textfile.Check([]byte(text)), &problem) {
+	if problem, ok := errors.AsType[*textfile.Error](textfile.Check([]byte(text))); ok {
 		return errors.New(problem.Problem)
 	}
 	return nil

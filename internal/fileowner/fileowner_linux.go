@@ -8,7 +8,7 @@ import (
 )
 
 // createFilesAs sets the file system IDs of all threads, which decide who owns new files: see
-// setfsuid(2). The kernel drops the capabilities for files at that, so they are raised again.
+// setfsuid(2). That call drops the capabilities for files, so createFilesAs raises them again.
 // The error is errors.ErrUnsupported in a program that is linked with cgo.
 func createFilesAs(uid, gid int) error {
 	header := &unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
@@ -22,7 +22,8 @@ func createFilesAs(uid, gid int) error {
 	if _, _, errno := syscall.AllThreadsSyscall(unix.SYS_SETFSUID, uintptr(uid), 0, 0); errno != 0 {
 		return errno
 	}
-	_, _, errno := syscall.AllThreadsSyscall(unix.SYS_CAPSET, uintptr(unsafe.Pointer(header)), uintptr(unsafe.Pointer(capabilities)), 0)
+	_, _, errno := syscall.AllThreadsSyscall(unix.SYS_CAPSET,
+		uintptr(unsafe.Pointer(header)), uintptr(unsafe.Pointer(capabilities)), 0)
 	if errno != 0 {
 		return errno
 	}

@@ -38,7 +38,8 @@ func checkEncoding(tokens hclsyntax.Tokens, src []byte, path string) hcl.Diagnos
 	for _, token := range tokens {
 		r, _ := utf8.DecodeRune(token.Bytes)
 		if token.Type == hclsyntax.TokenInvalid && unicode.In(r, unicode.Zs, unicode.Cf) {
-			detail := fmt.Sprintf("%U may come from a web page or a word processor: delete it, or type a space instead.", r)
+			detail := fmt.Sprintf("%U may come from a web page or a word processor: "+
+				"delete it, or type a space instead.", r)
 			return hcl.Diagnostics{Invalid(token.Range, "Invisible character", detail)}
 		}
 	}

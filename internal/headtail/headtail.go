@@ -41,7 +41,9 @@ func (b *Buffer) WriteAt(p []byte, offset uint64) {
 	case end <= b.total:
 		return
 	case offset > b.total:
-		b.sealed, b.tail, b.total = true, nil, offset
+		b.sealed = true
+		b.tail = nil
+		b.total = offset
 	default:
 		p = p[b.total-offset:]
 	}
@@ -55,11 +57,13 @@ func (b *Buffer) append(p []byte) {
 	b.total += uint64(len(p))
 	if !b.sealed {
 		n := min(len(p), b.half-len(b.head))
-		b.head, p = append(b.head, p[:n]...), p[n:]
+		b.head = append(b.head, p[:n]...)
+		p = p[n:]
 		b.sealed = len(b.head) == b.half
 	}
 	if len(p) >= b.half {
-		b.tail, p = b.tail[:0], p[len(p)-b.half:]
+		b.tail = b.tail[:0]
+		p = p[len(p)-b.half:]
 	}
 	b.tail = append(b.tail, p...)
 	if len(b.tail) > 2*b.half {
@@ -114,8 +118,8 @@ func (b *Buffer) keptTail() []byte {
 	return b.tail[max(0, len(b.tail)-b.half):]
 }
 
-// Bytes returns the whole stream, or, if it is longer than limit or the buffer, an equal
-// number of bytes from each end and truncated.
+// Bytes returns the whole stream. If the stream is longer than limit or than the buffer, Bytes returns an equal
+// number of bytes from each end, and truncated is true.
 func (b *Buffer) Bytes(limit int) (data []byte, truncated bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

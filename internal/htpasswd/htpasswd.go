@@ -1,5 +1,5 @@
-// Package htpasswd reads the files of Apache's htpasswd, which nginx uses too, and checks passwords against their hashes.
-// It must not know HTTP, and leaves it to callers to limit how often they check.
+// Package htpasswd reads the files of Apache's htpasswd, which nginx uses too, and checks passwords against their
+// hashes. It must not know HTTP, and leaves it to callers to limit how often they check.
 package htpasswd
 
 import (
@@ -26,22 +26,24 @@ const (
 	maxPassword = 255 // bytes, as in htpasswd
 )
 
-// hashForm matches the hashes of htpasswd -B, -m, -2, -5 and -s. Its groups are the cost of bcrypt and the rounds of SHA-2.
+// hashForm matches the hashes of htpasswd -B, -m, -2, -5 and -s. Its groups are the cost of bcrypt and the rounds
+// of SHA-2.
 const hashForm = `^(?:\$2[aby]\$(\d\d)\$[./A-Za-z0-9]{53}` +
 	`|\$apr1\$[^$]{1,8}\$[./A-Za-z0-9]{22}` +
 	`|\$[56]\$(?:rounds=([1-9]\d{3,8})\$)?[^$=]{1,16}\$(?:[./A-Za-z0-9]{43}){1,2}` +
 	`|\{SHA\}[+/A-Za-z0-9]{27}=)$`
 
-// Hash is that of a password, as Parse has accepted it.
+// Hash is the hash of a password, in a form that Parse accepts.
 type Hash string
 
-// Parse returns the hashes by user, at least one. Lines are USER:HASH or USER:HASH:COMMENT, empty, or begin with "#". Errors
-// name the line and never quote it, since it may have a password.
+// Parse returns the hashes by user, of whom there is at least one. A line is USER:HASH or USER:HASH:COMMENT, is
+// empty, or begins with "#". Errors name the line and never quote it, since it may have a password.
 func Parse(text string) (map[string]Hash, error) {
 	form := regexp.MustCompile(hashForm)
 	users := map[string]Hash{}
 	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		user, rest, found := strings.Cut(line, ":")
@@ -63,7 +65,7 @@ func Parse(text string) (map[string]Hash, error) {
 	return users, nil
 }
 
-// checkForm takes the groups of hashForm.
+// checkForm checks the groups that hashForm has matched, which are nil if it has not matched.
 func checkForm(groups []string) error {
 	if groups == nil {
 		return errors.New("has no hash of bcrypt, MD5 (apr1) or SHA")
@@ -79,27 +81,28 @@ func checkForm(groups []string) error {
 
 // Matches reports whether the hash is that of a password. It is slow on purpose.
 func (h Hash) Matches(password string) bool {
-	var made string
+	var computed string
 	switch hash := string(h); {
 	case len(password) > maxPassword:
 		return false
 	case strings.HasPrefix(hash, "$2"):
 		return bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil
 	case strings.HasPrefix(hash, apr1_crypt.MagicPrefix):
-		made = h.again(apr1_crypt.New(), password)
+		computed = h.rehash(apr1_crypt.New(), password)
 	case strings.HasPrefix(hash, sha256_crypt.MagicPrefix):
-		made = h.again(sha256_crypt.New(), password)
+		computed = h.rehash(sha256_crypt.New(), password)
 	case strings.HasPrefix(hash, sha512_crypt.MagicPrefix):
-		made = h.again(sha512_crypt.New(), password)
+		computed = h.rehash(sha512_crypt.New(), password)
 	default:
 		sum := sha1.Sum([]byte(password))
-		made = "{SHA}" + base64.StdEncoding.EncodeToString(sum[:])
+		computed = "{SHA}" + base64.StdEncoding.EncodeToString(sum[:])
 	}
-	return subtle.ConstantTimeCompare([]byte(made), []byte(h)) == 1
+	return subtle.ConstantTimeCompare([]byte(computed), []byte(h)) == 1
 }
 
-// again hashes a password with the salt and rounds of h. Crypter.Verify would misread a short salt after rounds.
-func (h Hash) again(method crypt.Crypter, password string) string {
-	made, _ := method.Generate([]byte(password), []byte(h[:strings.LastIndexByte(string(h), '$')])) // "" matches nothing
-	return made
+// rehash hashes a password with the salt and rounds of h. Crypter.Verify would misread a short salt after rounds.
+func (h Hash) rehash(method crypt.Crypter, password string) string {
+	salt := h[:strings.LastIndexByte(string(h), '$')]
+	computed, _ := method.Generate([]byte(password), []byte(salt)) // after an error it is "", which matches no hash
+	return computed
 }

@@ -75,12 +75,13 @@ func ParseGit(text string, foldCase bool) Rules {
 		if anywhere := !strings.Contains(pattern, "/"); anywhere && pattern != "" {
 			pattern = "**/" + pattern
 		}
-		rules = rules.add(flags, strings.TrimPrefix(pattern, "/"), "$", gitStars(keep), rule{keep: keep, folderOnly: folderOnly})
+		pattern = strings.TrimPrefix(pattern, "/")
+		rules = rules.add(flags, pattern, "$", gitStars(keep), rule{keep: keep, folderOnly: folderOnly})
 	}
 	return rules
 }
 
-// trimSpaces removes the spaces at the end, but for one after a backslash.
+// trimSpaces removes the spaces at the end of a line, except for a space that a backslash escapes.
 func trimSpaces(line string) string {
 	trimmed := strings.TrimRight(line, " ")
 	backslashes := len(trimmed) - len(strings.TrimRight(trimmed, `\`))
@@ -90,7 +91,8 @@ func trimSpaces(line string) string {
 	return trimmed
 }
 
-// ParseDocker reads a .dockerignore file. Match also decides about what is in a folder.
+// ParseDocker reads a .dockerignore file. Unlike with ParseGit, a pattern that matches a folder also matches the
+// paths in it.
 func ParseDocker(text string) Rules {
 	var rules Rules
 	for line := range strings.Lines(strings.TrimPrefix(text, byteOrderMark)) {

@@ -9,17 +9,18 @@ import (
 
 const wildcards = `*?[\`
 
-// stars returns the regular expression for two or more stars at the beginning of rest, which
-// follows before in the pattern, and the length of what it stands for.
+// stars translates two or more stars at the beginning of rest; before is the part of the pattern that precedes
+// them. It returns the regular expression, and how many bytes of rest that expression stands for.
 type stars func(before, rest string) (string, int)
 
-// gitStars: they match any folders if they are a whole part of the path. Up to version 2.51, Git
-// takes them for one in "data**/x" too, so this also ignores data/y/z/x.
+// gitStars translates stars as Git does: they match any folders if they are a whole element of the path. Up to
+// version 2.51, Git also takes the stars in "data**/x" for a whole element, so that pattern ignores data/y/z/x too.
 func gitStars(keep bool) stars {
 	return func(before, rest string) (string, int) {
 		after := strings.TrimLeft(rest, "*")
 		length := len(rest) - len(after)
-		begins := before == "" || strings.HasSuffix(before, "/") || !keep && !strings.ContainsAny(before, wildcards)
+		followsLiteral := !keep && !strings.ContainsAny(before, wildcards)
+		begins := before == "" || strings.HasSuffix(before, "/") || followsLiteral
 		switch {
 		case begins && after == "":
 			return ".*", length
@@ -30,7 +31,8 @@ func gitStars(keep bool) stars {
 	}
 }
 
-// dockerStars: they match any folders, and in patterns such as "**.env" also a part of a name.
+// dockerStars translates stars as Docker does: they match any folders, and in patterns such as "**.env" also a part
+// of a name.
 func dockerStars(before, rest string) (string, int) {
 	after, slash := strings.CutPrefix(rest[2:], "/")
 	if after == "" || before == "" && !slash && !strings.ContainsAny(after, wildcards) {
@@ -58,7 +60,8 @@ func translate(pattern string, stars stars) (string, bool) {
 			return "", false
 		case rest[0] == '\\':
 			_, size = utf8.DecodeRuneInString(rest[1:])
-			expr, size = regexp.QuoteMeta(rest[1:1+size]), 1+size
+			expr = regexp.QuoteMeta(rest[1 : 1+size])
+			size++ // the backslash
 		}
 		if size == 0 {
 			return "", false
@@ -73,8 +76,18 @@ func translate(pattern string, stars stars) (string, bool) {
 // matches.
 func classes() map[string]string {
 	return map[string]string{
-		"alnum": "0-9A-Za-z", "alpha": "A-Za-z", "blank": ` \t`, "cntrl": `\x00-\x1f\x7f`, "digit": "0-9", "graph": "!-.0-~",
-		"lower": "a-z", "print": " -.0-~", "punct": "!-.:-@\\[-`{-~", "space": ` \t\n\r`, "upper": "A-Z", "xdigit": "0-9A-Fa-f",
+		"alnum":  "0-9A-Za-z",
+		"alpha":  "A-Za-z",
+		"blank":  ` \t`,
+		"cntrl":  `\x00-\x1f\x7f`,
+		"digit":  "0-9",
+		"graph":  "!-.0-~",
+		"lower":  "a-z",
+		"print":  " -.0-~",
+		"punct":  "!-.:-@\\[-`{-~",
+		"space":  ` \t\n\r`,
+		"upper":  "A-Z",
+		"xdigit": "0-9A-Fa-f",
 	}
 }
 
@@ -87,12 +100,14 @@ func translateClass(s string) (string, int) {
 		rest = rest[1:]
 	}
 	for first := true; first || !strings.HasPrefix(rest, "]"); first = false { // "]" can be the first character
-		if named, after, found := strings.Cut(rest, ":]"); found && strings.HasPrefix(named, "[:") && !strings.Contains(named, "]") {
+		named, afterName, found := strings.Cut(rest, ":]")
+		if found && strings.HasPrefix(named, "[:") && !strings.Contains(named, "]") {
 			characters := classes()[named[2:]]
 			if characters == "" {
 				return "", 0
 			}
-			set, rest = set+characters, after
+			set += characters
+			rest = afterName
 			continue
 		}
 		from, after := character(rest)
@@ -103,7 +118,8 @@ func translateClass(s string) (string, int) {
 		if from == 0 || to == 0 {
 			return "", 0
 		}
-		set, rest = set+span(from, max(from, to)), after
+		set += span(from, max(from, to))
+		rest = after
 	}
 	length := len(s) - len(rest) + 1
 	switch {
@@ -126,7 +142,7 @@ func character(s string) (rune, string) {
 	return c, s[size:]
 }
 
-// span returns a part of a class with the characters between two, without the slash.
+// span returns the part of a class that matches the characters from one character to another, except for the slash.
 func span(from, to rune) string {
 	quote := func(c rune) string { return `\x{` + strconv.FormatInt(int64(c), 16) + "}" }
 	switch {

@@ -21,7 +21,7 @@ import (
 
 const (
 	maxWaiting = 4 << 20                // bytes of lines that wait for the disk
-	gather     = 100 * time.Millisecond // in which lines are written together: opening the file costs more than they do
+	gather     = 100 * time.Millisecond // how long lines gather, since opening the file costs more than writing them
 	retryPause = time.Second
 	warnPause  = time.Minute
 )
@@ -96,7 +96,8 @@ func (l *Log) Run(ctx context.Context) error {
 	}
 }
 
-// flush writes the lines that wait. If that fails, they wait for the next time, if there is one.
+// flush writes the waiting lines. If that fails, they wait for the next flush, or count as dropped if this flush is
+// the last.
 func (l *Log) flush(last bool) error {
 	l.mu.Lock()
 	lines := l.waiting
@@ -119,7 +120,7 @@ func (l *Log) flush(last bool) error {
 	return err
 }
 
-// report logs that lines cannot be written, each minute, and that they can again.
+// report logs once a minute that lines cannot be written, and logs when they can be written again.
 func (l *Log) report(err error) {
 	switch {
 	case err != nil && time.Since(l.warned) > warnPause:
@@ -134,7 +135,8 @@ func (l *Log) report(err error) {
 // write appends lines to the file, all or none. It opens the file each time, so that other
 // programs can rename or delete it.
 func (l *Log) write(lines []byte) error {
-	if info, err := os.Stat(l.cfg.Path); err == nil && info.Size() > 0 && info.Size()+int64(len(lines)) > l.cfg.MaxSize {
+	info, err := os.Stat(l.cfg.Path)
+	if err == nil && info.Size() > 0 && info.Size()+int64(len(lines)) > l.cfg.MaxSize {
 		if err := l.rotate(); err != nil {
 			return err
 		}

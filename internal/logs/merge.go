@@ -17,8 +17,8 @@ type Merger struct {
 	max     int
 	size    int
 	queues  map[string]*instanceQueue
-	heads   queueHeap // those with something queued, least first
-	waiting int       // open queues with nothing queued
+	heads   queueHeap // the queues that have items, ordered by their oldest item
+	waiting int       // how many open queues have no items
 	arrived []arrival // in order of time
 }
 
@@ -78,7 +78,8 @@ func (m *Merger) Done(instance string) {
 			m.waiting--
 		}
 	}
-	if s.done = true; s.index < 0 {
+	s.done = true
+	if s.index < 0 {
 		delete(m.queues, instance)
 	}
 }
@@ -148,7 +149,8 @@ func (m *Merger) forget() {
 	for n < len(m.arrived) && m.arrived[n].queue.released >= m.arrived[n].added {
 		n++
 	}
-	if m.arrived = m.arrived[n:]; len(m.arrived) == 0 {
+	m.arrived = m.arrived[n:]
+	if len(m.arrived) == 0 {
 		m.arrived = nil
 	}
 }

@@ -15,7 +15,7 @@ type Reader struct {
 	ring  *Ring
 	seq   uint64 // last seq delivered or reported in a gap
 	bytes uint64 // data bytes of the source up to seq
-	known bool   // whether bytes is
+	known bool   // bytes is valid
 }
 
 // Reader returns a reader whose next wanted line is after+1. What is missing
@@ -35,9 +35,9 @@ func (r *Ring) Reader(after uint64) *Reader {
 	return rd
 }
 
-// Tail returns a reader that begins with the last n kept lines, 0 for all of
-// them, but not with one from before since, in Unix nanoseconds. What was lost
-// before those is no gap.
+// Tail returns a reader that begins with the last n kept lines, or with all kept lines if n is 0. It skips lines
+// from before since, in Unix nanoseconds. Lines that were lost before the reader's first line are not reported as a
+// gap.
 func (r *Ring) Tail(n int, since int64) *Reader {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -83,17 +83,17 @@ func (rd *Reader) TryNext(maxLines, maxBytes int) ([]*logspb.Line, *logspb.Gap, 
 	return lines, gap, err
 }
 
-// Gather waits until so many lines or so many bytes of data wait to be read. It
-// returns earlier when the ring is closed, when the time has come, and when ctx
-// ends.
+// Gather waits until the given number of lines, or of bytes of data, can be read. It returns earlier when the ring
+// is closed, when at delivers, and when ctx ends.
 func (rd *Reader) Gather(ctx context.Context, at <-chan time.Time, lines, bytes int) {
 	r := rd.ring
 	p := &batchWaiter{seq: rd.seq + uint64(lines), wake: make(chan struct{})}
 	r.mu.Lock()
-	if p.total = rd.bytes + uint64(bytes); !rd.known {
+	p.total = rd.bytes + uint64(bytes)
+	if !rd.known {
 		p.total = r.total + uint64(bytes)
 	}
-	if !r.enough(p) {
+	if !r.wakeIfEnough(p) {
 		r.waiters = append(r.waiters, p)
 	}
 	r.mu.Unlock()
@@ -133,7 +133,8 @@ func (rd *Reader) take(maxLines, maxBytes int) ([]*logspb.Line, *logspb.Gap, <-c
 		lines[k] = e.line
 	}
 	end := r.buf[i+n-1]
-	rd.seq, rd.known = end.line.GetSeq(), true
+	rd.seq = end.line.GetSeq()
+	rd.known = true
 	rd.bytes = end.before + uint64(len(end.line.GetData()))
 	return lines, gap, nil, nil
 }
@@ -145,7 +146,9 @@ func (rd *Reader) skip(seq, bytes uint64) *logspb.Gap {
 	if rd.known && bytes > rd.bytes {
 		gap.Bytes = bytes - rd.bytes
 	}
-	rd.seq, rd.bytes, rd.known = seq, bytes, true
+	rd.seq = seq
+	rd.bytes = bytes
+	rd.known = true
 	return gap
 }
 

@@ -12,19 +12,23 @@ import (
 // AppendRequest appends a request as a line of text, like
 // "GET /cart 200 3.1ms 1.2 KiB 192.0.2.7".
 func AppendRequest(b []byte, r *logspb.Request) []byte {
-	b = append(append(append(b, r.GetMethod()...), ' '), r.GetPath()...)
+	b = append(b, r.GetMethod()...)
+	b = appendWord(b, r.GetPath())
 	if r.GetStatus() == 0 {
-		b = append(b, " canceled "...)
+		b = appendWord(b, "canceled")
 	} else {
-		b = append(strconv.AppendUint(append(b, ' '), uint64(r.GetStatus()), 10), ' ')
+		b = strconv.AppendUint(append(b, ' '), uint64(r.GetStatus()), 10)
 	}
-	b = append(append(b, roundDuration(time.Duration(r.GetDurationNs())).String()...), ' ')
-	b = append(append(append(b, amount.Bytes(r.GetBytes())...), ' '), r.GetClient()...)
+	b = appendWord(b, roundDuration(time.Duration(r.GetDurationNs())).String())
+	b = appendWord(b, amount.Bytes(r.GetBytes()))
+	b = appendWord(b, r.GetClient())
 	if r.GetFailure() != "" {
-		b = append(append(append(b, " ("...), strings.ReplaceAll(r.GetFailure(), "_", " ")...), ')')
+		b = appendWord(b, "("+strings.ReplaceAll(r.GetFailure(), "_", " ")+")")
 	}
 	return b
 }
+
+func appendWord(b []byte, word string) []byte { return append(append(b, ' '), word...) }
 
 // roundDuration leaves two or three digits of the duration of a request.
 func roundDuration(d time.Duration) time.Duration {

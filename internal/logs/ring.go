@@ -55,8 +55,8 @@ type entry struct {
 
 // batchWaiter wakes a reader once enough lines for a batch are available.
 type batchWaiter struct {
-	seq   uint64 // of the newest line, from which on it is enough
-	total uint64 // or of all data bytes
+	seq   uint64 // the reader wakes when the ring's newest line has this seq
+	total uint64 // the reader also wakes when the ring's total reaches this many bytes
 	wake  chan struct{}
 }
 
@@ -173,12 +173,12 @@ func (r *Ring) signal() {
 		r.wake = nil
 	}
 	if len(r.waiters) > 0 {
-		r.waiters = slices.DeleteFunc(r.waiters, r.enough)
+		r.waiters = slices.DeleteFunc(r.waiters, r.wakeIfEnough)
 	}
 }
 
-// enough wakes a reader that waits for so much.
-func (r *Ring) enough(p *batchWaiter) bool {
+// wakeIfEnough wakes a reader if the ring has what the reader waits for, and reports whether it did.
+func (r *Ring) wakeIfEnough(p *batchWaiter) bool {
 	enough := r.closed || r.last >= p.seq || r.total >= p.total
 	if enough {
 		close(p.wake)

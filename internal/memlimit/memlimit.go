@@ -17,8 +17,8 @@ import (
 // variable is the limit in the environment, which the Go runtime reads itself.
 const variable = "GOMEMLIMIT"
 
-// Set sets the collector's limit to 90% of that of the process's cgroup: containers, MemoryMax= of
-// systemd. It leaves one alone that GOMEMLIMIT has set.
+// Set sets the collector's limit to 90% of the memory limit of the process's cgroup, which a container or
+// MemoryMax= of systemd sets. It does nothing if GOMEMLIMIT is set.
 func Set() {
 	if limit := ofCgroup(os.DirFS("/")); limit < math.MaxInt64 && os.Getenv(variable) == "" {
 		debug.SetMemoryLimit(limit / 10 * 9)
@@ -70,7 +70,7 @@ func ofCgroup(root fs.FS) int64 {
 func read(root fs.FS, file string) int64 {
 	text, _ := fs.ReadFile(root, file)
 	limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
-	if err != nil || limit >= 1<<62 { // what version 1 has for none
+	if err != nil || limit >= 1<<62 { // cgroup version 1 has a huge number for "no limit"
 		return math.MaxInt64
 	}
 	return limit

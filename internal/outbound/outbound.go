@@ -18,11 +18,12 @@ const connectTimeout = 30 * time.Second
 
 // The reasons for refusing an address.
 var (
-	ErrMetadata = errors.New("link-local and metadata addresses are refused, because clouds hand out the machine's credentials there")
-	ErrPrivate  = errors.New("the address is not public")
+	ErrMetadata = errors.New(
+		"link-local and metadata addresses are refused, because clouds hand out the machine's credentials there")
+	ErrPrivate = errors.New("the address is not public")
 )
 
-// Reach says which addresses are allowed. Those of clouds' metadata services never are.
+// Reach says which addresses are allowed. The addresses of clouds' metadata services never are.
 type Reach int
 
 const (
@@ -64,8 +65,8 @@ func public(addr netip.Addr) bool {
 	if addr.Is6() {
 		return within("2000::/3") && !within("2002::/16") && !within("2001::/32") // these two carry IPv4 addresses
 	}
-	return addr.IsGlobalUnicast() && !addr.IsPrivate() &&
-		!slices.ContainsFunc([]string{"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "198.18.0.0/15", "240.0.0.0/4"}, within)
+	reserved := []string{"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "198.18.0.0/15", "240.0.0.0/4"}
+	return addr.IsGlobalUnicast() && !addr.IsPrivate() && !slices.ContainsFunc(reserved, within)
 }
 
 // Dialer checks the address of each connection before it is made, because a name may lead elsewhere than it did before.
@@ -79,12 +80,15 @@ func Dialer(check func(netip.Addr) error) *net.Dialer {
 	}}
 }
 
-// Transport returns one that stays within reach. Public uses no proxy, which would connect to addresses that nobody has
-// checked. The configuration may be nil.
+// Transport returns a transport that connects only to addresses within reach. For Public it uses no proxy, because
+// a proxy would connect to addresses that nobody has checked. config may be nil.
 func (r Reach) Transport(config *tls.Config) *http.Transport {
 	t := &http.Transport{
-		DialContext: Dialer(r.Check).DialContext, TLSClientConfig: config, TLSHandshakeTimeout: connectTimeout,
-		IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: 64 << 10,
+		DialContext:            Dialer(r.Check).DialContext,
+		TLSClientConfig:        config,
+		TLSHandshakeTimeout:    connectTimeout,
+		IdleConnTimeout:        time.Minute,
+		MaxResponseHeaderBytes: 64 << 10,
 	}
 	if r != Public {
 		t.Proxy = http.ProxyFromEnvironment
@@ -92,10 +96,12 @@ func (r Reach) Transport(config *tls.Config) *http.Transport {
 	return t
 }
 
-// Client returns one that follows no redirects. They would take secrets elsewhere, or end at a login page that answers 200.
+// Client returns a client that follows no redirects. A redirect would take secrets elsewhere, or end at a login
+// page that answers 200.
 func Client(transport http.RoundTripper, timeout time.Duration) *http.Client {
 	return &http.Client{
-		Transport: transport, Timeout: timeout,
+		Transport:     transport,
+		Timeout:       timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }

@@ -1,8 +1,8 @@
 // Package pid1 recognizes commands that start an init system which runs only as the first process of its
 // PID namespace, such as s6-overlay and systemd. It reads their files and runs nothing.
 //
-// It answers only if it is sure: "/init" may be anybody's program, and version 2 of s6-overlay does not ask for its PID.
-// The package must not know where the files are.
+// The package names an init system only if it is sure: "/init" may be anybody's program, and version 2 of
+// s6-overlay does not check its PID. The package must not know where the files are.
 package pid1
 
 import (
@@ -36,7 +36,7 @@ type Command struct {
 }
 
 // Suspect reports whether a command names something that may be an init system. It is for callers for whom
-// reading files is dear.
+// reading files is expensive.
 func Suspect(argv []string) bool {
 	return slices.ContainsFunc(strings.Fields(strings.Join(argv, " ")), func(word string) bool {
 		name := path.Base(word)
@@ -84,7 +84,8 @@ func (c Command) find(program string) *File {
 
 // recognize returns the init system that a program is, or "".
 func recognize(argv []string, file *File) string {
-	called, actual := path.Base(argv[0]), path.Base(file.Path)
+	called := path.Base(argv[0])
+	actual := path.Base(file.Path)
 	switch {
 	case bytes.HasPrefix(file.Head, []byte("#!")):
 		if bytes.Contains(file.Head, []byte("\nexec s6-overlay-suexec ")) {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// successor returns the command by which a start script replaces itself: its last line is "exec /init" or
-// `exec "$@"`. It returns nil for scripts that may take another way, as those do that look at their PID.
+// successor returns the command by which a start script replaces itself in its last line, such as "exec /init" or
+// `exec "$@"`. It returns nil if the script may do something else, for example because it looks at its PID.
 func successor(script []byte, args []string) []string {
 	if !bytes.HasPrefix(script, []byte("#!")) || len(script) >= MaxHead {
 		return nil
@@ -19,7 +19,10 @@ func successor(script []byte, args []string) []string {
 			continue
 		}
 		before := strings.Fields(last)
-		if strings.Contains(line, "$$") || slices.Contains(before, "exec") || slices.Contains(before, "shift") || strings.Contains(last, "set --") {
+		readsPID := strings.Contains(line, "$$")
+		followsExec := slices.Contains(before, "exec")
+		argsChanged := slices.Contains(before, "shift") || strings.Contains(last, "set --")
+		if readsPID || followsExec || argsChanged {
 			return nil
 		}
 		last = line
@@ -31,12 +34,14 @@ func successor(script []byte, args []string) []string {
 	return simpleCommand(command, args)
 }
 
-// simpleCommand splits a line of a shell with these arguments. It returns nil if that takes a shell.
+// simpleCommand splits a line of a shell script into words, with args in place of "$@". It returns nil if only a
+// shell could interpret the line.
 func simpleCommand(line string, args []string) []string {
 	var argv []string
 	for _, word := range strings.Fields(line) {
 		switch {
-		case (word == `"$@"` || word == "$@") && strings.Count(line, "$@") == 1: // more would multiply at each step
+		// "$@" may be there only once: several would multiply args at each step.
+		case (word == `"$@"` || word == "$@") && strings.Count(line, "$@") == 1:
 			argv = append(argv, args...)
 		case strings.ContainsAny(word, "$`\"'\\;&|<>(){}*?["):
 			return nil

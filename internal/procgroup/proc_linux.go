@@ -49,8 +49,13 @@ func find(field, value int) []process {
 	var found []process
 	for _, path := range paths {
 		pid := filepath.Base(path)
-		if fields := stat(pid); fields != nil && fields[fieldState] != "Z" && number(fields[field]) == value {
-			found = append(found, process{pid: number(pid), parent: number(fields[fieldParent]), program: fields[fieldCode]})
+		fields := stat(pid)
+		if fields != nil && fields[fieldState] != "Z" && number(fields[field]) == value {
+			found = append(found, process{
+				pid:     number(pid),
+				parent:  number(fields[fieldParent]),
+				program: fields[fieldCode],
+			})
 		}
 	}
 	return found
@@ -78,7 +83,8 @@ func firstArgument(pid int) string {
 	return first
 }
 
-// inBackground reports whether a process ignores what a terminal sends, as shells have it for what they start with "&".
+// inBackground reports whether a process ignores the signals of a terminal. Shells arrange that for the programs
+// that they start with "&".
 func inBackground(pid int) bool {
 	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
 	_, ignored, _ := strings.Cut(string(text), "SigIgn:\t")

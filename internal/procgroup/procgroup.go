@@ -1,6 +1,6 @@
-// Package procgroup ends the process group of a command as the command would end without anybody
-// between it and whoever stops it: the command alone gets the signal, and decides what that means for
-// the processes that it has started. Only what it leaves behind is asked to end too.
+// Package procgroup stops the process group of a command as if nothing stood between the command and whoever stops
+// it: only the command gets the signal, and it decides what happens to the processes that it has started. Only the
+// processes that it leaves behind are asked to end too.
 //
 // The package must not know what the commands are for. It never waits for a process.
 package procgroup
@@ -20,22 +20,23 @@ const maxPause = 100 * time.Millisecond
 // Group is the process group of a command.
 type Group struct {
 	ID       int            // also the PID of its leader
-	Command  int            // PID, if another process leads the group, which the command knows nothing of
+	Command  int            // PID of the command if another process leads the group; otherwise 0
 	asked    map[int]string // processes that were asked to end, by PID, and what they ran then
 	askedAll bool
 }
 
-// Stop asks the command to end, which leads the group. Its PID must still be its own.
+// Stop asks the command to end. The command must lead the group, and its PID must not have been released yet.
 //
-// Shells that wait for a program end at SIGTERM, and StopRest asks the program. Other signals do
-// not end them: they expect a terminal to signal the program as well. So programs that shells have started get
-// those signals too.
+// A shell that waits for a program ends at SIGTERM, and StopRest then asks the program. Other signals do not end a
+// shell, which expects a terminal to signal the program as well. So the programs that shells have started get those
+// signals too.
 func (g *Group) Stop(sig syscall.Signal) {
 	var programs []process
 	if sig != syscall.SIGTERM {
 		programs = g.programsOfShells()
 	}
-	_ = syscall.Kill(g.ID, sig) // first: a shell goes on when its program ends before
+	// The command gets the signal first: a shell would go on with its script if its program ended earlier.
+	_ = syscall.Kill(g.ID, sig)
 	for _, p := range programs {
 		g.ask(p, sig)
 	}
@@ -58,8 +59,9 @@ func isShell(pid int) bool {
 	return false
 }
 
-// StopRest asks processes to end that the command has left. Call it again until the group has
-// ended: each process gets its SIGTERM, once, when its parent has ended, which may need it to finish.
+// StopRest asks the processes that the command has left behind to end. Call it again until the group has ended.
+// Each process gets one SIGTERM, and only after its parent has ended, because the parent may need the process to
+// finish.
 func (g *Group) StopRest() {
 	if exists(cmp.Or(g.Command, g.ID)) {
 		return
@@ -70,8 +72,11 @@ func (g *Group) StopRest() {
 		g.Signal(syscall.SIGTERM)
 	}
 	for _, p := range members {
-		// What has started another program since has missed the signal: it went to the handler of the one that forked it.
-		if program, asked := g.asked[p.pid]; !contains(members, p.parent) && !(asked && program == p.program) {
+		// A process that has started another program since it was asked has missed the signal, which went to the
+		// handler of the program that forked it.
+		program, asked := g.asked[p.pid]
+		signaled := asked && program == p.program
+		if !contains(members, p.parent) && !signaled {
 			g.ask(p, syscall.SIGTERM)
 		}
 	}
@@ -97,8 +102,8 @@ func (g *Group) Alive() bool {
 	return exists(g.Command) || len(g.members()) > 0
 }
 
-// End waits until the group has ended. Once the command has, it stops the rest, and after the grace period
-// it kills the group.
+// End waits until the group has ended. Once the command has ended, End stops the remaining processes. After the
+// grace period it kills the group.
 func (g *Group) End(grace time.Duration) {
 	deadline := time.Now().Add(grace)
 	for pause := time.Millisecond; ; pause = min(2*pause, maxPause) {
@@ -120,7 +125,7 @@ func exists(pid int) bool { return syscall.Kill(pid, 0) != syscall.ESRCH }
 // process is a process that has not ended.
 type process struct {
 	pid, parent int
-	program     string // another one after each execve(2)
+	program     string // identifies the running program; it changes with each execve(2)
 }
 
 func contains(all []process, pid int) bool {

@@ -20,17 +20,17 @@ type Tree[V any] struct {
 	root *node[V] // a branch of depth 0
 }
 
-// node is a value, or a branch if that is set.
+// node is a leaf with a value or, if branch is set, an inner node.
 type node[V any] struct {
-	// mark is nil, the mark of the transaction that made the node, or what is closed when the
-	// node is no longer part of the newest tree.
+	// mark is one of three things: nil; the mark of the transaction that made the node, which points to a nil
+	// channel; or a channel that is closed when the node is no longer part of the newest tree.
 	mark   atomic.Pointer[chan struct{}]
 	value  V
 	branch *branch[V]
 }
 
 // branch has all values whose keys are the same up to depth, with an edge for each byte that
-// follows. Only the root has fewer than two.
+// follows. Only the root has fewer than two edges.
 type branch[V any] struct {
 	depth int
 	edges []edge[V] // sorted
@@ -50,8 +50,8 @@ func New[V any](key func(to []byte, of V) []byte) Tree[V] {
 // Get returns the value with the key.
 func (t Tree[V]) Get(key []byte) (value V, found bool) { return t.get(nil, key) }
 
-func (t Tree[V]) get(room, key []byte) (value V, found bool) {
-	if n := t.find(room, key); n != nil && n.branch == nil {
+func (t Tree[V]) get(scratch, key []byte) (value V, found bool) {
+	if n := t.find(scratch, key); n != nil && n.branch == nil {
 		return n.value, true
 	}
 	return value, false
@@ -60,13 +60,21 @@ func (t Tree[V]) get(room, key []byte) (value V, found bool) {
 // Ascend yields the values whose keys begin with the prefix, in the order of their keys.
 func (t Tree[V]) Ascend(prefix []byte) iter.Seq[V] {
 	n := t.find(nil, prefix)
-	return func(more func(V) bool) { _ = n == nil || n.ascend(more) }
+	return func(yield func(V) bool) {
+		if n != nil {
+			n.ascend(yield)
+		}
+	}
 }
 
 // Descend yields the same values as Ascend in reverse order.
 func (t Tree[V]) Descend(prefix []byte) iter.Seq[V] {
 	n := t.find(nil, prefix)
-	return func(more func(V) bool) { _ = n == nil || n.descend(more) }
+	return func(yield func(V) bool) {
+		if n != nil {
+			n.descend(yield)
+		}
+	}
 }
 
 // Watch returns a channel that is closed when Ascend may yield something else for the prefix in a newer
@@ -89,8 +97,8 @@ func (t Tree[V]) Watch(prefix []byte) <-chan struct{} {
 }
 
 // find returns the node that has all values whose keys begin with the prefix, nil if there are
-// none. Room is for a key.
-func (t Tree[V]) find(room, prefix []byte) *node[V] {
+// none. scratch is a buffer for a key, and may be nil.
+func (t Tree[V]) find(scratch, prefix []byte) *node[V] {
 	n := t.root
 	for n.branch != nil && n.branch.depth < len(prefix) {
 		i, ok := n.branch.search(prefix[n.branch.depth])
@@ -100,7 +108,7 @@ func (t Tree[V]) find(room, prefix []byte) *node[V] {
 		n = n.branch.edges[i].node
 	}
 	// Only bytes at branches have been compared.
-	if !bytes.HasPrefix(t.keyIn(room, n), prefix) {
+	if !bytes.HasPrefix(t.keyIn(scratch, n), prefix) {
 		return nil
 	}
 	return n
@@ -108,20 +116,20 @@ func (t Tree[V]) find(room, prefix []byte) *node[V] {
 
 // gap returns the branch that changes when the first value whose key begins with the prefix is put.
 func (t Tree[V]) gap(prefix []byte) *node[V] {
-	same := common(prefix, t.nearest(nil, prefix))
+	shared := common(prefix, t.nearest(nil, prefix))
 	n := t.root
 	for {
 		i, ok := n.branch.search(prefix[n.branch.depth])
-		if !ok || n.branch.edges[i].node.beyond(same) {
+		if !ok || n.branch.edges[i].node.beyond(shared) {
 			return n
 		}
 		n = n.branch.edges[i].node
 	}
 }
 
-// nearest returns the key of a value that has as many first bytes in common with key as any. It is nil if there
-// are no values. Room is for it.
-func (t Tree[V]) nearest(room, key []byte) []byte {
+// nearest returns the stored key that shares the longest prefix with key, or nil if the tree is empty. The result
+// is built in scratch.
+func (t Tree[V]) nearest(scratch, key []byte) []byte {
 	n := t.root
 	for n.branch != nil && n.branch.depth < len(key) {
 		i, ok := n.branch.search(key[n.branch.depth])
@@ -130,41 +138,41 @@ func (t Tree[V]) nearest(room, key []byte) []byte {
 		}
 		n = n.branch.edges[i].node
 	}
-	return t.keyIn(room, n)
+	return t.keyIn(scratch, n)
 }
 
 // keyIn returns the key of a value in the node, nil if it has none.
-func (t Tree[V]) keyIn(room []byte, n *node[V]) []byte {
+func (t Tree[V]) keyIn(scratch []byte, n *node[V]) []byte {
 	for n.branch != nil {
 		if len(n.branch.edges) == 0 {
 			return nil
 		}
 		n = n.branch.edges[0].node
 	}
-	return t.key(room[:0], n.value)
+	return t.key(scratch[:0], n.value)
 }
 
 // beyond reports whether all keys in the node have more than this number of first bytes in common.
-func (n *node[V]) beyond(same int) bool { return n.branch == nil || n.branch.depth > same }
+func (n *node[V]) beyond(shared int) bool { return n.branch == nil || n.branch.depth > shared }
 
-func (n *node[V]) ascend(more func(V) bool) bool {
+func (n *node[V]) ascend(yield func(V) bool) bool {
 	if n.branch == nil {
-		return more(n.value)
+		return yield(n.value)
 	}
 	for _, e := range n.branch.edges {
-		if !e.node.ascend(more) {
+		if !e.node.ascend(yield) {
 			return false
 		}
 	}
 	return true
 }
 
-func (n *node[V]) descend(more func(V) bool) bool {
+func (n *node[V]) descend(yield func(V) bool) bool {
 	if n.branch == nil {
-		return more(n.value)
+		return yield(n.value)
 	}
 	for i := len(n.branch.edges) - 1; i >= 0; i-- {
-		if !n.branch.edges[i].node.descend(more) {
+		if !n.branch.edges[i].node.descend(yield) {
 			return false
 		}
 	}

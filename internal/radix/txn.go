@@ -8,14 +8,14 @@ const keyRoom = 128
 // Txn changes a tree. Only one goroutine may use it.
 type Txn[V any] struct {
 	tree     Tree[V]
-	mark     *chan struct{} // of the nodes that are only in this transaction
-	replaced []*node[V]     // of trees that others may have
-	room     []byte         // for a key
+	mark     *chan struct{} // marks the nodes that only this transaction has
+	replaced []*node[V]     // nodes that this transaction has replaced, and that readers may still have
+	scratch  []byte         // a buffer for a key
 }
 
 // Txn begins a transaction. Of several for one tree, only one may be committed.
 func (t Tree[V]) Txn() *Txn[V] {
-	return &Txn[V]{tree: t, mark: new(chan struct{}), room: make([]byte, 0, keyRoom)}
+	return &Txn[V]{tree: t, mark: new(chan struct{}), scratch: make([]byte, 0, keyRoom)}
 }
 
 // Tree returns the tree as it is now. Later changes do not change it.
@@ -25,7 +25,7 @@ func (t *Txn[V]) Tree() Tree[V] {
 }
 
 // Get returns the value with the key.
-func (t *Txn[V]) Get(key []byte) (value V, found bool) { return t.tree.get(t.room, key) }
+func (t *Txn[V]) Get(key []byte) (value V, found bool) { return t.tree.get(t.scratch, key) }
 
 // Commit returns the changed tree and wakes those who wait for the changes. It ends the transaction.
 func (t *Txn[V]) Commit() Tree[V] {
@@ -43,8 +43,8 @@ func (t *Txn[V]) Commit() Tree[V] {
 // Put inserts a value, or replaces the one with the same key.
 func (t *Txn[V]) Put(key []byte, value V) {
 	leaf := t.node(value, nil)
-	nearest := t.tree.nearest(t.room, key)
-	same := common(key, nearest)
+	nearest := t.tree.nearest(t.scratch, key)
+	shared := common(key, nearest)
 	n := t.writable(&t.tree.root)
 	for {
 		i, found := n.branch.search(key[n.branch.depth])
@@ -54,13 +54,13 @@ func (t *Txn[V]) Put(key []byte, value V) {
 		}
 		next := &n.branch.edges[i].node
 		switch {
-		case same == len(key) && (*next).branch == nil:
+		case shared == len(key) && (*next).branch == nil:
 			t.drop(*next)
 			*next = leaf
 			return
-		case (*next).beyond(same):
-			split := &branch[V]{same, []edge[V]{{nearest[same], t.moved(*next)}, {key[same], leaf}}}
-			if key[same] < nearest[same] {
+		case (*next).beyond(shared):
+			split := &branch[V]{shared, []edge[V]{{nearest[shared], t.moved(*next)}, {key[shared], leaf}}}
+			if key[shared] < nearest[shared] {
 				slices.Reverse(split.edges)
 			}
 			var none V
@@ -100,7 +100,8 @@ func (t *Txn[V]) node(value V, b *branch[V]) *node[V] {
 	return n
 }
 
-// writable returns the branch at a place of the tree. It replaces one that others may have by a copy.
+// writable returns the branch at a place in the tree. If readers may have the branch, writable first replaces it by
+// a copy.
 func (t *Txn[V]) writable(at **node[V]) *node[V] {
 	if n := *at; n.mark.Load() != t.mark {
 		t.drop(n)
@@ -109,8 +110,8 @@ func (t *Txn[V]) writable(at **node[V]) *node[V] {
 	return *at
 }
 
-// moved returns a node for a place below a new branch. Who waits at the node for keys that begin like those
-// in it must learn of the others in that branch.
+// moved returns the node to put below a new branch in place of n. Readers may watch n for a prefix that other keys
+// in the new branch have too, so n is dropped, which wakes them.
 func (t *Txn[V]) moved(n *node[V]) *node[V] {
 	if n.mark.Load() == t.mark {
 		return n

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// forms returns the texts by which a secret can appear in output: each of its lines, and the encodings that programs commonly use.
-// A text can be there several times.
+// forms returns the texts by which a secret can appear in output: each of its lines, and the encodings that
+// programs commonly use. The result may have duplicates.
 func forms(secret string) []string {
 	var all []string
 	for line := range strings.Lines(secret) {
@@ -27,7 +27,8 @@ func forms(secret string) []string {
 	return slices.Concat(all, inBase64(secret, base64.StdEncoding), inBase64(secret, base64.URLEncoding))
 }
 
-// escaped returns a line as it is, and as it is in the quotes of Go, JSON, a shell and SQL, in HTML, and in the parts of a URL.
+// escaped returns a line as it is, and as it appears in the quotes of Go, JSON, a shell and SQL, in HTML, and in
+// the parts of a URL.
 func escaped(line string) []string {
 	if len(line) < minLength {
 		return nil
@@ -46,7 +47,8 @@ func escaped(line string) []string {
 func inBase64(secret string, encoding *base64.Encoding) []string {
 	whole := encoding.EncodeToString([]byte(secret))
 	all := []string{whole}
-	// Three bytes become four characters, so there are three alignments. Characters that also depend on a neighbor are left out.
+	// Three bytes become four characters, so there are three alignments. Characters that also depend on a
+	// neighboring byte are left out.
 	for before := range 3 {
 		text := encoding.EncodeToString([]byte(strings.Repeat(" ", before) + secret))
 		all = append(all, text[(before*8+5)/6:(before+len(secret))*8/6])

@@ -30,8 +30,8 @@ type Writer struct {
 // New returns a writer that hides nothing yet.
 func New(out io.Writer) *Writer { return &Writer{out: out} }
 
-// Hide sets the secrets, in place of earlier ones. Each line of a secret is hidden by itself, also in quotes and URLs, and
-// the whole secret in base64 and hexadecimal. Lines of less than 4 bytes are not hidden.
+// Hide sets the secrets, in place of earlier ones. Each line of a secret is hidden by itself, also in quotes and
+// URLs. The whole secret is also hidden in base64 and hexadecimal. Lines of less than 4 bytes are not hidden.
 func (w *Writer) Hide(secrets []string) {
 	var patterns []string
 	for _, secret := range secrets {

@@ -25,11 +25,12 @@ type Policy struct {
 	Wake func() <-chan struct{}
 }
 
-// Run calls stream until it returns nil, the policy gives up or ctx ends, and returns the last
-// result. Each call has a context that ends with it, and calls progress, in its own goroutine,
-// to start the pauses and the limit over.
+// Run calls stream until it returns nil, the policy gives up or ctx ends, and returns the last result. Each call of
+// stream gets a context that ends when the call returns. stream calls progress to start the pauses and the limit
+// over, and must do so in the goroutine in which it was called.
 func (p Policy) Run(ctx context.Context, stream func(ctx context.Context, progress func()) error) error {
-	pause, progressed := backoff.New(p.MinPause, p.MaxPause), time.Now()
+	pause := backoff.New(p.MinPause, p.MaxPause)
+	progressed := time.Now()
 	progress := func() {
 		pause.Reset()
 		progressed = time.Now()

@@ -14,7 +14,7 @@ import (
 
 // Probe makes the kernel end a connection without traffic soon after the other machine is lost.
 func Probe(conn net.Conn) {
-	if tcp, ok := below(conn).(interface {
+	if tcp, ok := withoutTLS(conn).(interface {
 		SetKeepAliveConfig(config net.KeepAliveConfig) error
 	}); ok {
 		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{
@@ -32,7 +32,8 @@ func Readable(conn net.Conn) (readable bool) {
 	control(conn, func(fd uintptr) {
 		for {
 			n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
-			if readable = n > 0; err != unix.EINTR {
+			readable = n > 0
+			if err != unix.EINTR {
 				return
 			}
 		}
@@ -40,7 +41,7 @@ func Readable(conn net.Conn) (readable bool) {
 	return readable
 }
 
-func below(conn net.Conn) net.Conn {
+func withoutTLS(conn net.Conn) net.Conn {
 	if secure, ok := conn.(*tls.Conn); ok {
 		return secure.NetConn()
 	}
@@ -53,7 +54,7 @@ func set(conn net.Conn, option, value int) {
 
 // control calls use with the socket of an open connection, if it has one.
 func control(conn net.Conn, use func(fd uintptr)) {
-	socket, ok := below(conn).(syscall.Conn)
+	socket, ok := withoutTLS(conn).(syscall.Conn)
 	if !ok {
 		return
 	}

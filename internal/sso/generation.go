@@ -15,8 +15,9 @@ type Predecessors interface {
 	Predecessor(project string) *projectpb.Predecessor
 }
 
-// SetGenerations records in each rule of new settings for which generation of its projects it was written. If the old
-// settings have given the same people the same role in a project, the generation stays: saving them again renews nothing.
+// SetGenerations records in each rule of new settings for which generation of its projects the rule was written. If
+// the old settings have given the same people the same role in a project, the generation stays, so that saving the
+// settings again renews nothing.
 func SetGenerations(settings, old *ssopb.Settings, known Predecessors) {
 	for _, rule := range settings.GetRules() {
 		rule.Generations = map[string]uint32{}
@@ -53,7 +54,8 @@ func Generations(s *ssopb.Settings, p Person, role authpb.Role) map[string]uint3
 	return newest
 }
 
-// Suspended returns the rules that were written for projects which have been destroyed since, each with only those projects.
+// Suspended returns the rules that were written for projects which have been destroyed since. Each returned rule
+// names only the destroyed projects.
 func Suspended(s *ssopb.Settings, known Predecessors) []*ssopb.Rule {
 	var list []*ssopb.Rule
 	for _, rule := range s.GetRules() {

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	maxName = 128 // that of a token's subject, in bytes
+	maxName = 128 // bytes; the limit of a token's subject
 	google  = "https://accounts.google.com"
 )
 
@@ -26,7 +26,7 @@ type Person struct {
 	tooManyGroups bool // the provider has left them out
 }
 
-// claims are those of an ID token or of the userinfo endpoint.
+// claims are the claims of an ID token or of the userinfo endpoint.
 type claims map[string]any
 
 func (c claims) text(name string) string {
@@ -49,7 +49,9 @@ func (c claims) find(name string) any {
 // lacks reports whether the rules ask for something of which the claims say nothing.
 func (c claims) lacks(s *ssopb.Settings) bool {
 	groups, email := needs(s)
-	return groups && c.find(GroupsClaim(s)) == nil && !c.refers(GroupsClaim(s)) || email && c["email_verified"] == nil
+	lacksGroups := groups && c.find(GroupsClaim(s)) == nil && !c.refers(GroupsClaim(s))
+	lacksEmail := email && c["email_verified"] == nil
+	return lacksGroups || lacksEmail
 }
 
 // refers reports whether a claim is left out for its size, as Entra ID does with more than 200 groups.
@@ -70,8 +72,13 @@ func (c claims) add(more claims) {
 }
 
 func (c claims) person(s *ssopb.Settings) Person {
-	p := Person{ID: printable(c.text("sub"), 255), Email: c.email(s.GetIssuer()), tooManyGroups: c.refers(GroupsClaim(s))}
-	if p.Name = printable(p.Email, maxName); p.Name == "" {
+	p := Person{
+		ID:            printable(c.text("sub"), 255),
+		Email:         c.email(s.GetIssuer()),
+		tooManyGroups: c.refers(GroupsClaim(s)),
+	}
+	p.Name = printable(p.Email, maxName)
+	if p.Name == "" {
 		p.Name = unverifiedName(cmp.Or(c.text("preferred_username"), p.ID), s.GetIssuer(), c.text("sub"))
 	}
 	switch groups := c.find(GroupsClaim(s)).(type) {
@@ -89,7 +96,8 @@ func (c claims) person(s *ssopb.Settings) Person {
 
 // email returns the address if the provider vouches for it.
 func (c claims) email(issuer string) string {
-	address, verified := c.text("email"), c["email_verified"] == true || c["email_verified"] == "true"
+	address := c.text("email")
+	verified := c["email_verified"] == true || c["email_verified"] == "true"
 	// A private Google account can have a company's address, and stays "verified" when its owner leaves the company.
 	private := issuer == google && c.text("hd") == "" && domainOf(address) != "gmail.com"
 	if !verified || private || domainOf(address) == "" {
@@ -98,14 +106,15 @@ func (c claims) email(issuer string) string {
 	return address
 }
 
-// describe says what the rules had to go by.
+// describe says what the provider has sent about the person, as far as the rules ask for it.
 func (p Person) describe(s *ssopb.Settings) string {
 	var found []string
 	groups, email := needs(s)
 	switch {
 	case !groups:
 	case p.tooManyGroups:
-		found = append(found, "no groups because there are too many (have it send only those assigned to the application)")
+		found = append(found,
+			"no groups because there are too many (have it send only those assigned to the application)")
 	case len(p.Groups) == 0:
 		found = append(found, fmt.Sprintf("no groups in the claim %q", GroupsClaim(s)))
 	default:
@@ -121,22 +130,23 @@ func (p Person) describe(s *ssopb.Settings) string {
 	return "the provider has sent " + strings.Join(found, " and ")
 }
 
-// printable returns at most that many bytes of a provider's text, with nothing that steers a terminal.
-func printable(text string, most int) string {
+// printable returns at most limit bytes of a provider's text, with nothing that steers a terminal.
+func printable(text string, limit int) string {
 	text = strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {
 			return '?'
 		}
 		return r
 	}, text)
-	return shorten.Bytes(text, most)
+	return shorten.Bytes(text, limit)
 }
 
 // unverifiedName names a person without a verified address. People may choose their user names, so only the hash
-// tells them apart, and the user name cannot seem to end in another one.
+// tells them apart. "#" and spaces are replaced, so that a user name cannot seem to end in somebody else's hash.
 func unverifiedName(user, issuer, subject string) string {
 	const prefix = "unverified:"
 	hash := sha256.Sum256(fmt.Appendf(nil, "%d:%s%s", len(issuer), issuer, subject))
 	suffix := fmt.Sprintf("#%x", hash[:5])
-	return prefix + strings.NewReplacer("#", "_", " ", "_").Replace(printable(user, maxName-len(prefix)-len(suffix))) + suffix
+	user = printable(user, maxName-len(prefix)-len(suffix))
+	return prefix + strings.NewReplacer("#", "_", " ", "_").Replace(user) + suffix
 }

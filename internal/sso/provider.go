@@ -31,7 +31,8 @@ type Error struct {
 // Error returns the summary.
 func (e *Error) Error() string { return e.Summary }
 
-// Provider is a provider as it has just described itself. Nothing is cached, so changes of its keys take effect at once.
+// Provider is an identity provider with the configuration that it has just published. Nothing is cached, so changes
+// of its keys take effect at once.
 type Provider struct {
 	settings *ssopb.Settings
 	client   *http.Client
@@ -57,7 +58,8 @@ func Discover(ctx context.Context, s *ssopb.Settings) (*Provider, error) {
 			return nil, p.unavailable(err)
 		}
 	}
-	if p.scopes = s.GetScopes(); len(p.scopes) == 0 {
+	p.scopes = s.GetScopes()
+	if len(p.scopes) == 0 {
 		p.scopes = []string{oidc.ScopeEmail, oidc.ScopeProfile}
 		// Dex and Okta send groups only on request; the others refuse a scope that they do not know.
 		if groups, _ := needs(s); groups && slices.Contains(offered.Scopes, "groups") {
@@ -76,7 +78,11 @@ func (p *Provider) config(t *ssopb.Ticket) *oauth2.Config {
 		endpoint.AuthStyle = oauth2.AuthStyleInParams
 	}
 	return &oauth2.Config{
-		ClientID: p.settings.GetClientId(), ClientSecret: p.settings.GetClientSecret(), Endpoint: endpoint, RedirectURL: t.GetRedirectUri(), Scopes: p.scopes,
+		ClientID:     p.settings.GetClientId(),
+		ClientSecret: p.settings.GetClientSecret(),
+		Endpoint:     endpoint,
+		RedirectURL:  t.GetRedirectUri(),
+		Scopes:       p.scopes,
 	}
 }
 
@@ -90,14 +96,17 @@ func (p *Provider) Identify(ctx context.Context, t *ssopb.Ticket, code string, n
 	ctx = oidc.ClientContext(ctx, p.client)
 	tokens, err := p.config(t).Exchange(ctx, code, oauth2.VerifierOption(t.GetVerifier()))
 	if refusal, ok := errors.AsType[*oauth2.RetrieveError](err); ok && refusal.ErrorCode != "" {
-		return Person{}, p.failure(err, "has refused the login (%s): log in again, or ask an admin to check the client ID and secret", printable(refusal.ErrorCode, 64))
+		return Person{}, p.failure(err,
+			"has refused the login (%s): log in again, or ask an admin to check the client ID and secret",
+			printable(refusal.ErrorCode, 64))
 	}
 	if err != nil {
 		return Person{}, p.unavailable(err)
 	}
 	found, err := p.verify(ctx, tokens, t.GetNonce(), now)
 	if err != nil {
-		return Person{}, p.failure(err, "has sent an ID token that is not valid: log in again, or ask an admin to look at the server's log")
+		return Person{}, p.failure(err,
+			"has sent an ID token that is not valid: log in again, or ask an admin to look at the server's log")
 	}
 	if found.lacks(p.settings) && p.remote.UserInfoEndpoint() != "" { // Okta has groups only there
 		if err := p.addUserInfo(ctx, tokens, found); err != nil {
@@ -108,7 +117,9 @@ func (p *Provider) Identify(ctx context.Context, t *ssopb.Ticket, code string, n
 }
 
 // verify returns the claims of the ID token if the provider has made it for this client and this login.
-func (p *Provider) verify(ctx context.Context, tokens *oauth2.Token, nonce string, now func() time.Time) (claims, error) {
+func (p *Provider) verify(
+	ctx context.Context, tokens *oauth2.Token, nonce string, now func() time.Time,
+) (claims, error) {
 	raw, _ := tokens.Extra("id_token").(string)
 	id, err := p.remote.Verifier(&oidc.Config{ClientID: p.settings.GetClientId(), Now: now}).Verify(ctx, raw)
 	if err != nil {
@@ -146,15 +157,19 @@ func (p *Provider) addUserInfo(ctx context.Context, tokens *oauth2.Token, found 
 }
 
 func (p *Provider) unavailable(cause error) error {
-	return p.failure(cause, "does not answer as it should, and the server's log says how: try again later, or log in with a token")
+	return p.failure(cause,
+		"does not answer as it should, and the server's log says how: try again later, or log in with a token")
 }
 
 func (p *Provider) failure(cause error, format string, args ...any) error {
 	detail := cause.Error()
-	if secret := p.settings.GetClientSecret(); secret != "" { // some providers repeat a wrong one
+	if secret := p.settings.GetClientSecret(); secret != "" { // some providers repeat a wrong secret in their answer
 		detail = strings.NewReplacer(secret, "(secret)", url.QueryEscape(secret), "(secret)").Replace(detail)
 	}
-	return &Error{Summary: "the provider " + Name(p.settings) + " " + fmt.Sprintf(format, args...), Detail: printable(detail, 500)}
+	return &Error{
+		Summary: "the provider " + Name(p.settings) + " " + fmt.Sprintf(format, args...),
+		Detail:  printable(detail, 500),
+	}
 }
 
 func newClient(s *ssopb.Settings) *http.Client {
@@ -186,7 +201,7 @@ func (g guard) RoundTrip(r *http.Request) (*http.Response, error) {
 	return answer, err
 }
 
-// checkEndpoint allows plain HTTP on loopback only for an issuer that is there itself.
+// checkEndpoint requires HTTPS. It allows plain HTTP on loopback only if the issuer itself uses plain HTTP.
 func checkEndpoint(s *ssopb.Settings, endpoint string) error {
 	u, err := url.Parse(endpoint)
 	if err != nil || !secure(u) || u.Scheme != "https" && !strings.HasPrefix(s.GetIssuer(), "http:") {

@@ -16,7 +16,9 @@ func ParseRule(text string) (*ssopb.Rule, error) {
 	kind, rest, _ := strings.Cut(text, ":")
 	at := strings.LastIndex(rest, "=") // the groups of LDAP contain it too
 	if at < 0 {
-		return nil, errs.New(errs.Invalid, "the rule %q is not like group:NAME=ROLE, email:ADDRESS=ROLE or domain:DOMAIN=ROLE:PROJECT,PROJECT", text)
+		return nil, errs.New(errs.Invalid,
+			"the rule %q is not like group:NAME=ROLE, email:ADDRESS=ROLE or domain:DOMAIN=ROLE:PROJECT,PROJECT",
+			text)
 	}
 	role, projects, limited := strings.Cut(rest[at+1:], ":")
 	rule := &ssopb.Rule{Role: access.RoleNamed(role)}
@@ -64,7 +66,8 @@ func checkRule(rule *ssopb.Rule) error {
 		problem = "names no group, address or domain"
 	case rule.GetEmail() != "" && domainOf(who) == "":
 		problem = "needs a whole address, like ann@example.com"
-	case rule.GetDomain() != "" && strings.ContainsAny(who, "@*, /"), rule.GetEmail() != "" && strings.ContainsAny(who, "*, "):
+	case rule.GetDomain() != "" && strings.ContainsAny(who, "@*, /"),
+		rule.GetEmail() != "" && strings.ContainsAny(who, "*, "):
 		problem = "needs one exact address or domain, like domain:example.com"
 	case !slices.Contains(access.Roles(), rule.GetRole()):
 		problem = "has no role: use viewer, developer or admin"
@@ -95,7 +98,9 @@ func Rights(s *ssopb.Settings, p Person) (role authpb.Role, projects []string, e
 			return role, slices.Compact(slices.Sorted(slices.Values(projects))), nil
 		}
 	}
-	return 0, nil, errs.New(errs.PermissionDenied, "%s has no role in this cluster: %s. Ask an admin to add a rule with \"waypoint operator sso\"", p.Name, p.describe(s))
+	return 0, nil, errs.New(errs.PermissionDenied,
+		"%s has no role in this cluster: %s. Ask an admin to add a rule with \"waypoint operator sso\"",
+		p.Name, p.describe(s))
 }
 
 func matches(rule *ssopb.Rule, p Person) bool {
@@ -113,7 +118,8 @@ func matches(rule *ssopb.Rule, p Person) bool {
 // needs reports what the rules ask about people.
 func needs(s *ssopb.Settings) (groups, email bool) {
 	for _, rule := range s.GetRules() {
-		groups, email = groups || rule.GetGroup() != "", email || rule.GetGroup() == ""
+		groups = groups || rule.GetGroup() != ""
+		email = email || rule.GetGroup() == ""
 	}
 	return groups, email
 }

@@ -20,7 +20,8 @@ const (
 	CallbackPath = "/login/callback"
 	// CodePath is the page of the web UI that gives a login code.
 	CodePath = "/login/code"
-	// LoopbackPort is where the command line waits for the browser. It is fixed because most providers compare the port.
+	// LoopbackPort is where the command line waits for the browser. It is fixed because most providers compare the
+	// port.
 	LoopbackPort = 9707
 	// LoginTimeout is how long a person has to log in at the provider.
 	LoginTimeout = 10 * time.Minute
@@ -50,13 +51,18 @@ func GroupsClaim(s *ssopb.Settings) string { return cmp.Or(s.GetGroupsClaim(), "
 // Check returns an error of kind Invalid if the settings cannot work.
 func Check(s *ssopb.Settings) error {
 	if issuer, ok := plainURL(s.GetIssuer()); !ok || !secure(issuer) {
-		return errs.New(errs.Invalid, "the issuer %q is not a URL like https://id.example.com; http is for loopback only", s.GetIssuer())
+		return errs.New(errs.Invalid,
+			"the issuer %q is not a URL like https://id.example.com; http is for loopback only",
+			s.GetIssuer())
 	}
 	if ui, ok := plainURL(s.GetUrl()); s.GetUrl() != "" && (!ok || ui.Scheme != "https" || ui.Path != "") {
-		return errs.New(errs.Invalid, "the web UI's URL %q is not like https://waypoint.example.com:9702, without a path", s.GetUrl())
+		return errs.New(errs.Invalid,
+			"the web UI's URL %q is not like https://waypoint.example.com:9702, without a path",
+			s.GetUrl())
 	}
 	if s.GetClientId() == "" {
-		return errs.New(errs.Invalid, "the client ID is missing: the provider shows it when you register Waypoint there")
+		return errs.New(errs.Invalid,
+			"the client ID is missing: the provider shows it when you register Waypoint there")
 	}
 	if s.GetIssuerCa() != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(s.GetIssuerCa())) {
 		return errs.New(errs.Invalid, "the issuer's certificate authority has no certificate in PEM")
@@ -67,7 +73,8 @@ func Check(s *ssopb.Settings) error {
 	if lifetime := Lifetime(s); lifetime < time.Minute || lifetime > maxLifetime {
 		return errs.New(errs.Invalid, "the lifetime %s is out of range: give 1 minute to 30 days", lifetime)
 	}
-	if strings.ContainsFunc(s.GetName()+s.GetClientId()+s.GetGroupsClaim()+strings.Join(s.GetScopes(), ""), unicode.IsControl) {
+	texts := s.GetName() + s.GetClientId() + s.GetGroupsClaim() + strings.Join(s.GetScopes(), "")
+	if strings.ContainsFunc(texts, unicode.IsControl) {
 		return errs.New(errs.Invalid, "the name, client ID, claim or a scope holds a control character: remove it")
 	}
 	if len(s.GetRules()) == 0 {

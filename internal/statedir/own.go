@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// Own are directories that belong to the program, not to a project that they are in, as when a
-// project is in the home directory. They have tokens and copies of the project.
+// Own are the directories that belong to Waypoint itself, even where they lie inside a project, as when the project
+// is the home directory. They hold tokens and copies of the project.
 type Own []fs.FileInfo
 
 // OwnPaths returns the directories for state and for settings. They need not exist.
@@ -25,7 +25,7 @@ func OwnPaths() (paths []string) {
 	return slices.Compact(paths)
 }
 
-// FindOwn returns those of OwnPaths and of more paths that exist.
+// FindOwn returns the directories among OwnPaths and more that exist.
 func FindOwn(more ...string) Own {
 	var own Own
 	for _, path := range append(OwnPaths(), more...) {
@@ -36,7 +36,8 @@ func FindOwn(more ...string) Own {
 	return own
 }
 
-// Has reports whether an entry of a directory is one of them, by whatever path it was reached.
+// Has reports whether an entry of a directory is one of Waypoint's own directories, by whatever path it was
+// reached.
 func (o Own) Has(entry fs.DirEntry) bool {
 	if !entry.IsDir() {
 		return false

@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// minLeftAge is how old a directory must be to count as left: a new one is not locked yet.
-const minLeftAge = time.Minute
+// minAbandonedAge is how old an unlocked directory must be to count as abandoned: a new directory is not locked
+// yet.
+const minAbandonedAge = time.Minute
 
 // Temp is a temporary directory. It is locked until it is removed or its process ends.
 type Temp struct {
@@ -30,7 +31,7 @@ func NewTemp(purpose string) (*Temp, error) {
 	}
 	var made *Temp
 	if err == nil {
-		removeLeft(parent)
+		removeAbandoned(parent)
 		made, err = newTemp(parent, purpose+"-")
 	}
 	if err == nil {
@@ -39,7 +40,9 @@ func NewTemp(purpose string) (*Temp, error) {
 	if made, fallback := newTemp("", "waypoint-"+purpose+"-"); fallback == nil {
 		return made, nil
 	}
-	return nil, fmt.Errorf("make a temporary directory: %w; set XDG_STATE_HOME to a directory that this user can write to", err)
+	return nil, fmt.Errorf(
+		"make a temporary directory: %w; set XDG_STATE_HOME to a directory that this user can write to",
+		err)
 }
 
 func newTemp(parent, prefix string) (*Temp, error) {
@@ -97,17 +100,18 @@ func RemoveAll(path string) error {
 	return os.RemoveAll(path)
 }
 
-// removeLeft removes the directories that are not locked. No reboot does that here. What fails is tried again next time.
-func removeLeft(parent string) {
+// removeAbandoned removes the directories that are not locked, because no reboot cleans the state directory. A
+// directory that cannot be removed is tried again next time.
+func removeAbandoned(parent string) {
 	entries, _ := os.ReadDir(parent)
 	for _, entry := range entries {
 		info, err := entry.Info()
-		if err != nil || !info.IsDir() || time.Since(info.ModTime()) < minLeftAge {
+		if err != nil || !info.IsDir() || time.Since(info.ModTime()) < minAbandonedAge {
 			continue
 		}
-		left := &Temp{Path: filepath.Join(parent, entry.Name())}
-		if left.lock, err = lockDir(left.Path); err == nil {
-			_ = left.Remove()
+		abandoned := &Temp{Path: filepath.Join(parent, entry.Name())}
+		if abandoned.lock, err = lockDir(abandoned.Path); err == nil {
+			_ = abandoned.Remove()
 		}
 	}
 }

@@ -30,8 +30,8 @@ type Command struct {
 	Output io.Writer         // stdout and stderr
 }
 
-// Run runs the command and waits for it. When ctx ends, it gets SIGTERM, then what it has left in its
-// process group, and the group is killed 5 s later. A nonzero exit code is an error.
+// Run runs the command and waits for it. When ctx ends, the command gets SIGTERM, followed by the processes that it
+// leaves in its process group. The group is killed 5 s later. A nonzero exit code is an error.
 func Run(ctx context.Context, c Command) error {
 	if len(c.Args) == 0 {
 		return errs.New(errs.Invalid, "the command is empty")

@@ -8,12 +8,13 @@ import (
 	"waypoint/internal/procgroup"
 )
 
-// leaderScript waits until its input ends, which it does with the process that has started it, however that
-// ends. Then it ends all processes of its group.
+// leaderScript waits until its input ends, which happens when the process that started the script ends in any way.
+// Then the script ends all processes of its group.
 const leaderScript = `trap "" TERM; read -r _; kill -TERM 0; sleep 5; kill -KILL 0`
 
-// group is the process group of a command. Its leader is a shell, so that the group does not outlive this process if
-// that is killed, and its ID is not used again before end. Without a shell, the command leads its group.
+// group is the process group of a command. Its leader is a shell, for two reasons: the group does not outlive this
+// process if this process is killed, and the group's ID is not reused before end is called. On a machine without a
+// shell, the command leads its group.
 type group struct {
 	leader *exec.Cmd // nil: there is no shell
 	hold   *os.File  // the input of the leader ends when it is closed

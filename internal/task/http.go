@@ -5,8 +5,8 @@ import (
 	"net/http"
 )
 
-// Handler returns a handler that answers as the given one does. If that panics, report gets the *PanicError and
-// the client's connection ends, or its stream with HTTP/2.
+// Handler wraps an HTTP handler. If the handler panics, report gets the *PanicError and the client's connection
+// ends; with HTTP/2, only its stream ends.
 func Handler(handler http.HandlerFunc, report func(r *http.Request, err error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		err := Protect(func() error { handler(w, r); return nil })

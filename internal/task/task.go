@@ -99,8 +99,8 @@ func Protect(fn func() error) (err error) {
 	return fn()
 }
 
-// Start runs fn in a goroutine that serves one client and may outlive its caller. Only if fn panics, failed gets
-// the *PanicError: it ends what the client waits for.
+// Start runs fn in a goroutine that serves one client and may outlive its caller. If fn panics, failed is called
+// with the *PanicError, and must end whatever the client waits for.
 func Start(fn func(), failed func(error)) {
 	go func() {
 		if err := Protect(func() error { fn(); return nil }); err != nil {

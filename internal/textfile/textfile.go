@@ -78,7 +78,8 @@ func Normalize(raw []byte) ([]byte, error) {
 		return nil, err
 	}
 	if i := bytes.IndexByte(text, 0); i >= 0 {
-		return nil, errorAfter(text[:i], `has NUL bytes, as in binary files, in UTF-16 without a byte order mark, and after ">>" in PowerShell: save the file as UTF-8`)
+		return nil, errorAfter(text[:i], `has NUL bytes, as in binary files, in UTF-16 without a byte order mark, `+
+			`and after ">>" in PowerShell: save the file as UTF-8`)
 	}
 	lineEnd := "\r\n"
 	if !bytes.Contains(text, []byte("\n")) {
@@ -88,8 +89,8 @@ func Normalize(raw []byte) ([]byte, error) {
 	return bytes.ReplaceAll(bytes.TrimLeft(text, byteOrderMark), []byte("\n"+byteOrderMark), []byte("\n")), nil
 }
 
-// NormalizeIfText is Normalize for readers that accept binary input too, or say what is wrong with
-// it: they get that unchanged.
+// NormalizeIfText is like Normalize, but returns input that is not text unchanged. It is for readers that accept
+// binary input too, or that explain themselves what is wrong with it.
 func NormalizeIfText(raw []byte) []byte {
 	if text, err := Normalize(raw); err == nil {
 		return text
@@ -102,7 +103,8 @@ func Check(text []byte) error {
 	for i := 0; i < len(text); {
 		r, size := utf8.DecodeRune(text[i:])
 		if r == utf8.RuneError && size == 1 {
-			return errorAfter(text[:i], `is not UTF-8, but perhaps in a code page such as Windows-1252 ("ANSI"): save the file as UTF-8`)
+			return errorAfter(text[:i],
+				`is not UTF-8, but perhaps in a code page such as Windows-1252 ("ANSI"): save the file as UTF-8`)
 		}
 		i += size
 	}

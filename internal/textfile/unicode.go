@@ -30,9 +30,11 @@ func toUTF8(raw []byte) ([]byte, error) {
 		for len(rest) > 0 {
 			r, size := encoding.next(rest, encoding.order)
 			if size == 0 || !utf8.ValidRune(r) {
-				return nil, errorAfter(text, "is not valid "+encoding.name+", in which the file begins: save the file as UTF-8")
+				problem := "is not valid " + encoding.name + ", in which the file begins: save the file as UTF-8"
+				return nil, errorAfter(text, problem)
 			}
-			text, rest = utf8.AppendRune(text, r), rest[size:]
+			text = utf8.AppendRune(text, r)
+			rest = rest[size:]
 		}
 		return text, nil
 	}

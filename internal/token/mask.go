@@ -11,8 +11,8 @@ const (
 	MaxLength = len(prefix) + maxID + 1 + secretLength
 )
 
-// Masker replaces the secrets of tokens in a stream by asterisks. It keeps nothing back, and every byte stays at its offset.
-// The zero Masker is at the beginning of a stream.
+// Masker replaces the secrets of tokens in a stream by asterisks. It keeps nothing back, and every byte stays at
+// its offset. The zero Masker is at the beginning of a stream.
 type Masker struct {
 	matched int  // bytes of the prefix that were just seen
 	inID    bool // the whole prefix was seen, and the ID has not ended
@@ -62,7 +62,9 @@ func (m *Masker) inSecret(c byte) bool {
 		m.matched = 0
 	}
 	if m.matched == len(prefix) {
-		m.matched, m.inID, m.id = 0, true, 0
+		m.matched = 0
+		m.inID = true
+		m.id = 0
 	}
 	return secret
 }

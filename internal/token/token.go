@@ -1,6 +1,6 @@
-// Package token makes and reads the texts of tokens. A text has the ID of a record in the
-// state, and a secret. Whoever asks for a token makes the secret and sends only its hash, so
-// no server knows it, and what a server has is not enough to make one.
+// Package token makes and reads the texts of tokens. A text has the ID of a record in the state, and a secret.
+// Whoever asks for a token makes the secret and sends only its hash. So no server knows the secret, and what a
+// server stores is not enough to make a token.
 package token
 
 import (
@@ -69,8 +69,11 @@ func Parse(text string) (id string, hash []byte, err error) {
 	return id, secret.Hash(), nil
 }
 
-// Create makes a user or runner token. The text in the answer is not from the server.
-func Create(ctx context.Context, client authpb.AuthClient, req *authpb.CreateTokenRequest) (*authpb.CreateTokenResponse, error) {
+// Create makes a user or runner token. The server gets only the hash of the secret; Create adds the token's text to
+// the answer.
+func Create(
+	ctx context.Context, client authpb.AuthClient, req *authpb.CreateTokenRequest,
+) (*authpb.CreateTokenResponse, error) {
 	secret := New()
 	req = proto.CloneOf(req)
 	req.SecretHash = secret.Hash()
@@ -81,8 +84,11 @@ func Create(ctx context.Context, client authpb.AuthClient, req *authpb.CreateTok
 	return answer, err
 }
 
-// CreateJoin makes a join token. The secret at the end of its text is not from the server.
-func CreateJoin(ctx context.Context, client clusterpb.ClusterClient, req *clusterpb.CreateJoinTokenRequest) (*clusterpb.CreateJoinTokenResponse, error) {
+// CreateJoin makes a join token. The server gets only the hash of the secret; CreateJoin appends the secret to the
+// text in the answer.
+func CreateJoin(
+	ctx context.Context, client clusterpb.ClusterClient, req *clusterpb.CreateJoinTokenRequest,
+) (*clusterpb.CreateJoinTokenResponse, error) {
 	secret := New()
 	req = proto.CloneOf(req)
 	req.SecretHash = secret.Hash()
@@ -93,9 +99,11 @@ func CreateJoin(ctx context.Context, client clusterpb.ClusterClient, req *cluste
 	return answer, err
 }
 
-// CreateDeployment creates a deployment and the token of its entrypoints, if it has them. The token
-// in the answer is not from the server.
-func CreateDeployment(ctx context.Context, client deploymentpb.DeploymentServiceClient, req *deploymentpb.CreateDeploymentRequest) (*deploymentpb.CreateDeploymentResponse, error) {
+// CreateDeployment creates a deployment and, if the deployment has entrypoints, their token. The server gets only
+// the hash of the secret; CreateDeployment adds the token to the answer.
+func CreateDeployment(
+	ctx context.Context, client deploymentpb.DeploymentServiceClient, req *deploymentpb.CreateDeploymentRequest,
+) (*deploymentpb.CreateDeploymentResponse, error) {
 	secret := New()
 	if req.GetEntrypoint() {
 		req = proto.CloneOf(req)

@@ -35,7 +35,8 @@ func (w *Writer) Write(p []byte) (int, error) {
 	for written := 0; ; {
 		n := min(len(p)-written, chunk-len(w.buf))
 		w.buf = append(w.buf, p[written:written+n]...)
-		if written += n; written == len(p) {
+		written += n
+		if written == len(p) {
 			return written, nil
 		}
 		if err := w.Flush(); err != nil {
@@ -104,7 +105,8 @@ func Copy(to io.Writer, from io.Reader, f *uploadpb.File) error {
 		return err
 	}
 	if !bytes.Equal(hash.Sum(nil), f.GetSha256()) {
-		return errs.New(errs.Conflict, "%s changed while it was sent: try again, or name it in .dockerignore", f.GetPath())
+		return errs.New(errs.Conflict, "%s changed while it was sent: try again, or name it in .dockerignore",
+			f.GetPath())
 	}
 	return nil
 }

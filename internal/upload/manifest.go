@@ -17,7 +17,8 @@ const part = 1 << 20
 func SendManifest(files []*uploadpb.File, send func(files []*uploadpb.File, complete bool) error) error {
 	size, first := 0, 0
 	for i, f := range files {
-		if size += proto.Size(f); size < part {
+		size += proto.Size(f)
+		if size < part {
 			continue
 		}
 		if err := send(files[first:i+1], false); err != nil {
@@ -48,8 +49,11 @@ func ReceiveManifest[M manifestPart](receive func() (M, error)) ([]*uploadpb.Fil
 		for _, f := range message.GetFiles() {
 			size += proto.Size(f)
 		}
-		if files = append(files, message.GetFiles()...); size > maxManifest || len(files) > MaxFiles {
-			return nil, errs.New(errs.Exhausted, "the folder has too many files: at most %d can be sent, with %d MiB of names", MaxFiles, maxManifest>>20)
+		files = append(files, message.GetFiles()...)
+		if size > maxManifest || len(files) > MaxFiles {
+			return nil, errs.New(errs.Exhausted,
+				"the folder has too many files: at most %d can be sent, with %d MiB of names",
+				MaxFiles, maxManifest>>20)
 		}
 		if message.GetComplete() {
 			return files, Check(files)

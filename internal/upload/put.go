@@ -36,7 +36,9 @@ func Put(ctx context.Context, client uploadpb.UploadServiceClient, folder Folder
 	return id, errs.FromStatus(err)
 }
 
-func put(receive func() (*uploadpb.PutResponse, error), send func(*uploadpb.PutRequest) error, folder Folder) (id string, err error) {
+func put(
+	receive func() (*uploadpb.PutResponse, error), send func(*uploadpb.PutRequest) error, folder Folder,
+) (id string, err error) {
 	err = SendManifest(folder.Files, func(files []*uploadpb.File, complete bool) error {
 		return send(&uploadpb.PutRequest{Files: files, Complete: complete})
 	})

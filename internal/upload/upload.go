@@ -29,7 +29,8 @@ const (
 func ID(files []*uploadpb.File) string {
 	hash := sha256.New()
 	for _, f := range files {
-		fmt.Fprintf(hash, "%q %d %d %x %d %q\n", f.GetPath(), f.GetKind(), f.GetSize(), f.GetSha256(), f.GetModified(), f.GetTarget())
+		fmt.Fprintf(hash, "%q %d %d %x %d %q\n",
+			f.GetPath(), f.GetKind(), f.GetSize(), f.GetSha256(), f.GetModified(), f.GetTarget())
 	}
 	return hex.EncodeToString(hash.Sum(nil))
 }
@@ -54,12 +55,15 @@ func Check(files []*uploadpb.File) error {
 	if len(files) > MaxFiles {
 		return errs.New(errs.Exhausted, "the folder has %d files and may have at most %d", len(files), MaxFiles)
 	}
-	size, entries, folders := uint64(0), make(map[string]bool, len(files)), map[string]bool{}
+	var size uint64
+	entries := make(map[string]bool, len(files))
+	folders := map[string]bool{}
 	for _, f := range files {
 		if err := checkFile(f); err != nil {
 			return err
 		}
-		if size += f.GetSize(); size > MaxBytes { // each size is within the limit, so the sum does not overflow
+		size += f.GetSize() // each size is within the limit, so the sum does not overflow
+		if size > MaxBytes {
 			return errs.New(errs.Exhausted, "the folder has more than the %d MiB that can be sent", MaxBytes>>20)
 		}
 		if entries[f.GetPath()] {
@@ -85,7 +89,8 @@ func checkFile(f *uploadpb.File) error {
 	hasContent := f.GetKind() == uploadpb.Kind_KIND_FILE || f.GetKind() == uploadpb.Kind_KIND_PROGRAM
 	switch {
 	case uploadpb.Kind_name[int32(f.GetKind())] == "":
-		return errs.New(errs.Invalid, "%q is of the unknown kind %d: upgrade the servers and runners", f.GetPath(), f.GetKind())
+		return errs.New(errs.Invalid, "%q is of the unknown kind %d: upgrade the servers and runners",
+			f.GetPath(), f.GetKind())
 	case f.GetSize() > MaxBytes:
 		return errs.New(errs.Exhausted, "%q is larger than the %d MiB that can be sent", f.GetPath(), MaxBytes>>20)
 	case hasContent && len(f.GetSha256()) != sha256.Size, !hasContent && (f.GetSize() > 0 || len(f.GetSha256()) > 0):
@@ -101,8 +106,10 @@ func checkFile(f *uploadpb.File) error {
 // CheckPath returns an error unless the path is clean, below the folder, and free of
 // control characters.
 func CheckPath(name string) error {
-	if !fs.ValidPath(name) || name == "." || len(name) > maxPath || strings.ContainsFunc(name, unicode.IsControl) || strings.Contains(name, `\`) {
-		return errs.New(errs.Invalid, "the name %.200q cannot be sent: rename the file, or name it in .dockerignore", name)
+	badCharacter := strings.ContainsFunc(name, unicode.IsControl) || strings.Contains(name, `\`)
+	if !fs.ValidPath(name) || name == "." || len(name) > maxPath || badCharacter {
+		return errs.New(errs.Invalid, "the name %.200q cannot be sent: rename the file, or name it in .dockerignore",
+			name)
 	}
 	return nil
 }
@@ -111,7 +118,9 @@ func CheckPath(name string) error {
 // of further links, which the receiver notices when the files are written.
 func checkTarget(name, target string) error {
 	within := path.Join(path.Dir(name), target)
-	if target == "" || len(target) > maxPath || path.IsAbs(target) || strings.ContainsRune(target, 0) || within == ".." || strings.HasPrefix(within, "../") {
+	malformed := target == "" || len(target) > maxPath || strings.ContainsRune(target, 0)
+	outside := path.IsAbs(target) || within == ".." || strings.HasPrefix(within, "../")
+	if malformed || outside {
 		return Leaves(name, target)
 	}
 	return nil
@@ -119,5 +128,7 @@ func checkTarget(name, target string) error {
 
 // Leaves is the error for a link that leads out of the folder.
 func Leaves(name, target string) error {
-	return errs.New(errs.Invalid, "the link %q leads out of the folder, to %.200q: replace it with the file, or name it in .dockerignore", name, target)
+	return errs.New(errs.Invalid,
+		"the link %q leads out of the folder, to %.200q: replace it with the file, or name it in .dockerignore",
+		name, target)
 }

@@ -36,14 +36,15 @@ func (s *Sender) Range() (first, last uint64) { return s.buffer.Start(), s.buffe
 // Next returns data to send, at most MaxBlock bytes, and its offset. It returns no
 // data if everything was sent.
 func (s *Sender) Next() (offset uint64, data []byte) {
-	offset, data = s.next, s.buffer.At(s.next)
+	offset = s.next
+	data = s.buffer.At(offset)
 	s.next += uint64(len(data))
 	return offset, data
 }
 
-// Ack discards data before an offset, which the receiver has got. That may be more
-// than was sent over the current connection: it got the rest over an earlier one.
-// Ack returns false and does nothing if so much was never written.
+// Ack discards the data before an offset, which the receiver has got. The offset may be beyond what was sent over
+// the current connection, if the receiver got the rest over an earlier one. Ack returns false and does nothing if
+// the offset is beyond the end of the stream.
 func (s *Sender) Ack(to uint64) bool {
 	if !s.buffer.Discard(to) {
 		return false
@@ -55,8 +56,8 @@ func (s *Sender) Ack(to uint64) bool {
 // CanResume reports whether the data from an offset on is still there.
 func (s *Sender) CanResume(from uint64) bool { return s.buffer.Holds(from) }
 
-// Resume continues at an offset, over another connection. It returns false and
-// does nothing if CanResume does.
+// Resume continues at an offset, over another connection. If CanResume is false for the offset, Resume does nothing
+// and returns false.
 func (s *Sender) Resume(from uint64) bool {
 	if !s.buffer.Holds(from) {
 		return false

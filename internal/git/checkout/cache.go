@@ -22,8 +22,7 @@ import (
 // Cache is a directory with a bare repository for each URL. Several processes may use it.
 type Cache struct {
 	Dir string
-	// MaxBytes is the size from which on the repositories that were used longest ago are
-	// deleted; 0: 4 GiB.
+	// MaxBytes is the size above which the least recently used repositories are deleted; 0: 4 GiB.
 	MaxBytes int64
 }
 
@@ -32,14 +31,14 @@ const maxCache = 4 << 30
 // layout is how a repository is kept. A URL has a repository for each layout that it has needed.
 type layout struct {
 	sha256  bool // the hash function, instead of SHA-1
-	history bool // all branches with all their commits, for servers that send no single ones
+	history bool // all branches with all their commits, for servers that do not send single commits
 }
 
 // repository is a repository in the cache. While it is in use it is not deleted.
 type repository struct {
 	layout
 	dir string
-	use *os.File
+	use *os.File // has a shared lock, which keeps prune from deleting the repository
 }
 
 // open returns the repository for a URL. The caller closes it.
@@ -88,7 +87,8 @@ func flock(ctx context.Context, path string, how int) (*os.File, error) {
 			return file, nil
 		}
 		if !errors.Is(err, syscall.EWOULDBLOCK) || pause.Wait(ctx) != nil {
-			return nil, errors.Join(errs.New(errs.KindOf(cmp.Or(ctx.Err(), err)), "lock the repository: %w", err), file.Close())
+			kind := errs.KindOf(cmp.Or(ctx.Err(), err))
+			return nil, errors.Join(errs.New(kind, "lock the repository: %w", err), file.Close())
 		}
 	}
 }
@@ -103,7 +103,8 @@ func (r *repository) prepare(ctx context.Context, program *program, url *remote.
 	if _, err := os.Stat(filepath.Join(r.dir, "ready")); err == nil {
 		return program.run(ctx, r.dir, nil, "worktree", "prune")
 	}
-	if err := os.RemoveAll(r.dir); err != nil { // it is not complete
+	// Without the file "ready", the directory is missing or was left incomplete.
+	if err := os.RemoveAll(r.dir); err != nil {
 		return errs.New(errs.Internal, "make a repository: %w", err)
 	}
 	if err := os.Mkdir(r.dir, 0o700); err != nil {
@@ -141,8 +142,9 @@ func (c Cache) prune() error {
 			continue // another process has deleted it
 		}
 		dir := strings.TrimSuffix(use, ".use")
-		all = append(all, cached{dir, diskUsage(dir), info.ModTime()})
-		total += all[len(all)-1].size
+		size := diskUsage(dir)
+		all = append(all, cached{dir: dir, size: size, used: info.ModTime()})
+		total += size
 	}
 	slices.SortFunc(all, func(a, b cached) int { return a.used.Compare(b.used) })
 	for _, old := range all {
@@ -154,7 +156,8 @@ func (c Cache) prune() error {
 			continue
 		}
 		if syscall.Flock(int(use.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil {
-			err = os.RemoveAll(old.dir) // the files of the locks stay: others may have opened them
+			// The lock files stay, because other processes may have opened them.
+			err = os.RemoveAll(old.dir)
 			total -= old.size
 		}
 		if err := errors.Join(err, use.Close()); err != nil {

@@ -41,16 +41,16 @@ func (r *Request) folder() string { return path.Clean("/" + r.Path)[1:] }
 type Checkout struct {
 	Folder    string // of the request's path
 	Unchanged bool   // the path has the same content in the previous commit
-	// Tag is the request's ref if that is a tag of the commit, else its tag with the highest version,
-	// else empty.
+	// Tag is the request's ref if that ref is a tag of the commit. Otherwise it is the commit's tag with the
+	// highest version, or empty if the commit has no tag.
 	Tag string
 
 	cache Cache
 	repos []*repository // of the commit and its submodules
 }
 
-// Open checks a commit out into an existing, empty directory, with the content of files in Git LFS.
-// That needs the cache: the caller closes the checkout when the directory is removed.
+// Open checks a commit out into an existing, empty directory, with the content of files in Git LFS. The directory
+// depends on the cache, so the caller closes the checkout only when the directory is removed.
 func (c Cache) Open(ctx context.Context, req Request, dir string) (*Checkout, error) {
 	if err := remote.CheckCommit(req.Commit); err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func (c Cache) Open(ctx context.Context, req Request, dir string) (*Checkout, er
 	return out, nil
 }
 
-// Close gives the cache free.
+// Close releases the repositories in the cache, so that they can be deleted.
 func (c *Checkout) Close() {
 	for _, repo := range c.repos {
 		repo.close()
@@ -88,7 +88,8 @@ func (c *Checkout) fill(ctx context.Context, req *Request, dir string) error {
 			return err
 		}
 		if req.Previous != "" {
-			if c.Unchanged, err = repo.same(ctx, program, req); err != nil || c.Unchanged {
+			c.Unchanged, err = repo.unchanged(ctx, program, req)
+			if err != nil || c.Unchanged {
 				return err
 			}
 		}
@@ -101,7 +102,8 @@ func (c *Checkout) fill(ctx context.Context, req *Request, dir string) error {
 		return err
 	}
 	if req.Submodules {
-		if err := (submodules{c, project, program}).fill(ctx, req.URL, dir); err != nil {
+		modules := submodules{checkout: c, project: project, program: program}
+		if err := modules.fill(ctx, req.URL, dir); err != nil {
 			return err
 		}
 	}
@@ -110,9 +112,12 @@ func (c *Checkout) fill(ctx context.Context, req *Request, dir string) error {
 
 // withRepository lets fill use the locked repository of a URL to put a commit into dir. If the server
 // sends no single commits or files, fill is called again with a repository that has all history.
-func (c *Checkout) withRepository(ctx context.Context, program *program, url *remote.URL, commit, dir string, fill func(*repository) error) error {
+func (c *Checkout) withRepository(
+	ctx context.Context, program *program, url *remote.URL, commit, dir string, fill func(*repository) error,
+) error {
 	try := func(history bool) error {
-		repo, err := c.cache.open(ctx, program, url, layout{sha256: len(commit) == 2*sha256.Size, history: history})
+		isSHA256 := len(commit) == 2*sha256.Size
+		repo, err := c.cache.open(ctx, program, url, layout{sha256: isSHA256, history: history})
 		if err != nil {
 			return err
 		}
@@ -145,7 +150,7 @@ func empty(dir string) error {
 	return nil
 }
 
-// checkOut puts a fetched commit into dir. Unless folder is empty, the rest may be missing.
+// checkOut puts a fetched commit into dir. If folder is not empty, files outside of it may be missing.
 func (r *repository) checkOut(ctx context.Context, program *program, commit, folder, dir string) error {
 	if err := program.run(ctx, r.dir, nil, "worktree", "add", "--detach", "--no-checkout", dir, commit); err != nil {
 		return err
@@ -174,7 +179,8 @@ func checkLFS(ctx context.Context, program *program, dir string) error {
 // narrow limits the checkout of a large repository to a folder, and the files above it.
 func narrow(ctx context.Context, program *program, dir, folder string) error {
 	var files nameCounter
-	if err := program.run(ctx, dir, &files, "ls-tree", "-r", "-z", "--name-only", "HEAD"); err != nil || files < largeRepository {
+	err := program.run(ctx, dir, &files, "ls-tree", "-r", "-z", "--name-only", "HEAD")
+	if err != nil || files < largeRepository {
 		return err
 	}
 	return program.run(ctx, dir, nil, "sparse-checkout", "set", "--cone", "./"+folder)

@@ -11,18 +11,19 @@ import (
 
 const (
 	tagPrefix = "refs/tags/"
-	maxTags   = 100 // of one commit that are fetched
+	maxTags   = 100 // how many tags of one commit are fetched at most
 )
 
-// fetch gets a commit, unless the ref is at it already. With that ref, the server knows what need not
-// be sent the next time. Without blobs, they come when they are needed.
+// fetch gets a commit and points ref at it, unless ref is at the commit already. The next fetch names the ref to
+// the server, which then leaves out what the repository has. With withoutBlobs, git fetches the contents of files
+// only when it needs them.
 func (r *repository) fetch(ctx context.Context, program *program, ref, commit string, withoutBlobs bool) error {
 	ref = "refs/waypoint/" + ref
 	at, err := program.read(ctx, r.dir, "for-each-ref", "--format=%(objectname)", ref)
 	if err != nil || strings.TrimSpace(at) == commit {
 		return err
 	}
-	if r.history { // after this, git need not ask for a commit of a branch or tag
+	if r.history { // with all branches and tags, git need not ask the server for a single commit
 		err = r.fetchRefs(ctx, program, false, "+refs/heads/*:refs/waypoint/heads/*", "+refs/tags/*:refs/tags/*")
 	}
 	if err == nil {
@@ -41,25 +42,29 @@ func (r *repository) fetchRefs(ctx context.Context, program *program, withoutBlo
 	} else if withoutBlobs {
 		filter = "--filter=blob:none"
 	}
-	args := []string{"fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-recurse-submodules", depth, filter, "origin"}
+	args := []string{
+		"fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-recurse-submodules", depth, filter, "origin",
+	}
 	return program.run(ctx, r.dir, nil, append(args, refspecs...)...)
 }
 
-// same reports whether the request's path has the same content in the previous commit. If that can
-// no longer be fetched, it has not.
-func (r *repository) same(ctx context.Context, program *program, req *Request) (bool, error) {
+// unchanged reports whether the request's path has the same content in the previous commit. If the previous commit
+// can no longer be fetched, the path counts as changed.
+func (r *repository) unchanged(ctx context.Context, program *program, req *Request) (bool, error) {
 	if err := remote.CheckCommit(req.Previous); err != nil {
 		return false, err
 	}
-	if err := r.fetch(ctx, program, "previous", req.Previous, true); errors.Is(err, errUnadvertised) && !r.history {
+	err := r.fetch(ctx, program, "previous", req.Previous, true)
+	if errors.Is(err, errUnadvertised) && !r.history {
 		return false, err
-	} else if err != nil {
+	}
+	if err != nil {
 		return false, ctx.Err()
 	}
 	var trees [2]string
 	for i, commit := range []string{req.Commit, req.Previous} {
-		var err error
-		if trees[i], err = program.read(ctx, r.dir, "rev-parse", "--verify", commit+":"+req.folder()); err != nil {
+		trees[i], err = program.read(ctx, r.dir, "rev-parse", "--verify", commit+":"+req.folder())
+		if err != nil {
 			return false, ctx.Err()
 		}
 	}
@@ -67,26 +72,30 @@ func (r *repository) same(ctx context.Context, program *program, req *Request) (
 }
 
 // fetchTags gives the request's commit the tags that it has on the server now, so that builds can
-// ask git for them, and returns the one for Checkout.Tag.
+// ask git for them, and returns the tag for Checkout.Tag.
 func (r *repository) fetchTags(ctx context.Context, program *program, req *Request) (string, error) {
 	text, err := program.read(ctx, r.dir, "ls-remote", "--tags", "--sort=-version:refname", "origin")
 	if err != nil {
 		return "", err
 	}
-	names, theirs := parseTags(text)
-	if text, err = program.read(ctx, r.dir, "for-each-ref", "--format=%(objectname)%09%(refname)", tagPrefix); err != nil {
+	names, onServer := parseTags(text)
+	text, err = program.read(ctx, r.dir, "for-each-ref", "--format=%(objectname)%09%(refname)", tagPrefix)
+	if err != nil {
 		return "", err
 	}
-	_, ours := parseTags(text)
-	for name, object := range ours {
-		if theirs[name] == object {
+	_, cached := parseTags(text)
+	for name, object := range cached {
+		if onServer[name] == object {
 			continue
 		}
-		if err := program.run(ctx, r.dir, nil, "update-ref", "-d", tagPrefix+name); err != nil { // it was moved or deleted
+		// The tag was moved or deleted on the server.
+		if err := program.run(ctx, r.dir, nil, "update-ref", "-d", tagPrefix+name); err != nil {
 			return "", err
 		}
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return theirs[name] != req.Commit && theirs[name+"^{}"] != req.Commit })
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return onServer[name] != req.Commit && onServer[name+"^{}"] != req.Commit
+	})
 	if len(names) == 0 {
 		return "", nil
 	}
@@ -95,7 +104,7 @@ func (r *repository) fetchTags(ctx context.Context, program *program, req *Reque
 	}
 	var missing []string
 	for _, name := range names[:min(len(names), maxTags)] {
-		if ours[name] != theirs[name] {
+		if cached[name] != onServer[name] {
 			missing = append(missing, "+"+tagPrefix+name+":"+tagPrefix+name)
 		}
 	}
@@ -105,8 +114,8 @@ func (r *repository) fetchTags(ctx context.Context, program *program, req *Reque
 	return names[0], err
 }
 
-// parseTags reads lines with an object and a ref. It returns the names of the tags in their order, and
-// their objects. The commit of an annotated tag has its name and "^{}".
+// parseTags reads lines with an object and a ref. It returns the names of the tags in their order, and their
+// objects. The commit of an annotated tag is listed under the tag's name followed by "^{}".
 func parseTags(text string) (names []string, objects map[string]string) {
 	objects = map[string]string{}
 	for line := range strings.Lines(text) {
@@ -114,7 +123,8 @@ func parseTags(text string) (names []string, objects map[string]string) {
 		if !ok {
 			continue
 		}
-		if objects[name] = object; remote.CheckRef(name) == nil {
+		objects[name] = object
+		if remote.CheckRef(name) == nil {
 			names = append(names, name)
 		}
 	}

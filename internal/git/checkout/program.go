@@ -26,15 +26,16 @@ import (
 const (
 	killDelay = 5 * time.Second // between SIGTERM and SIGKILL
 	maxShown  = 16 << 10        // bytes of messages of one command
-	// passwordHelper prints what is in the environment, which only processes of the same user can
-	// read. Arguments and files could be read by others, or stay.
-	passwordHelper = `!f() { test "$1" = get && printf 'username=%s\npassword=%s\n' "$WAYPOINT_GIT_USERNAME" "$WAYPOINT_GIT_PASSWORD"; }; f`
+	// passwordHelper is a credential helper that prints the credentials from the environment, which only processes
+	// of the same user can read. Other users could read arguments, and files could be left behind.
+	passwordHelper = `!f() { test "$1" = get && ` +
+		`printf 'username=%s\npassword=%s\n' "$WAYPOINT_GIT_USERNAME" "$WAYPOINT_GIT_PASSWORD"; }; f`
 )
 
 // errUnadvertised says that a server without protocol version 2 sends only what its refs are at.
 var errUnadvertised = errs.New(errs.Invalid, "the commit is in no branch or tag of the repository")
 
-// source is a repository with what opens it.
+// source is a repository with the credentials that open it.
 type source struct {
 	url         *remote.URL
 	credentials remote.Credentials
@@ -53,14 +54,22 @@ type program struct {
 func newProgram(from source, output io.Writer) (*program, error) {
 	p := &program{output: output}
 	settings := [][2]string{
-		{"advice.detachedHead", "false"}, {"core.hooksPath", os.DevNull}, {"credential.helper", ""},
-		{"gc.autoDetach", "false"}, {"gc.pruneExpire", "now"}, {"protocol.version", "2"},
+		{"advice.detachedHead", "false"},
+		{"core.hooksPath", os.DevNull},
+		{"credential.helper", ""},
+		{"gc.autoDetach", "false"},
+		{"gc.pruneExpire", "now"},
+		{"protocol.version", "2"},
 	}
 	if hasLFS() {
 		// The filter gets just the files that are checked out, whatever .lfsconfig would leave as pointers.
 		settings = append(settings, [][2]string{
-			{"filter.lfs.process", "git-lfs filter-process"}, {"filter.lfs.required", "true"}, {"lfs.ssh.automultiplex", "false"},
-			{"lfs.fetchinclude", ""}, {"lfs.fetchexclude", ""}, {"lfs.skipdownloaderrors", "false"},
+			{"filter.lfs.process", "git-lfs filter-process"},
+			{"filter.lfs.required", "true"},
+			{"lfs.ssh.automultiplex", "false"},
+			{"lfs.fetchinclude", ""},
+			{"lfs.fetchexclude", ""},
+			{"lfs.skipdownloaderrors", "false"},
 		}...)
 	}
 	p.env = append(environ(), "GIT_TERMINAL_PROMPT=0", "GIT_CONFIG_NOSYSTEM=1", "GIT_CONFIG_GLOBAL="+os.DevNull,
@@ -93,8 +102,8 @@ func hasLFS() bool {
 	return err == nil
 }
 
-// environ returns this process's environment without settings of Git, which may be for another
-// repository, and those of Waypoint.
+// environ returns this process's environment without the variables of Waypoint and SSH, and without the settings of
+// Git, which may be meant for another repository.
 func environ() []string {
 	var env []string
 	for _, entry := range os.Environ() {
@@ -173,11 +182,14 @@ func (p *program) close() {
 	}
 }
 
-// run runs git in a directory. The error has the last line that it has written.
+// run runs git in a directory. The error has the last line that git has written to stderr.
 func (p *program) run(ctx context.Context, dir string, stdout io.Writer, args ...string) error {
 	var messages bytes.Buffer
 	cmd := exec.CommandContext(ctx, "git", args...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, p.env, stdout, &limited{&messages}
+	cmd.Dir = dir
+	cmd.Env = p.env
+	cmd.Stdout = stdout
+	cmd.Stderr = &limited{&messages}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	cmd.WaitDelay = killDelay
@@ -199,7 +211,9 @@ func (p *program) run(ctx context.Context, dir string, stdout io.Writer, args ..
 	}
 	last := text[strings.LastIndexByte(text, '\n')+1:]
 	if file, ok := strings.CutSuffix(strings.TrimPrefix(last, "fatal: "), ": smudge filter lfs failed"); ok {
-		return errs.New(errs.Invalid, "cannot get %q from Git LFS: check that it was pushed, and that the project's credentials may read it", file)
+		return errs.New(errs.Invalid,
+			"cannot get %q from Git LFS: check that it was pushed, and that the project's credentials may read it",
+			file)
 	}
 	return errs.New(errs.Invalid, "git %s: %s", args[0], cmp.Or(last, err.Error()))
 }
@@ -211,7 +225,7 @@ func (p *program) read(ctx context.Context, dir string, args ...string) (string,
 	return out.String(), err
 }
 
-// limited drops what is too much.
+// limited keeps the first maxShown bytes that are written to it, and drops the rest.
 type limited struct{ to *bytes.Buffer }
 
 // Write implements io.Writer.

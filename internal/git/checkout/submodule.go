@@ -24,7 +24,8 @@ type submodules struct {
 // submodule is a commit of another repository in a folder.
 type submodule struct{ path, url, commit string }
 
-// fill fills the submodules of the working tree in dir, which is from parent, and theirs.
+// fill checks out the submodules of the working tree in dir, and their submodules in turn. parent is the URL of the
+// working tree's repository.
 func (s submodules) fill(ctx context.Context, parent *remote.URL, dir string) error {
 	all, err := s.list(ctx, dir)
 	if err != nil {
@@ -52,7 +53,8 @@ func (s submodules) list(ctx context.Context, dir string) (all []submodule, err 
 	if err != nil {
 		return nil, err
 	}
-	settings, sections := map[string]string{}, map[string]string{} // by key, and by path
+	settings := map[string]string{} // by key
+	sections := map[string]string{} // by the path of the submodule
 	for entry := range strings.SplitSeq(text, "\x00") {
 		key, value, _ := strings.Cut(entry, "\n")
 		settings[key] = value
@@ -74,13 +76,13 @@ func (s submodules) list(ctx context.Context, dir string) (all []submodule, err 
 	return all, nil
 }
 
-// fillOne checks a submodule out from the first source that has it, and returns that one's URL.
+// fillOne checks a submodule out from the first source that has it, and returns the source's URL.
 func (s submodules) fillOne(ctx context.Context, parent *remote.URL, m submodule, dir string) (*remote.URL, error) {
 	sources, err := s.project.sourcesOf(parent, m.url)
 	if err != nil {
 		return nil, err
 	}
-	var messages bytes.Buffer // of no interest if a later source works
+	var messages bytes.Buffer // shown only if all sources fail
 	var failures []string
 	for _, from := range sources {
 		if err = s.try(ctx, from, m.commit, dir, &messages); err == nil || ctx.Err() != nil {

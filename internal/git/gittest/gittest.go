@@ -50,7 +50,10 @@ func create(t testing.TB, root, name string, options []string) *Repository {
 	}
 	r.Git(append([]string{"init", "-q", "-b", "main"}, options...)...)
 	for name, value := range map[string]string{
-		"user.name": "test", "user.email": "test@example.com", "uploadpack.allowFilter": "true", "receive.denyCurrentBranch": "ignore",
+		"user.name":                 "test",
+		"user.email":                "test@example.com",
+		"uploadpack.allowFilter":    "true",
+		"receive.denyCurrentBranch": "ignore",
 	} {
 		r.Git("config", name, value)
 	}
@@ -62,7 +65,8 @@ func (r *Repository) Git(args ...string) string {
 	r.t.Helper()
 	cmd := exec.Command("git", args...)
 	cmd.Dir = r.Dir
-	cmd.Env = append(os.Environ(), "GIT_CONFIG_NOSYSTEM=1", "GIT_CONFIG_GLOBAL=/dev/null", "GIT_ALLOW_PROTOCOL=file:http")
+	cmd.Env = append(os.Environ(),
+		"GIT_CONFIG_NOSYSTEM=1", "GIT_CONFIG_GLOBAL=/dev/null", "GIT_ALLOW_PROTOCOL=file:http")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		r.t.Fatalf("git %v: %v\n%s", args, err, out)
@@ -88,8 +92,8 @@ func (r *Repository) Commit(files map[string]string) (hash string) {
 	return r.Git("rev-parse", "HEAD")
 }
 
-// HTTP serves the repository until the test ends, to that user only unless the user is empty. seen is
-// called with each request; nil: not.
+// HTTP serves the repository until the test ends. If user is not empty, only that user has access. If seen is not
+// nil, it is called with each request.
 func (r *Repository) HTTP(user, password string, seen func(*http.Request)) (url string) {
 	r.t.Helper()
 	return r.serve(r.handler(user, password, seen))
@@ -171,13 +175,15 @@ func signer(t testing.TB, key string) ssh.Signer {
 // lets clients choose a version of Git's protocol.
 func (r *Repository) SSH(clientKey string, v2 bool) (url, hostKey string) {
 	r.t.Helper()
-	host, client := signer(r.t, Key(r.t)), signer(r.t, clientKey)
-	config := &ssh.ServerConfig{PublicKeyCallback: func(_ ssh.ConnMetadata, key ssh.PublicKey) (*ssh.Permissions, error) {
+	host := signer(r.t, Key(r.t))
+	client := signer(r.t, clientKey)
+	checkKey := func(_ ssh.ConnMetadata, key ssh.PublicKey) (*ssh.Permissions, error) {
 		if string(key.Marshal()) != string(client.PublicKey().Marshal()) {
 			return nil, os.ErrPermission
 		}
 		return &ssh.Permissions{}, nil
-	}}
+	}
+	config := &ssh.ServerConfig{PublicKeyCallback: checkKey}
 	config.AddHostKey(host)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -197,7 +203,9 @@ func (r *Repository) SSH(clientKey string, v2 bool) (url, hostKey string) {
 		listener.Close()
 		running.Wait()
 	})
-	return "ssh://git@" + listener.Addr().String() + filepath.ToSlash(r.Dir), strings.TrimSpace(string(ssh.MarshalAuthorizedKey(host.PublicKey())))
+	url = "ssh://git@" + listener.Addr().String() + filepath.ToSlash(r.Dir)
+	hostKey = strings.TrimSpace(string(ssh.MarshalAuthorizedKey(host.PublicKey())))
+	return url, hostKey
 }
 
 func (r *Repository) serveSSH(raw net.Conn, config *ssh.ServerConfig, v2 bool) {
@@ -241,9 +249,13 @@ func (r *Repository) serveChannel(channel ssh.Channel, requests <-chan *ssh.Requ
 			}
 			_ = request.Reply(true, nil)
 			cmd.Env = append(os.Environ(), environ...)
-			cmd.Stdout, cmd.Stderr = channel, channel.Stderr()
+			cmd.Stdout = channel
+			cmd.Stderr = channel.Stderr()
 			if stdin, err := cmd.StdinPipe(); err == nil { // with cmd.Stdin, Run would wait for the client
-				go func() { _, _ = io.Copy(stdin, channel); stdin.Close() }()
+				go func() {
+					_, _ = io.Copy(stdin, channel)
+					stdin.Close()
+				}()
 			}
 			status := struct{ Code uint32 }{}
 			if cmd.Run() != nil {

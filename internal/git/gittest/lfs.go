@@ -11,7 +11,9 @@ import (
 )
 
 // Pointer is what a clone without git-lfs has in place of a file.
-const Pointer = "version https://git-lfs.github.com/spec/v1\noid sha256:2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881\nsize 1\n"
+const Pointer = "version https://git-lfs.github.com/spec/v1\n" +
+	"oid sha256:2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881\n" +
+	"size 1\n"
 
 var lfsPath = regexp.MustCompile(`^/([a-z]+\.git)/info/lfs/objects/(batch|[0-9a-f]{64})$`)
 
@@ -20,7 +22,8 @@ func (r *Repository) TrackLFS(pattern string) {
 	r.t.Helper()
 	r.Git("config", "filter.lfs.process", "git-lfs filter-process")
 	r.Git("config", "filter.lfs.required", "true")
-	if err := os.WriteFile(filepath.Join(r.Dir, ".gitattributes"), []byte(pattern+" filter=lfs diff=lfs merge=lfs -text\n"), 0o600); err != nil {
+	attributes := pattern + " filter=lfs diff=lfs merge=lfs -text\n"
+	if err := os.WriteFile(filepath.Join(r.Dir, ".gitattributes"), []byte(attributes), 0o600); err != nil {
 		r.t.Fatal(err)
 	}
 }

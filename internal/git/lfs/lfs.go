@@ -21,7 +21,9 @@ const (
 )
 
 // pointer is the format of the specification, with the line ends that Git may give text files.
-var pointer = regexp.MustCompile(`^version https://(git-lfs|hawser)\.github\.com/spec/v1\r?\n(ext-.*\n)*oid sha256:[0-9a-f]{64}\r?\nsize [0-9]+\s*$`)
+var pointer = regexp.MustCompile(`^version https://(git-lfs|hawser)\.github\.com/spec/v1\r?\n` +
+	`(ext-.*\n)*` +
+	`oid sha256:[0-9a-f]{64}\r?\nsize [0-9]+\s*$`)
 
 // Git runs the git program in a directory and returns what it prints.
 type Git func(dir string, args ...string) (string, error)
@@ -29,7 +31,7 @@ type Git func(dir string, args ...string) (string, error)
 // Pointers are the paths of pointers below a directory, with slashes.
 type Pointers []string
 
-// Pointers returns those below a directory of a working tree, also in submodules.
+// Pointers returns the pointers below a directory of a working tree, also those in submodules.
 func (git Git) Pointers(dir string) (Pointers, error) {
 	names, err := git(dir, "ls-files", "-z", "--", ":(attr:filter=lfs)")
 	if err != nil {
@@ -64,8 +66,9 @@ func (git Git) Pointers(dir string) (Pointers, error) {
 	return found, nil
 }
 
-// Among returns the pointers among files below any directory. A file that only looks like one, such as
-// test data, is none if its repository says so. Archives of repositories cannot.
+// Among returns the pointers among the named files below dir, which need not be in a repository. A file that only
+// looks like a pointer, such as test data, does not count if its repository says that the file is not in Git LFS.
+// An unpacked archive of a repository cannot say so.
 func (git Git) Among(dir string, names []string) Pointers {
 	var found Pointers
 	for _, name := range names {
@@ -73,7 +76,7 @@ func (git Git) Among(dir string, names []string) Pointers {
 		if !isPointer(file) {
 			continue
 		}
-		if len(found) == 0 { // one is enough to refuse
+		if len(found) == 0 { // one certain pointer is enough to refuse, so git is not asked about later ones
 			out, err := git(filepath.Dir(file), "check-attr", "-z", "filter", "--", filepath.Base(file))
 			if err == nil && !strings.HasSuffix(out, "\x00lfs\x00") {
 				continue

@@ -33,13 +33,15 @@ type httpRepository struct {
 	status      int // of the last answer; 0: none
 }
 
-// list sends the command without asking first what the server can do, which most servers understand.
-// Those without protocol version 2 and those with SHA-256 fail, each in its own way, and are asked
-// as the git program does.
+// list sends the command without first asking what the server can do, and most servers understand it. Servers
+// without protocol version 2 and repositories with SHA-256 fail, each in its own way. Then list asks for the
+// advertisement first, as the git program does.
 func (r *httpRepository) list(ctx context.Context, prefixes []string) (Refs, error) {
 	refs, err := r.command(ctx, "", prefixes)
-	if err == nil && len(refs) > 0 || r.status == 0 || r.status == http.StatusTooManyRequests ||
-		errs.Is(err, errs.Unauthenticated) || errs.Is(err, errs.NotFound) {
+	succeeded := err == nil && len(refs) > 0
+	unavailable := r.status == 0 || r.status == http.StatusTooManyRequests
+	refused := errs.Is(err, errs.Unauthenticated) || errs.Is(err, errs.NotFound)
+	if succeeded || unavailable || refused {
 		return refs, err
 	}
 	var first advertisement
@@ -55,10 +57,11 @@ func (r *httpRepository) list(ctx context.Context, prefixes []string) (Refs, err
 
 func (r *httpRepository) command(ctx context.Context, format string, prefixes []string) (Refs, error) {
 	found := Refs{}
-	return found, r.send(ctx, "/git-upload-pack", request(format, prefixes), func(p packets) error { return p.readRefs(found) })
+	read := func(p packets) error { return p.readRefs(found) }
+	return found, r.send(ctx, "/git-upload-pack", request(format, prefixes), read)
 }
 
-// send posts a command, or gets the advertisement if there is none, and lets read read the answer.
+// send posts a command, or gets the advertisement if the command is empty, and passes the answer to read.
 func (r *httpRepository) send(ctx context.Context, path, command string, read func(packets) error) error {
 	method, want := http.MethodGet, contentType+"advertisement"
 	if command != "" {
@@ -74,7 +77,7 @@ func (r *httpRepository) send(ctx context.Context, path, command string, read fu
 		req.Header.Set("Accept", want)
 	}
 	req.Header.Set("Git-Protocol", "version=2")
-	req.Header.Set("User-Agent", "git/waypoint") // some servers show others a web page
+	req.Header.Set("User-Agent", "git/waypoint") // some servers show other user agents a web page
 	if r.credentials.Password != "" {
 		req.SetBasicAuth(r.credentials.Username, r.credentials.Password)
 	}
@@ -99,11 +102,14 @@ func statusError(host string, status int) error {
 		return nil
 	case status == http.StatusUnauthorized, status == http.StatusForbidden,
 		status == http.StatusNonAuthoritativeInfo: // Azure DevOps's page to sign in
-		return errs.New(errs.Unauthenticated, "%s does not accept the username and password for the repository, or needs them", host)
+		return errs.New(errs.Unauthenticated,
+			"%s does not accept the username and password for the repository, or needs them",
+			host)
 	case status/100 == 3:
 		return errs.New(errs.NotFound, "the repository has moved: use its new URL")
 	case status == http.StatusNotFound:
-		return errs.New(errs.NotFound, "%s has no such repository, or it is private and needs a username and password", host)
+		return errs.New(errs.NotFound, "%s has no such repository, or it is private and needs a username and password",
+			host)
 	case status >= 500 || status == http.StatusTooManyRequests:
 		return errs.New(errs.Unavailable, "%s answers with status %d", host, status)
 	}

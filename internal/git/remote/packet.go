@@ -82,7 +82,8 @@ func (p packets) readAdvertisement() (a advertisement, err error) {
 	}
 	if line == "version 2" {
 		for ok {
-			if line, ok, err = p.next(); strings.HasPrefix(line, "object-format=") {
+			line, ok, err = p.next()
+			if strings.HasPrefix(line, "object-format=") {
 				a.format = line
 			}
 		}
@@ -111,8 +112,8 @@ func (p packets) readRefs(refs Refs) error {
 	}
 }
 
-// add adds a line of the answer to the command, or of an advertisement: the same, with the names of
-// the server's features after the first ref.
+// add adds the ref in one line of an answer to ls-refs or of an advertisement. Both have the same form, except that
+// an advertisement has the server's features after its first ref.
 func (r Refs) add(line string) error {
 	line, _, _ = strings.Cut(line, "\x00")
 	hash, rest, _ := strings.Cut(line, " ")
@@ -130,6 +131,7 @@ func (r Refs) add(line string) error {
 			hash = peeled
 		}
 	}
-	r[strings.TrimSuffix(name, "^{}")] = hash // of a tag's commit, which comes after the tag
+	// The line of a tag's commit, "NAME^{}", comes after the line of the tag and replaces it.
+	r[strings.TrimSuffix(name, "^{}")] = hash
 	return nil
 }

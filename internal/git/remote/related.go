@@ -8,8 +8,8 @@ import (
 	"waypoint/errs"
 )
 
-// Resolve parses the URL of a submodule of this repository. One that begins with "./" or "../" is
-// relative, and stays on the server.
+// Resolve parses the URL of a submodule of this repository. A URL that begins with "./" or "../" is relative to the
+// repository's URL, and stays on its server.
 func (u *URL) Resolve(text string) (*URL, error) {
 	if !strings.HasPrefix(text, "./") && !strings.HasPrefix(text, "../") {
 		return ParseURL(text)
@@ -23,7 +23,8 @@ func (u *URL) Resolve(text string) (*URL, error) {
 	}
 	joined := path.Join(u.text[start:], text)
 	if joined == "." || strings.HasPrefix(joined+"/", "../") {
-		return nil, errs.New(errs.Invalid, "the relative URL %.100q leads to no repository on the server of %s", text, u)
+		return nil, errs.New(errs.Invalid, "the relative URL %.100q leads to no repository on the server of %s",
+			text, u)
 	}
 	return ParseURL(u.text[:start] + joined)
 }
@@ -36,7 +37,7 @@ func (u *URL) SameServer(other *URL) bool {
 }
 
 // OverHTTP returns the URL at which hosts usually offer a repository that has this SSH URL. If known
-// is an HTTP URL on the same host, it shows the scheme and port.
+// is an HTTP URL on the same host, the result has its scheme and port.
 func (u *URL) OverHTTP(known *URL) (*URL, error) {
 	host, _ := u.Address()
 	knownHost, _ := known.Address()
@@ -45,15 +46,20 @@ func (u *URL) OverHTTP(known *URL) (*URL, error) {
 		name = plain
 	}
 	parts := strings.Split(name, "/")
-	switch host = strings.ToLower(host); host {
+	host = strings.ToLower(host)
+	switch host {
 	case "ssh.github.com", "altssh.gitlab.com", "altssh.bitbucket.org":
 		_, host, _ = strings.Cut(host, ".")
 	case "ssh.dev.azure.com", "vs-ssh.visualstudio.com":
 		if len(parts) != 4 { // v3/ORGANIZATION/PROJECT/REPOSITORY
 			break
 		}
-		if host, name = parts[1]+".visualstudio.com", parts[2]+"/_git/"+parts[3]; !strings.EqualFold(host, knownHost) {
-			host, name = "dev.azure.com", parts[1]+"/"+name
+		organization, project, repository := parts[1], parts[2], parts[3]
+		host = organization + ".visualstudio.com"
+		name = project + "/_git/" + repository
+		if !strings.EqualFold(host, knownHost) {
+			host = "dev.azure.com"
+			name = organization + "/" + name
 		}
 	}
 	to := url.URL{Scheme: "https", Host: host, Path: "/" + name}

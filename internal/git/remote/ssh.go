@@ -29,7 +29,10 @@ func listSSH(ctx context.Context, u *URL, credentials Credentials, prefixes []st
 		return nil, err
 	}
 	client, stop, err := dialSSH(ctx, u, &ssh.ClientConfig{
-		User: u.User, Auth: []ssh.AuthMethod{ssh.PublicKeys(signer)}, HostKeyCallback: pinned(keys), HostKeyAlgorithms: algorithms(keys),
+		User:              u.User,
+		Auth:              []ssh.AuthMethod{ssh.PublicKeys(signer)},
+		HostKeyCallback:   pinned(keys),
+		HostKeyAlgorithms: algorithms(keys),
 	})
 	if err != nil {
 		return nil, err
@@ -40,7 +43,7 @@ func listSSH(ctx context.Context, u *URL, credentials Credentials, prefixes []st
 		return nil, errs.New(errs.Unavailable, "open a session at %s: %w", u.Host, err)
 	}
 	defer session.Close()
-	// Not all servers allow it. Like ssh, do not wait for their answer.
+	// Not all servers let a client set this variable. Like ssh, do not wait for their answer.
 	_, _ = session.SendRequest("env", false, ssh.Marshal(struct{ Name, Value string }{"GIT_PROTOCOL", "version=2"}))
 	to, err := session.StdinPipe()
 	if err != nil {
@@ -56,7 +59,7 @@ func listSSH(ctx context.Context, u *URL, credentials Credentials, prefixes []st
 	return talk(to, packets{bufio.NewReader(io.LimitReader(from, maxAnswer))}, prefixes)
 }
 
-// talk reads what the server says first, and asks for the refs if they are not in that.
+// talk reads the server's advertisement, and asks for the refs if the advertisement does not list them.
 func talk(to io.Writer, from packets, prefixes []string) (Refs, error) {
 	if _, err := from.r.Peek(1); err != nil {
 		return nil, errs.New(errs.NotFound, "the server has no such repository, or the key may not read it")
@@ -76,7 +79,7 @@ func talk(to io.Writer, from packets, prefixes []string) (Refs, error) {
 	return found, from.readRefs(found)
 }
 
-// dialSSH connects. stop closes the connection, which also the end of ctx does.
+// dialSSH connects to the server. The connection is closed when stop is called, ctx ends or sshTimeout has passed.
 func dialSSH(ctx context.Context, u *URL, config *ssh.ClientConfig) (client *ssh.Client, stop func(), err error) {
 	host, port := u.Address()
 	ctx, cancel := context.WithTimeout(ctx, sshTimeout)
@@ -86,12 +89,16 @@ func dialSSH(ctx context.Context, u *URL, config *ssh.ClientConfig) (client *ssh
 		return nil, nil, errs.New(errs.Unavailable, "connect to %s: %w", u.Host, err)
 	}
 	ended := context.AfterFunc(ctx, func() { raw.Close() })
-	stop = func() { ended(); cancel(); raw.Close() }
+	stop = func() {
+		ended()
+		cancel()
+		raw.Close()
+	}
 	conn, channels, requests, err := ssh.NewClientConn(raw, u.Host, config)
 	if err != nil {
 		stop()
 		var refused *errs.Error
-		if errors.As(err, &refused) { // by pinned
+		if errors.As(err, &refused) { // the host key is not among the pinned ones
 			return nil, nil, refused
 		}
 		if strings.Contains(err.Error(), "unable to authenticate") { // the package has no type for it
@@ -106,20 +113,22 @@ func dialSSH(ctx context.Context, u *URL, config *ssh.ClientConfig) (client *ssh
 // compare and pin.
 func HostKey(ctx context.Context, u *URL) (key, fingerprint string, err error) {
 	var found ssh.PublicKey
-	_, stop, err := dialSSH(ctx, u, &ssh.ClientConfig{User: u.User, HostKeyCallback: func(_ string, _ net.Addr, key ssh.PublicKey) error {
+	record := func(_ string, _ net.Addr, key ssh.PublicKey) error {
 		found = key
 		return nil
-	}})
+	}
+	_, stop, err := dialSSH(ctx, u, &ssh.ClientConfig{User: u.User, HostKeyCallback: record})
 	if err == nil {
 		stop()
 	}
-	if found == nil { // without a key of the client, the login fails, but after that
+	// The login fails because the client has no key, but the server has shown its own key before that.
+	if found == nil {
 		return "", "", err
 	}
 	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(found))), ssh.FingerprintSHA256(found), nil
 }
 
-// CheckHostKeys returns an error unless all are like "ssh-ed25519 AAAA...".
+// CheckHostKeys returns an error unless there is a key and all keys are like "ssh-ed25519 AAAA...".
 func CheckHostKeys(keys []string) error {
 	_, err := parseHostKeys(keys)
 	return err
@@ -130,7 +139,9 @@ func parseHostKeys(texts []string) ([]ssh.PublicKey, error) {
 	for _, text := range texts {
 		key, _, _, rest, err := ssh.ParseAuthorizedKey([]byte(text))
 		if err != nil || len(rest) > 0 {
-			return nil, errs.New(errs.Invalid, "%.100q is not the public key of an SSH server: it must be like \"ssh-ed25519 AAAA...\"", text)
+			return nil, errs.New(errs.Invalid,
+				"%.100q is not the public key of an SSH server: it must be like \"ssh-ed25519 AAAA...\"",
+				text)
 		}
 		keys = append(keys, key)
 	}
@@ -147,11 +158,15 @@ func pinned(keys []ssh.PublicKey) ssh.HostKeyCallback {
 				return nil
 			}
 		}
-		return errs.New(errs.PermissionDenied, "the server has another key than the project expects, %s: if that is right, apply the project's source again", ssh.FingerprintSHA256(got))
+		return errs.New(errs.PermissionDenied,
+			"the server has another key than the project expects, %s: "+
+				"if that is right, apply the project's source again",
+			ssh.FingerprintSHA256(got))
 	}
 }
 
-// algorithms returns those for which the server has the known keys. It may have others too.
+// algorithms returns the host key algorithms of the pinned keys. The server may also have keys of other types, and
+// must not choose one of those.
 func algorithms(keys []ssh.PublicKey) []string {
 	var all []string
 	for _, key := range keys {
@@ -179,7 +194,8 @@ func PlainKey(key, passphrase string) (string, error) {
 		return "", errs.New(errs.Invalid, "the SSH key is not a private key in PEM: use the file without \".pub\"")
 	}
 	if passphrase == "" {
-		return "", errs.New(errs.Invalid, "the SSH key has a passphrase: pass it too, or use a key of its own for this repository")
+		return "", errs.New(errs.Invalid,
+			"the SSH key has a passphrase: pass it too, or use a key of its own for this repository")
 	}
 	raw, err := ssh.ParseRawPrivateKeyWithPassphrase([]byte(key), []byte(passphrase))
 	if err != nil {

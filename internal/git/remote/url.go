@@ -33,7 +33,8 @@ var (
 // ParseURL parses https://host/path, http://host/path, ssh://user@host/path and
 // user@host:path. Git knows other forms, which read local files or run commands.
 func ParseURL(text string) (*URL, error) {
-	if len(text) > maxURL || strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) }) {
+	isBlank := func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) }
+	if len(text) > maxURL || strings.ContainsFunc(text, isBlank) {
 		return nil, errs.New(errs.Invalid, "the URL of the repository is too long or has a space in it")
 	}
 	if m := scpLike.FindStringSubmatch(text); m != nil && !strings.Contains(text, "://") {
@@ -41,7 +42,8 @@ func ParseURL(text string) (*URL, error) {
 	}
 	parsed, err := url.Parse(text)
 	if err != nil { // its message has the URL, perhaps with a password
-		return nil, errs.New(errs.Invalid, "the URL of the repository is malformed: use https://HOST/PATH or git@HOST:PATH")
+		return nil, errs.New(errs.Invalid,
+			"the URL of the repository is malformed: use https://HOST/PATH or git@HOST:PATH")
 	}
 	if _, has := parsed.User.Password(); has {
 		return nil, errs.New(errs.Invalid, "the URL of the repository has a password in it: pass that separately")
@@ -64,14 +66,18 @@ func check(u *URL) (*URL, error) {
 	switch u.Scheme {
 	case "https", "http", "ssh":
 	default:
-		return nil, errs.New(errs.Invalid, "the URL of the repository must begin with https://, http:// or ssh://, or be like git@HOST:PATH")
+		return nil, errs.New(errs.Invalid,
+			"the URL of the repository must begin with https://, http:// or ssh://, or be like git@HOST:PATH")
 	}
 	if u.Scheme == "ssh" && u.User == "" {
 		u.User = "git"
 	}
 	host, port := u.Address()
-	if strings.HasPrefix(u.Host, "-") || host == "" || port == "" || strings.HasPrefix(u.User, "-") || strings.HasPrefix(u.Path, "-") || strings.Trim(u.Path, "/") == "" {
-		return nil, errs.New(errs.Invalid, "the URL of the repository has no valid host or path: use https://HOST/PATH or git@HOST:PATH")
+	incomplete := host == "" || port == "" || strings.Trim(u.Path, "/") == ""
+	likeOption := strings.HasPrefix(u.Host, "-") || strings.HasPrefix(u.User, "-") || strings.HasPrefix(u.Path, "-")
+	if incomplete || likeOption {
+		return nil, errs.New(errs.Invalid,
+			"the URL of the repository has no valid host or path: use https://HOST/PATH or git@HOST:PATH")
 	}
 	return u, nil
 }
@@ -113,12 +119,13 @@ func (u *URL) Secret() bool {
 }
 
 // CheckRef returns an error unless the text can be the name of a branch or tag. Git would take
-// others for options or patterns.
+// other texts for options or patterns.
 func CheckRef(ref string) error {
-	bad := len(ref) > 256 || strings.HasPrefix(ref, "-") || strings.HasSuffix(ref, ".lock") || strings.HasSuffix(ref, ".") ||
-		strings.Contains(ref, "..") || strings.Contains(ref, "@{") || strings.ContainsAny(ref, " ~^:?*[\\") || strings.ContainsFunc(ref, unicode.IsControl) ||
-		ref != "" && path.Clean("/"+ref) != "/"+ref
-	if bad {
+	badEnds := strings.HasPrefix(ref, "-") || strings.HasSuffix(ref, ".lock") || strings.HasSuffix(ref, ".")
+	badSequence := strings.Contains(ref, "..") || strings.Contains(ref, "@{")
+	badCharacter := strings.ContainsAny(ref, " ~^:?*[\\") || strings.ContainsFunc(ref, unicode.IsControl)
+	unclean := ref != "" && path.Clean("/"+ref) != "/"+ref
+	if len(ref) > 256 || badEnds || badSequence || badCharacter || unclean {
 		return errs.New(errs.Invalid, "%.100q cannot be a branch or tag", ref)
 	}
 	return nil
@@ -135,7 +142,9 @@ func CheckCommit(hash string) error {
 // CheckPath returns an error unless the text can be the path of a folder in a repository. It need not
 // be clean.
 func CheckPath(folder string) error {
-	if len(folder) > maxURL || strings.Contains("/"+folder+"/", "/../") || strings.ContainsAny(folder, `\:`) || strings.ContainsFunc(folder, unicode.IsControl) {
+	leadsUp := strings.Contains("/"+folder+"/", "/../")
+	badCharacter := strings.ContainsAny(folder, `\:`) || strings.ContainsFunc(folder, unicode.IsControl)
+	if len(folder) > maxURL || leadsUp || badCharacter {
 		return errs.New(errs.Invalid, "%.100q is not the path of a folder in the repository", folder)
 	}
 	return nil

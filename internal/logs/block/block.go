@@ -18,8 +18,8 @@ import (
 
 // Sizes of blocks before compression, in bytes.
 const (
-	fullSize  = 128 << 10 // no line is added to a larger one
-	largeSize = 32 << 10  // a larger one gains little from being joined with others
+	fullSize  = 128 << 10 // a block of this size gets no more lines
+	largeSize = 32 << 10  // a block of this size gains little from being joined with others
 	maxSize   = 1 << 20
 )
 
@@ -36,8 +36,12 @@ type Codec struct {
 
 // NewCodec returns a codec.
 func NewCodec() *Codec {
-	// They fail only for invalid options.
-	encoder, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(2*fullSize), zstd.WithEncoderCRC(false))
+	// The constructors fail only for invalid options.
+	encoder, _ := zstd.NewWriter(nil,
+		zstd.WithEncoderConcurrency(1),
+		zstd.WithEncoderLevel(zstd.SpeedFastest),
+		zstd.WithWindowSize(2*fullSize),
+		zstd.WithEncoderCRC(false))
 	decoder, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(2), zstd.WithDecoderMaxMemory(maxSize))
 	return &Codec{encoder, decoder}
 }
@@ -63,14 +67,18 @@ func (e *Entry) Line() *logspb.Line {
 	return line
 }
 
-// Packer makes the blocks of one sequence after another. The data of a block is the length of a table, the
-// table, and the texts of all lines, so that one search rules out the whole block. For each line the table has the
-// change of the time, the source and whether it is partial, the length of the text, and the request.
+// Packer packs lines into blocks, one sequence after another. A sequence is the lines of one instance, or the
+// requests that one node has passed to one deployment.
+//
+// The data of a block is the length of a table, the table, and the texts of all lines. The texts are together so
+// that one search can rule out the whole block. For each line, the table has the time since the previous line, the
+// source and whether the line is partial, the length of the text, and the request.
 type Packer struct {
 	Codec *Codec
-	// Final compresses all blocks. Otherwise only large ones are, since the others will be joined.
+	// Final makes the packer compress all blocks. Otherwise it compresses only large blocks, since small ones will
+	// be joined later.
 	Final bool
-	// Sequence is that of the lines. Change it only after Take.
+	// Sequence is the sequence that the lines belong to. Change it only after Take.
 	Sequence *loghistorypb.Sequence
 
 	done        []*loghistorypb.Block
@@ -85,7 +93,8 @@ func (p *Packer) AddLine(l *logspb.Line) {
 	e := Entry{Seq: l.GetSeq(), Time: l.GetTime(), Source: l.GetSource(), Partial: l.GetPartial(), Text: l.GetData()}
 	if r := l.GetRequest(); r != nil {
 		p.scratch.Text = logs.AppendRequest(p.scratch.Text[:0], r)
-		p.scratch.request, _ = proto.MarshalOptions{}.MarshalAppend(p.scratch.request[:0], r) // else the text remains
+		// If the request cannot be encoded, the line still has its text.
+		p.scratch.request, _ = proto.MarshalOptions{}.MarshalAppend(p.scratch.request[:0], r)
 		e.Text, e.request = p.scratch.Text, p.scratch.request
 	}
 	p.Add(&e)
@@ -97,19 +106,24 @@ func (p *Packer) Add(e *Entry) {
 		p.finish()
 	}
 	if p.header == nil {
-		p.header, p.time = &loghistorypb.Header{Sequence: p.Sequence, First: e.Seq, MinTime: e.Time, MaxTime: e.Time}, 0
+		p.header = &loghistorypb.Header{Sequence: p.Sequence, First: e.Seq, MinTime: e.Time, MaxTime: e.Time}
+		p.time = 0
 	}
 	h := p.header
-	h.Last, h.MinTime, h.MaxTime = e.Seq, min(h.GetMinTime(), e.Time), max(h.GetMaxTime(), e.Time)
+	h.Last = e.Seq
+	h.MinTime = min(h.GetMinTime(), e.Time)
+	h.MaxTime = max(h.GetMaxTime(), e.Time)
 	kind := uint64(uint32(e.Source)) << 1
 	if e.Partial {
-		kind, h.Partial = kind|1, true
+		kind |= 1
+		h.Partial = true
 	}
 	p.table = binary.AppendVarint(p.table, e.Time-p.time)
 	p.table = binary.AppendUvarint(p.table, kind)
 	p.table = binary.AppendUvarint(p.table, uint64(len(e.Text)))
 	p.table = append(binary.AppendUvarint(p.table, uint64(len(e.request))), e.request...)
-	p.text, p.time = append(p.text, e.Text...), e.Time
+	p.text = append(p.text, e.Text...)
+	p.time = e.Time
 }
 
 // Take returns the blocks of all lines that were added since the last call.
@@ -126,12 +140,16 @@ func (p *Packer) finish() {
 		return
 	}
 	data := slices.Concat(binary.AppendUvarint(nil, uint64(len(p.table))), p.table, p.text)
-	if h.Compressed = p.Final || len(data) >= largeSize; h.GetCompressed() {
+	h.Compressed = p.Final || len(data) >= largeSize
+	if h.GetCompressed() {
 		data = p.Codec.encoder.EncodeAll(data, make([]byte, 0, len(data)/4))
 	}
-	h.Size, h.Crc = uint32(len(data)), checksum(data)
+	h.Size = uint32(len(data))
+	h.Crc = checksum(data)
 	p.done = append(p.done, &loghistorypb.Block{Header: h, Data: data})
-	p.header, p.table, p.text = nil, p.table[:0], p.text[:0]
+	p.header = nil
+	p.table = p.table[:0]
+	p.text = p.text[:0]
 }
 
 // Lines returns the number of lines in a block, without those to skip.
@@ -174,7 +192,8 @@ func (s *Scanner) Open(b *loghistorypb.Block) (err error) {
 	if n <= 0 || size > uint64(len(data)-n) {
 		return ErrDamaged
 	}
-	s.table, s.text = data[n:n+int(size)], data[n+int(size):]
+	s.table = data[n : n+int(size)]
+	s.text = data[n+int(size):]
 	s.Entry = Entry{Seq: b.GetHeader().GetFirst() - 1}
 	return nil
 }
@@ -184,21 +203,27 @@ func (s *Scanner) Texts() []byte { return s.text }
 
 // Next moves to the next line, and returns false if there is none.
 func (s *Scanner) Next() bool {
-	change, n := binary.Varint(s.table)
+	timeDelta, n := binary.Varint(s.table)
 	var numbers [3]uint64
 	for i := 0; i < len(numbers) && n > 0; i++ {
 		s.table = s.table[n:]
 		numbers[i], n = binary.Uvarint(s.table)
 	}
-	kind, text, request := numbers[0], numbers[1], numbers[2]
-	if n <= 0 || text > uint64(len(s.text)) || request > uint64(len(s.table)-n) {
+	kind, textSize, requestSize := numbers[0], numbers[1], numbers[2]
+	if n <= 0 || textSize > uint64(len(s.text)) || requestSize > uint64(len(s.table)-n) {
 		s.table = nil
 		return false
 	}
+	s.table = s.table[n:]
 	s.Entry = Entry{
-		Seq: s.Seq + 1, Time: s.Time + change, Source: logspb.Source(kind >> 1), Partial: kind&1 != 0,
-		Text: s.text[:text], request: s.table[n : n+int(request)],
+		Seq:     s.Seq + 1,
+		Time:    s.Time + timeDelta,
+		Source:  logspb.Source(kind >> 1),
+		Partial: kind&1 != 0,
+		Text:    s.text[:textSize],
+		request: s.table[:requestSize],
 	}
-	s.table, s.text = s.table[n+int(request):], s.text[text:]
+	s.table = s.table[requestSize:]
+	s.text = s.text[textSize:]
 	return true
 }

@@ -38,7 +38,7 @@ func AppendFrame(to []byte, blocks []*loghistorypb.Block) ([]byte, error) {
 }
 
 // AppendFile appends frames to a file, which it creates if necessary. It does not wait for the disk. After an error
-// the file may be torn, so that nothing can be read that is appended later.
+// the file may end in a torn frame, and frames that are appended after a torn frame cannot be read.
 func AppendFile(path string, frames []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
@@ -48,8 +48,8 @@ func AppendFile(path string, frames []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// Walk calls visit for each block in the frames between two offsets of a file, with the offset of its data, until
-// that returns false. It ends at the first frame that is torn or damaged.
+// Walk calls visit for each block in the frames between two offsets of a file, with the offset of the block's data.
+// It stops when visit returns false, and at the first frame that is torn or damaged.
 func Walk(file io.ReaderAt, from, to int64, visit func(h *loghistorypb.Header, offset int64) bool) {
 	var prefix [prefixSize]byte
 	for from < to {
@@ -57,16 +57,23 @@ func Walk(file io.ReaderAt, from, to int64, visit func(h *loghistorypb.Header, o
 			return
 		}
 		size := int64(binary.BigEndian.Uint32(prefix[4:]))
-		if from += prefixSize; size > min(maxIndex, to-from) {
+		from += prefixSize
+		if size > min(maxIndex, to-from) {
 			return
 		}
-		encoded, index := make([]byte, size), &loghistorypb.Index{}
-		if _, err := file.ReadAt(encoded, from); err != nil || checksum(encoded) != binary.BigEndian.Uint32(prefix[8:]) || proto.Unmarshal(encoded, index) != nil {
+		encoded := make([]byte, size)
+		if _, err := file.ReadAt(encoded, from); err != nil {
+			return
+		}
+		index := &loghistorypb.Index{}
+		if checksum(encoded) != binary.BigEndian.Uint32(prefix[8:]) || proto.Unmarshal(encoded, index) != nil {
 			return
 		}
 		from += size
 		for _, h := range index.GetHeaders() {
-			if size := int64(h.GetSize()); size > min(maxSize, to-from) || h.GetFirst() == 0 || h.GetLast() < h.GetFirst() || !visit(h, from) {
+			fits := int64(h.GetSize()) <= min(maxSize, to-from)
+			hasLines := h.GetFirst() != 0 && h.GetFirst() <= h.GetLast()
+			if !fits || !hasLines || !visit(h, from) {
 				return
 			}
 			from += int64(h.GetSize())

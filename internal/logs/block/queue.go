@@ -21,11 +21,12 @@ func Cost(b *loghistorypb.Block) int { return headerBytes + len(b.GetData()) }
 type Queue struct {
 	ready chan struct{}
 
-	mu           sync.Mutex
-	blocks       []*loghistorypb.Block
-	size         int
-	put, handled uint64        // blocks; dropped ones count as handled with the batch after them
-	progress     chan struct{} // closed when handled grows
+	mu       sync.Mutex
+	blocks   []*loghistorypb.Block
+	size     int
+	put      uint64        // how many blocks were ever put
+	handled  uint64        // how many of them are handled; dropped blocks count with the next batch
+	progress chan struct{} // closed when handled grows
 }
 
 // NewQueue returns an empty queue.
@@ -36,7 +37,9 @@ func (q *Queue) Put(blocks []*loghistorypb.Block) (dropped uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, b := range blocks {
-		q.blocks, q.size, q.put = append(q.blocks, b), q.size+Cost(b), q.put+1
+		q.blocks = append(q.blocks, b)
+		q.size += Cost(b)
+		q.put++
 	}
 	for q.size > queueBytes {
 		dropped += Lines(q.pop().GetHeader())
@@ -51,7 +54,8 @@ func (q *Queue) Put(blocks []*loghistorypb.Block) (dropped uint64) {
 func (q *Queue) pop() *loghistorypb.Block {
 	b := q.blocks[0]
 	q.blocks[0] = nil
-	q.blocks, q.size = q.blocks[1:], q.size-Cost(b)
+	q.blocks = q.blocks[1:]
+	q.size -= Cost(b)
 	return b
 }
 
@@ -67,12 +71,14 @@ func (q *Queue) Run(ctx context.Context, handle func([]*loghistorypb.Block)) {
 			handle(batch)
 			q.mu.Lock()
 			close(q.progress)
-			q.handled, q.progress = through, make(chan struct{})
+			q.handled = through
+			q.progress = make(chan struct{})
 			q.mu.Unlock()
 		}
 	}
 }
 
+// take removes the next batch from the queue. through is the value of handled once the batch is handled.
 func (q *Queue) take() (batch []*loghistorypb.Block, through uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

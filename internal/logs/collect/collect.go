@@ -1,6 +1,6 @@
-// Package collect takes the log lines that a node receives off the path of live logs, packs them, and hands them to
-// the node's history, to its copy on another node, and to drains. None of these waits for another, and nothing that
-// adds lines waits for any. It must not know the state, which it asks through functions.
+// Package collect takes the log lines that a node receives, packs them into blocks, and hands the blocks to the
+// node's history, to the history's copy on another node, and to log drains. None of these three waits for another,
+// and none delays live logs. The package must not know the state, which it asks through functions.
 package collect
 
 import (
@@ -41,10 +41,10 @@ type Config struct {
 	Self   *clusterpb.Node
 	Others func() []*clusterpb.Node
 	Peer   func(nodeID string) (grpc.ClientConnInterface, error)
-	// Describe returns the sequence of an instance, or without one that of the requests for a deployment; nil if
-	// the deployment is gone.
+	// Describe returns the sequence of an instance's lines. With an empty instanceID it returns the sequence of the
+	// deployment's requests. It returns nil if the deployment is gone.
 	Describe func(deploymentID, instanceID string) *loghistorypb.Sequence
-	// Destroyed returns those of the projects that certainly no longer exist.
+	// Destroyed returns the projects among the given ones that certainly no longer exist.
 	Destroyed func(ctx context.Context, projects []history.Project) []history.Project
 	Exists    func(instanceID string) bool
 	Now       func() time.Time
@@ -53,12 +53,12 @@ type Config struct {
 	Hold time.Duration // see drain.Config
 }
 
-// Collector is what a node does with lines beyond its memory. It also answers other nodes.
+// Collector stores and forwards the lines that a node receives. It also serves other nodes' calls to the history.
 type Collector struct {
 	loghistorypb.UnimplementedLogHistoryServer
 	cfg     Config
-	history *keeper       // nil: off
-	drains  *drain.Drains // nil: none
+	history *historyWriter // nil: off
+	drains  *drain.Drains  // nil: none
 	added   chan struct{}
 
 	mu      sync.Mutex
@@ -75,14 +75,29 @@ type origin struct{ deployment, instance string }
 func New(cfg Config) *Collector {
 	codec := block.NewCodec()
 	free := func() (int64, error) { return diskspace.Free(cfg.DataDir) }
-	c := &Collector{cfg: cfg, added: make(chan struct{}, 1), pending: map[origin][]*logspb.Line{}, packer: block.Packer{Codec: codec}}
+	c := &Collector{
+		cfg:     cfg,
+		added:   make(chan struct{}, 1),
+		pending: map[origin][]*logspb.Line{},
+		packer:  block.Packer{Codec: codec},
+	}
 	var err error
-	if c.history, err = openKeeper(cfg, filepath.Join(cfg.DataDir, "log-history"), codec, free); err != nil {
+	c.history, err = openHistoryWriter(cfg, filepath.Join(cfg.DataDir, "log-history"), codec, free)
+	if err != nil {
 		cfg.Logger.Warn("cannot use all files of the log history", "error", err)
 	}
 	c.drains, err = drain.Open(drain.Config{
-		Dir: filepath.Join(cfg.DataDir, "log-drains"), Targets: cfg.Targets, Buffer: int64(cmp.Or(cfg.Buffer, drain.DefaultBuffer)) << 20, NodeName: cfg.Self.GetName(),
-		Codec: codec, Free: free, Others: cfg.Others, Peer: cfg.Peer, Exists: cfg.Exists, Logger: cfg.Logger, Hold: cfg.Hold,
+		Dir:      filepath.Join(cfg.DataDir, "log-drains"),
+		Targets:  cfg.Targets,
+		Buffer:   int64(cmp.Or(cfg.Buffer, drain.DefaultBuffer)) << 20,
+		NodeName: cfg.Self.GetName(),
+		Codec:    codec,
+		Free:     free,
+		Others:   cfg.Others,
+		Peer:     cfg.Peer,
+		Exists:   cfg.Exists,
+		Logger:   cfg.Logger,
+		Hold:     cfg.Hold,
 	})
 	if err != nil {
 		cfg.Logger.Warn("cannot use all files of the log drains", "error", err)
@@ -90,8 +105,8 @@ func New(cfg Config) *Collector {
 	return c
 }
 
-// Add takes the next lines of an instance, or without one the next requests for a deployment. It never waits for
-// the disk or the network. The caller must not change the lines afterwards.
+// Add takes the next lines of an instance or, with an empty instanceID, the next requests for a deployment. It
+// never waits for the disk or the network. The caller must not change the lines afterwards.
 func (c *Collector) Add(deploymentID, instanceID string, lines ...*logspb.Line) {
 	if c.history == nil && c.drains == nil {
 		return
@@ -113,7 +128,8 @@ func (c *Collector) Add(deploymentID, instanceID string, lines ...*logspb.Line) 
 		}
 	}
 	from := origin{deploymentID, instanceID}
-	c.pending[from], c.size = append(c.pending[from], lines...), c.size+size
+	c.pending[from] = append(c.pending[from], lines...)
+	c.size += size
 }
 
 func (c *Collector) lose(lines uint64) {
@@ -158,11 +174,13 @@ func (c *Collector) pack() {
 	defer c.packing.Unlock()
 	c.mu.Lock()
 	pending := c.pending
-	c.pending, c.size = make(map[origin][]*logspb.Line, len(pending)), 0
+	c.pending = make(map[origin][]*logspb.Line, len(pending))
+	c.size = 0
 	c.mu.Unlock()
 	var blocks []*loghistorypb.Block
 	for from, lines := range pending {
-		if c.packer.Sequence = c.cfg.Describe(from.deployment, from.instance); c.packer.Sequence == nil {
+		c.packer.Sequence = c.cfg.Describe(from.deployment, from.instance)
+		if c.packer.Sequence == nil {
 			continue
 		}
 		for _, l := range lines {
@@ -213,7 +231,7 @@ func (c *Collector) Copy(ctx context.Context, req *loghistorypb.CopyRequest) (*l
 	return &loghistorypb.CopyResponse{}, err
 }
 
-// List says which lines the history has, among them those that this node has received until now.
+// List says which lines the history has. It first waits until the lines that this node has received are stored.
 func (c *Collector) List(ctx context.Context, req *loghistorypb.ListRequest) (*loghistorypb.ListResponse, error) {
 	if c.history == nil {
 		return &loghistorypb.ListResponse{Off: true}, nil
@@ -231,7 +249,7 @@ func (c *Collector) Read(ctx context.Context, req *loghistorypb.ReadRequest) (*l
 	return c.history.store.Read(ctx, req)
 }
 
-// Mark takes in which lines another node has taken for its drains.
+// Mark records which lines another node has taken for its drains.
 func (c *Collector) Mark(_ context.Context, marks *loghistorypb.Marks) (*loghistorypb.MarkResponse, error) {
 	if c.drains != nil {
 		c.drains.Mark(marks)

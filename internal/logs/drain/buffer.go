@@ -16,10 +16,12 @@ import (
 )
 
 const (
-	fileSize = 1 << 20 // bytes after which the next file is begun, or a small part of the limit
-	// keepFree is how many bytes of the disk a buffer leaves to the cluster. With fewer it has two files.
+	// fileSize is the size in bytes at which the next file is begun, unless an eighth of the limit is less.
+	fileSize = 1 << 20
+	// keepFree is how many bytes of the disk a buffer leaves to the cluster. On a disk with less free space, a
+	// buffer shrinks to two files.
 	keepFree = 1 << 30
-	// A batch ends with the block that reaches so many lines or bytes of text. Loki takes bursts of 6 MB.
+	// A batch ends with the block that reaches this many lines, or bytes of text. Loki takes bursts of 6 MB.
 	batchLines = 2000
 	batchBytes = 512 << 10
 )
@@ -36,15 +38,15 @@ type buffer struct {
 
 	mu     sync.Mutex
 	files  []*bufferFile // oldest first
-	offset int64         // in the first, of what is not sent
-	tail   *bufferFile   // that is appended to; nil: none
+	offset int64         // where the unsent lines begin in the first file
+	tail   *bufferFile   // the file that is appended to; nil: none
 	number uint64        // of the newest file that there ever was
 }
 
 type bufferFile struct {
 	number uint64
 	size   int64
-	lines  uint64 // that are not sent
+	lines  uint64 // how many lines of the file are not sent yet
 }
 
 func (b *buffer) path(f *bufferFile) string {
@@ -66,9 +68,9 @@ func (b *buffer) load() error {
 	}
 	entries, err := os.ReadDir(b.dir)
 	for _, entry := range entries {
-		number, invalid := strconv.ParseUint(entry.Name(), 10, 64)
-		info, gone := entry.Info()
-		if invalid != nil || gone != nil {
+		number, nameErr := strconv.ParseUint(entry.Name(), 10, 64)
+		info, statErr := entry.Info()
+		if nameErr != nil || statErr != nil {
 			continue
 		}
 		f := &bufferFile{number: number, size: info.Size()}
@@ -77,10 +79,14 @@ func (b *buffer) load() error {
 			from, b.offset = offset, offset
 		}
 		if file, err := os.Open(b.path(f)); err == nil {
-			block.Walk(file, from, f.size, func(h *loghistorypb.Header, _ int64) bool { f.lines += block.Lines(h); return true })
+			block.Walk(file, from, f.size, func(h *loghistorypb.Header, _ int64) bool {
+				f.lines += block.Lines(h)
+				return true
+			})
 			_ = file.Close() // it was only read
 		}
-		b.files, b.number = append(b.files, f), max(b.number, number)
+		b.files = append(b.files, f)
+		b.number = max(b.number, number)
 		b.waiting.Add(f.lines)
 	}
 	return err
@@ -107,7 +113,7 @@ func (b *buffer) put(blocks []*loghistorypb.Block) error {
 	}
 	for size > limit && len(b.files) > 2 {
 		size -= b.files[1].size
-		b.remove(1) // lines of the first may be on their way
+		b.remove(1) // not the first file, whose lines may be on their way
 	}
 	select {
 	case b.added <- struct{}{}:
@@ -136,9 +142,11 @@ func (b *buffer) append(blocks []*loghistorypb.Block) (err error) {
 		return err
 	}
 	if f != b.tail {
-		b.tail, b.files = f, append(b.files, f)
+		b.tail = f
+		b.files = append(b.files, f)
 	}
-	f.size, f.lines = f.size+int64(len(frames)), f.lines+block.Count(blocks)
+	f.size += int64(len(frames))
+	f.lines += block.Count(blocks)
 	b.waiting.Add(block.Count(blocks))
 	return nil
 }
@@ -146,10 +154,11 @@ func (b *buffer) append(blocks []*loghistorypb.Block) (err error) {
 // remove removes the i-th file. The lines in it that were not sent are lost.
 func (b *buffer) remove(i int) {
 	f := b.files[i]
-	_ = os.Remove(b.path(f)) // else the next run finds it
+	_ = os.Remove(b.path(f)) // if this fails, the next run finds the file
 	b.lost.Add(f.lines)
 	b.waiting.Add(-f.lines)
-	if b.files = slices.Delete(b.files, i, i+1); i == 0 {
+	b.files = slices.Delete(b.files, i, i+1)
+	if i == 0 {
 		b.offset = 0
 	}
 	if f == b.tail {
@@ -161,11 +170,11 @@ func (b *buffer) remove(i int) {
 type batch struct {
 	lines   []record
 	damaged uint64 // lines between them that cannot be read
-	end     int64  // offset
-	more    bool   // others wait
+	end     int64  // offset in the file after the last line
+	more    bool   // more lines wait after these
 }
 
-// next returns the oldest lines, again until done is called; nil if there are none.
+// next returns the oldest lines, or nil if there are none. It returns the same lines until done is called.
 func (b *buffer) next(scanner *block.Scanner) (*batch, error) {
 	b.mu.Lock()
 	for len(b.files) > 0 && b.files[0] != b.tail && b.offset >= b.files[0].size {
@@ -175,9 +184,11 @@ func (b *buffer) next(scanner *block.Scanner) (*batch, error) {
 		b.mu.Unlock()
 		return nil, nil
 	}
-	f, from, others := *b.files[0], b.offset, len(b.files) > 1
+	f := *b.files[0]
+	from := b.offset
+	hasMoreFiles := len(b.files) > 1
 	b.mu.Unlock()
-	out := &batch{end: f.size, more: others}
+	out := &batch{end: f.size, more: hasMoreFiles}
 	file, err := os.Open(b.path(&f))
 	if errors.Is(err, os.ErrNotExist) {
 		return out, nil
@@ -191,34 +202,45 @@ func (b *buffer) next(scanner *block.Scanner) (*batch, error) {
 			out.damaged += block.Lines(h)
 			return true
 		}
-		for size += len(scanner.Texts()); scanner.Next(); {
+		size += len(scanner.Texts())
+		for scanner.Next() {
 			if scanner.Seq-h.GetFirst() >= h.GetSkip() {
-				out.lines = append(out.lines, record{h.GetSequence(), scanner.Line(), strings.ToValidUTF8(string(scanner.Text), "\uFFFD")})
+				out.lines = append(out.lines, record{
+					sequence: h.GetSequence(),
+					line:     scanner.Line(),
+					text:     strings.ToValidUTF8(string(scanner.Text), "\uFFFD"),
+				})
 			}
 		}
 		if size < batchBytes && len(out.lines) < batchLines {
 			return true
 		}
-		out.end, out.more = offset+int64(h.GetSize()), true
+		out.end = offset + int64(h.GetSize())
+		out.more = true
 		return false
 	})
 	return out, nil
 }
 
-// done takes the lines of a batch out, of which so many are lost.
+// done removes the lines of a batch from the buffer. lost is how many of them the target has rejected.
 func (b *buffer) done(sent *batch, lost uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f := b.files[0]
 	lines := min(uint64(len(sent.lines))+sent.damaged, f.lines)
-	b.offset, f.lines = sent.end, f.lines-lines
-	if b.offset >= f.size { // those after a damaged frame
-		lost, lines, f.lines = lost+f.lines, lines+f.lines, 0
+	b.offset = sent.end
+	f.lines -= lines
+	if b.offset >= f.size {
+		// Lines that are left at the end of the file came after a damaged frame, and cannot be read.
+		lost += f.lines
+		lines += f.lines
+		f.lines = 0
 	}
 	b.lost.Add(lost + sent.damaged)
 	b.waiting.Add(-lines)
 	if file, err := os.OpenFile(b.positionPath(), os.O_WRONLY|os.O_CREATE, 0o600); err == nil {
-		_, _ = fmt.Fprintf(file, "%19d %19d\n", f.number, b.offset) // else the next run sends lines again
+		// If the position is not saved, the next run only sends some lines again.
+		_, _ = fmt.Fprintf(file, "%19d %19d\n", f.number, b.offset)
 		_ = file.Close()
 	}
 }

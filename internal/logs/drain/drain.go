@@ -31,15 +31,16 @@ type drain struct {
 
 	mu                sync.Mutex
 	sendErr, writeErr error
-	began             time.Time // the current attempt; zero: there is none
-	logged            time.Time // the last problem
+	began             time.Time // when the current attempt began; zero: there is none
+	logged            time.Time // when a problem was last logged
 }
 
 // run sends until ctx ends.
 func (d *drain) run(ctx context.Context, cfg Config) {
 	sender := d.target.newSender(cfg.NodeName)
 	defer sender.close()
-	scanner, retry := &block.Scanner{Codec: cfg.Codec}, backoff.New(batchPause, maxPause)
+	scanner := &block.Scanner{Codec: cfg.Codec}
+	retry := backoff.New(batchPause, maxPause)
 	for ctx.Err() == nil {
 		next, err := d.buffer.next(scanner)
 		if next != nil {
@@ -97,16 +98,23 @@ func (d *drain) setBegan(t time.Time) {
 func (d *drain) report(last *error, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if *last = err; err != nil && time.Since(d.logged) > time.Minute {
+	*last = err
+	if err != nil && time.Since(d.logged) > time.Minute {
 		d.logged = time.Now()
-		d.logger.Warn("a log drain fails", "drain", d.target.kind, "waiting", d.buffer.waiting.Load(), "lost", d.buffer.lost.Load(), "error", err)
+		d.logger.Warn("a log drain fails", "drain", d.target.kind,
+			"waiting", d.buffer.waiting.Load(), "lost", d.buffer.lost.Load(), "error", err)
 	}
 }
 
 func (d *drain) status() *clusterpb.LogDrainStatus {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	status := &clusterpb.LogDrainStatus{Name: d.target.kind, WaitingLines: d.buffer.waiting.Load(), SentLines: d.sent.Load(), LostLines: d.buffer.lost.Load()}
+	status := &clusterpb.LogDrainStatus{
+		Name:         d.target.kind,
+		WaitingLines: d.buffer.waiting.Load(),
+		SentLines:    d.sent.Load(),
+		LostLines:    d.buffer.lost.Load(),
+	}
 	if err := cmp.Or(d.writeErr, d.sendErr); err != nil {
 		status.Error = err.Error()
 	} else if took := time.Since(d.began); !d.began.IsZero() && took > slowAfter {

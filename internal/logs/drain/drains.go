@@ -30,7 +30,7 @@ const (
 	shareEvery   = 250 * time.Millisecond
 	shareTimeout = 2 * time.Second
 	saveEvery    = time.Second
-	keepMarks    = time.Hour // of instances that the state does not have
+	keepMarks    = time.Hour // how long a mark is kept whose instance the state no longer has
 )
 
 // Config holds the settings of a node's drains.
@@ -49,7 +49,7 @@ type Config struct {
 	Hold time.Duration // how long the first lines of an instance wait for the marks of other nodes; 2 s
 }
 
-// Drains are those of one node.
+// Drains are the log drains of one node.
 type Drains struct {
 	cfg    Config
 	drains []*drain
@@ -60,25 +60,37 @@ type Drains struct {
 	peers map[string]*peer // by node and boot ID
 }
 
-// peer is what another node knows of this one's marks.
+// peer records which of this node's marks another node has received.
 type peer struct {
-	mu      sync.Mutex // held while it is told
+	mu      sync.Mutex // held while marks are sent to the node
 	version uint64
 }
 
-// Open returns the drains with the lines that they have not sent before, and removes the buffers of others. Without
-// targets it returns nil. The drains work even with an error, as far as the disk does.
+// Open returns the drains of the targets, with the lines that earlier runs have not sent. It removes the buffers of
+// drains that are no longer configured. Without targets it returns nil. The drains work even with an error, as far
+// as the disk does.
 func Open(cfg Config) (_ *Drains, err error) {
 	if len(cfg.Targets) == 0 {
 		return nil, os.RemoveAll(cfg.Dir)
 	}
 	d := &Drains{cfg: cfg, queue: block.NewQueue()}
-	d.marks = &marks{hold: cmp.Or(cfg.Hold, 2*time.Second), pass: d.enqueue, byID: map[string]*mark{}, held: map[string]*heldBlocks{}}
+	d.marks = &marks{
+		hold: cmp.Or(cfg.Hold, 2*time.Second),
+		pass: d.enqueue,
+		byID: map[string]*mark{},
+		held: map[string]*heldBlocks{},
+	}
 	d.marks.load(d.marksPath())
 	for _, kind := range []string{Loki, OTLP, Syslog} {
-		b := &buffer{dir: filepath.Join(cfg.Dir, kind), limit: cfg.Buffer, free: cfg.Free, added: make(chan struct{}, 1)}
+		b := &buffer{
+			dir:   filepath.Join(cfg.Dir, kind),
+			limit: cfg.Buffer,
+			free:  cfg.Free,
+			added: make(chan struct{}, 1),
+		}
 		if i := slices.IndexFunc(cfg.Targets, func(t *Target) bool { return t.kind == kind }); i >= 0 {
-			d.drains, err = append(d.drains, &drain{target: cfg.Targets[i], buffer: b, logger: cfg.Logger}), errors.Join(err, b.load())
+			d.drains = append(d.drains, &drain{target: cfg.Targets[i], buffer: b, logger: cfg.Logger})
+			err = errors.Join(err, b.load())
 		} else {
 			err = errors.Join(err, os.RemoveAll(b.dir))
 		}
@@ -95,12 +107,12 @@ func (d *Drains) enqueue(blocks []*loghistorypb.Block) { d.Lost(d.queue.Put(bloc
 
 // Lost counts lines that were dropped before they reached the buffers.
 func (d *Drains) Lost(lines uint64) {
-	for _, one := range d.drains {
-		one.buffer.lost.Add(lines)
+	for _, logDrain := range d.drains {
+		logDrain.buffer.lost.Add(lines)
 	}
 }
 
-// Mark takes in which lines another node has taken for its drains.
+// Mark records which lines another node has taken for its drains.
 func (d *Drains) Mark(marks *loghistorypb.Marks) { d.marks.merge(marks) }
 
 // Run sends lines until ctx ends. Those that were added before then stay in the buffers.
@@ -108,11 +120,20 @@ func (d *Drains) Run(ctx context.Context) error {
 	writing, stopWriting := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopWriting()
 	group := task.NewGroup(ctx)
-	for _, one := range d.drains {
-		group.Go(one.target.kind, func(ctx context.Context) error { one.run(ctx, d.cfg); return nil })
+	for _, logDrain := range d.drains {
+		group.Go(logDrain.target.kind, func(ctx context.Context) error {
+			logDrain.run(ctx, d.cfg)
+			return nil
+		})
 	}
-	group.Go("buffers", func(context.Context) error { d.queue.Run(writing, d.write); return nil })
-	group.Go("saved marks", func(ctx context.Context) error { d.saveMarks(ctx); return nil })
+	group.Go("buffers", func(context.Context) error {
+		d.queue.Run(writing, d.write)
+		return nil
+	})
+	group.Go("saved marks", func(ctx context.Context) error {
+		d.saveMarks(ctx)
+		return nil
+	})
 	group.Go("shared marks", func(ctx context.Context) error {
 		defer stopWriting()
 		defer d.marks.release(true)
@@ -125,12 +146,15 @@ func (d *Drains) Run(ctx context.Context) error {
 }
 
 func (d *Drains) write(blocks []*loghistorypb.Block) {
-	for _, one := range d.drains {
-		err := one.buffer.put(slices.DeleteFunc(slices.Clone(blocks), func(b *loghistorypb.Block) bool { return !one.target.wants(b.GetHeader().GetSequence()) }))
+	for _, logDrain := range d.drains {
+		wanted := slices.DeleteFunc(slices.Clone(blocks), func(b *loghistorypb.Block) bool {
+			return !logDrain.target.wants(b.GetHeader().GetSequence())
+		})
+		err := logDrain.buffer.put(wanted)
 		if err != nil {
 			err = fmt.Errorf("write to the buffer: %w", err)
 		}
-		one.report(&one.writeErr, err)
+		logDrain.report(&logDrain.writeErr, err)
 	}
 }
 
@@ -141,7 +165,8 @@ func (d *Drains) saveMarks(ctx context.Context) {
 		select {
 		case now := <-ticker.C:
 			before := saved
-			if saved = d.marks.save(d.marksPath(), saved); saved != before {
+			saved = d.marks.save(d.marksPath(), saved)
+			if saved != before {
 				d.marks.forget(now.Add(-keepMarks), d.cfg.Exists)
 			}
 		case <-ctx.Done():
@@ -150,10 +175,10 @@ func (d *Drains) saveMarks(ctx context.Context) {
 	}
 }
 
-// shareMarks tells the other nodes of new marks until ctx ends. One that does not answer delays no other.
+// shareMarks sends new marks to the other nodes until ctx ends. A node that does not answer delays no other.
 func (d *Drains) shareMarks(ctx context.Context) {
-	var telling task.WaitGroup
-	defer telling.Wait()
+	var calls task.WaitGroup
+	defer calls.Wait()
 	ticker := time.NewTicker(shareEvery)
 	defer ticker.Stop()
 	for {
@@ -165,13 +190,16 @@ func (d *Drains) shareMarks(ctx context.Context) {
 		d.marks.release(false)
 		for id, p := range d.currentPeers() {
 			if p.mu.TryLock() {
-				telling.Go(func() { defer p.mu.Unlock(); d.tell(ctx, id, p) })
+				calls.Go(func() {
+					defer p.mu.Unlock()
+					d.sendMarks(ctx, id, p)
+				})
 			}
 		}
 	}
 }
 
-// currentPeers returns the other nodes by ID. One that has restarted knows nothing.
+// currentPeers returns the other nodes by ID. A node that has restarted counts as having received no marks.
 func (d *Drains) currentPeers() map[string]*peer {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -185,8 +213,8 @@ func (d *Drains) currentPeers() map[string]*peer {
 	return byID
 }
 
-// tell sends a node the marks that it lacks. The caller holds p.mu.
-func (d *Drains) tell(ctx context.Context, nodeID string, p *peer) {
+// sendMarks sends a node the marks that it lacks. The caller holds p.mu.
+func (d *Drains) sendMarks(ctx context.Context, nodeID string, p *peer) {
 	changed, version := d.marks.since(p.version, p.version == 0)
 	if len(changed.GetLast()) > 0 {
 		conn, err := d.cfg.Peer(nodeID)
@@ -195,7 +223,8 @@ func (d *Drains) tell(ctx context.Context, nodeID string, p *peer) {
 		}
 		ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 		defer cancel()
-		if _, err := loghistorypb.NewLogHistoryClient(conn).Mark(ctx, changed); err != nil && !errs.Is(errs.FromStatus(err), errs.Unimplemented) {
+		_, err = loghistorypb.NewLogHistoryClient(conn).Mark(ctx, changed)
+		if err != nil && !errs.Is(errs.FromStatus(err), errs.Unimplemented) {
 			return
 		}
 	}
@@ -205,10 +234,10 @@ func (d *Drains) tell(ctx context.Context, nodeID string, p *peer) {
 // Flush returns when the other nodes have the marks, and the drains that work have sent all lines, or when ctx ends.
 func (d *Drains) Flush(ctx context.Context) {
 	d.marks.release(true)
-	var telling task.WaitGroup
-	defer telling.Wait()
+	var calls task.WaitGroup
+	defer calls.Wait()
 	for id := range d.currentPeers() {
-		telling.Go(func() { d.tell(ctx, id, &peer{}) })
+		calls.Go(func() { d.sendMarks(ctx, id, &peer{}) })
 	}
 	d.queue.Wait(ctx)
 	sending := func(s *clusterpb.LogDrainStatus) bool { return s.GetWaitingLines() > 0 && s.GetError() == "" }
@@ -223,8 +252,8 @@ func (d *Drains) Flush(ctx context.Context) {
 
 // Status describes each drain.
 func (d *Drains) Status() (list []*clusterpb.LogDrainStatus) {
-	for _, one := range d.drains {
-		list = append(list, one.status())
+	for _, logDrain := range d.drains {
+		list = append(list, logDrain.status())
 	}
 	return list
 }

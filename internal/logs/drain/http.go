@@ -31,13 +31,15 @@ type format interface {
 	encode(lines []record) (body []byte, contentType string)
 	// rejected reads the answer to a request that has succeeded.
 	rejected(answer []byte) (lines int, reason string)
-	// failure reads the answer to a request that has failed. After a final one, the same lines would fail again.
+	// failure reads the answer to a request that has failed. If the failure is final, the same lines would fail
+	// again.
 	failure(status int, answer []byte) (reason string, final bool)
 }
 
 // blamesContent reports whether an HTTP status says that something is wrong with the content of the request.
 func blamesContent(status int) bool {
-	return status == http.StatusBadRequest || status == http.StatusRequestEntityTooLarge || status == http.StatusUnprocessableEntity
+	return status == http.StatusBadRequest || status == http.StatusRequestEntityTooLarge ||
+		status == http.StatusUnprocessableEntity
 }
 
 // httpSender posts lines.
@@ -49,14 +51,21 @@ type httpSender struct {
 	gzip   *gzip.Writer
 }
 
-// newHTTPSender posts to the target's URL, with the path appended unless that ends with it.
+// newHTTPSender returns a sender that posts to the target's URL. It appends path unless the URL already ends with
+// it.
 func newHTTPSender(t *Target, path string, f format) *httpSender {
 	u := t.url
 	if !strings.HasSuffix(strings.TrimSuffix(u.Path, "/"), path) {
 		u = u.JoinPath(path)
 	}
 	packer, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
-	return &httpSender{target: t, url: u.String(), format: f, gzip: packer, client: outbound.Client(outbound.LinkLocal.Transport(t.tls), requestTimeout)}
+	return &httpSender{
+		target: t,
+		url:    u.String(),
+		format: f,
+		gzip:   packer,
+		client: outbound.Client(outbound.LinkLocal.Transport(t.tls), requestTimeout),
+	}
 }
 
 func (s *httpSender) close() { s.client.CloseIdleConnections() }
@@ -69,8 +78,8 @@ type throttled struct {
 
 func (s *httpSender) send(ctx context.Context, lines []record) (rejected int, err error) {
 	response, err := s.post(ctx, lines)
-	if withURL := (*url.Error)(nil); errors.As(err, &withURL) {
-		err = withURL.Err // its user and path may be secret
+	if withURL, ok := errors.AsType[*url.Error](err); ok {
+		err = withURL.Err // the user and the path in the URL may be secret
 	}
 	if err != nil {
 		return 0, err
@@ -84,11 +93,13 @@ func (s *httpSender) send(ctx context.Context, lines []record) (rejected int, er
 		return 0, nil
 	}
 	reason, final := s.format.failure(response.StatusCode, answer)
-	err = errors.New(strings.TrimSuffix(fmt.Sprintf("the target answers %d %s: %s", response.StatusCode, http.StatusText(response.StatusCode), s.printable(reason)), ": "))
+	message := fmt.Sprintf("the target answers %d %s: %s",
+		response.StatusCode, http.StatusText(response.StatusCode), s.printable(reason))
+	err = errors.New(strings.TrimSuffix(message, ": "))
 	if final {
-		return len(lines), err // they would hold up all others
+		return len(lines), err // sending these lines again would hold up all later lines
 	}
-	if seconds, invalid := strconv.ParseUint(response.Header.Get("Retry-After"), 10, 31); invalid == nil {
+	if seconds, parseErr := strconv.ParseUint(response.Header.Get("Retry-After"), 10, 31); parseErr == nil {
 		return 0, throttled{err, min(time.Duration(seconds)*time.Second, maxRetryAfter)}
 	}
 	return 0, err

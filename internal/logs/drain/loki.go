@@ -16,7 +16,8 @@ type lokiStream struct {
 
 func (f lokiFormat) encode(lines []record) ([]byte, string) {
 	var streams []lokiStream
-	for _, group := range grouped(lines, func(r record) [2]string { return [2]string{r.sequence.GetId(), r.source()} }) {
+	streamKey := func(r record) [2]string { return [2]string{r.sequence.GetId(), r.source()} }
+	for _, group := range grouped(lines, streamKey) {
 		stream := lokiStream{Labels: map[string]string{"source": group[0].source()}}
 		for _, l := range labels(group[0].sequence, f.node) {
 			stream.Labels[l.name] = l.value

@@ -14,9 +14,10 @@ import (
 // maxHeld bounds the blocks that wait for marks, in bytes.
 const maxHeld = 16 << 20
 
-// marks keep a line from being sent twice when its instance connects to another node, or to one that has
-// restarted: it then repeats the lines that it still has. Nodes tell each other up to which line they have taken
-// those of each instance, and the lines of an instance that is new to a node wait a moment for that.
+// marks keep a line from being sent twice. An instance repeats the lines that it still has whenever it connects to
+// another node, or to a node that has restarted. So each node records a mark for each instance: the last line that
+// any node has taken for its drains. Nodes send each other their marks, and the lines of an instance that is new to
+// a node are held for a moment, until the marks of the other nodes have arrived.
 type marks struct {
 	hold time.Duration
 	pass func([]*loghistorypb.Block) // must not block
@@ -25,12 +26,12 @@ type marks struct {
 	byID    map[string]*mark
 	version uint64 // counts changes
 	held    map[string]*heldBlocks
-	size    int // of held
+	size    int // bytes of the held blocks
 }
 
 type mark struct {
-	last    uint64 // seq
-	own     bool   // this node has taken that line, since it started
+	last    uint64 // seq of the last line that a node has taken
+	own     bool   // this node has taken the last line itself, since it started
 	version uint64
 	changed time.Time
 }
@@ -40,7 +41,7 @@ type heldBlocks struct {
 	blocks []*loghistorypb.Block
 }
 
-// add passes on the lines that no node has taken, now or with release.
+// add passes on the lines that no node has taken. It holds the lines of an instance that is new here until release.
 func (m *marks) add(blocks []*loghistorypb.Block) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -52,6 +53,7 @@ func (m *marks) add(blocks []*loghistorypb.Block) {
 		case isRequests(b.GetHeader().GetSequence()):
 			taken = append(taken, b)
 		case known != nil && b.GetHeader().GetLast() <= known.last:
+			// A node has already taken all lines of the block.
 		case known != nil && known.own && held == nil:
 			taken = m.take(taken, b)
 		default:
@@ -59,7 +61,9 @@ func (m *marks) add(blocks []*loghistorypb.Block) {
 				held = &heldBlocks{until: time.Now().Add(m.hold)}
 				m.held[id] = held
 			}
-			if held.blocks, m.size = append(held.blocks, b), m.size+block.Cost(b); m.size > maxHeld {
+			held.blocks = append(held.blocks, b)
+			m.size += block.Cost(b)
+			if m.size > maxHeld {
 				taken = m.takeHeld(taken, id)
 			}
 		}
@@ -84,20 +88,22 @@ func (m *marks) release(all bool) {
 
 func (m *marks) takeHeld(taken []*loghistorypb.Block, id string) []*loghistorypb.Block {
 	for _, b := range m.held[id].blocks {
-		taken, m.size = m.take(taken, b), m.size-block.Cost(b)
+		taken = m.take(taken, b)
+		m.size -= block.Cost(b)
 	}
 	delete(m.held, id)
 	return taken
 }
 
-// take appends a block without the lines up to the mark, and moves that to its end.
+// take appends a block to taken, without the lines up to the mark, and moves the mark to the end of the block.
 func (m *marks) take(taken []*loghistorypb.Block, b *loghistorypb.Block) []*loghistorypb.Block {
 	h := b.GetHeader()
-	switch before := m.raise(h.GetSequence().GetId(), h.GetLast(), true); {
+	before := m.raise(h.GetSequence().GetId(), h.GetLast(), true)
+	switch {
 	case before >= h.GetLast():
 		return taken
 	case before >= h.GetFirst():
-		h = proto.CloneOf(h) // the history has it too
+		h = proto.CloneOf(h) // the history shares the header
 		h.Skip = before - h.GetFirst() + 1
 	}
 	return append(taken, &loghistorypb.Block{Header: h, Data: b.GetData()})
@@ -110,7 +116,7 @@ func (m *marks) raise(id string, last uint64, own bool) (before uint64) {
 	}
 	if last > before {
 		m.version++
-		m.byID[id] = &mark{last, own, m.version, time.Now()}
+		m.byID[id] = &mark{last: last, own: own, version: m.version, changed: time.Now()}
 	}
 	return before
 }
@@ -124,7 +130,8 @@ func (m *marks) merge(other *loghistorypb.Marks) {
 	}
 }
 
-// since returns the marks that have changed after a version, only its own or all, and the current version.
+// since returns the marks that have changed after a version, and the current version. Unless all is set, it returns
+// only the marks that this node has moved itself.
 func (m *marks) since(version uint64, all bool) (*loghistorypb.Marks, uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -151,8 +158,8 @@ func (m *marks) forget(before time.Time, exists func(instanceID string) bool) {
 	}
 }
 
-// save writes the marks to a file unless they are still those of a version, and returns the version in the file.
-// It does not wait for the disk: without the file, lines are only sent twice.
+// save writes the marks to a file unless they have not changed since version, and returns the version that the file
+// has. It does not wait for the disk: if the file is lost, lines are only sent twice.
 func (m *marks) save(path string, version uint64) uint64 {
 	if changed, _ := m.since(version, true); changed == nil {
 		return version

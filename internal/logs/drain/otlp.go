@@ -14,7 +14,7 @@ import (
 // keeps that project's modules out of the program.
 type otlpFormat struct{ node string }
 
-// Numbers of fields, after their messages.
+// The numbers of protobuf fields. Each name begins with the message that has the field.
 const (
 	requestResourceLogs    = 1
 	resourceLogsResource   = 1
@@ -36,17 +36,19 @@ const (
 )
 
 func (f otlpFormat) encode(lines []record) (body []byte, contentType string) {
-	var one []byte
+	var encoded []byte
 	for _, group := range grouped(lines, func(r record) string { return r.sequence.GetId() }) {
 		var resource, records []byte
 		for _, l := range f.resourceLabels(group[0].sequence) {
 			resource = appendAttribute(resource, resourceAttributes, otlpName(l.name), stringValue(l.value))
 		}
 		for _, r := range group {
-			one = appendRecord(one[:0], r)
-			records = appendBytes(records, scopeLogsRecords, one)
+			encoded = appendRecord(encoded[:0], r)
+			records = appendBytes(records, scopeLogsRecords, encoded)
 		}
-		body = appendBytes(body, requestResourceLogs, appendBytes(appendBytes(nil, resourceLogsResource, resource), resourceLogsScopeLogs, records))
+		resourceLogs := appendBytes(nil, resourceLogsResource, resource)
+		resourceLogs = appendBytes(resourceLogs, resourceLogsScopeLogs, records)
+		body = appendBytes(body, requestResourceLogs, resourceLogs)
 	}
 	return body, "application/x-protobuf"
 }
@@ -119,7 +121,7 @@ func (otlpFormat) rejected(answer []byte) (int, string) {
 }
 
 // failure takes status 500 as final. The protocol forbids retrying it, and a collector answers with it when its
-// pipeline has refused the lines for good. The answer should be a google.rpc.Status, but that of a proxy is text.
+// pipeline has refused the lines for good. The answer should be a google.rpc.Status, but a proxy answers in text.
 func (otlpFormat) failure(status int, answer []byte) (reason string, final bool) {
 	reason, _ = protowire.ConsumeString(fieldValue(answer, statusMessage, protowire.BytesType))
 	return cmp.Or(reason, string(answer)), status == http.StatusInternalServerError || blamesContent(status)

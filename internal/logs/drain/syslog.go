@@ -39,11 +39,11 @@ type syslogSender struct {
 
 	conn   net.Conn
 	closed chan struct{} // when the connection has ended
-	cause  error         // why; read it after closed
+	cause  error         // why the connection has ended; valid once closed is closed
 }
 
-// send has no timeout: a target that takes nothing for a while then gets each line once. The system ends a
-// connection to a machine that is gone.
+// send has no timeout, so that a target that takes nothing for a while still gets each line only once. The kernel
+// ends a connection to a machine that is gone.
 func (s *syslogSender) send(ctx context.Context, lines []record) (int, error) {
 	select {
 	case <-s.closed:
@@ -69,17 +69,21 @@ func (s *syslogSender) send(ctx context.Context, lines []record) (int, error) {
 }
 
 func (s *syslogSender) connect(ctx context.Context) error {
-	u, dialer := s.target.url, &net.Dialer{Timeout: dialTimeout}
+	u := s.target.url
+	dialer := &net.Dialer{Timeout: dialTimeout}
 	dial, port := dialer.DialContext, "514"
 	if u.Scheme == "tls" {
-		dial, port = (&tls.Dialer{NetDialer: dialer, Config: s.target.tls}).DialContext, "6514"
+		secure := &tls.Dialer{NetDialer: dialer, Config: s.target.tls}
+		dial, port = secure.DialContext, "6514"
 	}
 	conn, err := dial(ctx, "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port)))
 	if err != nil {
 		return err
 	}
-	s.conn, s.closed = conn, make(chan struct{})
-	go func() { // a write to a connection that the target has closed would succeed once
+	s.conn = conn
+	s.closed = make(chan struct{})
+	// Reading notices when the target closes the connection. The first write after that would still succeed.
+	go func() {
 		defer close(s.closed)
 		_, s.cause = io.Copy(io.Discard, conn)
 	}()
@@ -110,7 +114,8 @@ func (s *syslogSender) appendFrames(b []byte, r record) []byte {
 		}
 		header = s.header(r, true)
 		n := fittingLength(text, s.target.syslogSize-len(header))
-		b, text = appendFrame(b, header, text[:n]), text[n:]
+		b = appendFrame(b, header, text[:n])
+		text = text[n:]
 	}
 }
 
@@ -139,12 +144,16 @@ func fittingLength(text string, room int) int {
 // header returns what comes before the text of a message, with the project as the host, the instance as the process,
 // and the source as the ID.
 func (s *syslogSender) header(r record, partial bool) []byte {
-	ref, process := r.sequence.GetApp(), r.sequence.GetId()
+	ref := r.sequence.GetApp()
+	process := r.sequence.GetId()
 	if isRequests(r.sequence) {
 		process = r.line.GetRequest().GetInstanceId()
 	}
-	b := time.Unix(0, r.line.GetTime()).UTC().AppendFormat(fmt.Appendf(nil, "<%d>1 ", priority), "2006-01-02T15:04:05.000000Z")
-	b = fmt.Appendf(b, " %s %s %s %s [%s", headerField(ref.GetProject(), 255), headerField(ref.GetApp(), 48), headerField(process, 128), r.source(), structuredID)
+	b := fmt.Appendf(nil, "<%d>1 ", priority)
+	b = time.Unix(0, r.line.GetTime()).UTC().AppendFormat(b, "2006-01-02T15:04:05.000000Z")
+	b = fmt.Appendf(b, " %s %s %s %s [%s",
+		headerField(ref.GetProject(), 255), headerField(ref.GetApp(), 48), headerField(process, 128),
+		r.source(), structuredID)
 	list := labels(r.sequence, s.node)
 	if partial {
 		list = append(list, label{"partial", "true"})

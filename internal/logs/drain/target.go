@@ -26,7 +26,7 @@ const (
 	Syslog = "syslog"
 )
 
-// Target is where a drain sends lines, and which.
+// Target says where a drain sends lines, and which lines it sends.
 type Target struct {
 	kind     string
 	url      *url.URL // without the options
@@ -47,9 +47,16 @@ func Parse(kind, text string) (*Target, error) {
 	}
 	u, err := url.Parse(text)
 	if err != nil || !slices.Contains(schemes, u.Scheme) || u.Hostname() == "" || u.Fragment != "" {
-		return nil, fmt.Errorf("use a URL with %s, such as %s, and percent-encode special characters", strings.Join(schemes, " or "), example)
+		return nil, fmt.Errorf("use a URL with %s, such as %s, and percent-encode special characters",
+			strings.Join(schemes, " or "), example)
 	}
-	t := &Target{kind: kind, url: u, header: http.Header{}, tls: &tls.Config{MinVersion: tls.VersionTLS12}, syslogSize: defaultSyslogSize}
+	t := &Target{
+		kind:       kind,
+		url:        u,
+		header:     http.Header{},
+		tls:        &tls.Config{MinVersion: tls.VersionTLS12},
+		syslogSize: defaultSyslogSize,
+	}
 	files := map[string]string{}
 	for option := range strings.FieldsFuncSeq(u.RawQuery, func(r rune) bool { return r == '&' }) {
 		name, value, _ := strings.Cut(option, "=")
@@ -77,7 +84,8 @@ func (t *Target) setOption(name, value string, files map[string]string) error {
 	case "project":
 		t.projects = append(t.projects, value)
 	case "source":
-		if t.source = value; value != "app" && value != "edge" {
+		t.source = value
+		if value != "app" && value != "edge" {
 			return errors.New("the option source must be app or edge")
 		}
 	case "header":
@@ -107,14 +115,16 @@ func (t *Target) loadFiles(files map[string]string) error {
 		if err != nil {
 			return fmt.Errorf("the option ca: %w", err)
 		}
-		if t.tls.RootCAs = x509.NewCertPool(); !t.tls.RootCAs.AppendCertsFromPEM(pem) {
+		t.tls.RootCAs = x509.NewCertPool()
+		if !t.tls.RootCAs.AppendCertsFromPEM(pem) {
 			return fmt.Errorf("the option ca: %s has no certificate in PEM", path)
 		}
 	}
 	if files["cert"] == "" && files["key"] == "" {
 		return nil
 	}
-	load := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { // each time, since it is renewed
+	// The certificate is loaded for each connection, because it may have been renewed.
+	load := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		pair, err := tls.LoadX509KeyPair(files["cert"], files["key"])
 		return &pair, err
 	}
@@ -127,14 +137,15 @@ func (t *Target) loadFiles(files map[string]string) error {
 
 // wants reports whether the lines of a sequence go to the target.
 func (t *Target) wants(s *loghistorypb.Sequence) bool {
-	return (len(t.projects) == 0 || slices.Contains(t.projects, s.GetApp().GetProject())) &&
-		(t.source == "" || (t.source == "edge") == isRequests(s))
+	wantsProject := len(t.projects) == 0 || slices.Contains(t.projects, s.GetApp().GetProject())
+	wantsSource := t.source == "" || (t.source == "edge") == isRequests(s)
+	return wantsProject && wantsSource
 }
 
 // sender speaks the protocol of a target. It is for one goroutine.
 type sender interface {
-	// send returns how many of the lines the target has rejected for good, and why. After an error with none
-	// rejected, all are to be sent again.
+	// send returns how many of the lines the target has rejected for good, and why. If it returns an error and no
+	// rejected lines, all lines are to be sent again.
 	send(ctx context.Context, lines []record) (rejected int, err error)
 	close()
 }
@@ -193,7 +204,9 @@ func grouped[K comparable](lines []record, key func(record) K) (groups [][]recor
 	for _, r := range lines {
 		i, ok := index[key(r)]
 		if !ok {
-			i, index[key(r)], groups = len(groups), len(groups), append(groups, nil)
+			i = len(groups)
+			index[key(r)] = i
+			groups = append(groups, nil)
 		}
 		groups[i] = append(groups[i], r)
 	}

@@ -16,11 +16,13 @@ import (
 
 const (
 	copyTimeout = 2 * time.Second
-	// A node is not asked for so long after it has failed, or has said that it keeps no history.
+	// A node is not asked again for failedPause after it has failed, and for offPause after it has said that it
+	// keeps no history.
 	failedPause = time.Second
 	offPause    = time.Minute
-	// stay is how long copies go to a node before those that come before it get another chance.
-	stay = 5 * time.Minute
+	// targetLifetime is how long copies go to one node before the nodes that precede it in the order get another
+	// chance.
+	targetLifetime = 5 * time.Minute
 )
 
 // Copier gives blocks to one other node: the next by ID that takes them. It is for one goroutine.
@@ -59,25 +61,28 @@ func (c *Copier) Copy(ctx context.Context, blocks []*loghistorypb.Block) error {
 				r = refusal{fmt.Errorf("%s: %w", node.GetName(), err), time.Now().Add(failedPause)}
 			default:
 				if c.target != node.GetId() {
-					c.target, c.since = node.GetId(), time.Now()
+					c.target = node.GetId()
+					c.since = time.Now()
 				}
 				return nil
 			}
 		}
-		refusals[key], failure = r, cmp.Or(failure, r.err)
+		refusals[key] = r
+		failure = cmp.Or(failure, r.err)
 	}
 	switch {
 	case len(nodes) == 0:
 		return nil
 	case failure == nil:
-		return errs.New(errs.NotFound, "no other server keeps a history, so lines have no copy: set log_history on all servers")
+		return errs.New(errs.NotFound,
+			"no other server keeps a history, so lines have no copy: set log_history on all servers")
 	}
 	return errs.New(errs.Unavailable, "no other server takes a copy of new lines: %v", failure)
 }
 
 // candidates returns the other nodes in the order in which they are asked.
 func (c *Copier) candidates() []*clusterpb.Node {
-	if time.Since(c.since) > stay {
+	if time.Since(c.since) > targetLifetime {
 		c.target = ""
 	}
 	rank := func(n *clusterpb.Node) int {
@@ -103,5 +108,6 @@ func (c *Copier) send(ctx context.Context, nodeID string, blocks []*loghistorypb
 	defer cancel()
 	response, err := loghistorypb.NewLogHistoryClient(conn).Copy(ctx, &loghistorypb.CopyRequest{Blocks: blocks})
 	err = errs.FromStatus(err)
-	return response.GetOff() || errs.Is(err, errs.Unimplemented), err // by release 0.1
+	// A node of release 0.1 has no history, and answers Unimplemented.
+	return response.GetOff() || errs.Is(err, errs.Unimplemented), err
 }

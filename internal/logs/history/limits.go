@@ -21,8 +21,8 @@ const (
 	MinSize     = 16
 )
 
-// Limits are the settings of a history. What is not set is as at the last start, so that a start without
-// settings removes no lines.
+// Limits are the settings of a history. A limit that is not set keeps its value from the last start, so that a
+// start without settings removes no lines.
 type Limits struct {
 	Age  string `json:"age"`  // of lines, like "7d"; or Off, as at first
 	Size uint   `json:"size"` // MiB; DefaultSize at first
@@ -40,8 +40,8 @@ func (l Limits) Duration() (time.Duration, error) {
 	return age, nil
 }
 
-// Remember returns the limits that hold, and keeps them in the history's folder. It removes that if they are Off.
-// The limits are valid even with an error.
+// Remember returns the limits in effect, and saves them in dir, the history's folder. If the age is Off, it removes
+// the folder. The returned limits are valid even with an error.
 func (l Limits) Remember(dir string) (Limits, error) {
 	if l.Age == Off {
 		return l, os.RemoveAll(dir)
@@ -49,7 +49,7 @@ func (l Limits) Remember(dir string) (Limits, error) {
 	path := filepath.Join(dir, "limits.json")
 	var last Limits
 	if data, err := os.ReadFile(path); err == nil {
-		_ = json.Unmarshal(data, &last) // else as at first
+		_ = json.Unmarshal(data, &last) // if the file is damaged, the defaults apply
 	}
 	l = Limits{cmp.Or(l.Age, last.Age, Off), cmp.Or(l.Size, last.Size, DefaultSize)}
 	if l == last || l.Age == Off {

@@ -25,7 +25,8 @@ const (
 	attempts = 3
 )
 
-// read runs fn with one of the slots for reading, and again if it has missed a file. Its last attempt has to do without.
+// read runs fn while it holds one of the slots for reading, and runs it again if a file that it needed was gone. On
+// the last attempt, fn must skip such files.
 func (s *Store) read(ctx context.Context, fn func(last bool) error) (err error) {
 	select {
 	case s.reading <- struct{}{}:
@@ -34,7 +35,9 @@ func (s *Store) read(ctx context.Context, fn func(last bool) error) (err error) 
 		return context.Cause(ctx)
 	}
 	for attempt := 1; ; attempt++ {
-		if err = fn(attempt == attempts); !errors.Is(err, fs.ErrNotExist) || attempt == attempts {
+		last := attempt == attempts
+		err = fn(last)
+		if !errors.Is(err, fs.ErrNotExist) || last {
 			return err
 		}
 	}
@@ -55,7 +58,9 @@ func (s *Store) find(wanted func(folder) bool) (list []*segment) {
 }
 
 // List says which lines of an app or project the store has.
-func (s *Store) List(ctx context.Context, req *loghistorypb.ListRequest) (response *loghistorypb.ListResponse, err error) {
+func (s *Store) List(
+	ctx context.Context, req *loghistorypb.ListRequest,
+) (response *loghistorypb.ListResponse, err error) {
 	ref := req.GetApp()
 	wanted := func(f folder) bool {
 		return f.Project == Project{ref.GetProject(), req.GetProjectCreated()} &&
@@ -68,33 +73,42 @@ func (s *Store) List(ctx context.Context, req *loghistorypb.ListRequest) (respon
 	return response, err
 }
 
-func list(ctx context.Context, segments []*segment, req *loghistorypb.ListRequest, lastAttempt bool) (*loghistorypb.ListResponse, error) {
+func list(
+	ctx context.Context, segments []*segment, req *loghistorypb.ListRequest, lastAttempt bool,
+) (*loghistorypb.ListResponse, error) {
 	response := &loghistorypb.ListResponse{}
 	bySequence := map[string][]series{}
-	var recent []string // sequences with lines since the time, newest first
-	listed, blocks := map[string]bool{}, 0
-	for _, g := range segments {
-		if response.Incomplete = blocks > maxBlocks || len(recent) > maxSequences; response.GetIncomplete() {
+	var recent []string // IDs of the sequences with lines since the requested time, newest first
+	listed := map[string]bool{}
+	blocks := 0
+	isRecent := func(p place) bool { return p.maxTime >= req.GetSince() }
+	for _, seg := range segments {
+		if blocks > maxBlocks || len(recent) > maxSequences {
+			response.Incomplete = true
 			break
 		}
-		all, err := g.series("")
+		all, err := seg.series("")
 		if ctx.Err() != nil || errors.Is(err, fs.ErrNotExist) && !lastAttempt {
 			return nil, cmp.Or(context.Cause(ctx), err)
 		}
 		for _, s := range all {
 			blocks += len(s.places)
-			if id, of := s.sequence.GetId(), s.sequence.GetDeploymentId(); cmp.Or(req.GetDeploymentId(), of) == of {
-				bySequence[id] = append(bySequence[id], s)
-				if !listed[id] && slices.ContainsFunc(s.places, func(p place) bool { return p.maxTime >= req.GetSince() }) {
-					listed[id], recent = true, append(recent, id)
-				}
+			if wanted := req.GetDeploymentId(); wanted != "" && wanted != s.sequence.GetDeploymentId() {
+				continue
+			}
+			id := s.sequence.GetId()
+			bySequence[id] = append(bySequence[id], s)
+			if !listed[id] && slices.ContainsFunc(s.places, isRecent) {
+				listed[id] = true
+				recent = append(recent, id)
 			}
 		}
 	}
 	ranges := 0
 	for i, id := range recent {
 		e := extent(bySequence[id], req.GetSince())
-		if ranges += len(e.GetRanges()); ranges > maxRanges || i == maxSequences {
+		ranges += len(e.GetRanges())
+		if ranges > maxRanges || i == maxSequences {
 			response.Incomplete = true
 			break
 		}
@@ -146,13 +160,15 @@ func inOrder(list []series) (blocks []located) {
 // at least one unless it says that some are missing.
 func (s *Store) Read(ctx context.Context, req *loghistorypb.ReadRequest) (*loghistorypb.ReadResponse, error) {
 	r := &reader{
-		req: req, search: logs.NewSearch(req.GetText(), req.GetIgnoreCase()), scanner: block.Scanner{Codec: s.cfg.Codec},
-		out: &loghistorypb.ReadResponse{Through: req.GetAfter(), Unfinished: req.GetUnfinished()},
+		req:     req,
+		search:  logs.NewSearch(req.GetText(), req.GetIgnoreCase()),
+		scanner: block.Scanner{Codec: s.cfg.Codec},
+		out:     &loghistorypb.ReadResponse{Through: req.GetAfter(), Unfinished: req.GetUnfinished()},
 	}
-	of := folderOf(req.GetSequence())
+	wanted := folderOf(req.GetSequence())
 	err := s.read(ctx, func(last bool) error {
 		r.lastAttempt = last
-		blocks, err := r.next(s.find(func(f folder) bool { return f == of }))
+		blocks, err := r.next(s.find(func(f folder) bool { return f == wanted }))
 		if err != nil {
 			return err
 		}
@@ -170,14 +186,16 @@ type reader struct {
 	lastAttempt bool
 	file        *os.File // of the last block
 
-	size, scanned, loaded int
+	size    int // bytes of the selected lines
+	scanned int // bytes of text in the blocks that were loaded
+	loaded  int // blocks
 }
 
 // next returns the blocks with the lines that come next.
 func (r *reader) next(segments []*segment) ([]located, error) {
 	var list []series
-	for _, g := range segments {
-		found, err := g.series(r.req.GetSequence().GetId())
+	for _, seg := range segments {
+		found, err := seg.series(r.req.GetSequence().GetId())
 		if errors.Is(err, fs.ErrNotExist) && !r.lastAttempt {
 			return nil, err
 		}
@@ -207,7 +225,8 @@ func (r *reader) read(blocks []located) error {
 		case err == nil:
 			size := len(r.scanner.Texts())
 			r.scan(p)
-			r.scanned, r.loaded = r.scanned+size, r.loaded+1
+			r.scanned += size
+			r.loaded++
 		case errors.Is(err, fs.ErrNotExist) && !r.lastAttempt:
 			return err
 		}
@@ -221,8 +240,10 @@ func (r *reader) read(blocks []located) error {
 	return nil
 }
 
+// full reports whether the response is complete or has reached a limit.
 func (r *reader) full() bool {
-	return r.out.GetThrough() >= r.req.GetLast() || r.size > int(r.req.GetMaxBytes()) || r.scanned >= maxScanned || r.loaded >= maxLoaded
+	complete := r.out.GetThrough() >= r.req.GetLast()
+	return complete || r.size > int(r.req.GetMaxBytes()) || r.scanned >= maxScanned || r.loaded >= maxLoaded
 }
 
 // open begins to scan a block.
@@ -233,7 +254,8 @@ func (r *reader) open(p located) (err error) {
 			return err
 		}
 	}
-	b, err := block.Read(r.file, &loghistorypb.Header{First: p.first, Compressed: p.compressed, Size: p.size, Crc: p.crc}, p.offset)
+	header := &loghistorypb.Header{First: p.first, Compressed: p.compressed, Size: p.size, Crc: p.crc}
+	b, err := block.Read(r.file, header, p.offset)
 	if err != nil {
 		return err
 	}
@@ -250,21 +272,26 @@ func (r *reader) closeFile() {
 // scan selects lines of the open block. All parts of a long line are selected, since the text may span them.
 func (r *reader) scan(p located) {
 	s, out := &r.scanner, r.out
-	found := r.search.MayMatchAny(s.Texts())
-	if !found && !p.partial && out.GetUnfinished() == 0 {
-		out.Through, out.Time = min(p.last, r.req.GetLast()), p.maxTime
+	mayMatch := r.search.MayMatchAny(s.Texts())
+	if !mayMatch && !p.partial && out.GetUnfinished() == 0 {
+		out.Through = min(p.last, r.req.GetLast())
+		out.Time = p.maxTime
 		return
 	}
 	for !r.full() && s.Next() {
 		if s.Seq <= out.GetThrough() {
 			continue
 		}
+		// Unfinished has a bit for each source whose last line was partial.
 		source := uint32(1) << (uint32(s.Source) % 32)
-		if s.Time >= r.req.GetSince() && (s.Partial || out.GetUnfinished()&source != 0 || found && r.search.Matches(s.Text)) {
+		inLongLine := s.Partial || out.GetUnfinished()&source != 0
+		if s.Time >= r.req.GetSince() && (inLongLine || mayMatch && r.search.Matches(s.Text)) {
 			line := s.Line()
-			out.Lines, r.size = append(out.Lines, line), r.size+logs.Cost(line)
+			out.Lines = append(out.Lines, line)
+			r.size += logs.Cost(line)
 		}
-		if out.Unfinished &^= source; s.Partial {
+		out.Unfinished &^= source
+		if s.Partial {
 			out.Unfinished |= source
 		}
 		out.Through, out.Time = s.Seq, s.Time

@@ -30,11 +30,11 @@ type segment struct {
 	begun  int64 // Unix nanoseconds
 	sealed bool
 	size   atomic.Int64 // bytes
-	used   atomic.Bool  // its index was
+	used   atomic.Bool  // the index was used since the last Maintain
 
 	mu      sync.Mutex
 	index   map[string]*series // by the ID of the sequence; read when it is needed
-	indexed int64              // up to this offset
+	indexed int64              // the offset in the file up to which index is complete
 }
 
 // series is the blocks of one sequence in a segment.
@@ -54,73 +54,84 @@ type place struct {
 	partial, compressed bool
 }
 
-func (g *segment) path() string {
+func (seg *segment) path() string {
 	kind := openKind
-	if g.sealed {
+	if seg.sealed {
 		kind = sealedKind
 	}
-	return filepath.Join(g.dir, fmt.Sprintf("%019d.%s", g.begun, kind))
+	return filepath.Join(seg.dir, fmt.Sprintf("%019d.%s", seg.begun, kind))
 }
 
 // onDisk returns how many bytes of the disk the segment takes; none if it is nil.
-func (g *segment) onDisk() int64 {
-	if g == nil {
+func (seg *segment) onDisk() int64 {
+	if seg == nil {
 		return 0
 	}
-	return (g.size.Load() + diskBlock - 1) / diskBlock * diskBlock
+	return (seg.size.Load() + diskBlock - 1) / diskBlock * diskBlock
 }
 
 // series returns the blocks of the sequence with an ID, or of each sequence for "". It fails with fs.ErrNotExist
 // if the segment was sealed or removed before they were read.
-func (g *segment) series(id string) (list []series, err error) {
-	g.used.Store(true)
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if size := g.size.Load(); g.indexed < size {
-		if err := g.readIndex(size); err != nil {
+func (seg *segment) series(id string) (list []series, err error) {
+	seg.used.Store(true)
+	seg.mu.Lock()
+	defer seg.mu.Unlock()
+	if size := seg.size.Load(); seg.indexed < size {
+		if err := seg.readIndex(size); err != nil {
 			return nil, err
 		}
 	}
 	if id == "" {
-		for _, s := range g.index {
+		for _, s := range seg.index {
 			list = append(list, *s)
 		}
-	} else if s := g.index[id]; s != nil {
+	} else if s := seg.index[id]; s != nil {
 		list = append(list, *s)
 	}
 	return list, nil
 }
 
-func (g *segment) readIndex(size int64) error {
-	file, err := os.Open(g.path())
+func (seg *segment) readIndex(size int64) error {
+	file, err := os.Open(seg.path())
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	if g.index == nil {
-		g.index = map[string]*series{}
+	if seg.index == nil {
+		seg.index = map[string]*series{}
 	}
-	block.Walk(file, g.indexed, size, func(h *loghistorypb.Header, offset int64) bool {
-		s := g.index[h.GetSequence().GetId()]
+	block.Walk(file, seg.indexed, size, func(h *loghistorypb.Header, offset int64) bool {
+		s := seg.index[h.GetSequence().GetId()]
 		if s == nil {
-			s = &series{segment: g, sequence: h.GetSequence(), first: h.GetFirst()}
-			g.index[h.GetSequence().GetId()] = s
+			s = &series{segment: seg, sequence: h.GetSequence(), first: h.GetFirst()}
+			seg.index[h.GetSequence().GetId()] = s
 		}
-		s.first, s.last = min(s.first, h.GetFirst()), max(s.last, h.GetLast())
-		s.places = append(s.places, place{h.GetFirst(), h.GetLast(), h.GetMinTime(), h.GetMaxTime(), offset, h.GetSize(), h.GetCrc(), h.GetPartial(), h.GetCompressed()})
+		s.first = min(s.first, h.GetFirst())
+		s.last = max(s.last, h.GetLast())
+		s.places = append(s.places, place{
+			first:      h.GetFirst(),
+			last:       h.GetLast(),
+			minTime:    h.GetMinTime(),
+			maxTime:    h.GetMaxTime(),
+			offset:     offset,
+			size:       h.GetSize(),
+			crc:        h.GetCrc(),
+			partial:    h.GetPartial(),
+			compressed: h.GetCompressed(),
+		})
 		return true
 	})
-	g.indexed = size
+	seg.indexed = size
 	return nil
 }
 
-func (g *segment) dropIndex() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.index, g.indexed = nil, 0
+func (seg *segment) dropIndex() {
+	seg.mu.Lock()
+	defer seg.mu.Unlock()
+	seg.index, seg.indexed = nil, 0
 }
 
-// seal replaces an open segment by one with the lines that are intact, each once.
+// seal replaces an open segment by a sealed segment that has each of its intact lines once.
 func (s *Store) seal(f folder, open *segment) error {
 	if s.current[f] == open {
 		delete(s.current, f)
@@ -131,7 +142,9 @@ func (s *Store) seal(f folder, open *segment) error {
 	}
 	bySequence := map[string][]*loghistorypb.Block{}
 	block.Walk(bytes.NewReader(data), 0, int64(len(data)), func(h *loghistorypb.Header, offset int64) bool {
-		if b, id := (&loghistorypb.Block{Header: h, Data: data[offset:][:h.GetSize()]}), h.GetSequence().GetId(); block.Intact(b) {
+		b := &loghistorypb.Block{Header: h, Data: data[offset:][:h.GetSize()]}
+		if block.Intact(b) {
+			id := h.GetSequence().GetId()
 			bySequence[id] = append(bySequence[id], b)
 		}
 		return true
@@ -155,7 +168,8 @@ func (s *Store) seal(f folder, open *segment) error {
 	return s.replace(f, open, sealed)
 }
 
-// join returns the blocks of a sequence in order and compressed. Those that are compressed already stay as they are.
+// join returns the blocks of a sequence in order, with the small blocks joined and compressed. Blocks that are
+// compressed already stay as they are.
 func join(codec *block.Codec, blocks []*loghistorypb.Block) (joined []*loghistorypb.Block) {
 	slices.SortFunc(blocks, func(a, b *loghistorypb.Block) int {
 		return cmp.Compare(a.GetHeader().GetFirst(), b.GetHeader().GetFirst())
@@ -166,8 +180,11 @@ func join(codec *block.Codec, blocks []*loghistorypb.Block) (joined []*loghistor
 	for _, b := range blocks {
 		switch h := b.GetHeader(); {
 		case h.GetLast() <= last:
+			// Earlier blocks have all of these lines.
 		case h.GetCompressed():
-			joined, last = append(append(joined, packer.Take()...), b), h.GetLast()
+			joined = append(joined, packer.Take()...)
+			joined = append(joined, b)
+			last = h.GetLast()
 		case scanner.Open(b) == nil:
 			for scanner.Next() {
 				if scanner.Seq > last {

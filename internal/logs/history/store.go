@@ -2,7 +2,7 @@
 // copies blocks to another node. It must not know where lines come from or who reads them.
 //
 // Each app has a folder of segments. Blocks are appended to an open segment as they come, without waiting for the
-// disk. When that is full or old, it is sealed: rewritten with its small blocks joined and compressed.
+// disk. A segment that is full or old is sealed: rewritten with its small blocks joined and compressed.
 package history
 
 import (
@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	// keepFree is how many bytes of the disk the history never uses. It is more than anything else leaves for Raft,
-	// so that the history is the first to give up room.
+	// keepFree is how many bytes of the disk the history never uses. Other parts of a server leave less free space
+	// for Raft, so the history is the first to give up room.
 	keepFree = 2 << 30
 	// A segment is sealed at this size in bytes or age, or at a small part of the limits.
 	segmentSize = 4 << 20
@@ -67,7 +67,9 @@ func folderOf(s *loghistorypb.Sequence) folder {
 
 // path is like "shop@1700000000000000000/web@default".
 func (f folder) path() string {
-	return filepath.Join(url.QueryEscape(f.Name)+"@"+strconv.FormatInt(f.Created, 10), url.QueryEscape(f.app)+"@"+url.QueryEscape(f.workspace))
+	project := url.QueryEscape(f.Name) + "@" + strconv.FormatInt(f.Created, 10)
+	app := url.QueryEscape(f.app) + "@" + url.QueryEscape(f.workspace)
+	return filepath.Join(project, app)
 }
 
 // Store is the history of one node. Its methods may be called from several goroutines at once.
@@ -76,21 +78,25 @@ type Store struct {
 	writing chan struct{} // holds a value while files are changed
 	reading chan struct{}
 
-	// These change only while both writing and mu are held, so that either allows reading them.
+	// These fields change only while both writing and mu are held, so holding either allows reading them.
 	mu       sync.Mutex
 	segments map[folder][]*segment // oldest first; the lists are replaced, not changed
 	sizes    map[Project]int64
 	size     int64
 
-	current map[folder]*segment // that is appended to; guarded by writing
+	current map[folder]*segment // the segment that each folder's blocks are appended to; guarded by writing
 }
 
-// Open returns the store with the files that are there. Those that it cannot list are named by the error and
-// left alone; the store works all the same.
+// Open returns the store with the files that are in its directory. The error names folders that cannot be listed.
+// They are left alone, and the store works all the same.
 func Open(cfg Config) (*Store, error) {
 	s := &Store{
-		cfg: cfg, writing: make(chan struct{}, 1), reading: make(chan struct{}, maxReads),
-		segments: map[folder][]*segment{}, sizes: map[Project]int64{}, current: map[folder]*segment{},
+		cfg:      cfg,
+		writing:  make(chan struct{}, 1),
+		reading:  make(chan struct{}, maxReads),
+		segments: map[folder][]*segment{},
+		sizes:    map[Project]int64{},
+		current:  map[folder]*segment{},
 	}
 	dirs, failures := fs.Glob(os.DirFS(cfg.Dir), "*@*/*@*")
 	for _, dir := range dirs {
@@ -99,7 +105,8 @@ func Open(cfg Config) (*Store, error) {
 			names[i], _ = url.QueryUnescape(names[i]) // checked below
 		}
 		created, _ := strconv.ParseInt(names[1], 10, 64)
-		if f := (folder{Project{names[0], created}, names[2], names[3]}); f.path() == dir {
+		f := folder{Project: Project{Name: names[0], Created: created}, app: names[2], workspace: names[3]}
+		if f.path() == dir {
 			failures = errors.Join(failures, s.load(f))
 		}
 	}
@@ -113,16 +120,17 @@ func (s *Store) load(f folder) error {
 	var list []*segment
 	for _, entry := range entries {
 		name, kind, _ := strings.Cut(entry.Name(), ".")
-		begun, invalid := strconv.ParseInt(name, 10, 64)
-		info, gone := entry.Info()
-		g := &segment{dir: dir, begun: begun, sealed: kind == sealedKind}
+		begun, nameErr := strconv.ParseInt(name, 10, 64)
+		info, statErr := entry.Info()
+		seg := &segment{dir: dir, begun: begun, sealed: kind == sealedKind}
+		alreadySealed := len(list) > 0 && list[len(list)-1].begun == begun
 		switch {
-		case strings.HasSuffix(kind, ".tmp"), len(list) > 0 && list[len(list)-1].begun == begun: // sealing was interrupted
+		case strings.HasSuffix(kind, ".tmp"), alreadySealed: // sealing was interrupted
 			err = errors.Join(err, os.Remove(filepath.Join(dir, entry.Name())))
-		case invalid == nil && gone == nil && filepath.Base(g.path()) == entry.Name():
-			g.size.Store(info.Size())
-			s.count(f, g.onDisk())
-			list = append(list, g)
+		case nameErr == nil && statErr == nil && filepath.Base(seg.path()) == entry.Name():
+			seg.size.Store(info.Size())
+			s.count(f, seg.onDisk())
+			list = append(list, seg)
 		}
 	}
 	if len(list) > 0 {
@@ -150,17 +158,20 @@ func (s *Store) Append(ctx context.Context, blocks []*loghistorypb.Block) (lost 
 		return block.Count(blocks), err
 	}
 	defer s.unlock()
-	byFolder, size := map[folder][]*loghistorypb.Block{}, 0
+	byFolder := map[folder][]*loghistorypb.Block{}
+	size := 0
 	for _, b := range blocks {
 		f := folderOf(b.GetHeader().GetSequence())
-		byFolder[f], size = append(byFolder[f], b), size+block.Cost(b)
+		byFolder[f] = append(byFolder[f], b)
+		size += block.Cost(b)
 	}
 	if err := s.makeRoom(int64(size)); err != nil {
 		return block.Count(blocks), err
 	}
 	for f, blocks := range byFolder {
 		if failed := s.append(f, blocks); failed != nil {
-			lost, err = lost+block.Count(blocks), failed
+			lost += block.Count(blocks)
+			err = failed
 		}
 	}
 	return lost, err
@@ -171,22 +182,22 @@ func (s *Store) append(f folder, blocks []*loghistorypb.Block) error {
 	if err != nil {
 		return err
 	}
-	if g := s.current[f]; g != nil && s.due(g) {
-		_ = s.seal(f, g) // Maintain tries again
+	if seg := s.current[f]; seg != nil && s.due(seg) {
+		_ = s.seal(f, seg) // Maintain tries again
 	}
-	g := s.current[f]
-	if g == nil {
-		g = &segment{dir: filepath.Join(s.cfg.Dir, f.path()), begun: s.cfg.Now().UnixNano()}
+	seg := s.current[f]
+	if seg == nil {
+		seg = &segment{dir: filepath.Join(s.cfg.Dir, f.path()), begun: s.cfg.Now().UnixNano()}
 		if list := s.segments[f]; len(list) > 0 {
-			g.begun = max(g.begun, list[len(list)-1].begun+1)
+			seg.begun = max(seg.begun, list[len(list)-1].begun+1)
 		}
-		if err := os.MkdirAll(g.dir, 0o700); err != nil {
+		if err := os.MkdirAll(seg.dir, 0o700); err != nil {
 			return err
 		}
 	}
-	if err := block.AppendFile(g.path(), frame); err != nil {
+	if err := block.AppendFile(seg.path(), frame); err != nil {
 		if s.current[f] == nil {
-			_ = os.Remove(g.path())
+			_ = os.Remove(seg.path())
 		}
 		delete(s.current, f)
 		return err
@@ -194,11 +205,12 @@ func (s *Store) append(f folder, blocks []*loghistorypb.Block) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.current[f] == nil {
-		s.current[f], s.segments[f] = g, append(slices.Clip(s.segments[f]), g)
+		s.current[f] = seg
+		s.segments[f] = append(slices.Clip(s.segments[f]), seg)
 	}
-	before := g.onDisk()
-	g.size.Add(int64(len(frame)))
-	s.count(f, g.onDisk()-before)
+	before := seg.onDisk()
+	seg.size.Add(int64(len(frame)))
+	s.count(f, seg.onDisk()-before)
 	return nil
 }
 
@@ -206,28 +218,32 @@ func (s *Store) append(f folder, blocks []*loghistorypb.Block) error {
 func (s *Store) span() time.Duration { return min(segmentSpan, s.cfg.Age/10) }
 
 // due reports whether an open segment is to be sealed.
-func (s *Store) due(g *segment) bool {
-	return g.size.Load() >= min(segmentSize, s.cfg.Size/16) || s.cfg.Now().Sub(time.Unix(0, g.begun)) >= s.span()
+func (s *Store) due(seg *segment) bool {
+	return seg.size.Load() >= min(segmentSize, s.cfg.Size/16) || s.cfg.Now().Sub(time.Unix(0, seg.begun)) >= s.span()
 }
 
 // count adds bytes to the size of a folder's project. The caller holds mu.
 func (s *Store) count(f folder, bytes int64) {
 	s.size += bytes
-	if s.sizes[f.Project] += bytes; s.sizes[f.Project] == 0 {
+	s.sizes[f.Project] += bytes
+	if s.sizes[f.Project] == 0 {
 		delete(s.sizes, f.Project)
 	}
 }
 
-// replace puts a segment in the place of an old one, whose file it removes; nil only removes.
+// replace puts the segment with in the place of old, and removes the file of old. If with is nil, it only removes
+// old.
 func (s *Store) replace(f folder, old, with *segment) error {
 	s.mu.Lock()
 	list := slices.Clone(s.segments[f])
 	i := slices.Index(list, old)
 	s.count(f, with.onDisk()-old.onDisk())
-	if list[i] = with; with == nil {
+	list[i] = with
+	if with == nil {
 		list = slices.Delete(list, i, i+1)
 	}
-	if s.segments[f] = list; len(list) == 0 {
+	s.segments[f] = list
+	if len(list) == 0 {
 		delete(s.segments, f)
 	}
 	s.mu.Unlock()
@@ -243,8 +259,8 @@ func (s *Store) replace(f folder, old, with *segment) error {
 	return nil
 }
 
-// makeRoom removes segments until so many more bytes fit into the size and onto the disk. It takes the oldest of
-// the largest project, so that no project displaces the lines of a smaller one.
+// makeRoom removes segments until the given number of bytes fits into the size limit and onto the disk. It removes
+// the oldest segment of the largest project, so that no project displaces the lines of a smaller one.
 func (s *Store) makeRoom(bytes int64) error {
 	free, err := s.cfg.Free()
 	if err != nil {
@@ -255,7 +271,8 @@ func (s *Store) makeRoom(bytes int64) error {
 		var from folder
 		var oldest *segment
 		for f, list := range s.segments {
-			if more := s.sizes[f.Project] - s.sizes[from.Project]; oldest == nil || more > 0 || more == 0 && list[0].begun < oldest.begun {
+			largerBy := s.sizes[f.Project] - s.sizes[from.Project]
+			if oldest == nil || largerBy > 0 || largerBy == 0 && list[0].begun < oldest.begun {
 				from, oldest = f, list[0]
 			}
 		}
@@ -264,7 +281,9 @@ func (s *Store) makeRoom(bytes int64) error {
 		}
 	}
 	if bytes > max(room, 0) {
-		return errs.New(errs.Exhausted, "the disk has less than %d GiB left, which the history leaves to the cluster: free some space", keepFree>>30)
+		return errs.New(errs.Exhausted,
+			"the disk has less than %d GiB left, which the history leaves to the cluster: free some space",
+			keepFree>>30)
 	}
 	return nil
 }
@@ -279,23 +298,23 @@ func (s *Store) Maintain(ctx context.Context, destroyed []Project) error {
 	err := s.makeRoom(0)
 	expired := s.cfg.Now().Add(-s.cfg.Age).Add(-s.span())
 	for f, list := range s.segments {
-		for _, g := range list {
+		for _, seg := range list {
 			switch {
 			case ctx.Err() != nil:
 				return err
-			case time.Unix(0, g.begun).Before(expired) || slices.Contains(destroyed, f.Project):
-				err = errors.Join(err, s.replace(f, g, nil))
-			case !g.sealed && (s.current[f] != g || s.due(g)):
-				err = errors.Join(err, s.seal(f, g))
-			case !g.used.Swap(false):
-				g.dropIndex()
+			case time.Unix(0, seg.begun).Before(expired) || slices.Contains(destroyed, f.Project):
+				err = errors.Join(err, s.replace(f, seg, nil))
+			case !seg.sealed && (s.current[f] != seg || s.due(seg)):
+				err = errors.Join(err, s.seal(f, seg))
+			case !seg.used.Swap(false):
+				seg.dropIndex()
 			}
 		}
 	}
 	return err
 }
 
-// Projects lists those that have lines.
+// Projects lists the projects that have lines.
 func (s *Store) Projects() (list []Project) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -311,7 +330,8 @@ func (s *Store) Status() *clusterpb.LogHistoryStatus {
 	defer s.mu.Unlock()
 	status := &clusterpb.LogHistoryStatus{Bytes: uint64(s.size)}
 	for _, list := range s.segments {
-		if begun := time.Unix(0, list[0].begun); status.GetOldest() == nil || begun.Before(status.GetOldest().AsTime()) {
+		begun := time.Unix(0, list[0].begun)
+		if status.GetOldest() == nil || begun.Before(status.GetOldest().AsTime()) {
 			status.Oldest = timestamppb.New(begun)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 // Folder is a folder that can be sent.
 type Folder struct {
 	Files  []*uploadpb.File // always in the same order
-	Needed []string         // those of them that are sent although they are ignored
+	Needed []string         // paths of the files that are sent although they are ignored
 	root   *os.Root
 }
 
@@ -56,7 +56,8 @@ func (f *Folder) read(ctx context.Context, dir string, needed []string) error {
 		}
 		names[i] = file.GetPath()
 	}
-	if err := lfs.Git(runGit).Among(dir, names).Refuse(lfs.Pull + ", or leave such files out with .dockerignore"); err != nil {
+	pointers := lfs.Git(runGit).Among(dir, names)
+	if err := pointers.Refuse(lfs.Pull + ", or leave such files out with .dockerignore"); err != nil {
 		return err
 	}
 	return upload.Check(f.Files)
@@ -77,7 +78,8 @@ func (f *Folder) hash(ctx context.Context, i int) error {
 	if err != nil {
 		return errs.New(errs.Invalid, "read %s: %w", file.GetPath(), err)
 	}
-	file.Size, file.Sha256 = uint64(size), hash.Sum(nil)
+	file.Size = uint64(size)
+	file.Sha256 = hash.Sum(nil)
 	return ctx.Err()
 }
 

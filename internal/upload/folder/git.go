@@ -19,14 +19,14 @@ import (
 	"waypoint/internal/textfile"
 )
 
-// gitRules are those of one file. They match paths below the folder that the file is for: those
-// below the project's folder without cut and after add.
+// gitRules are the patterns of one file, which match paths relative to the folder that the file is for. To get such
+// a path from a path relative to the project's folder, remove the prefix cut and put add in front.
 type gitRules struct {
 	ignore.Rules
 	cut, add string
 }
 
-// gitSettings are those of Git that decide how and where it reads patterns.
+// gitSettings are the settings of Git that decide how and where it reads patterns.
 type gitSettings struct {
 	userFiles []string // the user's own patterns, for all repositories
 	foldCase  bool     // file names that differ only in case are the same
@@ -66,22 +66,26 @@ func (s gitSettings) readAbove(dir string) ([]gitRules, error) {
 			return nil, err
 		}
 		next, rest, _ := strings.Cut(add, "/")
-		folder, add = filepath.Join(folder, next), rest
+		folder = filepath.Join(folder, next)
+		add = rest
 	}
 	return all, nil
 }
 
-// add adds the rules of a file, which are for the folder that to tells.
-func (s gitSettings) add(all []gitRules, file string, read func(string) ([]byte, error), to gitRules) ([]gitRules, error) {
+// add appends the patterns of a file to all. The prefixes in to say which folder the patterns are for.
+func (s gitSettings) add(
+	all []gitRules, file string, read func(string) ([]byte, error), to gitRules,
+) ([]gitRules, error) {
 	text, err := readPatterns(file, read)
-	if to.Rules = ignore.ParseGit(text, s.foldCase); len(to.Rules) > 0 {
+	to.Rules = ignore.ParseGit(text, s.foldCase)
+	if len(to.Rules) > 0 {
 		all = append(all, to)
 	}
 	return all, err
 }
 
-// readPatterns reads a file with patterns, "" if there is none. What it should leave out must not
-// be sent only because it cannot be read.
+// readPatterns reads a file with patterns, and returns "" if the file does not exist. A file that cannot be read is
+// an error, because otherwise the files that it leaves out would be sent.
 func readPatterns(file string, read func(string) ([]byte, error)) (string, error) {
 	text, err := read(file)
 	switch {
@@ -90,10 +94,14 @@ func readPatterns(file string, read func(string) ([]byte, error)) (string, error
 	case err != nil:
 		return "", errs.New(errs.Invalid, "read what must not be sent: %w", err)
 	case bytes.IndexByte(text, 0) >= 0:
-		return "", errs.New(errs.Invalid, "%s is not in UTF-8, so neither Git nor Docker understands its patterns, and nothing was sent: save it as UTF-8", file)
+		return "", errs.New(errs.Invalid,
+			"%s is not in UTF-8, so neither Git nor Docker understands its patterns, and nothing was sent: "+
+				"save it as UTF-8",
+			file)
 	}
 	if text, err = textfile.Normalize(text); err == nil {
-		err = textfile.Check(regexp.MustCompile(`(?m)^#.*`).ReplaceAll(text, nil)) // comments may be in any encoding
+		// Comments may be in any encoding.
+		err = textfile.Check(regexp.MustCompile(`(?m)^#.*`).ReplaceAll(text, nil))
 	}
 	if err != nil {
 		return "", errs.New(errs.Invalid, "nothing was sent: %s: %w", file, err)
@@ -121,7 +129,7 @@ func excludeFile(root string) string {
 	return filepath.Join(follow(filepath.Join(dir, "commondir"), "", dir), "info", "exclude")
 }
 
-// follow returns the folder that a file names after a prefix, otherwise if it is no file.
+// follow returns the folder that a file names after a prefix. If the file cannot be read, it returns otherwise.
 func follow(file, prefix, otherwise string) string {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -142,7 +150,12 @@ func readSettings(dir string) gitSettings {
 	s := gitSettings{userFiles: []string{filepath.Join(folder, "ignore")}}
 	out, err := runGit(dir, "config", "-z", "--type=path", "--get-regexp", `^core\.(excludesfile|ignorecase)$`)
 	if errors.Is(err, exec.ErrNotFound) {
-		for _, file := range []string{filepath.Join(folder, "config"), filepath.Join(home, ".gitconfig"), filepath.Join(dir, gitFolder, "config")} {
+		configs := []string{
+			filepath.Join(folder, "config"),
+			filepath.Join(home, ".gitconfig"),
+			filepath.Join(dir, gitFolder, "config"),
+		}
+		for _, file := range configs {
 			s.userFiles = append(s.userFiles, findExcludesFiles(file, home)...)
 		}
 	}
@@ -194,10 +207,12 @@ func trackedAlthoughIgnored(dir string) map[string]bool {
 func runGit(dir string, args ...string) (string, error) {
 	cmd := exec.Command("git", args...)
 	cmd.Dir = dir
-	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(entry string) bool {
+	ofOtherRepository := []string{"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX", "GIT_COMMON_DIR"}
+	env := slices.DeleteFunc(os.Environ(), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
-		return slices.Contains([]string{"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX", "GIT_COMMON_DIR"}, name)
-	}), "GIT_OPTIONAL_LOCKS=0")
+		return slices.Contains(ofOtherRepository, name)
+	})
+	cmd.Env = append(env, "GIT_OPTIONAL_LOCKS=0")
 	out, err := cmd.Output()
 	return string(out), err
 }

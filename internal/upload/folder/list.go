@@ -46,16 +46,20 @@ func (l *lister) list(dir string, git []gitRules, ignored bool) error {
 		if entry.Name() == gitFolder || l.own.Has(entry) {
 			continue
 		}
-		below, out := l.rules.decide(name, entry.IsDir(), ignored, git)
+		ignoredByGit, leftOut := l.rules.decide(name, entry.IsDir(), ignored, git)
 		switch {
-		case out && !entry.IsDir() && l.rules.required[name]:
-			l.needed, err = append(l.needed, name), l.add(name, entry)
-		case out && !(entry.IsDir() && l.rules.needed(name)):
+		case leftOut && !entry.IsDir() && l.rules.required[name]:
+			l.needed = append(l.needed, name)
+			err = l.add(name, entry)
+		case leftOut && !(entry.IsDir() && l.rules.needed(name)):
+			// Nothing of this entry is sent.
 		case !entry.IsDir():
 			err = l.add(name, entry)
 		default:
 			before := len(l.files)
-			if err = l.list(name, git, below); err == nil && len(l.files) == before && !out {
+			err = l.list(name, git, ignoredByGit)
+			// A folder gets an entry of its own only if nothing in it is listed.
+			if err == nil && len(l.files) == before && !leftOut {
 				err = l.add(name, entry)
 			}
 		}
@@ -66,8 +70,8 @@ func (l *lister) list(dir string, git []gitRules, ignored bool) error {
 	return nil
 }
 
-// gitRules adds those of a folder to those of the folders above it. Another repository in the
-// project's folder also has its own patterns.
+// gitRules adds the rules of a folder to the rules of the folders above it. If the folder is the root of another
+// repository, the patterns of that clone are added too.
 func (l *lister) gitRules(dir string, above []gitRules) (all []gitRules, err error) {
 	all = slices.Clip(above)
 	var to gitRules
@@ -103,7 +107,9 @@ func (l *lister) add(name string, entry fs.DirEntry) error {
 			return err
 		}
 	case !info.Mode().IsRegular():
-		return errs.New(errs.Invalid, "%s is neither a file nor a folder nor a link and cannot be sent: name it in .dockerignore", name)
+		return errs.New(errs.Invalid,
+			"%s is neither a file nor a folder nor a link and cannot be sent: name it in .dockerignore",
+			name)
 	case info.Mode()&0o111 != 0:
 		file.Kind = uploadpb.Kind_KIND_PROGRAM
 	}
@@ -127,7 +133,9 @@ func (l *lister) checkLimits() error {
 			largest = name
 		}
 	}
-	return errs.New(errs.Exhausted, "the project's folder is too large to be sent: at most %d files with %d MiB. The largest part is %q: name what the build does not need in .dockerignore or .gitignore",
+	return errs.New(errs.Exhausted,
+		"the project's folder is too large to be sent: at most %d files with %d MiB. The largest part is %q: "+
+			"name what the build does not need in .dockerignore or .gitignore",
 		upload.MaxFiles, upload.MaxBytes>>20, largest)
 }
 

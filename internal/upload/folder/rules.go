@@ -46,7 +46,10 @@ func (r *rules) require(dir string, paths []string) {
 	r.required = map[string]bool{}
 	for _, file := range paths {
 		name, err := filepath.Rel(dir, file)
-		for name = filepath.ToSlash(name); err == nil && filepath.IsLocal(name) && name != "."; name = path.Dir(name) {
+		if err != nil {
+			continue
+		}
+		for name = filepath.ToSlash(name); filepath.IsLocal(name) && name != "."; name = path.Dir(name) {
 			r.required[name] = true
 		}
 	}
@@ -54,7 +57,7 @@ func (r *rules) require(dir string, paths []string) {
 
 // decide reports whether a path is ignored by Git, and whether it is left out. above says
 // that Git ignores its folder.
-func (r rules) decide(name string, isFolder, above bool, git []gitRules) (ignored, out bool) {
+func (r rules) decide(name string, isFolder, above bool, git []gitRules) (ignored, leftOut bool) {
 	ignored = above
 	for i := len(git) - 1; i >= 0 && !ignored; i-- {
 		result := git[i].Match(git[i].add+strings.TrimPrefix(name, git[i].cut), isFolder)
@@ -65,11 +68,11 @@ func (r rules) decide(name string, isFolder, above bool, git []gitRules) (ignore
 	}
 	switch r.docker.Match(name, isFolder) {
 	case ignore.Ignored:
-		out = true
+		leftOut = true
 	case ignore.NoMatch:
-		out = ignored && !r.tracked[name]
+		leftOut = ignored && !r.tracked[name]
 	}
-	return ignored, out && (isFolder || !isAlwaysSent(name))
+	return ignored, leftOut && (isFolder || !isAlwaysSent(name))
 }
 
 func isAlwaysSent(name string) bool {

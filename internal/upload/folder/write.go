@@ -45,7 +45,8 @@ func Write(dir string, files []*uploadpb.File, contents io.Reader) error {
 }
 
 func write(root *os.Root, file *uploadpb.File, contents io.Reader) error {
-	folder, mode := path.Dir(file.GetPath()), fs.FileMode(0o644)
+	folder := path.Dir(file.GetPath())
+	mode := fs.FileMode(0o644)
 	switch file.GetKind() {
 	case uploadpb.Kind_KIND_FOLDER:
 		folder = file.GetPath()

@@ -47,7 +47,8 @@ func (a *Archive) read() error {
 	if err != nil {
 		return err
 	}
-	a.Files, a.start = manifest.GetFiles(), end-int64(buffered.Buffered())
+	a.Files = manifest.GetFiles()
+	a.start = end - int64(buffered.Buffered())
 	for _, f := range a.Files {
 		a.offsets = append(a.offsets, a.size)
 		a.size += int64(f.GetSize())

@@ -19,8 +19,8 @@ const maxSources = 8
 
 // Draft is a folder that is being received.
 type Draft struct {
-	// Missing are the indexes of the files whose contents must be sent. The others are here
-	// already, or have the content of one of these.
+	// Missing are the indexes of the files whose contents must be sent. The content of any other file is on the
+	// disk already, or equals the content of a missing file.
 	Missing []uint32
 
 	store   *Store
@@ -67,13 +67,13 @@ func (d *Draft) find(wanted map[string]bool) error {
 	if err != nil {
 		return errs.New(errs.Internal, "read the directory of uploads: %w", err)
 	}
-	for _, k := range all[:min(len(all), maxSources)] {
+	for _, stored := range all[:min(len(all), maxSources)] {
 		if len(wanted) == 0 {
 			return nil
 		}
-		archive, err := openArchive(filepath.Join(d.store.cfg.Dir, k.id))
+		archive, err := openArchive(filepath.Join(d.store.cfg.Dir, stored.id))
 		if err != nil {
-			d.store.discard(k.id, err)
+			d.store.discard(stored.id, err)
 			continue
 		}
 		d.sources = append(d.sources, archive)
@@ -123,7 +123,8 @@ func (d *Draft) write(file *os.File, contents io.Reader) error {
 	}
 	to := &bulk.Writer{File: file}
 	for _, f := range d.files {
-		hash, size := string(f.GetSha256()), int64(f.GetSize())
+		hash := string(f.GetSha256())
+		size := int64(f.GetSize())
 		if hash == "" {
 			continue // a link or an empty folder
 		}

@@ -87,20 +87,20 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 }
 
-// kept is a folder on disk.
-type kept struct {
+// storedFolder is a folder on disk.
+type storedFolder struct {
 	id   string
 	size int64
 	used time.Time
 }
 
 // folders returns all folders, those used last first.
-func (s *Store) folders() ([]kept, error) {
+func (s *Store) folders() ([]storedFolder, error) {
 	entries, err := os.ReadDir(s.cfg.Dir)
 	if err != nil {
 		return nil, err
 	}
-	var all []kept
+	var all []storedFolder
 	for _, entry := range entries {
 		if strings.HasPrefix(entry.Name(), temporary) {
 			continue
@@ -112,9 +112,9 @@ func (s *Store) folders() ([]kept, error) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, kept{entry.Name(), info.Size(), info.ModTime()})
+		all = append(all, storedFolder{entry.Name(), info.Size(), info.ModTime()})
 	}
-	slices.SortFunc(all, func(a, b kept) int { return b.used.Compare(a.used) })
+	slices.SortFunc(all, func(a, b storedFolder) int { return b.used.Compare(a.used) })
 	return all, nil
 }
 
@@ -152,23 +152,28 @@ func (s *Store) makeRoomLocked(size int64) error {
 	}
 	free -= s.reserved + s.cfg.KeepFree
 	total := s.reserved
-	for _, k := range all {
-		total += k.size
+	for _, stored := range all {
+		total += stored.size
 	}
 	count := len(all)
 	full := func() bool { return total+size > s.cfg.MaxBytes || size > free || count >= maxFolders }
-	for _, k := range slices.Backward(all) {
-		unused := time.Since(k.used)
-		if unused < s.cfg.Recent || unused < s.cfg.Unused && !full() || s.cfg.InUse(k.id) {
+	for _, stored := range slices.Backward(all) {
+		unused := time.Since(stored.used)
+		keep := unused < s.cfg.Recent || unused < s.cfg.Unused && !full()
+		if keep || s.cfg.InUse(stored.id) {
 			continue
 		}
-		if err := os.Remove(filepath.Join(s.cfg.Dir, k.id)); err != nil {
+		if err := os.Remove(filepath.Join(s.cfg.Dir, stored.id)); err != nil {
 			return errs.New(errs.Internal, "delete an old upload: %w", err)
 		}
-		total, free, count = total-k.size, free+k.size, count-1
+		total -= stored.size
+		free += stored.size
+		count--
 	}
 	if size > 0 && full() {
-		return errs.New(errs.Exhausted, "the node has no room for the %d MiB of this folder: free space on its disk, wait until queued jobs have run, or try again in %s",
+		return errs.New(errs.Exhausted,
+			"the node has no room for the %d MiB of this folder: "+
+				"free space on its disk, wait until queued jobs have run, or try again in %s",
 			size>>20, s.cfg.Recent)
 	}
 	return nil
