@@ -16,30 +16,36 @@ import (
 
 // Config configures a Recorder.
 type Config struct {
-	Add      func(line []byte) // takes a line without its end; nil: nothing is recorded
+	Add      func(line []byte) // takes a line without its newline; if Add is nil, nothing is recorded
 	Policies *policy.Table
-	NodeName string           // of this node
-	UIKey    string           // of this node's web UI, whose calls are those of browsers
+	NodeName string           // the name of this node
+	UIKey    string           // identifies calls that this node's web UI makes for browsers
 	Now      func() time.Time // the cluster's time
 }
 
-// Recorder has the interceptors that record calls. They must come before those that
+// Recorder has the interceptors that record calls. They must come before the interceptors that
 // authenticate callers, so that the records have the final result.
 type Recorder struct{ cfg Config }
 
 // New returns a Recorder.
 func New(cfg Config) *Recorder { return &Recorder{cfg: cfg} }
 
-// recorded reports whether calls of the method are recorded: those that change something or
-// return secrets. What servers do among themselves is not.
+// recorded reports whether calls of the method are recorded, which they are if they change something or
+// return secrets. Calls between servers are not recorded, unless anonymous callers may make them too.
 func (r *Recorder) recorded(method string) bool {
 	rule := r.cfg.Policies.Lookup(method)
-	return r.cfg.Add != nil && rule != nil && (!rule.GetReadOnly() || rule.GetReadsSecrets()) &&
-		(rule.GetProtocol() != policypb.Protocol_PROTOCOL_NODE || policy.Open(rule))
+	if r.cfg.Add == nil || rule == nil {
+		return false
+	}
+	sensitive := !rule.GetReadOnly() || rule.GetReadsSecrets()
+	betweenServers := rule.GetProtocol() == policypb.Protocol_PROTOCOL_NODE && !policy.Open(rule)
+	return sensitive && !betweenServers
 }
 
 // Unary records a call with one request and one answer when it has ended.
-func (r *Recorder) Unary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+func (r *Recorder) Unary(
+	ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
+) (any, error) {
 	if !r.recorded(info.FullMethod) {
 		return handler(ctx, request)
 	}
@@ -54,12 +60,15 @@ func (r *Recorder) Unary(ctx context.Context, request any, info *grpc.UnaryServe
 }
 
 // Stream records a call with streams when its first message has come, and when it has ended.
-func (r *Recorder) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+func (r *Recorder) Stream(
+	srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler,
+) error {
 	if !r.recorded(info.FullMethod) {
 		return handler(srv, ss)
 	}
 	e := r.begin(ss.Context(), info.FullMethod, true)
-	err := handler(srv, &stream{ServerStream: ss, ctx: context.WithValue(ss.Context(), key{}, e), entry: e})
+	ctx := context.WithValue(ss.Context(), key{}, e)
+	err := handler(srv, &stream{ServerStream: ss, ctx: ctx, entry: e})
 	e.end(err)
 	return err
 }

@@ -52,7 +52,7 @@ type entry struct {
 	begun    time.Time
 	stream   bool
 
-	mu      sync.Mutex // a stream's messages can come until after its end
+	mu      sync.Mutex // needed because a stream's messages can still arrive after its handler has returned
 	info    *call.Info // nil until the caller is known
 	objects []*object  // nil until the request is known
 }
@@ -61,7 +61,8 @@ func (r *Recorder) begin(ctx context.Context, method string, stream bool) *entry
 	return &entry{recorder: r, method: method, address: Address(ctx, r.cfg.UIKey), begun: time.Now(), stream: stream}
 }
 
-// Address returns the host and port of a caller. For calls of the web UI with this key, that is the browser.
+// Address returns the host and port of a caller. For a call of the web UI that has uiKey, it returns the
+// address of the browser.
 func Address(ctx context.Context, uiKey string) string {
 	for _, header := range metadata.ValueFromIncomingContext(ctx, protocol.HeaderBrowser) {
 		secret, address, _ := strings.Cut(header, " ")
@@ -81,7 +82,7 @@ func (e *entry) identify(info *call.Info) {
 	e.info = info
 }
 
-// request notes what the first message of the caller is about. It reports whether this was it.
+// request notes what the caller's first message is about. It reports whether message was the first.
 func (e *entry) request(message any) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -119,9 +120,17 @@ func (e *entry) add(outcome string) {
 		return
 	}
 	l := line{
-		Time: e.recorder.cfg.Now().UTC().Truncate(time.Millisecond), Node: e.recorder.cfg.NodeName,
-		Method: strings.TrimPrefix(e.method, "/"), RequestID: e.info.RequestID, Outcome: outcome,
-		Caller:   caller{Kind: word(e.info.Caller), Subject: e.info.Subject, TokenID: e.info.TokenID, Address: e.address},
+		Time:      e.recorder.cfg.Now().UTC().Truncate(time.Millisecond),
+		Node:      e.recorder.cfg.NodeName,
+		Method:    strings.TrimPrefix(e.method, "/"),
+		RequestID: e.info.RequestID,
+		Outcome:   outcome,
+		Caller: caller{
+			Kind:    word(e.info.Caller),
+			Subject: e.info.Subject,
+			TokenID: e.info.TokenID,
+			Address: e.address,
+		},
 		Duration: float64(time.Since(e.begun).Microseconds()) / 1000,
 	}
 	list := e.objects
@@ -143,9 +152,12 @@ func (e *entry) matters(outcome string) bool {
 	case policypb.Caller_CALLER_UNSPECIFIED:
 		return false // the credentials are invalid
 	case policypb.Caller_CALLER_ANONYMOUS:
-		return outcome == ok || e.info.Notes() != nil // strangers must not be able to fill the log: services note only whom they know
+		// Strangers must not be able to fill the log with failures. Services add notes only for callers whom they know.
+		return outcome == ok || e.info.Notes() != nil
 	case policypb.Caller_CALLER_NODE:
-		return !e.stream // which it passes on for a caller; other calls come from a person on its host
+		// A node's streams are relayed for a caller that is recorded already.
+		// Its other calls come from a person on its host.
+		return !e.stream
 	}
 	return true
 }

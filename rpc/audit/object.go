@@ -27,9 +27,9 @@ func identifying(name protoreflect.Name) bool {
 	return false
 }
 
-// about reports whether fields with this name say whom a call is about. In the messages inside of
-// a request they are ignored: servers fill them in for each other.
-func about(name protoreflect.Name) bool { return name == "subject" || name == "token_id" }
+// namesPrincipal reports whether fields with this name say whom a call is about. Such fields are ignored in the
+// nested messages of a request, where servers fill them in for each other.
+func namesPrincipal(name protoreflect.Name) bool { return name == "subject" || name == "token_id" }
 
 // object is what a call is about: the identifying fields of its messages.
 type object struct {
@@ -44,7 +44,7 @@ func objects(request protoreflect.Message) []*object {
 	var changes protoreflect.List
 	request.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
 		switch {
-		case about(field.Name()):
+		case namesPrincipal(field.Name()):
 			common.set(field, value)
 		case field.Name() == "changes" && field.IsList() && field.Message() != nil:
 			changes = value.List()
@@ -63,17 +63,18 @@ func objects(request protoreflect.Message) []*object {
 	return list
 }
 
-// add adds the fields of a message that the object does not have yet, then those of the messages
-// in it, but not of lists.
+// add adds the identifying fields of a message that the object does not have yet, and then those of its nested
+// messages. It does not descend into lists.
 func (o *object) add(m protoreflect.Message, answer bool) {
 	var inner []protoreflect.Message
 	m.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
 		switch {
 		case field.Message() == nil || field.IsMap():
-			if identifying(field.Name()) || answer && about(field.Name()) {
+			if identifying(field.Name()) || (answer && namesPrincipal(field.Name())) {
 				o.set(field, value)
 			}
-		case field.Message().FullName() == "waypoint.actor.Actor": // who made a record is not what a call is about
+		case field.Message().FullName() == "waypoint.actor.Actor":
+			// An actor says who made a record, not what the call is about.
 		case !field.IsList():
 			inner = append(inner, value.Message())
 		}
@@ -84,7 +85,7 @@ func (o *object) add(m protoreflect.Message, answer bool) {
 	}
 }
 
-// set sets a field that is not set. Of a map it takes the keys.
+// set records a field, unless the object has one of that name already. Of a map it records only the keys.
 func (o *object) set(field protoreflect.FieldDescriptor, value protoreflect.Value) {
 	name := string(field.Name())
 	if _, known := o.fields[name]; known {

@@ -46,7 +46,9 @@ func New(cfg Config) *Service { return &Service{cfg: cfg} }
 func (s *Service) Register(r grpc.ServiceRegistrar) { authpb.RegisterAuthServer(r, s) }
 
 // CreateToken makes a user or runner token. Only the caller knows its secret.
-func (s *Service) CreateToken(ctx context.Context, req *authpb.CreateTokenRequest) (*authpb.CreateTokenResponse, error) {
+func (s *Service) CreateToken(
+	ctx context.Context, req *authpb.CreateTokenRequest,
+) (*authpb.CreateTokenResponse, error) {
 	row, err := newToken(ctx, req)
 	if err != nil {
 		return nil, err
@@ -56,7 +58,8 @@ func (s *Service) CreateToken(ctx context.Context, req *authpb.CreateTokenReques
 		return nil, err
 	}
 	if rows.GetToken() == nil {
-		return nil, errs.New(errs.NotFound, "the token %s was made and has been removed since: make another one", row.GetId())
+		return nil, errs.New(errs.NotFound,
+			"the token %s was made and has been removed since: make another one", row.GetId())
 	}
 	return &authpb.CreateTokenResponse{Token: shown(rows.GetToken())}, nil
 }
@@ -66,15 +69,18 @@ func newToken(ctx context.Context, req *authpb.CreateTokenRequest) (*authpb.Toke
 	switch req.GetKind() {
 	case authpb.TokenKind_TOKEN_KIND_USER, authpb.TokenKind_TOKEN_KIND_RUNNER:
 	case authpb.TokenKind_TOKEN_KIND_ENTRYPOINT:
-		return nil, errs.New(errs.Invalid, "entrypoint tokens come with their deployment: create a deployment, or ask for a user or runner token")
+		return nil, errs.New(errs.Invalid,
+			"entrypoint tokens come with their deployment: create a deployment, or ask for a user or runner token")
 	case authpb.TokenKind_TOKEN_KIND_DATABASE:
 		return nil, errs.New(errs.Invalid, "database tokens come with their database: ask for a user or runner token")
 	case authpb.TokenKind_TOKEN_KIND_JOIN:
-		return nil, errs.New(errs.Invalid, "join tokens are made by \"waypoint server join-token\": ask for a user or runner token here")
+		return nil, errs.New(errs.Invalid,
+			"join tokens are made by \"waypoint server join-token\": ask for a user or runner token here")
 	default:
-		return nil, errs.New(errs.Invalid, "the request does not say which kind of token to make: ask for a user or runner token")
+		return nil, errs.New(errs.Invalid,
+			"the request does not say which kind of token to make: ask for a user or runner token")
 	}
-	if req.GetSession() { // of whom, and with which rights, its record says in any case
+	if req.GetSession() { // A session has its creator's subject, whatever the request says.
 		req.Subject = call.From(ctx).Subject
 	}
 	if req.GetSubject() == "" {
@@ -87,7 +93,8 @@ func newToken(ctx context.Context, req *authpb.CreateTokenRequest) (*authpb.Toke
 		return nil, err
 	}
 	if len(req.GetSecretHash()) != token.HashSize {
-		return nil, errs.New(errs.Invalid, "the request has no hash of the token's secret: use a client of the server's release")
+		return nil, errs.New(errs.Invalid,
+			"the request has no hash of the token's secret: use a client of the server's release")
 	}
 	expires, err := expiry(ctx, req.GetLifetime())
 	if err != nil {
@@ -115,7 +122,8 @@ func newToken(ctx context.Context, req *authpb.CreateTokenRequest) (*authpb.Toke
 
 // rights returns the role and the projects of a new token, with the role filled in.
 func rights(req *authpb.CreateTokenRequest) (authpb.Role, []string, error) {
-	role, projects := req.GetRole(), slices.Compact(slices.Sorted(slices.Values(req.GetProjects())))
+	role := req.GetRole()
+	projects := slices.Compact(slices.Sorted(slices.Values(req.GetProjects())))
 	if req.GetKind() != authpb.TokenKind_TOKEN_KIND_USER {
 		if role != authpb.Role_ROLE_UNSPECIFIED || len(projects) > 0 {
 			return 0, nil, errs.New(errs.Invalid, "roles and projects are for users: leave them out for a runner")
@@ -126,7 +134,8 @@ func rights(req *authpb.CreateTokenRequest) (authpb.Role, []string, error) {
 		role = authpb.Role_ROLE_DEVELOPER
 	}
 	if !slices.Contains(access.Roles(), role) {
-		return 0, nil, errs.New(errs.Invalid, "the token's role %d is unknown: use a client of the server's release", role)
+		return 0, nil, errs.New(errs.Invalid,
+			"the token's role %d is unknown: use a client of the server's release", role)
 	}
 	for _, project := range projects {
 		if err := names.Check("project", project); err != nil {
@@ -144,7 +153,9 @@ func expiry(ctx context.Context, lifetime *durationpb.Duration) (*timestamppb.Ti
 	}
 	length := lifetime.AsDuration()
 	if lifetime.CheckValid() != nil || length < minLifetime || length > maxLifetime {
-		return nil, errs.New(errs.Invalid, "the token's lifetime %s is out of range: give %s to 10 years, or none for a token that does not expire", length, minLifetime)
+		return nil, errs.New(errs.Invalid,
+			"the token's lifetime %s is out of range: give %s to 10 years, or none for a token that does not expire",
+			length, minLifetime)
 	}
 	born, err := call.Birth(ctx)
 	if err != nil {
@@ -175,7 +186,10 @@ func (s *Service) ListTokens(ctx context.Context, req *authpb.ListTokensRequest)
 	}
 	own := tx.Token(call.From(ctx).TokenID)
 	rows := slices.DeleteFunc(tx.Tokens(), func(row *authpb.Token) bool {
-		return !access.Manages(own, row) || !req.GetAll() && !live(row, born)
+		if !access.Manages(own, row) {
+			return true
+		}
+		return !req.GetAll() && !live(row, born)
 	})
 	answer := &authpb.ListTokensResponse{}
 	answer.Tokens, answer.NextPageToken, err = call.Page(req, rows, shown)
@@ -190,11 +204,15 @@ func live(row *authpb.Token, now time.Time) bool {
 }
 
 // RevokeToken ends a token. Streams of its callers end at once.
-func (s *Service) RevokeToken(ctx context.Context, req *authpb.RevokeTokenRequest) (*authpb.RevokeTokenResponse, error) {
+func (s *Service) RevokeToken(
+	ctx context.Context, req *authpb.RevokeTokenRequest,
+) (*authpb.RevokeTokenResponse, error) {
 	if req.GetId() == "" {
 		return nil, errs.New(errs.Invalid, "the request names no token: give the id that \"waypoint token list\" shows")
 	}
-	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_TokenRevoke{TokenRevoke: &commandpb.TokenRevoke{Id: req.GetId()}})
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_TokenRevoke{
+		TokenRevoke: &commandpb.TokenRevoke{Id: req.GetId()},
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -205,8 +223,10 @@ func (s *Service) RevokeToken(ctx context.Context, req *authpb.RevokeTokenReques
 func (s *Service) WhoAmI(ctx context.Context, _ *authpb.WhoAmIRequest) (*authpb.WhoAmIResponse, error) {
 	info := call.From(ctx)
 	answer := &authpb.WhoAmIResponse{Kind: "user", Subject: info.Subject, TokenId: info.TokenID}
-	if own := s.cfg.State.ReadLocal(ctx).Token(info.TokenID); own.GetKind() == authpb.TokenKind_TOKEN_KIND_USER {
-		answer.Role, answer.Projects = access.RoleOf(own), own.GetProjects()
+	own := s.cfg.State.ReadLocal(ctx).Token(info.TokenID)
+	if own.GetKind() == authpb.TokenKind_TOKEN_KIND_USER {
+		answer.Role = access.RoleOf(own)
+		answer.Projects = own.GetProjects()
 		answer.DestroyedProjects = access.DestroyedProjectsOf(own)
 	}
 	if info.Caller == policypb.Caller_CALLER_RUNNER {
@@ -221,6 +241,7 @@ func shown(row *authpb.Token) *authpb.Token {
 		return row
 	}
 	clone := proto.Clone(row).(*authpb.Token)
-	clone.SecretHash, clone.JoinCsrKeyHash = nil, nil
+	clone.SecretHash = nil
+	clone.JoinCsrKeyHash = nil
 	return clone
 }

@@ -52,8 +52,8 @@ type Info struct {
 	HasValidToken bool
 	// Method is the full name of the method, "/waypoint.auth.Auth/WhoAmI".
 	Method string
-	// End ends a stream from within: its context with the cause, and each Recv
-	// and Send that waits. It is nil for a call without streams.
+	// End ends a stream from the server's side. It cancels the stream's context with the cause, and
+	// interrupts each Recv and Send that waits. It is nil for a call without streams.
 	End context.CancelCauseFunc
 
 	observed atomic.Uint64
@@ -62,8 +62,8 @@ type Info struct {
 	notes map[string]any
 }
 
-// EndIfSilent ends the call's stream with a cause unless progress is called at least once in every
-// limit, until stop is called.
+// EndIfSilent ends the call's stream with the cause when progress has not been called for the
+// duration of limit. Calling stop turns this off.
 func (i *Info) EndIfSilent(limit time.Duration, cause error) (progress func(), stop func() bool) {
 	timer := time.AfterFunc(limit, func() { i.End(cause) })
 	return func() { timer.Reset(limit) }, timer.Stop
@@ -96,8 +96,8 @@ func (i *Info) Observe(index uint64) {
 	}
 }
 
-// Note adds to the audit record of the call what its messages do not say, such as which instance
-// was chosen. It must not be a secret.
+// Note adds a fact that the call's messages lack to its audit record, such as which instance
+// was chosen. The value must not be a secret.
 func (i *Info) Note(name string, value any) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -129,7 +129,8 @@ func Birth(ctx context.Context) (time.Time, error) {
 	info := From(ctx)
 	t, err := ids.Time(info.RequestID)
 	if err != nil {
-		return time.Time{}, errs.New(errs.Invalid, "request id %q is not a ULID: leave it out or send a new one", info.RequestID)
+		return time.Time{}, errs.New(errs.Invalid,
+			"request id %q is not a ULID: leave it out or send a new one", info.RequestID)
 	}
 	return t, nil
 }

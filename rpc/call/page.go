@@ -10,15 +10,15 @@ import (
 	"waypoint/fsm/state"
 )
 
-// pageBytes is how many bytes of rows an answer has, about. Clients take 4 MiB by default, and the last
-// row may be a large one.
+// pageBytes is about how many bytes of rows an answer has. It leaves room for one large row, because
+// clients accept 4 MiB by default.
 const pageBytes = 2 << 20
 
 // PageRequest is what all requests for lists have in common.
 type PageRequest interface {
 	// GetPageSize returns how many rows the answer may have; 0: as many as fit.
 	GetPageSize() uint32
-	// GetPageToken returns the token that came with the rows before, empty for the first ones.
+	// GetPageToken returns the token that came with the previous page. It is empty for the first page.
 	GetPageToken() string
 }
 
@@ -30,23 +30,27 @@ func PageLimit(req PageRequest) int {
 	return int(req.GetPageSize()) + 1
 }
 
-// Page returns the part of a list that a request asks for, as show makes it of the rows, and the token
-// for the next part; it is empty after the last one. The rows are sorted by state.Position. Rows that come
-// or go between two requests do not matter to the others.
+// Page returns the page of a list that a request asks for, with each row converted by show, and the token
+// for the next page, which is empty after the last page. The rows must be sorted by state.Position. If rows are
+// added or removed between two requests, no other row is skipped or repeated.
 func Page[R any, A proto.Message](req PageRequest, rows []R, show func(R) A) (page []A, next string, err error) {
 	after, err := base64.RawURLEncoding.DecodeString(req.GetPageToken())
 	if err != nil {
-		return nil, "", errs.New(errs.Invalid, "the page token is malformed: send the next_page_token of the answer before, or none")
+		return nil, "", errs.New(errs.Invalid,
+			"the page token is malformed: send the next_page_token of the answer before, or none")
 	}
 	if len(after) > 0 {
-		rows = rows[sort.Search(len(rows), func(i int) bool { return state.Position(rows[i]) > string(after) }):]
+		start := sort.Search(len(rows), func(i int) bool { return state.Position(rows[i]) > string(after) })
+		rows = rows[start:]
 	}
 	size := 0
 	for i, row := range rows {
 		shown := show(row)
 		size += proto.Size(shown)
-		if i > 0 && (size > pageBytes || i == int(req.GetPageSize())) {
-			return page, base64.RawURLEncoding.EncodeToString([]byte(state.Position(rows[i-1]))), nil
+		full := size > pageBytes || i == int(req.GetPageSize())
+		if i > 0 && full {
+			last := state.Position(rows[i-1])
+			return page, base64.RawURLEncoding.EncodeToString([]byte(last)), nil
 		}
 		page = append(page, shown)
 	}

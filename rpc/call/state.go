@@ -58,7 +58,8 @@ func (s *State) ReadLocal(ctx context.Context) *state.Tx {
 // meantime are missing.
 func (s *State) Write(ctx context.Context, kind commandpb.Kind) (*commandpb.Rows, error) {
 	info := From(ctx)
-	result, err := s.consensus.Apply(ctx, &commandpb.Command{RequestId: info.RequestID, TokenId: info.TokenID, Kind: kind})
+	command := &commandpb.Command{RequestId: info.RequestID, TokenId: info.TokenID, Kind: kind}
+	result, err := s.consensus.Apply(ctx, command)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +68,7 @@ func (s *State) Write(ctx context.Context, kind commandpb.Kind) (*commandpb.Rows
 		return result.GetRows(), nil
 	}
 	if fsm.Rows(s.store.Read(), kind) == nil {
-		return nil, nil // a kind without rows need not wait for this node
+		return nil, nil // This kind of command returns no rows, so there is no need to wait until it is applied here.
 	}
 	tx, err := s.at(ctx, result.GetIndex())
 	if err != nil {
@@ -79,8 +80,8 @@ func (s *State) Write(ctx context.Context, kind commandpb.Kind) (*commandpb.Rows
 // at returns a view that contains the write at the given index. If this node does
 // not apply it in time, at returns errs.OutcomeUnknown.
 func (s *State) at(ctx context.Context, index uint64) (*state.Tx, error) {
-	epoch, here := s.store.Index()
-	if here >= index {
+	epoch, applied := s.store.Index()
+	if applied >= index {
 		return s.store.Read(), nil
 	}
 	bounded, cancel := context.WithTimeout(ctx, appliedWait)
@@ -89,8 +90,10 @@ func (s *State) at(ctx context.Context, index uint64) (*state.Tx, error) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		return nil, errs.New(errs.OutcomeUnknown, // not Unavailable, which means that nothing was written
-			"the change was applied, but this node has not caught up with it within %s: read it from another node: %w", appliedWait, err)
+		// The kind is not Unavailable, which would mean that nothing was written.
+		return nil, errs.New(errs.OutcomeUnknown,
+			"the change was applied, but this node has not caught up with it within %s: read it from another node: %w",
+			appliedWait, err)
 	}
 	return s.store.Read(), nil
 }

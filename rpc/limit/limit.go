@@ -20,22 +20,24 @@ type Checker struct {
 	plans sync.Map // *plan by protoreflect.MessageDescriptor
 }
 
-// plan is what there is to check in messages of a type.
+// plan lists what must be checked in the messages of one type.
 type plan struct {
 	fields []field
-	enough int // a message of at most so many bytes cannot exceed a limit
+	// safeSize is the encoded size, in bytes, up to which a message cannot exceed any limit and needs no check.
+	safeSize int
 }
 
-// field is a field that has a limit, or with messages that have fields with limits.
+// field is a field that has a limit, or that holds messages whose fields have limits. A limit of 0 means none.
 type field struct {
 	protoreflect.FieldDescriptor
-	items  int   // of a list or map
-	length int   // of a string or bytes, also in a list or map; 0: it has none
-	key    int   // of a map's keys; 0: they are no strings
-	bytes  bool  // length is that of bytes
-	inner  *plan // of messages; nil: there is nothing to check
-	values int   // as plan.enough, for the values alone
-	enough int   // as plan.enough
+	items   int   // limit on the number of values in a list or map
+	length  int   // limit on the length of a string or bytes value, also inside a list or map
+	key     int   // limit on the length of a map's keys, if they are strings
+	isBytes bool  // whether the values are bytes and not strings
+	inner   *plan // the plan for values that are messages; nil if they need no check
+
+	safeSize      int // plan.safeSize, for the limits of this field
+	safeValueSize int // like safeSize, but without the limits on items and keys
 }
 
 // Check returns an error of KIND_EXHAUSTED if a field of the message, whose encoding has size bytes, is
@@ -44,7 +46,8 @@ func (c *Checker) Check(message proto.Message, size int) error {
 	m := message.ProtoReflect()
 	p := c.plan(m.Descriptor())
 	if found := p.check(m, size); found != nil {
-		return errs.New(errs.Exhausted, "%s has %d %s and may have at most %d", found.path, found.size, found.unit, found.limit)
+		return errs.New(errs.Exhausted,
+			"%s has %d %s and may have at most %d", found.path, found.size, found.unit, found.limit)
 	}
 	return nil
 }
@@ -53,11 +56,12 @@ func (c *Checker) plan(message protoreflect.MessageDescriptor) *plan {
 	if known, ok := c.plans.Load(message); ok {
 		return known.(*plan)
 	}
-	p := &plan{enough: math.MaxInt}
+	p := &plan{safeSize: math.MaxInt}
 	for i := range message.Fields().Len() {
-		if f := c.field(message.Fields().Get(i)); f.enough < math.MaxInt {
+		f := c.field(message.Fields().Get(i))
+		if hasLimit := f.safeSize < math.MaxInt; hasLimit {
 			p.fields = append(p.fields, f)
-			p.enough = min(p.enough, f.enough)
+			p.safeSize = min(p.safeSize, f.safeSize)
 		}
 	}
 	c.plans.Store(message, p)
@@ -65,25 +69,26 @@ func (c *Checker) plan(message protoreflect.MessageDescriptor) *plan {
 }
 
 func (c *Checker) field(d protoreflect.FieldDescriptor) field {
-	f := field{FieldDescriptor: d, values: math.MaxInt}
+	f := field{FieldDescriptor: d, safeValueSize: math.MaxInt}
 	f.items, f.length, f.key = limitsOf(d)
 	value := d
 	if d.IsMap() {
 		value = d.MapValue()
 	}
-	f.bytes = value.Kind() == protoreflect.BytesKind
+	f.isBytes = value.Kind() == protoreflect.BytesKind
 	if f.length > 0 {
-		f.values = f.length
+		f.safeValueSize = f.length
 	}
 	if value.Message() != nil {
 		if inner := c.plan(value.Message()); len(inner.fields) > 0 {
-			f.inner, f.values = inner, inner.enough
+			f.inner = inner
+			f.safeValueSize = inner.safeSize
 		}
 	}
-	f.enough = f.values
+	f.safeSize = f.safeValueSize
 	for _, limit := range []int{f.items, f.key} {
 		if limit > 0 {
-			f.enough = min(f.enough, limit) // each value has at least one byte
+			f.safeSize = min(f.safeSize, limit) // Each item of a list or map takes at least one byte.
 		}
 	}
 	return f
@@ -106,7 +111,10 @@ func Missing(message protoreflect.MessageDescriptor) []protoreflect.FullName {
 			if f.IsMap() {
 				value = f.MapValue()
 			}
-			if items == 0 && f.Cardinality() == protoreflect.Repeated || length == 0 && hasLength(value) || key == 0 && f.IsMap() && hasLength(f.MapKey()) {
+			lacksItems := items == 0 && f.Cardinality() == protoreflect.Repeated
+			lacksLength := length == 0 && hasLength(value)
+			lacksKey := key == 0 && f.IsMap() && hasLength(f.MapKey())
+			if lacksItems || lacksLength || lacksKey {
 				list = append(list, f.FullName())
 			}
 			if value.Message() != nil {
@@ -128,7 +136,7 @@ func limitsOf(f protoreflect.FieldDescriptor) (items, length, key int) {
 	value := f
 	if f.IsMap() {
 		value = f.MapValue()
-		key = text(f, f.MapKey())
+		key = textLimit(f, f.MapKey())
 	}
 	if f.Cardinality() == protoreflect.Repeated {
 		items = option(f.Options(), policypb.E_Items)
@@ -137,13 +145,13 @@ func limitsOf(f protoreflect.FieldDescriptor) (items, length, key int) {
 		length = option(f.Options(), policypb.E_Length)
 	}
 	if length == 0 {
-		length = text(f, value)
+		length = textLimit(f, value)
 	}
 	return items, length, key
 }
 
-// text returns the limit for strings in the file of a field, 0 if the value is no string.
-func text(f, value protoreflect.FieldDescriptor) int {
+// textLimit returns the default limit for strings in the .proto file of f, or 0 if value is not a string.
+func textLimit(f, value protoreflect.FieldDescriptor) int {
 	if value.Kind() != protoreflect.StringKind {
 		return 0
 	}
@@ -157,19 +165,22 @@ func option(options proto.Message, extension protoreflect.ExtensionType) int {
 
 // excess is a field that is too long.
 type excess struct {
-	path        string // "changes[PORT].value"; while it is being made, without its beginning
+	path        string // such as "changes[PORT].value"; each enclosing field prepends its own name
 	size, limit int
 	unit        string
 }
 
 // check looks for a field that is too long in a message that has at most size bytes.
 func (p *plan) check(m protoreflect.Message, size int) *excess {
-	if size <= p.enough {
+	if size <= p.safeSize {
 		return nil
 	}
 	for i := range p.fields {
 		f := &p.fields[i]
-		if size <= f.enough || f.inner != nil && !m.Has(f.FieldDescriptor) {
+		if size <= f.safeSize {
+			continue
+		}
+		if f.inner != nil && !m.Has(f.FieldDescriptor) {
 			continue
 		}
 		if found := f.check(m.Get(f.FieldDescriptor), size); found != nil {
@@ -194,7 +205,7 @@ func (f *field) checkList(list protoreflect.List, size int) *excess {
 	if list.Len() > f.items && f.items > 0 {
 		return &excess{size: list.Len(), limit: f.items, unit: "values"}
 	}
-	if size <= f.values {
+	if size <= f.safeValueSize {
 		return nil
 	}
 	for i := range list.Len() {
@@ -211,9 +222,13 @@ func (f *field) checkMap(values protoreflect.Map, size int) (found *excess) {
 		return &excess{size: values.Len(), limit: f.items, unit: "values"}
 	}
 	values.Range(func(key protoreflect.MapKey, value protoreflect.Value) bool {
-		if name := key.String(); f.key > 0 && len(name) > f.key {
+		name := key.String()
+		if f.key > 0 && len(name) > f.key {
 			found = &excess{size: len(name), limit: f.key, unit: "bytes in a key"}
-		} else if found = f.checkValue(value, size); found != nil {
+			return false
+		}
+		found = f.checkValue(value, size)
+		if found != nil {
 			found.path = "[" + name + "]" + found.path
 		}
 		return found == nil
@@ -221,7 +236,7 @@ func (f *field) checkMap(values protoreflect.Map, size int) (found *excess) {
 	return found
 }
 
-// checkValue checks a value that is no list or map.
+// checkValue checks a single value, which is neither a list nor a map.
 func (f *field) checkValue(value protoreflect.Value, size int) *excess {
 	length := 0
 	switch {
@@ -233,7 +248,7 @@ func (f *field) checkValue(value protoreflect.Value, size int) *excess {
 		return found
 	case f.length == 0:
 		return nil
-	case f.bytes:
+	case f.isBytes:
 		length = len(value.Bytes())
 	default:
 		length = len(value.String())
@@ -247,7 +262,7 @@ func (f *field) checkValue(value protoreflect.Value, size int) *excess {
 // maxLabel bounds the names that errors repeat, in bytes.
 const maxLabel = 64
 
-// label names a value of a list for people: a message by its name, if it has one.
+// label names an item of a list in an error: by its name if it is a message that has one, or else by its index.
 func (f *field) label(value protoreflect.Value, index int) string {
 	if f.inner != nil {
 		name := f.Message().Fields().ByName("name")

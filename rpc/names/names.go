@@ -25,7 +25,8 @@ func Check(what, value string) error {
 	}
 	if !rule.MatchString(value) {
 		return errs.New(errs.Invalid,
-			"%s name %q is not allowed: begin with a letter or digit and use at most 64 letters, digits, \"_\", \".\" and \"-\"",
+			"%s name %q is not allowed: begin with a letter or digit and use at most 64 letters, digits, \"_\", "+
+				"\".\" and \"-\"",
 			what, Short(value))
 	}
 	return nil
@@ -85,7 +86,8 @@ func Filter(ref *apppb.Ref) (*apppb.Ref, error) {
 // than newline and tab.
 func Text(what, value string) error {
 	for _, r := range value {
-		if r < ' ' && r != '\n' && r != '\t' || r == 0x7f {
+		isControl := r < ' ' || r == 0x7f
+		if isControl && r != '\n' && r != '\t' {
 			return errs.New(errs.Invalid, "%s holds the control character %U: remove it", what, r)
 		}
 	}

@@ -65,7 +65,8 @@ func declared(method protoreflect.MethodDescriptor) (*policypb.Policy, error) {
 	policy, _ := proto.GetExtension(method.Options(), policypb.E_Policy).(*policypb.Policy)
 	switch {
 	case len(policy.GetCallers()) == 0:
-		return nil, fmt.Errorf("method %s declares no callers: add the option (waypoint.policy.policy)", method.FullName())
+		return nil, fmt.Errorf(
+			"method %s declares no callers: add the option (waypoint.policy.policy)", method.FullName())
 	case slices.Contains(policy.GetCallers(), policypb.Caller_CALLER_UNSPECIFIED):
 		return nil, fmt.Errorf("method %s declares an unspecified caller", method.FullName())
 	case policy.GetProtocol() == policypb.Protocol_PROTOCOL_UNSPECIFIED:
@@ -84,7 +85,7 @@ func fullName(method protoreflect.MethodDescriptor) string {
 	return "/" + string(method.Parent().FullName()) + "/" + string(method.Name())
 }
 
-// foreign is the table of services that are not ours and carry no option.
+// foreign returns the policies of third-party services, whose proto files carry no option.
 func foreign() map[string]*policypb.Policy {
 	anonymous := &policypb.Policy{
 		Callers:  []policypb.Caller{policypb.Caller_CALLER_ANONYMOUS},
@@ -136,7 +137,8 @@ func (t *Table) Check(services map[string]grpc.ServiceInfo) error {
 		return nil
 	}
 	slices.Sort(missing)
-	return fmt.Errorf("method %s has no policy: declare it in the proto file, or in package policy for a third-party service",
+	return fmt.Errorf(
+		"method %s has no policy: declare it in the proto file, or in package policy for a third-party service",
 		strings.Join(missing, ", "))
 }
 

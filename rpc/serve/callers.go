@@ -17,20 +17,20 @@ import (
 )
 
 const (
-	// maxCallers bounds the callers that a node remembers.
+	// maxCallers bounds the number of callers that a node remembers.
 	maxCallers = 512
-	// callerAge is how long it remembers them.
-	callerAge = 24 * time.Hour
-	// callerPrecision is how exactly it knows when it has seen them last.
+	// callerRetention is how long a node remembers a caller after its last call.
+	callerRetention = 24 * time.Hour
+	// callerPrecision is how often the time of a caller's last call is updated.
 	callerPrecision = time.Minute
-	// maxAgent bounds what a caller calls itself, and what it says of its CA, in bytes.
-	maxAgent = 100
+	// maxHeaderValue bounds the user agent and the CA fingerprint that are kept of a caller, in bytes.
+	maxHeaderValue = 100
 )
 
 // Caller is a program that has called with a user's token.
 type Caller struct {
 	User     string // the token's subject
-	Program  string // as it calls itself: "waypoint"
+	Program  string // the name in its user agent, such as "waypoint"
 	Release  string // empty if the program is not waypoint
 	Ranges   *versionpb.Ranges
 	CA       string    // fingerprint of the certificate authority that it pins; empty if it does not say
@@ -43,11 +43,11 @@ type callers struct {
 	uptime func() time.Duration
 	known  atomic.Pointer[map[callerKey]*caller] // replaced, never changed
 
-	mu   sync.Mutex    // held to replace known
-	full time.Duration // when there was no room for one; 0: never
+	mu       sync.Mutex    // held to replace known
+	lastFull time.Duration // when a new caller last found no room; 0 means never
 }
 
-// callerKey is what tells callers apart, as it was sent.
+// callerKey tells callers apart. It holds the token's subject, and headers as they were sent.
 type callerKey struct{ user, agent, ranges, ca string }
 
 type caller struct {
@@ -68,16 +68,24 @@ func (c *callers) note(found *holder, headers metadata.MD) {
 	if found == nil || found.caller != policypb.Caller_CALLER_USER {
 		return
 	}
-	key := callerKey{found.subject, first(headers, "user-agent"), first(headers, protocol.HeaderRanges), first(headers, protocol.HeaderCA)}
-	if key.ranges == "" || len(headers.Get(protocol.HeaderBrowser)) > 0 {
-		return // it uses nothing that an upgrade or another certificate authority could change
+	key := callerKey{
+		user:   found.subject,
+		agent:  first(headers, "user-agent"),
+		ranges: first(headers, protocol.HeaderRanges),
+		ca:     first(headers, protocol.HeaderCA),
 	}
-	key.agent, key.ca = key.agent[:min(len(key.agent), maxAgent)], key.ca[:min(len(key.ca), maxAgent)]
+	fromBrowser := len(headers.Get(protocol.HeaderBrowser)) > 0
+	if key.ranges == "" || fromBrowser {
+		return // Neither an upgrade nor a new certificate authority can break such a caller.
+	}
+	key.agent = key.agent[:min(len(key.agent), maxHeaderValue)]
+	key.ca = key.ca[:min(len(key.ca), maxHeaderValue)]
 	now := c.uptime()
-	if found := (*c.known.Load())[key]; found == nil {
+	known := (*c.known.Load())[key]
+	if known == nil {
 		c.add(key, now)
-	} else if now-time.Duration(found.lastSeen.Load()) >= callerPrecision {
-		found.lastSeen.Store(int64(now))
+	} else if known.age(now) >= callerPrecision {
+		known.lastSeen.Store(int64(now))
 	}
 }
 
@@ -85,14 +93,14 @@ func (c *callers) note(found *holder, headers metadata.MD) {
 func (c *callers) add(key callerKey, now time.Duration) {
 	ranges, err := protocol.DecodeRanges(key.ranges)
 	if err != nil {
-		return // the call is refused for that
+		return // checkProtocol deals with ranges that cannot be read.
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	next := maps.Clone(*c.known.Load())
-	maps.DeleteFunc(next, func(_ callerKey, old *caller) bool { return old.age(now) > callerAge })
+	maps.DeleteFunc(next, func(_ callerKey, old *caller) bool { return old.age(now) > callerRetention })
 	if next[key] == nil && len(next) >= maxCallers {
-		c.full = now
+		c.lastFull = now
 		return
 	}
 	next[key] = &caller{ranges: ranges}
@@ -106,15 +114,21 @@ func (c *caller) age(now time.Duration) time.Duration { return now - time.Durati
 // newest first, and since when it has recorded them. Complete is false if there were
 // more than a node remembers.
 func (s *Server) Callers() (list []Caller, since time.Time, complete bool) {
-	c, now := s.chain.callers, s.chain.Now()
+	c := s.chain.callers
+	now := s.chain.Now()
 	uptime := c.uptime()
 	for key, found := range *c.known.Load() {
-		if found.age(uptime) > callerAge {
+		if found.age(uptime) > callerRetention {
 			continue
 		}
 		program, release := parseAgent(key.agent)
 		list = append(list, Caller{
-			User: key.user, Program: program, Release: release, Ranges: found.ranges, CA: key.ca, LastSeen: now.Add(-found.age(uptime)),
+			User:     key.user,
+			Program:  program,
+			Release:  release,
+			Ranges:   found.ranges,
+			CA:       key.ca,
+			LastSeen: now.Add(-found.age(uptime)),
 		})
 	}
 	slices.SortFunc(list, func(a, b Caller) int {
@@ -122,11 +136,13 @@ func (s *Server) Callers() (list []Caller, since time.Time, complete bool) {
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return list, now.Add(-min(uptime, callerAge)), c.full == 0 || uptime-c.full > callerAge
+	since = now.Add(-min(uptime, callerRetention))
+	complete = c.lastFull == 0 || uptime-c.lastFull > callerRetention
+	return list, since, complete
 }
 
 // parseAgent reads the first product of a user agent, such as "waypoint/0.1.0
-// grpc-go/1.85.0". For other programs than waypoint the release says nothing.
+// grpc-go/1.85.0". It returns a release only for waypoint, because those of other programs mean nothing here.
 func parseAgent(agent string) (program, release string) {
 	product, _, _ := strings.Cut(agent, " ")
 	product = strings.Map(func(r rune) rune {

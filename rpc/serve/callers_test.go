@@ -47,7 +47,7 @@ func TestCallersSayWhatTheyPin(t *testing.T) {
 		r.uptime += time.Minute
 	}
 	list, _, _ := r.Callers()
-	if len(list) != 3 || len(list[0].CA) != maxAgent || list[1].CA != "sha256:bb" {
+	if len(list) != 3 || len(list[0].CA) != maxHeaderValue || list[1].CA != "sha256:bb" {
 		t.Errorf("callers: %+v", list)
 	}
 }
@@ -92,7 +92,7 @@ func TestTooManyCallersAreReported(t *testing.T) {
 	if list, _, complete := r.Callers(); len(list) != maxCallers || complete {
 		t.Errorf("%d callers, complete %v", len(list), complete)
 	}
-	r.uptime = callerAge + time.Hour
+	r.uptime = callerRetention + time.Hour
 	r.call("new", "waypoint/1.0.0", "api=1-1")
 	if list, _, complete := r.Callers(); len(list) != 1 || !complete {
 		t.Errorf("a day later: %d callers, complete %v", len(list), complete)

@@ -22,38 +22,40 @@ import (
 	"waypoint/version"
 )
 
-// chain is the interceptors of one server.
+// chain holds the interceptors of one server.
 type chain struct {
 	Config
 	policies  *policy.Table
 	durations *prometheus.HistogramVec
-	watching  *task.WaitGroup // the goroutines of watches
+	watching  *task.WaitGroup // the goroutines that watch tokens
 	watches   tokenWatches
 	callers   *callers
 	calls     *tokenCalls
 	limits    limit.Checker
 }
 
-// unary passes a call with one request and one answer.
-func (c *chain) unary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+// unary intercepts a call with one request and one answer.
+func (c *chain) unary(
+	ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
+) (any, error) {
 	_ = grpc.SetHeader(ctx, c.timeHeader())
 	var answer any
 	err := task.Protect(func() error {
-		about, held, err := c.admit(ctx, info.FullMethod)
-		defer held.end()
+		callInfo, cred, err := c.admit(ctx, info.FullMethod)
+		defer cred.end()
 		if err != nil {
-			// A node that is refused finds out whether the cluster was recovered without it.
+			// The epoch in the trailer tells a refused node whether the cluster was recovered without it.
 			_ = grpc.SetTrailer(ctx, c.indexTrailer(&call.Info{}))
 			return err
 		}
-		if err := c.checkMessage(about, request); err != nil {
+		if err := c.checkMessage(callInfo, request); err != nil {
 			return err
 		}
-		answer, err = handler(call.With(ctx, about), request)
+		answer, err = handler(call.With(ctx, callInfo), request)
 		if err == nil {
-			answer = forViewer(about, answer)
+			answer = forViewer(callInfo, answer)
 		}
-		_ = grpc.SetTrailer(ctx, c.indexTrailer(about))
+		_ = grpc.SetTrailer(ctx, c.indexTrailer(callInfo))
 		return err
 	})
 	if err != nil {
@@ -62,21 +64,22 @@ func (c *chain) unary(ctx context.Context, request any, info *grpc.UnaryServerIn
 	return answer, nil
 }
 
-// stream passes a call with streams. A caller with a token is cut off when the
+// stream intercepts a call with streams. A caller with a token is cut off when the
 // token stops being valid.
 func (c *chain) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	_ = ss.SetHeader(c.timeHeader())
 	wrapped := &serverStream{ServerStream: ss, chain: c, method: info.FullMethod}
 	err := task.Protect(func() error {
-		about, credential, err := c.admit(ss.Context(), info.FullMethod)
-		defer credential.end()
+		callInfo, cred, err := c.admit(ss.Context(), info.FullMethod)
+		defer cred.end()
 		if err != nil {
 			return err
 		}
-		_ = ss.SetHeader(c.indexTrailer(about))
-		defer wrapped.begin(about)()
-		err = c.whileValid(wrapped, credential, func() error { return handler(srv, wrapped) })
-		ss.SetTrailer(c.indexTrailer(about))
+		_ = ss.SetHeader(c.indexTrailer(callInfo))
+		finish := wrapped.begin(callInfo)
+		defer finish()
+		err = c.whileValid(wrapped, cred, func() error { return handler(srv, wrapped) })
+		ss.SetTrailer(c.indexTrailer(callInfo))
 		return err
 	})
 	var answer error
@@ -84,34 +87,36 @@ func (c *chain) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInf
 		answer = c.status(ss.Context(), info.FullMethod, err)
 	}
 	if ended := wrapped.ended(); ended != nil {
-		return ended // the caller has it already
+		return ended // The caller has received this status already.
 	}
 	return answer
 }
 
-// admit runs every check on a call that comes before its handler. The caller ends the credential, also
-// after an error.
+// admit runs all checks that come before a call's handler. The interceptor must call end on the returned
+// credential, even after an error.
 func (c *chain) admit(ctx context.Context, method string) (*call.Info, *credential, error) {
 	rule := c.policies.Lookup(method)
 	if rule == nil {
 		return nil, nil, errs.New(errs.Unimplemented,
-			"this node (release %s) does not know the method %s: upgrade the server, or use a client of its release", version.Release, method)
+			"this node (release %s) does not know the method %s: upgrade the server, or use a client of its release",
+			version.Release, method)
 	}
 	headers, _ := metadata.FromIncomingContext(ctx)
 	info := &call.Info{Method: method}
 	if err := c.checkProtocol(info, rule.GetProtocol(), headers); err != nil {
-		c.callers.note(c.validToken(headers), headers) // an upgrade may admit it
+		// The caller is recorded although it is refused, because an upgrade of the servers may admit it.
+		c.callers.note(c.validToken(headers), headers)
 		return nil, nil, err
 	}
-	credential, err := c.identify(ctx, info, rule, headers)
+	cred, err := c.identify(ctx, info, rule, headers)
 	audit.Identify(ctx, info)
 	if err != nil {
-		return nil, credential, err
+		return nil, cred, err
 	}
 	if err := c.takeRequestID(info, headers); err != nil {
-		return nil, credential, err
+		return nil, cred, err
 	}
-	return info, credential, c.catchUp(ctx, info, rule.GetProtocol(), headers)
+	return info, cred, c.catchUp(ctx, info, rule.GetProtocol(), headers)
 }
 
 // first returns the value of a header that is sent at most once.
@@ -126,8 +131,8 @@ func (c *chain) timeHeader() metadata.MD {
 	return metadata.Pairs(protocol.HeaderTime, strconv.FormatInt(c.requestTime().UnixMilli(), 10))
 }
 
-// requestTime is the time at which a request id should be born. Its age is
-// measured by the time of log entries, not by a local clock.
+// requestTime returns the time to put into a new request id. The state machine measures the age of
+// an id by the time of log entries, so this time is never before that of the last entry.
 func (c *chain) requestTime() time.Time {
 	now := c.Now()
 	if last := c.Store.Meta().Time; last.After(now) {

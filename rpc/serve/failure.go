@@ -16,8 +16,9 @@ func (c *chain) status(ctx context.Context, method string, err error) error {
 		err = cause
 	}
 	kind := errs.KindOf(err)
-	if panicked := (*task.PanicError)(nil); errors.As(err, &panicked) {
-		kind = errs.Internal // whatever it panicked with
+	var panicked *task.PanicError
+	if errors.As(err, &panicked) {
+		kind = errs.Internal // A panic is a defect, even if its value is an error of another kind.
 	}
 	switch kind {
 	case errs.Internal:
@@ -41,7 +42,8 @@ func (c *chain) internal(method string, err error) error {
 	id := ids.New()
 	c.Logger.Error("call failed", "method", method, "id", id, "error", err)
 	shown := errs.New(errs.Internal,
-		"internal error in %s: look for id %[3]s in the log of node %[2]s; retry, and report it if it happens again", method, c.NodeName, id)
+		"internal error in %s: look for id %[3]s in the log of node %[2]s; retry, and report it if it happens again",
+		method, c.NodeName, id)
 	shown.ID = id
 	return shown
 }

@@ -20,55 +20,82 @@ import (
 	"waypoint/rpc/policy"
 )
 
-// rowWait bounds how long a node that does not know a token or another node tries to become
-// current before it refuses.
-const rowWait = time.Second
+// lookupWait bounds how long this node tries to catch up with the cluster before it refuses a token or
+// a node that it does not know.
+const lookupWait = time.Second
 
-// identify authenticates the caller and refuses it if the policy does not admit
-// it or it lacks the right that the method needs. A token takes precedence over a certificate. The
-// credential is nil for anonymous callers. If it is not, its use must end with the call, also after an error.
-func (c *chain) identify(ctx context.Context, info *call.Info, rule *policypb.Policy, headers metadata.MD) (*credential, error) {
+// identify authenticates the caller, and refuses it unless the policy admits it and it has the right that the
+// method needs. The credential is nil for anonymous callers. Any other credential must be ended with the
+// call, even after an error.
+func (c *chain) identify(
+	ctx context.Context, info *call.Info, rule *policypb.Policy, headers metadata.MD,
+) (*credential, error) {
 	if policy.Open(rule) {
 		found := c.validToken(headers)
 		c.callers.note(found, headers)
-		info.Caller, info.HasValidToken = policypb.Caller_CALLER_ANONYMOUS, found != nil
+		info.Caller = policypb.Caller_CALLER_ANONYMOUS
+		info.HasValidToken = found != nil
 		return nil, c.checkCanVerify(headers)
 	}
-	var held *credential
-	if text := first(headers, protocol.HeaderAuthorization); text != "" {
-		var found *holder
-		var err error
-		if held, found, err = c.verify(ctx, text); err != nil {
-			return nil, err
-		}
-		c.callers.note(found, headers)
-		if held.use, err = c.calls.begin(held.id, found.caller); err != nil {
-			_ = grpc.SetTrailer(ctx, metadata.Pairs(protocol.HeaderPushback, pushback))
-			return nil, err // and the caller is unknown to the audit log, which it could fill
-		}
-		info.Caller, info.TokenID, info.Subject, info.Attempt = found.caller, held.id, found.subject, found.attempt
-		info.Scope, held.destroyed = found.scope, found.destroyed
-	} else if nodeID, ok, err := c.node(ctx); err != nil {
+	cred, err := c.authenticate(ctx, info, headers)
+	if err != nil {
 		return nil, err
-	} else if ok {
-		info.Caller, info.TokenID, info.Subject = policypb.Caller_CALLER_NODE, commandpb.NodeTokenID(nodeID), nodeID
-		info.NodeID, info.Scope = nodeID, access.Everything()
-		held = &credential{id: info.TokenID, node: nodeID}
-	} else {
-		return nil, errs.New(errs.Unauthenticated,
-			"the call of %s carries no token: log in with \"waypoint login\" or set WAYPOINT_SERVER_TOKEN", info.Method)
 	}
 	if !policy.Admits(rule, info.Caller) {
-		return held, errs.New(errs.PermissionDenied, "%s may not call %s, which is for %s: use a token of the right kind",
+		return cred, errs.New(errs.PermissionDenied,
+			"%s may not call %s, which is for %s: use a token of the right kind",
 			callerWord(info.Caller), info.Method, admitted(rule))
 	}
 	if right := rule.GetRight(); right != policypb.Right_RIGHT_UNSPECIFIED {
 		if err := info.Scope.Holds(right); err != nil {
-			return held, err
+			return cred, err
 		}
 	}
 	setAuthenticated(ctx)
-	return held, nil
+	return cred, nil
+}
+
+// authenticate finds out who the caller is, and fills in info. A token takes precedence over a certificate.
+func (c *chain) authenticate(ctx context.Context, info *call.Info, headers metadata.MD) (*credential, error) {
+	if first(headers, protocol.HeaderAuthorization) != "" {
+		return c.authenticateToken(ctx, info, headers)
+	}
+	nodeID, ok, err := c.callingNode(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !ok {
+		return nil, errs.New(errs.Unauthenticated,
+			"the call of %s carries no token: log in with \"waypoint login\" or set WAYPOINT_SERVER_TOKEN", info.Method)
+	}
+	info.Caller = policypb.Caller_CALLER_NODE
+	info.TokenID = commandpb.NodeTokenID(nodeID)
+	info.Subject = nodeID
+	info.NodeID = nodeID
+	info.Scope = access.Everything()
+	return &credential{id: info.TokenID, node: nodeID}, nil
+}
+
+// authenticateToken is authenticate for a call with a token. It counts the call against the token's limits.
+func (c *chain) authenticateToken(ctx context.Context, info *call.Info, headers metadata.MD) (*credential, error) {
+	cred, found, err := c.verify(ctx, first(headers, protocol.HeaderAuthorization))
+	if err != nil {
+		return nil, err
+	}
+	c.callers.note(found, headers)
+	cred.use, err = c.calls.begin(cred.id, found.caller)
+	if err != nil {
+		// info stays empty, so that a token over its limits cannot fill the audit log with refusals.
+		_ = grpc.SetTrailer(ctx, metadata.Pairs(protocol.HeaderPushback, pushback))
+		return nil, err
+	}
+	cred.destroyed = found.destroyed
+	info.Caller = found.caller
+	info.TokenID = cred.id
+	info.Subject = found.subject
+	info.Attempt = found.attempt
+	info.Scope = found.scope
+	return cred, nil
 }
 
 // checkCanVerify refuses a call that needs no token but has one if this node cannot
@@ -84,44 +111,47 @@ func (c *chain) checkCanVerify(headers metadata.MD) error {
 // canVerify returns an error while this node has no state to check tokens with.
 func (c *chain) canVerify() error {
 	if c.Store.Meta().ClusterID == "" {
-		return errs.New(errs.Unavailable, "node %s has not restored its state yet: retry, or use another node", c.NodeName)
+		return errs.New(errs.Unavailable,
+			"node %s has not restored its state yet: retry, or use another node", c.NodeName)
 	}
 	return nil
 }
 
 // verify returns the credential in an authorization header and its holder. If this node does not
-// know it, verify waits for the read barrier, in case the node lags.
+// know the token, verify waits for the read barrier and looks again, in case the node lags.
 func (c *chain) verify(ctx context.Context, header string) (*credential, *holder, error) {
-	held, err := parse(header)
+	cred, err := parse(header)
 	if err == nil {
 		err = c.canVerify()
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	if found, err := held.find(c.Store.Read(), c.Now()); found != nil || err != nil {
-		return held, found, err
+	if found, err := cred.find(c.Store.Read(), c.Now()); found != nil || err != nil {
+		return cred, found, err
 	}
-	bounded, cancel := context.WithTimeout(ctx, rowWait)
+	bounded, cancel := context.WithTimeout(ctx, lookupWait)
 	defer cancel()
-	behind := c.ReadBarrier(bounded)
-	found, err := held.find(c.Store.Read(), c.Now())
+	barrierErr := c.ReadBarrier(bounded)
+	found, err := cred.find(c.Store.Read(), c.Now())
 	switch {
 	case found != nil || err != nil:
-	case behind != nil:
+	case barrierErr != nil:
 		err = errs.New(errs.Unavailable,
-			"node %s does not know the token and cannot reach a quorum to look it up: retry, or use another node: %w", c.NodeName, behind)
+			"node %s does not know the token and cannot reach a quorum to look it up: retry, or use another node: %w",
+			c.NodeName, barrierErr)
 	default:
-		err = errs.New(errs.Unauthenticated, "cluster %s does not know the token %s: log in with another one", c.Store.Meta().ClusterID, held.id)
+		err = errs.New(errs.Unauthenticated,
+			"cluster %s does not know the token %s: log in with another one", c.Store.Meta().ClusterID, cred.id)
 	}
-	return held, found, err
+	return cred, found, err
 }
 
-// node returns the id of the calling node according to its certificate. Before it
-// refuses a node it waits for the read barrier, in case this node lags, for
-// example after its start: the other node would take the refusal to mean that it
-// was removed.
-func (c *chain) node(ctx context.Context) (string, bool, error) {
+// callingNode returns the id of the calling node according to its certificate. Before it
+// refuses a certificate it waits for the read barrier, in case this node lags, for
+// example after its start. The other node would take a refusal to mean that it
+// was removed from the cluster.
+func (c *chain) callingNode(ctx context.Context) (string, bool, error) {
 	tlsState, ok := connection(ctx)
 	if !ok || len(tlsState.PeerCertificates) == 0 {
 		return "", false, nil
@@ -129,17 +159,19 @@ func (c *chain) node(ctx context.Context) (string, bool, error) {
 	if id, ok := c.Peers.PeerIdentity(tlsState); ok {
 		return id, true, nil
 	}
-	bounded, cancel := context.WithTimeout(ctx, rowWait)
+	bounded, cancel := context.WithTimeout(ctx, lookupWait)
 	defer cancel()
 	err := c.ReadBarrier(bounded)
 	if id, ok := c.Peers.PeerIdentity(tlsState); ok {
 		return id, true, nil
 	}
 	if err != nil {
-		return "", false, errs.New(errs.Unavailable, "node %s does not know the calling node and cannot reach a quorum to look it up: %w", c.NodeName, err)
+		return "", false, errs.New(errs.Unavailable,
+			"node %s does not know the calling node and cannot reach a quorum to look it up: %w", c.NodeName, err)
 	}
 	return "", false, errs.New(errs.Unauthenticated,
-		"the certificate shown is not that of a member of the cluster: a node that was removed, or without which the cluster was recovered, joins again with an empty data directory")
+		"the certificate shown is not that of a member of the cluster: a node that was removed, "+
+			"or without which the cluster was recovered, joins again with an empty data directory")
 }
 
 func connection(ctx context.Context) (tls.ConnectionState, bool) {
@@ -172,6 +204,7 @@ func callerWord(caller policypb.Caller) string {
 	return "an anonymous caller"
 }
 
+// admitted names the callers that a policy admits, such as "users and jobs".
 func admitted(rule *policypb.Policy) string {
 	words := make([]string, 0, len(rule.GetCallers()))
 	for _, caller := range rule.GetCallers() {

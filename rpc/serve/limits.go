@@ -11,18 +11,20 @@ import (
 	"waypoint/rpc/call"
 )
 
-// checkMessage refuses a message that is too long, or has a field that is: what a handler gets may
-// stay in memory and in the state. Other nodes pass on what they have checked.
-func (c *chain) checkMessage(about *call.Info, message any) error {
+// checkMessage refuses a message that is too long or has a field that is too long, because what a handler gets
+// may stay in memory and in the state. Fields from other nodes are not checked: those nodes have checked them.
+func (c *chain) checkMessage(info *call.Info, message any) error {
 	m, ok := message.(protobuf.Message)
 	if !ok {
 		return nil
 	}
 	size := protobuf.Size(m)
 	if size > MaxMessage {
-		return errs.New(errs.Exhausted, "a message to %s is %d bytes long and may have at most %d: send less at a time", about.Method, size, MaxMessage)
+		return errs.New(errs.Exhausted,
+			"a message to %s is %d bytes long and may have at most %d: send less at a time",
+			info.Method, size, MaxMessage)
 	}
-	if about.Caller == policypb.Caller_CALLER_NODE {
+	if info.Caller == policypb.Caller_CALLER_NODE {
 		return nil
 	}
 	return c.limits.Check(m, size)
@@ -33,19 +35,20 @@ type codec struct{ encoding.CodecV2 }
 
 func newCodec() codec { return codec{encoding.GetCodecV2(proto.Name)} }
 
-// Marshal encodes a message. If only unknown fields are set, it is encoded already, such as a configuration for
-// many instances: they share its bytes, also those that wait for instances that do not read.
+// Marshal encodes a message. A message that has only unknown fields is taken to be encoded already, and is not copied.
+// So the instances that get one configuration share its bytes, even while it waits for an instance that does not read.
 func (c codec) Marshal(message any) (mem.BufferSlice, error) {
 	if m, ok := message.(protobuf.Message); ok {
-		if encoded := m.ProtoReflect().GetUnknown(); len(encoded) > 0 && len(encoded) == protobuf.Size(m) {
+		encoded := m.ProtoReflect().GetUnknown()
+		if len(encoded) > 0 && len(encoded) == protobuf.Size(m) {
 			return mem.BufferSlice{mem.SliceBuffer(encoded)}, nil
 		}
 	}
 	return c.CodecV2.Marshal(message)
 }
 
-// nodeMessages is the package of the messages that only nodes send. They may be newer, and their
-// commands go into the log as they are.
+// nodeMessages is the package of the messages that only nodes send. Their unknown fields are kept: the
+// sender may be of a newer release, and its commands must go into the Raft log unchanged.
 const nodeMessages = "waypoint.node"
 
 // Unmarshal decodes a message.

@@ -21,7 +21,9 @@ func newCallDurations() *prometheus.HistogramVec {
 }
 
 // measuredUnary is unary, with the call's duration observed.
-func (c *chain) measuredUnary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+func (c *chain) measuredUnary(
+	ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
+) (any, error) {
 	begun := time.Now()
 	answer, err := c.unary(ctx, request, info, handler)
 	c.observe(info.FullMethod, err, begun)
@@ -29,7 +31,9 @@ func (c *chain) measuredUnary(ctx context.Context, request any, info *grpc.Unary
 }
 
 // measuredStream is stream, with the call's duration observed.
-func (c *chain) measuredStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+func (c *chain) measuredStream(
+	srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler,
+) error {
 	begun := time.Now()
 	err := c.stream(srv, ss, info, handler)
 	c.observe(info.FullMethod, err, begun)
@@ -40,5 +44,6 @@ func (c *chain) observe(method string, err error, begun time.Time) {
 	if c.policies.Lookup(method) == nil {
 		method = "unknown" // callers can make up any number of names
 	}
-	c.durations.WithLabelValues(strings.TrimPrefix(method, "/"), status.Code(err).String()).Observe(time.Since(begun).Seconds())
+	histogram := c.durations.WithLabelValues(strings.TrimPrefix(method, "/"), status.Code(err).String())
+	histogram.Observe(time.Since(begun).Seconds())
 }

@@ -30,13 +30,14 @@ func (c *chain) checkProtocol(info *call.Info, required policypb.Protocol, heade
 	}
 	if text == "" {
 		return errs.New(errs.Invalid,
-			"the call of %s does not say which protocol versions it speaks: use a Waypoint client, or send the header %s: %s",
+			"the call of %s does not say which protocol versions it speaks: "+
+				"use a Waypoint client, or send the header %s: %s",
 			info.Method, protocol.HeaderRanges, protocol.EncodeRanges(c.Ranges))
 	}
 	ranges, err := protocol.DecodeRanges(text)
 	if name == "" {
 		info.Ranges = ranges
-		return nil // whatever it speaks
+		return nil // The method requires no protocol, so even ranges that cannot be read are accepted.
 	}
 	if err != nil {
 		return errs.New(errs.Invalid, "the header %s of the call of %s cannot be read: send one like %s: %w",
@@ -55,7 +56,8 @@ func (c *chain) takeRequestID(info *call.Info, headers metadata.MD) error {
 		return nil
 	}
 	if _, err := ids.Time(id); err != nil || len(id) > maxRequestID {
-		return errs.New(errs.Invalid, "the header %s of the call of %s is not a ULID or ULID/number: send a new ULID, or leave it out",
+		return errs.New(errs.Invalid,
+			"the header %s of the call of %s is not a ULID or ULID/number: send a new ULID, or leave it out",
 			protocol.HeaderRequestID, info.Method)
 	}
 	info.RequestID = id
@@ -63,8 +65,8 @@ func (c *chain) takeRequestID(info *call.Info, headers metadata.MD) error {
 }
 
 // catchUp waits until this node knows what its caller has seen elsewhere, so
-// that a client that changes nodes never reads backwards. Entrypoints and nodes
-// carry indexes in their own messages: they must be served by a node that lags.
+// that a client that changes nodes never reads backwards. Entrypoints and nodes do not
+// wait: a node that lags must serve them too, so they carry indexes in their own messages.
 func (c *chain) catchUp(ctx context.Context, info *call.Info, required policypb.Protocol, headers metadata.MD) error {
 	switch first(headers, protocol.HeaderStale) {
 	case "1", "true":
@@ -76,7 +78,9 @@ func (c *chain) catchUp(ctx context.Context, info *call.Info, required policypb.
 	}
 	epoch, index, err := protocol.DecodeIndex(text)
 	if err != nil {
-		return errs.New(errs.Invalid, "the header %s of the call of %s cannot be read: send back what the last answer carried, or leave it out: %w",
+		return errs.New(errs.Invalid,
+			"the header %s of the call of %s cannot be read: send back what the last answer carried, or leave it out: "+
+				"%w",
 			protocol.HeaderIndex, info.Method, err)
 	}
 	bounded, cancel := context.WithTimeout(ctx, catchUpWait)
@@ -85,14 +89,17 @@ func (c *chain) catchUp(ctx context.Context, info *call.Info, required policypb.
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		own, here := c.Store.Index()
-		if own < epoch {
+		localEpoch, localIndex := c.Store.Index()
+		if localEpoch < epoch {
 			return errs.New(errs.Unavailable,
-				"node %s has a state from before the cluster was recovered or restored, and the caller has seen a newer one: call another node", c.NodeName)
+				"node %s has a state from before the cluster was recovered or restored, "+
+					"and the caller has seen a newer one: call another node",
+				c.NodeName)
 		}
 		return errs.New(errs.Unavailable,
-			"node %s is at index %d and has not reached index %d, which the caller has seen, within %s: call another node, or ask for stale data",
-			c.NodeName, here, index, catchUpWait)
+			"node %s is at index %d and has not reached index %d, which the caller has seen, within %s: "+
+				"call another node, or ask for stale data",
+			c.NodeName, localIndex, index, catchUpWait)
 	}
 	return nil
 }

@@ -36,15 +36,15 @@ import (
 const (
 	// MaxMessage is the largest message that a method takes, in bytes.
 	MaxMessage = 4 << 20
-	// hardMessage is gRPC's own limit. For sizes between the two the caller gets a
-	// helpful error.
-	hardMessage = 2 * MaxMessage
+	// transportMaxMessage is the limit that gRPC enforces itself. It is higher than MaxMessage so that a
+	// message that is a little too long gets a helpful error.
+	transportMaxMessage = 2 * MaxMessage
 	// maxStreams bounds the calls at a time on one connection. Between two
 	// nodes one connection carries every log reader.
 	maxStreams = 2048
 	// maxHeader bounds a call's headers, in bytes.
 	maxHeader = 16 << 10
-	// Windows of fixed size: to measure a better one, gRPC would ping the caller
+	// The flow control windows have fixed sizes. To tune them, gRPC would ping the caller
 	// with each request, which costs as much as a small call.
 	streamWindow = 512 << 10
 	connWindow   = 4 << 20
@@ -63,7 +63,7 @@ type Peers interface {
 // required.
 type Config struct {
 	Store *state.Store
-	// ReadBarrier is that of call.Consensus.
+	// ReadBarrier is call.Consensus.ReadBarrier.
 	ReadBarrier func(context.Context) error
 	Peers       Peers
 	// Credentials handshake connections. For a certificate to count, AuthInfo must
@@ -81,21 +81,21 @@ type Config struct {
 	Now func() time.Time
 	// TokenCalls is how many calls per second the node takes from each token; default: DefaultTokenCalls.
 	TokenCalls int
-	// Audit takes the lines of the audit log; see package audit. Default: there is none.
+	// Audit takes the lines of the audit log; see package audit. Default: no audit log.
 	Audit func(line []byte)
-	// UIKey proves that a call is of this node's web UI, which says from which browser.
+	// UIKey proves that a call comes from this node's web UI, so that the browser's address in it can be trusted.
 	UIKey string
 }
 
 // Server is a gRPC server whose every method has a policy.
 type Server struct {
 	*grpc.Server
-	// Durations are those of the calls, for monitoring.
+	// Durations measures how long calls take, for monitoring.
 	Durations prometheus.Collector
 
 	chain    *chain
 	policies *policy.Table
-	watching task.WaitGroup // for tokens of open streams that stop being valid
+	watching task.WaitGroup // the goroutines that watch the tokens of open streams
 }
 
 // New returns a server with health and reflection registered. It fails if a
@@ -115,8 +115,15 @@ func New(cfg Config) (*Server, error) {
 		cfg.Health = health.NewServer()
 	}
 	server := &Server{policies: table}
-	server.chain = &chain{Config: cfg, policies: table, durations: newCallDurations(), watching: &server.watching, callers: newCallers()}
-	server.chain.calls = newTokenCalls(cfg.TokenCalls, func(id string) string { return cfg.Store.Read().QuotaOwner(id) })
+	server.chain = &chain{
+		Config:    cfg,
+		policies:  table,
+		durations: newCallDurations(),
+		watching:  &server.watching,
+		callers:   newCallers(),
+	}
+	quotaOwner := func(tokenID string) string { return cfg.Store.Read().QuotaOwner(tokenID) }
+	server.chain.calls = newTokenCalls(cfg.TokenCalls, quotaOwner)
 	server.Durations = server.chain.durations
 	server.Server = grpc.NewServer(options(cfg, server.chain)...)
 	healthpb.RegisterHealthServer(server, cfg.Health)
@@ -125,17 +132,29 @@ func New(cfg Config) (*Server, error) {
 }
 
 func options(cfg Config, c *chain) []grpc.ServerOption {
-	recorder := audit.New(audit.Config{Add: cfg.Audit, Policies: c.policies, NodeName: cfg.NodeName, UIKey: cfg.UIKey, Now: cfg.Now})
+	recorder := audit.New(audit.Config{
+		Add:      cfg.Audit,
+		Policies: c.policies,
+		NodeName: cfg.NodeName,
+		UIKey:    cfg.UIKey,
+		Now:      cfg.Now,
+	})
 	return []grpc.ServerOption{
 		grpc.Creds(cfg.Credentials),
 		grpc.ConnectionTimeout(handshakeWait),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: protocol.KeepaliveMinInterval, PermitWithoutStream: true}),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: protocol.ServerKeepalive, Timeout: protocol.ServerKeepaliveTimeout}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
+			MinTime:             protocol.KeepaliveMinInterval,
+			PermitWithoutStream: true,
+		}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{
+			Time:    protocol.ServerKeepalive,
+			Timeout: protocol.ServerKeepaliveTimeout,
+		}),
 		grpc.ReadBufferSize(0), // saves 32 KiB a connection
-		// Of the headers of a call half are new each time: a table of the last ones
-		// costs more work than it saves, and 2 KiB a connection.
+		// Half of a call's headers are new each time, so a compression table of recent headers
+		// costs more work than it saves, and 2 KiB for each connection.
 		grpc.HeaderTableSize(0),
-		grpc.MaxRecvMsgSize(hardMessage),
+		grpc.MaxRecvMsgSize(transportMaxMessage),
 		grpc.ForceServerCodecV2(newCodec()),
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
@@ -162,17 +181,21 @@ func (s *Server) Check() error { return s.policies.Check(s.GetServiceInfo()) }
 // for requests that do not come by gRPC.
 func (s *Server) CheckUser(ctx context.Context, header string) error {
 	if header == "" {
-		return errs.New(errs.Unauthenticated, "the request has no token: send the header \"Authorization: Bearer TOKEN\" with the token of a user")
+		return errs.New(errs.Unauthenticated,
+			"the request has no token: send the header \"Authorization: Bearer TOKEN\" with the token of a user")
 	}
 	_, found, err := s.chain.verify(ctx, header)
 	if err != nil {
 		return err
 	}
 	if found.caller != policypb.Caller_CALLER_USER {
-		return errs.New(errs.PermissionDenied, "this is for users, and the token is that of %s: make a user token with \"waypoint token create\"", callerWord(found.caller))
+		return errs.New(errs.PermissionDenied,
+			"this is for users, and the token is that of %s: make a user token with \"waypoint token create\"",
+			callerWord(found.caller))
 	}
 	if !found.scope.All() {
-		return errs.New(errs.PermissionDenied, "this is about all projects, and the token is for some of them: make one without -project")
+		return errs.New(errs.PermissionDenied,
+			"this is about all projects, and the token is for some of them: make one without -project")
 	}
 	return nil
 }

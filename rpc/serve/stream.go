@@ -20,19 +20,22 @@ type serverStream struct {
 
 	// Set by begin.
 	opened time.Time
-	about  *call.Info
+	info   *call.Info
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
-	mu   sync.Mutex
-	over error // the status that the stream was ended with
+	mu        sync.Mutex
+	endStatus error // the status that the stream was ended with
 }
 
-// begin makes the handler's context. What it returns is for the handler's end.
-func (s *serverStream) begin(about *call.Info) (leave func()) {
-	about.End, s.about, s.opened = s.end, about, time.Now()
+// begin makes the handler's context. Call the returned function when the handler returns.
+func (s *serverStream) begin(info *call.Info) (leave func()) {
+	info.End = s.end
+	s.info = info
+	s.opened = time.Now()
 	ctx, cancel := context.WithCancelCause(s.ServerStream.Context())
-	s.ctx, s.cancel = call.With(ctx, about), cancel
+	s.ctx = call.With(ctx, info)
+	s.cancel = cancel
 	return func() { cancel(nil) }
 }
 
@@ -42,36 +45,36 @@ func (s *serverStream) RecvMsg(message any) error {
 	if err := s.ServerStream.RecvMsg(message); err != nil {
 		return unreadable(s.method, err)
 	}
-	return s.chain.checkMessage(s.about, message)
+	return s.chain.checkMessage(s.info, message)
 }
 
-// end ends the stream with the cause, if nothing has ended it yet: the caller
-// gets its status, the handler's context ends, and so does each Recv and Send
-// that waits.
+// end ends the stream with the cause, if nothing has ended it yet. The caller
+// gets the status, the handler's context is canceled, and each Recv and Send
+// that waits returns.
 //
-// gRPC offers a handler that waits for a message no other end than its caller's.
-// But its stream takes a status from anywhere, as its own Recv and Send do when
-// they fail, and stops both.
+// gRPC has no public way to interrupt a handler that waits for a message: only the client can end the wait.
+// But the transport's stream accepts a status from any goroutine, which is how Recv and Send report
+// their own failures, and the status stops both.
 func (s *serverStream) end(cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.over != nil || s.ctx.Err() != nil {
+	if s.endStatus != nil || s.ctx.Err() != nil {
 		return
 	}
-	s.over = s.chain.status(s.ctx, s.method, cause)
+	s.endStatus = s.chain.status(s.ctx, s.method, cause)
 	s.cancel(cause)
-	s.SetTrailer(s.chain.indexTrailer(s.about))
-	to, ok := grpc.ServerTransportStreamFromContext(s.ctx).(interface{ WriteStatus(*status.Status) error })
+	s.SetTrailer(s.chain.indexTrailer(s.info))
+	transport, ok := grpc.ServerTransportStreamFromContext(s.ctx).(interface{ WriteStatus(*status.Status) error })
 	if !ok {
 		s.chain.Logger.Error("a stream cannot be ended from within: gRPC has changed", "method", s.method)
 		return
 	}
-	_ = to.WriteStatus(status.Convert(s.over)) // fails if the connection has ended
+	_ = transport.WriteStatus(status.Convert(s.endStatus)) // fails if the connection has ended
 }
 
 // ended returns the status that the stream was ended with, nil if it was not.
 func (s *serverStream) ended() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.over
+	return s.endStatus
 }

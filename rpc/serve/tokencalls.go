@@ -14,20 +14,20 @@ import (
 const (
 	// DefaultTokenCalls is the default of Config.TokenCalls.
 	DefaultTokenCalls = 10_000
-	// burstSeconds is for how many seconds a token may do without calls, and make them later at once.
+	// burstSeconds is how many seconds' worth of calls an idle token may make at once.
 	burstSeconds = 5
-	// openShare is the part of the calls per second that may be open at the same time.
+	// openShare limits a token's open calls to one in so many of its calls per second.
 	openShare = 5
-	// attachedFactor is how many times as many calls an entrypoint's token may have open: all instances of the
-	// deployment have the same, and a stream each.
+	// attachedFactor multiplies the limit of open calls for an entrypoint's token, because all instances of a
+	// deployment share one token, and each keeps a stream open.
 	attachedFactor = 10
-	// minSweep is the number of tokens from which on those that are not used anymore are forgotten.
+	// minSweep is how many tokens must be known before unused ones are forgotten.
 	minSweep = 1024
-	// pushback is after how many milliseconds a refused call can be repeated.
+	// pushback tells a refused caller after how many milliseconds to retry.
 	pushback = "100"
 )
 
-// tokenCalls limits the calls of each token, so that one cannot keep the node from serving the others.
+// tokenCalls limits the calls of each token, so that no token can keep the node from serving the others.
 type tokenCalls struct {
 	perSecond int
 	owner     func(tokenID string) string // see state.Tx.QuotaOwner
@@ -35,10 +35,10 @@ type tokenCalls struct {
 	mu      sync.Mutex
 	byID    map[string]*tokenUse // by the id of a credential
 	byOwner map[string]*tokenUse
-	sweepAt int // number of credentials
+	sweepAt int // the size of byID at which the next sweep runs
 }
 
-// tokenUse is what the tokens with one owner have used.
+// tokenUse counts the calls of all tokens that have the same owner.
 type tokenUse struct {
 	calls  *tokenCalls
 	open   int
@@ -47,16 +47,19 @@ type tokenUse struct {
 
 func newTokenCalls(perSecond int, owner func(string) string) *tokenCalls {
 	return &tokenCalls{
-		perSecond: cmp.Or(perSecond, DefaultTokenCalls), owner: owner,
-		byID: map[string]*tokenUse{}, byOwner: map[string]*tokenUse{}, sweepAt: minSweep,
+		perSecond: cmp.Or(perSecond, DefaultTokenCalls),
+		owner:     owner,
+		byID:      map[string]*tokenUse{},
+		byOwner:   map[string]*tokenUse{},
+		sweepAt:   minSweep,
 	}
 }
 
-// begin counts a call, or refuses it. The caller calls end when the call ends.
+// begin counts a call, or refuses it. Call end on the result when the call ends.
 func (t *tokenCalls) begin(id string, caller policypb.Caller) (*tokenUse, error) {
-	mostOpen := max(t.perSecond/openShare, 1)
+	maxOpen := max(t.perSecond/openShare, 1)
 	if caller == policypb.Caller_CALLER_ENTRYPOINT {
-		mostOpen *= attachedFactor
+		maxOpen *= attachedFactor
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -65,9 +68,9 @@ func (t *tokenCalls) begin(id string, caller policypb.Caller) (*tokenUse, error)
 		use = t.add(id)
 	}
 	switch {
-	case use.open >= mostOpen:
+	case use.open >= maxOpen:
 		return nil, errs.New(errs.Exhausted, "the token has %d calls open on this node, and may have no more: "+
-			"make fewer at a time, or raise token_calls (%d) on the servers", mostOpen, t.perSecond)
+			"make fewer at a time, or raise token_calls (%d) on the servers", maxOpen, t.perSecond)
 	case !use.bucket.Allow():
 		return nil, errs.New(errs.Exhausted, "the token makes too many calls to this node, which takes %d per second: "+
 			"make fewer, or raise token_calls on the servers", t.perSecond)
@@ -76,7 +79,7 @@ func (t *tokenCalls) begin(id string, caller policypb.Caller) (*tokenUse, error)
 	return use, nil
 }
 
-// add finds the owner of a credential. The caller holds mu.
+// add links a new credential to the counts of its owner. The caller holds mu.
 func (t *tokenCalls) add(id string) *tokenUse {
 	if len(t.byID) >= t.sweepAt {
 		t.sweep()
@@ -92,7 +95,8 @@ func (t *tokenCalls) add(id string) *tokenUse {
 	return use
 }
 
-// sweep removes what no longer limits anything. The caller holds mu.
+// sweep forgets the tokens that have no open call and a full bucket: a new entry would be no different.
+// The caller holds mu.
 func (t *tokenCalls) sweep() {
 	for _, all := range []map[string]*tokenUse{t.byID, t.byOwner} {
 		for key, use := range all {
@@ -105,7 +109,7 @@ func (t *tokenCalls) sweep() {
 	t.sweepAt = max(2*len(t.byID), minSweep)
 }
 
-// end ends a call. A nil use is that of a caller without limits.
+// end counts a call as ended. The receiver is nil for a caller without limits.
 func (u *tokenUse) end() {
 	if u == nil {
 		return

@@ -12,11 +12,12 @@ import (
 )
 
 // whileValid runs a stream's handler for as long as the caller's token is valid.
-func (c *chain) whileValid(ss *serverStream, held *credential, handler func() error) error {
-	if held == nil {
+func (c *chain) whileValid(ss *serverStream, cred *credential, handler func() error) error {
+	if cred == nil {
 		return handler()
 	}
-	defer c.watches.join(ss.ctx, c, held, ss)()
+	leave := c.watches.join(ss.ctx, c, cred, ss)
+	defer leave()
 	return handler()
 }
 
@@ -24,10 +25,10 @@ func (c *chain) whileValid(ss *serverStream, held *credential, handler func() er
 // goroutine, however many streams it has.
 type tokenWatches struct {
 	mu      sync.Mutex
-	byToken map[string]*tokenWatch // by the credential's id and the projects that it had lost when the streams began
+	byToken map[string]*tokenWatch // by credential.id and credential.destroyed
 }
 
-// tokenWatch is the open streams of one token.
+// tokenWatch holds the open streams of one token.
 type tokenWatch struct {
 	streams map[*serverStream]struct{}
 	end     context.CancelFunc
@@ -35,66 +36,68 @@ type tokenWatch struct {
 
 // join ends ss when the token stops being valid. Call the returned function when
 // the stream's handler returns.
-func (w *tokenWatches) join(ctx context.Context, c *chain, held *credential, ss *serverStream) (leave func()) {
-	key := held.id + " " + strings.Join(held.destroyed, ",")
+func (w *tokenWatches) join(ctx context.Context, c *chain, cred *credential, ss *serverStream) (leave func()) {
+	key := cred.id + " " + strings.Join(cred.destroyed, ",")
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	found := w.byToken[key]
-	if found == nil {
-		found = &tokenWatch{streams: map[*serverStream]struct{}{}}
+	watch := w.byToken[key]
+	if watch == nil {
+		watch = &tokenWatch{streams: map[*serverStream]struct{}{}}
 		if w.byToken == nil {
 			w.byToken = map[string]*tokenWatch{}
 		}
-		w.byToken[key] = found
-		// It outlives the stream that it begins with, while there are others.
-		ctx, found.end = context.WithCancel(context.WithoutCancel(ctx))
-		c.watching.Go(func() { w.run(ctx, c, held, key, found) })
+		w.byToken[key] = watch
+		// The watch outlives its first stream for as long as the token has other streams.
+		ctx, watch.end = context.WithCancel(context.WithoutCancel(ctx))
+		c.watching.Go(func() { w.run(ctx, c, cred, key, watch) })
 	}
-	found.streams[ss] = struct{}{}
+	watch.streams[ss] = struct{}{}
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if delete(found.streams, ss); len(found.streams) == 0 {
-			w.drop(key, found)
+		delete(watch.streams, ss)
+		if len(watch.streams) == 0 {
+			w.drop(key, watch)
 		}
 	}
 }
 
 // drop ends a watch. The caller holds mu.
-func (w *tokenWatches) drop(key string, found *tokenWatch) {
-	found.end()
-	if w.byToken[key] == found {
+func (w *tokenWatches) drop(key string, watch *tokenWatch) {
+	watch.end()
+	if w.byToken[key] == watch {
 		delete(w.byToken, key)
 	}
 }
 
 // run ends the token's streams when it stops being valid.
-func (w *tokenWatches) run(ctx context.Context, c *chain, held *credential, key string, found *tokenWatch) {
-	refused := task.Protect(func() error { return c.watch(ctx, held) })
+func (w *tokenWatches) run(ctx context.Context, c *chain, cred *credential, key string, watch *tokenWatch) {
+	reason := task.Protect(func() error { return c.watch(ctx, cred) })
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.drop(key, found)
-	if refused == nil {
+	w.drop(key, watch)
+	if reason == nil {
 		return
 	}
-	for ss := range found.streams {
-		ss.end(refused)
+	for ss := range watch.streams {
+		ss.end(reason)
 	}
 }
 
 // watch returns why a credential stopped being valid, or nil when ctx ends first.
-func (c *chain) watch(ctx context.Context, held *credential) error {
+func (c *chain) watch(ctx context.Context, cred *credential) error {
 	for {
 		changes := state.NewWatchSet()
-		found, err := held.find(c.Store.Read().Watch(changes), c.Now())
+		found, err := cred.find(c.Store.Read().Watch(changes), c.Now())
 		if err == nil && found == nil {
-			err = errs.New(errs.Unauthenticated, "the token %s no longer exists: log in with another one", held.id)
+			err = errs.New(errs.Unauthenticated, "the token %s no longer exists: log in with another one", cred.id)
 		}
 		if err != nil {
 			return err
 		}
 		for _, project := range found.destroyed {
-			if !slices.Contains(held.destroyed, project) { // the streams would go on into a new project of that name
+			// The streams end, or else they would continue into a new project of the same name.
+			if !slices.Contains(cred.destroyed, project) {
 				return errs.New(errs.Unavailable, "project %q, which the token was for, has been destroyed", project)
 			}
 		}

@@ -20,7 +20,7 @@ type unauthenticatedConn interface {
 	// SetAuthenticated ends the limits of the connection.
 	SetAuthenticated()
 	Authenticated() bool
-	// BeginCall counts a call; false: there are too many, and the connection is closed.
+	// BeginCall counts a call. If there are too many, it closes the connection and reports false.
 	// If end is not nil, it must be called when the call ends.
 	BeginCall() (end func(), ok bool)
 }
@@ -35,8 +35,8 @@ func setAuthenticated(ctx context.Context) {
 }
 
 // limitUnauthenticated bounds the calls of connections that are not authenticated
-// yet. It runs before gRPC allocates anything for a call: opening calls and sending
-// nothing costs a caller little, and each holds memory here.
+// yet. It runs before gRPC allocates anything for a call, because opening calls and sending
+// nothing costs a caller little, while each open call holds memory on this node.
 func (c *chain) limitUnauthenticated(ctx context.Context, info *tap.Info) (context.Context, error) {
 	from, ok := peer.FromContext(ctx)
 	if !ok {
@@ -51,7 +51,8 @@ func (c *chain) limitUnauthenticated(ctx context.Context, info *tap.Info) (conte
 	}
 	end, ok := conn.BeginCall()
 	if !ok {
-		return nil, status.Error(codes.ResourceExhausted, "too many calls at a time on a connection that has shown no valid token yet")
+		return nil, status.Error(codes.ResourceExhausted,
+			"too many calls at a time on a connection that has shown no valid token yet")
 	}
 	if end != nil {
 		context.AfterFunc(ctx, end)
@@ -62,10 +63,10 @@ func (c *chain) limitUnauthenticated(ctx context.Context, info *tap.Info) (conte
 // validToken returns the holder of the token in a call's headers if it is valid according to this
 // node's state, otherwise nil. It does not block, and it does not authorize the call.
 func (c *chain) validToken(headers metadata.MD) *holder {
-	held, err := parse(first(headers, protocol.HeaderAuthorization))
+	cred, err := parse(first(headers, protocol.HeaderAuthorization))
 	if err != nil {
 		return nil
 	}
-	found, _ := held.find(c.Store.Read(), c.Now()) // nil with an error
+	found, _ := cred.find(c.Store.Read(), c.Now()) // found is nil after an error.
 	return found
 }

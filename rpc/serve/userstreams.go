@@ -10,12 +10,12 @@ import (
 	"waypoint/errs"
 )
 
-// minMoveAge is how old a stream must be to be moved: what it asks for may not have
-// begun before, and its caller would not resume it.
+// minMoveAge is how old a stream must be to be moved. A younger stream may not have begun
+// its work yet, and its client would not resume it.
 const minMoveAge = 5 * time.Second
 
 // UserStream is an open stream of a user, such as an exec session or a log reader.
-// Those of runners are not among them.
+// The streams of runners do not count.
 type UserStream struct {
 	User   string // the token's subject
 	Method string
@@ -24,10 +24,15 @@ type UserStream struct {
 
 // UserStreams returns the open streams of users, the oldest first.
 func (s *Server) UserStreams() []UserStream {
-	now, clock := time.Now(), s.chain.Now()
+	now := time.Now()
+	clusterNow := s.chain.Now()
 	var list []UserStream
 	for _, ss := range s.chain.userStreams() {
-		list = append(list, UserStream{User: ss.about.Subject, Method: ss.method, Opened: clock.Add(-now.Sub(ss.opened))})
+		list = append(list, UserStream{
+			User:   ss.info.Subject,
+			Method: ss.method,
+			Opened: clusterNow.Add(-now.Sub(ss.opened)),
+		})
 	}
 	slices.SortFunc(list, func(a, b UserStream) int { return a.Opened.Compare(b.Opened) })
 	return list
@@ -39,7 +44,7 @@ func (s *Server) UserStreams() []UserStream {
 func (s *Server) MoveUsers(before time.Time) {
 	for _, ss := range s.chain.userStreams() {
 		if ss.method == execpb.Exec_Forward_FullMethodName {
-			continue // it cannot be resumed, so it stays until the node stops
+			continue // A forwarded connection cannot be resumed, so it stays until the node stops.
 		}
 		if ss.opened.Before(before) && time.Since(ss.opened) >= minMoveAge {
 			ss.end(errs.New(errs.Unavailable, "node %s is drained: use another one", s.chain.NodeName))
@@ -55,7 +60,8 @@ func (c *chain) userStreams() []*serverStream {
 	var list []*serverStream
 	for _, watch := range c.watches.byToken {
 		for ss := range watch.streams {
-			if ss.about.Caller == policypb.Caller_CALLER_USER && ss.method != runnerpb.RunnerService_Session_FullMethodName {
+			isRunner := ss.method == runnerpb.RunnerService_Session_FullMethodName
+			if ss.info.Caller == policypb.Caller_CALLER_USER && !isRunner {
 				list = append(list, ss)
 			}
 		}
