@@ -9,7 +9,7 @@ import (
 	"waypoint/errs"
 )
 
-// helloTimeout is for the first message of a stream.
+// helloTimeout is how long a stream may take to send its first message.
 const helloTimeout = 10 * time.Second
 
 // Conn is the receiving side of a stream. A node may have thousands of them, so
@@ -18,13 +18,13 @@ type Conn[Up any] struct {
 	stream   receiver[Up]
 	end      context.CancelCauseFunc
 	opened   time.Time
-	lastSeen atomic.Int64 // nanoseconds after opened, which a clock that is set does not change
+	lastSeen atomic.Int64 // nanoseconds after opened, so that setting the clock does not affect it
 }
 
 type receiver[Up any] interface{ Recv() (*Up, error) }
 
-// NewConn returns a Conn for a stream that end ends: it cancels the stream's
-// context with the cause, and with it each Send and Recv.
+// NewConn returns a Conn for a stream. Calling end must cancel the stream's
+// context with the cause, and interrupt each Send and Recv.
 func NewConn[Up any](stream receiver[Up], end context.CancelCauseFunc) Conn[Up] {
 	return Conn[Up]{stream: stream, end: end, opened: time.Now()}
 }
@@ -40,8 +40,8 @@ func (c *Conn[Up]) Idle() time.Duration {
 	return time.Since(c.opened) - time.Duration(c.lastSeen.Load())
 }
 
-// Recv returns the next message, or why the stream has ended. Ctx is the
-// stream's.
+// Recv returns the next message, or why the stream has ended. ctx must be the
+// stream's context.
 func (c *Conn[Up]) Recv(ctx context.Context) (*Up, error) {
 	up, err := c.stream.Recv()
 	if err != nil {

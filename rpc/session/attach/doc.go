@@ -1,7 +1,7 @@
-// Package attach is what everything that is attached to a node shares: streams
-// that end with the node, messages that are sent without blocking the sender's
-// caller, moving to other nodes before a shutdown, and rows that are written to
-// the replicated state until the cluster has answered.
+// Package attach has what the registries of attached processes share: streams
+// that end with the node, sending without blocking the caller, moving streams to
+// other nodes before a shutdown, and retrying writes to the replicated state
+// until the cluster has answered.
 //
 // It must not know what is attached, gRPC servers, Raft or other nodes.
 package attach
@@ -25,8 +25,8 @@ type Node struct {
 	BootID  string
 	Store   *state.Store
 	Applier Applier
-	// Servers returns the addresses of all members, OtherServers those of all
-	// but this node.
+	// Servers returns the addresses of all members of the cluster. OtherServers
+	// leaves out this node.
 	Servers      func() []string
 	OtherServers func() []string
 	// Now is the cluster's time, which decides how old a request is. Default:

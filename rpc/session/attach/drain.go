@@ -9,17 +9,18 @@ import (
 )
 
 const (
-	drainInterval = 500 * time.Millisecond // between two calls of what WhileDrained runs
+	// moveInterval is the pause between two calls of the function that WhileDrained runs.
+	moveInterval = 500 * time.Millisecond
 	// movesAtOnce bounds the streams that are asked to move in one interval, so that
 	// the other nodes are not flooded with new connections.
 	movesAtOnce = 250
-	// moveAgain is when a stream is asked again that could not move.
-	moveAgain = 30 * time.Second
+	// moveRetry is how long after a request to move a stream that is still here is asked again.
+	moveRetry = 30 * time.Second
 )
 
 // WhileDrained calls fn every half second while the node is drained, with the time at
-// which it has noticed that, and once with the zero time when the drain has been
-// canceled. It runs until ctx ends.
+// which it noticed the drain. When the drain is canceled, it calls fn once with the zero
+// time. It runs until ctx ends.
 func (n Node) WhileDrained(ctx context.Context, fn func(since time.Time)) error {
 	var since time.Time
 	for {
@@ -39,17 +40,17 @@ func (n Node) WhileDrained(ctx context.Context, fn func(since time.Time)) error 
 			continue
 		}
 		fn(since)
-		changes.WaitTimeout(ctx, drainInterval)
+		changes.WaitTimeout(ctx, moveInterval)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}
 }
 
-// MoveAway asks streams to move to the other servers, a few hundred at a time: those
-// that were there when the drain began at once, all others after 30 s, and again every
-// 30 s. It refuses none: a stream that stays or comes back has nowhere else to go. Call
-// it with the time when the drain began, and with the zero time after its end.
+// MoveAway asks streams to move to the other servers, a few hundred at a time. Streams that were
+// attached when the drain began are asked at once, newer streams after 30 s, and all again every
+// 30 s. No stream is refused, because a stream that stays or comes back has nowhere else to go.
+// since is the time when the drain began, or zero after it has ended.
 func (s *Streams[S]) MoveAway(since, now time.Time, servers []string, move func(stream S, servers []string)) {
 	s.mu.Lock()
 	s.drained = !since.IsZero()
@@ -60,8 +61,10 @@ func (s *Streams[S]) MoveAway(since, now time.Time, servers []string, move func(
 		if last.IsZero() && stream.Opened().After(since) {
 			last = stream.Opened()
 		}
-		if s.drained && len(servers) > 0 && len(due) < movesAtOnce && now.Sub(last) >= moveAgain {
-			due, last = append(due, stream), now
+		mayAsk := s.drained && len(servers) > 0 && len(due) < movesAtOnce
+		if mayAsk && now.Sub(last) >= moveRetry {
+			due = append(due, stream)
+			last = now
 		}
 		if s.drained && !last.IsZero() {
 			asked[stream] = last

@@ -47,7 +47,11 @@ func (l *Lifetime) Go(fn func()) bool {
 		return false
 	}
 	l.tasks.Go(func() {
-		if err := task.Protect(func() error { fn(); return nil }); err != nil {
+		err := task.Protect(func() error {
+			fn()
+			return nil
+		})
+		if err != nil {
 			l.logger.Error("panic in a task of a stream", "error", err)
 		}
 	})
@@ -63,7 +67,10 @@ func (l *Lifetime) Join(end context.CancelCauseFunc) (leave func(), err error) {
 	}
 	l.tasks.Add(1)
 	stop := context.AfterFunc(l.ctx, func() { end(context.Cause(l.ctx)) })
-	return func() { stop(); l.tasks.Done() }, nil
+	return func() {
+		stop()
+		l.tasks.Done()
+	}, nil
 }
 
 // Bind returns a copy of ctx that also ends with the lifetime. Close does not
@@ -71,5 +78,8 @@ func (l *Lifetime) Join(end context.CancelCauseFunc) (leave func(), err error) {
 func (l *Lifetime) Bind(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(l.ctx, func() { cancel(context.Cause(l.ctx)) })
-	return ctx, func() { stop(); cancel(nil) }
+	return ctx, func() {
+		stop()
+		cancel(nil)
+	}
 }

@@ -8,9 +8,8 @@ import (
 	"waypoint/internal/task"
 )
 
-// Reconcile calls repair, and again whenever something changes that repair has
-// read through its argument, or when it returns false because it could not finish.
-// There is a pause between calls. It runs until ctx ends.
+// Reconcile calls repair until ctx ends, with a pause between calls. If repair reports that it is
+// done, the next call also waits for a change in something that repair has read from the Tx.
 func (n Node) Reconcile(ctx context.Context, pause time.Duration, repair func(*state.Tx) (done bool)) error {
 	for {
 		watch := state.NewWatchSet()

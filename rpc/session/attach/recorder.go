@@ -34,8 +34,8 @@ type Recorder struct {
 	life *Lifetime
 
 	mu      sync.Mutex
-	queues  map[string]*queue // those that have commands
-	ready   []*queue          // those whose first command is to be applied now
+	queues  map[string]*queue // by key; only queues that have commands
+	ready   []*queue          // the queues whose first command is to be applied now
 	writers int
 	waiting int // commands in all queues
 	warned  time.Time
@@ -51,9 +51,9 @@ type queue struct {
 }
 
 type record struct {
-	cmd     *commandpb.Command
-	stamped time.Time // the cluster's time when cmd got its request id
-	done    func(error)
+	cmd    *commandpb.Command
+	idTime time.Time // the cluster's time when cmd got its request id
+	done   func(error)
 }
 
 // NewRecorder returns a Recorder that works until the lifetime ends.
@@ -71,14 +71,14 @@ func (r *Recorder) Add(key string, cmd *commandpb.Command, done func(error)) {
 	if q == nil {
 		q = &queue{key: key, pause: backoff.New(recordRetryMin, recordRetryMax)}
 		r.queues[key] = q
-		r.schedule(q)
+		r.markReady(q)
 	}
 	q.records = append(q.records, &record{cmd: cmd, done: done})
 	r.waiting++
 }
 
 // Remove removes the commands with the key that match and have not been tried
-// yet. Their done is not called.
+// yet. Their done functions are not called.
 func (r *Recorder) Remove(key string, match func(*commandpb.Command) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -86,7 +86,8 @@ func (r *Recorder) Remove(key string, match func(*commandpb.Command) bool) {
 	if q == nil {
 		return
 	}
-	before, tried := len(q.records), 0
+	before := len(q.records)
+	tried := 0
 	if q.busy {
 		tried = 1
 	}
@@ -95,8 +96,8 @@ func (r *Recorder) Remove(key string, match func(*commandpb.Command) bool) {
 	r.waiting -= before - len(q.records)
 }
 
-// Drop forgets all commands with the key, also the one that is being applied: it
-// may still take effect.
+// Drop forgets all commands with the key. A command that is being applied is
+// canceled, but may still take effect.
 func (r *Recorder) Drop(key string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -137,18 +138,22 @@ func (r *Recorder) Flush(ctx context.Context) {
 	}
 	r.mu.Unlock()
 	for _, q := range left {
-		for more := true; more; {
-			var err error
-			if more, err = r.applyFirst(ctx, q); err != nil {
-				r.node.Logger.Warn("the cluster does not take the last records of this node", "lost", r.Len(), "error", err)
+		for {
+			more, err := r.applyFirst(ctx, q)
+			if err != nil {
+				r.node.Logger.Warn("the cluster does not take the last records of this node",
+					"lost", r.Len(), "error", err)
 				return
+			}
+			if !more {
+				break
 			}
 		}
 	}
 }
 
-// schedule has the queue's first command applied. The caller holds mu.
-func (r *Recorder) schedule(q *queue) {
+// markReady lets a writer apply the queue's first command. The caller holds mu.
+func (r *Recorder) markReady(q *queue) {
 	r.ready = append(r.ready, q)
 	if r.writers < recordWriters && r.life.Go(r.write) {
 		r.writers++
@@ -156,7 +161,7 @@ func (r *Recorder) schedule(q *queue) {
 }
 
 // write applies commands until no queue is ready. The queues take turns, so that
-// busy ones do not delay the others.
+// a long queue does not delay the others.
 func (r *Recorder) write() {
 	r.mu.Lock()
 	for len(r.ready) > 0 {
@@ -189,12 +194,12 @@ func (r *Recorder) retryLater(q *queue, err error) {
 	time.AfterFunc(q.pause.Next(), func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.schedule(q)
+		r.markReady(q)
 	})
 }
 
-// applyFirst applies the first command of a queue. It returns false if there was
-// none, and the error if the command has to be retried.
+// applyFirst applies the first command of a queue. It returns false if the queue was
+// empty, and an error if the command has to be retried.
 func (r *Recorder) applyFirst(ctx context.Context, q *queue) (more bool, err error) {
 	attempt, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
@@ -212,8 +217,8 @@ func (r *Recorder) applyFirst(ctx context.Context, q *queue) (more bool, err err
 	return true, nil
 }
 
-// first returns the queue's first command with a request id. All attempts have
-// the same id, since one that has timed out may still be on its way, and must not
+// first returns the queue's first command, with a request id. All attempts share
+// that id, because an attempt that has timed out may still be on its way, and must not
 // take effect after a later command. An empty queue is forgotten.
 func (r *Recorder) first(q *queue, cancel context.CancelFunc) *record {
 	r.mu.Lock()
@@ -224,11 +229,17 @@ func (r *Recorder) first(q *queue, cancel context.CancelFunc) *record {
 		}
 		return nil
 	}
-	q.busy, q.cancel = true, cancel
+	q.busy = true
+	q.cancel = cancel
 	rec := q.records[0]
-	if now := r.node.Now(); rec.stamped.IsZero() || now.Sub(rec.stamped) > requestAge {
-		rec.cmd = &commandpb.Command{RequestId: ids.At(now), TokenId: commandpb.NodeTokenID(r.node.ID), Kind: rec.cmd.GetKind()}
-		rec.stamped = now
+	now := r.node.Now()
+	if rec.idTime.IsZero() || now.Sub(rec.idTime) > requestAge {
+		rec.cmd = &commandpb.Command{
+			RequestId: ids.At(now),
+			TokenId:   commandpb.NodeTokenID(r.node.ID),
+			Kind:      rec.cmd.GetKind(),
+		}
+		rec.idTime = now
 	}
 	return rec
 }
@@ -249,9 +260,9 @@ func (r *Recorder) remove(q *queue, rec *record) bool {
 }
 
 // final reports whether trying again cannot help. A command that may have been
-// applied is tried again: its request id keeps it from being applied twice. The
-// result is nil unless the state machine has refused the command: if that was
-// because of a defect, it would refuse it again.
+// applied is tried again, because its request id keeps it from being applied twice.
+// refused is nil unless the state machine itself has refused the command. An internal
+// error of the state machine is a defect, which would occur again.
 func final(refused *commandpb.Result, err error) bool {
 	switch errs.KindOf(err) {
 	case errs.Invalid, errs.NotFound, errs.AlreadyExists, errs.Conflict, errs.Unauthenticated, errs.PermissionDenied,

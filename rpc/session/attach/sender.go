@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Sender sends the messages of a stream without blocking those who have
-// something to send. It has a goroutine only while it sends.
+// Sender sends the messages of a stream without blocking the goroutines that have
+// something to send. It has a goroutine of its own only while it sends.
 type Sender[Down any] struct {
 	life *Lifetime
 	send func(*Down) error
@@ -15,28 +15,31 @@ type Sender[Down any] struct {
 	next func() *Down
 
 	mu      sync.Mutex
-	sending bool      // stays true after a failure: nothing is sent anymore
-	since   time.Time // when it began to send the current message
+	sending bool      // stays true after a failure, so that nothing more is sent
+	since   time.Time // when the sending of the current message began
 }
 
-// NewSender returns a Sender that sends what next returns, until that is nil.
-// Next is never called at the same time as a change that Update makes. A failure
+// NewSender returns a Sender that sends what next returns, until next returns nil.
+// next is never called at the same time as a change that Update makes. A failure
 // to send ends the stream.
-func NewSender[Down any](life *Lifetime, send func(*Down) error, end context.CancelCauseFunc, next func() *Down) Sender[Down] {
+func NewSender[Down any](
+	life *Lifetime, send func(*Down) error, end context.CancelCauseFunc, next func() *Down,
+) Sender[Down] {
 	return Sender[Down]{life: life, send: send, end: end, next: next}
 }
 
-// Update changes what next returns, and sends it.
+// Update runs change, which changes what next returns, and starts sending.
 func (s *Sender[Down]) Update(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change()
 	if !s.sending {
-		s.sending, s.since = s.life.Go(s.run), time.Now()
+		s.sending = s.life.Go(s.run)
+		s.since = time.Now()
 	}
 }
 
-// Blocked is for how long a message could not be sent, because the other end does not read.
+// Blocked returns how long the current message has been waiting for the other end to read it.
 func (s *Sender[Down]) Blocked() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,7 +50,7 @@ func (s *Sender[Down]) Blocked() time.Duration {
 }
 
 func (s *Sender[Down]) run() {
-	err := ErrPanic()
+	err := ErrPanic() // The deferred function sees this error only if sendAll panics.
 	defer func() {
 		if err != nil {
 			s.end(err)
@@ -60,7 +63,8 @@ func (s *Sender[Down]) sendAll() error {
 	for {
 		s.mu.Lock()
 		message := s.next()
-		s.sending, s.since = message != nil, time.Now()
+		s.sending = message != nil
+		s.since = time.Now()
 		s.mu.Unlock()
 		if message == nil {
 			return nil

@@ -16,9 +16,9 @@ type Streams[S Stream] struct {
 	mu      sync.Mutex
 	byID    map[string]S
 	closed  bool            // Drain was called
-	empty   chan struct{}   // closed when the last stream has left after that
+	empty   chan struct{}   // closed when the last stream has left after Drain
 	drained bool            // the node is drained: see MoveAway
-	asked   map[S]time.Time // when they were asked to move
+	asked   map[S]time.Time // when each stream was last asked to move
 }
 
 // Stream is an attached stream; a Conn has these methods.
@@ -34,7 +34,7 @@ func NewStreams[S Stream]() *Streams[S] {
 	return &Streams[S]{byID: map[string]S{}, empty: make(chan struct{})}
 }
 
-// Put adds a stream, in place of the one that has the id. It fails once the node
+// Put adds a stream, and replaces any stream with the same id. It fails once the node
 // is shutting down.
 func (s *Streams[S]) Put(id string, stream S) error {
 	s.mu.Lock()
@@ -53,7 +53,7 @@ func (s *Streams[S]) Get(id string) S {
 	return s.byID[id]
 }
 
-// Remove removes a stream and returns true, unless a newer one has replaced it.
+// Remove removes a stream and returns true, unless a newer stream has replaced it.
 func (s *Streams[S]) Remove(id string, stream S) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,7 +120,8 @@ func (s *Streams[S]) EndIdle(ctx context.Context, limit time.Duration) error {
 		}
 		for _, stream := range s.All() {
 			if stream.Idle() >= limit {
-				stream.End(errs.New(errs.Unavailable, "lost contact: for %s no message came, or none could be sent", limit))
+				stream.End(errs.New(errs.Unavailable,
+					"lost contact: for %s no message came, or none could be sent", limit))
 			}
 		}
 	}

@@ -5,8 +5,8 @@
 // A session passes through the instance's home node, although package tunnel could
 // connect the instance with the node that the client has called. That would save a
 // hop, but cost a TLS handshake for each session and each health check that runs a
-// command. It would also be a second way beside this one, which is all that
-// entrypoints and nodes of release 0.1 know, and would make resuming no simpler: the
+// command. Entrypoints and nodes of release 0.1 know only the path through the home node, so
+// there would be two paths. Resuming would be no simpler either, because the
 // node that the client has called can be lost as well.
 //
 // The package must not know gRPC servers, Raft or other nodes, nor how instances are
@@ -31,20 +31,20 @@ import (
 )
 
 const (
-	resumeTimeout = 3 * time.Second // for an entrypoint to resume a session
-	flushTimeout  = time.Second     // for the last records at a shutdown
+	resumeTimeout = 3 * time.Second // how long an entrypoint may take to resume a session
+	flushTimeout  = time.Second     // how long a shutdown waits to write the last records
 )
 
 // Config is what Sessions need.
 type Config struct {
 	Node      attach.Node
 	Instances Instances
-	Timeout   time.Duration // for an entrypoint to open a session; default: 10 s
+	Timeout   time.Duration // how long an entrypoint may take to open a session; default: 10 s
 }
 
-// Instances are those attached to this node.
+// Instances are the instances that are attached to this node.
 type Instances interface {
-	// OpenExec asks an instance to open a session: it answers with an Exec call. It
+	// OpenExec asks an instance to open a session, which the instance does with an Exec call. OpenExec
 	// returns the instance's row, and a channel that is closed when the instance
 	// has moved to another connection.
 	OpenExec(instanceID, sessionID string) (row *deploymentpb.Instance, moved <-chan struct{}, err error)
@@ -67,13 +67,13 @@ type Sessions struct {
 	cfg      Config
 	life     *attach.Lifetime
 	recorder *attach.Recorder
-	dropped  atomic.Int64 // records since the last one that was written
+	dropped  atomic.Int64 // how many records were dropped since the last warning about it
 
 	mu   sync.Mutex
 	byID map[string]*relay
 }
 
-// New returns an empty set of sessions. Run must be called, for it ends them.
+// New returns an empty set of sessions. Run must be called, because it ends them.
 func New(cfg Config) *Sessions {
 	cfg.Node = cfg.Node.WithDefaults()
 	cfg.Timeout = cmp.Or(cfg.Timeout, protocol.ExecOpenTimeout)
@@ -114,7 +114,8 @@ func (s *Sessions) Exec(ctx context.Context, open *execpb.Open, client Client) e
 	return err
 }
 
-// run runs a session, with a record if it is recorded. If it has not reached the instance, it never will.
+// run runs a session, and records it if recorded is true. If reached is false, the session has not been sent to the
+// instance and never will be.
 func (s *Sessions) run(ctx context.Context, open *execpb.Open, client Client, recorded bool) (reached bool, err error) {
 	caller := ctx
 	ctx, end := context.WithCancelCause(ctx)
@@ -135,9 +136,10 @@ func (s *Sessions) run(ctx context.Context, open *execpb.Open, client Client, re
 	}
 	err = s.serve(ctx, r, open, client)
 	r.record.lost(err)
-	callerLeft := errors.Is(context.Cause(caller), context.Canceled) // nobody reads the error
-	if err != nil && r.started.Load() && !callerLeft {
-		err = errs.New(errs.OutcomeUnknown, "exec: the command may have been started, check before you run it again: %w", err)
+	callerLeft := errors.Is(context.Cause(caller), context.Canceled) // Then nobody reads the error.
+	if err != nil && r.unconfirmed.Load() && !callerLeft {
+		err = errs.New(errs.OutcomeUnknown,
+			"exec: the command may have been started, check before you run it again: %w", err)
 	}
 	return r.reached, err
 }
@@ -159,7 +161,8 @@ func (s *Sessions) open(open *execpb.Open, end context.CancelCauseFunc) (*relay,
 	case older != nil && open.GetResume() == nil:
 		return nil, errs.New(errs.AlreadyExists, "exec: session %s is open already", id)
 	case older != nil && (older.token != open.GetTokenId() || older.row.GetId() != open.GetInstanceId()):
-		return nil, errs.New(errs.PermissionDenied, "exec: session %s cannot be resumed: it belongs to another token or instance", id)
+		return nil, errs.New(errs.PermissionDenied,
+			"exec: session %s cannot be resumed: it belongs to another token or instance", id)
 	}
 	row, moved, err := s.cfg.Instances.OpenExec(open.GetInstanceId(), id)
 	if err != nil {
@@ -169,8 +172,13 @@ func (s *Sessions) open(open *execpb.Open, end context.CancelCauseFunc) (*relay,
 		older.end(errs.New(errs.Canceled, "exec: session %s was resumed over another connection", id))
 	}
 	r := &relay{
-		id: id, token: open.GetTokenId(), row: row, end: end, moved: moved,
-		instance: make(chan Stream, 1), done: make(chan struct{}),
+		id:       id,
+		token:    open.GetTokenId(),
+		row:      row,
+		end:      end,
+		moved:    moved,
+		instance: make(chan Stream, 1),
+		done:     make(chan struct{}),
 	}
 	s.byID[id] = r
 	return r, nil
@@ -189,7 +197,7 @@ func (s *Sessions) close(r *relay) {
 func (s *Sessions) serve(ctx context.Context, r *relay, open *execpb.Open, client Client) error {
 	limit := s.cfg.Timeout
 	if open.GetResume() != nil {
-		limit = min(limit, resumeTimeout) // the client has other nodes to try
+		limit = min(limit, resumeTimeout) // The client has other nodes to try.
 	}
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
@@ -198,7 +206,8 @@ func (s *Sessions) serve(ctx context.Context, r *relay, open *execpb.Open, clien
 		r.reached = true
 		return r.pump(ctx, s.life, open, client, stream)
 	case <-timer.C:
-		return errs.New(errs.Unavailable, "exec: instance %s did not answer within %s: its entrypoint may be busy or gone", r.row.GetId(), limit)
+		return errs.New(errs.Unavailable,
+			"exec: instance %s did not answer within %s: its entrypoint may be busy or gone", r.row.GetId(), limit)
 	case <-r.moved:
 		return r.errMoved()
 	case <-ctx.Done():
@@ -207,8 +216,8 @@ func (s *Sessions) serve(ctx context.Context, r *relay, open *execpb.Open, clien
 }
 
 // ServeExec serves an entrypoint's Exec call: it hands the stream to the session
-// that the first message names, and returns when that has ended. Only the
-// instance that was asked to can answer for a session, and only once.
+// that the first message names, and returns when the session has ended. Only the
+// instance that was asked can answer for a session, and only once.
 func (s *Sessions) ServeExec(ctx context.Context, stream Stream, deploymentID string) error {
 	first, err := stream.Recv()
 	if err != nil {
@@ -223,7 +232,7 @@ func (s *Sessions) ServeExec(ctx context.Context, stream Stream, deploymentID st
 	case <-r.done:
 		return nil
 	case <-ctx.Done():
-		<-r.done // the pump sees its stream fail
+		<-r.done // The relay ends because its stream fails.
 		return context.Cause(ctx)
 	}
 }

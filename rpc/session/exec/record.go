@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	maxRecords = 2048    // that wait for a quorum; more are dropped
+	maxRecords = 2048    // records that may wait for a quorum; further records are dropped
 	maxArgv    = 4 << 10 // bytes of a command line
 	maxError   = 4 << 10 // bytes of the reason why there is no exit code
 )
@@ -27,21 +27,34 @@ type record struct {
 
 	mu      sync.Mutex
 	started bool
-	refused bool // by the cluster: there is no record, or that of another session
+	refused bool // the cluster has refused the start, so it has no record with this id, or another session's
 	end     *commandpb.ExecEnd
 }
 
 var _ Client = (*record)(nil)
 
 // newRecord returns the record of a session in an instance. It takes from open
-// only what the client cannot forge: a node has filled in who asks.
+// only what the client cannot forge: a node has filled in the token and the subject.
 func newRecord(s *Sessions, client Client, open *execpb.Open, row *deploymentpb.Instance) *record {
 	argv, cut := truncateArgv(open.GetArgv())
-	return &record{Client: client, sessions: s, resumed: open.GetResume() != nil, session: &execpb.Session{
-		Id: open.GetSessionId(), App: row.GetApp(), DeploymentId: row.GetDeploymentId(), InstanceId: row.GetId(),
-		TokenId: open.GetTokenId(), Subject: open.GetSubject(), Argv: argv, ArgvCut: cut, Tty: open.GetTty(),
-		NodeId: row.GetNodeId(), NodeBoot: row.GetNodeBoot(),
-	}}
+	return &record{
+		Client:   client,
+		sessions: s,
+		resumed:  open.GetResume() != nil,
+		session: &execpb.Session{
+			Id:           open.GetSessionId(),
+			App:          row.GetApp(),
+			DeploymentId: row.GetDeploymentId(),
+			InstanceId:   row.GetId(),
+			TokenId:      open.GetTokenId(),
+			Subject:      open.GetSubject(),
+			Argv:         argv,
+			ArgvCut:      cut,
+			Tty:          open.GetTty(),
+			NodeId:       row.GetNodeId(),
+			NodeBoot:     row.GetNodeBoot(),
+		},
+	}
 }
 
 // Send passes a message on, and records it if it resumes or ends the session.
@@ -50,7 +63,8 @@ func (r *record) Send(out *execpb.Output) error {
 	case *execpb.Output_Opened:
 		r.start()
 	case *execpb.Output_Exit:
-		r.recordEnd(&execpb.Exit{Code: kind.Exit.GetCode()}, "") // without what else the instance may have put into it
+		// Only the code is copied, because the instance could have put anything else into the message.
+		r.recordEnd(&execpb.Exit{Code: kind.Exit.GetCode()}, "")
 	case *execpb.Output_Refused:
 		r.recordEnd(nil, kind.Refused.GetMessage())
 	}
@@ -82,8 +96,8 @@ func (r *record) start() {
 	}}, r.startRecorded)
 }
 
-// startRecorded logs a session that the cluster refuses to record: who ran what
-// must be found somewhere. Its end is not recorded either.
+// startRecorded logs a session that the cluster refuses to record, because who ran what
+// must be on file somewhere. The end of such a session is not recorded either.
 func (r *record) startRecorded(err error) {
 	if err == nil {
 		return
@@ -91,10 +105,12 @@ func (r *record) startRecorded(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.session
-	r.sessions.cfg.Node.Logger.Warn("the cluster refuses to record an exec session", "session", s.GetId(), "instance", s.GetInstanceId(),
+	r.sessions.cfg.Node.Logger.Warn("the cluster refuses to record an exec session",
+		"session", s.GetId(), "instance", s.GetInstanceId(),
 		"subject", s.GetSubject(), "token", s.GetTokenId(), "argv", s.GetArgv(), "error", err)
 	r.refused = true
-	r.sessions.recorder.Remove(s.GetId(), func(cmd *commandpb.Command) bool { return r.end != nil && cmd.GetExecEnd() == r.end })
+	isOwnEnd := func(cmd *commandpb.Command) bool { return r.end != nil && cmd.GetExecEnd() == r.end }
+	r.sessions.recorder.Remove(s.GetId(), isOwnEnd)
 }
 
 // recordEnd records the end of a session that was started, once.
@@ -105,11 +121,16 @@ func (r *record) recordEnd(exit *execpb.Exit, failure string) {
 		return
 	}
 	r.end = &commandpb.ExecEnd{
-		Id: r.session.GetId(), EndedAt: timestamppb.New(r.sessions.cfg.Node.Now()), Exit: exit, Error: shorten.Prefix(failure, maxError),
+		Id:      r.session.GetId(),
+		EndedAt: timestamppb.New(r.sessions.cfg.Node.Now()),
+		Exit:    exit,
+		Error:   shorten.Prefix(failure, maxError),
 	}
-	r.sessions.add(r.end.GetId(), &commandpb.Command{Kind: &commandpb.Command_ExecEnd{ExecEnd: r.end}}, func(err error) {
+	cmd := &commandpb.Command{Kind: &commandpb.Command_ExecEnd{ExecEnd: r.end}}
+	r.sessions.add(r.end.GetId(), cmd, func(err error) {
 		if err != nil {
-			r.sessions.cfg.Node.Logger.Debug("the cluster refuses to record the end of an exec session", "session", r.end.GetId(), "error", err)
+			r.sessions.cfg.Node.Logger.Debug("the cluster refuses to record the end of an exec session",
+				"session", r.end.GetId(), "error", err)
 		}
 	})
 }

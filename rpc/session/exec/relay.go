@@ -16,38 +16,43 @@ import (
 )
 
 const (
-	closeWait   = 5 * time.Second // for the exit code after an explicit close
-	exitAckWait = 2 * time.Second // for the acknowledgment of the exit
+	closeWait   = 5 * time.Second // how long to wait for the exit code after the client has closed the session
+	exitAckWait = 2 * time.Second // how long to wait for the client to acknowledge the exit
 )
 
 // relay connects the client of a session with its instance, until either stream ends.
 type relay struct {
-	id       string
-	token    string                 // id of the token that opened it
-	row      *deploymentpb.Instance // of its instance
-	record   *record                // nil: it has none
-	end      context.CancelCauseFunc
-	moved    <-chan struct{} // closed when it is to be resumed over another connection
-	started  atomic.Bool     // the command may have been started, but the instance has not confirmed it
-	reached  bool            // the session was sent to the instance
-	accepted bool            // the instance has answered; guarded by Sessions.mu
-	instance chan Stream     // gets the entrypoint's stream; of capacity 1
-	done     chan struct{}   // closed at the end
+	id          string
+	token       string                 // id of the token that opened the session
+	row         *deploymentpb.Instance // the row of the instance
+	record      *record                // nil if the session is not recorded
+	end         context.CancelCauseFunc
+	moved       <-chan struct{} // closed when the session must be resumed over another connection
+	unconfirmed atomic.Bool     // the command may have been started, but the instance has not confirmed it
+	reached     bool            // the session was sent to the instance
+	accepted    bool            // the instance has answered; guarded by Sessions.mu
+	instance    chan Stream     // gets the entrypoint's stream; of capacity 1
+	done        chan struct{}   // closed at the end
 }
 
 // pump carries both directions until one of them ends the session. Each holds one
 // message at a time; flow control of the streams does the rest.
-func (r *relay) pump(ctx context.Context, life *attach.Lifetime, open *execpb.Open, client Client, stream Stream) error {
+func (r *relay) pump(
+	ctx context.Context, life *attach.Lifetime, open *execpb.Open, client Client, stream Stream,
+) error {
 	if err := stream.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: open}}); err != nil {
 		return errLost(err)
 	}
 	if open.GetResume() == nil {
-		r.started.Store(true)
-		r.record.start() // whatever the instance answers
+		r.unconfirmed.Store(true)
+		r.record.start() // The start is recorded whatever the instance answers.
 	}
-	outputs, inputs, closed := make(chan error, 1), make(chan error, 1), make(chan struct{}, 1)
-	if !life.Go(func() { outputs <- task.Protect(func() error { return r.pumpOutput(client, stream) }) }) ||
-		!life.Go(func() { inputs <- task.Protect(func() error { return pumpInput(ctx, client, stream, closed) }) }) {
+	outputs := make(chan error, 1)
+	inputs := make(chan error, 1)
+	closed := make(chan struct{}, 1)
+	runOutput := func() { outputs <- task.Protect(func() error { return r.pumpOutput(client, stream) }) }
+	runInput := func() { inputs <- task.Protect(func() error { return pumpInput(ctx, client, stream, closed) }) }
+	if !life.Go(runOutput) || !life.Go(runInput) {
 		return attach.ErrShutdown()
 	}
 	var late <-chan time.Time
@@ -68,7 +73,8 @@ func (r *relay) pump(ctx context.Context, life *attach.Lifetime, open *execpb.Op
 			defer timer.Stop()
 			late = timer.C
 		case <-late:
-			return errs.New(errs.Unavailable, "exec: session closed; the instance has not reported the exit code within %s", closeWait)
+			return errs.New(errs.Unavailable,
+				"exec: session closed; the instance has not reported the exit code within %s", closeWait)
 		case <-r.moved:
 			return r.errMoved()
 		case <-ctx.Done():
@@ -99,7 +105,7 @@ func (r *relay) pumpOutput(client Client, stream Stream) error {
 		if out == nil {
 			continue
 		}
-		r.started.Store(false)
+		r.unconfirmed.Store(false)
 		if err := client.Send(out); err != nil {
 			return err
 		}
@@ -109,12 +115,12 @@ func (r *relay) pumpOutput(client Client, stream Stream) error {
 	}
 }
 
-// pumpInput returns nil after the exit was acknowledged: nothing more can follow. An
-// explicit close gives closed a token.
+// pumpInput returns nil after the client has acknowledged the exit, because nothing can follow. It
+// signals on closed when the client closes the session.
 func pumpInput(ctx context.Context, client Client, stream Stream, closed chan<- struct{}) error {
 	for {
 		message, err := client.Recv()
-		if errors.Is(err, io.EOF) { // it sends no more, but still reads
+		if errors.Is(err, io.EOF) { // The client sends no more, but still reads.
 			<-ctx.Done()
 			err = context.Cause(ctx)
 		}
@@ -122,7 +128,8 @@ func pumpInput(ctx context.Context, client Client, stream Stream, closed chan<- 
 			return errs.New(errs.Canceled, "exec: the client has disconnected: %w", err)
 		}
 		if n := len(message.GetStdin()); n > window.MaxBlock {
-			return errs.New(errs.Invalid, "exec: a message has %d bytes of input, at most %d are allowed", n, window.MaxBlock)
+			return errs.New(errs.Invalid,
+				"exec: a message has %d bytes of input, at most %d are allowed", n, window.MaxBlock)
 		}
 		if err := stream.Send(message); err != nil {
 			return errLost(err)

@@ -9,7 +9,7 @@ import (
 	"waypoint/internal/ids"
 )
 
-// Commands runs commands that nobody has asked for, such as health checks.
+// Commands runs commands on the cluster's own behalf, such as health checks.
 type Commands struct{ Sessions *Sessions }
 
 // maxStderr is how many bytes of standard error a Result has.
@@ -17,10 +17,10 @@ const maxStderr = 1 << 10
 
 // Result is how a command has ended.
 type Result struct {
-	Refused  string // why it was not started; empty: it was
-	Late     bool   // it was killed, because it took too long
+	Refused  string // why the command was not started; empty if it was started
+	Late     bool   // the command was killed because it took too long
 	ExitCode int32
-	Stderr   string // its first KiB
+	Stderr   string // the first KiB of standard error
 }
 
 // Run runs a command in an instance that is attached here. It ignores standard output and
@@ -39,7 +39,7 @@ func (c Commands) Run(ctx context.Context, instanceID string, argv []string, lim
 	return &client.result, nil
 }
 
-// Carry is Sessions.Exec without a record. Unless it has reached the instance, it has certainly started nothing.
+// Carry is Sessions.Exec without a record. If reached is false, the command has certainly not been started.
 func (c Commands) Carry(ctx context.Context, open *execpb.Open, client Client) (reached bool, err error) {
 	return c.Sessions.run(ctx, open, client, false)
 }
@@ -48,8 +48,8 @@ func (c Commands) Carry(ctx context.Context, open *execpb.Open, client Client) (
 type resultClient struct {
 	ctx    context.Context
 	late   <-chan time.Time
-	closed atomic.Bool      // because it was late
-	acks   chan *execpb.Ack // holds the newest
+	closed atomic.Bool      // the session was closed because the command took too long
+	acks   chan *execpb.Ack // holds the newest acknowledgment
 
 	// These belong to Send.
 	stdout, stderr uint64 // bytes received
@@ -69,14 +69,15 @@ func (c *resultClient) Recv() (*execpb.Input, error) {
 	}
 }
 
-// Send notes the result, and acknowledges all.
+// Send notes the result, and acknowledges all output.
 func (c *resultClient) Send(out *execpb.Output) error {
 	switch kind := out.GetKind().(type) {
 	case *execpb.Output_Stdout:
 		c.stdout = out.GetOffset() + uint64(len(kind.Stdout))
 	case *execpb.Output_Stderr:
 		c.stderr = out.GetOffset() + uint64(len(kind.Stderr))
-		c.result.Stderr += string(kind.Stderr[:min(len(kind.Stderr), maxStderr-len(c.result.Stderr))])
+		room := maxStderr - len(c.result.Stderr)
+		c.result.Stderr += string(kind.Stderr[:min(len(kind.Stderr), room)])
 	case *execpb.Output_Exit:
 		c.result.ExitCode = kind.Exit.GetCode()
 	case *execpb.Output_Refused:

@@ -18,21 +18,21 @@ import (
 )
 
 const (
-	// maxResponse bounds what is read of a response, in bytes: apps can be anybody's.
+	// maxResponse bounds what is read of a response, in bytes, because apps are not trusted.
 	maxResponse = 256 << 10
 	// maxDomains bounds the app's own domains that one check tries.
 	maxDomains = 3
 )
 
-// request makes an HTTP check. Frameworks refuse hosts that they were not told of, and an app need not
-// know all of its names: a domain that was just added must not take it out of service.
+// request makes an HTTP check, with one host after another until the app accepts one. Frameworks refuse hosts
+// that they were not told of, and a domain that was just added must not take an app out of service.
 func (c *Checker) request(ctx context.Context, i *deploymentpb.Instance, check *deploymentpb.HealthCheck) error {
 	tx := c.Store.Read()
 	hosts := []string{check.GetHost()}
 	if check.GetHost() == "" {
 		hosts = c.accepted.first(i.GetDeploymentId(), hostsOf(tx, tx.Deployment(i.GetDeploymentId())))
 	}
-	var first int
+	var firstStatus int
 	for n, host := range hosts {
 		status, err := c.get(ctx, i, check, host)
 		switch {
@@ -41,7 +41,7 @@ func (c *Checker) request(ctx context.Context, i *deploymentpb.Instance, check *
 		case status < 200 || status > 499:
 			return notReady("GET %s: status %d", check.PublicPath(), status)
 		case status > 399 && n == 0:
-			first = status
+			firstStatus = status
 		case status <= 399:
 			if n > 0 {
 				c.accepted.set(tx, i.GetDeploymentId(), host)
@@ -49,11 +49,13 @@ func (c *Checker) request(ctx context.Context, i *deploymentpb.Instance, check *
 			return nil
 		}
 	}
-	const text = "GET %s: status %d with the host %s"
-	if first == http.StatusBadRequest || first == http.StatusForbidden || first == http.StatusMisdirectedRequest {
-		return notReady(text+`; if the app expects another one, set "host" in the health block`, check.PublicPath(), first, strings.Join(hosts, ", "))
+	switch firstStatus {
+	case http.StatusBadRequest, http.StatusForbidden, http.StatusMisdirectedRequest:
+		return notReady(`GET %s: status %d with the host %s; `+
+			`if the app expects another one, set "host" in the health block`,
+			check.PublicPath(), firstStatus, strings.Join(hosts, ", "))
 	}
-	return notReady("GET %s: status %d", check.PublicPath(), first)
+	return notReady("GET %s: status %d", check.PublicPath(), firstStatus)
 }
 
 // hostsOf returns the hosts at which a deployment is or will be visited, the likeliest first.
@@ -75,25 +77,31 @@ func hostsOf(tx *state.Tx, d *deploymentpb.Deployment) []string {
 	for _, h := range domains[:min(len(domains), maxDomains)] {
 		hosts = append(hosts, h.GetName())
 	}
-	return append(append(hosts, assigned...), "localhost")
+	hosts = append(hosts, assigned...)
+	return append(hosts, "localhost")
 }
 
 // get sends one request and returns the status of the response.
-func (c *Checker) get(ctx context.Context, i *deploymentpb.Instance, check *deploymentpb.HealthCheck, host string) (int, error) {
-	path, limit := check.PublicPath(), check.Limit()
+func (c *Checker) get(
+	ctx context.Context, i *deploymentpb.Instance, check *deploymentpb.HealthCheck, host string,
+) (int, error) {
+	path := check.PublicPath()
+	limit := check.Limit()
 	req, err := http.NewRequest(http.MethodGet, "http://localhost"+check.GetHttp(), nil)
 	if err != nil {
-		return 0, notReady("GET %s: %v", path, errors.Unwrap(err)) // without the whole URL
+		return 0, notReady("GET %s: %v", path, errors.Unwrap(err)) // The outer error would show the whole URL.
 	}
 	req.Header.Set("User-Agent", "waypoint-health-check")
-	req.Host, req.Close = host, true
+	req.Host = host
+	req.Close = true
 	conn, err := c.connect(ctx, i)
 	if err != nil {
 		return 0, err
 	}
 	defer conn.Close()
 	var resp *http.Response
-	if err = conn.SetDeadline(time.Now().Add(limit)); err == nil {
+	err = conn.SetDeadline(time.Now().Add(limit))
+	if err == nil {
 		err = req.Write(conn)
 	}
 	if err == nil {
@@ -109,14 +117,14 @@ func (c *Checker) get(ctx context.Context, i *deploymentpb.Instance, check *depl
 	return resp.StatusCode, nil
 }
 
-// acceptedHosts has the host with which a deployment has passed after it had refused others. Apps log
-// each refusal, and Django mails it to its administrators.
+// acceptedHosts remembers the host with which a deployment has passed after it had refused others. This avoids
+// further refusals, which apps log, and which Django mails to its administrators.
 type acceptedHosts struct {
 	mu    sync.Mutex
 	hosts map[string]string // by deployment id
 }
 
-// first puts the accepted host before the others. It need no longer be a name of the app.
+// first puts the accepted host before the other hosts, even if it is no longer a name of the app.
 func (a *acceptedHosts) first(deploymentID string, hosts []string) []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -127,7 +135,7 @@ func (a *acceptedHosts) first(deploymentID string, hosts []string) []string {
 	return append([]string{known}, slices.DeleteFunc(hosts, func(host string) bool { return host == known })...)
 }
 
-// set notes a host, and forgets those of destroyed deployments.
+// set notes a host, and forgets the hosts of destroyed deployments.
 func (a *acceptedHosts) set(tx *state.Tx, deploymentID, host string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -32,20 +32,20 @@ type attachment struct {
 	// Set when the instance is admitted.
 	inst    *instance
 	network string                     // see entrypointpb.Hello
-	row     *deploymentpb.Instance     // how it is to be recorded; guarded by Registry.mu, never changed but replaced
-	grant   *deploymentpb.RestartGrant // the newest one that was sent; guarded by Registry.mu
-	left    bool                       // guarded by Registry.mu
+	row     *deploymentpb.Instance     // the row to record; guarded by Registry.mu; replaced, never changed
+	grant   *deploymentpb.RestartGrant // the newest grant that was sent; guarded by Registry.mu
+	left    bool                       // the stream has ended, so it joins no group; guarded by Registry.mu
 
-	stopping bool // its child is to be stopped; guarded by Registry.mu
+	stopping bool // the entrypoint is about to stop its child; guarded by Registry.mu
 
 	checks checks
-	have   configVersion // that it has or was sent; guarded by the group's mutex
+	have   configVersion // the configuration that the instance has or was sent; guarded by group.mu
 }
 
 // Attach serves one attach stream of an entrypoint whose token is for the
 // deployment, until the stream ends, is replaced by a newer one, or the node
-// shuts down. End must end ctx, and each Recv and Send. There may be thousands of
-// these, so nothing runs beside Recv. The caller has to recover from panics.
+// shuts down. Calling end must cancel ctx and interrupt each Recv and Send. A node may serve thousands
+// of streams, so Attach starts no goroutine that lasts. The caller has to recover from panics.
 func (r *Registry) Attach(ctx context.Context, end context.CancelCauseFunc, stream Stream, deploymentID string) error {
 	leave, err := r.life.Join(end)
 	if err != nil {
@@ -54,14 +54,15 @@ func (r *Registry) Attach(ctx context.Context, end context.CancelCauseFunc, stre
 	defer leave()
 	a := &attachment{registry: r, Conn: attach.NewConn(stream, end), deployment: deploymentID}
 	a.out.Sender = attach.NewSender(r.life, stream.Send, end, a.out.next)
-	if err := a.serve(ctx); !errors.Is(err, attach.ErrGoodbye) && !errors.Is(err, io.EOF) {
-		return err
+	err = a.serve(ctx)
+	if errors.Is(err, attach.ErrGoodbye) || errors.Is(err, io.EOF) {
+		return nil
 	}
-	return nil
+	return err
 }
 
-// Idle is how long ago the last message came or, if that is longer, how long the instance has not taken
-// what is sent to it.
+// Idle returns the longer of two durations: since the last message came, and since the instance stopped
+// reading what is sent to it.
 func (a *attachment) Idle() time.Duration { return max(a.Conn.Idle(), a.out.Blocked()) }
 
 // serve admits the instance, handles what it sends, and returns why the stream
@@ -82,13 +83,14 @@ func (a *attachment) serve(ctx context.Context) error {
 	if err := a.registry.admit(a, hello, deployment); err != nil {
 		return err
 	}
-	err = attach.ErrPanic() // unless it returns
+	err = attach.ErrPanic() // The deferred function sees this error only after a panic.
 	defer func() { a.registry.leave(a, err) }()
 	a.registry.subscribe(ctx, a, hello.GetHave(), deployment.GetApp())
 	defer a.registry.unsubscribe(a)
 	for {
 		var up *entrypointpb.Up
-		if up, err = a.Recv(ctx); err == nil {
+		up, err = a.Recv(ctx)
+		if err == nil {
 			err = a.handle(up)
 		}
 		if err != nil {
@@ -130,19 +132,21 @@ func (r *Registry) deployment(ctx context.Context, id string) (*deploymentpb.Dep
 			return nil, errs.New(errs.NotFound, "attach instance: deployment %s was destroyed", id)
 		case row != nil:
 			return row, nil
-		case watch.Wait(bounded) == nil:
-		case ctx.Err() != nil:
-			return nil, context.Cause(ctx)
-		default:
+		}
+		if watch.Wait(bounded) != nil {
+			if ctx.Err() != nil {
+				return nil, context.Cause(ctx)
+			}
 			return nil, errs.New(errs.NotFound, "attach instance: there is no deployment %s", id)
 		}
 	}
 }
 
-// admit makes a the instance's stream, in place of an older one, and welcomes
-// the instance.
+// admit makes the attachment the instance's stream, in place of any older stream, and
+// welcomes the instance.
 func (r *Registry) admit(a *attachment, hello *entrypointpb.Hello, d *deploymentpb.Deployment) error {
-	id, generation := hello.GetInstanceId(), hello.GetGeneration()
+	id := hello.GetInstanceId()
+	generation := hello.GetGeneration()
 	if err := attach.CheckHello("instance", id, generation); err != nil {
 		return err
 	}
@@ -159,17 +163,20 @@ func (r *Registry) admit(a *attachment, hello *entrypointpb.Hello, d *deployment
 	case inst.deployment != d.GetId():
 		return errs.New(errs.PermissionDenied, "attach instance: %s belongs to another deployment", id)
 	case generation <= inst.generation:
-		return errs.New(errs.StaleAttempt, "attach instance: generation %d of %s is not newer than %d, which this node has seen", generation, id, inst.generation)
+		return errs.New(errs.StaleAttempt,
+			"attach instance: generation %d of %s is not newer than %d, which this node has seen",
+			generation, id, inst.generation)
 	}
 	older := r.streams.Get(id)
-	if err := r.countAttach(d, known != nil || inst.ring != nil, older != nil); err != nil {
+	seenBefore := known != nil || inst.ring != nil
+	if err := r.countAttach(d, seenBefore, older != nil); err != nil {
 		return err
 	}
 	if err := r.streams.Put(id, a); err != nil {
 		return err
 	}
 	if older != nil {
-		known = older.row // it may not be recorded yet
+		known = older.row // This row may not be in the state yet.
 		older.checks.stop()
 		older.End(errs.New(errs.StaleAttempt, "attach instance: replaced by generation %d", generation))
 	}
@@ -178,11 +185,14 @@ func (r *Registry) admit(a *attachment, hello *entrypointpb.Hello, d *deployment
 		inst.ring = logs.NewRing(r.cfg.RingBytes)
 		r.byID[id] = inst
 	}
-	inst.generation, inst.left = generation, time.Time{}
+	inst.generation = generation
+	inst.left = time.Time{}
 	a.inst = inst
 	a.row = r.newRow(hello, d, known)
 	r.recordAttach(a.row)
-	a.network, a.checks.service, a.checks.listening = hello.GetNetwork(), d.GetService(), hello.GetChild().GetListening()
+	a.network = hello.GetNetwork()
+	a.checks.service = d.GetService()
+	a.checks.listening = hello.GetChild().GetListening()
 	r.checker.follow(a)
 	a.out.push(&entrypointpb.Down{Kind: &entrypointpb.Down_Welcome{Welcome: &entrypointpb.Welcome{
 		NodeId:        r.cfg.Node.ID,
@@ -190,11 +200,11 @@ func (r *Registry) admit(a *attachment, hello *entrypointpb.Hello, d *deployment
 		ServerAddrs:   r.cfg.Node.Servers(),
 		Drains:        true,
 	}}})
-	a.drainStopping(hello.GetChild())
+	a.awaitRequestsBeforeStop(hello.GetChild())
 	return nil
 }
 
-// leave removes a from the registry, unless a newer stream has replaced it.
+// leave removes the attachment from the registry, unless a newer stream has replaced it.
 func (r *Registry) leave(a *attachment, cause error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -219,7 +229,8 @@ func (r *Registry) leave(a *attachment, cause error) {
 	}
 }
 
-// addUsage keeps the figures of an instance, unless a newer stream has replaced a: that one may have left already.
+// addUsage keeps the figures of an instance, unless a newer stream has replaced this attachment. The newer
+// stream may have left already, and then nothing would remove the figures.
 func (a *attachment) addUsage(u *entrypointpb.Usage) {
 	r := a.registry
 	r.mu.Lock()
@@ -242,17 +253,18 @@ func (r *Registry) childChanged(a *attachment, child *entrypointpb.ChildState) {
 	if !bytes.Equal(before, a.row.GetRestartWanted()) {
 		a.resendGrant()
 	}
-	a.drainStopping(child)
+	a.awaitRequestsBeforeStop(child)
 }
 
-// drainStopping tells an instance whose child is to be stopped when that has no more
-// requests. The caller holds Registry.mu.
-func (a *attachment) drainStopping(child *entrypointpb.ChildState) {
+// awaitRequestsBeforeStop lets the requests of an instance that is about to stop its child finish, and
+// then tells the instance to go ahead. The caller holds Registry.mu.
+func (a *attachment) awaitRequestsBeforeStop(child *entrypointpb.ChildState) {
 	if !child.GetStopping() || a.stopping {
 		return
 	}
 	a.stopping = true
-	r, row := a.registry, a.row
+	r := a.registry
+	row := a.row
 	r.life.Go(func() {
 		if !a.checks.service.GetWorker() {
 			r.cfg.Drain(r.life.Context(), row, true)
@@ -267,8 +279,11 @@ func (r *Registry) goodbye(a *attachment, bye *entrypointpb.Goodbye) {
 	a.inst.exited = true
 	r.updateRow(a, func(row *deploymentpb.Instance) {
 		row.State = deploymentpb.InstanceState_INSTANCE_STATE_EXITED
-		row.ChildPid, row.RestartWanted = 0, nil
-		row.Phase, row.PhaseReason = deploymentpb.Phase_PHASE_UNSPECIFIED, ""
-		row.ExitCode, row.AskedToEnd = bye.GetExitCode(), bye.GetAsked()
+		row.ChildPid = 0
+		row.RestartWanted = nil
+		row.Phase = deploymentpb.Phase_PHASE_UNSPECIFIED
+		row.PhaseReason = ""
+		row.ExitCode = bye.GetExitCode()
+		row.AskedToEnd = bye.GetAsked()
 	})
 }

@@ -26,19 +26,21 @@ const downConfigField = 2
 // configuration, which is decrypted and encoded once.
 type group struct {
 	registry *Registry
-	id       string // deployment
+	id       string // id of the deployment
 	app      *apppb.Ref
 	end      context.CancelFunc
 	ctx      context.Context // ends with the group
 
-	mu       sync.Mutex // taken after Instances.mu where both are
-	members  map[*attachment]struct{}
-	vars     []*configpb.Variable // current was made of these
-	policy   *configpb.Policy     // and of this
-	restarts uint64               // and of this: those that users have requested
-	current  *encodedConfig       // nil: there was none without an error
-	network  string               // of the members; empty: none
-	names    *entrypointpb.Down   // that were sent last; nil: no member has needed any
+	mu      sync.Mutex // taken after Registry.mu if both are needed
+	members map[*attachment]struct{}
+	current *encodedConfig     // the last configuration that could be built; nil if there is none
+	network string             // the network of the members; empty if they are in none
+	names   *entrypointpb.Down // the names that were sent last; nil until a member needs them
+
+	// What current was built from.
+	vars     []*configpb.Variable
+	policy   *configpb.Policy
+	restarts uint64 // the number of restarts that users have requested
 }
 
 // encodedConfig is a configuration as it is sent.
@@ -47,15 +49,15 @@ type encodedConfig struct {
 	message *entrypointpb.Down
 }
 
-// configVersion says which configuration it is, and how current.
+// configVersion identifies a configuration, and says how current it is.
 type configVersion struct {
 	hash  string
 	epoch string
-	index uint64 // of the newest state that has this configuration
+	index uint64 // index of the newest state that is known to have this configuration
 }
 
-// subscribe sends a the deployment's configuration, unless it has that already,
-// and every newer one from then on. If this node lags behind the configuration
+// subscribe sends the instance its deployment's configuration, unless it has that configuration
+// already, and every newer one from then on. If this node lags behind the configuration
 // that the instance has, it waits rather than send an older one.
 func (r *Registry) subscribe(ctx context.Context, a *attachment, have *entrypointpb.HaveConfig, app *apppb.Ref) {
 	a.have = configVersion{hash: string(have.GetHash()), epoch: have.GetEpoch(), index: have.GetIndex()}
@@ -63,7 +65,8 @@ func (r *Registry) subscribe(ctx context.Context, a *attachment, have *entrypoin
 		a.out.setReady()
 	}
 	epoch, index := r.cfg.Node.Store.Index()
-	if have == nil || epoch > have.GetEpoch() || epoch == have.GetEpoch() && index >= have.GetIndex() {
+	caughtUp := epoch > have.GetEpoch() || (epoch == have.GetEpoch() && index >= have.GetIndex())
+	if have == nil || caughtUp {
 		r.join(a, app)
 		return
 	}
@@ -74,7 +77,7 @@ func (r *Registry) subscribe(ctx context.Context, a *attachment, have *entrypoin
 	})
 }
 
-// join adds a to its deployment's group, and makes the group if there is none.
+// join adds the attachment to its deployment's group, and makes the group if there is none.
 func (r *Registry) join(a *attachment, app *apppb.Ref) {
 	r.mu.Lock()
 	if a.left {
@@ -102,7 +105,7 @@ func (r *Registry) join(a *attachment, app *apppb.Ref) {
 	a.out.setReady()
 }
 
-// unsubscribe takes a out of its group. The last one ends the group.
+// unsubscribe takes the attachment out of its group. The group ends with its last member.
 func (r *Registry) unsubscribe(a *attachment) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -137,22 +140,23 @@ func (g *group) watch(ctx context.Context) {
 // refresh updates current to what tx says, and sends it to all members if it has
 // changed. The caller holds mu.
 //
-// If any part of it fails, the whole last good one stays: nobody has asked for
-// half a change. An instance that joins then gets the last good one too. If this
-// node has never had one for the deployment it sends none: the instance keeps what
+// If any part of the configuration cannot be built, the last good configuration stays whole,
+// because nobody has asked for half a change. Instances that join get the last good one too. If this
+// node has never built one for the deployment, it sends none. The instance then keeps what
 // it has, or starts without configuration after its timeout, as if no server
 // could be reached.
 func (g *group) refresh(tx *state.Tx) {
 	if tx.Deployment(g.id).GetDatabase() {
-		g.refreshMembers(tx)
+		g.refreshDatabase(tx)
 		return
 	}
 	vars, index := tx.EffectiveConfig(g.app, g.id)
-	policy, restarts := tx.ConfigPolicy(g.app.GetProject(), g.app.GetApp()), tx.Deployment(g.id).GetRestarts()
+	policy := tx.ConfigPolicy(g.app.GetProject(), g.app.GetApp())
+	restarts := tx.Deployment(g.id).GetRestarts()
 	epoch := tx.Meta().Epoch
 	if c := g.current; c != nil && c.epoch == epoch {
 		if index < c.index {
-			return // another goroutine has read a newer state
+			return // Another goroutine has read a newer state.
 		}
 		if slices.Equal(vars, g.vars) && proto.Equal(policy, g.policy) && restarts == g.restarts {
 			c.index = index
@@ -162,19 +166,24 @@ func (g *group) refresh(tx *state.Tx) {
 	content := &entrypointpb.Config{Restarts: restarts}
 	err := cmp.Or(g.addVariables(content, vars), addPolicy(content, policy))
 	if g.publish(content, err, epoch, index) {
-		g.vars, g.policy, g.restarts = vars, policy, restarts
+		g.vars = vars
+		g.policy = policy
+		g.restarts = restarts
 	}
 }
 
-// refreshMembers is refresh for the deployment of a database.
-func (g *group) refreshMembers(tx *state.Tx) {
+// refreshDatabase is refresh for the deployment of a database.
+func (g *group) refreshDatabase(tx *state.Tx) {
 	content, err := g.registry.cfg.MemberConfig(tx, g.id)
-	if at, c := tx.Meta(), g.current; c == nil || c.epoch != at.Epoch || c.index <= at.Index {
-		g.publish(content, err, at.Epoch, at.Index)
+	meta := tx.Meta()
+	if c := g.current; c != nil && c.epoch == meta.Epoch && c.index > meta.Index {
+		return // Another goroutine has read a newer state.
 	}
+	g.publish(content, err, meta.Epoch, meta.Index)
 }
 
-// publish sends a configuration to all members, unless building it has failed with err. It reports whether it has.
+// publish sends a configuration to all members, and reports whether it did. If building the configuration has
+// failed with err, publish only logs the error.
 func (g *group) publish(content *entrypointpb.Config, err error, epoch string, index uint64) bool {
 	var next *encodedConfig
 	if err == nil {
@@ -192,7 +201,8 @@ func (g *group) publish(content *entrypointpb.Config, err error, epoch string, i
 	return true
 }
 
-// encode encodes the message once: each send only copies its bytes.
+// encode encodes a configuration once for all instances. The bytes are stored as the unknown fields of a Down
+// message, so that sending it encodes nothing again.
 func encode(content *entrypointpb.Config, epoch string, index uint64) (*encodedConfig, error) {
 	deterministic := proto.MarshalOptions{Deterministic: true}
 	encoded, err := deterministic.Marshal(content)
@@ -200,17 +210,25 @@ func encode(content *entrypointpb.Config, epoch string, index uint64) (*encodedC
 		return nil, fmt.Errorf("encode configuration: %w", err)
 	}
 	hash := sha256.Sum256(encoded)
-	content.Epoch, content.Index, content.Hash = epoch, index, hash[:]
-	if encoded, err = deterministic.Marshal(content); err != nil {
+	content.Epoch = epoch
+	content.Index = index
+	content.Hash = hash[:]
+	encoded, err = deterministic.Marshal(content)
+	if err != nil {
 		return nil, fmt.Errorf("encode configuration: %w", err)
 	}
 	if n := len(encoded); n > state.MaxConfig {
-		return nil, fmt.Errorf("the configuration has %d bytes and may have at most %d: make values smaller, or delete some", n, state.MaxConfig)
+		return nil, fmt.Errorf(
+			"the configuration has %d bytes and may have at most %d: make values smaller, or delete some",
+			n, state.MaxConfig)
 	}
 	down := &entrypointpb.Down{}
 	field := protowire.AppendTag(nil, downConfigField, protowire.BytesType)
 	down.ProtoReflect().SetUnknown(protowire.AppendBytes(field, encoded))
-	return &encodedConfig{configVersion{hash: string(hash[:]), epoch: epoch, index: index}, down}, nil
+	return &encodedConfig{
+		configVersion: configVersion{hash: string(hash[:]), epoch: epoch, index: index},
+		message:       down,
+	}, nil
 }
 
 // addVariables adds each variable to the environment or to the files.
@@ -226,10 +244,16 @@ func (g *group) addVariables(content *entrypointpb.Config, vars []*configpb.Vari
 			continue
 		}
 		content.Files = append(content.Files, &entrypointpb.ConfigFile{
-			Name: v.GetName(), Path: file.GetPath(), Mode: file.GetMode(), Owner: file.GetOwner(), Content: string(value),
+			Name:    v.GetName(),
+			Path:    file.GetPath(),
+			Mode:    file.GetMode(),
+			Owner:   file.GetOwner(),
+			Content: string(value),
 		})
 	}
-	slices.SortFunc(content.Files, func(a, b *entrypointpb.ConfigFile) int { return strings.Compare(a.GetPath(), b.GetPath()) })
+	slices.SortFunc(content.Files, func(a, b *entrypointpb.ConfigFile) int {
+		return strings.Compare(a.GetPath(), b.GetPath())
+	})
 	return nil
 }
 
@@ -243,7 +267,8 @@ func addPolicy(content *entrypointpb.Config, policy *configpb.Policy) error {
 		if !known {
 			return fmt.Errorf("this node does not know the signal %q of the policy", policy.GetSignal())
 		}
-		content.Reload, content.Signal = entrypointpb.Reload_RELOAD_SIGNAL, int32(number)
+		content.Reload = entrypointpb.Reload_RELOAD_SIGNAL
+		content.Signal = int32(number)
 	case configpb.Reload_RELOAD_NEXT_START:
 		content.Reload = entrypointpb.Reload_RELOAD_NEXT_START
 	default:
@@ -255,7 +280,8 @@ func addPolicy(content *entrypointpb.Config, policy *configpb.Policy) error {
 // sendConfig sends a configuration, unless the instance has it or a newer one.
 // The caller holds the group's mutex.
 func (a *attachment) sendConfig(c *encodedConfig) {
-	if c.epoch < a.have.epoch || c.epoch == a.have.epoch && c.index < a.have.index {
+	isOlder := c.epoch < a.have.epoch || (c.epoch == a.have.epoch && c.index < a.have.index)
+	if isOlder {
 		return
 	}
 	known := a.have.hash == c.hash

@@ -1,7 +1,7 @@
 // Package instance is the registry of the instances that are attached to this
 // node: it keeps their log lines and figures, pushes configuration and restart grants to
-// them, and records them in the replicated state. All of that but the record
-// works without a quorum.
+// them, and records them in the replicated state. Only the recording needs a
+// quorum.
 //
 // It must not know gRPC servers, Raft or other nodes.
 package instance
@@ -31,39 +31,47 @@ type Config struct {
 	Node attach.Node
 	// Open opens a sealed configuration value.
 	Open func(envelope, aad []byte) ([]byte, error)
-	// MemberConfig returns the configuration of the members of a database, which no variable of a user reaches.
+	// MemberConfig returns the configuration of a database's members. The variables of users never reach it.
 	MemberConfig func(tx *state.Tx, database string) (*entrypointpb.Config, error)
 	// Check checks an instance whose app runs. It returns nil if the instance is ready, a
-	// *NotReadyError if it is not, and any other error if it could not be checked. Nil:
-	// each is ready.
+	// *NotReadyError if it is not, and any other error if it could not be checked. If Check
+	// is nil, every instance counts as ready.
 	Check func(ctx context.Context, instance *deploymentpb.Instance, service *deploymentpb.Service) error
 	// Probe calls refused, some time later, if the port of an instance that is attached here
-	// refuses connections. It costs less than Check. Nil: an instance without a health check
+	// refuses connections. It costs less than Check. If Probe is nil, an instance without a health check
 	// stays ready.
 	Probe func(instanceID string, refused func(reason string)) error
-	// Drain returns when an instance has no more requests, or they have taken too long;
-	// default: at once. The state says that the instance restarts, but not that it is stopping.
+	// Drain returns when an instance has no more requests, or they have taken too long. By default it
+	// returns at once. stopping is true before a stop, which unlike a restart cannot be read from the state.
 	Drain func(ctx context.Context, instance *deploymentpb.Instance, stopping bool)
 	// Collect gets each new log line, and must not block. It may be nil.
 	Collect func(deploymentID, instanceID string, lines ...*logspb.Line)
 
 	// SpareInstances are how many instances of a deployment may be attached here in addition to four times
-	// the number that it declares; 1,000.
+	// the number that it declares. Default: 1,000.
 	SpareInstances int
 
-	RingBytes   int           // kept log lines per instance, while LogBudget lasts; 16 MiB
-	LogBudget   int64         // kept log lines of all instances; 64 MiB
-	KeepRings   time.Duration // of instances that left; 1 hour
-	IdleTimeout time.Duration // a stream without a message for so long, or an eighth longer, is ended; 45 s
-	Heartbeat   time.Duration // between heartbeats on a quiet log stream; 15 s
-	ProbeEvery  time.Duration // between probes; 10 s
-	WorkerDelay time.Duration // a worker without a health check is ready when it has run for so long; 5 s
-	Reconcile   time.Duration // pause before rows of this node are compared with its streams; 2 s
+	// RingBytes bounds the log lines that are kept of one instance. Default: 16 MiB.
+	RingBytes int
+	// LogBudget bounds the log lines that are kept of all instances together, in bytes. Default: 64 MiB.
+	LogBudget int64
+	// KeepRings is how long the log lines of an instance are kept after it has left. Default: 1 hour.
+	KeepRings time.Duration
+	// IdleTimeout is how long a stream may be silent. It is ended up to an eighth later. Default: 45 s.
+	IdleTimeout time.Duration
+	// Heartbeat is the time between heartbeats on a quiet log stream. Default: 15 s.
+	Heartbeat time.Duration
+	// ProbeEvery is the time between calls of Probe for an instance. Default: 10 s.
+	ProbeEvery time.Duration
+	// WorkerDelay is how long a worker without a health check must run to count as ready. Default: 5 s.
+	WorkerDelay time.Duration
+	// Reconcile is the pause between two comparisons of this node's rows with its streams. Default: 2 s.
+	Reconcile time.Duration
 }
 
 const (
-	deploymentTimeout = time.Second // for a deployment's row to arrive here
-	housekeeping      = time.Minute
+	deploymentTimeout = time.Second // how long an instance waits for its deployment's row to reach this node
+	housekeeping      = time.Minute // the time between two removals of old log lines, quotas and figures
 )
 
 func (c Config) withDefaults() Config {
@@ -91,9 +99,9 @@ type Registry struct {
 	life     *attach.Lifetime
 	streams  *attach.Streams[*attachment]
 	recorder *attach.Recorder
-	logBytes atomic.Int64  // in all rings together, or more
-	received atomic.Uint64 // log lines
-	dropped  atomic.Uint64 // log lines
+	logBytes atomic.Int64  // an upper bound of the size of all rings together
+	received atomic.Uint64 // see LogLines
+	dropped  atomic.Uint64 // see LogLines
 	checker  *checker
 
 	mu     sync.Mutex
@@ -107,7 +115,7 @@ type Registry struct {
 type instance struct {
 	id         string
 	deployment string
-	generation uint64 // newest seen
+	generation uint64 // the newest generation that this node has seen
 	ring       *logs.Ring
 	left       time.Time     // when it left; zero: it is attached
 	exited     bool          // its process has exited
@@ -123,7 +131,7 @@ func (i *instance) endMoved() {
 	}
 }
 
-// New returns an empty registry. Run must be called, for it ends what the
+// New returns an empty registry. Run must be called, because it ends what the
 // registry starts.
 func New(cfg Config) *Registry {
 	cfg = cfg.withDefaults()
@@ -146,13 +154,12 @@ func New(cfg Config) *Registry {
 // and waits for everything that the registry has started.
 func (r *Registry) Run(ctx context.Context) error {
 	defer r.life.Close()
-	return task.Run(ctx, r.reconcile, r.sendGrants, r.removeOldRings, r.moveWhileDrained, func(ctx context.Context) error {
-		return r.streams.EndIdle(ctx, r.cfg.IdleTimeout)
-	})
+	endIdle := func(ctx context.Context) error { return r.streams.EndIdle(ctx, r.cfg.IdleTimeout) }
+	return task.Run(ctx, r.reconcile, r.sendGrants, r.removeOldRings, r.moveWhileDrained, endIdle)
 }
 
-// moveWhileDrained asks instances to move to other nodes while this one is drained. One
-// that reaches no other node stays.
+// moveWhileDrained asks instances to move to other nodes while this node is drained. An
+// instance that reaches no other node stays.
 func (r *Registry) moveWhileDrained(ctx context.Context) error {
 	return r.cfg.Node.WhileDrained(ctx, func(since time.Time) {
 		r.streams.MoveAway(since, time.Now(), r.cfg.Node.OtherServers(), move("node is drained"))
@@ -162,7 +169,8 @@ func (r *Registry) moveWhileDrained(ctx context.Context) error {
 // move returns a function that asks an instance to move to one of the servers.
 func move(reason string) func(a *attachment, servers []string) {
 	return func(a *attachment, servers []string) {
-		a.out.push(&entrypointpb.Down{Kind: &entrypointpb.Down_Move{Move: &entrypointpb.Move{Reason: reason, ServerAddrs: servers}}})
+		order := &entrypointpb.Move{Reason: reason, ServerAddrs: servers}
+		a.out.push(&entrypointpb.Down{Kind: &entrypointpb.Down_Move{Move: order}})
 	}
 }
 
@@ -183,8 +191,8 @@ func (r *Registry) removeOldRings(ctx context.Context) error {
 	}
 }
 
-// Row returns the row of an instance that is attached here as it will be once it
-// is recorded, or nil. Without a quorum only this node knows it.
+// Row returns the row of an instance that is attached here, as it will be once it
+// is recorded, or nil. Without a quorum only this node knows that row.
 func (r *Registry) Row(id string) *deploymentpb.Instance {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -226,7 +234,7 @@ func (r *Registry) Connect(id string, order *entrypointpb.Connect) error {
 
 // OpenExec asks an instance to open an exec session with a call of its own. It
 // returns the instance's row, and a channel that is closed when the instance has
-// attached again, here or to another node: the connection that carries the
+// attached again, here or to another node, because the connection that carries the
 // session may be dead by then.
 func (r *Registry) OpenExec(id, sessionID string) (row *deploymentpb.Instance, moved <-chan struct{}, err error) {
 	r.mu.Lock()
@@ -235,7 +243,8 @@ func (r *Registry) OpenExec(id, sessionID string) (row *deploymentpb.Instance, m
 	if a == nil {
 		return nil, nil, errs.New(errs.Unavailable, "exec: instance %s is not attached to this node", id)
 	}
-	if !a.out.push(&entrypointpb.Down{Kind: &entrypointpb.Down_Exec{Exec: &entrypointpb.ExecOpen{SessionId: sessionID}}}) {
+	open := &entrypointpb.ExecOpen{SessionId: sessionID}
+	if !a.out.push(&entrypointpb.Down{Kind: &entrypointpb.Down_Exec{Exec: open}}) {
 		return nil, nil, errs.New(errs.Exhausted, "exec: too many messages wait for instance %s", id)
 	}
 	if a.inst.moved == nil {

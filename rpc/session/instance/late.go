@@ -10,8 +10,8 @@ import (
 	"waypoint/api/deploymentpb"
 )
 
-// lateText says why an instance has not become ready in time, and what to write in the project file. Port is the
-// one that it was to open, and listening where it listens instead.
+// lateText says why an instance has not become ready in time, and what to write in the project file. port is the
+// port that the app should have opened, and listening has the addresses on which it listens instead.
 func lateText(service *deploymentpb.Service, port uint32, listening []string, failed *NotReadyError) string {
 	limit := service.StartLimit()
 	if advice := portAdvice(port, listening); advice != "" && len(service.GetHealth().GetCommand()) == 0 {
@@ -21,7 +21,9 @@ func lateText(service *deploymentpb.Service, port uint32, listening []string, fa
 	if service.GetHealth() != nil {
 		return fmt.Sprintf("not healthy within %s: %s; %s", limit, failed.Reason, longer)
 	}
-	return fmt.Sprintf("opened no port within %s: it must listen on PORT (%d); %s; if it serves no requests, url { enabled = false }", limit, port, longer)
+	return fmt.Sprintf(
+		"opened no port within %s: it must listen on PORT (%d); %s; if it serves no requests, url { enabled = false }",
+		limit, port, longer)
 }
 
 // portAdvice says what to do about an app that listens elsewhere, or returns "".
@@ -33,7 +35,8 @@ func portAdvice(port uint32, listening []string) string {
 			continue
 		}
 		if uint32(addr.Port()) == port {
-			return fmt.Sprintf("listens on %s, which does not include localhost: let it listen on 0.0.0.0:%d", addr, port)
+			return fmt.Sprintf(
+				"listens on %s, which does not include localhost: let it listen on 0.0.0.0:%d", addr, port)
 		}
 		if other := strconv.Itoa(int(addr.Port())); !slices.Contains(others, other) {
 			others = append(others, other)
@@ -42,6 +45,7 @@ func portAdvice(port uint32, listening []string) string {
 	if len(others) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("listens on port %s, not on PORT (%d): write url { port = %s } in the app's block, or let it listen on PORT",
+	return fmt.Sprintf(
+		"listens on port %s, not on PORT (%d): write url { port = %s } in the app's block, or let it listen on PORT",
 		strings.Join(others, " and "), port, others[0])
 }

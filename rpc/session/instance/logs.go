@@ -15,7 +15,7 @@ import (
 
 const (
 	logBatchLines = 2000
-	logBatchBytes = 64 << 10 // a reader that does not read holds one
+	logBatchBytes = 64 << 10 // small, because each stalled reader holds one batch in memory
 )
 
 // addLogs adds the lines that an instance sends to its ring, from which readers
@@ -23,7 +23,8 @@ const (
 func (r *Registry) addLogs(inst *instance, batch *entrypointpb.LogBatch) {
 	ring := inst.ring
 	r.received.Add(uint64(len(batch.GetLines())))
-	if lost := batch.GetDroppedLines(); lost > 0 && ring.Last() > 0 { // else another node may have received them
+	// If the ring is empty, another node may have received the lines that the instance has dropped.
+	if lost := batch.GetDroppedLines(); lost > 0 && ring.Last() > 0 {
 		r.dropped.Add(lost)
 	}
 	before := ring.Size()
@@ -32,7 +33,7 @@ func (r *Registry) addLogs(inst *instance, batch *entrypointpb.LogBatch) {
 	}
 	fresh := batch.GetLines()[:0]
 	for _, l := range batch.GetLines() {
-		l.Request = nil // only the URL service has any
+		l.Request = nil // Only the URL service may log requests.
 		if ring.Append(l) {
 			fresh = append(fresh, l)
 		}
@@ -40,16 +41,20 @@ func (r *Registry) addLogs(inst *instance, batch *entrypointpb.LogBatch) {
 	if r.cfg.Collect != nil && len(fresh) > 0 {
 		r.cfg.Collect(inst.deployment, inst.id, fresh...)
 	}
-	// Lines that are dropped at the same time are not subtracted, so the sum is never too low.
-	if grown := ring.Size() - before; grown > 0 && r.logBytes.Add(int64(grown)) > r.cfg.LogBudget {
+	// Lines that are dropped at the same time are not subtracted, so logBytes is never too low.
+	grown := ring.Size() - before
+	if grown <= 0 {
+		return
+	}
+	if total := r.logBytes.Add(int64(grown)); total > r.cfg.LogBudget {
 		r.reclaim()
 	}
 }
 
 // Logs sends the lines of one instance whose home this node is or was. With
-// follow it continues until ctx ends, the instance has exited, which the last
-// batch says, or this node has removed its lines. It fails with KIND_NOT_FOUND if
-// this node has none.
+// follow it continues until ctx ends, the instance has exited, or this node has removed
+// its lines. The last batch says whether the instance has exited. Logs fails with
+// KIND_NOT_FOUND if this node has no lines of the instance.
 func (r *Registry) Logs(ctx context.Context, req *nodepb.LogsRequest, send func(*nodepb.LogsResponse) error) error {
 	ctx, cancel := r.life.Bind(ctx)
 	defer cancel()
@@ -93,7 +98,8 @@ func (r *Registry) CountLines(ctx context.Context, req *nodepb.CountLinesRequest
 		}
 	}
 	r.mu.Unlock()
-	response, byID := &nodepb.CountLinesResponse{}, map[string]*logspb.Volume{}
+	response := &nodepb.CountLinesResponse{}
+	byID := map[string]*logspb.Volume{}
 	for _, inst := range list {
 		if ctx.Err() != nil {
 			break
@@ -109,8 +115,10 @@ func (r *Registry) CountLines(ctx context.Context, req *nodepb.CountLinesRequest
 	return response
 }
 
-// nextBatch returns what to send next, nil for the end.
-func (r *Registry) nextBatch(ctx context.Context, inst *instance, reader *logs.Reader, follow bool) (*nodepb.LogsResponse, error) {
+// nextBatch returns what to send next, or nil if the stream is to end.
+func (r *Registry) nextBatch(
+	ctx context.Context, inst *instance, reader *logs.Reader, follow bool,
+) (*nodepb.LogsResponse, error) {
 	lines, gap, err := reader.TryNext(logBatchLines, logBatchBytes)
 	if err == nil && lines == nil && gap == nil {
 		if !follow {

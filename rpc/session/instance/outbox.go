@@ -6,7 +6,7 @@ import (
 )
 
 // maxQueued bounds the messages that wait for one instance. Each new connection for requests
-// is one.
+// takes one message.
 const maxQueued = 1024
 
 // outbox holds what waits to be sent to an instance. Only the newest
@@ -18,13 +18,14 @@ type outbox struct {
 	names   *entrypointpb.Down
 	restart *entrypointpb.Down
 	pong    bool
-	ready   bool // it was offered its configuration, so commands may run in it
+	ready   bool // the instance was offered its configuration, so commands may run in it
 }
 
 // push queues a message and returns false if too many are waiting.
 func (o *outbox) push(message *entrypointpb.Down) (ok bool) {
 	o.Update(func() {
-		if ok = len(o.queue) < maxQueued; ok {
+		ok = len(o.queue) < maxQueued
+		if ok {
 			o.queue = append(o.queue, message)
 		}
 	})
@@ -41,17 +42,19 @@ func (o *outbox) setReady() { o.Update(func() { o.ready = true }) }
 
 func (o *outbox) setPong() { o.Update(func() { o.pong = true }) }
 
-// next returns the next message to send. A command runs with the newest
-// configuration, and a restart is for it, so both come after it. The app starts with the
-// first one, so names come before it.
+// next returns the next message to send. An exec session and a restart must use the newest
+// configuration, so both come after it. The app starts as soon as the first configuration
+// arrives, so the names come before it.
 func (o *outbox) next() (message *entrypointpb.Down) {
-	exec := len(o.queue) > 0 && o.queue[0].GetExec() != nil
+	queued := len(o.queue) > 0
+	execIsNext := queued && o.queue[0].GetExec() != nil
+	welcomeIsNext := queued && o.queue[0].GetWelcome() != nil
 	switch {
-	case o.names != nil && (len(o.queue) == 0 || o.queue[0].GetWelcome() == nil):
+	case o.names != nil && !welcomeIsNext:
 		message, o.names = o.names, nil
-	case o.config != nil && (len(o.queue) == 0 || exec):
+	case o.config != nil && (!queued || execIsNext):
 		message, o.config = o.config, nil
-	case len(o.queue) > 0 && (!exec || o.ready):
+	case queued && (!execIsNext || o.ready):
 		message, o.queue = o.queue[0], o.queue[1:]
 		if len(o.queue) == 0 {
 			o.queue = nil

@@ -20,10 +20,10 @@ type NotReadyError struct {
 func (e *NotReadyError) Error() string { return e.Reason }
 
 const (
-	firstCheck  = 50 * time.Millisecond // after the start of a child
-	checkPause  = time.Second           // between checks of an instance that is not ready
-	maxFailures = 2                     // checks in a row that make a ready instance unready
-	maxChecks   = 256                   // checks at a time; others wait
+	firstCheck  = 50 * time.Millisecond // the pause between the start of a child and its first check
+	checkPause  = time.Second           // the pause between checks of an instance that is not ready
+	maxFailures = 2                     // how many failed checks in a row make a ready instance unready
+	maxChecks   = 256                   // how many checks run at a time; the others wait
 )
 
 // checks are the checks of one attached instance. Registry.mu guards them. Between two
@@ -32,7 +32,7 @@ type checks struct {
 	service   *deploymentpb.Service
 	timer     *time.Timer
 	since     time.Time // when this node first saw the child that is being checked
-	failures  int       // in a row
+	failures  int       // failed checks in a row
 	listening []string  // see ChildState.listening
 }
 
@@ -46,25 +46,26 @@ type checker struct {
 // known row of the instance: while a child runs, only checks change its phase.
 func phaseOf(child *entrypointpb.ChildState, before *deploymentpb.Instance) (deploymentpb.Phase, string) {
 	exited := fmt.Sprintf("exited with code %d", child.GetExitCode())
-	same := child.GetPid() == before.GetChildPid() && child.GetStarts() == before.GetChildStarts()
+	sameChild := child.GetPid() == before.GetChildPid() && child.GetStarts() == before.GetChildStarts()
 	switch {
 	case child.GetRestarting():
 		return deploymentpb.Phase_PHASE_RESTARTING, exited
 	case child.GetExited():
 		return deploymentpb.Phase_PHASE_UNSPECIFIED, exited
-	case same && before.GetPhase() != deploymentpb.Phase_PHASE_UNSPECIFIED:
+	case sameChild && before.GetPhase() != deploymentpb.Phase_PHASE_UNSPECIFIED:
 		return before.GetPhase(), before.GetPhaseReason()
 	}
 	return deploymentpb.Phase_PHASE_STARTING, ""
 }
 
-// follow begins to check a child that has been started, and ends the checks of one
-// that has exited. The caller holds mu.
+// follow begins to check a child that has been started, and ends the checks of a child
+// that has exited. The caller holds Registry.mu.
 func (c *checker) follow(a *attachment) {
 	a.checks.stop()
-	a.checks.since, a.checks.failures = time.Now(), 0
+	a.checks.since = time.Now()
+	a.checks.failures = 0
 	if a.row.GetChildPid() != 0 {
-		c.schedule(a)
+		c.scheduleNext(a)
 	}
 }
 
@@ -75,22 +76,27 @@ func (c *checks) stop() {
 	}
 }
 
-// schedule sets the timer for the next check, if there is to be one. The caller holds mu.
-func (c *checker) schedule(a *attachment) {
-	service, phase := a.checks.service, a.row.GetPhase()
+// scheduleNext sets the timer for the next check, if one is needed. The caller holds Registry.mu.
+func (c *checker) scheduleNext(a *attachment) {
+	service := a.checks.service
+	phase := a.row.GetPhase()
+	ready := phase == deploymentpb.Phase_PHASE_READY
+	starting := phase == deploymentpb.Phase_PHASE_STARTING
+	hasHealthCheck := service.GetHealth() != nil
+	canProbe := !service.GetWorker() && c.registry.cfg.Probe != nil
 	var pause time.Duration
 	switch {
-	case phase == deploymentpb.Phase_PHASE_READY && service.GetHealth() == nil && (service.GetWorker() || c.registry.cfg.Probe == nil):
+	case ready && !hasHealthCheck && !canProbe:
 		return
-	case phase == deploymentpb.Phase_PHASE_READY && a.checks.failures == 0:
+	case ready && a.checks.failures == 0:
 		every := c.registry.cfg.ProbeEvery
-		if service.GetHealth() != nil {
+		if hasHealthCheck {
 			every = service.GetHealth().Every()
 		}
 		pause = every - rand.N(every/10+1)
-	case phase == deploymentpb.Phase_PHASE_STARTING && service.GetWorker() && service.GetHealth() == nil:
+	case starting && service.GetWorker() && !hasHealthCheck:
 		pause = c.registry.cfg.WorkerDelay
-	case phase == deploymentpb.Phase_PHASE_STARTING:
+	case starting:
 		pause = min(firstCheck+time.Since(a.checks.since)/2, checkPause)
 	default:
 		pause = checkPause
@@ -98,7 +104,7 @@ func (c *checker) schedule(a *attachment) {
 	c.after(pause, a)
 }
 
-// after sets the timer for the next check. The caller holds mu.
+// after sets the timer for a check after the pause. The caller holds Registry.mu.
 func (c *checker) after(pause time.Duration, a *attachment) {
 	starts := a.row.GetChildStarts()
 	a.checks.stop()
@@ -107,18 +113,20 @@ func (c *checker) after(pause time.Duration, a *attachment) {
 	})
 }
 
-// check checks the child that was started as the given one, and sets the phase of its
-// instance.
+// check checks a child and sets the phase of its instance. starts identifies the child: it is the
+// number of starts that the instance had reported when the check was scheduled.
 func (c *checker) check(a *attachment, starts uint32) {
 	r := c.registry
 	r.mu.Lock()
-	row, current := a.row, c.current(a, starts)
-	if !current {
+	row := a.row
+	isCurrent := c.isCurrent(a, starts)
+	if !isCurrent {
 		r.mu.Unlock()
 		return
 	}
-	if row.GetPhase() == deploymentpb.Phase_PHASE_READY && a.checks.service.GetHealth() == nil && a.checks.failures == 0 {
-		c.schedule(a)
+	hasHealthCheck := a.checks.service.GetHealth() != nil
+	if row.GetPhase() == deploymentpb.Phase_PHASE_READY && !hasHealthCheck && a.checks.failures == 0 {
+		c.scheduleNext(a)
 		r.mu.Unlock()
 		c.probe(a, starts)
 		return
@@ -126,14 +134,15 @@ func (c *checker) check(a *attachment, starts uint32) {
 	select {
 	case c.slots <- struct{}{}:
 		defer func() { <-c.slots }()
-	default: // too many at a time
+	default: // Too many checks are running.
 		c.after(checkPause+rand.N(checkPause), a)
 		r.mu.Unlock()
 		return
 	}
 	r.mu.Unlock()
 	var err error
-	if service := a.checks.service; r.cfg.Check != nil && (service.GetHealth() != nil || !service.GetWorker()) {
+	service := a.checks.service
+	if r.cfg.Check != nil && (hasHealthCheck || !service.GetWorker()) {
 		err = r.cfg.Check(r.life.Context(), row, service)
 	}
 	c.finish(a, starts, err)
@@ -143,14 +152,14 @@ func (c *checker) check(a *attachment, starts uint32) {
 func (c *checker) finish(a *attachment, starts uint32, err error) {
 	c.registry.mu.Lock()
 	defer c.registry.mu.Unlock()
-	if c.current(a, starts) {
+	if c.isCurrent(a, starts) {
 		c.checked(a, err)
-		c.schedule(a)
+		c.scheduleNext(a)
 	}
 }
 
 // probe asks a ready instance without a health check to report a port that refuses
-// connections. That counts as a failed check, so a real one follows soon.
+// connections. A refusal counts as a failed check, so a real check follows soon.
 func (c *checker) probe(a *attachment, starts uint32) {
 	err := c.registry.cfg.Probe(a.inst.id, func(reason string) { c.finish(a, starts, &NotReadyError{reason}) })
 	if err != nil {
@@ -158,14 +167,14 @@ func (c *checker) probe(a *attachment, starts uint32) {
 	}
 }
 
-// current reports whether a is still the instance's stream and its child the one that was
-// started as the given one. The caller holds mu.
-func (c *checker) current(a *attachment, starts uint32) bool {
+// isCurrent reports whether the attachment is still the instance's stream, and the child that starts
+// identifies still runs. The caller holds Registry.mu.
+func (c *checker) isCurrent(a *attachment, starts uint32) bool {
 	return c.registry.streams.Get(a.inst.id) == a && a.row.GetChildPid() != 0 && a.row.GetChildStarts() == starts
 }
 
-// checked handles the result of a check. One that could not be made changes nothing. The
-// caller holds mu.
+// checked handles the result of a check. A check that could not be made changes nothing. The
+// caller holds Registry.mu.
 func (c *checker) checked(a *attachment, err error) {
 	var failed *NotReadyError
 	switch {
@@ -179,19 +188,22 @@ func (c *checker) checked(a *attachment, err error) {
 	}
 	a.checks.failures++
 	limit := a.checks.service.StartLimit()
-	switch phase := a.row.GetPhase(); {
+	phase := a.row.GetPhase()
+	switch {
 	case phase == deploymentpb.Phase_PHASE_STARTING && time.Since(a.checks.since) >= limit:
-		c.setPhase(a, deploymentpb.Phase_PHASE_UNREADY, lateText(a.checks.service, a.row.GetPort(), a.checks.listening, failed))
+		reason := lateText(a.checks.service, a.row.GetPort(), a.checks.listening, failed)
+		c.setPhase(a, deploymentpb.Phase_PHASE_UNREADY, reason)
 	case phase == deploymentpb.Phase_PHASE_READY && a.checks.failures >= maxFailures:
 		c.setPhase(a, deploymentpb.Phase_PHASE_UNREADY, failed.Reason)
 	}
 }
 
-// setPhase records a new phase. The caller holds mu.
+// setPhase records a new phase. The caller holds Registry.mu.
 func (c *checker) setPhase(a *attachment, phase deploymentpb.Phase, reason string) {
 	if a.row.GetPhase() != phase {
 		c.registry.updateRow(a, func(row *deploymentpb.Instance) {
-			row.Phase, row.PhaseReason = phase, shorten.Prefix(reason, attach.MaxName)
+			row.Phase = phase
+			row.PhaseReason = shorten.Prefix(reason, attach.MaxName)
 		})
 	}
 }

@@ -16,7 +16,7 @@ func (r *Registry) reclaim() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.logBytes.Load() <= r.cfg.LogBudget {
-		return // another stream has called it
+		return // Another stream has reclaimed the memory in the meantime.
 	}
 	target := r.cfg.LogBudget / 4 * 3
 	excess := r.recount() - target
@@ -55,8 +55,8 @@ func (r *Registry) shrink(instances []*instance, share int64) {
 	}
 }
 
-// dropLeft drops so many bytes of the lines of instances that left, beginning with the one that left first. It
-// returns how many more would have to go. The caller holds mu.
+// dropLeft drops excess bytes of the lines of instances that have left, beginning with the instance that left
+// first. It returns how many bytes remain to be dropped. The caller holds mu.
 func (r *Registry) dropLeft(instances []*instance, excess int64) int64 {
 	slices.SortFunc(instances, func(a, b *instance) int { return a.left.Compare(b.left) })
 	for _, inst := range instances {
@@ -84,8 +84,8 @@ func (r *Registry) cut(inst *instance, limit int64) {
 	}
 }
 
-// fairShare returns how large each may stay so that all together fit into room. What the small ones
-// leave is for the others.
+// fairShare returns the limit to which sizes must be cut so that their sum fits into room. The room that
+// small sizes leave unused goes to the larger ones.
 func fairShare(sizes []int64, room int64) int64 {
 	slices.Sort(sizes)
 	for i, size := range sizes {

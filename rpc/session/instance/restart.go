@@ -31,15 +31,17 @@ func (r *Registry) sendGrants(ctx context.Context) error {
 	})
 }
 
-// sendGrant sends the instance the restart grant in its replicated row, unless it
-// was sent that one or has reported something newer. Requests that the instance has
-// finish first: new ones go elsewhere since it has the grant. A second message does no
-// harm: the instance restarts its child only if that has been started as often as
-// the grant says. The caller holds Registry.mu.
+// sendGrant sends the instance the restart grant in its replicated row, unless that grant
+// was sent already or the instance has reported something newer. The instance's open requests
+// finish first; new requests go elsewhere because the grant is in the state. A repeated message does no
+// harm, because the instance restarts its child only if the number of starts matches
+// the grant. The caller holds Registry.mu.
 func (a *attachment) sendGrant(row *deploymentpb.Instance) {
 	grant := row.GetRestartGrant()
-	if row.GetNodeBoot() != a.row.GetNodeBoot() || row.GetGeneration() != a.row.GetGeneration() ||
-		grant.GetStarts() != a.row.GetChildStarts() || len(a.row.GetRestartWanted()) == 0 || proto.Equal(a.grant, grant) {
+	sameStream := row.GetNodeBoot() == a.row.GetNodeBoot() && row.GetGeneration() == a.row.GetGeneration()
+	sameChild := grant.GetStarts() == a.row.GetChildStarts()
+	wantsRestart := len(a.row.GetRestartWanted()) > 0
+	if !sameStream || !sameChild || !wantsRestart || proto.Equal(a.grant, grant) {
 		return
 	}
 	a.grant = grant
@@ -49,14 +51,15 @@ func (a *attachment) sendGrant(row *deploymentpb.Instance) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if a.grant == grant {
-			a.out.setRestart(&entrypointpb.Down{Kind: &entrypointpb.Down_Restart{Restart: &entrypointpb.Restart{Starts: grant.GetStarts()}}})
+			restart := &entrypointpb.Restart{Starts: grant.GetStarts()}
+			a.out.setRestart(&entrypointpb.Down{Kind: &entrypointpb.Down_Restart{Restart: restart}})
 		}
 	})
 }
 
 // resendGrant sends the restart grant again when the instance wants to restart
-// for another configuration than before, or wants to restart again: it ignored a
-// grant that came while it did not. The caller holds Registry.mu.
+// for another configuration than before, or wants to restart again. The instance has ignored any
+// grant that came while it wanted no restart. The caller holds Registry.mu.
 func (a *attachment) resendGrant() {
 	a.grant = nil
 	row := a.registry.cfg.Node.Store.Read().Instance(a.row.GetId())

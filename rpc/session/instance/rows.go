@@ -15,7 +15,9 @@ import (
 
 // newRow returns the row of an instance that says hello. before is its last known
 // row, if any.
-func (r *Registry) newRow(hello *entrypointpb.Hello, d *deploymentpb.Deployment, before *deploymentpb.Instance) *deploymentpb.Instance {
+func (r *Registry) newRow(
+	hello *entrypointpb.Hello, d *deploymentpb.Deployment, before *deploymentpb.Instance,
+) *deploymentpb.Instance {
 	row := &deploymentpb.Instance{
 		Id:                 hello.GetInstanceId(),
 		DeploymentId:       d.GetId(),
@@ -38,13 +40,16 @@ func (r *Registry) newRow(hello *entrypointpb.Hello, d *deploymentpb.Deployment,
 // until it says goodbye: the entrypoint may start the child again.
 func setChild(row *deploymentpb.Instance, child *entrypointpb.ChildState, before *deploymentpb.Instance) {
 	row.State = deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
-	row.ChildPid, row.ChildStarts = child.GetPid(), child.GetStarts()
-	row.Port, row.LastExitCode = child.GetPort(), child.GetExitCode()
+	row.ChildPid = child.GetPid()
+	row.ChildStarts = child.GetStarts()
+	row.Port = child.GetPort()
+	row.LastExitCode = child.GetExitCode()
 	row.Phase, row.PhaseReason = phaseOf(child, before)
-	row.ChildConfig, row.RestartWanted = child.GetConfigHash(), child.GetRestartWanted()
+	row.ChildConfig = child.GetConfigHash()
+	row.RestartWanted = child.GetRestartWanted()
 }
 
-// updateRow changes the row of a, unless a newer stream has replaced a. The
+// updateRow changes the attachment's row, unless a newer stream has replaced the attachment. The
 // caller holds mu.
 func (r *Registry) updateRow(a *attachment, change func(*deploymentpb.Instance)) {
 	if a.inst.generation != a.row.GetGeneration() {
@@ -54,23 +59,35 @@ func (r *Registry) updateRow(a *attachment, change func(*deploymentpb.Instance))
 	change(row)
 	a.row = row
 	r.recorder.Remove(row.GetId(), func(older *commandpb.Command) bool { return older.GetInstanceUpdate() != nil })
-	r.recorder.Add(row.GetId(), &commandpb.Command{Kind: &commandpb.Command_InstanceUpdate{
-		InstanceUpdate: &commandpb.InstanceUpdate{
-			Id: row.GetId(), NodeId: row.GetNodeId(), NodeBoot: row.GetNodeBoot(), Generation: row.GetGeneration(),
-			State: row.GetState(), ChildPid: row.GetChildPid(), ChildStarts: row.GetChildStarts(), ExitCode: row.GetExitCode(),
-			ChildConfig: row.GetChildConfig(), RestartWanted: row.GetRestartWanted(), AskedToEnd: row.GetAskedToEnd(),
-			Phase: row.GetPhase(), PhaseReason: row.GetPhaseReason(), Port: row.GetPort(), LastExitCode: row.GetLastExitCode(),
-		},
-	}}, func(err error) { r.recorded(row, err) })
+	update := &commandpb.InstanceUpdate{
+		Id:            row.GetId(),
+		NodeId:        row.GetNodeId(),
+		NodeBoot:      row.GetNodeBoot(),
+		Generation:    row.GetGeneration(),
+		State:         row.GetState(),
+		ChildPid:      row.GetChildPid(),
+		ChildStarts:   row.GetChildStarts(),
+		ExitCode:      row.GetExitCode(),
+		ChildConfig:   row.GetChildConfig(),
+		RestartWanted: row.GetRestartWanted(),
+		AskedToEnd:    row.GetAskedToEnd(),
+		Phase:         row.GetPhase(),
+		PhaseReason:   row.GetPhaseReason(),
+		Port:          row.GetPort(),
+		LastExitCode:  row.GetLastExitCode(),
+	}
+	cmd := &commandpb.Command{Kind: &commandpb.Command_InstanceUpdate{InstanceUpdate: update}}
+	r.recorder.Add(row.GetId(), cmd, func(err error) { r.recorded(row, err) })
 }
 
 // recordAttach records an instance that is attached, in place of all that waits
 // to be recorded about it.
 func (r *Registry) recordAttach(row *deploymentpb.Instance) {
 	r.recorder.Remove(row.GetId(), func(*commandpb.Command) bool { return true })
-	r.recorder.Add(row.GetId(), &commandpb.Command{Kind: &commandpb.Command_InstanceAttach{
+	cmd := &commandpb.Command{Kind: &commandpb.Command_InstanceAttach{
 		InstanceAttach: &commandpb.InstanceAttach{Instance: row},
-	}}, func(err error) { r.recorded(row, err) })
+	}}
+	r.recorder.Add(row.GetId(), cmd, func(err error) { r.recorded(row, err) })
 }
 
 // recorded ends the stream of an instance whose row the cluster refuses: the
@@ -91,17 +108,19 @@ func (r *Registry) recorded(row *deploymentpb.Instance, err error) {
 // rows are older.
 func (r *Registry) reconcile(ctx context.Context) error {
 	return r.cfg.Node.Reconcile(ctx, r.cfg.Reconcile, func(tx *state.Tx) bool {
-		tx.InstancesOfNode(r.cfg.Node.ID)
+		tx.InstancesOfNode(r.cfg.Node.ID) // Reading the rows makes Reconcile watch them.
 		done := true
 		for _, a := range r.streams.All() {
-			done = r.repairRow(a) && done
+			if !r.repairRow(a) {
+				done = false
+			}
 		}
 		return done
 	})
 }
 
-// repairRow returns false if the row has to be looked at again, because a change
-// of it is on its way to the state.
+// repairRow records an instance again if its row in the state is wrong. It returns false if the row has to be
+// looked at again, because a change of the row is on its way to the state.
 func (r *Registry) repairRow(a *attachment) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -114,7 +133,8 @@ func (r *Registry) repairRow(a *attachment) bool {
 	row := r.cfg.Node.Store.Read().Instance(a.inst.id)
 	switch {
 	case row.GetGeneration() > a.row.GetGeneration():
-		a.End(errs.New(errs.StaleAttempt, "attach instance: attached to another node by generation %d", row.GetGeneration()))
+		a.End(errs.New(errs.StaleAttempt,
+			"attach instance: attached to another node by generation %d", row.GetGeneration()))
 	case !sameRow(row, a.row):
 		r.recordAttach(a.row)
 	}

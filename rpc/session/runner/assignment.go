@@ -14,10 +14,14 @@ import (
 	"waypoint/internal/token"
 )
 
-// assignment returns what a runner gets of a job: with the values of the variables, which
-// nobody else gets.
+// assignment returns the message that hands a job to a runner. It has the decrypted values of the
+// variables, which nobody but the runner gets.
 func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, error) {
-	assign := &runnerpb.Assign{Job: proto.CloneOf(job), Lease: durationpb.New(r.cfg.Lease), ProjectVariables: map[string]string{}}
+	assign := &runnerpb.Assign{
+		Job:              proto.CloneOf(job),
+		Lease:            durationpb.New(r.cfg.Lease),
+		ProjectVariables: map[string]string{},
+	}
 	assign.Job.Credential = nil
 	assign.Registration = registration(tx, job.GetSpec().GetProject())
 	assign.Registration.Deployed = deployed(tx, job.GetSpec())
@@ -54,11 +58,17 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 	return assign, nil
 }
 
-// registration saves the runner from applying a project whose apps are known.
+// registration tells the runner what the cluster knows of a project, so that the runner need not apply
+// the project again.
 func registration(tx *state.Tx, name string) *runnerpb.Registration {
 	project := tx.Project(name)
-	known := &runnerpb.Registration{Volumes: project.GetVolumes(), RecordsVolumes: tx.Meta().NodeVersion >= 3, Predecessor: tx.Predecessor(name)}
-	known.RecordsVolumeIds = tx.Meta().NodeVersion >= 5
+	nodeVersion := tx.Meta().NodeVersion
+	known := &runnerpb.Registration{
+		Volumes:          project.GetVolumes(),
+		RecordsVolumes:   nodeVersion >= 3,
+		RecordsVolumeIds: nodeVersion >= 5,
+		Predecessor:      tx.Predecessor(name),
+	}
 	for _, app := range project.GetApps() {
 		known.Apps = append(known.Apps, app.GetName())
 	}
@@ -70,16 +80,19 @@ func registration(tx *state.Tx, name string) *runnerpb.Registration {
 	return known
 }
 
-// addRepository adds the project's repository with its credentials if the job is built from that one.
-// For any other repository there are no credentials.
+// addRepository adds the project's repository with its credentials, if the job is built from that repository.
+// A job for any other repository gets no credentials.
 func (r *Registry) addRepository(assign *runnerpb.Assign, tx *state.Tx) error {
 	spec := assign.GetJob().GetSpec()
 	source := tx.Project(spec.GetProject()).GetSource()
-	if spec.GetSource().GetUrl() == "" || spec.GetUploadId() != "" || spec.GetSource().GetUrl() != source.GetUrl() {
+	url := spec.GetSource().GetUrl()
+	if url == "" || url != source.GetUrl() || spec.GetUploadId() != "" {
 		return nil
 	}
 	assign.Git = proto.CloneOf(source)
-	assign.Git.Sealed, assign.Git.SealedWebhook, assign.Git.Branches = nil, nil, nil
+	assign.Git.Sealed = nil
+	assign.Git.SealedWebhook = nil
+	assign.Git.Branches = nil
 	if len(source.GetSealed()) == 0 {
 		return nil
 	}

@@ -10,7 +10,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -19,8 +18,8 @@ import (
 )
 
 const (
-	helloBytes = 16 << 10    // that a runner may send about itself
-	jobTimeout = time.Second // for the jobs of a runner to arrive here
+	helloBytes = 16 << 10    // how much a runner may send about itself
+	jobTimeout = time.Second // how long a runner waits for the rows of its jobs to reach this node
 )
 
 // Stream is the server's side of a runner's Session call.
@@ -32,8 +31,8 @@ type Stream interface {
 // Caller says whose runner a stream is.
 type Caller struct {
 	TokenID string
-	User    bool   // of a user's token: the runner takes only jobs aimed at it
-	CA      string // fingerprint of the certificate authority that it pins; empty: not known
+	User    bool   // the token is a user's, so the runner takes only jobs that are aimed at it
+	CA      string // fingerprint of the certificate authority that the runner pins; empty if unknown
 }
 
 // attachment is one stream of a runner.
@@ -42,16 +41,16 @@ type attachment struct {
 	registry *Registry
 	caller   Caller
 	out      outbox
-	row      *runnerpb.Runner               // how it is to be recorded
+	row      *runnerpb.Runner               // the row to record
 	disks    atomic.Pointer[runnerpb.Disks] // as last reported
 
-	mu    sync.Mutex // taken before Registry.mu where both are
+	mu    sync.Mutex // taken before Registry.mu if both are needed
 	works map[workKey]*work
 }
 
 // Attach serves one stream of a runner until it ends, is replaced by a newer one,
-// or the node shuts down. End must end ctx, and each Recv and Send. The caller has
-// to recover from panics.
+// or the node shuts down. Calling end must cancel ctx and interrupt each Recv and Send. The
+// caller has to recover from panics.
 func (r *Registry) Attach(ctx context.Context, end context.CancelCauseFunc, stream Stream, caller Caller) error {
 	leave, err := r.life.Join(end)
 	if err != nil {
@@ -60,10 +59,11 @@ func (r *Registry) Attach(ctx context.Context, end context.CancelCauseFunc, stre
 	defer leave()
 	s := &attachment{registry: r, Conn: attach.NewConn(stream, end), caller: caller, works: map[workKey]*work{}}
 	s.out.Sender = attach.NewSender(r.life, stream.Send, end, s.out.next)
-	if err := s.serve(ctx); !errors.Is(err, attach.ErrGoodbye) && !errors.Is(err, io.EOF) {
-		return err
+	err = s.serve(ctx)
+	if errors.Is(err, attach.ErrGoodbye) || errors.Is(err, io.EOF) {
+		return nil
 	}
-	return nil
+	return err
 }
 
 // serve admits the runner, handles what it sends, and returns why the stream ends.
@@ -76,7 +76,8 @@ func (s *attachment) serve(ctx context.Context) error {
 	if hello == nil {
 		return errs.New(errs.Invalid, "runner session: the first message is not hello")
 	}
-	if s.row, err = s.registry.newRow(hello, s.caller); err != nil {
+	s.row, err = s.registry.newRow(hello, s.caller)
+	if err != nil {
 		return err
 	}
 	if err := s.registry.awaitJobs(ctx, hello.GetWork()); err != nil {
@@ -88,7 +89,8 @@ func (s *attachment) serve(ctx context.Context) error {
 	defer func() { s.registry.leave(s, errors.Is(err, attach.ErrGoodbye)) }()
 	for {
 		var up *runnerpb.Up
-		if up, err = s.Recv(ctx); err == nil {
+		up, err = s.Recv(ctx)
+		if err == nil {
 			err = s.handle(up)
 		}
 		if err != nil {
@@ -103,10 +105,14 @@ func (r *Registry) awaitJobs(ctx context.Context, works []*runnerpb.Work) error 
 	bounded, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	for {
-		watch, known := state.NewWatchSet(), true
+		watch := state.NewWatchSet()
+		known := true
 		tx := r.cfg.Node.Store.Read().Watch(watch)
 		for _, w := range works {
-			known = known && tx.Job(w.GetFence().GetJobId()).GetAttempt() >= w.GetFence().GetAttempt()
+			if tx.Job(w.GetFence().GetJobId()).GetAttempt() < w.GetFence().GetAttempt() {
+				known = false
+				break
+			}
 		}
 		if known || watch.Wait(bounded) != nil {
 			return context.Cause(ctx)
@@ -114,18 +120,21 @@ func (r *Registry) awaitJobs(ctx context.Context, works []*runnerpb.Work) error 
 	}
 }
 
-// admit makes s the runner's stream, in place of an older one, and welcomes the
-// runner.
+// admit makes the attachment the runner's stream, in place of any older stream, and
+// welcomes the runner.
 func (r *Registry) admit(s *attachment, hello *runnerpb.Hello) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	id, generation := s.row.GetId(), s.row.GetGeneration()
+	id := s.row.GetId()
+	generation := s.row.GetGeneration()
 	welcome := &runnerpb.Welcome{NodeId: r.cfg.Node.ID, ServerAddrs: r.cfg.Node.Servers()}
 	tx := r.cfg.Node.Store.Read()
 	for _, reported := range hello.GetWork() {
 		w := &work{workKey: keyOf(reported.GetFence())}
-		if job := tx.Job(w.job); job.GetState() == jobpb.State_STATE_RUNNING && job.GetAttempt() == w.number && job.GetRunnerId() == id {
-			w.buf, w.verified = r.output(w.workKey), true
+		job := tx.Job(w.jobID)
+		if isRunning(job, w.workKey) && job.GetRunnerId() == id {
+			w.buf = r.output(w.workKey)
+			w.verified = true
 		} else {
 			w.buf = headtail.New(r.cfg.OutputBytes)
 		}
@@ -140,7 +149,7 @@ func (r *Registry) admit(s *attachment, hello *runnerpb.Hello) error {
 	return nil
 }
 
-// replace puts s in the place of an older stream of the runner.
+// replace puts the attachment in the place of the runner's older stream, if there is one.
 func (r *Registry) replace(s *attachment, id string, generation uint64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -150,7 +159,8 @@ func (r *Registry) replace(s *attachment, id string, generation uint64) error {
 	case older.caller.TokenID != s.caller.TokenID:
 		return errs.New(errs.PermissionDenied, "runner session: runner %s belongs to another token", id)
 	case older.row.GetGeneration() >= generation:
-		return errs.New(errs.StaleAttempt, "runner session: generation %d of runner %s is not newer than %d, which this node has seen",
+		return errs.New(errs.StaleAttempt,
+			"runner session: generation %d of runner %s is not newer than %d, which this node has seen",
 			generation, id, older.row.GetGeneration())
 	}
 	if err := r.streams.Put(id, s); err != nil {
@@ -163,14 +173,14 @@ func (r *Registry) replace(s *attachment, id string, generation uint64) error {
 	return nil
 }
 
-// leave removes s from the registry. Unless a newer stream has replaced it, it
-// records that the runner is detached, or gone for good.
+// leave removes the attachment from the registry. Unless a newer stream has replaced the attachment,
+// leave records that the runner is detached, or gone for good.
 func (r *Registry) leave(s *attachment, gone bool) {
 	s.mu.Lock()
 	for _, w := range s.works {
-		r.recorder.Drop(s.recordKey(w)) // the runner repeats it on its next stream
+		r.recorder.Drop(s.recordKey(w)) // The runner repeats its reports on its next stream.
 	}
-	clear(s.works) // handOut may be about to record for this stream
+	clear(s.works) // handOut may be about to record something for this stream.
 	s.mu.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -221,14 +231,23 @@ func (r *Registry) newRow(hello *runnerpb.Hello, caller Caller) (*runnerpb.Runne
 	}
 	known := r.cfg.Node.Store.Read().Runner(reported.GetId())
 	if known != nil && known.GetTokenId() != caller.TokenID {
-		return nil, errs.New(errs.PermissionDenied, "runner session: runner %s belongs to another token", reported.GetId())
+		return nil, errs.New(errs.PermissionDenied,
+			"runner session: runner %s belongs to another token", reported.GetId())
 	}
 	return &runnerpb.Runner{
-		Id: reported.GetId(), Name: reported.GetName(), Host: reported.GetHost(), Labels: reported.GetLabels(),
-		Local:  reported.GetLocal() || caller.User,
-		Slots:  min(max(reported.GetSlots(), 1), maxSlots),
-		State:  runnerpb.State_STATE_ATTACHED,
-		NodeId: r.cfg.Node.ID, NodeBoot: r.cfg.Node.BootID, Generation: reported.GetGeneration(),
-		Build: reported.GetBuild(), TokenId: caller.TokenID, Ca: caller.CA, SwarmRole: reported.GetSwarmRole(),
+		Id:         reported.GetId(),
+		Name:       reported.GetName(),
+		Host:       reported.GetHost(),
+		Labels:     reported.GetLabels(),
+		Local:      reported.GetLocal() || caller.User,
+		Slots:      min(max(reported.GetSlots(), 1), maxSlots),
+		State:      runnerpb.State_STATE_ATTACHED,
+		NodeId:     r.cfg.Node.ID,
+		NodeBoot:   r.cfg.Node.BootID,
+		Generation: reported.GetGeneration(),
+		Build:      reported.GetBuild(),
+		TokenId:    caller.TokenID,
+		Ca:         caller.CA,
+		SwarmRole:  reported.GetSwarmRole(),
 	}, nil
 }

@@ -10,14 +10,15 @@ import (
 // maxNamed bounds the schedules and the domains that are named for one app. They are only for messages.
 const maxNamed = 5
 
-// deployed returns what runs in the workspace of a job that deploys, so that its runner can tell what the project file no longer has.
-// A job for one app could not look that up.
+// deployed returns what runs in the workspace of a job that deploys, so that the runner can tell what has been removed
+// from the project file. The credential of a job for one app is not allowed to look that up.
 func deployed(tx *state.Tx, spec *jobpb.Spec) *runnerpb.Deployed {
 	if op := spec.GetOperation(); op != jobpb.Operation_OPERATION_UP && op != jobpb.Operation_OPERATION_DEPLOY {
 		return nil
 	}
 	workspace := &apppb.Ref{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}
-	all, byName := &runnerpb.Deployed{}, map[string]*runnerpb.DeployedApp{}
+	all := &runnerpb.Deployed{}
+	byName := map[string]*runnerpb.DeployedApp{}
 	for _, app := range tx.Project(spec.GetProject()).GetApps() {
 		ref := &apppb.Ref{Project: spec.GetProject(), App: app.GetName(), Workspace: spec.GetWorkspace()}
 		if len(tx.AppDeployments(ref, false, 1)) == 0 {
@@ -27,12 +28,13 @@ func deployed(tx *state.Tx, spec *jobpb.Spec) *runnerpb.Deployed {
 		for _, schedule := range tx.ServingDeployment(ref).GetSchedules() {
 			running.Schedules = appendNamed(running.Schedules, schedule.GetName())
 		}
-		all.Apps, byName[app.GetName()] = append(all.Apps, running), running
+		all.Apps = append(all.Apps, running)
+		byName[app.GetName()] = running
 	}
 	for _, host := range tx.HostnamesAndPaths(workspace) {
 		app := byName[host.GetApp().GetApp()]
-		added := host.GetPath() != "" || !state.IsLabel(host.GetName())
-		if app != nil && added && host.GetRedirect() == "" {
+		addedByUser := host.GetPath() != "" || !state.IsLabel(host.GetName())
+		if app != nil && addedByUser && host.GetRedirect() == "" {
 			app.Domains = appendNamed(app.Domains, host.GetName()+host.GetPath())
 		}
 	}

@@ -2,8 +2,8 @@ package runner
 
 import "waypoint/api/runnerpb"
 
-// Disks asks the runner agents that are attached here how full their disks are, and returns what they have
-// answered the last time.
+// Disks asks the runner agents that are attached here how full their disks are. It does not wait, but returns
+// their previous answers.
 func (r *Registry) Disks() (list []*runnerpb.Disks) {
 	for _, s := range r.streams.All() {
 		if s.row.GetLocal() {

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	renewTimeout = 3 * time.Second        // for one request to the leader
-	renewPause   = 300 * time.Millisecond // after one that failed
+	renewTimeout = 3 * time.Second        // how long one request to the leader may take
+	renewPause   = 300 * time.Millisecond // the pause after a request has failed
 )
 
 // queueRenewal queues a runner's renewal for the next message to the leader, in
@@ -64,13 +64,13 @@ func (r *Registry) requeueRenewals(batch map[*attachment]*runnerpb.Renew) {
 	signal(r.renewing)
 }
 
-// known returns the attempts that a runner may have. It gets no answer about others:
-// the leader would wait for them, and the runners of this node with it.
-func (r *Registry) known(fences []*deploymentpb.Fence) []*deploymentpb.Fence {
+// knownAttempts drops the attempts that this node's state does not have. They get no answer, because
+// the leader would wait for them to appear, and would delay the other runners of this node.
+func (r *Registry) knownAttempts(fences []*deploymentpb.Fence) []*deploymentpb.Fence {
 	tx := r.cfg.Node.Store.Read()
 	return slices.DeleteFunc(fences, func(fence *deploymentpb.Fence) bool {
-		job := tx.Job(fence.GetJobId())
-		return job == nil || job.GetAttempt() < fence.GetAttempt()
+		jobID := tx.Job(fence.GetJobId())
+		return jobID == nil || jobID.GetAttempt() < fence.GetAttempt()
 	})
 }
 
@@ -81,7 +81,7 @@ func (r *Registry) renewBatch(ctx context.Context, batch map[*attachment]*runner
 		attachments []*attachment
 	)
 	for s, renew := range batch {
-		renew.Fences = r.known(renew.GetFences())
+		renew.Fences = r.knownAttempts(renew.GetFences())
 		for _, fence := range renew.GetFences() {
 			renewals = append(renewals, &nodepb.Renewal{Fence: fence, RunnerId: s.row.GetId()})
 		}

@@ -17,14 +17,17 @@ const outputChunk = 31 << 10 // bytes of output per message
 // offset on, until the attempt is over: the last message says so. It skips what
 // this node no longer has. It fails with errs.NotFound if this node does not know
 // the attempt, or not yet.
-func (r *Registry) JobOutput(ctx context.Context, fence *deploymentpb.Fence, offset uint64, send func(*nodepb.JobOutputResponse) error) error {
+func (r *Registry) JobOutput(
+	ctx context.Context, fence *deploymentpb.Fence, offset uint64, send func(*nodepb.JobOutputResponse) error,
+) error {
 	ctx, cancel := r.life.Bind(ctx)
 	defer cancel()
 	r.mu.Lock()
 	buf := r.outputs[keyOf(fence)]
 	r.mu.Unlock()
 	if buf == nil {
-		return errs.New(errs.NotFound, "attempt %d of job %s has no output on this node", fence.GetAttempt(), fence.GetJobId())
+		return errs.New(errs.NotFound,
+			"attempt %d of job %s has no output on this node", fence.GetAttempt(), fence.GetJobId())
 	}
 	heartbeat := time.NewTicker(r.cfg.Heartbeat)
 	defer heartbeat.Stop()
@@ -53,33 +56,34 @@ func (r *Registry) JobOutput(ctx context.Context, fence *deploymentpb.Fence, off
 }
 
 // output returns the buffer for the output of an attempt.
-func (r *Registry) output(a workKey) *headtail.Buffer {
+func (r *Registry) output(key workKey) *headtail.Buffer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	buf := r.outputs[a]
+	buf := r.outputs[key]
 	if buf == nil {
 		buf = headtail.New(r.cfg.OutputBytes)
-		r.outputs[a] = buf
+		r.outputs[key] = buf
 	}
 	return buf
 }
 
-// removeOutputs removes the output of attempts that are over. Those who are
-// reading it can read to its end.
+// removeOutputs removes the output of attempts that are over. Readers that have
+// begun can still read to the end.
 func (r *Registry) removeOutputs(tx *state.Tx) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for a, buf := range r.outputs {
-		if job := tx.Job(a.job); job == nil || isOver(job, a) {
+	for key, buf := range r.outputs {
+		if job := tx.Job(key.jobID); job == nil || isOver(job, key) {
 			buf.Close()
-			delete(r.outputs, a)
+			delete(r.outputs, key)
 		}
 	}
 }
 
-// copyOutput appends what from has to buf.
+// copyOutput writes the output that from holds to buf, at the same offsets.
 func copyOutput(buf, from *headtail.Buffer) {
-	for next := uint64(0); ; {
+	var next uint64
+	for {
 		data, at, _, _ := from.ReadFrom(next, outputChunk)
 		if len(data) == 0 {
 			return

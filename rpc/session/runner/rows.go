@@ -10,27 +10,32 @@ import (
 	"waypoint/fsm/state"
 )
 
-// reconcilePause is between comparisons of the rows with the streams.
+// reconcilePause is the pause between two comparisons of the rows with the streams.
 const reconcilePause = 100 * time.Millisecond
 
 // recordAttach records a runner that is attached.
 func (r *Registry) recordAttach(s *attachment) {
 	r.recorder.Remove(s.row.GetId(), func(*commandpb.Command) bool { return true })
-	r.recorder.Add(s.row.GetId(), &commandpb.Command{Kind: &commandpb.Command_RunnerAttach{
+	cmd := &commandpb.Command{Kind: &commandpb.Command_RunnerAttach{
 		RunnerAttach: &commandpb.RunnerAttach{Runner: s.row},
-	}}, func(err error) {
+	}}
+	r.recorder.Add(s.row.GetId(), cmd, func(err error) {
 		if err != nil {
 			s.End(errs.New(errs.KindOf(err), "runner session: the cluster refuses this runner: %w", err))
 		}
 	})
 }
 
-// recordDetach records that a runner has no stream here anymore, or with gone that
+// recordDetach records that a runner has no stream here anymore. gone means that
 // its process has ended.
 func (r *Registry) recordDetach(row *runnerpb.Runner, gone bool) {
 	r.recorder.Add(row.GetId(), &commandpb.Command{Kind: &commandpb.Command_RunnerDetach{
 		RunnerDetach: &commandpb.RunnerDetach{
-			Id: row.GetId(), NodeId: row.GetNodeId(), NodeBoot: row.GetNodeBoot(), Generation: row.GetGeneration(), Gone: gone,
+			Id:         row.GetId(),
+			NodeId:     row.GetNodeId(),
+			NodeBoot:   row.GetNodeBoot(),
+			Generation: row.GetGeneration(),
+			Gone:       gone,
 		},
 	}}, nil)
 }
@@ -52,7 +57,8 @@ func (r *Registry) reconcile(ctx context.Context) error {
 			row := r.cfg.Node.Store.Read().Runner(s.row.GetId())
 			switch {
 			case row.GetGeneration() > s.row.GetGeneration():
-				s.End(errs.New(errs.StaleAttempt, "runner session: attached to another node by generation %d", row.GetGeneration()))
+				s.End(errs.New(errs.StaleAttempt,
+					"runner session: attached to another node by generation %d", row.GetGeneration()))
 			case !r.isHere(row) || row.GetGeneration() != s.row.GetGeneration():
 				r.recordAttach(s)
 			}
@@ -68,5 +74,6 @@ func (r *Registry) reconcile(ctx context.Context) error {
 
 // isHere reports whether the state has the runner as attached to this node.
 func (r *Registry) isHere(row *runnerpb.Runner) bool {
-	return row.GetNodeId() == r.cfg.Node.ID && row.GetNodeBoot() == r.cfg.Node.BootID && row.GetState() == runnerpb.State_STATE_ATTACHED
+	thisNode := row.GetNodeId() == r.cfg.Node.ID && row.GetNodeBoot() == r.cfg.Node.BootID
+	return thisNode && row.GetState() == runnerpb.State_STATE_ATTACHED
 }

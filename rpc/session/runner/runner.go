@@ -25,18 +25,22 @@ import (
 // defaults.
 type Config struct {
 	Node attach.Node
-	// RenewLeases asks the leader and returns an answer for each renewal. An error
-	// says nothing about any of them.
+	// RenewLeases asks the leader, and returns for each renewal whether it was granted. After
+	// an error nothing is known about any renewal.
 	RenewLeases func(ctx context.Context, renewals []*nodepb.Renewal) ([]bool, error)
 	// Open opens the sealed values of variables, which a runner gets with a job.
 	Open func(envelope, aad []byte) ([]byte, error)
 	// Seal seals the tokens in the output of a job.
 	Seal func(plaintext, aad []byte, salt string) ([]byte, error)
 
-	Lease       time.Duration // of the attempts that runners get; 15 s
-	OutputBytes int           // kept output per attempt; 1 MiB
-	IdleTimeout time.Duration // a stream without a message for so long, or an eighth longer, is ended; 45 s
-	Heartbeat   time.Duration // between heartbeats on a quiet output stream; 15 s
+	// Lease is how long a runner may work on an attempt without renewing it. Default: 15 s.
+	Lease time.Duration
+	// OutputBytes bounds the output that is kept of one attempt. Default: 1 MiB.
+	OutputBytes int
+	// IdleTimeout is how long a stream may be silent. It is ended up to an eighth later. Default: 45 s.
+	IdleTimeout time.Duration
+	// Heartbeat is the time between heartbeats on a quiet output stream. Default: 15 s.
+	Heartbeat time.Duration
 }
 
 func (c Config) withDefaults() Config {
@@ -67,17 +71,17 @@ type Registry struct {
 
 // workKey identifies an attempt of a job.
 type workKey struct {
-	job    string
-	number uint32
+	jobID   string
+	attempt uint32
 }
 
 func keyOf(f *deploymentpb.Fence) workKey { return workKey{f.GetJobId(), f.GetAttempt()} }
 
-func (a workKey) fence() *deploymentpb.Fence {
-	return &deploymentpb.Fence{JobId: a.job, Attempt: a.number}
+func (key workKey) fence() *deploymentpb.Fence {
+	return &deploymentpb.Fence{JobId: key.jobID, Attempt: key.attempt}
 }
 
-// New returns an empty registry. Run must be called, for it ends what the
+// New returns an empty registry. Run must be called, because it ends what the
 // registry starts.
 func New(cfg Config) *Registry {
 	cfg = cfg.withDefaults()
@@ -98,13 +102,12 @@ func New(cfg Config) *Registry {
 // and waits for everything that the registry has started.
 func (r *Registry) Run(ctx context.Context) error {
 	defer r.life.Close()
-	return task.Run(ctx, r.handOut, r.reconcile, r.renew, r.moveWhileDrained, func(ctx context.Context) error {
-		return r.streams.EndIdle(ctx, r.cfg.IdleTimeout)
-	})
+	endIdle := func(ctx context.Context) error { return r.streams.EndIdle(ctx, r.cfg.IdleTimeout) }
+	return task.Run(ctx, r.handOut, r.reconcile, r.renew, r.moveWhileDrained, endIdle)
 }
 
-// moveWhileDrained asks runners to move to other nodes while this one is drained. One
-// that reaches no other node stays.
+// moveWhileDrained asks runners to move to other nodes while this node is drained. A
+// runner that reaches no other node stays.
 func (r *Registry) moveWhileDrained(ctx context.Context) error {
 	return r.cfg.Node.WhileDrained(ctx, func(since time.Time) {
 		r.streams.MoveAway(since, time.Now(), r.cfg.Node.OtherServers(), move("node is drained"))
@@ -118,7 +121,7 @@ func move(reason string) func(s *attachment, servers []string) {
 	}
 }
 
-// Send sends a message to a runner, and reports whether that is attached to this node.
+// Send queues a message for a runner. It reports false if the runner is not attached here or its queue is full.
 func (r *Registry) Send(runnerID string, message *runnerpb.Down) bool {
 	s := r.streams.Get(runnerID)
 	return s != nil && s.out.push(message) == nil

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// maxUnpacked bounds the output of an attempt, in bytes. Runners send at most half of it.
+	// maxUnpacked bounds the uncompressed output of an attempt, in bytes. Runners send at most half as much.
 	maxUnpacked = 2 << 20
 	// maxSealedTokens bounds the tokens of one output that can be shown again. All others stay masked.
 	maxSealedTokens = 500
 )
 
-// sealTokens masks the tokens in the output of a job, such as that of the platform "external", and adds them to the command in
-// encrypted form. It works for runners of all releases. Before node version 5 it does nothing, because some server would
-// drop the sealed tokens.
+// sealTokens masks the tokens in the output of a job, which the platform "external" prints, for example, and adds
+// them to the command in encrypted form. Since the server does this, it works for runners of all releases. Before
+// node version 5 it does nothing, because an older server would drop the sealed tokens.
 func (r *Registry) sealTokens(finish *commandpb.JobFinish) error {
 	if len(finish.GetOutputZstd()) == 0 || r.cfg.Node.Store.Meta().NodeVersion < 5 {
 		return nil

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	maxReports    = 256       // stages of one attempt that wait to be recorded
+	maxReports    = 256       // stages of one attempt that may wait to be recorded
 	maxStage      = 16 << 10  // bytes of a stage
 	maxFailure    = 4 << 10   // bytes of the error of an attempt
-	maxStoredZstd = 448 << 10 // compressed output that is stored: it must fit into a log entry
+	maxStoredZstd = 448 << 10 // bytes of compressed output that are stored; they must fit into a log entry
 )
 
 // work is an attempt that a runner works on, as far as its stream knows. Fields
@@ -27,18 +27,22 @@ const (
 type work struct {
 	workKey
 	buf       *headtail.Buffer
-	verified  bool           // the state says that it is this runner's; until then reports wait
-	reports   []*runnerpb.Up // that wait for that
-	finishing bool           // the runner has reported the end, and gets an answer to that
-	canceled  bool           // the runner was told that a user canceled it
+	verified  bool           // the state confirms that the attempt is this runner's
+	reports   []*runnerpb.Up // reports that wait until the attempt is verified
+	finishing bool           // the runner has reported the end, and waits for an answer
+	canceled  bool           // the runner was told that a user has canceled the job
 }
 
-// isOver reports whether an attempt has ended or was replaced by a newer one. It is
-// not over if the state does not have it yet: this node may lag behind the one
+// isRunning reports whether the state has this attempt of the job as running.
+func isRunning(job *jobpb.Job, key workKey) bool {
+	return job.GetAttempt() == key.attempt && job.GetState() == jobpb.State_STATE_RUNNING
+}
+
+// isOver reports whether an attempt has ended or was replaced by a newer one. An attempt is
+// not over if the state does not have it yet, because this node may lag behind the node
 // that handed it out.
-func isOver(job *jobpb.Job, a workKey) bool {
-	return job.GetAttempt() > a.number ||
-		job.GetAttempt() == a.number && job.GetState() != jobpb.State_STATE_RUNNING
+func isOver(job *jobpb.Job, key workKey) bool {
+	return job.GetAttempt() >= key.attempt && !isRunning(job, key)
 }
 
 // handOut compares the jobs in the state with what the runners work on, whenever
@@ -53,7 +57,7 @@ func (r *Registry) handOut(ctx context.Context) error {
 			jobs[job.GetRunnerId()] = append(jobs[job.GetRunnerId()], job)
 		}
 		streams := r.streams.All()
-		now := r.cfg.Node.Store.Read() // without a watch on each single job
+		now := r.cfg.Node.Store.Read() // This view has no watch, which would be added for each single job.
 		for _, s := range streams {
 			s.sync(now, jobs[s.row.GetId()])
 		}
@@ -72,37 +76,40 @@ func (s *attachment) sync(tx *state.Tx, jobs []*jobpb.Job) {
 	for _, job := range jobs {
 		s.assign(tx, job)
 	}
-	for a, w := range s.works {
-		job := tx.Job(a.job)
-		reassigned := job.GetState() == jobpb.State_STATE_RUNNING && job.GetAttempt() == a.number &&
-			job.GetRunnerId() != s.row.GetId()
-		if isOver(job, a) || reassigned || w.verified && job == nil {
+	for key, w := range s.works {
+		job := tx.Job(key.jobID)
+		reassigned := isRunning(job, key) && job.GetRunnerId() != s.row.GetId()
+		removed := w.verified && job == nil
+		if isOver(job, key) || reassigned || removed {
 			s.abandon(w)
 		}
 	}
 }
 
-// assign hands a running job to the runner, unless it works on that already. The
+// assign hands a running job to the runner, unless the runner works on it already. The
 // caller holds mu.
 func (s *attachment) assign(tx *state.Tx, job *jobpb.Job) {
-	a := workKey{job.GetId(), job.GetAttempt()}
-	w := s.works[a]
+	key := workKey{job.GetId(), job.GetAttempt()}
+	w := s.works[key]
 	if w == nil {
-		w = &work{workKey: a, buf: s.registry.output(a), verified: true}
-		s.works[a] = w
+		w = &work{workKey: key, buf: s.registry.output(key), verified: true}
+		s.works[key] = w
 		assign, err := s.registry.assignment(tx, job)
 		if err != nil {
 			s.record(w, &runnerpb.Up{Kind: &runnerpb.Up_Finish{Finish: &runnerpb.Finish{
-				Fence: a.fence(), State: jobpb.State_STATE_FAILED, Error: err.Error(),
+				Fence: key.fence(),
+				State: jobpb.State_STATE_FAILED,
+				Error: err.Error(),
 			}}})
 			return
 		}
 		s.push(&runnerpb.Down{Kind: &runnerpb.Down_Assign{Assign: assign}})
 	}
 	if !w.verified {
-		buf := s.registry.output(a)
+		buf := s.registry.output(key)
 		copyOutput(buf, w.buf)
-		w.buf, w.verified = buf, true
+		w.buf = buf
+		w.verified = true
 		for _, up := range w.reports {
 			s.record(w, up)
 		}
@@ -110,12 +117,12 @@ func (s *attachment) assign(tx *state.Tx, job *jobpb.Job) {
 	}
 	if job.GetCancelRequested() && !w.canceled {
 		w.canceled = true
-		s.cancel(a, "canceled by user")
+		s.cancel(key, "canceled by user")
 	}
 }
 
 // abandon forgets work that is not the runner's anymore, and cancels it. A runner
-// that has reported the end gets the answer to that instead. The caller holds mu.
+// that has already reported the end gets an answer to its report instead. The caller holds mu.
 func (s *attachment) abandon(w *work) {
 	delete(s.works, w.workKey)
 	switch {
@@ -126,12 +133,14 @@ func (s *attachment) abandon(w *work) {
 	}
 }
 
-func (s *attachment) cancel(a workKey, reason string) {
-	s.push(&runnerpb.Down{Kind: &runnerpb.Down_Cancel{Cancel: &runnerpb.Cancel{Fence: a.fence(), Reason: reason}}})
+func (s *attachment) cancel(key workKey, reason string) {
+	s.push(&runnerpb.Down{Kind: &runnerpb.Down_Cancel{Cancel: &runnerpb.Cancel{Fence: key.fence(), Reason: reason}}})
 }
 
-func (s *attachment) answerFinish(a workKey, failure string) {
-	s.push(&runnerpb.Down{Kind: &runnerpb.Down_Finished{Finished: &runnerpb.Finished{Fence: a.fence(), Error: failure}}})
+func (s *attachment) answerFinish(key workKey, failure string) {
+	s.push(&runnerpb.Down{
+		Kind: &runnerpb.Down_Finished{Finished: &runnerpb.Finished{Fence: key.fence(), Error: failure}},
+	})
 }
 
 func (s *attachment) addOutput(out *runnerpb.Output) {
@@ -143,18 +152,19 @@ func (s *attachment) addOutput(out *runnerpb.Output) {
 }
 
 // report handles a stage or the end of an attempt.
-func (s *attachment) report(a workKey, up *runnerpb.Up) error {
+func (s *attachment) report(key workKey, up *runnerpb.Up) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	w := s.works[a]
+	w := s.works[key]
 	switch {
 	case w == nil:
 		if up.GetFinish() != nil {
-			s.answerFinish(a, "the attempt is over")
+			s.answerFinish(key, "the attempt is over")
 		}
 		return nil
 	case len(w.reports)+s.registry.recorder.Waiting(s.recordKey(w)) >= maxReports:
-		return errs.New(errs.Exhausted, "runner session: %d stages of job %s wait to be recorded", maxReports, a.job)
+		return errs.New(errs.Exhausted,
+			"runner session: %d stages of job %s wait to be recorded", maxReports, key.jobID)
 	}
 	w.finishing = w.finishing || up.GetFinish() != nil
 	if w.verified {
@@ -167,10 +177,10 @@ func (s *attachment) report(a workKey, up *runnerpb.Up) error {
 
 // recordKey is what the recorder orders the reports of an attempt by.
 func (s *attachment) recordKey(w *work) string {
-	return fmt.Sprintf("%s/%d/%d", w.job, w.number, s.row.GetGeneration())
+	return fmt.Sprintf("%s/%d/%d", w.jobID, w.attempt, s.row.GetGeneration())
 }
 
-// record records a stage, or the end, which it then answers.
+// record records a report: a stage, or the end of the attempt. It answers the end once the cluster has decided.
 func (s *attachment) record(w *work, up *runnerpb.Up) {
 	if stage := up.GetStage(); stage != nil {
 		if proto.Size(stage) > maxStage {
@@ -182,18 +192,24 @@ func (s *attachment) record(w *work, up *runnerpb.Up) {
 		return
 	}
 	finish := up.GetFinish()
-	cmd := &commandpb.JobFinish{
-		Fence: w.fence(), State: finish.GetState(), Error: shorten.Prefix(finish.GetError(), maxFailure),
-		OutputZstd: finish.GetOutputZstd(), OutputBytes: finish.GetOutputBytes(), OutputTruncated: finish.GetOutputTruncated(),
+	jobFinish := &commandpb.JobFinish{
+		Fence:           w.fence(),
+		State:           finish.GetState(),
+		Error:           shorten.Prefix(finish.GetError(), maxFailure),
+		OutputZstd:      finish.GetOutputZstd(),
+		OutputBytes:     finish.GetOutputBytes(),
+		OutputTruncated: finish.GetOutputTruncated(),
 	}
-	err := s.registry.sealTokens(cmd)
+	err := s.registry.sealTokens(jobFinish)
 	if err != nil {
-		s.registry.cfg.Node.Logger.Warn("cannot store the output of a job", "job", w.job, "error", err)
+		s.registry.cfg.Node.Logger.Warn("cannot store the output of a job", "job", w.jobID, "error", err)
 	}
-	if err != nil || len(cmd.OutputZstd) > maxStoredZstd {
-		cmd.OutputZstd, cmd.OutputTruncated = nil, true
+	if err != nil || len(jobFinish.OutputZstd) > maxStoredZstd {
+		jobFinish.OutputZstd = nil
+		jobFinish.OutputTruncated = true
 	}
-	s.registry.recorder.Add(s.recordKey(w), &commandpb.Command{Kind: &commandpb.Command_JobFinish{JobFinish: cmd}}, func(err error) {
+	cmd := &commandpb.Command{Kind: &commandpb.Command_JobFinish{JobFinish: jobFinish}}
+	s.registry.recorder.Add(s.recordKey(w), cmd, func(err error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.works, w.workKey)

@@ -22,7 +22,7 @@ const maxDirect = 1024
 //
 // An abstract Unix socket can be reached only in its own namespace of its own kernel. So whoever
 // shows a ticket there has the same loopback as this node, and could connect to the port that it names
-// by itself. A boot ID would not prove that: containers share it, and clones of a machine copy it.
+// by itself. A boot ID would not prove as much: containers share it, and clones of a machine copy it.
 func (t *Tunnels) RunDirect(ctx context.Context) {
 	if runtime.GOOS != "linux" {
 		return
@@ -38,12 +38,16 @@ func (t *Tunnels) RunDirect(ctx context.Context) {
 	pending.SetLimit(maxDirect)
 	defer serving.Wait()
 	defer pending.Close()
-	context.AfterFunc(ctx, func() { t.setSocket(""); listener.Close() })
+	context.AfterFunc(ctx, func() {
+		t.setSocket("")
+		listener.Close()
+	})
 	t.setSocket(name)
-	for pause := backoff.New(5*time.Millisecond, time.Second); ctx.Err() == nil; {
+	pause := backoff.New(5*time.Millisecond, time.Second)
+	for ctx.Err() == nil {
 		conn, err := listener.Accept()
 		if err != nil {
-			_ = pause.Wait(ctx) // for example too many open files, which is temporary
+			_ = pause.Wait(ctx) // The error may be temporary, such as too many open files.
 			continue
 		}
 		pause.Reset()
@@ -61,8 +65,8 @@ func (t *Tunnels) RunDirect(ctx context.Context) {
 
 func (t *Tunnels) setSocket(name string) { t.socket.Store(&name) }
 
-// socketFor returns the name of the socket that an instance may answer on; empty: none. Other ports than
-// the app's own always get a tunnel, which ends with the instance.
+// socketFor returns the name of the socket that an instance may answer on, or "" if it must use a tunnel. Ports
+// other than the app's own always get a tunnel, because a tunnel ends with the instance.
 func (t *Tunnels) socketFor(port uint32) string {
 	if name := t.socket.Load(); name != nil && port == 0 {
 		return *name
@@ -72,11 +76,11 @@ func (t *Tunnels) socketFor(port uint32) string {
 
 // serveDirect passes the port that an instance names to the caller that waits for it.
 func (t *Tunnels) serveDirect(conn net.Conn) error {
-	hello, tick, err := readHello(conn)
+	hello, key, err := readHello(conn)
 	if err != nil {
 		return err
 	}
-	w := t.take(tick)
+	w := t.take(key)
 	if w == nil || w.refused != nil {
 		return errs.New(errs.Unauthenticated, "connect: nobody waits for this ticket")
 	}

@@ -2,7 +2,7 @@
 // attached to. An instance opens no port to the network: it is asked over its attach
 // stream to connect back to the node that wants the connection, with a ticket. If it
 // cannot reach that node, its home node relays. If it shares that node's network namespace, it
-// only names its port, and the node connects to that by itself.
+// only names its port, and the node connects to the port by itself.
 //
 // The package must not know gRPC servers, Raft, or what is sent over the connections.
 package tunnel
@@ -38,9 +38,8 @@ const (
 
 // Config says who this node is and how it reaches others.
 type Config struct {
-	NodeID string
-	Addr   string // at which instances reach this node: host:port
-	// Instances are those attached to this node.
+	NodeID    string
+	Addr      string // the host:port at which instances reach this node
 	Instances Instances
 	// Ask calls NodeService.Connect on another node.
 	Ask func(ctx context.Context, nodeID string, req *nodepb.ConnectRequest) error
@@ -49,7 +48,7 @@ type Config struct {
 	Logger hclog.Logger
 }
 
-// Instances are those attached to this node.
+// Instances are the instances that are attached to this node.
 type Instances interface {
 	// Connect asks an instance to connect back. It fails with KIND_UNAVAILABLE if the
 	// instance is not attached here.
@@ -67,7 +66,7 @@ func (e *RefusedError) Error() string { return "instance " + e.InstanceID + ": "
 // Tunnels are the connections to instances that this node waits for or relays.
 type Tunnels struct {
 	cfg    Config
-	socket atomic.Pointer[string] // name of the one of RunDirect
+	socket atomic.Pointer[string] // name of the socket on which RunDirect listens
 
 	mu      sync.Mutex
 	waiting map[ticket]*waiter
@@ -80,13 +79,13 @@ type ticket [16]byte
 type waiter struct {
 	instanceID string
 	result     chan result         // of capacity 1
-	refused    func(reason string) // of Probe; nil: it is one of Connect
+	refused    func(reason string) // the callback of Probe; nil for a caller of Connect
 }
 
 type result struct {
 	conn net.Conn
 	err  error
-	port uint32 // without either: where the app listens on this node's loopback
+	port uint32 // if conn and err are nil, the port on this node's loopback where the app listens
 }
 
 // New returns an empty set.
@@ -101,9 +100,13 @@ func (t *Tunnels) Connect(ctx context.Context, instance *deploymentpb.Instance, 
 	ctx, cancel := context.WithTimeout(ctx, ticketLifetime)
 	defer cancel()
 	w := &waiter{instanceID: instance.GetId(), result: make(chan result, 1)}
-	tick := t.add(w)
+	key := t.add(w)
 	err := t.request(ctx, instance.GetNodeId(), &nodepb.ConnectRequest{
-		InstanceId: instance.GetId(), Port: port, Ticket: tick[:], NodeId: t.cfg.NodeID, ServerAddr: t.cfg.Addr,
+		InstanceId:   instance.GetId(),
+		Port:         port,
+		Ticket:       key[:],
+		NodeId:       t.cfg.NodeID,
+		ServerAddr:   t.cfg.Addr,
 		DirectSocket: t.socketFor(port),
 	})
 	if err == nil {
@@ -117,7 +120,8 @@ func (t *Tunnels) Connect(ctx context.Context, instance *deploymentpb.Instance, 
 			err = errs.New(errs.Unavailable, "instance %s has not connected back: %w", instance.GetId(), ctx.Err())
 		}
 	}
-	if t.take(tick) == nil { // it connects at this moment
+	if t.take(key) == nil {
+		// The instance is connecting at this moment, and its connection must not be left open.
 		if r := <-w.result; r.conn != nil {
 			r.conn.Close()
 		}
@@ -128,21 +132,24 @@ func (t *Tunnels) Connect(ctx context.Context, instance *deploymentpb.Instance, 
 // Probe calls refused, some time later, if the port of an instance that is attached here
 // refuses connections. Otherwise it costs no connection: the instance tries by itself.
 func (t *Tunnels) Probe(instanceID string, refused func(reason string)) error {
-	tick := t.add(&waiter{instanceID: instanceID, refused: refused})
-	time.AfterFunc(ticketLifetime, func() { t.take(tick) })
+	key := t.add(&waiter{instanceID: instanceID, refused: refused})
+	time.AfterFunc(ticketLifetime, func() { t.take(key) })
 	return t.cfg.Instances.Connect(instanceID, &entrypointpb.Connect{
-		Ticket: tick[:], NodeId: t.cfg.NodeID, ServerAddr: t.cfg.Addr, Probe: true,
+		Ticket:     key[:],
+		NodeId:     t.cfg.NodeID,
+		ServerAddr: t.cfg.Addr,
+		Probe:      true,
 	})
 }
 
 // add returns the ticket of a new waiter.
 func (t *Tunnels) add(w *waiter) ticket {
-	var tick ticket
-	_, _ = rand.Read(tick[:]) // never fails
+	var key ticket
+	_, _ = rand.Read(key[:]) // never fails
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.waiting[tick] = w
-	return tick
+	t.waiting[key] = w
+	return key
 }
 
 func (t *Tunnels) request(ctx context.Context, homeID string, req *nodepb.ConnectRequest) error {
@@ -153,11 +160,11 @@ func (t *Tunnels) request(ctx context.Context, homeID string, req *nodepb.Connec
 }
 
 // take returns the waiter for a ticket and forgets it: a ticket is valid once.
-func (t *Tunnels) take(tick ticket) *waiter {
+func (t *Tunnels) take(key ticket) *waiter {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	w := t.waiting[tick]
-	delete(t.waiting, tick)
+	w := t.waiting[key]
+	delete(t.waiting, key)
 	return w
 }
 
@@ -166,31 +173,35 @@ func (t *Tunnels) Ask(req *nodepb.ConnectRequest) error {
 	if len(req.GetTicket()) != len(ticket{}) {
 		return errs.New(errs.Invalid, "connect: the ticket has %d bytes, not %d", len(req.GetTicket()), len(ticket{}))
 	}
-	if tick := ticket(req.GetTicket()); req.GetNodeId() != t.cfg.NodeID {
+	if req.GetNodeId() != t.cfg.NodeID {
+		key := ticket(req.GetTicket())
 		t.mu.Lock()
-		t.relayed[tick] = req.GetNodeId()
+		t.relayed[key] = req.GetNodeId()
 		t.mu.Unlock()
-		time.AfterFunc(ticketLifetime, func() { t.takeRelayed(tick) })
+		time.AfterFunc(ticketLifetime, func() { t.takeRelayed(key) })
 	}
 	return t.cfg.Instances.Connect(req.GetInstanceId(), &entrypointpb.Connect{
-		Ticket: req.GetTicket(), Port: req.GetPort(), NodeId: req.GetNodeId(), ServerAddr: req.GetServerAddr(),
+		Ticket:       req.GetTicket(),
+		Port:         req.GetPort(),
+		NodeId:       req.GetNodeId(),
+		ServerAddr:   req.GetServerAddr(),
 		DirectSocket: req.GetDirectSocket(),
 	})
 }
 
 // takeRelayed returns the node that waits for a connection with the ticket, and forgets
 // the ticket.
-func (t *Tunnels) takeRelayed(tick ticket) string {
+func (t *Tunnels) takeRelayed(key ticket) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	nodeID := t.relayed[tick]
-	delete(t.relayed, tick)
+	nodeID := t.relayed[key]
+	delete(t.relayed, key)
 	return nodeID
 }
 
 // Run takes the data connections that accept returns, until it fails with net.ErrClosed.
-// Release must be called when a connection has shown a valid ticket or is closed. Ctx
-// ends the connections that this node relays.
+// Run calls release when a connection has shown a valid ticket or is closed. The end of ctx
+// closes the connections that this node relays.
 func (t *Tunnels) Run(ctx context.Context, accept func() (conn *tls.Conn, release func(), err error)) error {
 	var serving task.WaitGroup
 	defer serving.Wait()
@@ -215,14 +226,14 @@ func (t *Tunnels) Run(ctx context.Context, accept func() (conn *tls.Conn, releas
 // serve passes a connection to the caller that waits for it, or relays it.
 func (t *Tunnels) serve(ctx context.Context, conn *tls.Conn, release func()) error {
 	defer release()
-	hello, tick, err := readHello(conn)
+	hello, key, err := readHello(conn)
 	if err != nil {
 		return err
 	}
 	if hello.GetNodeId() != t.cfg.NodeID {
-		return t.relay(ctx, conn, release, tick, hello)
+		return t.relay(ctx, conn, release, key, hello)
 	}
-	w := t.take(tick)
+	w := t.take(key)
 	if w == nil {
 		return errs.New(errs.Unauthenticated, "connect: nobody waits for this ticket")
 	}
@@ -243,7 +254,11 @@ func (t *Tunnels) serve(ctx context.Context, conn *tls.Conn, release func()) err
 // readHello reads the first message of a connection.
 func readHello(conn net.Conn) (*entrypointpb.DataHello, ticket, error) {
 	hello := new(entrypointpb.DataHello)
-	err := errors.Join(conn.SetReadDeadline(time.Now().Add(ticketLifetime)), protocol.ReadDataHello(conn, hello), conn.SetReadDeadline(time.Time{}))
+	err := errors.Join(
+		conn.SetReadDeadline(time.Now().Add(ticketLifetime)),
+		protocol.ReadDataHello(conn, hello),
+		conn.SetReadDeadline(time.Time{}),
+	)
 	if err != nil {
 		return nil, ticket{}, err
 	}
@@ -253,9 +268,11 @@ func readHello(conn net.Conn) (*entrypointpb.DataHello, ticket, error) {
 	return hello, ticket(hello.GetTicket()), nil
 }
 
-// relay connects an instance with the node that waits, which it cannot reach itself.
-func (t *Tunnels) relay(ctx context.Context, conn *tls.Conn, release func(), tick ticket, hello *entrypointpb.DataHello) error {
-	nodeID := t.takeRelayed(tick)
+// relay connects an instance with a waiting node that the instance cannot reach itself.
+func (t *Tunnels) relay(
+	ctx context.Context, conn *tls.Conn, release func(), key ticket, hello *entrypointpb.DataHello,
+) error {
+	nodeID := t.takeRelayed(key)
 	if nodeID == "" || nodeID != hello.GetNodeId() {
 		return errs.New(errs.Unauthenticated, "connect: no node waits for this ticket")
 	}
@@ -268,7 +285,11 @@ func (t *Tunnels) relay(ctx context.Context, conn *tls.Conn, release func(), tic
 		peer.Close()
 		return err
 	}
-	defer context.AfterFunc(ctx, func() { conn.Close(); peer.Close() })()
+	stop := context.AfterFunc(ctx, func() {
+		conn.Close()
+		peer.Close()
+	})
+	defer stop()
 	splice.Join(conn, peer)
 	return nil
 }

@@ -13,13 +13,17 @@ import (
 	"waypoint/protocol"
 )
 
-// resolution says for how long peaks are kept with some step of time.
+// resolution says that the peak of each step of time is kept for the duration of keep.
 type resolution struct{ step, keep time.Duration }
 
-// resolutions begin with the finest, of which each step has a sample of every instance. An app has at most 579 peaks,
-// however many instances it has.
+// resolutions returns the resolutions, the finest first. Each step of the finest has a sample of every instance.
+// An app has at most 579 peaks, however many instances it has.
 func resolutions() [3]resolution {
-	return [...]resolution{{2 * protocol.UsageInterval, time.Hour}, {5 * time.Minute, 24 * time.Hour}, {time.Hour, 7 * 24 * time.Hour}}
+	return [...]resolution{
+		{step: 2 * protocol.UsageInterval, keep: time.Hour},
+		{step: 5 * time.Minute, keep: 24 * time.Hour},
+		{step: time.Hour, keep: 7 * 24 * time.Hour},
+	}
 }
 
 // history has the peaks of an app in each resolution, oldest first.
@@ -34,22 +38,31 @@ type peak struct {
 
 func (p *peak) raise(u *entrypointpb.Usage) {
 	if u.GetCpuMillicores() >= p.cpu {
-		p.cpu, p.cpuLimit = u.GetCpuMillicores(), u.GetCpuLimitMillicores()
+		p.cpu = u.GetCpuMillicores()
+		p.cpuLimit = u.GetCpuLimitMillicores()
 	}
 	if u.GetMemoryBytes() >= p.memory {
-		p.memory, p.memoryLimit = u.GetMemoryBytes(), u.GetMemoryLimitBytes()
+		p.memory = u.GetMemoryBytes()
+		p.memoryLimit = u.GetMemoryLimitBytes()
 	}
 }
 
 func (p *peak) message() *usagepb.Peak {
-	return &usagepb.Peak{Start: &timestamppb.Timestamp{Seconds: p.start}, Usage: &entrypointpb.Usage{
-		CpuMillicores: p.cpu, CpuLimitMillicores: p.cpuLimit, MemoryBytes: p.memory, MemoryLimitBytes: p.memoryLimit,
-	}}
+	return &usagepb.Peak{
+		Start: &timestamppb.Timestamp{Seconds: p.start},
+		Usage: &entrypointpb.Usage{
+			CpuMillicores:      p.cpu,
+			CpuLimitMillicores: p.cpuLimit,
+			MemoryBytes:        p.memory,
+			MemoryLimitBytes:   p.memoryLimit,
+		},
+	}
 }
 
 func (h *history) add(now time.Time, u *entrypointpb.Usage) {
 	for i, r := range resolutions() {
-		if start := now.Truncate(r.step).Unix(); len(h[i]) == 0 || start > h[i][len(h[i])-1].start {
+		start := now.Truncate(r.step).Unix()
+		if len(h[i]) == 0 || start > h[i][len(h[i])-1].start {
 			h[i] = append(r.since(h[i], now.Add(-r.keep)), peak{start: start})
 		}
 		h[i][len(h[i])-1].raise(u)
@@ -76,13 +89,15 @@ func (r resolution) since(peaks []peak, from time.Time) []peak {
 	return nil
 }
 
-// History returns the peaks of an app in the finest resolution that goes so far back, or else in the coarsest.
+// History returns the peaks of an app in the finest resolution that covers span, or else in the coarsest.
 func (s *Store) History(app App, span time.Duration) *usagepb.HistoryResponse {
-	all, i := resolutions(), 0
+	all := resolutions()
+	i := 0
 	for i < len(all)-1 && all[i].keep < span {
 		i++
 	}
-	response, from := &usagepb.HistoryResponse{Step: durationpb.New(all[i].step)}, s.now().Add(-span)
+	response := &usagepb.HistoryResponse{Step: durationpb.New(all[i].step)}
+	from := s.now().Add(-span)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if h := s.histories[app]; h != nil {

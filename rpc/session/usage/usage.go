@@ -57,7 +57,7 @@ func (s *Store) Add(instance string, app App, u *entrypointpb.Usage) {
 	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.newest[instance] = Sample{instance, app, u, now}
+	s.newest[instance] = Sample{Instance: instance, App: app, Usage: u, at: now}
 	if s.histories[app] == nil {
 		s.histories[app] = &history{}
 	}
@@ -76,7 +76,8 @@ func (s *Store) Current() []Sample {
 	oldest := s.now().Add(-maxAge)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.DeleteFunc(slices.Collect(maps.Values(s.newest)), func(sample Sample) bool { return sample.at.Before(oldest) })
+	samples := slices.Collect(maps.Values(s.newest))
+	return slices.DeleteFunc(samples, func(sample Sample) bool { return sample.at.Before(oldest) })
 }
 
 // Prune removes the peaks that are too old, and those of apps that do not exist any more.
