@@ -14,8 +14,11 @@ import (
 )
 
 // ReplaceAuthority asks the leader to replace the certificate authority.
-func (s *Service) ReplaceAuthority(ctx context.Context, _ *clusterpb.ReplaceAuthorityRequest) (*clusterpb.ReplaceAuthorityResponse, error) {
-	_, err := s.cfg.State.Write(ctx, &commandpb.Command_AuthorityReplace{AuthorityReplace: &commandpb.AuthorityReplace{}})
+func (s *Service) ReplaceAuthority(
+	ctx context.Context, _ *clusterpb.ReplaceAuthorityRequest,
+) (*clusterpb.ReplaceAuthorityResponse, error) {
+	command := &commandpb.Command_AuthorityReplace{AuthorityReplace: &commandpb.AuthorityReplace{}}
+	_, err := s.cfg.State.Write(ctx, command)
 	if errs.Is(err, errs.Unimplemented) {
 		return nil, errOldServers()
 	}
@@ -23,22 +26,32 @@ func (s *Service) ReplaceAuthority(ctx context.Context, _ *clusterpb.ReplaceAuth
 }
 
 func errOldServers() error {
-	return errs.New(errs.Conflict, "keys cannot be replaced while servers of an old release run: upgrade or remove them first")
+	return errs.New(errs.Conflict,
+		"keys cannot be replaced while servers of an old release run: upgrade or remove them first")
 }
 
-// ListAuthorities lists the certificate authorities, and who pins them: deployments according to their
-// time, runners and users as they say.
-func (s *Service) ListAuthorities(ctx context.Context, _ *clusterpb.ListAuthoritiesRequest) (*clusterpb.ListAuthoritiesResponse, error) {
+// ListAuthorities lists the certificate authorities, and who pins each. What a deployment pins follows from the time
+// of its creation. Runners and users report what they pin.
+func (s *Service) ListAuthorities(
+	ctx context.Context, _ *clusterpb.ListAuthoritiesRequest,
+) (*clusterpb.ListAuthoritiesResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	row := tx.Authority()
-	reply := &clusterpb.ListAuthoritiesResponse{Replacing: state.NextStep(row) != commandpb.AuthorityStep_STEP_UNSPECIFIED}
+	reply := &clusterpb.ListAuthoritiesResponse{
+		Replacing: state.NextStep(row) != commandpb.AuthorityStep_STEP_UNSPECIFIED,
+	}
 	byPin := map[string]*clusterpb.Authority{}
-	add := func(ca *commandpb.CA, is clusterpb.Authority_State) {
-		a := &clusterpb.Authority{Fingerprint: protocol.Fingerprint(ca.GetCertificate()), State: is, Since: ca.GetSince()}
-		byPin[a.GetFingerprint()], reply.Authorities = a, append(reply.Authorities, a)
+	add := func(ca *commandpb.CA, caState clusterpb.Authority_State) {
+		a := &clusterpb.Authority{
+			Fingerprint: protocol.Fingerprint(ca.GetCertificate()),
+			State:       caState,
+			Since:       ca.GetSince(),
+		}
+		byPin[a.GetFingerprint()] = a
+		reply.Authorities = append(reply.Authorities, a)
 	}
 	if row.GetNext() != nil {
 		add(row.GetNext(), clusterpb.Authority_STATE_NEXT)
@@ -47,7 +60,8 @@ func (s *Service) ListAuthorities(ctx context.Context, _ *clusterpb.ListAuthorit
 	for _, ca := range row.GetOlder() {
 		add(ca, clusterpb.Authority_STATE_OLD)
 	}
-	reply.Authorities[len(reply.GetAuthorities())-1].Ends = len(row.GetOlder()) == fsm.MaxOlderCAs
+	oldest := reply.Authorities[len(reply.GetAuthorities())-1]
+	oldest.Ends = len(row.GetOlder()) == fsm.MaxOlderCAs
 	addDeployments(tx, byPin)
 	for _, r := range tx.Runners() {
 		if a := byPin[r.GetCa()]; a != nil && !r.GetLocal() && r.GetState() == runnerpb.State_STATE_ATTACHED {
@@ -69,17 +83,22 @@ func nodeAuthority(m *clusterpb.Member, answer status) *clusterpb.NodeAuthority 
 		n.Error = statusProblem(answer.err)
 		return n
 	}
-	n.Certificate, n.Trusted = answer.GetAuthority().GetCertificate(), answer.GetAuthority().GetTrusted()
+	n.Certificate = answer.GetAuthority().GetCertificate()
+	n.Trusted = answer.GetAuthority().GetTrusted()
 	return n
 }
 
-// addDeployments adds the deployments with instances to the authorities that these pin.
+// addDeployments adds each deployment that has instances to the authority that its instances pin.
 func addDeployments(tx *state.Tx, byPin map[string]*clusterpb.Authority) {
 	groups := map[string]*clusterpb.Instances{}
 	for _, i := range tx.Instances(nil, "", false) {
 		group := groups[i.GetDeploymentId()]
 		if group == nil {
-			group = &clusterpb.Instances{App: i.GetApp(), DeploymentId: i.GetDeploymentId(), DeploymentSequence: i.GetDeploymentSequence()}
+			group = &clusterpb.Instances{
+				App:                i.GetApp(),
+				DeploymentId:       i.GetDeploymentId(),
+				DeploymentSequence: i.GetDeploymentSequence(),
+			}
 			groups[i.GetDeploymentId()] = group
 			pin := state.PinnedAt(tx.Authority(), tx.Deployment(i.GetDeploymentId()).GetCreatedAt().AsTime())
 			a := byPin[protocol.Fingerprint(pin.GetCertificate())]
@@ -93,11 +112,13 @@ func addDeployments(tx *state.Tx, byPin map[string]*clusterpb.Authority) {
 	}
 }
 
-// addUsers adds the users that the nodes have seen, each with the last call. It returns since when the nodes
-// know them.
-func addUsers(members []*clusterpb.Member, answers map[string]status, byPin map[string]*clusterpb.Authority) []*clusterpb.CallRecord {
+// addUsers adds each user that the nodes have seen, with the time of the last call, to the authority that the user
+// pins. It returns for each node since when the node has recorded calls.
+func addUsers(
+	members []*clusterpb.Member, answers map[string]status, byPin map[string]*clusterpb.Authority,
+) []*clusterpb.CallRecord {
 	records, lines := commandLines(members, answers, func(line *clusterpb.CommandLine) buildKey {
-		return buildKey{of: line.GetUser(), release: line.GetCa()}
+		return buildKey{owner: line.GetUser(), release: line.GetCa()}
 	})
 	for _, line := range lines {
 		if a := byPin[line.GetCa()]; a != nil {

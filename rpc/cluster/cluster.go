@@ -39,15 +39,17 @@ type Roster interface {
 type Admission interface {
 	// CreateJoinToken creates a token for one new node. The same request id
 	// results in the same token.
-	CreateJoinToken(ctx context.Context, requestID, tokenID string, lifetime time.Duration, secretHash []byte) (*clusterpb.CreateJoinTokenResponse, error)
+	CreateJoinToken(
+		ctx context.Context, requestID, tokenID string, lifetime time.Duration, secretHash []byte,
+	) (*clusterpb.CreateJoinTokenResponse, error)
 	// AcceptJoin checks a join token and issues the new node's certificate.
 	AcceptJoin(ctx context.Context, req *clusterpb.JoinRequest) (*clusterpb.JoinResponse, error)
 }
 
 // Removal removes nodes.
 type Removal interface {
-	// RemoveNode ends a node's membership and returns the index of that command;
-	// KIND_CONFLICT if that would leave no quorum. The same request id again does no
+	// RemoveNode ends a node's membership and returns the index of that command. It fails with
+	// KIND_CONFLICT if no quorum would be left. Repeating it with the same request id does no
 	// harm.
 	RemoveNode(ctx context.Context, req *nodepb.RemoveNodeRequest) (uint64, error)
 }
@@ -62,14 +64,15 @@ type Config struct {
 	Leadership Leadership
 	Clock      Clock
 	Now        func() time.Time // the cluster's time
-	// Status describes this node, Peer connects to another one.
+	// Status describes this node.
 	Status func() *nodepb.StatusResponse
-	Peer   func(nodeID string) (grpc.ClientConnInterface, error)
+	// Peer returns a connection to another node.
+	Peer func(nodeID string) (grpc.ClientConnInterface, error)
 	// Archive writes an archive of this node's state.
 	Archive func(w io.Writer) error
 	// RootKeys returns the ids of the keys that this node has.
 	RootKeys func() []string
-	// TempFile makes an empty file for an archive that is received. It must be removed.
+	// TempFile makes an empty file for an archive that is received. The caller must remove the file.
 	TempFile func() (*os.File, error)
 	// FreeMemory returns how many more bytes this node can keep in memory.
 	FreeMemory func() int64
@@ -81,7 +84,7 @@ type Service struct {
 	clusterpb.UnimplementedClusterServer
 	cfg      Config
 	archives chan struct{} // holds a value for each archive that is being sent
-	restores chan struct{} // holds a value while an archive is checked: its state is in memory too
+	restores chan struct{} // holds a value while an archive is restored, which keeps a second state in memory
 }
 
 // New returns the service.
@@ -92,16 +95,19 @@ func New(cfg Config) *Service {
 // Register adds the service to a server.
 func (s *Service) Register(r grpc.ServiceRegistrar) { clusterpb.RegisterClusterServer(r, s) }
 
-// Members lists the nodes as this one sees them: that needs no leader.
+// Members lists the nodes as this node sees them, so it works without a leader.
 func (s *Service) Members(ctx context.Context, req *clusterpb.MembersRequest) (*clusterpb.MembersResponse, error) {
 	members := s.cfg.Roster.Members()
 	if req.GetStatus() {
-		up := slices.DeleteFunc(slices.Clone(members), func(m *clusterpb.Member) bool { return m.GetGossip() == "dead" || m.GetGossip() == "left" })
+		up := slices.DeleteFunc(slices.Clone(members), isDown)
 		answers := s.statuses(ctx, up)
 		for _, m := range up {
 			answer := answers[m.GetNode().GetId()]
-			m.Archives, m.AppliedIndex = answer.GetArchives(), answer.GetAppliedIndex()
-			m.Instances, m.Runners, m.Logs = answer.GetInstances(), answer.GetRunners(), answer.GetLogs()
+			m.Archives = answer.GetArchives()
+			m.AppliedIndex = answer.GetAppliedIndex()
+			m.Instances = answer.GetInstances()
+			m.Runners = answer.GetRunners()
+			m.Logs = answer.GetLogs()
 		}
 	}
 	return &clusterpb.MembersResponse{
@@ -110,19 +116,25 @@ func (s *Service) Members(ctx context.Context, req *clusterpb.MembersRequest) (*
 	}, nil
 }
 
+// isDown reports whether gossip has lost a member.
+func isDown(m *clusterpb.Member) bool { return m.GetGossip() == "dead" || m.GetGossip() == "left" }
+
 // RaftPeers shows Raft's configuration and progress as this node sees them.
 func (s *Service) RaftPeers(context.Context, *clusterpb.RaftPeersRequest) (*clusterpb.RaftPeersResponse, error) {
 	return s.cfg.Roster.RaftPeers()
 }
 
 // CreateJoinToken creates a token with which one new node can join.
-func (s *Service) CreateJoinToken(ctx context.Context, req *clusterpb.CreateJoinTokenRequest) (*clusterpb.CreateJoinTokenResponse, error) {
+func (s *Service) CreateJoinToken(
+	ctx context.Context, req *clusterpb.CreateJoinTokenRequest,
+) (*clusterpb.CreateJoinTokenResponse, error) {
 	lifetime := defaultLifetime
 	if req.GetLifetime() != nil {
 		lifetime = req.GetLifetime().AsDuration()
 	}
 	if lifetime < minLifetime || lifetime > maxLifetime {
-		return nil, errs.New(errs.Invalid, "the join token's lifetime %s is out of range: give %s to 30 days", lifetime, minLifetime)
+		return nil, errs.New(errs.Invalid,
+			"the join token's lifetime %s is out of range: give %s to 30 days", lifetime, minLifetime)
 	}
 	info := call.From(ctx)
 	return s.cfg.Admission.CreateJoinToken(ctx, info.RequestID, info.TokenID, lifetime, req.GetSecretHash())
@@ -130,7 +142,9 @@ func (s *Service) CreateJoinToken(ctx context.Context, req *clusterpb.CreateJoin
 
 // RemoveNode ends a node's membership. The id of a node that is not a member any more is
 // accepted: the call may be a retry.
-func (s *Service) RemoveNode(ctx context.Context, req *clusterpb.RemoveNodeRequest) (*clusterpb.RemoveNodeResponse, error) {
+func (s *Service) RemoveNode(
+	ctx context.Context, req *clusterpb.RemoveNodeRequest,
+) (*clusterpb.RemoveNodeResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -147,7 +161,11 @@ func (s *Service) RemoveNode(ctx context.Context, req *clusterpb.RemoveNodeReque
 	}
 	info := call.From(ctx)
 	index, err := s.cfg.Removal.RemoveNode(ctx, &nodepb.RemoveNodeRequest{
-		NodeId: node.GetId(), Force: req.GetForce(), Compromised: req.GetCompromised(), RequestId: info.RequestID, TokenId: info.TokenID,
+		NodeId:      node.GetId(),
+		Force:       req.GetForce(),
+		Compromised: req.GetCompromised(),
+		RequestId:   info.RequestID,
+		TokenId:     info.TokenID,
 	})
 	if err != nil {
 		return nil, err
@@ -167,12 +185,12 @@ func (s *Service) Join(ctx context.Context, req *clusterpb.JoinRequest) (*cluste
 
 func checkJoin(req *clusterpb.JoinRequest) error {
 	const next = "join with the token that \"waypoint server join-token\" prints"
-	switch node := req.GetNode(); {
+	switch {
 	case req.GetTokenId() == "" || len(req.GetSecret()) == 0:
 		return errs.New(errs.Invalid, "the join request carries no token: %s", next)
 	case len(req.GetCsr()) == 0:
 		return errs.New(errs.Invalid, "the join request carries no certificate request: %s", next)
-	case node.GetId() == "":
+	case req.GetNode().GetId() == "":
 		return errs.New(errs.Invalid, "the join request names no node id: %s", next)
 	}
 	return names.Check("node", req.GetNode().GetName())

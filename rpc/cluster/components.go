@@ -14,7 +14,9 @@ import (
 
 // Components lists the builds that the servers talk to: from the state, except for
 // command lines, which each node remembers by itself.
-func (s *Service) Components(ctx context.Context, _ *clusterpb.ComponentsRequest) (*clusterpb.ComponentsResponse, error) {
+func (s *Service) Components(
+	ctx context.Context, _ *clusterpb.ComponentsRequest,
+) (*clusterpb.ComponentsResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -26,20 +28,21 @@ func (s *Service) Components(ctx context.Context, _ *clusterpb.ComponentsRequest
 		Runners:           groupRunners(tx.Runners()),
 		Instances:         groupInstances(tx.Instances(nil, "", false)),
 	}
-	reply.CallRecords, reply.CommandLines = commandLines(members, s.statuses(ctx, members), func(line *clusterpb.CommandLine) buildKey {
+	byProgram := func(line *clusterpb.CommandLine) buildKey {
 		return keyOf(line.GetUser()+"\x00"+line.GetProgram(), line.GetBuild())
-	})
+	}
+	reply.CallRecords, reply.CommandLines = commandLines(members, s.statuses(ctx, members), byProgram)
 	return reply, nil
 }
 
-// buildKey tells builds apart by what matters for compatibility.
-type buildKey struct{ of, release, ranges string }
+// buildKey tells the builds of one owner (a runner, a deployment or a user) apart by what matters for compatibility.
+type buildKey struct{ owner, release, ranges string }
 
-func keyOf(of string, b *versionpb.Build) buildKey {
-	return buildKey{of, b.GetRelease(), protocol.EncodeRanges(b.GetRanges())}
+func keyOf(owner string, b *versionpb.Build) buildKey {
+	return buildKey{owner, b.GetRelease(), protocol.EncodeRanges(b.GetRanges())}
 }
 
-// groupRunners counts runners, without those inside of commands: they end with them.
+// groupRunners counts runners by name and build. It leaves out the runners inside of commands, which end with them.
 func groupRunners(rows []*runnerpb.Runner) []*clusterpb.Runners {
 	var groups []*clusterpb.Runners
 	byKey := map[buildKey]*clusterpb.Runners{}
@@ -51,7 +54,8 @@ func groupRunners(rows []*runnerpb.Runner) []*clusterpb.Runners {
 		group := byKey[key]
 		if group == nil {
 			group = &clusterpb.Runners{Name: r.GetName(), Build: r.GetBuild()}
-			byKey[key], groups = group, append(groups, group)
+			byKey[key] = group
+			groups = append(groups, group)
 		}
 		if r.GetState() == runnerpb.State_STATE_ATTACHED {
 			group.Connected++
@@ -71,9 +75,13 @@ func groupInstances(rows []*deploymentpb.Instance) []*clusterpb.Instances {
 		group := byKey[key]
 		if group == nil {
 			group = &clusterpb.Instances{
-				App: i.GetApp(), DeploymentId: i.GetDeploymentId(), DeploymentSequence: i.GetDeploymentSequence(), Build: i.GetBuild(),
+				App:                i.GetApp(),
+				DeploymentId:       i.GetDeploymentId(),
+				DeploymentSequence: i.GetDeploymentSequence(),
+				Build:              i.GetBuild(),
 			}
-			byKey[key], groups = group, append(groups, group)
+			byKey[key] = group
+			groups = append(groups, group)
 		}
 		if i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
 			group.Connected++
@@ -84,9 +92,11 @@ func groupInstances(rows []*deploymentpb.Instance) []*clusterpb.Instances {
 	return groups
 }
 
-// commandLines merges what the nodes remember: a command line may have called several. Of those with the
-// same key, it returns the one that has called last.
-func commandLines(members []*clusterpb.Member, answers map[string]status, keyOf func(*clusterpb.CommandLine) buildKey) (records []*clusterpb.CallRecord, lines []*clusterpb.CommandLine) {
+// commandLines merges what the nodes remember, since a command line may have called several nodes. Of the command
+// lines with the same key, it returns the one that has called last.
+func commandLines(
+	members []*clusterpb.Member, answers map[string]status, keyOf func(*clusterpb.CommandLine) buildKey,
+) (records []*clusterpb.CallRecord, lines []*clusterpb.CommandLine) {
 	byKey := map[buildKey]*clusterpb.CommandLine{}
 	for _, m := range members {
 		record := &clusterpb.CallRecord{NodeId: m.GetNode().GetId()}
@@ -96,10 +106,12 @@ func commandLines(members []*clusterpb.Member, answers map[string]status, keyOf 
 			record.Error = statusProblem(answer.err)
 			continue
 		}
-		record.Since, record.Incomplete = answer.GetCallersSince(), answer.GetCallersIncomplete()
+		record.Since = answer.GetCallersSince()
+		record.Incomplete = answer.GetCallersIncomplete()
 		for _, line := range answer.GetCallers() {
 			key := keyOf(line)
-			if known := byKey[key]; known == nil || known.GetLastSeen().AsTime().Before(line.GetLastSeen().AsTime()) {
+			known := byKey[key]
+			if known == nil || known.GetLastSeen().AsTime().Before(line.GetLastSeen().AsTime()) {
 				byKey[key] = line
 			}
 		}
@@ -108,8 +120,12 @@ func commandLines(members []*clusterpb.Member, answers map[string]status, keyOf 
 		lines = append(lines, line)
 	}
 	slices.SortFunc(lines, func(a, b *clusterpb.CommandLine) int {
-		return cmp.Or(cmp.Compare(a.GetUser(), b.GetUser()), b.GetLastSeen().AsTime().Compare(a.GetLastSeen().AsTime()),
-			cmp.Compare(a.GetProgram(), b.GetProgram()), cmp.Compare(a.GetBuild().GetRelease(), b.GetBuild().GetRelease()))
+		return cmp.Or(
+			cmp.Compare(a.GetUser(), b.GetUser()),
+			b.GetLastSeen().AsTime().Compare(a.GetLastSeen().AsTime()),
+			cmp.Compare(a.GetProgram(), b.GetProgram()),
+			cmp.Compare(a.GetBuild().GetRelease(), b.GetBuild().GetRelease()),
+		)
 	})
 	return records, lines
 }

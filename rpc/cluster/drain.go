@@ -19,13 +19,14 @@ import (
 const maxLag = 1024
 
 const (
-	// resolverMemory is the TTL, and time for all servers to see a drain and for resolvers that count whole seconds.
+	// resolverMemory is how long resolvers may still return a drained node's address. The 2 s beyond the TTL are for
+	// all servers to see the drain, and for resolvers that count whole seconds.
 	resolverMemory = protocol.AddressTTL + 2*time.Second
 	// browserMemory is how long Chromium keeps addresses, whatever their TTL.
 	browserMemory = time.Minute
 )
 
-// Drain begins or cancels the drain of a node. The node itself sees that in the state.
+// Drain begins or cancels the drain of a node. The node itself learns of it from the state.
 func (s *Service) Drain(ctx context.Context, req *clusterpb.DrainRequest) (*clusterpb.DrainResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
@@ -35,16 +36,20 @@ func (s *Service) Drain(ctx context.Context, req *clusterpb.DrainRequest) (*clus
 	if err != nil {
 		return nil, err
 	}
-	if m := s.member(node.GetId()); !req.GetCancel() && (m.GetGossip() == "dead" || m.GetGossip() == "left") {
-		return nil, errs.New(errs.Conflict, "node %s is down, so it has no clients to move: start it, or remove it with "+
-			"\"waypoint operator raft remove-peer %[1]s\"", node.GetName())
+	if !req.GetCancel() && isDown(s.member(node.GetId())) {
+		return nil, errs.New(errs.Conflict,
+			"node %s is down, so it has no clients to move: "+
+				"start it, or remove it with \"waypoint operator raft remove-peer %[1]s\"",
+			node.GetName())
 	}
-	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_NodeDrain{
+	command := &commandpb.Command_NodeDrain{
 		NodeDrain: &commandpb.NodeDrain{Id: node.GetId(), Cancel: req.GetCancel()},
-	}); err != nil {
+	}
+	if _, err := s.cfg.State.Write(ctx, command); err != nil {
 		return nil, err
 	}
-	if tx, err = s.cfg.State.Read(ctx); err != nil {
+	tx, err = s.cfg.State.Read(ctx)
+	if err != nil {
 		return nil, errs.New(errs.OutcomeUnknown, "the change was applied, but cannot be read back: %w", err)
 	}
 	return &clusterpb.DrainResponse{Node: tx.Node(node.GetId())}, nil
@@ -52,7 +57,9 @@ func (s *Service) Drain(ctx context.Context, req *clusterpb.DrainRequest) (*clus
 
 // DrainStatus says what is still connected to a node, and whether the cluster has a
 // quorum without it.
-func (s *Service) DrainStatus(ctx context.Context, req *clusterpb.DrainStatusRequest) (*clusterpb.DrainStatusResponse, error) {
+func (s *Service) DrainStatus(
+	ctx context.Context, req *clusterpb.DrainStatusRequest,
+) (*clusterpb.DrainStatusResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -65,22 +72,27 @@ func (s *Service) DrainStatus(ctx context.Context, req *clusterpb.DrainStatusReq
 	answers := s.statuses(ctx, members)
 	own := answers[node.GetId()]
 	reply := &clusterpb.DrainStatusResponse{
-		Node: node, Stopped: own.err != nil,
-		Instances: own.GetInstances(), Runners: own.GetRunners(), Streams: own.GetStreams(),
+		Node:      node,
+		Stopped:   own.err != nil,
+		Instances: own.GetInstances(),
+		Runners:   own.GetRunners(),
+		Streams:   own.GetStreams(),
 		Connected: groupInstances(connected(tx, node)),
 	}
 	countVoters(reply, members, answers, tx.Meta().Index)
 	if tx.Zone() != "" && node.GetUrlAddr() != "" && node.GetDrainedAt() != nil {
 		reply.DnsWait = dnsWait(s.cfg.Now().Sub(node.GetDrainedAt().AsTime()), own.GetVisited())
 	}
-	reply.SafeToStop = node.GetDrainedAt() != nil && reply.GetDnsWait() == nil && !reply.GetStopped() && !reply.GetLeader() &&
-		reply.GetInstances()+reply.GetRunners() == 0 && reply.GetReady() >= reply.GetNeeded()
+	drained := node.GetDrainedAt() != nil && reply.GetDnsWait() == nil
+	idle := !reply.GetLeader() && reply.GetInstances()+reply.GetRunners() == 0
+	quorumRemains := reply.GetReady() >= reply.GetNeeded()
+	reply.SafeToStop = drained && idle && quorumRemains && !reply.GetStopped()
 	return reply, nil
 }
 
-// dnsWait returns how much longer visitors may come to a node that has been out of the zone for some time, or nil.
-func dnsWait(out time.Duration, visited bool) *durationpb.Duration {
-	wait := resolverMemory - out
+// dnsWait returns how much longer visitors may come to a node that was taken out of the zone elapsed ago, or nil.
+func dnsWait(elapsed time.Duration, visited bool) *durationpb.Duration {
+	wait := resolverMemory - elapsed
 	if wait <= 0 && visited {
 		wait += browserMemory
 	}
@@ -102,8 +114,10 @@ func connected(tx *state.Tx, node *clusterpb.Node) []*deploymentpb.Instance {
 }
 
 // countVoters counts the other voters that respond and have the state up to index.
-func countVoters(reply *clusterpb.DrainStatusResponse, members []*clusterpb.Member, answers map[string]status, index uint64) {
-	votes := false
+func countVoters(
+	reply *clusterpb.DrainStatusResponse, members []*clusterpb.Member, answers map[string]status, index uint64,
+) {
+	isVoter := false
 	for _, m := range members {
 		if m.GetSuffrage() != "voter" {
 			continue
@@ -111,12 +125,13 @@ func countVoters(reply *clusterpb.DrainStatusResponse, members []*clusterpb.Memb
 		reply.Voters++
 		id := m.GetNode().GetId()
 		if id == reply.GetNode().GetId() {
-			votes, reply.Leader = true, m.GetLeader()
+			isVoter = true
+			reply.Leader = m.GetLeader()
 		} else if answer := answers[id]; answer.err == nil && answer.GetAppliedIndex()+maxLag >= index {
 			reply.Ready++
 		}
 	}
-	if votes {
+	if isVoter {
 		reply.Needed = reply.GetVoters()/2 + 1
 	}
 }
@@ -139,5 +154,6 @@ func findNode(tx *state.Tx, text string) (*clusterpb.Node, error) {
 	if node := tx.NodeByName(text); node != nil {
 		return node, nil
 	}
-	return nil, errs.New(errs.NotFound, "there is no node %q: \"waypoint operator members\" lists them", names.Short(text))
+	return nil, errs.New(errs.NotFound,
+		"there is no node %q: \"waypoint operator members\" lists them", names.Short(text))
 }

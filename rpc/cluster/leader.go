@@ -10,14 +10,16 @@ import (
 // Leadership transfers leadership, whichever node leads.
 type Leadership interface {
 	// Transfer makes a voter leader, the best other one if to is empty, and returns the
-	// nodes that led before and lead now. It fails with KIND_CONFLICT if no node, or not
-	// that one, can lead.
+	// nodes that led before and lead now. It fails with KIND_CONFLICT if no suitable node
+	// can lead.
 	Transfer(ctx context.Context, to string) (former, leader string, err error)
 }
 
 // TransferLeader makes another node the leader. If the node leads already, nothing
 // happens.
-func (s *Service) TransferLeader(ctx context.Context, req *clusterpb.TransferLeaderRequest) (*clusterpb.TransferLeaderResponse, error) {
+func (s *Service) TransferLeader(
+	ctx context.Context, req *clusterpb.TransferLeaderRequest,
+) (*clusterpb.TransferLeaderResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -29,8 +31,10 @@ func (s *Service) TransferLeader(ctx context.Context, req *clusterpb.TransferLea
 			return nil, err
 		}
 		if node.GetDrainedAt() != nil {
-			return nil, errs.New(errs.Conflict, "node %s is drained and would not keep leadership: choose another node, or cancel that with "+
-				"\"waypoint operator upgrade drain -cancel %[1]s\"", node.GetName())
+			return nil, errs.New(errs.Conflict,
+				"node %s is drained and would not keep leadership: "+
+					"choose another node, or cancel that with \"waypoint operator upgrade drain -cancel %[1]s\"",
+				node.GetName())
 		}
 		to = node.GetId()
 	}

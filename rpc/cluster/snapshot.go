@@ -15,7 +15,7 @@ const (
 	archiveChunk = 64 << 10
 )
 
-// SaveSnapshot sends an archive of the state. Any node can, also a follower.
+// SaveSnapshot sends an archive of the state. Followers can send one too.
 func (s *Service) SaveSnapshot(_ *clusterpb.SaveSnapshotRequest, stream clusterpb.Cluster_SaveSnapshotServer) error {
 	if _, err := s.cfg.State.Read(stream.Context()); err != nil {
 		return err
@@ -24,7 +24,8 @@ func (s *Service) SaveSnapshot(_ *clusterpb.SaveSnapshotRequest, stream clusterp
 	case s.archives <- struct{}{}:
 		defer func() { <-s.archives }()
 	default:
-		return errs.New(errs.Exhausted, "this node is sending %d snapshots already: wait until one is complete", maxArchives)
+		return errs.New(errs.Exhausted,
+			"this node is sending %d snapshots already: wait until one is complete", maxArchives)
 	}
 	out := bufio.NewWriterSize(archiveStream{stream}, archiveChunk)
 	if err := s.cfg.Archive(out); err != nil {

@@ -30,13 +30,17 @@ func checkSet(req *configpb.SetRequest) error {
 		}
 		id := string(state.ConfigAAD(change.GetScope(), change.GetName()))
 		if seen[id] {
-			return errs.New(errs.Invalid, "variable %s is changed twice in one request: name each one once", change.GetName())
+			return errs.New(errs.Invalid,
+				"variable %s is changed twice in one request: name each one once", change.GetName())
 		}
 		seen[id] = true
 		total += len(change.GetValue()) + len(change.GetFile().GetPath())
 	}
 	if total > maxTotal {
-		return errs.New(errs.Exhausted, "the values and paths of one call have %d bytes and may have at most %d together: set fewer variables at a time", total, maxTotal)
+		return errs.New(errs.Exhausted,
+			"the values and paths of one call have %d bytes and may have at most %d together: "+
+				"set fewer variables at a time",
+			total, maxTotal)
 	}
 	return nil
 }
@@ -49,7 +53,8 @@ func checkChange(change *configpb.Change) error {
 		return err
 	}
 	if len(change.GetSealed()) > 0 {
-		return errs.New(errs.Invalid, "variable %s carries a sealed value: send the value itself, the server seals it", change.GetName())
+		return errs.New(errs.Invalid,
+			"variable %s carries a sealed value: send the value itself, the server seals it", change.GetName())
 	}
 	return checkValue(change)
 }
@@ -63,7 +68,8 @@ func checkValue(change *configpb.Change) error {
 		return errs.New(errs.Invalid, "the value of variable %s holds a NUL byte, which no environment variable can: "+
 			"encode it, for example with base64, or let it go to a file", change.GetName())
 	case change.GetDelete() && change.GetFile() != nil:
-		return errs.New(errs.Invalid, "variable %s is deleted and sent to a file at once: do one of them", change.GetName())
+		return errs.New(errs.Invalid,
+			"variable %s is deleted and sent to a file at once: do one of them", change.GetName())
 	case change.GetFile() != nil:
 		return checkFile(change.GetName(), change.GetFile())
 	}
@@ -73,17 +79,21 @@ func checkValue(change *configpb.Change) error {
 func checkName(name string) error {
 	if !environmentName.MatchString(name) {
 		return errs.New(errs.Invalid,
-			`variable name %q is not allowed: begin with a letter, a digit or "_", and use only these, ".", ":" and "-"`, names.Short(name))
+			`variable name %q is not allowed: begin with a letter, a digit or "_", `+
+				`and use only these, ".", ":" and "-"`,
+			names.Short(name))
 	}
 	return nil
 }
 
 func checkScope(scope *configpb.Scope) error {
 	if scope.GetApp() != "" && scope.GetProject() == "" {
-		return errs.New(errs.Invalid, "app %s is named without its project: name the project too", names.Short(scope.GetApp()))
+		return errs.New(errs.Invalid,
+			"app %s is named without its project: name the project too", names.Short(scope.GetApp()))
 	}
 	if scope.GetDeployment() != "" && (scope.GetApp() == "" || scope.GetWorkspace() == "") {
-		return errs.New(errs.Invalid, "deployment %s is named without its app and workspace: name them too", names.Short(scope.GetDeployment()))
+		return errs.New(errs.Invalid,
+			"deployment %s is named without its app and workspace: name them too", names.Short(scope.GetDeployment()))
 	}
 	if err := names.Optional("project", scope.GetProject()); err != nil {
 		return err

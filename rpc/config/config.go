@@ -71,11 +71,13 @@ func (s *Service) seal(ctx context.Context, changes []*configpb.Change) ([]*conf
 			IfVersion: change.IfVersion,
 		}
 		if !change.GetDelete() {
-			envelope, err := s.cfg.Sealer.Seal([]byte(change.GetValue()), state.ConfigAAD(out.GetScope(), out.GetName()), salt)
+			aad := state.ConfigAAD(out.GetScope(), out.GetName())
+			envelope, err := s.cfg.Sealer.Seal([]byte(change.GetValue()), aad, salt)
 			if err != nil {
 				return nil, err
 			}
-			out.Sealed, out.File = envelope, fileOf(change)
+			out.Sealed = envelope
+			out.File = fileOf(change)
 		}
 		sealed[i] = out
 	}

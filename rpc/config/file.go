@@ -22,21 +22,28 @@ var fileOwner = regexp.MustCompile(`^([a-zA-Z0-9_][a-zA-Z0-9_.-]*)?(?::([a-zA-Z0
 // checkFile checks the path, mode and owner of a variable's file. Only the
 // instance can find out whether it may write there.
 func checkFile(name string, file *configpb.File) error {
-	at := file.GetPath()
+	filePath := file.GetPath()
 	switch {
-	case at == "":
-		return errs.New(errs.Invalid, "variable %s goes to a file without a path: give an absolute one, such as /etc/app/app.conf", name)
-	case strings.ContainsFunc(at, func(r rune) bool { return r < ' ' || r == 0x7f }):
-		return errs.New(errs.Invalid, "the path %q of variable %s holds a control character: choose one without", names.Short(at), name)
-	case !strings.HasPrefix(at, "/"):
-		return errs.New(errs.Invalid, "the path %q of variable %s is not absolute: begin it with \"/\"", names.Short(at), name)
-	case path.Clean(at) != at:
-		return errs.New(errs.Invalid, "the path %q of variable %s is not clean: write it without \"..\", \".\", double \"/\" and \"/\" at its end, as %q",
-			names.Short(at), name, names.Short(path.Clean(at)))
-	case at == "/":
+	case filePath == "":
+		return errs.New(errs.Invalid,
+			"variable %s goes to a file without a path: give an absolute one, such as /etc/app/app.conf", name)
+	case strings.ContainsFunc(filePath, func(r rune) bool { return r < ' ' || r == 0x7f }):
+		return errs.New(errs.Invalid,
+			"the path %q of variable %s holds a control character: choose one without", names.Short(filePath), name)
+	case !strings.HasPrefix(filePath, "/"):
+		return errs.New(errs.Invalid,
+			"the path %q of variable %s is not absolute: begin it with \"/\"", names.Short(filePath), name)
+	case path.Clean(filePath) != filePath:
+		return errs.New(errs.Invalid,
+			"the path %q of variable %s is not clean: "+
+				"write it without \"..\", \".\", double \"/\" and \"/\" at its end, as %q",
+			names.Short(filePath), name, names.Short(path.Clean(filePath)))
+	case filePath == "/":
 		return errs.New(errs.Invalid, "the path of variable %s is the root folder: name a file", name)
 	case file.GetMode() > maxMode:
-		return errs.New(errs.Invalid, "the mode %#o of variable %s has more than permission bits: use at most 0777, for example 0640", file.GetMode(), name)
+		return errs.New(errs.Invalid,
+			"the mode %#o of variable %s has more than permission bits: use at most 0777, for example 0640",
+			file.GetMode(), name)
 	}
 	return checkOwner(name, file.GetOwner())
 }
@@ -47,7 +54,8 @@ func checkOwner(name, owner string) error {
 	}
 	parts := fileOwner.FindStringSubmatch(owner)
 	if parts == nil || !validID(parts[1]) || !validID(parts[2]) {
-		return errs.New(errs.Invalid, "the owner %q of variable %s is not allowed: write user, user:group or :group, each as a name or a number",
+		return errs.New(errs.Invalid,
+			"the owner %q of variable %s is not allowed: write user, user:group or :group, each as a name or a number",
 			names.Short(owner), name)
 	}
 	return nil

@@ -23,14 +23,14 @@ func (s *Service) Get(ctx context.Context, req *configpb.GetRequest) (*configpb.
 	return s.list(ctx, req, call.From(ctx).Scope.Holds(policypb.Right_RIGHT_READ_SECRETS) == nil)
 }
 
-// ListNames returns the variables of a scope as Get does, without their values. So it is for
-// viewers too, and is not in the audit log.
+// ListNames returns the variables of a scope as Get does, but without their values. So viewers
+// may call it, and the audit log does not record it.
 func (s *Service) ListNames(ctx context.Context, req *configpb.GetRequest) (*configpb.GetResponse, error) {
 	return s.list(ctx, req, false)
 }
 
-// list returns the variables of a scope, with their values if those are visible.
-func (s *Service) list(ctx context.Context, req *configpb.GetRequest, visible bool) (*configpb.GetResponse, error) {
+// list returns the variables of a scope, with their values if withValues is true.
+func (s *Service) list(ctx context.Context, req *configpb.GetRequest, withValues bool) (*configpb.GetResponse, error) {
 	if err := checkGet(req); err != nil {
 		return nil, err
 	}
@@ -38,12 +38,14 @@ func (s *Service) list(ctx context.Context, req *configpb.GetRequest, visible bo
 	if err != nil {
 		return nil, err
 	}
-	rows := slices.DeleteFunc(selected(tx, req), func(v *configpb.Variable) bool { return req.GetName() != "" && v.GetName() != req.GetName() })
+	rows := slices.DeleteFunc(selected(tx, req), func(v *configpb.Variable) bool {
+		return req.GetName() != "" && v.GetName() != req.GetName()
+	})
 	var unreadable error
 	answer := &configpb.GetResponse{}
 	answer.Variables, answer.NextPageToken, err = call.Page(req, rows, func(v *configpb.Variable) *configpb.Variable {
 		out := bare(v)
-		if visible {
+		if withValues {
 			value, err := s.cfg.Sealer.Open(v.GetSealed(), state.ConfigAAD(v.GetScope(), v.GetName()))
 			if err != nil {
 				unreadable = fmt.Errorf("open config variable %s: %w", v.GetName(), err)
@@ -68,7 +70,8 @@ func selected(tx *state.Tx, req *configpb.GetRequest) []*configpb.Variable {
 	}
 	switch {
 	case req.GetIncludeNarrower():
-		return slices.DeleteFunc(tx.ConfigVariablesWithin(scope), func(v *configpb.Variable) bool { return !used(tx, v) })
+		unused := func(v *configpb.Variable) bool { return !used(tx, v) }
+		return slices.DeleteFunc(tx.ConfigVariablesWithin(scope), unused)
 	case req.GetEffective():
 		vars, _ := tx.EffectiveConfig(ref, scope.GetDeployment())
 		return vars
@@ -78,11 +81,14 @@ func selected(tx *state.Tx, req *configpb.GetRequest) []*configpb.Variable {
 	return tx.ConfigVariables(scope, req.GetExact())
 }
 
-// used reports whether the variable is not one of a former deployment.
+// used reports whether a variable still applies, which it does unless it belongs to a former deployment.
 func used(tx *state.Tx, v *configpb.Variable) bool {
-	s := v.GetScope()
-	return s.GetDeployment() == "" || s.GetDeployment() ==
-		tx.DefaultDeployment(&apppb.Ref{Project: s.GetProject(), App: s.GetApp(), Workspace: s.GetWorkspace()}).GetId()
+	scope := v.GetScope()
+	if scope.GetDeployment() == "" {
+		return true
+	}
+	app := &apppb.Ref{Project: scope.GetProject(), App: scope.GetApp(), Workspace: scope.GetWorkspace()}
+	return scope.GetDeployment() == tx.DefaultDeployment(app).GetId()
 }
 
 func checkGet(req *configpb.GetRequest) error {

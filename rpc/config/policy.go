@@ -14,7 +14,7 @@ import (
 	"waypoint/rpc/names"
 )
 
-// The signals that no process can take as an order to look at its files.
+// No process can handle these signals, so they cannot tell an app to read its files again.
 const (
 	sigKill = 9
 	sigStop = 19
@@ -73,11 +73,14 @@ func checkApp(project, app string) error {
 func checkPolicy(policy *configpb.Policy) (*configpb.Policy, error) {
 	out := &configpb.Policy{Reload: policy.GetReload(), MaxUnavailable: policy.GetMaxUnavailable()}
 	if _, known := configpb.Reload_name[int32(out.GetReload())]; !known {
-		return nil, errs.New(errs.Invalid, "the policy has the unknown reload %d: use a client of the server's release", out.GetReload())
+		return nil, errs.New(errs.Invalid,
+			"the policy has the unknown reload %d: use a client of the server's release", out.GetReload())
 	}
 	if text := out.GetMaxUnavailable(); text != "" && !state.ValidMaxUnavailable(text) {
-		return nil, errs.New(errs.Invalid, "max_unavailable %q is not allowed: "+
-			"give a number of instances from 1 up, such as \"2\", or a share from \"1%%\" to \"100%%\"", names.Short(text))
+		return nil, errs.New(errs.Invalid,
+			"max_unavailable %q is not allowed: give a number of instances from 1 up, such as \"2\", "+
+				"or a share from \"1%%\" to \"100%%\"",
+			names.Short(text))
 	}
 	if out.GetReload() != configpb.Reload_RELOAD_SIGNAL {
 		if policy.GetSignal() != "" {
@@ -97,12 +100,17 @@ func checkSignal(name string) (string, error) {
 	number, known := signals.Number(name)
 	switch {
 	case name == "":
-		return "", errs.New(errs.Invalid, "reload by a signal needs a signal: name the one that makes the app read its files again, such as \"HUP\"")
+		return "", errs.New(errs.Invalid,
+			"reload by a signal needs a signal: name the one that makes the app read its files again, such as \"HUP\"")
 	case !known:
-		return "", errs.New(errs.Invalid, "signal %q is not known: give a name such as \"HUP\", \"USR1\" or \"RTMIN+1\", or a number from 1 to 64", names.Short(name))
+		return "", errs.New(errs.Invalid,
+			"signal %q is not known: give a name such as \"HUP\", \"USR1\" or \"RTMIN+1\", or a number from 1 to 64",
+			names.Short(name))
 	case number == sigKill || number == sigStop:
-		return "", errs.New(errs.Invalid, "signal %q ends or stops the app instead of telling it to read its files again: "+
-			"choose one that it handles, such as \"HUP\"", names.Short(name))
+		return "", errs.New(errs.Invalid,
+			"signal %q ends or stops the app instead of telling it to read its files again: "+
+				"choose one that it handles, such as \"HUP\"",
+			names.Short(name))
 	}
 	return strings.TrimPrefix(strings.ToUpper(name), "SIG"), nil
 }

@@ -20,7 +20,9 @@ import (
 )
 
 // ApplyDatabase creates or changes the record of a database.
-func (s *Service) ApplyDatabase(ctx context.Context, req *databasepb.ApplyDatabaseRequest) (*databasepb.ApplyDatabaseResponse, error) {
+func (s *Service) ApplyDatabase(
+	ctx context.Context, req *databasepb.ApplyDatabaseRequest,
+) (*databasepb.ApplyDatabaseResponse, error) {
 	ref, err := names.Ref(req.GetApp())
 	if err == nil {
 		err = check(req)
@@ -30,9 +32,16 @@ func (s *Service) ApplyDatabase(ctx context.Context, req *databasepb.ApplyDataba
 	}
 	local := s.cfg.State.ReadLocal(ctx)
 	if req.GetState() == databasepb.State_STATE_CREATING && len(s.cfg.Lock(local).Addrs) == 0 {
-		return nil, errs.New(errs.Conflict, "databases need the HTTPS port of the servers, and none has one: start them with -http-addr")
+		return nil, errs.New(errs.Conflict,
+			"databases need the HTTPS port of the servers, and none has one: start them with -http-addr")
 	}
-	db := &databasepb.Database{Id: req.GetId(), App: ref, Spec: req.GetSpec(), State: req.GetState(), Rename: req.GetRename()}
+	db := &databasepb.Database{
+		Id:     req.GetId(),
+		App:    ref,
+		Spec:   req.GetSpec(),
+		State:  req.GetState(),
+		Rename: req.GetRename(),
+	}
 	apply := &commandpb.DatabaseApply{Fence: req.GetFence(), Database: db}
 	if req.GetSecrets() != nil {
 		if err := s.addSecrets(ctx, apply, req.GetSecrets()); err != nil {
@@ -43,8 +52,12 @@ func (s *Service) ApplyDatabase(ctx context.Context, req *databasepb.ApplyDataba
 		return nil, err
 	}
 	ca := state.PinnedAt(local.Authority(), s.cfg.Now())
-	answer := &databasepb.ApplyDatabaseResponse{ServerAddrs: s.cfg.Servers(), ServerCa: protocol.Fingerprint(ca.GetCertificate())}
-	if local.Meta().NodeVersion >= 5 { // until then, a member that restarts may get its files from a server of 0.2
+	answer := &databasepb.ApplyDatabaseResponse{
+		ServerAddrs: s.cfg.Servers(),
+		ServerCa:    protocol.Fingerprint(ca.GetCertificate()),
+	}
+	// Before node version 5, a member that restarts may get its files from a server of release 0.2.
+	if local.Meta().NodeVersion >= 5 {
 		answer.MemberRevision = engines.TraitsOf(apply.GetDatabase()).Revision
 	}
 	return answer, nil
@@ -63,26 +76,33 @@ func check(req *databasepb.ApplyDatabaseRequest) error {
 	}
 	for _, store := range []*backuppb.Store{spec.GetStore(), spec.GetOrigin().GetStore()} {
 		if store.GetAccessKeyId()+store.GetSecretAccessKey()+store.GetPassword() != "" {
-			return errs.New(errs.Invalid, "the keys and the password of a store belong among the secrets, not in the spec")
+			return errs.New(errs.Invalid,
+				"the keys and the password of a store belong among the secrets, not in the spec")
 		}
 	}
-	// They become lines of configuration files.
+	// These values become lines of configuration files.
 	secret := req.GetSecrets().GetStore()
-	if strings.ContainsFunc(secret.GetAccessKeyId()+secret.GetSecretAccessKey()+secret.GetPassword()+spec.GetStore().GetRegion(), unicode.IsControl) {
-		return errs.New(errs.Invalid, "backup: the region, a key or the password has a line end or another control character: remove it, as with trimspace()")
+	values := secret.GetAccessKeyId() + secret.GetSecretAccessKey() + secret.GetPassword() + spec.GetStore().GetRegion()
+	if strings.ContainsFunc(values, unicode.IsControl) {
+		return errs.New(errs.Invalid,
+			"backup: the region, a key or the password has a line end or another control character: "+
+				"remove it, as with trimspace()")
 	}
 	return nil
 }
 
 // addSecrets seals the secrets, and adds the records of the tokens among them.
-func (s *Service) addSecrets(ctx context.Context, apply *commandpb.DatabaseApply, secrets *databasepb.Secrets) (err error) {
+func (s *Service) addSecrets(
+	ctx context.Context, apply *commandpb.DatabaseApply, secrets *databasepb.Secrets,
+) (err error) {
 	db := apply.GetDatabase()
 	db.Sealed, err = s.seal(ctx, db.GetId(), secrets)
 	if err != nil || db.GetState() != databasepb.State_STATE_CREATING {
 		return err
 	}
 	name := db.GetApp().GetProject() + "/" + db.Name()
-	if apply.EntrypointToken, err = tokenOf(secrets.GetEntrypointToken(), "entrypoints of database "+name); err != nil {
+	apply.EntrypointToken, err = tokenOf(secrets.GetEntrypointToken(), "entrypoints of database "+name)
+	if err != nil {
 		return err
 	}
 	apply.LockToken, err = tokenOf(secrets.GetLockToken(), "lock of database "+name)
@@ -101,8 +121,13 @@ func tokenOf(text, description string) (*authpb.Token, error) {
 }
 
 // DeleteDatabase forgets a database.
-func (s *Service) DeleteDatabase(ctx context.Context, req *databasepb.DeleteDatabaseRequest) (*databasepb.DeleteDatabaseResponse, error) {
-	_, err := s.cfg.State.Write(ctx, &commandpb.Command_DatabaseDelete{DatabaseDelete: &commandpb.DatabaseDelete{Fence: req.GetFence(), Id: req.GetId()}})
+func (s *Service) DeleteDatabase(
+	ctx context.Context, req *databasepb.DeleteDatabaseRequest,
+) (*databasepb.DeleteDatabaseResponse, error) {
+	command := &commandpb.Command_DatabaseDelete{
+		DatabaseDelete: &commandpb.DatabaseDelete{Fence: req.GetFence(), Id: req.GetId()},
+	}
+	_, err := s.cfg.State.Write(ctx, command)
 	if err != nil {
 		return nil, err
 	}

@@ -51,7 +51,9 @@ func New(cfg Config) *Service { return &Service{cfg: cfg} }
 func (s *Service) Register(r grpc.ServiceRegistrar) { databasepb.RegisterDatabaseServiceServer(r, s) }
 
 // ListDatabases returns the status of the matching databases.
-func (s *Service) ListDatabases(ctx context.Context, req *databasepb.ListDatabasesRequest) (*databasepb.ListDatabasesResponse, error) {
+func (s *Service) ListDatabases(
+	ctx context.Context, req *databasepb.ListDatabasesRequest,
+) (*databasepb.ListDatabasesResponse, error) {
 	ref, err := names.Filter(req.GetApp())
 	if err != nil {
 		return nil, err
@@ -60,20 +62,23 @@ func (s *Service) ListDatabases(ctx context.Context, req *databasepb.ListDatabas
 	if err != nil {
 		return nil, err
 	}
-	answer, now := &databasepb.ListDatabasesResponse{}, s.cfg.Now()
-	answer.Databases, answer.NextPageToken, err = call.Page(req, tx.Databases(ref), func(db *databasepb.Database) *databasepb.Status {
-		return members.Status(tx, db, now)
-	})
+	answer := &databasepb.ListDatabasesResponse{}
+	now := s.cfg.Now()
+	status := func(db *databasepb.Database) *databasepb.Status { return members.Status(tx, db, now) }
+	answer.Databases, answer.NextPageToken, err = call.Page(req, tx.Databases(ref), status)
 	return answer, err
 }
 
 // GetSecrets returns all secrets of a database.
-func (s *Service) GetSecrets(ctx context.Context, req *databasepb.GetSecretsRequest) (*databasepb.GetSecretsResponse, error) {
+func (s *Service) GetSecrets(
+	ctx context.Context, req *databasepb.GetSecretsRequest,
+) (*databasepb.GetSecretsResponse, error) {
 	db, secrets, err := s.open(ctx, req.GetId())
-	if err == nil { // a job for one app sees the database too
-		err = call.From(ctx).Scope.Check(policypb.Right_RIGHT_EXEC, state.ObjectOf(db))
-	}
 	if err != nil {
+		return nil, err
+	}
+	// Seeing the database is not enough, because a job for a single app sees it too.
+	if err := call.From(ctx).Scope.Check(policypb.Right_RIGHT_EXEC, state.ObjectOf(db)); err != nil {
 		return nil, err
 	}
 	return &databasepb.GetSecretsResponse{Secrets: secrets}, nil
@@ -100,40 +105,51 @@ func (s *Service) open(ctx context.Context, id string) (*databasepb.Database, *d
 	}
 	db := tx.Database(id)
 	if db == nil {
-		return nil, nil, errs.New(errs.NotFound, "there is no database %q: see \"waypoint database status\"", names.Short(id))
+		return nil, nil, errs.New(errs.NotFound,
+			"there is no database %q: see \"waypoint database status\"", names.Short(id))
 	}
 	secrets, err := members.Secrets(db, s.cfg.Keyring.Open)
 	return db, secrets, err
 }
 
 // RequestBackup asks for a backup or a restore test.
-func (s *Service) RequestBackup(ctx context.Context, req *databasepb.RequestBackupRequest) (*databasepb.RequestBackupResponse, error) {
-	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DatabaseRequest{DatabaseRequest: &commandpb.DatabaseRequest{Id: req.GetId(), Test: req.GetTest()}})
+func (s *Service) RequestBackup(
+	ctx context.Context, req *databasepb.RequestBackupRequest,
+) (*databasepb.RequestBackupResponse, error) {
+	command := &commandpb.Command_DatabaseRequest{
+		DatabaseRequest: &commandpb.DatabaseRequest{Id: req.GetId(), Test: req.GetTest()},
+	}
+	rows, err := s.cfg.State.Write(ctx, command)
 	if err != nil {
 		return nil, err
 	}
 	return &databasepb.RequestBackupResponse{Backups: rows.GetDatabaseBackups()}, nil
 }
 
-// ReportContainer revokes the lease of the member that ran as a task. Only the managers of the swarm and the task's own
-// machine know its ID.
-func (s *Service) ReportContainer(ctx context.Context, req *databasepb.ReportContainerRequest) (*databasepb.ReportContainerResponse, error) {
+// ReportContainer revokes the lease of the member that ran as a task of the swarm. Only the managers of the swarm and
+// the task's own machine know the task's ID.
+func (s *Service) ReportContainer(
+	ctx context.Context, req *databasepb.ReportContainerRequest,
+) (*databasepb.ReportContainerResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	db, deployment := tx.Database(req.GetId()), tx.Deployment(req.GetId())
+	db := tx.Database(req.GetId())
+	deployment := tx.Deployment(req.GetId())
 	observed, _ := members.Observe(tx, db)
 	for _, member := range observed {
 		if req.GetTask() != "" && member.Task == req.GetTask() {
 			release := &commandpb.DatabaseRelease{Id: db.GetId(), Lease: member.Lease}
-			if _, err := s.cfg.State.Write(ctx, &commandpb.Command_DatabaseRelease{DatabaseRelease: release}); err != nil {
+			command := &commandpb.Command_DatabaseRelease{DatabaseRelease: release}
+			if _, err := s.cfg.State.Write(ctx, command); err != nil {
 				return nil, err
 			}
 			break
 		}
 	}
 	// A database that the cluster does not know keeps its data: the servers may have been restored or replaced.
-	return &databasepb.ReportContainerResponse{Destroyed: db.GetState() == databasepb.State_STATE_DESTROYING ||
-		deployment.GetDatabase() && deployment.GetStatus() == deploymentpb.Status_STATUS_DESTROYED}, nil
+	destroying := db.GetState() == databasepb.State_STATE_DESTROYING
+	destroyed := deployment.GetDatabase() && deployment.GetStatus() == deploymentpb.Status_STATUS_DESTROYED
+	return &databasepb.ReportContainerResponse{Destroyed: destroying || destroyed}, nil
 }

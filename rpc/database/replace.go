@@ -13,8 +13,11 @@ import (
 	"waypoint/rpc/names"
 )
 
-// ReplaceDatabase records that a database takes the place of another one. The password of the apps stays with the name.
-func (s *Service) ReplaceDatabase(ctx context.Context, req *databasepb.ReplaceDatabaseRequest) (*databasepb.ReplaceDatabaseResponse, error) {
+// ReplaceDatabase records that a database takes the place of another one. The successor takes over the password
+// along with the name, so that apps keep working, and the former database gets a new password.
+func (s *Service) ReplaceDatabase(
+	ctx context.Context, req *databasepb.ReplaceDatabaseRequest,
+) (*databasepb.ReplaceDatabaseResponse, error) {
 	if err := names.Check("database", req.GetFormerName()); err != nil {
 		return nil, err
 	}
@@ -29,12 +32,20 @@ func (s *Service) ReplaceDatabase(ctx context.Context, req *databasepb.ReplaceDa
 	if err != nil {
 		return nil, err
 	}
-	successor.Password, former.Password = former.GetPassword(), req.GetFormerPassword()
-	replace := &commandpb.DatabaseReplace{Fence: req.GetFence(), Id: req.GetId(), WithId: req.GetWithId(), FormerName: req.GetFormerName()}
-	if replace.Sealed, err = s.seal(ctx, req.GetId(), former); err != nil {
+	successor.Password = former.GetPassword()
+	former.Password = req.GetFormerPassword()
+	replace := &commandpb.DatabaseReplace{
+		Fence:      req.GetFence(),
+		Id:         req.GetId(),
+		WithId:     req.GetWithId(),
+		FormerName: req.GetFormerName(),
+	}
+	replace.Sealed, err = s.seal(ctx, req.GetId(), former)
+	if err != nil {
 		return nil, err
 	}
-	if replace.WithSealed, err = s.seal(ctx, req.GetWithId(), successor); err != nil {
+	replace.WithSealed, err = s.seal(ctx, req.GetWithId(), successor)
+	if err != nil {
 		return nil, err
 	}
 	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_DatabaseReplace{DatabaseReplace: replace}); err != nil {

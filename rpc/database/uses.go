@@ -44,8 +44,11 @@ func (s *Service) GetUses(ctx context.Context, req *databasepb.GetUsesRequest) (
 		if err != nil {
 			return nil, fmt.Errorf("decrypt variable %s: %w", v.GetName(), err)
 		}
-		use := &databasepb.Use{Variable: v.GetName(), Overrides: v.GetScope().GetApp() != "" && v.GetScope().GetDeployment() == ""}
-		at := slices.IndexFunc(passwords, func(password string) bool { return password != "" && strings.Contains(string(value), password) })
+		appWide := v.GetScope().GetApp() != "" && v.GetScope().GetDeployment() == ""
+		use := &databasepb.Use{Variable: v.GetName(), Overrides: appWide}
+		at := slices.IndexFunc(passwords, func(password string) bool {
+			return password != "" && strings.Contains(string(value), password)
+		})
 		if at >= 0 {
 			use.DatabaseId = databases[at].GetId()
 		}

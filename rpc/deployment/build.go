@@ -12,7 +12,9 @@ import (
 )
 
 // CreateBuild records that a build has begun.
-func (s *Service) CreateBuild(ctx context.Context, req *deploymentpb.CreateBuildRequest) (*deploymentpb.CreateBuildResponse, error) {
+func (s *Service) CreateBuild(
+	ctx context.Context, req *deploymentpb.CreateBuildRequest,
+) (*deploymentpb.CreateBuildResponse, error) {
 	ref, err := checkCreate(ctx, req.GetApp(), req.GetFence(), req.GetPlugin())
 	if err != nil {
 		return nil, err
@@ -22,7 +24,13 @@ func (s *Service) CreateBuild(ctx context.Context, req *deploymentpb.CreateBuild
 	}
 	id := call.ID(ctx, 0)
 	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_BuildCreate{BuildCreate: &commandpb.BuildCreate{
-		Build: &deploymentpb.Build{Id: id, App: ref, Fence: req.GetFence(), Plugin: req.GetPlugin(), Source: req.GetSource()},
+		Build: &deploymentpb.Build{
+			Id:     id,
+			App:    ref,
+			Fence:  req.GetFence(),
+			Plugin: req.GetPlugin(),
+			Source: req.GetSource(),
+		},
 	}})
 	if err != nil {
 		return nil, err
@@ -34,7 +42,9 @@ func (s *Service) CreateBuild(ctx context.Context, req *deploymentpb.CreateBuild
 }
 
 // FinishBuild records the result of a build and its artifact.
-func (s *Service) FinishBuild(ctx context.Context, req *deploymentpb.FinishBuildRequest) (*deploymentpb.FinishBuildResponse, error) {
+func (s *Service) FinishBuild(
+	ctx context.Context, req *deploymentpb.FinishBuildRequest,
+) (*deploymentpb.FinishBuildResponse, error) {
 	if err := checkFinish(ctx, "build", req.GetId(), req.GetFence()); err != nil {
 		return nil, err
 	}
@@ -43,7 +53,10 @@ func (s *Service) FinishBuild(ctx context.Context, req *deploymentpb.FinishBuild
 		return nil, err
 	}
 	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_BuildFinish{BuildFinish: &commandpb.BuildFinish{
-		Id: req.GetId(), Fence: req.GetFence(), Error: shorten.Bytes(req.GetError(), maxError), Artifact: artifact,
+		Id:       req.GetId(),
+		Fence:    req.GetFence(),
+		Error:    shorten.Bytes(req.GetError(), maxError),
+		Artifact: artifact,
 	}})
 	if err != nil {
 		return nil, err
@@ -62,7 +75,8 @@ func newArtifact(ctx context.Context, req *deploymentpb.FinishBuildRequest) (*de
 	}
 	made := req.GetArtifact()
 	if made == nil {
-		return nil, errs.New(errs.Invalid, "build %s succeeded but names no artifact: add its artifact or an error", req.GetId())
+		return nil, errs.New(errs.Invalid,
+			"build %s succeeded but names no artifact: add its artifact or an error", req.GetId())
 	}
 	if err := names.Check("plugin", made.GetPlugin()); err != nil {
 		return nil, err
@@ -87,7 +101,9 @@ func newArtifact(ctx context.Context, req *deploymentpb.FinishBuildRequest) (*de
 }
 
 // ListBuilds returns builds, newest first.
-func (s *Service) ListBuilds(ctx context.Context, req *deploymentpb.ListBuildsRequest) (*deploymentpb.ListBuildsResponse, error) {
+func (s *Service) ListBuilds(
+	ctx context.Context, req *deploymentpb.ListBuildsRequest,
+) (*deploymentpb.ListBuildsResponse, error) {
 	ref, err := names.Filter(req.GetApp())
 	if err != nil {
 		return nil, err
@@ -102,7 +118,9 @@ func (s *Service) ListBuilds(ctx context.Context, req *deploymentpb.ListBuildsRe
 }
 
 // GetArtifact returns an artifact by id, or the newest of an app.
-func (s *Service) GetArtifact(ctx context.Context, req *deploymentpb.GetArtifactRequest) (*deploymentpb.GetArtifactResponse, error) {
+func (s *Service) GetArtifact(
+	ctx context.Context, req *deploymentpb.GetArtifactRequest,
+) (*deploymentpb.GetArtifactResponse, error) {
 	ref, err := names.Ref(req.GetApp())
 	if err != nil && req.GetId() == "" {
 		return nil, err

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	maxError   = 4 << 10 // bytes; longer errors are truncated, since a failure must be recorded
-	maxCommand = 4 << 10 // bytes of a health check's
+	maxError   = 4 << 10 // bytes of an error; longer errors are truncated, since a failure must be recorded
+	maxCommand = 4 << 10 // bytes of the command of a health check
 )
 
 // checkCreate checks the fields that all create requests have in common.
@@ -37,8 +37,8 @@ func checkFinish(ctx context.Context, what, id string, fence *deploymentpb.Fence
 	return checkFence(ctx, fence)
 }
 
-// checkFence refuses half a fence. The records of a
-// job must name it; a user may also record manual operations.
+// checkFence refuses an incomplete fence. A job must send its fence with every record. A
+// user may send none, to record a manual operation.
 func checkFence(ctx context.Context, fence *deploymentpb.Fence) error {
 	if fence == nil {
 		if call.From(ctx).Caller == policypb.Caller_CALLER_JOB {
@@ -47,7 +47,9 @@ func checkFence(ctx context.Context, fence *deploymentpb.Fence) error {
 		return nil
 	}
 	if fence.GetJobId() == "" || fence.GetAttempt() == 0 {
-		return errs.New(errs.Invalid, "the record names job %q, attempt %d: send both, or neither", names.Short(fence.GetJobId()), fence.GetAttempt())
+		return errs.New(errs.Invalid,
+			"the record names job %q, attempt %d: send both, or neither",
+			names.Short(fence.GetJobId()), fence.GetAttempt())
 	}
 	return nil
 }
@@ -70,9 +72,9 @@ func checkService(s *deploymentpb.Service) error {
 			kinds++
 		}
 	}
-	command := 0
+	commandSize := 0
 	for _, arg := range health.GetCommand() {
-		command += len(arg) + 1
+		commandSize += len(arg) + 1
 	}
 	switch {
 	case s.GetPort() > 65535:
@@ -83,8 +85,9 @@ func checkService(s *deploymentpb.Service) error {
 		return errs.New(errs.Invalid, "an app without a URL has no port to check: use a command")
 	case !deploymentpb.ValidHost(health.GetHost()):
 		return errs.New(errs.Invalid, "the host of the health check is not a name or an address")
-	case command > maxCommand:
-		return errs.New(errs.Exhausted, "the command of the health check has %d bytes and may have at most %d", command, maxCommand)
+	case commandSize > maxCommand:
+		return errs.New(errs.Exhausted,
+			"the command of the health check has %d bytes and may have at most %d", commandSize, maxCommand)
 	}
 	return nil
 }

@@ -18,21 +18,25 @@ import (
 // CreateDeployment records that a deployment has begun. If its instances run
 // under the entrypoint, it records the token that they attach with, whose secret
 // only the caller knows.
-func (s *Service) CreateDeployment(ctx context.Context, req *deploymentpb.CreateDeploymentRequest) (*deploymentpb.CreateDeploymentResponse, error) {
+func (s *Service) CreateDeployment(
+	ctx context.Context, req *deploymentpb.CreateDeploymentRequest,
+) (*deploymentpb.CreateDeploymentResponse, error) {
 	deployment, err := newDeployment(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentCreate{DeploymentCreate: &commandpb.DeploymentCreate{
-		Deployment: deployment, Token: entrypointToken(ctx, deployment, req.GetEntrypointSecretHash()),
-	}})
+	create := &commandpb.DeploymentCreate{
+		Deployment: deployment,
+		Token:      entrypointToken(ctx, deployment, req.GetEntrypointSecretHash()),
+	}
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentCreate{DeploymentCreate: create})
 	if err != nil {
 		return nil, err
 	}
 	if rows.GetDeployment() == nil {
 		return nil, gone("deployment", deployment.GetId())
 	}
-	// What the instances pin is not in the state: it follows from the time.
+	// The state does not store which authority the instances pin. It follows from the time of the deployment.
 	ca := state.PinnedAt(s.cfg.State.ReadLocal(ctx).Authority(), rows.GetDeployment().GetCreatedAt().AsTime())
 	return &deploymentpb.CreateDeploymentResponse{
 		Deployment:  rows.GetDeployment(),
@@ -61,10 +65,13 @@ func newDeployment(ctx context.Context, req *deploymentpb.CreateDeploymentReques
 		return nil, err
 	}
 	if req.GetInstances() > deploymentpb.MaxInstances {
-		return nil, errs.New(errs.Exhausted, "%d instances of %s are too many for one deployment: ask for at most %d", req.GetInstances(), refText(ref), deploymentpb.MaxInstances)
+		return nil, errs.New(errs.Exhausted,
+			"%d instances of %s are too many for one deployment: ask for at most %d",
+			req.GetInstances(), refText(ref), deploymentpb.MaxInstances)
 	}
 	if req.GetEntrypoint() && len(req.GetEntrypointSecretHash()) != token.HashSize {
-		return nil, errs.New(errs.Invalid, "the request has no hash of the entrypoint token's secret: use a client of the server's release")
+		return nil, errs.New(errs.Invalid,
+			"the request has no hash of the entrypoint token's secret: use a client of the server's release")
 	}
 	deployment := &deploymentpb.Deployment{
 		Id:         call.ID(ctx, 0),
@@ -104,17 +111,22 @@ func entrypointToken(ctx context.Context, deployment *deploymentpb.Deployment, s
 }
 
 // FinishDeployment records whether the platform started the deployment.
-func (s *Service) FinishDeployment(ctx context.Context, req *deploymentpb.FinishDeploymentRequest) (*deploymentpb.FinishDeploymentResponse, error) {
+func (s *Service) FinishDeployment(
+	ctx context.Context, req *deploymentpb.FinishDeploymentRequest,
+) (*deploymentpb.FinishDeploymentResponse, error) {
 	if err := checkFinish(ctx, "deployment", req.GetId(), req.GetFence()); err != nil {
 		return nil, err
 	}
 	if err := names.Text("the deployment's URL", req.GetUrl()); err != nil {
 		return nil, err
 	}
-	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentFinish{DeploymentFinish: &commandpb.DeploymentFinish{
-		Id: req.GetId(), Fence: req.GetFence(), Error: shorten.Bytes(req.GetError(), maxError),
-		Url: req.GetUrl(),
-	}})
+	finish := &commandpb.DeploymentFinish{
+		Id:    req.GetId(),
+		Fence: req.GetFence(),
+		Error: shorten.Bytes(req.GetError(), maxError),
+		Url:   req.GetUrl(),
+	}
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentFinish{DeploymentFinish: finish})
 	if err != nil {
 		return nil, err
 	}
@@ -125,13 +137,14 @@ func (s *Service) FinishDeployment(ctx context.Context, req *deploymentpb.Finish
 }
 
 // DestroyDeployment records that the platform has destroyed a deployment.
-func (s *Service) DestroyDeployment(ctx context.Context, req *deploymentpb.DestroyDeploymentRequest) (*deploymentpb.DestroyDeploymentResponse, error) {
+func (s *Service) DestroyDeployment(
+	ctx context.Context, req *deploymentpb.DestroyDeploymentRequest,
+) (*deploymentpb.DestroyDeploymentResponse, error) {
 	if err := checkFinish(ctx, "deployment", req.GetId(), req.GetFence()); err != nil {
 		return nil, err
 	}
-	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentDestroy{DeploymentDestroy: &commandpb.DeploymentDestroy{
-		Id: req.GetId(), Fence: req.GetFence(),
-	}})
+	destroy := &commandpb.DeploymentDestroy{Id: req.GetId(), Fence: req.GetFence()}
+	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentDestroy{DeploymentDestroy: destroy})
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +155,9 @@ func (s *Service) DestroyDeployment(ctx context.Context, req *deploymentpb.Destr
 }
 
 // GetDeployment returns a deployment with its artifact.
-func (s *Service) GetDeployment(ctx context.Context, req *deploymentpb.GetDeploymentRequest) (*deploymentpb.GetDeploymentResponse, error) {
+func (s *Service) GetDeployment(
+	ctx context.Context, req *deploymentpb.GetDeploymentRequest,
+) (*deploymentpb.GetDeploymentResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -164,7 +179,9 @@ func noDeployment(id string) error {
 }
 
 // ListDeployments returns deployments, newest first.
-func (s *Service) ListDeployments(ctx context.Context, req *deploymentpb.ListDeploymentsRequest) (*deploymentpb.ListDeploymentsResponse, error) {
+func (s *Service) ListDeployments(
+	ctx context.Context, req *deploymentpb.ListDeploymentsRequest,
+) (*deploymentpb.ListDeploymentsResponse, error) {
 	ref, err := names.Filter(req.GetApp())
 	if err != nil {
 		return nil, err
@@ -173,9 +190,10 @@ func (s *Service) ListDeployments(ctx context.Context, req *deploymentpb.ListDep
 	if err != nil {
 		return nil, err
 	}
+	rows := tx.AppDeployments(ref, req.GetDestroyed(), call.PageLimit(req))
+	show := func(d *deploymentpb.Deployment) *deploymentpb.Deployment { return s.withURL(tx, d) }
 	answer := &deploymentpb.ListDeploymentsResponse{}
-	answer.Deployments, answer.NextPageToken, err = call.Page(req, tx.AppDeployments(ref, req.GetDestroyed(), call.PageLimit(req)),
-		func(d *deploymentpb.Deployment) *deploymentpb.Deployment { return s.withURL(tx, d) })
+	answer.Deployments, answer.NextPageToken, err = call.Page(req, rows, show)
 	for _, d := range answer.GetDeployments() {
 		if tx.ServingDeployment(d.GetApp()).GetId() == d.GetId() {
 			answer.Serving = append(answer.Serving, d.GetId())
@@ -185,7 +203,9 @@ func (s *Service) ListDeployments(ctx context.Context, req *deploymentpb.ListDep
 }
 
 // ListInstances returns instances, by app and newest deployment first.
-func (s *Service) ListInstances(ctx context.Context, req *deploymentpb.ListInstancesRequest) (*deploymentpb.ListInstancesResponse, error) {
+func (s *Service) ListInstances(
+	ctx context.Context, req *deploymentpb.ListInstancesRequest,
+) (*deploymentpb.ListInstancesResponse, error) {
 	ref, err := names.Filter(req.GetApp())
 	if err != nil {
 		return nil, err
@@ -197,9 +217,9 @@ func (s *Service) ListInstances(ctx context.Context, req *deploymentpb.ListInsta
 	if id := req.GetDeploymentId(); id != "" && tx.Deployment(id) == nil {
 		return nil, noDeployment(id)
 	}
+	rows := tx.Instances(ref, req.GetDeploymentId(), req.GetEnded())
+	show := func(i *deploymentpb.Instance) *deploymentpb.Instance { return located(tx, i) }
 	answer := &deploymentpb.ListInstancesResponse{}
-	answer.Instances, answer.NextPageToken, err = call.Page(req, tx.Instances(ref, req.GetDeploymentId(), req.GetEnded()), func(i *deploymentpb.Instance) *deploymentpb.Instance {
-		return located(tx, i)
-	})
+	answer.Instances, answer.NextPageToken, err = call.Page(req, rows, show)
 	return answer, err
 }

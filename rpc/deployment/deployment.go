@@ -23,7 +23,7 @@ type Config struct {
 	Servers func() []string
 	// URL returns the URL of a host as this node serves it.
 	URL func(host string) string
-	// Now returns the cluster's time; default: that of this machine.
+	// Now returns the cluster's time. Default: time.Now.
 	Now func() time.Time
 }
 
@@ -41,11 +41,11 @@ func New(cfg Config) *Service {
 	return &Service{cfg: cfg}
 }
 
-// Register adds the service to a server, and those for instances and watches.
+// Register adds the service to a server, together with the services for instances and for watches.
 func (s *Service) Register(r grpc.ServiceRegistrar) {
 	deploymentpb.RegisterDeploymentServiceServer(r, s)
-	deploymentpb.RegisterInstanceServiceServer(r, &instances{cfg: s.cfg})
-	deploymentpb.RegisterWatchServiceServer(r, &watches{cfg: s.cfg})
+	deploymentpb.RegisterInstanceServiceServer(r, &instanceService{cfg: s.cfg})
+	deploymentpb.RegisterWatchServiceServer(r, &watchService{cfg: s.cfg})
 }
 
 // withURL returns a deployment with its own URL, if the cluster serves it.
@@ -63,5 +63,6 @@ func (s *Service) withURL(tx *state.Tx, d *deploymentpb.Deployment) *deploymentp
 // gone is the error for a record that was written and has been removed since.
 // Only a late retry can get it.
 func gone(what, id string) error {
-	return errs.New(errs.NotFound, "%s %s was recorded but no longer exists: its project may have been destroyed", what, id)
+	return errs.New(errs.NotFound,
+		"%s %s was recorded but no longer exists: its project may have been destroyed", what, id)
 }

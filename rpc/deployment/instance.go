@@ -7,14 +7,16 @@ import (
 	"waypoint/api/deploymentpb"
 )
 
-// instances changes how the instances of deployments run.
-type instances struct {
+// instanceService answers for waypoint.deployment.InstanceService, which changes how instances run.
+type instanceService struct {
 	deploymentpb.UnimplementedInstanceServiceServer
 	cfg Config
 }
 
 // Restart requests a restart of the app in all instances of a deployment.
-func (s *instances) Restart(ctx context.Context, req *deploymentpb.RestartRequest) (*deploymentpb.RestartResponse, error) {
+func (s *instanceService) Restart(
+	ctx context.Context, req *deploymentpb.RestartRequest,
+) (*deploymentpb.RestartResponse, error) {
 	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentRestart{
 		DeploymentRestart: &commandpb.DeploymentRestart{Id: req.GetDeploymentId()},
 	})
@@ -28,12 +30,18 @@ func (s *instances) Restart(ctx context.Context, req *deploymentpb.RestartReques
 }
 
 // Scale records how many instances a deployment has now.
-func (s *instances) Scale(ctx context.Context, req *deploymentpb.ScaleRequest) (*deploymentpb.ScaleResponse, error) {
+func (s *instanceService) Scale(
+	ctx context.Context, req *deploymentpb.ScaleRequest,
+) (*deploymentpb.ScaleResponse, error) {
 	if err := checkFence(ctx, req.GetFence()); err != nil {
 		return nil, err
 	}
 	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentScale{
-		DeploymentScale: &commandpb.DeploymentScale{Id: req.GetDeploymentId(), Fence: req.GetFence(), Instances: req.GetInstances()},
+		DeploymentScale: &commandpb.DeploymentScale{
+			Id:        req.GetDeploymentId(),
+			Fence:     req.GetFence(),
+			Instances: req.GetInstances(),
+		},
 	})
 	if err != nil {
 		return nil, err

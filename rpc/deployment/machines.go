@@ -12,13 +12,15 @@ import (
 
 // located returns an instance with its machine and its volumes.
 func located(tx *state.Tx, row *deploymentpb.Instance) *deploymentpb.Instance {
-	d, shown := tx.Deployment(row.GetDeploymentId()), proto.CloneOf(row)
-	shown.Machine, shown.Volumes = machineOf(d, row), volumesOf(tx, d)
+	d := tx.Deployment(row.GetDeploymentId())
+	shown := proto.CloneOf(row)
+	shown.Machine = machineOf(d, row)
+	shown.Volumes = volumesOf(tx, d)
 	return shown
 }
 
-// machineOf returns the name of an instance's machine, "" if it is unknown. An instance that does not say
-// it is on the host that its deployment is bound to, if any.
+// machineOf returns the name of an instance's machine, or "" if it is unknown. An instance that reports no
+// machine is on the host that its deployment is bound to, if any.
 func machineOf(d *deploymentpb.Deployment, i *deploymentpb.Instance) string {
 	return cmp.Or(i.GetMachine(), d.GetHost())
 }
@@ -38,12 +40,13 @@ func machinesOf(d *deploymentpb.Deployment, instances []*deploymentpb.Instance) 
 	return slices.DeleteFunc(slices.Compact(all), func(name string) bool { return name == "" })
 }
 
-// volumesOf returns the volumes of a deployment. The project knows where they are now: a restore moves them.
-// It does not know new ones before the deployment has succeeded.
+// volumesOf returns the volumes of a deployment. It prefers the project's records, because a restore can move a
+// volume. The project has no record of a new volume until the deployment has succeeded.
 func volumesOf(tx *state.Tx, d *deploymentpb.Deployment) []*deploymentpb.Volume {
 	var all []*deploymentpb.Volume
 	for _, v := range d.GetStorage().GetVolumes() {
-		all = append(all, cmp.Or(tx.Project(d.GetApp().GetProject()).Volume(d.GetApp().GetWorkspace(), v.GetName()), v))
+		current := tx.Project(d.GetApp().GetProject()).Volume(d.GetApp().GetWorkspace(), v.GetName())
+		all = append(all, cmp.Or(current, v))
 	}
 	return all
 }

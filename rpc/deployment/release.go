@@ -12,7 +12,9 @@ import (
 )
 
 // CreateRelease records that a release of a deployment has begun.
-func (s *Service) CreateRelease(ctx context.Context, req *deploymentpb.CreateReleaseRequest) (*deploymentpb.CreateReleaseResponse, error) {
+func (s *Service) CreateRelease(
+	ctx context.Context, req *deploymentpb.CreateReleaseRequest,
+) (*deploymentpb.CreateReleaseResponse, error) {
 	ref, err := checkCreate(ctx, req.GetApp(), req.GetFence(), req.GetPlugin())
 	if err != nil {
 		return nil, err
@@ -22,7 +24,13 @@ func (s *Service) CreateRelease(ctx context.Context, req *deploymentpb.CreateRel
 	}
 	id := call.ID(ctx, 0)
 	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_ReleaseCreate{ReleaseCreate: &commandpb.ReleaseCreate{
-		Release: &deploymentpb.Release{Id: id, App: ref, Fence: req.GetFence(), DeploymentId: req.GetDeploymentId(), Plugin: req.GetPlugin()},
+		Release: &deploymentpb.Release{
+			Id:           id,
+			App:          ref,
+			Fence:        req.GetFence(),
+			DeploymentId: req.GetDeploymentId(),
+			Plugin:       req.GetPlugin(),
+		},
 	}})
 	if err != nil {
 		return nil, err
@@ -35,7 +43,9 @@ func (s *Service) CreateRelease(ctx context.Context, req *deploymentpb.CreateRel
 
 // FinishRelease records how a release ended. Success points the app's workspace
 // at its deployment.
-func (s *Service) FinishRelease(ctx context.Context, req *deploymentpb.FinishReleaseRequest) (*deploymentpb.FinishReleaseResponse, error) {
+func (s *Service) FinishRelease(
+	ctx context.Context, req *deploymentpb.FinishReleaseRequest,
+) (*deploymentpb.FinishReleaseResponse, error) {
 	if err := checkFinish(ctx, "release", req.GetId(), req.GetFence()); err != nil {
 		return nil, err
 	}
@@ -43,8 +53,11 @@ func (s *Service) FinishRelease(ctx context.Context, req *deploymentpb.FinishRel
 		return nil, err
 	}
 	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_ReleaseFinish{ReleaseFinish: &commandpb.ReleaseFinish{
-		Id: req.GetId(), Fence: req.GetFence(), Error: shorten.Bytes(req.GetError(), maxError),
-		Url: req.GetUrl(), Data: req.GetData(),
+		Id:    req.GetId(),
+		Fence: req.GetFence(),
+		Error: shorten.Bytes(req.GetError(), maxError),
+		Url:   req.GetUrl(),
+		Data:  req.GetData(),
 	}})
 	if err != nil {
 		return nil, err
@@ -56,7 +69,9 @@ func (s *Service) FinishRelease(ctx context.Context, req *deploymentpb.FinishRel
 }
 
 // ListReleases returns releases, newest first.
-func (s *Service) ListReleases(ctx context.Context, req *deploymentpb.ListReleasesRequest) (*deploymentpb.ListReleasesResponse, error) {
+func (s *Service) ListReleases(
+	ctx context.Context, req *deploymentpb.ListReleasesRequest,
+) (*deploymentpb.ListReleasesResponse, error) {
 	ref, err := names.Filter(req.GetApp())
 	if err != nil {
 		return nil, err

@@ -18,9 +18,12 @@ import (
 func checkSchedules(req *deploymentpb.CreateDeploymentRequest) error {
 	specs := req.GetSchedules()
 	if len(specs) > 0 && !req.GetEntrypoint() {
-		return errs.New(errs.Invalid, "app %s runs without the entrypoint, which starts scheduled commands: remove its schedule blocks, or use the entrypoint", req.GetApp().GetApp())
+		return errs.New(errs.Invalid,
+			"app %s runs without the entrypoint, which starts scheduled commands: "+
+				"remove its schedule blocks, or use the entrypoint",
+			req.GetApp().GetApp())
 	}
-	outside := func(d *durationpb.Duration) bool {
+	outOfRange := func(d *durationpb.Duration) bool {
 		return d.AsDuration() < time.Second || d.AsDuration() > deploymentpb.MaxScheduleTime
 	}
 	for i, spec := range specs {
@@ -28,17 +31,22 @@ func checkSchedules(req *deploymentpb.CreateDeploymentRequest) error {
 		if err := names.Check("schedule", name); err != nil {
 			return err
 		}
-		switch _, err := cron.Parse(spec.GetCron(), spec.GetTimeZone()); {
-		case err != nil:
+		if _, err := cron.Parse(spec.GetCron(), spec.GetTimeZone()); err != nil {
 			return errs.New(errs.Invalid, "schedule %s: %w", name, err)
-		case slices.ContainsFunc(specs[:i], func(other *deploymentpb.ScheduleSpec) bool { return other.GetName() == name }):
+		}
+		sameName := func(other *deploymentpb.ScheduleSpec) bool { return other.GetName() == name }
+		overlap := spec.GetOverlap()
+		switch {
+		case slices.ContainsFunc(specs[:i], sameName):
 			return errs.New(errs.Invalid, "two schedules are named %s", name)
 		case len(spec.GetCommand()) == 0 || spec.CommandSize() > deploymentpb.MaxScheduleCommand:
-			return errs.New(errs.Invalid, "schedule %s needs a command of at most %d bytes", name, deploymentpb.MaxScheduleCommand)
-		case spec.GetOverlap() < deploymentpb.Overlap_OVERLAP_SKIP || spec.GetOverlap() > deploymentpb.Overlap_OVERLAP_ALLOW:
+			return errs.New(errs.Invalid,
+				"schedule %s needs a command of at most %d bytes", name, deploymentpb.MaxScheduleCommand)
+		case overlap < deploymentpb.Overlap_OVERLAP_SKIP || overlap > deploymentpb.Overlap_OVERLAP_ALLOW:
 			return errs.New(errs.Invalid, "schedule %s needs an overlap policy: skip, queue or allow", name)
-		case outside(spec.GetTimeout()) || outside(spec.GetStartWithin()):
-			return errs.New(errs.Invalid, "timeout and start_within of schedule %s must be from a second to a week", name)
+		case outOfRange(spec.GetTimeout()) || outOfRange(spec.GetStartWithin()):
+			return errs.New(errs.Invalid,
+				"timeout and start_within of schedule %s must be from a second to a week", name)
 		}
 	}
 	return nil

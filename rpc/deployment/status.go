@@ -39,7 +39,8 @@ func (s *Service) Status(ctx context.Context, req *deploymentpb.StatusRequest) (
 	answer.Apps, answer.NextPageToken, err = call.Page(req, refs, func(ref *apppb.Ref) *deploymentpb.AppStatus {
 		status := appStatus(tx, ref)
 		status.Warnings = append(volumeWarnings(tx, status, s.cfg.Now()), scheduleWarnings(tx, ref, s.cfg.Now())...)
-		status.Urls, status.Site = tx.URLs(ref, s.cfg.URL), tx.Site(ref).Status()
+		status.Urls = tx.URLs(ref, s.cfg.URL)
+		status.Site = tx.Site(ref).Status()
 		if status.GetSite().GetMaintenanceSince() != nil {
 			status.Summary += "; in maintenance"
 		}
@@ -71,7 +72,8 @@ func volumeWarnings(tx *state.Tx, status *deploymentpb.AppStatus, now time.Time)
 // appsIn lists the apps and workspaces that match, sorted.
 func appsIn(tx *state.Tx, filter *apppb.Ref) ([]*apppb.Ref, error) {
 	if filter.GetProject() != "" && tx.Project(filter.GetProject()) == nil {
-		return nil, errs.New(errs.NotFound, "project %s does not exist: see \"waypoint project list\"", filter.GetProject())
+		return nil, errs.New(errs.NotFound,
+			"project %s does not exist: see \"waypoint project list\"", filter.GetProject())
 	}
 	var refs []*apppb.Ref
 	known := false
@@ -134,7 +136,7 @@ func appStatus(tx *state.Tx, ref *apppb.Ref) *deploymentpb.AppStatus {
 		live[deployment.GetId()] = true
 	}
 	status.Deployment = tx.DefaultDeployment(ref)
-	var instances []*deploymentpb.Instance // of that deployment
+	var instances []*deploymentpb.Instance // the instances of status.Deployment
 	for _, i := range tx.Instances(ref, "", false) {
 		attached := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
 		switch {
@@ -150,7 +152,8 @@ func appStatus(tx *state.Tx, ref *apppb.Ref) *deploymentpb.AppStatus {
 	if status.Release != nil {
 		status.Released = tx.Deployment(status.Release.GetDeploymentId())
 	}
-	status.Machines, status.Volumes = machinesOf(status.GetDeployment(), instances), volumesOf(tx, status.GetDeployment())
+	status.Machines = machinesOf(status.GetDeployment(), instances)
+	status.Volumes = volumesOf(tx, status.GetDeployment())
 	summarize(status, instances)
 	if status.GetDeployment() == nil {
 		status.Summary = notDeployed(status.GetBuild(), tx.Deployments(ref, true, 1))
@@ -167,12 +170,21 @@ func appStatus(tx *state.Tx, ref *apppb.Ref) *deploymentpb.AppStatus {
 	return status
 }
 
-// unrestoredText says what to do if an app waits for a runner that undoes what a lost one has left half done.
+// unrestoredText says what to do if a runner was lost in the middle of a deployment, and the job that cleans up
+// after it still waits for a runner.
 func unrestoredText(tx *state.Tx, ref *apppb.Ref) string {
-	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_RESTORE, Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace()}
+	spec := &jobpb.Spec{
+		Operation: jobpb.Operation_OPERATION_RESTORE,
+		Project:   ref.GetProject(),
+		App:       ref.GetApp(),
+		Workspace: ref.GetWorkspace(),
+	}
 	for job := range tx.Operations(spec, jobpb.State_STATE_QUEUED) {
 		if lost := job.GetSpec().GetLost(); lost != nil && job.GetSpec().GetApp() == ref.GetApp() {
-			return fmt.Sprintf("; the runner on host %s was lost during a deployment: run \"waypoint up\" or \"waypoint runner agent\" there", lost.GetHost())
+			return fmt.Sprintf(
+				"; the runner on host %s was lost during a deployment: "+
+					"run \"waypoint up\" or \"waypoint runner agent\" there",
+				lost.GetHost())
 		}
 	}
 	return ""
@@ -227,12 +239,13 @@ func summarize(status *deploymentpb.AppStatus, instances []*deploymentpb.Instanc
 		status.Summary = fmt.Sprintf("%s failed: %s", version, firstLine(deployment.GetError()))
 	default:
 		status.Summary = counted
-		status.Healthy = !deployment.GetEntrypoint() || countPhases(instances)[deploymentpb.Phase_PHASE_READY] >= int(deployment.GetInstances())
+		ready := countPhases(instances)[deploymentpb.Phase_PHASE_READY]
+		status.Healthy = !deployment.GetEntrypoint() || ready >= int(deployment.GetInstances())
 	}
 }
 
-// notDeployed summarizes an app by its newest build and its newest deployment, if it
-// had any: all have been destroyed.
+// notDeployed summarizes an app that has no live deployment, from its newest build and its newest
+// destroyed deployment, if it has any.
 func notDeployed(build *deploymentpb.Build, destroyed []*deploymentpb.Deployment) string {
 	switch {
 	case len(destroyed) > 0 && !destroyed[0].GetCreatedAt().AsTime().Before(build.GetCreatedAt().AsTime()):
@@ -260,9 +273,16 @@ func instanceText(deployment *deploymentpb.Deployment, instances []*deploymentpb
 		}
 		return fmt.Sprintf("%s, no entrypoint: the platform %s", amount.Count(wanted, "instance"), verb)
 	}
-	counts, phases := count(instances), countPhases(instances)
-	words := fmt.Sprintf("%d of %s ready", phases[deploymentpb.Phase_PHASE_READY], amount.Count(wanted, "instance"))
-	for _, phase := range []deploymentpb.Phase{deploymentpb.Phase_PHASE_STARTING, deploymentpb.Phase_PHASE_UNREADY, deploymentpb.Phase_PHASE_RESTARTING} {
+	counts := countStates(instances)
+	phases := countPhases(instances)
+	ready := phases[deploymentpb.Phase_PHASE_READY]
+	words := fmt.Sprintf("%d of %s ready", ready, amount.Count(wanted, "instance"))
+	otherPhases := []deploymentpb.Phase{
+		deploymentpb.Phase_PHASE_STARTING,
+		deploymentpb.Phase_PHASE_UNREADY,
+		deploymentpb.Phase_PHASE_RESTARTING,
+	}
+	for _, phase := range otherPhases {
 		if n := phases[phase]; n > 0 {
 			words += fmt.Sprintf(", %d %s", n, phase.Text())
 		}
@@ -294,8 +314,8 @@ func countPhases(instances []*deploymentpb.Instance) map[deploymentpb.Phase]int 
 	return counts
 }
 
-// count counts the instances by state.
-func count(instances []*deploymentpb.Instance) map[deploymentpb.InstanceState]int {
+// countStates counts the instances by state.
+func countStates(instances []*deploymentpb.Instance) map[deploymentpb.InstanceState]int {
 	counts := map[deploymentpb.InstanceState]int{}
 	for _, instance := range instances {
 		counts[instance.GetState()]++
@@ -303,12 +323,13 @@ func count(instances []*deploymentpb.Instance) map[deploymentpb.InstanceState]in
 	return counts
 }
 
-// wantingRestart counts the instances that have not restarted yet, for newer configuration or because somebody has
-// asked for it.
+// wantingRestart counts the instances that wait to restart, for a newer configuration or because somebody has
+// asked for a restart.
 func wantingRestart(instances []*deploymentpb.Instance) int {
 	n := 0
 	for _, instance := range instances {
-		if len(instance.GetRestartWanted()) > 0 && instance.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
+		attached := instance.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
+		if attached && len(instance.GetRestartWanted()) > 0 {
 			n++
 		}
 	}

@@ -16,26 +16,31 @@ import (
 // The shortest times between two responses of Watch.
 const (
 	appsPause      = 500 * time.Millisecond
-	instancesPause = 50 * time.Millisecond // a release waits for them
+	instancesPause = 50 * time.Millisecond // short, because a release waits for its instances
 )
 
-type watches struct {
+// watchService answers for waypoint.deployment.WatchService.
+type watchService struct {
 	deploymentpb.UnimplementedWatchServiceServer
 	cfg Config
 }
 
 // Watch says when something about the selected apps or instances may have changed.
-func (s *watches) Watch(req *deploymentpb.WatchRequest, stream grpc.ServerStreamingServer[deploymentpb.WatchResponse]) error {
+func (s *watchService) Watch(
+	req *deploymentpb.WatchRequest, stream grpc.ServerStreamingServer[deploymentpb.WatchResponse],
+) error {
 	filter, err := names.Filter(req.GetApp())
 	if err != nil {
 		return err
 	}
-	ctx, idle := stream.Context(), false
+	ctx := stream.Context()
+	idle := false
 	for {
-		changes, tx := state.NewWatchSet(), s.cfg.State.ReadLocal(ctx)
+		changes := state.NewWatchSet()
+		tx := s.cfg.State.ReadLocal(ctx)
 		pause := appsPause
 		if id := req.GetDeploymentId(); id != "" {
-			if tx.Deployment(id) == nil { // or the caller may not know of it
+			if tx.Deployment(id) == nil { // The deployment is also nil if the caller may not see it.
 				return noDeployment(id)
 			}
 			tx.Watch(changes).InstancesOfDeployment(id)
@@ -43,8 +48,12 @@ func (s *watches) Watch(req *deploymentpb.WatchRequest, stream grpc.ServerStream
 		} else {
 			tx.Watch(changes).ObserveApps(filter)
 		}
-		at := tx.Meta()
-		if err := stream.Send(&deploymentpb.WatchResponse{Epoch: at.Epoch, Index: at.Index, Heartbeat: idle}); err != nil {
+		meta := tx.Meta()
+		if err := stream.Send(&deploymentpb.WatchResponse{
+			Epoch:     meta.Epoch,
+			Index:     meta.Index,
+			Heartbeat: idle,
+		}); err != nil {
 			return err
 		}
 		if task.Sleep(ctx, pause) != nil {

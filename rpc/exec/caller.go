@@ -19,8 +19,8 @@ import (
 // they are about the connection to the caller, and records when the session has
 // begun.
 //
-// A call that waits for a message of the caller ends only with the stream, so
-// one goroutine reads it, from the first call of Recv on, into a buffer of one.
+// A Recv that waits for a message of the caller ends only with the stream. So one goroutine
+// reads the stream from the first call of Recv on, and holds one message at a time.
 type callerStream struct {
 	stream execpb.Exec_StartServer
 	inputs chan received
@@ -29,7 +29,7 @@ type callerStream struct {
 	mu       sync.Mutex // one Send at a time
 	hasBegun bool
 
-	closed atomic.Bool // because the caller's token is no longer valid
+	closed atomic.Bool // the session was closed because the caller's token is no longer valid
 }
 
 // revokedWait bounds how long a session may take to end after its caller's token was revoked.
@@ -47,9 +47,9 @@ func newCallerStream(stream execpb.Exec_StartServer) *callerStream {
 	return &callerStream{stream: stream, inputs: make(chan received)}
 }
 
-// context returns the context of the session. It ends with the caller's stream. But if that ends because the caller's
-// token was revoked, there is time left to close the session: a command whose connection is merely lost goes on, to
-// be resumed.
+// context returns the context of the session, which ends with the caller's stream. If the stream ends because the
+// caller's token was revoked, the context lasts a little longer, so that the session can be closed. Otherwise the
+// instance would take the connection for lost, and keep the command running to be resumed.
 func (c *callerStream) context() (context.Context, context.CancelCauseFunc) {
 	caller := c.stream.Context()
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(caller))
@@ -61,7 +61,10 @@ func (c *callerStream) context() (context.Context, context.CancelCauseFunc) {
 		}
 		cancel(context.Cause(caller))
 	})
-	return ctx, func(cause error) { stop(); cancel(cause) }
+	return ctx, func(cause error) {
+		stop()
+		cancel(cause)
+	}
 }
 
 // revoked reports whether the server has ended the stream because the caller's token is no longer valid.
@@ -101,7 +104,8 @@ func (c *callerStream) Send(out *execpb.Output) error {
 
 // noteInstance adds the instance that was chosen to the audit record of the call.
 func noteInstance(ctx context.Context, row *deploymentpb.Instance) {
-	info, app := call.From(ctx), row.GetApp()
+	info := call.From(ctx)
+	app := row.GetApp()
 	info.Note("instance_id", row.GetId())
 	info.Note("project", app.GetProject())
 	info.Note("app", app.GetApp())
@@ -136,7 +140,8 @@ func (c *callerStream) recv(ctx context.Context) (*execpb.Input, error) {
 	return &execpb.Input{Kind: &execpb.Input_Close{Close: true}}, nil
 }
 
-// read ends with the stream, as soon as its handler has returned.
+// read passes the caller's messages to recv and answers pings. It ends with the stream, as soon as the
+// handler has returned.
 func (c *callerStream) read() {
 	for {
 		message, err := c.stream.Recv()

@@ -76,10 +76,12 @@ const (
 	// answerWait bounds how long a home node may take to answer. It waits for the
 	// entrypoint itself.
 	answerWait = protocol.ExecOpenTimeout + 3*time.Second
-	// resumeWait and resumePause are for a session that is resumed: its
-	// instance may be on its way, and the caller tries other nodes as well.
-	resumeWait   = 4 * time.Second
-	resumePause  = 100 * time.Millisecond
+	// resumeWait bounds how long this node tries to resume a session, whose instance may be moving. It is
+	// short because the caller tries other nodes as well.
+	resumeWait = 4 * time.Second
+	// resumePause is the longest pause between two of these tries.
+	resumePause = 100 * time.Millisecond
+	// resumeAnswer replaces answerWait for a session that is resumed.
 	resumeAnswer = 4 * time.Second
 	// idAge is how far from now the time in a new session's id may be.
 	idAge = 5 * time.Minute
@@ -110,20 +112,22 @@ func (s *Service) Start(stream execpb.Exec_StartServer) error {
 	}
 	// The user comes from the call's credentials, never from the message.
 	caller := call.From(stream.Context())
-	open.TokenId, open.Subject = caller.TokenID, caller.Subject
+	open.TokenId = caller.TokenID
+	open.Subject = caller.Subject
 	if caller.Caller == policypb.Caller_CALLER_JOB {
 		if err := s.checkJob(stream.Context(), open); err != nil {
 			return err
 		}
 	}
-	side := newCallerStream(stream)
-	ctx, cancel := side.context()
+	client := newCallerStream(stream)
+	ctx, cancel := client.context()
 	defer cancel(nil)
-	defer context.AfterFunc(s.cfg.Local.Leaving(), func() { cancel(errLeaving) })()
+	stop := context.AfterFunc(s.cfg.Local.Leaving(), func() { cancel(errLeaving) })
+	defer stop()
 	if open.GetResume() != nil {
-		return s.resume(ctx, open, side)
+		return s.resume(ctx, open, client)
 	}
-	return s.start(ctx, open, side)
+	return s.start(ctx, open, client)
 }
 
 // identify sets the session's id, or checks the one that the caller chose. The
@@ -134,12 +138,14 @@ func identify(open *execpb.Open, now time.Time) error {
 		open.SessionId = ids.At(now)
 	}
 	at, err := ids.Time(open.GetSessionId())
-	switch off := now.Sub(at); {
+	offset := now.Sub(at)
+	switch {
 	case err != nil:
 		return errs.New(errs.Invalid, "exec: session id %q is not a ULID", open.GetSessionId())
-	case open.GetResume() == nil && off.Abs() > idAge:
-		return errs.New(errs.Invalid, "exec: session id %s is of a time %s away from the cluster's: set the clock, or leave the id out",
-			open.GetSessionId(), off.Abs().Round(time.Second))
+	case open.GetResume() == nil && offset.Abs() > idAge:
+		return errs.New(errs.Invalid,
+			"exec: session id %s is of a time %s away from the cluster's: set the clock, or leave the id out",
+			open.GetSessionId(), offset.Abs().Round(time.Second))
 	}
 	return nil
 }
@@ -147,7 +153,7 @@ func identify(open *execpb.Open, now time.Time) error {
 // resume continues a session in an instance that may be moving to another home.
 // It retries for a while at the instance's recorded home, since without a
 // quorum only the new home itself knows that the instance has moved.
-func (s *Service) resume(ctx context.Context, open *execpb.Open, side *callerStream) error {
+func (s *Service) resume(ctx context.Context, open *execpb.Open, client *callerStream) error {
 	bounded, cancel := context.WithTimeout(ctx, resumeWait)
 	defer cancel()
 	for {
@@ -156,16 +162,19 @@ func (s *Service) resume(ctx context.Context, open *execpb.Open, side *callerStr
 		if !call.From(ctx).Scope.Sees(state.ObjectOf(row)) {
 			row = nil
 		}
-		if known := s.cfg.State.ReadLocal(ctx).Watch(changes).Instance(open.GetInstanceId()); known.GetGeneration() >= row.GetGeneration() {
+		known := s.cfg.State.ReadLocal(ctx).Watch(changes).Instance(open.GetInstanceId())
+		if known.GetGeneration() >= row.GetGeneration() {
 			row = known
 		}
 		if row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED {
-			return errs.New(errs.Conflict, "exec: session %s cannot be resumed: instance %s has ended with exit code %d", open.GetSessionId(), row.GetId(), row.GetExitCode())
+			return errs.New(errs.Conflict,
+				"exec: session %s cannot be resumed: instance %s has ended with exit code %d",
+				open.GetSessionId(), row.GetId(), row.GetExitCode())
 		}
 		failed := errs.New(errs.Unavailable, "exec: this node does not know instance %s", open.GetInstanceId())
 		if row != nil {
-			err := s.runAtHome(ctx, row, open, side, resumeAnswer)
-			if err == nil || ctx.Err() != nil || side.begun() || !errs.Is(err, errs.Unavailable) {
+			err := s.runAtHome(ctx, row, open, client, resumeAnswer)
+			if !canRetry(ctx, client, err) {
 				return ended(ctx, err)
 			}
 			failed = errs.New(errs.Unavailable, "%w", err)
@@ -177,8 +186,13 @@ func (s *Service) resume(ctx context.Context, open *execpb.Open, side *callerStr
 	}
 }
 
-// ended is the error of a session, which is this node's leaving if that was the
-// reason.
+// canRetry reports whether a session that has ended with err may be tried again, at the same or another home node.
+func canRetry(ctx context.Context, client *callerStream, err error) bool {
+	return err != nil && ctx.Err() == nil && !client.begun() && errs.Is(err, errs.Unavailable)
+}
+
+// ended returns the error with which a session ends: errLeaving if the session failed because this
+// node is about to stop, or else err.
 func ended(ctx context.Context, err error) error {
 	if err != nil && !errs.Is(err, errs.OutcomeUnknown) && errors.Is(context.Cause(ctx), errLeaving) {
 		return errLeaving
@@ -189,13 +203,14 @@ func ended(ctx context.Context, err error) error {
 // start finds the instance and forwards the session to its home. As long as the
 // session has certainly not reached the instance, start can wait briefly for
 // the instance to attach elsewhere, or choose another one.
-func (s *Service) start(ctx context.Context, open *execpb.Open, side *callerStream) error {
+func (s *Service) start(ctx context.Context, open *execpb.Open, client *callerStream) error {
 	tx, err := s.view(ctx)
 	if err != nil {
 		return err
 	}
 	if tx.ExecSession(open.GetSessionId()) != nil {
-		return errs.New(errs.Conflict, "exec: there is a record of a session %s already: use another id", open.GetSessionId())
+		return errs.New(errs.Conflict,
+			"exec: there is a record of a session %s already: use another id", open.GetSessionId())
 	}
 	bounded, cancel := context.WithTimeout(ctx, moveWait)
 	defer cancel()
@@ -205,12 +220,13 @@ func (s *Service) start(ctx context.Context, open *execpb.Open, side *callerStre
 		return err
 	}
 	for {
-		failed := s.runAtHome(ctx, row, open, side, answerWait)
-		if failed == nil || ctx.Err() != nil || side.begun() || !errs.Is(failed, errs.Unavailable) {
+		failed := s.runAtHome(ctx, row, open, client, answerWait)
+		if !canRetry(ctx, client, failed) {
 			return ended(ctx, failed)
 		}
 		tried[row] = true
-		if row = s.nextInstance(bounded, open, tried); row == nil {
+		row = s.nextInstance(bounded, open, tried)
+		if row == nil {
 			return failed
 		}
 	}
@@ -228,9 +244,11 @@ func (s *Service) view(ctx context.Context) (*state.Tx, error) {
 	return tx, err
 }
 
-// nextInstance returns a row that has not been tried: of another instance, or of the
-// one that was named once it has moved. It returns nil if that takes too long.
-func (s *Service) nextInstance(ctx context.Context, open *execpb.Open, tried map[*deploymentpb.Instance]bool) *deploymentpb.Instance {
+// nextInstance waits for a row that has not been tried: that of another instance, or the new row of the
+// named instance once it has moved. It returns nil when ctx ends.
+func (s *Service) nextInstance(
+	ctx context.Context, open *execpb.Open, tried map[*deploymentpb.Instance]bool,
+) *deploymentpb.Instance {
 	for {
 		changes := state.NewWatchSet()
 		tx := s.cfg.State.ReadLocal(ctx).Watch(changes)
@@ -243,8 +261,8 @@ func (s *Service) nextInstance(ctx context.Context, open *execpb.Open, tried map
 	}
 }
 
-// choose returns the instance that was named, or of those of the deployment, by default
-// the serving one, that have not been tried the one attached last.
+// choose returns the instance that open names. If it names none, choose takes the named deployment, or by default the
+// serving deployment, and returns the untried instance that has attached last.
 func choose(tx *state.Tx, open *execpb.Open, tried map[*deploymentpb.Instance]bool) (*deploymentpb.Instance, error) {
 	if id := open.GetInstanceId(); id != "" {
 		row := tx.Instance(id)
@@ -266,21 +284,27 @@ func choose(tx *state.Tx, open *execpb.Open, tried map[*deploymentpb.Instance]bo
 	}
 	switch {
 	case deployment == nil:
-		return nil, errs.New(errs.NotFound, "exec: %s/%s has no such deployment: see \"waypoint deployment list\"", app.GetProject(), app.GetApp())
+		return nil, errs.New(errs.NotFound,
+			"exec: %s/%s has no such deployment: see \"waypoint deployment list\"", app.GetProject(), app.GetApp())
 	case !proto.Equal(deployment.GetApp(), app):
 		return nil, errs.New(errs.Invalid, "exec: deployment %s is not of app %s", deployment.GetId(), app.GetApp())
 	case !deployment.GetEntrypoint():
-		return nil, errs.New(errs.Conflict, "exec: %s v%d runs without the entrypoint, which exec needs", app.GetApp(), deployment.GetSequence())
+		return nil, errs.New(errs.Conflict,
+			"exec: %s v%d runs without the entrypoint, which exec needs", app.GetApp(), deployment.GetSequence())
 	}
 	var chosen *deploymentpb.Instance
 	for _, row := range tx.Instances(app, deployment.GetId(), false) {
 		attached := row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
-		if attached && !tried[row] && (chosen == nil || row.GetAttachedAt().AsTime().After(chosen.GetAttachedAt().AsTime())) {
+		if !attached || tried[row] {
+			continue
+		}
+		if chosen == nil || row.GetAttachedAt().AsTime().After(chosen.GetAttachedAt().AsTime()) {
 			chosen = row
 		}
 	}
 	if chosen == nil {
-		return nil, errs.New(errs.Unavailable, "exec: no instance of %s v%d is attached now", app.GetApp(), deployment.GetSequence())
+		return nil, errs.New(errs.Unavailable,
+			"exec: no instance of %s v%d is attached now", app.GetApp(), deployment.GetSequence())
 	}
 	return chosen, nil
 }

@@ -14,8 +14,8 @@ import (
 	"waypoint/rpc/session/tunnel"
 )
 
-// Forward connects the caller with a port of an instance until the instance has ended its
-// direction.
+// Forward connects the caller with a port of an instance, until the instance closes its
+// side of the connection.
 func (s *Service) Forward(stream execpb.Exec_ForwardServer) error {
 	first, err := stream.Recv()
 	if err != nil {
@@ -38,7 +38,7 @@ func (s *Service) Forward(stream execpb.Exec_ForwardServer) error {
 	if err := stream.Send(&execpb.ForwardOutput{Opened: instance}); err != nil {
 		return err
 	}
-	// This may go on for as long as Recv blocks, which ends with the stream.
+	// Nobody waits for this goroutine, because its Recv is interrupted only after the handler has returned.
 	task.Start(func() { sendForwarded(conn, stream) }, func(error) { conn.Close() })
 	buf := make([]byte, window.MaxBlock)
 	for {
@@ -81,14 +81,14 @@ func (s *Service) connect(stream execpb.Exec_ForwardServer, open *execpb.Forward
 	return conn, row.GetId(), err
 }
 
-// sendForwarded writes what the caller sends, and ends this direction when the caller
-// does.
+// sendForwarded writes what the caller sends to conn, and closes conn for writing when the caller
+// has finished.
 func sendForwarded(conn net.Conn, stream execpb.Exec_ForwardServer) {
 	for {
 		in, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			if half, ok := conn.(interface{ CloseWrite() error }); ok {
-				_ = half.CloseWrite() // its reader finds a lost connection
+				_ = half.CloseWrite() // If the connection is lost, the reader in Forward reports it.
 			}
 			return
 		}

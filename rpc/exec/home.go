@@ -15,9 +15,9 @@ import (
 	"waypoint/internal/task"
 )
 
-// home returns the node that the instance is attached to: this one if the
-// instance is attached here, even if that could not be recorded yet, otherwise
-// the one in its row.
+// home returns the node that the instance is attached to. That is this node if the
+// instance is attached here, even if the cluster has not recorded it yet, and otherwise
+// the node in its row.
 func (s *Service) home(row *deploymentpb.Instance) string {
 	if here := s.cfg.Row(row.GetId()); here.GetGeneration() > row.GetGeneration() {
 		return s.cfg.NodeID
@@ -27,13 +27,16 @@ func (s *Service) home(row *deploymentpb.Instance) string {
 
 // runAtHome runs the session at the instance's home, which must answer within
 // the given time.
-func (s *Service) runAtHome(ctx context.Context, row *deploymentpb.Instance, open *execpb.Open, side *callerStream, within time.Duration) error {
+func (s *Service) runAtHome(
+	ctx context.Context, row *deploymentpb.Instance, open *execpb.Open, client *callerStream, within time.Duration,
+) error {
 	open = proto.CloneOf(open)
-	open.App, open.InstanceId = row.GetApp(), row.GetId()
+	open.App = row.GetApp()
+	open.InstanceId = row.GetId()
 	noteInstance(ctx, row)
 	nodeID := s.home(row)
 	if nodeID == s.cfg.NodeID {
-		return s.cfg.Local.Exec(ctx, open, side)
+		return s.cfg.Local.Exec(ctx, open, client)
 	}
 	conn, err := s.cfg.Peer(nodeID)
 	if err != nil {
@@ -59,32 +62,36 @@ func (s *Service) runAtHome(ctx context.Context, row *deploymentpb.Instance, ope
 		return unanswered(open, err, lost(ctx, err))
 	}
 	silent.Stop()
-	side.begin()
+	client.begin()
 	var inputs task.WaitGroup
 	defer inputs.Wait()
 	defer cancel(nil)
-	inputs.Go(func() { sendInputs(ctx, stream, side) })
+	inputs.Go(func() { sendInputs(ctx, stream, client) })
 	for {
-		if err := side.Send(out); err != nil {
+		if err := client.Send(out); err != nil {
 			return err
 		}
-		if out, err = stream.Recv(); errors.Is(err, io.EOF) {
+		out, err = stream.Recv()
+		if errors.Is(err, io.EOF) {
 			return nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return lost(ctx, err)
 		}
 	}
 }
 
-// unanswered is the error of a session that was sent to another node without an
-// answer. Only an answer from that node is certain.
+// unanswered returns the error of a session that was sent to another node and has produced no
+// output. Unless that node itself has answered with the error, the command may have been started.
 func unanswered(open *execpb.Open, err, cause error) error {
 	if open.GetResume() != nil || errs.Answered(err) {
 		return cause
 	}
-	return errs.New(errs.OutcomeUnknown, "exec: the command may have been started, check before you run it again: %w", cause)
+	return errs.New(errs.OutcomeUnknown,
+		"exec: the command may have been started, check before you run it again: %w", cause)
 }
 
+// lost returns the error of a session whose stream to the home node has failed with err.
 func lost(ctx context.Context, err error) error {
 	if errs.Is(context.Cause(ctx), errs.Unavailable) {
 		return context.Cause(ctx)
@@ -97,9 +104,9 @@ func lost(ctx context.Context, err error) error {
 
 // sendInputs forwards input until the session has ended. If the caller
 // disconnects, the end of the stream notifies the home node.
-func sendInputs(ctx context.Context, stream nodepb.NodeService_ExecClient, side *callerStream) {
+func sendInputs(ctx context.Context, stream nodepb.NodeService_ExecClient, client *callerStream) {
 	for {
-		in, err := side.recv(ctx)
+		in, err := client.recv(ctx)
 		if errors.Is(err, io.EOF) {
 			_ = stream.CloseSend()
 		}

@@ -10,8 +10,7 @@ import (
 	"waypoint/rpc/call"
 )
 
-// checkJob refuses a job that is not for the app. That is all that its credential allows in
-// instances.
+// checkJob refuses a job's session unless the instance belongs to one of the job's own apps.
 func (s *Service) checkJob(ctx context.Context, open *execpb.Open) error {
 	tx, err := s.view(ctx)
 	if err != nil {
@@ -22,13 +21,15 @@ func (s *Service) checkJob(ctx context.Context, open *execpb.Open) error {
 		app = tx.Instance(id).GetApp()
 	}
 	attempt := call.From(ctx).Attempt
-	if open.GetJobId() != attempt.GetJobId() || open.GetJobAttempt() != attempt.GetAttempt() || !isFor(tx.Job(attempt.GetJobId()).GetSpec(), app) {
+	ownAttempt := open.GetJobId() == attempt.GetJobId() && open.GetJobAttempt() == attempt.GetAttempt()
+	if !ownAttempt || !isFor(tx.Job(attempt.GetJobId()).GetSpec(), app) {
 		return errs.New(errs.PermissionDenied, "exec: a job may only run commands in instances of its own apps")
 	}
 	return nil
 }
 
 func isFor(spec *jobpb.Spec, app *apppb.Ref) bool {
-	return app != nil && spec.GetProject() == app.GetProject() && spec.GetWorkspace() == app.GetWorkspace() &&
-		(spec.GetApp() == "" || spec.GetApp() == app.GetApp())
+	sameWorkspace := spec.GetProject() == app.GetProject() && spec.GetWorkspace() == app.GetWorkspace()
+	coversApp := spec.GetApp() == "" || spec.GetApp() == app.GetApp()
+	return app != nil && sameWorkspace && coversApp
 }

@@ -9,7 +9,9 @@ import (
 )
 
 // ListSessions lists the records of sessions, newest first.
-func (s *Service) ListSessions(ctx context.Context, req *execpb.ListSessionsRequest) (*execpb.ListSessionsResponse, error) {
+func (s *Service) ListSessions(
+	ctx context.Context, req *execpb.ListSessionsRequest,
+) (*execpb.ListSessionsResponse, error) {
 	ref, err := names.Filter(req.GetApp())
 	if err != nil {
 		return nil, err
@@ -18,7 +20,8 @@ func (s *Service) ListSessions(ctx context.Context, req *execpb.ListSessionsRequ
 	if err != nil {
 		return nil, err
 	}
+	rows := tx.ExecSessions(ref, req.GetInstanceId(), req.GetRunning(), call.PageLimit(req))
 	answer := &execpb.ListSessionsResponse{}
-	answer.Sessions, answer.NextPageToken, err = call.Page(req, tx.ExecSessions(ref, req.GetInstanceId(), req.GetRunning(), call.PageLimit(req)), call.Same)
+	answer.Sessions, answer.NextPageToken, err = call.Page(req, rows, call.Same)
 	return answer, err
 }

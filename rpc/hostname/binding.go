@@ -14,29 +14,36 @@ import (
 )
 
 // bindAccount puts the External Account Binding of a request, if it has one, into the change.
-func (s *Service) bindAccount(ctx context.Context, req *hostnamepb.SetSettingsRequest, change *hostnamepb.Settings) (err error) {
-	change.AcmeEabId, change.SealedEabKey = nil, nil
-	id, text := strings.TrimSpace(req.GetAcmeEabId()), strings.TrimSpace(req.GetAcmeEabKey())
-	if id == "" && text == "" {
+func (s *Service) bindAccount(
+	ctx context.Context, req *hostnamepb.SetSettingsRequest, change *hostnamepb.Settings,
+) (err error) {
+	change.AcmeEabId = nil
+	change.SealedEabKey = nil
+	id := strings.TrimSpace(req.GetAcmeEabId())
+	key := strings.TrimSpace(req.GetAcmeEabKey())
+	if id == "" && key == "" {
 		return nil
 	}
-	if id == "" || text == "" {
+	if id == "" || key == "" {
 		return errs.New(errs.Invalid, "an External Account Binding needs both its ID and its key")
 	}
-	// Some authorities show the key with padding, or in the other alphabet.
-	text = strings.NewReplacer("+", "-", "/", "_").Replace(strings.TrimRight(text, "="))
-	if key, err := base64.RawURLEncoding.DecodeString(text); err != nil || len(key) == 0 {
-		return errs.New(errs.Invalid, "the key of the External Account Binding is not base64url: give the HMAC key as the certificate authority shows it")
+	// Some authorities show the key with padding, or in the standard alphabet instead of the one for URLs.
+	key = strings.NewReplacer("+", "-", "/", "_").Replace(strings.TrimRight(key, "="))
+	if decoded, err := base64.RawURLEncoding.DecodeString(key); err != nil || len(decoded) == 0 {
+		return errs.New(errs.Invalid,
+			"the key of the External Account Binding is not base64url: "+
+				"give the HMAC key as the certificate authority shows it")
 	}
 	if s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 4 {
-		return errs.New(errs.Unimplemented, "an External Account Binding needs release 0.2 on all servers: see \"waypoint operator upgrade check\"")
+		return errs.New(errs.Unimplemented,
+			"an External Account Binding needs release 0.2 on all servers: see \"waypoint operator upgrade check\"")
 	}
 	change.AcmeEabId = &id
-	change.SealedEabKey, err = s.cfg.Sealer.Seal([]byte(text), state.EABKeyAAD(), call.From(ctx).RequestID)
+	change.SealedEabKey, err = s.cfg.Sealer.Seal([]byte(key), state.EABKeyAAD(), call.From(ctx).RequestID)
 	return err
 }
 
-// withoutEABKey returns the settings as answers have them.
+// withoutEABKey returns a copy of the settings that is safe to put into an answer.
 func withoutEABKey(settings *hostnamepb.Settings) *hostnamepb.Settings {
 	settings = proto.CloneOf(settings)
 	if settings != nil {

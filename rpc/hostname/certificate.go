@@ -17,7 +17,9 @@ import (
 )
 
 // AddCertificate adds a certificate for HTTPS, or replaces the one with the same name.
-func (s *Service) AddCertificate(ctx context.Context, req *hostnamepb.AddCertificateRequest) (*hostnamepb.AddCertificateResponse, error) {
+func (s *Service) AddCertificate(
+	ctx context.Context, req *hostnamepb.AddCertificateRequest,
+) (*hostnamepb.AddCertificateResponse, error) {
 	pair, key, err := readPair(req.GetChain(), req.GetKey())
 	if err != nil {
 		return nil, err
@@ -30,7 +32,8 @@ func (s *Service) AddCertificate(ctx context.Context, req *hostnamepb.AddCertifi
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.cfg.State.Write(ctx, &commandpb.Command_CertificatePut{CertificatePut: &commandpb.CertificatePut{Certificate: row}})
+	command := &commandpb.Command_CertificatePut{CertificatePut: &commandpb.CertificatePut{Certificate: row}}
+	_, err = s.cfg.State.Write(ctx, command)
 	if err != nil {
 		return nil, err
 	}
@@ -44,10 +47,12 @@ func (s *Service) AddCertificate(ctx context.Context, req *hostnamepb.AddCertifi
 // newRow checks a certificate, and returns its row without the key.
 func (s *Service) newRow(leaf *x509.Certificate, chain []byte) (*hostnamepb.Certificate, error) {
 	if len(leaf.DNSNames) == 0 {
-		return nil, errs.New(errs.Invalid, "the certificate is for no domain: it needs DNS names (subject alternative names)")
+		return nil, errs.New(errs.Invalid,
+			"the certificate is for no domain: it needs DNS names (subject alternative names)")
 	}
 	if now := s.cfg.Now(); now.After(leaf.NotAfter) {
-		return nil, errs.New(errs.Invalid, "the certificate for %s has expired on %s", leaf.DNSNames[0], leaf.NotAfter.Format("2006-01-02"))
+		return nil, errs.New(errs.Invalid,
+			"the certificate for %s has expired on %s", leaf.DNSNames[0], leaf.NotAfter.Format("2006-01-02"))
 	}
 	row := &hostnamepb.Certificate{Chain: chain, NotAfter: timestamppb.New(leaf.NotAfter)}
 	for _, name := range leaf.DNSNames {
@@ -58,8 +63,13 @@ func (s *Service) newRow(leaf *x509.Certificate, chain []byte) (*hostnamepb.Cert
 }
 
 // DeleteCertificate removes a certificate.
-func (s *Service) DeleteCertificate(ctx context.Context, req *hostnamepb.DeleteCertificateRequest) (*hostnamepb.DeleteCertificateResponse, error) {
-	_, err := s.cfg.State.Write(ctx, &commandpb.Command_CertificateDelete{CertificateDelete: &commandpb.CertificateDelete{Name: req.GetName()}})
+func (s *Service) DeleteCertificate(
+	ctx context.Context, req *hostnamepb.DeleteCertificateRequest,
+) (*hostnamepb.DeleteCertificateResponse, error) {
+	command := &commandpb.Command_CertificateDelete{
+		CertificateDelete: &commandpb.CertificateDelete{Name: req.GetName()},
+	}
+	_, err := s.cfg.State.Write(ctx, command)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +77,9 @@ func (s *Service) DeleteCertificate(ctx context.Context, req *hostnamepb.DeleteC
 }
 
 // ListCertificates returns all certificates, without their keys.
-func (s *Service) ListCertificates(ctx context.Context, req *hostnamepb.ListCertificatesRequest) (*hostnamepb.ListCertificatesResponse, error) {
+func (s *Service) ListCertificates(
+	ctx context.Context, req *hostnamepb.ListCertificatesRequest,
+) (*hostnamepb.ListCertificatesResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -80,6 +92,6 @@ func (s *Service) ListCertificates(ctx context.Context, req *hostnamepb.ListCert
 func withoutKey(row *hostnamepb.Certificate) *hostnamepb.Certificate {
 	row = proto.CloneOf(row)
 	row.SealedKey = nil
-	row.Chain = onlyCertificates(row.GetChain()) // release 0.1 stored a key that was in the same file
+	row.Chain = onlyCertificates(row.GetChain()) // Release 0.1 also stored a key that was in the same file.
 	return row
 }

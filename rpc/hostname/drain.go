@@ -27,7 +27,7 @@ type Edge interface {
 	// Ticket returns a URL that opens a private host.
 	Ticket(host string) (string, error)
 	// DrainRequests waits until no requests are left, for at most protocol.DrainTimeout, and
-	// returns how many are left.
+	// returns how many requests are left.
 	DrainRequests(ctx context.Context, req *nodepb.DrainRequest) (uint32, error)
 }
 
@@ -40,61 +40,71 @@ func (s *Service) Drain(ctx context.Context, req *hostnamepb.DrainRequest) (*hos
 	d := tx.Deployment(req.GetDeploymentId())
 	switch {
 	case d == nil:
-		return nil, errs.New(errs.NotFound, "deployment %q does not exist: see \"waypoint deployment list\"", names.Short(req.GetDeploymentId()))
+		return nil, errs.New(errs.NotFound,
+			"deployment %q does not exist: see \"waypoint deployment list\"", names.Short(req.GetDeploymentId()))
 	case tx.ServingDeployment(d.GetApp()).GetId() == d.GetId():
-		return nil, errs.New(errs.Conflict, "v%d serves the app, so its requests do not end: release another deployment first", d.GetSequence())
+		return nil, errs.New(errs.Conflict,
+			"v%d serves the app, so its requests do not end: release another deployment first", d.GetSequence())
 	}
 	bounded, cancel := context.WithTimeout(ctx, protocol.DrainTimeout)
 	defer cancel()
-	left := s.drainNodes(ctx, tx, &nodepb.DrainRequest{DeploymentId: d.GetId(), Epoch: tx.Meta().Epoch, Index: tx.Meta().Index})
+	request := &nodepb.DrainRequest{DeploymentId: d.GetId(), Epoch: tx.Meta().Epoch, Index: tx.Meta().Index}
+	left := s.awaitRequests(ctx, tx, request)
 	s.awaitRuns(bounded, d)
 	return &hostnamepb.DrainResponse{Requests: left}, ctx.Err()
 }
 
 // awaitRuns waits until no scheduled command runs in a deployment, or ctx ends.
 func (s *Service) awaitRuns(ctx context.Context, d *deploymentpb.Deployment) {
-	inside := func(run *schedulepb.Run) bool { return run.GetDeploymentSequence() == d.GetSequence() }
+	inDeployment := func(run *schedulepb.Run) bool { return run.GetDeploymentSequence() == d.GetSequence() }
 	for {
 		changes := state.NewWatchSet()
-		if !slices.ContainsFunc(s.cfg.State.ReadLocal(ctx).Watch(changes).ActiveRuns(d.GetApp(), ""), inside) || changes.Wait(ctx) != nil {
+		runs := s.cfg.State.ReadLocal(ctx).Watch(changes).ActiveRuns(d.GetApp(), "")
+		if !slices.ContainsFunc(runs, inDeployment) {
+			return
+		}
+		if changes.Wait(ctx) != nil {
 			return
 		}
 	}
 }
 
-// DrainInstance waits until no node has requests at an instance. The state keeps new ones
-// away from one that restarts. For one that is stopping, this call does: the platform that
-// stops it may not wait until the state has changed.
+// DrainInstance waits until no node has requests at an instance. If the instance restarts, the state
+// keeps new requests away from it. If it is stopping, this call keeps them away, because the platform that
+// stops the instance may not wait until the state has changed.
 func (s *Service) DrainInstance(ctx context.Context, instance *deploymentpb.Instance, stopping bool) {
 	tx := s.cfg.State.ReadLocal(ctx)
-	ask := &nodepb.DrainRequest{InstanceId: instance.GetId(), Stopping: stopping}
+	req := &nodepb.DrainRequest{InstanceId: instance.GetId(), Stopping: stopping}
 	if !stopping {
-		ask.Epoch, ask.Index = tx.Meta().Epoch, tx.Meta().Index
+		req.Epoch = tx.Meta().Epoch
+		req.Index = tx.Meta().Index
 	}
-	if left := s.drainNodes(ctx, tx, ask); left > 0 {
-		s.cfg.Logger.Warn("an instance ends or restarts although it has requests", "instance", instance.GetId(), "requests", left)
+	if left := s.awaitRequests(ctx, tx, req); left > 0 {
+		s.cfg.Logger.Warn("an instance ends or restarts although it has requests",
+			"instance", instance.GetId(), "requests", left)
 	}
 }
 
-// drainNodes asks all nodes to drain, and returns how many requests are left.
-func (s *Service) drainNodes(ctx context.Context, tx *state.Tx, ask *nodepb.DrainRequest) uint32 {
+// awaitRequests asks all nodes to wait for their open requests, and returns how many requests are left.
+func (s *Service) awaitRequests(ctx context.Context, tx *state.Tx, req *nodepb.DrainRequest) uint32 {
 	var left atomic.Uint32
 	group := task.NewGroup(ctx)
 	for _, node := range tx.Nodes() {
 		group.Go("", func(ctx context.Context) error {
-			n, err := s.drainNode(ctx, node.GetId(), ask)
+			n, err := s.awaitRequestsOn(ctx, node.GetId(), req)
 			if err != nil && ctx.Err() == nil {
-				s.cfg.Logger.Warn("cannot ask a node whether it has drained instances", "node", node.GetName(), "error", err)
+				s.cfg.Logger.Warn("cannot ask a node whether it has drained instances",
+					"node", node.GetName(), "error", err)
 			}
 			left.Add(n)
-			return nil // its clients have lost their requests too
+			return nil // If the node cannot be reached, its clients have lost their requests anyway.
 		})
 	}
-	_ = group.Wait() // no function fails
+	_ = group.Wait() // The functions above never fail.
 	return left.Load()
 }
 
-func (s *Service) drainNode(ctx context.Context, nodeID string, req *nodepb.DrainRequest) (uint32, error) {
+func (s *Service) awaitRequestsOn(ctx context.Context, nodeID string, req *nodepb.DrainRequest) (uint32, error) {
 	if nodeID == s.cfg.NodeID {
 		return s.cfg.Edge.DrainRequests(ctx, req)
 	}

@@ -22,7 +22,7 @@ import (
 	"waypoint/rpc/names"
 )
 
-// maxDomain leaves room for a label and a dot, in bytes.
+// maxDomain bounds a domain, in bytes. It leaves room for one more label and a dot.
 const maxDomain = 253 - 64
 
 // Config holds the dependencies of the service.
@@ -51,14 +51,16 @@ type Service struct {
 // New returns the service.
 func New(cfg Config) *Service { return &Service{cfg: cfg} }
 
-// Register adds the service to a server, and that for sites.
+// Register adds the service and the site service to a server.
 func (s *Service) Register(r grpc.ServiceRegistrar) {
 	hostnamepb.RegisterHostnameServiceServer(r, s)
 	NewSites(s.cfg).Register(r)
 }
 
 // AddHostname serves an app under a domain of the user's or a path of a host, or lets a domain redirect.
-func (s *Service) AddHostname(ctx context.Context, req *hostnamepb.AddHostnameRequest) (*hostnamepb.AddHostnameResponse, error) {
+func (s *Service) AddHostname(
+	ctx context.Context, req *hostnamepb.AddHostnameRequest,
+) (*hostnamepb.AddHostnameResponse, error) {
 	ref, err := names.Ref(req.GetApp())
 	if err != nil {
 		return nil, err
@@ -82,23 +84,30 @@ func (s *Service) AddHostname(ctx context.Context, req *hostnamepb.AddHostnameRe
 func domain(text string) (string, error) {
 	profile := idna.New(idna.MapForLookup(), idna.BidiRule(), idna.StrictDomainName(true), idna.VerifyDNSLength(true))
 	name, err := profile.ToASCII(strings.TrimSuffix(text, "."))
-	_, noIP := netip.ParseAddr(name)
+	_, ipErr := netip.ParseAddr(name)
+	isIP := ipErr == nil
 	switch {
-	case err != nil || noIP == nil:
-		return "", errs.New(errs.Invalid, "%q is not a domain: give one like shop.example.com, without \"http://\" and port", names.Short(text))
+	case err != nil || isIP:
+		return "", errs.New(errs.Invalid,
+			"%q is not a domain: give one like shop.example.com, without \"http://\" and port", names.Short(text))
 	case len(name) > maxDomain:
-		return "", errs.New(errs.Invalid, "domain %q has %d characters, at most %d are possible", names.Short(text), len(name), maxDomain)
+		return "", errs.New(errs.Invalid,
+			"domain %q has %d characters, at most %d are possible", names.Short(text), len(name), maxDomain)
 	}
 	return name, nil
 }
 
 // DeleteHostname removes a domain or a path that was added.
-func (s *Service) DeleteHostname(ctx context.Context, req *hostnamepb.DeleteHostnameRequest) (*hostnamepb.DeleteHostnameResponse, error) {
+func (s *Service) DeleteHostname(
+	ctx context.Context, req *hostnamepb.DeleteHostnameRequest,
+) (*hostnamepb.DeleteHostnameResponse, error) {
 	host, path, err := hostAndPath(req.GetName())
 	if err != nil {
 		return nil, err
 	}
-	var command commandpb.Kind = &commandpb.Command_HostnameDelete{HostnameDelete: &commandpb.HostnameDelete{Name: host}}
+	var command commandpb.Kind = &commandpb.Command_HostnameDelete{
+		HostnameDelete: &commandpb.HostnameDelete{Name: host},
+	}
 	if path != "" {
 		command = &commandpb.Command_PathDelete{PathDelete: &commandpb.PathDelete{Host: host, Path: path}}
 	}
@@ -109,7 +118,9 @@ func (s *Service) DeleteHostname(ctx context.Context, req *hostnamepb.DeleteHost
 }
 
 // ListHostnames returns the names of the matching apps with their URLs.
-func (s *Service) ListHostnames(ctx context.Context, req *hostnamepb.ListHostnamesRequest) (*hostnamepb.ListHostnamesResponse, error) {
+func (s *Service) ListHostnames(
+	ctx context.Context, req *hostnamepb.ListHostnamesRequest,
+) (*hostnamepb.ListHostnamesResponse, error) {
 	ref, err := names.Filter(req.GetApp())
 	if err != nil {
 		return nil, err
@@ -127,7 +138,8 @@ func (s *Service) ListHostnames(ctx context.Context, req *hostnamepb.ListHostnam
 // withURL returns a copy of a row with its site, and its URL if it is served.
 func (s *Service) withURL(tx *state.Tx, row *hostnamepb.Hostname) *hostnamepb.Hostname {
 	row = proto.CloneOf(row)
-	row.Paths, row.Url = nil, tx.URLOf(row, s.cfg.Edge.URL)
+	row.Paths = nil
+	row.Url = tx.URLOf(row, s.cfg.Edge.URL)
 	if row.GetRedirect() == "" {
 		row.Site = tx.Site(row.GetApp()).Status()
 	}
@@ -142,7 +154,8 @@ func (s *Service) GetURL(ctx context.Context, req *hostnamepb.GetURLRequest) (*h
 	}
 	if id := req.GetDeploymentId(); id != "" {
 		d := tx.Deployment(id)
-		switch host := tx.HostOfDeployment(d); {
+		host := tx.HostOfDeployment(d)
+		switch {
 		case host != "" && d.GetService().GetPrivate():
 			url, err := s.cfg.Edge.Ticket(host)
 			return &hostnamepb.GetURLResponse{Url: url}, err
@@ -162,11 +175,16 @@ func (s *Service) GetURL(ctx context.Context, req *hostnamepb.GetURLRequest) (*h
 }
 
 func noURL(what string) error {
-	return errs.New(errs.NotFound, "%s has no URL: it is a worker, runs without the entrypoint, was never deployed, or \"waypoint operator url\" says that URLs are off", what)
+	return errs.New(errs.NotFound,
+		"%s has no URL: it is a worker, runs without the entrypoint, was never deployed, "+
+			"or \"waypoint operator url\" says that URLs are off",
+		what)
 }
 
 // GetSettings returns the settings of the URL service.
-func (s *Service) GetSettings(ctx context.Context, _ *hostnamepb.GetSettingsRequest) (*hostnamepb.GetSettingsResponse, error) {
+func (s *Service) GetSettings(
+	ctx context.Context, _ *hostnamepb.GetSettingsRequest,
+) (*hostnamepb.GetSettingsResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -175,7 +193,9 @@ func (s *Service) GetSettings(ctx context.Context, _ *hostnamepb.GetSettingsRequ
 }
 
 // SetSettings changes those settings of the URL service that are set.
-func (s *Service) SetSettings(ctx context.Context, req *hostnamepb.SetSettingsRequest) (*hostnamepb.SetSettingsResponse, error) {
+func (s *Service) SetSettings(
+	ctx context.Context, req *hostnamepb.SetSettingsRequest,
+) (*hostnamepb.SetSettingsResponse, error) {
 	settings := proto.CloneOf(req.GetSettings())
 	if text := settings.GetDomain(); text != "" {
 		name, err := domain(text)
@@ -188,14 +208,16 @@ func (s *Service) SetSettings(ctx context.Context, req *hostnamepb.SetSettingsRe
 		return nil, err
 	}
 	if directory := settings.GetAcmeDirectory(); directory != "" && !strings.HasPrefix(directory, "https://") {
-		return nil, errs.New(errs.Invalid, "%q is not the URL of an ACME directory: it begins with https://", names.Short(directory))
+		return nil, errs.New(errs.Invalid,
+			"%q is not the URL of an ACME directory: it begins with https://", names.Short(directory))
 	}
-	if settings != nil { // the state machine refuses none
+	if settings != nil { // The state machine refuses a request without settings.
 		if err := s.bindAccount(ctx, req, settings); err != nil {
 			return nil, err
 		}
 	}
-	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_UrlSettingsSet{UrlSettingsSet: &commandpb.URLSettingsSet{Settings: settings}})
+	command := &commandpb.Command_UrlSettingsSet{UrlSettingsSet: &commandpb.URLSettingsSet{Settings: settings}}
+	rows, err := s.cfg.State.Write(ctx, command)
 	if err != nil {
 		return nil, err
 	}

@@ -25,55 +25,73 @@ var (
 	plainText = regexp.MustCompile(`^[ !#-\[\]-~]+$`)
 )
 
-// checkPublic checks the public side and the CAA records in a change, and brings them into their stored form.
+// checkPublic checks the public scheme and port and the CAA records in a change, and brings them into their
+// stored form.
 func (s *Service) checkPublic(ctx context.Context, change *hostnamepb.Settings) (err error) {
 	if change.GetPublic() == "" && change.GetCaa() == "" {
 		return nil
 	}
 	if change.GetPublic() != "" {
-		if *change.Public, err = publicSide(change.GetPublic()); err != nil {
+		*change.Public, err = publicSide(change.GetPublic())
+		if err != nil {
 			return err
 		}
 	}
 	if change.GetCaa() != "" {
-		if *change.Caa, err = caaRecords(change.GetCaa()); err != nil {
+		*change.Caa, err = caaRecords(change.GetCaa())
+		if err != nil {
 			return err
 		}
 	}
 	tx, err := s.cfg.State.Read(ctx)
 	if err == nil && tx.Meta().NodeVersion < 4 {
-		return errs.New(errs.Protocol, "-public and -caa need release 0.2 on all servers: see \"waypoint operator upgrade check\"")
+		return errs.New(errs.Protocol,
+			"-public and -caa need release 0.2 on all servers: see \"waypoint operator upgrade check\"")
 	}
 	return err
 }
 
+// publicSide returns the stored form of the scheme and port at which visitors reach URLs: "https://:443" or ":8443".
 func publicSide(text string) (string, error) {
 	if parts := publicForm.FindStringSubmatch(text); parts != nil {
-		scheme, usual := parts[1], "80"
+		scheme := parts[1]
+		defaultPort := "80"
 		if scheme == "https" {
-			usual = "443"
+			defaultPort = "443"
 		}
-		if port, err := strconv.ParseUint(cmp.Or(parts[2], parts[3], usual), 10, 16); err == nil && port != 0 {
-			return strings.TrimPrefix(scheme+"://:", "://") + strconv.FormatUint(port, 10), nil
+		port, err := strconv.ParseUint(cmp.Or(parts[2], parts[3], defaultPort), 10, 16)
+		if err == nil && port != 0 {
+			if scheme != "" {
+				scheme += "://"
+			}
+			return scheme + ":" + strconv.FormatUint(port, 10), nil
 		}
 	}
-	return "", errs.New(errs.Invalid, "%q is not the public side of URLs: give a scheme and a port without a host, like https://:443, or a port, like :8443", names.Short(text))
+	return "", errs.New(errs.Invalid,
+		"%q is not the public side of URLs: give a scheme and a port without a host, like https://:443, or a port, "+
+			"like :8443",
+		names.Short(text))
 }
 
+// caaRecords returns the stored form of CAA records: a tag and a value on each line, without duplicates.
 func caaRecords(text string) (string, error) {
 	var records []string
 	for line := range strings.SplitSeq(text, "\n") {
 		tag, value, _ := strings.Cut(line, " ")
 		if !slices.Contains([]string{"issue", "issuewild", "iodef"}, tag) {
-			tag, value = "issue", line
+			tag = "issue"
+			value = line
 		}
 		form := issuerForm
 		if tag == "iodef" {
 			form = reportForm
 		}
-		if value = strings.Trim(value, `" `); len(value) > maxCAA || !plainText.MatchString(value) || !form.MatchString(value) {
-			return "", errs.New(errs.Invalid, "%q is not a CAA record: give a domain like letsencrypt.org, or issue, issuewild or iodef, "+
-				"a space and a value of at most %d characters", names.Short(line), maxCAA)
+		value = strings.Trim(value, `" `)
+		if len(value) > maxCAA || !plainText.MatchString(value) || !form.MatchString(value) {
+			return "", errs.New(errs.Invalid,
+				"%q is not a CAA record: give a domain like letsencrypt.org, or issue, issuewild or iodef, "+
+					"a space and a value of at most %d characters",
+				names.Short(line), maxCAA)
 		}
 		if record := tag + " " + value; !slices.Contains(records, record) {
 			records = append(records, record)

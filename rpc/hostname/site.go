@@ -53,7 +53,8 @@ func (s *Sites) SetRules(ctx context.Context, req *hostnamepb.SetRulesRequest) (
 			return nil, errs.New(errs.Invalid, "htpasswd: %w", err)
 		}
 		set.Rules.Htpasswd = ""
-		if set.SealedHtpasswd, err = s.cfg.Sealer.Seal([]byte(lines), state.SiteAAD(ref), call.From(ctx).RequestID); err != nil {
+		set.SealedHtpasswd, err = s.cfg.Sealer.Seal([]byte(lines), state.SiteAAD(ref), call.From(ctx).RequestID)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -64,7 +65,9 @@ func (s *Sites) SetRules(ctx context.Context, req *hostnamepb.SetRulesRequest) (
 }
 
 // SetMaintenance begins or ends the maintenance of an app.
-func (s *Sites) SetMaintenance(ctx context.Context, req *hostnamepb.SetMaintenanceRequest) (*hostnamepb.SetMaintenanceResponse, error) {
+func (s *Sites) SetMaintenance(
+	ctx context.Context, req *hostnamepb.SetMaintenanceRequest,
+) (*hostnamepb.SetMaintenanceResponse, error) {
 	ref, err := names.Ref(req.GetApp())
 	if err != nil {
 		return nil, err
@@ -72,7 +75,8 @@ func (s *Sites) SetMaintenance(ctx context.Context, req *hostnamepb.SetMaintenan
 	set := &commandpb.MaintenanceSet{App: ref}
 	if !req.GetOff() {
 		if wait := req.GetRetryAfter().AsDuration(); wait < time.Second || wait > maxRetryAfter {
-			return nil, errs.New(errs.Invalid, "visitors cannot be told to retry after %s: give a time from 1s to 168h", wait)
+			return nil, errs.New(errs.Invalid,
+				"visitors cannot be told to retry after %s: give a time from 1s to 168h", wait)
 		}
 		set.RetryAfter = req.GetRetryAfter()
 	}

@@ -22,10 +22,11 @@ type Config struct {
 	State  *call.State
 	NodeID string
 	// Peer returns a connection to another node.
-	Peer    func(nodeID string) (grpc.ClientConnInterface, error)
-	Logger  hclog.Logger
-	Silence time.Duration // after which a transfer without progress ends; 30 s
-	// Patience is how long one registry or node is waited for before the next one is asked too; 1 s.
+	Peer   func(nodeID string) (grpc.ClientConnInterface, error)
+	Logger hclog.Logger
+	// Silence is how long a transfer may make no progress before it is ended. Default: 30 s.
+	Silence time.Duration
+	// Patience is how long to wait for one registry or node before the next one is asked too. Default: 1 s.
 	Patience time.Duration
 }
 
@@ -34,7 +35,7 @@ type Service struct {
 	imagepb.UnimplementedImageServiceServer
 	cfg    Config
 	offers offers
-	life   *attach.Lifetime // of the offers
+	life   *attach.Lifetime // ends the streams of the offers
 }
 
 // New returns the service. Run ends its streams.
@@ -58,7 +59,7 @@ func (s *Service) Run(ctx context.Context) error {
 	return nil
 }
 
-// Provide keeps the stream of a registry until it ends. Whoever needs the registry uses it.
+// Provide keeps the stream of a registry open until it ends. Calls of Get and Copy send their requests on it.
 func (s *Service) Provide(stream grpc.BidiStreamingServer[imagepb.Offer, imagepb.Request]) error {
 	ctx := stream.Context()
 	leave, err := s.life.Join(call.From(ctx).End)
@@ -66,7 +67,8 @@ func (s *Service) Provide(stream grpc.BidiStreamingServer[imagepb.Offer, imagepb
 		return err
 	}
 	defer leave()
-	_, stop := call.From(ctx).EndIfSilent(s.cfg.Silence, errs.New(errs.Deadline, "no first message within %s", s.cfg.Silence))
+	timedOut := errs.New(errs.Deadline, "no first message within %s", s.cfg.Silence)
+	_, stop := call.From(ctx).EndIfSilent(s.cfg.Silence, timedOut)
 	first, err := stream.Recv()
 	stop()
 	if err != nil {
@@ -86,7 +88,7 @@ func (s *Service) Get(req *imagepb.Request, stream grpc.ServerStreamingServer[im
 	return s.answer(req, stream, false)
 }
 
-// Copy has an image copied.
+// Copy asks another registry to keep a copy of an image.
 func (s *Service) Copy(req *imagepb.Request, stream grpc.ServerStreamingServer[imagepb.Part]) error {
 	return s.answer(req, stream, true)
 }
@@ -119,14 +121,15 @@ func (s *Service) answer(req *imagepb.Request, stream grpc.ServerStreamingServer
 		return errs.New(errs.Invalid, "%.100q is not the SHA-256 digest of an image or layer", req.GetDigest())
 	}
 	ctx := stream.Context()
-	// No error is errs.Unavailable: the caller would take this node for the culprit and leave it.
-	progress, stop := call.From(ctx).EndIfSilent(s.cfg.Silence, errs.New(errs.Conflict, "the transfer has made no progress for %s: try again", s.cfg.Silence))
+	// No error here is errs.Unavailable, because the caller would blame this node and leave it.
+	stalled := errs.New(errs.Conflict, "the transfer has made no progress for %s: try again", s.cfg.Silence)
+	progress, stop := call.From(ctx).EndIfSilent(s.cfg.Silence, stalled)
 	defer stop()
 	sources := s.registries(req, copies)
 	if call.From(ctx).Caller != policypb.Caller_CALLER_NODE {
 		sources = append(sources, s.nodes(ctx, req, copies)...)
 	}
-	return s.first(ctx, sources, func(part *imagepb.Part) error {
+	return s.sendFirstAnswer(ctx, sources, func(part *imagepb.Part) error {
 		defer progress()
 		return stream.Send(part)
 	})

@@ -19,7 +19,7 @@ const (
 // offer is a stream on which a registry answers one request at a time.
 type offer struct {
 	registry string
-	copies   bool // it answers requests for copies, which take long; others answer those for blobs
+	copies   bool // the stream is for requests for copies, which take long; the other streams are for blobs
 	stream   grpc.BidiStreamingServer[imagepb.Offer, imagepb.Request]
 	busy     bool // guarded by offers.mu
 }
@@ -43,18 +43,20 @@ func (s *offers) notify() {
 
 func (s *offers) add(o *offer) error {
 	if o.registry == "" || len(o.registry) > maxRegistryID {
-		return errs.New(errs.Invalid, "the first message must have the registry's ID, with at most %d bytes", maxRegistryID)
+		return errs.New(errs.Invalid,
+			"the first message must have the registry's ID, with at most %d bytes", maxRegistryID)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	same := 0
+	ofRegistry := 0
 	for other := range s.open {
 		if other.registry == o.registry {
-			same++
+			ofRegistry++
 		}
 	}
-	if same >= maxRegistryOffers || len(s.open) >= maxOffers {
-		return errs.New(errs.Exhausted, "this node has %d streams of registries, %d of them of this one: close some", len(s.open), same)
+	if ofRegistry >= maxRegistryOffers || len(s.open) >= maxOffers {
+		return errs.New(errs.Exhausted,
+			"this node has %d streams of registries, %d of them of this one: close some", len(s.open), ofRegistry)
 	}
 	s.open[o] = struct{}{}
 	s.notify()
@@ -84,7 +86,8 @@ func (s *offers) take(ctx context.Context, registry string, copies bool) (*offer
 			if o.registry != registry || o.copies != copies {
 				continue
 			}
-			if gone = false; !o.busy {
+			gone = false
+			if !o.busy {
 				o.busy = true
 				s.mu.Unlock()
 				return o, nil
@@ -110,7 +113,7 @@ func (s *offers) release(o *offer) {
 	s.notify()
 }
 
-// registries returns the IDs of the others in random order, so that each has its share.
+// registries returns the IDs of all registries but one, in random order, so that they share the load.
 func (s *offers) registries(except string, copies bool) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -20,16 +20,16 @@ type source func(ctx context.Context, send func(*imagepb.Part) error) error
 
 var errLate = errs.New(errs.Canceled, "another registry was faster")
 
-// first asks the sources one after the other. A source that is slow does not delay the next one;
-// the first that answers sends its whole answer.
-func (s *Service) first(ctx context.Context, sources []source, send func(*imagepb.Part) error) error {
+// sendFirstAnswer asks the sources one after the other, without waiting long for a slow source.
+// The first source that answers sends its whole answer.
+func (s *Service) sendFirstAnswer(ctx context.Context, sources []source, send func(*imagepb.Part) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var tasks task.WaitGroup
 	defer tasks.Wait()
 	defer cancel()
 	var chosen atomic.Int64 // number of the source that answers, from 1 up
 	failed := make(chan error, len(sources))
-	done := make(chan error, 1) // the result of the chosen one
+	done := make(chan error, 1) // the result of the chosen source
 	start := func(number int64) {
 		err := task.Protect(func() error {
 			return sources[number-1](ctx, func(part *imagepb.Part) error {
@@ -48,7 +48,8 @@ func (s *Service) first(ctx context.Context, sources []source, send func(*imagep
 	missing := errs.New(errs.NotFound, "no other registry of the cluster has it")
 	next := time.NewTimer(0)
 	defer next.Stop()
-	for started, ended := 0, 0; ended < len(sources); {
+	started, ended := 0, 0
+	for ended < len(sources) {
 		select {
 		case <-next.C:
 			if chosen.Load() == 0 && started < len(sources) {
@@ -62,9 +63,11 @@ func (s *Service) first(ctx context.Context, sources []source, send func(*imagep
 		case err := <-failed:
 			ended++
 			next.Reset(0)
-			lacking := err == nil || errs.Is(err, errs.NotFound) || errs.Is(err, errs.Unimplemented) // by an older release
+			// A node of an older release answers Unimplemented.
+			lacking := err == nil || errs.Is(err, errs.NotFound) || errs.Is(err, errs.Unimplemented)
 			if !lacking {
-				missing = errs.New(errs.Conflict, "a part of the cluster that may have it does not respond: try again: %w", err)
+				missing = errs.New(errs.Conflict,
+					"a part of the cluster that may have it does not respond: try again: %w", err)
 			}
 		}
 	}
@@ -97,11 +100,12 @@ func (s *Service) registries(req *imagepb.Request, copies bool) []source {
 	return list
 }
 
-// ask lets the registry answer. If that is interrupted, the stream ends: the rest of the answer may
-// still arrive on it.
+// ask lets the registry answer a request. If the answer is interrupted, ask ends the stream, because the rest of
+// the answer could still arrive on it.
 func (o *offer) ask(ctx context.Context, req *imagepb.Request, send func(*imagepb.Part) error) error {
 	end := call.From(o.stream.Context()).End
-	defer context.AfterFunc(ctx, func() { end(errLate) })()
+	stop := context.AfterFunc(ctx, func() { end(errLate) })
+	defer stop()
 	if err := o.stream.Send(req); err != nil {
 		return err
 	}
@@ -143,7 +147,9 @@ func (s *Service) nodes(ctx context.Context, req *imagepb.Request, copies bool) 
 	return list
 }
 
-type askFunc func(ctx context.Context, req *imagepb.Request, opts ...grpc.CallOption) (grpc.ServerStreamingClient[imagepb.Part], error)
+type askFunc func(
+	ctx context.Context, req *imagepb.Request, opts ...grpc.CallOption,
+) (grpc.ServerStreamingClient[imagepb.Part], error)
 
 func forward(ctx context.Context, ask askFunc, req *imagepb.Request, send func(*imagepb.Part) error) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -151,7 +157,8 @@ func forward(ctx context.Context, ask askFunc, req *imagepb.Request, send func(*
 	from, err := ask(ctx, req)
 	for err == nil {
 		var part *imagepb.Part
-		if part, err = from.Recv(); err == nil {
+		part, err = from.Recv()
+		if err == nil {
 			err = send(part)
 		}
 	}

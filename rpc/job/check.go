@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 	"slices"
@@ -46,14 +47,16 @@ func checkSpec(ctx context.Context, given *jobpb.Spec) (*jobpb.Spec, error) {
 		return nil, err
 	}
 	if spec.GetMaxAttempts() > maxAttempts {
-		return nil, errs.New(errs.Invalid, "%d attempts are too many: allow at most %d", spec.GetMaxAttempts(), maxAttempts)
+		return nil, errs.New(errs.Invalid,
+			"%d attempts are too many: allow at most %d", spec.GetMaxAttempts(), maxAttempts)
 	}
-	for _, check := range []error{
-		names.Optional("app", spec.GetApp()), names.Optional("workspace", spec.GetWorkspace()), names.Optional("plugin", spec.GetPlugin()),
-	} {
-		if check != nil {
-			return nil, check
-		}
+	err := cmp.Or(
+		names.Optional("app", spec.GetApp()),
+		names.Optional("workspace", spec.GetWorkspace()),
+		names.Optional("plugin", spec.GetPlugin()),
+	)
+	if err != nil {
+		return nil, err
 	}
 	return spec, nil
 }
@@ -92,15 +95,18 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 // checkFolder checks where the runner gets the project's folder from.
 func checkFolder(spec *jobpb.Spec, needed bool) error {
 	from := spec.GetSource()
+	hasOtherSource := spec.GetFolder() != "" || from.GetUrl() != ""
 	switch {
-	case spec.GetUploadId() != "" && (!upload.ValidID(spec.GetUploadId()) || spec.GetFolder() != "" || from.GetUrl() != ""):
-		return errs.New(errs.Invalid, "the job has a malformed upload_id, or a folder or repository beside it: send one of them")
+	case spec.GetUploadId() != "" && (!upload.ValidID(spec.GetUploadId()) || hasOtherSource):
+		return errs.New(errs.Invalid,
+			"the job has a malformed upload_id, or a folder or repository beside it: send one of them")
 	case spec.GetUploadId() != "":
 		return nil
 	case from.GetUrl() != "":
 		return checkSource(spec)
 	case (needed || spec.GetFolder() != "") && !filepath.IsAbs(spec.GetFolder()):
-		return errs.New(errs.Invalid, "the job's folder %q is not an absolute path on the runner's host", names.Short(spec.GetFolder()))
+		return errs.New(errs.Invalid,
+			"the job's folder %q is not an absolute path on the runner's host", names.Short(spec.GetFolder()))
 	}
 	return nil
 }

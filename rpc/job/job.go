@@ -30,7 +30,9 @@ import (
 type Outputs interface {
 	// JobOutput sends output from an offset on. Unless it fails, the last message
 	// marks the end of the attempt.
-	JobOutput(ctx context.Context, fence *deploymentpb.Fence, offset uint64, send func(*nodepb.JobOutputResponse) error) error
+	JobOutput(
+		ctx context.Context, fence *deploymentpb.Fence, offset uint64, send func(*nodepb.JobOutputResponse) error,
+	) error
 }
 
 var _ Outputs = (*runner.Registry)(nil)
@@ -53,7 +55,7 @@ type Config struct {
 	// Waiting explains to users why a queued job waits.
 	Waiting   func(tx *state.Tx, job *jobpb.Job) string
 	Logger    hclog.Logger
-	Heartbeat time.Duration // between signs of life of a watch; 15 s
+	Heartbeat time.Duration // the time between signs of life of a watch; default: 15 s
 }
 
 // Service answers for package waypoint.job.
@@ -79,7 +81,7 @@ func (s *Service) Register(r grpc.ServiceRegistrar) { jobpb.RegisterJobServiceSe
 // Submit queues a job. The caller may choose its id; then the same id and spec
 // again is the same job.
 func (s *Service) Submit(ctx context.Context, req *jobpb.SubmitRequest) (*jobpb.SubmitResponse, error) {
-	spec, err := s.completed(ctx, req.GetSpec())
+	spec, err := s.withDeploymentApp(ctx, req.GetSpec())
 	if err == nil {
 		spec, err = checkSpec(ctx, spec)
 	}
@@ -87,7 +89,8 @@ func (s *Service) Submit(ctx context.Context, req *jobpb.SubmitRequest) (*jobpb.
 		return nil, err
 	}
 	if spec.AboutVolume() && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 4 {
-		return nil, errs.New(errs.Unimplemented, "backups of volumes need release 0.2 on all servers: see \"waypoint operator upgrade check\"")
+		return nil, errs.New(errs.Unimplemented,
+			"backups of volumes need release 0.2 on all servers: see \"waypoint operator upgrade check\"")
 	}
 	id := req.GetId()
 	if id == "" {
@@ -99,15 +102,17 @@ func (s *Service) Submit(ctx context.Context, req *jobpb.SubmitRequest) (*jobpb.
 	if err := s.seal(id, spec); err != nil {
 		return nil, err
 	}
-	job, err := s.write(ctx, id, &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: id, Spec: spec, Supersede: req.GetSupersede()}})
+	submit := &commandpb.JobSubmit{Id: id, Spec: spec, Supersede: req.GetSupersede()}
+	job, err := s.write(ctx, id, &commandpb.Command_JobSubmit{JobSubmit: submit})
 	if err != nil {
 		return nil, err
 	}
 	return &jobpb.SubmitResponse{Job: job}, nil
 }
 
-// completed adds the app of the deployment that a runner wants to restore: it only knows the ID.
-func (s *Service) completed(ctx context.Context, spec *jobpb.Spec) (*jobpb.Spec, error) {
+// withDeploymentApp adds the app to the spec of a runner that wants to restore a deployment, because the runner
+// knows only the deployment's ID.
+func (s *Service) withDeploymentApp(ctx context.Context, spec *jobpb.Spec) (*jobpb.Spec, error) {
 	if call.From(ctx).Caller != policypb.Caller_CALLER_RUNNER || len(spec.GetDeploymentIds()) == 0 {
 		return spec, nil
 	}
@@ -117,16 +122,20 @@ func (s *Service) completed(ctx context.Context, spec *jobpb.Spec) (*jobpb.Spec,
 	}
 	d := tx.Deployment(spec.GetDeploymentIds()[0])
 	if d.GetStatus() != deploymentpb.Status_STATUS_SUCCEEDED {
-		return nil, errs.New(errs.NotFound, "deployment %q is destroyed or does not exist", names.Short(spec.GetDeploymentIds()[0]))
+		return nil, errs.New(errs.NotFound,
+			"deployment %q is destroyed or does not exist", names.Short(spec.GetDeploymentIds()[0]))
 	}
 	spec = proto.CloneOf(spec)
-	spec.Project, spec.App, spec.Workspace = d.GetApp().GetProject(), d.GetApp().GetApp(), d.GetApp().GetWorkspace()
+	spec.Project = d.GetApp().GetProject()
+	spec.App = d.GetApp().GetApp()
+	spec.Workspace = d.GetApp().GetWorkspace()
 	return spec, nil
 }
 
 // Cancel ends a queued job and requests the cancellation of a running one.
 func (s *Service) Cancel(ctx context.Context, req *jobpb.CancelRequest) (*jobpb.CancelResponse, error) {
-	job, err := s.write(ctx, req.GetId(), &commandpb.Command_JobCancel{JobCancel: &commandpb.JobCancel{Id: req.GetId()}})
+	cancel := &commandpb.JobCancel{Id: req.GetId()}
+	job, err := s.write(ctx, req.GetId(), &commandpb.Command_JobCancel{JobCancel: cancel})
 	if err != nil {
 		return nil, err
 	}
@@ -142,9 +151,10 @@ func (s *Service) write(ctx context.Context, id string, kind commandpb.Kind) (*j
 	if rows.GetJob() == nil {
 		return nil, errs.New(errs.NotFound, "job %s has ended and was pruned", id)
 	}
-	tx, job := s.cfg.State.ReadLocal(ctx), rows.GetJob()
+	tx := s.cfg.State.ReadLocal(ctx)
+	job := rows.GetJob()
 	if tx.Job(id).GetState() != job.GetState() {
-		return public(job, ""), nil // the local state cannot say what this job waits for
+		return public(job, ""), nil // The local state cannot say what this job waits for.
 	}
 	return s.explained(tx, job), nil
 }
@@ -156,7 +166,9 @@ func (s *Service) Get(ctx context.Context, req *jobpb.GetRequest) (*jobpb.GetRes
 		return nil, err
 	}
 	job := tx.Job(req.GetId())
-	if info := call.From(ctx); job == nil || info.Caller == policypb.Caller_CALLER_RUNNER && job.GetCreatedBy() != info.TokenID {
+	info := call.From(ctx)
+	hiddenFromRunner := info.Caller == policypb.Caller_CALLER_RUNNER && job.GetCreatedBy() != info.TokenID
+	if job == nil || hiddenFromRunner {
 		return nil, noJob(req.GetId())
 	}
 	return &jobpb.GetResponse{Job: s.explained(tx, job)}, nil
@@ -177,10 +189,15 @@ func (s *Service) List(ctx context.Context, req *jobpb.ListRequest) (*jobpb.List
 		return nil, err
 	}
 	jobs := tx.Jobs(state.JobFilter{
-		Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace(), States: req.GetStates(), Limit: call.PageLimit(req),
+		Project:   ref.GetProject(),
+		App:       ref.GetApp(),
+		Workspace: ref.GetWorkspace(),
+		States:    req.GetStates(),
+		Limit:     call.PageLimit(req),
 	})
 	answer := &jobpb.ListResponse{}
-	answer.Jobs, answer.NextPageToken, err = call.Page(req, jobs, func(job *jobpb.Job) *jobpb.Job { return s.explained(tx, job) })
+	explain := func(job *jobpb.Job) *jobpb.Job { return s.explained(tx, job) }
+	answer.Jobs, answer.NextPageToken, err = call.Page(req, jobs, explain)
 	return answer, err
 }
 

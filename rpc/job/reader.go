@@ -18,20 +18,22 @@ const (
 // reader reads the output of one attempt on one node, and retries if that
 // fails: the node may not know the attempt yet, or be briefly unreachable.
 type reader struct {
-	s      *Service
-	node   string
-	fence  *deploymentpb.Fence
-	offset uint64
-	chunks chan<- chunk
+	service *Service
+	node    string
+	fence   *deploymentpb.Fence
+	offset  uint64
+	chunks  chan<- chunk
 }
 
 // run reads until the attempt is over or ctx ends.
 func (r *reader) run(ctx context.Context) {
-	_ = resume.Policy{MinPause: readRetryMin, MaxPause: readRetryMax}.Run(ctx, func(ctx context.Context, progress func()) error {
+	policy := resume.Policy{MinPause: readRetryMin, MaxPause: readRetryMax}
+	_ = policy.Run(ctx, func(ctx context.Context, progress func()) error {
 		before := r.offset
 		err := r.once(ctx)
 		if err != nil && !errs.Is(err, errs.NotFound) && ctx.Err() == nil {
-			r.s.cfg.Logger.Debug("cannot read a job's output", "job", r.fence.GetJobId(), "node", r.node, "error", err)
+			r.service.cfg.Logger.Debug("cannot read a job's output",
+				"job", r.fence.GetJobId(), "node", r.node, "error", err)
 		}
 		if r.offset > before {
 			progress()
@@ -42,16 +44,19 @@ func (r *reader) run(ctx context.Context) {
 
 // once reads until the attempt is over (nil) or reading fails.
 func (r *reader) once(ctx context.Context) error {
-	if r.node == r.s.cfg.NodeID {
-		return r.s.cfg.Outputs.JobOutput(ctx, r.fence, r.offset, func(out *nodepb.JobOutputResponse) error {
+	if r.node == r.service.cfg.NodeID {
+		return r.service.cfg.Outputs.JobOutput(ctx, r.fence, r.offset, func(out *nodepb.JobOutputResponse) error {
 			return r.take(ctx, out)
 		})
 	}
-	conn, err := r.s.cfg.Peer(r.node)
+	conn, err := r.service.cfg.Peer(r.node)
 	if err != nil {
 		return err
 	}
-	stream, err := nodepb.NewNodeServiceClient(conn).JobOutput(ctx, &nodepb.JobOutputRequest{Fence: r.fence, Offset: r.offset})
+	stream, err := nodepb.NewNodeServiceClient(conn).JobOutput(ctx, &nodepb.JobOutputRequest{
+		Fence:  r.fence,
+		Offset: r.offset,
+	})
 	if err != nil {
 		return errs.FromStatus(err)
 	}

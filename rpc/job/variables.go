@@ -8,7 +8,7 @@ import (
 )
 
 // seal replaces the variables of a new job by sealed ones. Only its runner gets the values. The salt
-// is the job's ID, so that the same job again has the same spec.
+// is the job's ID, so that a job that is submitted again has the same spec.
 func (s *Service) seal(id string, spec *jobpb.Spec) error {
 	spec.SealedVariables = nil
 	if len(spec.GetVariables()) > 0 {
@@ -33,17 +33,19 @@ func public(job *jobpb.Job, waiting string) *jobpb.Job {
 		return job
 	}
 	job = proto.CloneOf(job)
-	job.Waiting, job.Credential = waiting, nil
+	job.Waiting = waiting
+	job.Credential = nil
 	spec = job.GetSpec()
 	names := make(map[string][]byte, len(spec.GetSealedVariables()))
 	for name := range spec.GetSealedVariables() {
 		names[name] = nil
 	}
-	for name := range spec.GetVariables() { // of a job from before values were sealed
+	for name := range spec.GetVariables() { // Jobs from before values were sealed have these.
 		names[name] = nil
 	}
 	if len(names) > 0 {
-		spec.Variables, spec.SealedVariables = nil, names
+		spec.Variables = nil
+		spec.SealedVariables = names
 	}
 	return job
 }

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	barrierWait = 2 * time.Second // for the read barrier; without a quorum a watch uses the local state
+	barrierWait = 2 * time.Second // how long to wait for the read barrier before a watch uses the local state
 	outputChunk = 31 << 10
 	maxOutput   = 2 << 20 // bytes of a stored output that are unpacked
 )
@@ -34,11 +34,16 @@ func (s *Service) Watch(req *jobpb.WatchRequest, stream jobpb.JobService_WatchSe
 		return noJob(req.GetId())
 	}
 	w := &watcher{
-		s: s, stream: stream, id: req.GetId(),
-		attempt: req.GetAttempt(), offset: req.GetOutputOffset(),
-		views: make(chan view), chunks: make(chan chunk),
+		service: s,
+		stream:  stream,
+		id:      req.GetId(),
+		attempt: req.GetAttempt(),
+		offset:  req.GetOutputOffset(),
+		views:   make(chan view),
+		chunks:  make(chan chunk),
 	}
-	if call.From(stream.Context()).Scope.Check(policypb.Right_RIGHT_READ_SECRETS, state.ObjectOf(tx.Job(w.id))) != nil {
+	scope := call.From(stream.Context()).Scope
+	if scope.Check(policypb.Right_RIGHT_READ_SECRETS, state.ObjectOf(tx.Job(w.id))) != nil {
 		w.filter = &tokenFilter{from: w.offset}
 		w.offset = w.filter.start()
 	}
@@ -60,20 +65,21 @@ func (s *Service) view(ctx context.Context, id string) (*state.Tx, error) {
 	if err == nil || ctx.Err() != nil {
 		return tx, err
 	}
-	if tx = s.cfg.State.ReadLocal(ctx); tx.Job(id) == nil {
+	tx = s.cfg.State.ReadLocal(ctx)
+	if tx.Job(id) == nil {
 		return nil, err
 	}
 	return tx, nil
 }
 
-// watcher is one watch.
+// watcher serves one call of Watch.
 type watcher struct {
-	s       *Service
+	service *Service
 	stream  jobpb.JobService_WatchServer
 	id      string
-	attempt uint32       // whose output is shown
-	offset  uint64       // of it that has been sent
-	filter  *tokenFilter // nil: the caller may read tokens
+	attempt uint32       // the attempt whose output is shown
+	offset  uint64       // how much of that output has been sent
+	filter  *tokenFilter // nil if the caller may read tokens
 	reading location
 	stop    func() // stops reading and waits; nil if nothing is read
 	views   chan view
@@ -84,7 +90,7 @@ type watcher struct {
 type view struct {
 	job    *jobpb.Job
 	stored *jobpb.Output
-	node   string // home of its runner
+	node   string // the home node of the job's runner
 }
 
 // location is where an attempt's output is. The zero location is nowhere.
@@ -105,12 +111,12 @@ func (w *watcher) follow(ctx context.Context) error {
 	var last view
 	for {
 		ws := state.NewWatchSet()
-		tx := w.s.cfg.State.ReadLocal(ctx).Watch(ws)
+		tx := w.service.cfg.State.ReadLocal(ctx).Watch(ws)
 		job := tx.Job(w.id)
 		if job == nil {
 			return errs.New(errs.NotFound, "job %s has been pruned", w.id)
 		}
-		now := view{job: w.s.explained(tx, job), stored: tx.JobOutput(w.id)}
+		now := view{job: w.service.explained(tx, job), stored: tx.JobOutput(w.id)}
 		if job.GetState() == jobpb.State_STATE_RUNNING {
 			now.node = tx.Runner(job.GetRunnerId()).GetNodeId()
 		}
@@ -134,7 +140,7 @@ func (w *watcher) follow(ctx context.Context) error {
 // run sends what follow and the output reader deliver.
 func (w *watcher) run(ctx context.Context) error {
 	defer func() { w.read(ctx, location{}) }()
-	beat := time.NewTicker(w.s.cfg.Heartbeat)
+	beat := time.NewTicker(w.service.cfg.Heartbeat)
 	defer beat.Stop()
 	for {
 		var err error
@@ -157,10 +163,11 @@ func (w *watcher) run(ctx context.Context) error {
 	}
 }
 
-// show sends a job. Before one that has ended it sends the rest of its output.
+// show sends a job. If the job has ended, show first sends the rest of its output.
 func (w *watcher) show(ctx context.Context, v view) (ended bool, err error) {
 	if at := v.job.GetAttempt(); at != w.attempt {
-		w.attempt, w.offset = at, 0
+		w.attempt = at
+		w.offset = 0
 		if w.filter != nil {
 			w.filter = &tokenFilter{}
 		}
@@ -187,7 +194,8 @@ func (w *watcher) output(c chunk) error {
 		return nil
 	}
 	if c.offset < w.offset {
-		c.data, c.offset = c.data[w.offset-c.offset:], w.offset
+		c.data = c.data[w.offset-c.offset:]
+		c.offset = w.offset
 	}
 	if w.filter != nil {
 		c = w.filter.pass(c, c.offset > w.offset)
@@ -214,7 +222,8 @@ func (w *watcher) outputStored(v view) error {
 		return errs.New(errs.Internal, "unpack the output of job %s: %w", w.id, err)
 	}
 	if w.filter == nil {
-		if text, err = w.s.withTokens(text, v.stored); err != nil {
+		text, err = w.service.withTokens(text, v.stored)
+		if err != nil {
 			return err
 		}
 	}
@@ -224,7 +233,8 @@ func (w *watcher) outputStored(v view) error {
 			if err := w.output(chunk{w.attempt, part.Offset, part.Data[:n]}); err != nil {
 				return err
 			}
-			part.Data, part.Offset = part.Data[n:], part.Offset+uint64(n)
+			part.Data = part.Data[n:]
+			part.Offset = part.Offset + uint64(n)
 		}
 	}
 	return nil
@@ -245,8 +255,11 @@ func (w *watcher) read(ctx context.Context, want location) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	r := reader{
-		s: w.s, node: want.node, offset: w.offset, chunks: w.chunks,
-		fence: &deploymentpb.Fence{JobId: w.id, Attempt: want.attempt},
+		service: w.service,
+		node:    want.node,
+		offset:  w.offset,
+		chunks:  w.chunks,
+		fence:   &deploymentpb.Fence{JobId: w.id, Attempt: want.attempt},
 	}
 	var reading task.WaitGroup
 	reading.Go(func() { r.run(ctx) })

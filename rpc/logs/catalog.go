@@ -18,13 +18,14 @@ type Catalog struct {
 	ReadBarrier func(context.Context) error
 }
 
-// requestsID names the sequence of the requests for a deployment at a node, which begins again when that starts.
+// requestsID names the sequence of the requests for a deployment at a node. A new sequence begins whenever the
+// node starts.
 func requestsID(deploymentID string, node *clusterpb.Node) string {
 	return deploymentID + "/" + node.GetId() + "/" + node.GetBootId()
 }
 
-// Describe returns the sequence of an instance, or without one that of the requests for a deployment; nil if the
-// deployment is gone.
+// Describe returns the sequence of an instance. If instanceID is empty, it returns the sequence of this node's
+// requests for the deployment. It returns nil if the deployment is gone.
 func (c Catalog) Describe(deploymentID, instanceID string) *loghistorypb.Sequence {
 	tx := c.Store.Read()
 	d := tx.Deployment(deploymentID)
@@ -32,21 +33,27 @@ func (c Catalog) Describe(deploymentID, instanceID string) *loghistorypb.Sequenc
 		return nil
 	}
 	s := &loghistorypb.Sequence{
-		Id: instanceID, App: d.GetApp(), ProjectCreated: created(tx, d.GetApp().GetProject()),
-		DeploymentId: deploymentID, DeploymentSequence: d.GetSequence(), Database: d.GetDatabase(), AppCreated: appCreated(tx, d.GetApp()),
+		Id:                 instanceID,
+		App:                d.GetApp(),
+		ProjectCreated:     projectCreated(tx, d.GetApp().GetProject()),
+		DeploymentId:       deploymentID,
+		DeploymentSequence: d.GetSequence(),
+		Database:           d.GetDatabase(),
+		AppCreated:         appCreated(tx, d.GetApp()),
 	}
 	if instanceID == "" {
-		s.Id, s.Node = requestsID(deploymentID, c.Self), c.Self.GetName()
+		s.Id = requestsID(deploymentID, c.Self)
+		s.Node = c.Self.GetName()
 	}
 	return s
 }
 
-// created returns when a project was created, in Unix nanoseconds; 0 if there is none.
-func created(tx *state.Tx, project string) int64 {
+// projectCreated returns when a project was created, in Unix nanoseconds, or 0 if the project does not exist.
+func projectCreated(tx *state.Tx, project string) int64 {
 	return tx.Project(project).GetCreatedAt().AsTime().UnixNano()
 }
 
-// appCreated is like created, for an app.
+// appCreated is like projectCreated, for an app.
 func appCreated(tx *state.Tx, ref *apppb.Ref) int64 {
 	for _, app := range tx.Project(ref.GetProject()).GetApps() {
 		if app.GetName() == ref.GetApp() {
@@ -56,13 +63,14 @@ func appCreated(tx *state.Tx, ref *apppb.Ref) int64 {
 	return 0
 }
 
-// Destroyed returns those of the projects that no longer exist. Without a quorum it returns none: this node may
-// only lag behind.
+// Destroyed filters projects down to the ones that no longer exist. Without a quorum it returns none, because this
+// node may merely lag behind.
 func (c Catalog) Destroyed(ctx context.Context, projects []history.Project) []history.Project {
-	exists := func(p history.Project) bool { return created(c.Store.Read(), p.Name) == p.Created }
+	exists := func(p history.Project) bool { return projectCreated(c.Store.Read(), p.Name) == p.Created }
 	ctx, cancel := context.WithTimeout(ctx, barrierWait)
 	defer cancel()
-	if projects = slices.DeleteFunc(projects, exists); len(projects) == 0 || c.ReadBarrier(ctx) != nil {
+	projects = slices.DeleteFunc(projects, exists)
+	if len(projects) == 0 || c.ReadBarrier(ctx) != nil {
 		return nil
 	}
 	return slices.DeleteFunc(projects, exists)
@@ -73,5 +81,6 @@ func (c Catalog) Exists(instanceID string) bool { return c.Store.Read().Instance
 
 // Others returns the other nodes.
 func (c Catalog) Others() []*clusterpb.Node {
-	return slices.DeleteFunc(c.Store.Read().Nodes(), func(n *clusterpb.Node) bool { return n.GetId() == c.Self.GetId() })
+	isSelf := func(n *clusterpb.Node) bool { return n.GetId() == c.Self.GetId() }
+	return slices.DeleteFunc(c.Store.Read().Nodes(), isSelf)
 }

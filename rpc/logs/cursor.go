@@ -25,37 +25,42 @@ const (
 
 // cursor is a position in the history of a sequence.
 type cursor struct {
-	sequence    *loghistorypb.Sequence
-	spans       []*span // by their first lines, once it has begun
-	trimmed     bool    // there are lines from before the requested time
-	after, last uint64  // seq of the last line that was read, and of the last to read
-	unfinished  uint32  // see loghistorypb.ReadResponse
+	sequence   *loghistorypb.Sequence
+	spans      []*span // sorted by their first lines, once begin has been called
+	trimmed    bool    // the history also has lines from before the requested time
+	after      uint64  // seq of the last line that was read
+	last       uint64  // seq of the last line to read
+	unfinished uint32  // see loghistorypb.ReadResponse
 
-	lines  []*logspb.Line // that were read and not sent
-	time   int64          // of the first of them; without any, no later than the next
-	gap    uint64         // lines that are missing before them
-	named  bool           // the caller knows its app
-	opened bool
+	lines  []*logspb.Line // lines that were read but not sent yet
+	time   int64          // the time of lines[0]; if lines is empty, a time no later than that of the next line
+	gap    uint64         // how many lines are missing before lines[0]
+	named  bool           // the caller has been told the app of this sequence
+	opened bool           // merge has reached this cursor
 }
 
-// span is consecutive lines that a node has: those behind after, up to last.
+// span is a range of consecutive lines that a node has: their seq is greater than after, and at most last.
 type span struct {
 	node        string
 	after, last uint64
-	unreadable  uint64 // up to this one the node has failed to read them
+	unreadable  uint64 // the node has failed to read the lines up to this seq
 }
 
 func (c *cursor) add(nodeID string, e *loghistorypb.Extent) {
 	for _, r := range e.GetRanges() {
-		c.spans, c.last = append(c.spans, &span{node: nodeID, after: r.GetFirst() - 1, last: r.GetLast()}), max(c.last, r.GetLast())
+		c.spans = append(c.spans, &span{node: nodeID, after: r.GetFirst() - 1, last: r.GetLast()})
+		c.last = max(c.last, r.GetLast())
 	}
-	c.time, c.trimmed = min(c.time, e.GetMinTime()), c.trimmed || e.GetTrimmed()
+	c.time = min(c.time, e.GetMinTime())
+	c.trimmed = c.trimmed || e.GetTrimmed()
 }
 
-// begin moves behind the last line that the caller has seen, or without one to the first of the tail; 0 is all.
+// begin moves the cursor past seen, the last line that the caller has. If seen is 0, it moves to the first of the
+// last tail lines. A tail of 0 means all lines.
 func (c *cursor) begin(seen uint64, tail uint32) {
 	slices.SortFunc(c.spans, func(a, b *span) int { return cmp.Compare(a.after, b.after) })
-	if c.after = seen; len(c.spans) > 0 && (seen == 0 || c.trimmed) {
+	c.after = seen
+	if len(c.spans) > 0 && (seen == 0 || c.trimmed) {
 		c.after = max(seen, c.spans[0].after)
 	}
 	if seen == 0 && tail > 0 && c.last-c.after > uint64(tail) {
@@ -66,8 +71,9 @@ func (c *cursor) begin(seen uint64, tail uint32) {
 // source returns a span with the next line, preferably of this node. It skips the lines that no node has, and
 // returns nil at the end.
 func (c *cursor) source(self string, failed map[string]bool) *span {
+	useless := func(s *span) bool { return s.last <= c.after || failed[s.node] }
 	for c.after < c.last {
-		for len(c.spans) > 0 && (c.spans[0].last <= c.after || failed[c.spans[0].node]) {
+		for len(c.spans) > 0 && useless(c.spans[0]) {
 			c.spans = c.spans[1:]
 		}
 		var found *span
@@ -78,7 +84,7 @@ func (c *cursor) source(self string, failed map[string]bool) *span {
 				break
 			}
 			switch {
-			case s.last <= c.after || failed[s.node]:
+			case useless(s):
 			case s.unreadable > c.after:
 				next = min(next, s.unreadable)
 			case found == nil || s.node == self:
@@ -88,33 +94,39 @@ func (c *cursor) source(self string, failed map[string]bool) *span {
 		if found != nil {
 			return found
 		}
-		c.gap, c.after = c.gap+next-c.after, next
+		c.gap += next - c.after
+		c.after = next
 	}
 	return nil
 }
 
-// merge sends the lines of the cursors by time. A cursor reads nothing before the others have reached its time,
-// so only those hold lines whose instances ran together.
+// merge sends the lines of the cursors in the order of time. A cursor reads nothing until the other cursors have
+// reached its time, so only the cursors of instances that ran at the same time hold lines together.
 func (h *historyReader) merge(ctx context.Context, cursors []*cursor) error {
-	if err := h.flush(); err != nil { // the first line may take a while
+	if err := h.flush(); err != nil { // The caller gets a sign of life, because the first line may take a while.
 		return err
 	}
-	order, opened := cursorHeap(cursors), 0
+	order := cursorHeap(cursors)
+	opened := 0
 	heap.Init(&order)
 	for len(order) > 0 {
-		c, due := order[0], false
+		c := order[0]
+		due := false
 		if !c.opened {
-			c.opened, opened = true, opened+1
+			c.opened = true
+			opened = opened + 1
 		}
 		switch {
 		case len(c.lines) > 0:
 			h.take(c)
 		case c.after < c.last:
-			if err := h.fetch(ctx, c, min(max(mergeBytes/opened, minPage), maxPage)); err != nil {
+			pageSize := min(max(mergeBytes/opened, minPage), maxPage)
+			if err := h.fetch(ctx, c, pageSize); err != nil {
 				return err
 			}
 			quiet := time.Since(h.sent)
-			due = quiet > h.cfg.Heartbeat || quiet > h.cfg.Hold && len(h.response.GetBatches()) > 0
+			hasBatches := len(h.response.GetBatches()) > 0
+			due = quiet > h.cfg.Heartbeat || (hasBatches && quiet > h.cfg.Hold)
 		default:
 			if c.gap > 0 {
 				h.batch(c)
@@ -143,10 +155,18 @@ func (h *historyReader) fetch(ctx context.Context, c *cursor, size int) error {
 	if from == nil {
 		return nil
 	}
-	response, err := ask(ctx, h.cfg, from.node, &loghistorypb.ReadRequest{
-		Sequence: c.sequence, After: c.after, Last: from.last, Since: h.query.GetSince(), Text: h.req.GetText(), IgnoreCase: h.req.GetIgnoreCase(),
-		MaxBytes: uint32(size), Unfinished: c.unfinished,
-	}, loghistorypb.LogHistoryServer.Read, loghistorypb.LogHistoryClient.Read)
+	request := &loghistorypb.ReadRequest{
+		Sequence:   c.sequence,
+		After:      c.after,
+		Last:       from.last,
+		Since:      h.query.GetSince(),
+		Text:       h.req.GetText(),
+		IgnoreCase: h.req.GetIgnoreCase(),
+		MaxBytes:   uint32(size),
+		Unfinished: c.unfinished,
+	}
+	response, err := ask(ctx, h.cfg, from.node, request,
+		loghistorypb.LogHistoryServer.Read, loghistorypb.LogHistoryClient.Read)
 	switch {
 	case err != nil || response.GetThrough() <= c.after:
 		return h.fail(ctx, from.node, err)
@@ -154,10 +174,12 @@ func (h *historyReader) fetch(ctx context.Context, c *cursor, size int) error {
 		from.unreadable = response.GetThrough()
 		return nil
 	}
-	c.after, c.unfinished, c.time = response.GetThrough(), response.GetUnfinished(), response.GetTime()
+	c.after = response.GetThrough()
+	c.unfinished = response.GetUnfinished()
+	c.time = response.GetTime()
 	instance := h.req.GetInstanceId()
 	c.lines = slices.DeleteFunc(response.GetLines(), func(l *logspb.Line) bool {
-		if c.sequence.GetNode() != "" {
+		if isRequests := c.sequence.GetNode() != ""; isRequests {
 			return instance != "" && l.GetRequest().GetInstanceId() != instance
 		}
 		return len(h.req.GetSources()) > 0 && !wants(h.req, l.GetSource())
@@ -168,13 +190,16 @@ func (h *historyReader) fetch(ctx context.Context, c *cursor, size int) error {
 // take moves the first line of a cursor to the response.
 func (h *historyReader) take(c *cursor) {
 	b := h.batch(c)
-	b.Lines, h.size = append(b.Lines, c.lines[0]), h.size+logs.Cost(c.lines[0])
-	if c.lines = c.lines[1:]; len(c.lines) == 0 {
+	b.Lines = append(b.Lines, c.lines[0])
+	h.size = h.size + logs.Cost(c.lines[0])
+	c.lines = c.lines[1:]
+	if len(c.lines) == 0 {
 		c.lines = nil
 	}
 }
 
-// batch returns the batch of the response for the next line of a cursor, which has its gap.
+// batch returns the batch of the response that takes the next line of a cursor. It moves the cursor's gap into
+// that batch.
 func (h *historyReader) batch(c *cursor) *logspb.Batch {
 	batches := h.response.GetBatches()
 	if n := len(batches); n > 0 && batches[n-1].GetInstanceId() == c.sequence.GetId() && c.gap == 0 {
@@ -182,16 +207,19 @@ func (h *historyReader) batch(c *cursor) *logspb.Batch {
 	}
 	b := &logspb.Batch{InstanceId: c.sequence.GetId(), Node: c.sequence.GetNode()}
 	if !c.named {
-		b.App, c.named = c.sequence.GetApp(), true
+		b.App = c.sequence.GetApp()
+		c.named = true
 	}
 	if c.gap > 0 {
-		b.Gap, c.gap = &logspb.Gap{Lines: c.gap, Reason: reasonNotKept}, 0
+		b.Gap = &logspb.Gap{Lines: c.gap, Reason: reasonNotKept}
+		c.gap = 0
 	}
-	h.response.Batches, h.size = append(batches, b), h.size+len(b.GetInstanceId())
+	h.response.Batches = append(batches, b)
+	h.size = h.size + len(b.GetInstanceId())
 	return b
 }
 
-// ask calls a method of the history of a node, which may be this one.
+// ask calls a method of a node's history: local if the node is this node, and otherwise remote.
 func ask[Request, Response any](ctx context.Context, cfg Config, nodeID string, req Request,
 	local func(loghistorypb.LogHistoryServer, context.Context, Request) (*Response, error),
 	remote func(loghistorypb.LogHistoryClient, context.Context, Request, ...grpc.CallOption) (*Response, error),

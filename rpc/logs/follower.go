@@ -26,27 +26,34 @@ const (
 // follower keeps one reader for each instance that matches, and for each sequence of
 // requests.
 type follower struct {
-	cfg        Config
-	req        *logspb.StreamRequest
-	past       map[string]bool // see Service.streamLive
-	events     chan<- event
-	readers    map[string]*instanceReader
-	requests   map[string]*requestReader // by the name of their sequence
-	lastNotice string
+	cfg         Config
+	req         *logspb.StreamRequest
+	fromHistory map[string]bool // see Service.streamLive
+	events      chan<- event
+	readers     map[string]*instanceReader
+	requests    map[string]*requestReader // by the name of their sequence
+	lastNotice  string
 
-	mu      sync.Mutex
-	running int           // readers of instances
-	reading int           // readers of requests
-	ended   chan struct{} // receives when a reader has ended
+	mu              sync.Mutex
+	instanceReaders int           // how many readers of instances are running
+	requestReaders  int           // how many readers of requests are running
+	ended           chan struct{} // receives when a reader has ended
 }
 
-func newFollower(cfg Config, req *logspb.StreamRequest, past map[string]bool, events chan<- event) *follower {
-	return &follower{cfg: cfg, req: req, past: past, events: events, ended: make(chan struct{}, 1),
-		readers: map[string]*instanceReader{}, requests: map[string]*requestReader{}}
+func newFollower(cfg Config, req *logspb.StreamRequest, fromHistory map[string]bool, events chan<- event) *follower {
+	return &follower{
+		cfg:         cfg,
+		req:         req,
+		fromHistory: fromHistory,
+		events:      events,
+		ended:       make(chan struct{}, 1),
+		readers:     map[string]*instanceReader{},
+		requests:    map[string]*requestReader{},
+	}
 }
 
-// reserve counts a reader that is to run, and returns false if there are too many. count is
-// that of its kind.
+// reserve counts a reader that is about to run, and returns false if there are too many. count is
+// the counter for that kind of reader.
 func (f *follower) reserve(count *int) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -107,7 +114,7 @@ func (f *follower) update(ctx context.Context, group *task.Group, tx *state.Tx, 
 	if err != nil {
 		return err
 	}
-	// All are open before the first is read: lines wait for those of the others.
+	// All readers are announced before any of them starts, so that the merge waits for the lines of all.
 	for _, read := range slices.Concat(requests, instances) {
 		group.Go("", read)
 	}
@@ -115,7 +122,9 @@ func (f *follower) update(ctx context.Context, group *task.Group, tx *state.Tx, 
 }
 
 // openInstances returns the functions that read instances which match and have no reader yet.
-func (f *follower) openInstances(ctx context.Context, tx *state.Tx, first bool) (opened []func(context.Context) error, err error) {
+func (f *follower) openInstances(
+	ctx context.Context, tx *state.Tx, first bool,
+) (opened []func(context.Context) error, err error) {
 	if !readsInstances(f.req) {
 		return nil, nil
 	}
@@ -128,24 +137,24 @@ func (f *follower) openInstances(ctx context.Context, tx *state.Tx, first bool) 
 			}
 		}
 	}
-	there := make(map[string]bool, len(rows))
+	matched := make(map[string]bool, len(rows))
 	for _, row := range rows {
-		there[row.GetId()] = true
-		if s := f.readers[row.GetId()]; s != nil {
-			s.set(row)
+		matched[row.GetId()] = true
+		if reader := f.readers[row.GetId()]; reader != nil {
+			reader.set(row)
 			continue
 		}
-		s, err := f.open(ctx, row, first)
+		reader, err := f.open(ctx, row, first)
 		if err != nil {
 			return nil, err
 		}
-		if s != nil {
-			opened = append(opened, func(ctx context.Context) error { return f.read(ctx, s) })
+		if reader != nil {
+			opened = append(opened, func(ctx context.Context) error { return f.read(ctx, reader) })
 		}
 	}
-	for id, s := range f.readers {
-		if !there[id] {
-			s.set(tx.Instance(id)) // one of a former deployment is followed to its end
+	for id, reader := range f.readers {
+		if !matched[id] {
+			reader.set(tx.Instance(id)) // An instance of a former deployment is followed to its end.
 		}
 	}
 	return opened, nil
@@ -154,34 +163,38 @@ func (f *follower) openInstances(ctx context.Context, tx *state.Tx, first bool) 
 // open makes the reader of an instance and announces it to the output. It returns
 // nil if there are too many.
 func (f *follower) open(ctx context.Context, row *deploymentpb.Instance, first bool) (*instanceReader, error) {
-	if !f.reserve(&f.running) {
-		f.readers[row.GetId()] = nil // one notice is enough
-		return nil, emit(ctx, f.events, event{notice: fmt.Sprintf("instance %s is left out: one reader follows at most %d instances", row.GetId(), maxReaders)})
+	if !f.reserve(&f.instanceReaders) {
+		f.readers[row.GetId()] = nil // The entry prevents a second notice.
+		notice := fmt.Sprintf(
+			"instance %s is left out: one reader follows at most %d instances", row.GetId(), maxReaders)
+		return nil, emit(ctx, f.events, event{notice: notice})
 	}
-	s := newInstanceReader(f.cfg, row, f.req, first, f.events)
-	f.readers[row.GetId()], s.past = s, f.past[row.GetId()]
-	return s, emit(ctx, f.events, event{open: row.GetId(), app: row.GetApp()})
+	reader := newInstanceReader(f.cfg, row, f.req, first, f.events)
+	f.readers[row.GetId()] = reader
+	reader.fromHistory = f.fromHistory[row.GetId()]
+	return reader, emit(ctx, f.events, event{open: row.GetId(), app: row.GetApp()})
 }
 
 // read runs a reader to its end.
-func (f *follower) read(ctx context.Context, s *instanceReader) error {
-	defer f.release(&f.running)
-	if err := s.run(ctx); err != nil {
+func (f *follower) read(ctx context.Context, reader *instanceReader) error {
+	defer f.release(&f.instanceReaders)
+	if err := reader.run(ctx); err != nil {
 		return err
 	}
-	return emit(ctx, f.events, event{done: s.id})
+	return emit(ctx, f.events, event{done: reader.id})
 }
 
 // over reports whether everything has been read and no instance can join.
 func (f *follower) over(tx *state.Tx, first bool) bool {
 	f.mu.Lock()
-	running, reading := f.running, f.reading
+	instanceReaders := f.instanceReaders
+	requestReaders := f.requestReaders
 	f.mu.Unlock()
 	switch {
-	case running > 0:
+	case instanceReaders > 0:
 		return false
 	case !f.req.GetFollow():
-		return reading == 0
+		return requestReaders == 0
 	case f.req.GetInstanceId() != "":
 		row := tx.Instance(f.req.GetInstanceId())
 		return readsInstances(f.req) || row == nil || row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED
@@ -231,7 +244,7 @@ func (f *follower) missing(tx *state.Tx, rows []*deploymentpb.Instance) string {
 		if app.GetApp() != "" {
 			where = app.GetApp()
 		}
-		if len(f.past) > 0 {
+		if len(f.fromHistory) > 0 {
 			return where + " has no deployment any more"
 		}
 		return where + " has no deployment yet"
@@ -241,7 +254,7 @@ func (f *follower) missing(tx *state.Tx, rows []*deploymentpb.Instance) string {
 		return name + " runs without the entrypoint: its platform has its logs"
 	}
 	if d.GetStatus() == deploymentpb.Status_STATUS_DESTROYED {
-		if f.past[d.GetId()] {
+		if f.fromHistory[d.GetId()] {
 			return name + " has been destroyed"
 		}
 		return name + " has been destroyed, and its logs are gone"

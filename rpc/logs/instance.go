@@ -22,11 +22,11 @@ import (
 const (
 	// reasonHomeLost is the reason of a gap whose lines were lost with a node.
 	reasonHomeLost = "their server has failed"
-	// drainWait bounds the time for reading lines from a former home that the new
-	// one may not have.
-	drainWait = time.Second
-	retryMin  = 100 * time.Millisecond
-	retryMax  = 2 * time.Second
+	// formerHomeWait bounds the time for reading, from a former home, the lines that the new
+	// home may not have.
+	formerHomeWait = time.Second
+	retryMin       = 100 * time.Millisecond
+	retryMax       = 2 * time.Second
 )
 
 // errMoved ends the reading at a home that is no longer the instance's.
@@ -43,87 +43,103 @@ type instanceReader struct {
 	follow bool
 	events chan<- event
 
-	after    uint64 // last seq seen
-	hasAfter bool
-	tail     uint32
-	lost     bool // a home was lost since the last line
-	past     bool // its history was sent
+	after       uint64 // last seq seen
+	hasAfter    bool
+	tail        uint32
+	lost        bool // a home was lost since the last line
+	fromHistory bool // the instance's history has been sent
 
 	mu    sync.Mutex
-	row   *deploymentpb.Instance // nil: the state has forgotten it
+	row   *deploymentpb.Instance // nil once the state has forgotten the instance
 	moved chan struct{}          // closed when row changes
 }
 
 // newInstanceReader returns a reader that begins where the caller wants it to; an
 // instance that joins later is read from its first line on.
-func newInstanceReader(cfg Config, row *deploymentpb.Instance, req *logspb.StreamRequest, first bool, events chan<- event) *instanceReader {
-	s := &instanceReader{
-		cfg: cfg, id: row.GetId(), row: row, req: req, follow: req.GetFollow(), events: events,
-		tail: req.GetTail(), hasAfter: !first, moved: make(chan struct{}),
+func newInstanceReader(
+	cfg Config, row *deploymentpb.Instance, req *logspb.StreamRequest, first bool, events chan<- event,
+) *instanceReader {
+	r := &instanceReader{
+		cfg:      cfg,
+		id:       row.GetId(),
+		row:      row,
+		req:      req,
+		follow:   req.GetFollow(),
+		events:   events,
+		tail:     req.GetTail(),
+		hasAfter: !first,
+		moved:    make(chan struct{}),
 	}
-	if after, ok := req.GetAfter()[s.id]; ok {
-		s.after, s.hasAfter = after, true
+	if after, ok := req.GetAfter()[r.id]; ok {
+		r.after = after
+		r.hasAfter = true
 	}
-	return s
+	return r
 }
 
 // set updates the reader's copy of the instance's row.
-func (s *instanceReader) set(row *deploymentpb.Instance) {
-	if s == nil {
+func (r *instanceReader) set(row *deploymentpb.Instance) {
+	if r == nil {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.row == row {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.row == row {
 		return
 	}
-	s.row = row
-	close(s.moved)
-	s.moved = make(chan struct{})
+	r.row = row
+	close(r.moved)
+	r.moved = make(chan struct{})
 }
 
 // current returns the instance's row, and a channel that is closed when the row
 // changes. If the instance is attached to this node and that could not be
 // recorded yet, it returns the row that will be recorded.
-func (s *instanceReader) current() (*deploymentpb.Instance, <-chan struct{}) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if here := s.cfg.Local.Row(s.id); s.row != nil && here.GetGeneration() > s.row.GetGeneration() {
-		return here, s.moved
+func (r *instanceReader) current() (*deploymentpb.Instance, <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	here := r.cfg.Local.Row(r.id)
+	if r.row != nil && here.GetGeneration() > r.row.GetGeneration() {
+		return here, r.moved
 	}
-	return s.row, s.moved
+	return r.row, r.moved
 }
 
 // run reads until the instance has ended, or without follow until it has read
 // all existing lines.
-func (s *instanceReader) run(ctx context.Context) error {
+func (r *instanceReader) run(ctx context.Context) error {
 	var row *deploymentpb.Instance
 	var changed <-chan struct{}
 	policy := resume.Policy{
-		MinPause: retryMin, MaxPause: retryMax,
-		Retry: func(err error) bool { return errors.Is(err, errInterrupted) },
-		Wake:  func() <-chan struct{} { return changed },
+		MinPause: retryMin,
+		MaxPause: retryMax,
+		Retry:    func(err error) bool { return errors.Is(err, errInterrupted) },
+		Wake:     func() <-chan struct{} { return changed },
 	}
 	err := policy.Run(ctx, func(ctx context.Context, progress func()) error {
-		if row, changed = s.current(); row == nil {
-			return s.emit(ctx, s.endBatch(s.lost, true))
+		row, changed = r.current()
+		if row == nil {
+			return r.emit(ctx, r.endBatch(r.lost, true))
 		}
-		ended, err := s.readWhile(ctx, row)
+		ended, err := r.readWhile(ctx, row)
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case ended:
 			return nil
 		case errors.Is(err, errMoved):
-			s.drain(ctx, row)
+			r.readFormerHome(ctx, row)
 			progress()
-		case !s.follow:
-			return s.emit(ctx, s.endBatch(err != nil && !s.forgotten(row, err), false))
+		case !r.follow:
+			lost := err != nil && !r.forgotten(row, err)
+			return r.emit(ctx, r.endBatch(lost, false))
 		case row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED:
-			return s.emit(ctx, s.endBatch(err != nil && !s.forgotten(row, err), true))
+			lost := err != nil && !r.forgotten(row, err)
+			return r.emit(ctx, r.endBatch(lost, true))
 		case err != nil:
-			s.cfg.Logger.Debug("logs: home node does not answer", "instance", s.id, "node", row.GetNodeId(), "error", err)
-			s.lost = true
+			r.cfg.Logger.Debug("logs: home node does not answer",
+				"instance", r.id, "node", row.GetNodeId(), "error", err)
+			r.lost = true
 		}
 		return errInterrupted
 	})
@@ -132,34 +148,36 @@ func (s *instanceReader) run(ctx context.Context) error {
 
 // forgotten reports whether the lines of an instance that is not attached are
 // missing only because its home node no longer keeps them. A new reader needs
-// no notice of that, nor does one that has them from the history.
-func (s *instanceReader) forgotten(row *deploymentpb.Instance, err error) bool {
-	if s.past && row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED {
+// no notice of that, and neither does a reader that has sent the lines from the history.
+func (r *instanceReader) forgotten(row *deploymentpb.Instance, err error) bool {
+	if r.fromHistory && row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED {
 		return true
 	}
-	return errs.Is(err, errs.NotFound) && (!s.hasAfter || s.past) && row.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
+	needsNoNotice := !r.hasAfter || r.fromHistory
+	attached := row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
+	return errs.Is(err, errs.NotFound) && needsNoNotice && !attached
 }
 
 // endBatch returns a batch without lines: with a gap of unknown size if lost.
-func (s *instanceReader) endBatch(lost, ended bool) *logspb.Batch {
-	b := &logspb.Batch{InstanceId: s.id, Ended: ended}
+func (r *instanceReader) endBatch(lost, ended bool) *logspb.Batch {
+	b := &logspb.Batch{InstanceId: r.id, Ended: ended}
 	if lost {
 		b.Gap = &logspb.Gap{Reason: reasonHomeLost}
 	}
 	return b
 }
 
-// readWhile reads at the row's home for as long as that is the instance's; after
-// that it returns errMoved.
-func (s *instanceReader) readWhile(ctx context.Context, row *deploymentpb.Instance) (ended bool, err error) {
-	if !s.follow {
-		return s.read(ctx, row, false)
+// readWhile reads at the home node in row. It returns errMoved when the instance
+// gets another home.
+func (r *instanceReader) readWhile(ctx context.Context, row *deploymentpb.Instance) (ended bool, err error) {
+	if !r.follow {
+		return r.read(ctx, row, false)
 	}
 	reading, cancel := context.WithCancelCause(ctx)
 	var watching task.WaitGroup
 	watching.Go(func() {
 		for {
-			now, changed := s.current()
+			now, changed := r.current()
 			if !sameHome(now, row) {
 				cancel(errMoved)
 				return
@@ -171,7 +189,7 @@ func (s *instanceReader) readWhile(ctx context.Context, row *deploymentpb.Instan
 			}
 		}
 	})
-	ended, err = s.read(reading, row, true)
+	ended, err = r.read(reading, row, true)
 	cancel(nil)
 	watching.Wait()
 	if !ended && errors.Is(context.Cause(reading), errMoved) {
@@ -184,33 +202,42 @@ func sameHome(a, b *deploymentpb.Instance) bool {
 	return a.GetNodeId() == b.GetNodeId() && a.GetNodeBoot() == b.GetNodeBoot()
 }
 
-// drain reads the remaining lines from a former home: the instance's own ring
+// readFormerHome reads the remaining lines from a former home, because the instance's own ring
 // may have dropped them before it attached to the new home.
-func (s *instanceReader) drain(ctx context.Context, row *deploymentpb.Instance) {
-	bounded, cancel := context.WithTimeout(ctx, drainWait)
+func (r *instanceReader) readFormerHome(ctx context.Context, row *deploymentpb.Instance) {
+	bounded, cancel := context.WithTimeout(ctx, formerHomeWait)
 	defer cancel()
-	if _, err := s.read(bounded, row, false); err != nil {
-		s.lost = true
+	if _, err := r.read(bounded, row, false); err != nil {
+		r.lost = true
 	}
 }
 
-// read reads at one home. It returns true when that has reported that the instance
+// read reads at one home node. It returns true if the node has reported that the instance
 // has ended.
-func (s *instanceReader) read(ctx context.Context, row *deploymentpb.Instance, follow bool) (ended bool, err error) {
-	req := &nodepb.LogsRequest{InstanceId: s.id, After: s.after, HasAfter: s.hasAfter, Tail: s.tail, Since: sinceOf(s.req), Follow: follow}
-	take := func(r *nodepb.LogsResponse) error {
-		if r.GetBatch() == nil {
+func (r *instanceReader) read(ctx context.Context, row *deploymentpb.Instance, follow bool) (ended bool, err error) {
+	req := &nodepb.LogsRequest{
+		InstanceId: r.id,
+		After:      r.after,
+		HasAfter:   r.hasAfter,
+		Tail:       r.tail,
+		Since:      sinceOf(r.req),
+		Follow:     follow,
+	}
+	take := func(response *nodepb.LogsResponse) error {
+		if response.GetBatch() == nil {
 			return nil
 		}
-		ended = ended || r.GetBatch().GetEnded()
-		return s.emit(ctx, r.GetBatch())
+		ended = ended || response.GetBatch().GetEnded()
+		return r.emit(ctx, response.GetBatch())
 	}
-	err = s.cfg.read(ctx, row.GetNodeId(), s.cfg.Local, req, take)
+	err = r.cfg.read(ctx, row.GetNodeId(), r.cfg.Local, req, take)
 	return ended, err
 }
 
-// read reads lines that a node holds; here are those of this one.
-func (c Config) read(ctx context.Context, nodeID string, here Lines, req *nodepb.LogsRequest, take func(*nodepb.LogsResponse) error) error {
+// read reads the lines that a node holds. If the node is this node, it reads them from here.
+func (c Config) read(
+	ctx context.Context, nodeID string, here Lines, req *nodepb.LogsRequest, take func(*nodepb.LogsResponse) error,
+) error {
 	if nodeID == c.NodeID {
 		return here.Logs(ctx, req, take)
 	}
@@ -221,7 +248,9 @@ func (c Config) read(ctx context.Context, nodeID string, here Lines, req *nodepb
 	return readPeer(ctx, conn, req, take)
 }
 
-func readPeer(ctx context.Context, conn grpc.ClientConnInterface, req *nodepb.LogsRequest, take func(*nodepb.LogsResponse) error) error {
+func readPeer(
+	ctx context.Context, conn grpc.ClientConnInterface, req *nodepb.LogsRequest, take func(*nodepb.LogsResponse) error,
+) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := nodepb.NewNodeServiceClient(conn).Logs(ctx, req)
@@ -245,23 +274,26 @@ func readPeer(ctx context.Context, conn grpc.ClientConnInterface, req *nodepb.Lo
 // emit sends a batch to the output and then advances the reader's position. A
 // batch that the output does not accept, because the instance has moved in the
 // meantime, is read again.
-func (s *instanceReader) emit(ctx context.Context, b *logspb.Batch) error {
+func (r *instanceReader) emit(ctx context.Context, b *logspb.Batch) error {
 	if b.GetGap() == nil && len(b.GetLines()) == 0 && !b.GetEnded() {
 		return nil
 	}
-	if gap := b.GetGap(); gap != nil && s.lost {
+	if gap := b.GetGap(); gap != nil && r.lost {
 		gap.Reason = reasonHomeLost
 	}
 	lines := b.GetLines()
-	if len(s.req.GetSources()) > 0 {
-		b.Lines = slices.DeleteFunc(slices.Clone(lines), func(l *logspb.Line) bool { return !wants(s.req, l.GetSource()) })
+	if len(r.req.GetSources()) > 0 {
+		unwanted := func(l *logspb.Line) bool { return !wants(r.req, l.GetSource()) }
+		b.Lines = slices.DeleteFunc(slices.Clone(lines), unwanted)
 	}
-	if err := emit(ctx, s.events, event{batch: b}); err != nil {
+	if err := emit(ctx, r.events, event{batch: b}); err != nil {
 		return err
 	}
-	s.after += b.GetGap().GetLines()
+	r.after += b.GetGap().GetLines()
 	if n := len(lines); n > 0 {
-		s.after, s.hasAfter, s.lost = lines[n-1].GetSeq(), true, false
+		r.after = lines[n-1].GetSeq()
+		r.hasAfter = true
+		r.lost = false
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ import (
 	"waypoint/rpc/names"
 )
 
-// Lines are those that one node holds.
+// Lines serves the lines that one node holds in memory.
 type Lines interface {
 	Logs(ctx context.Context, req *nodepb.LogsRequest, send func(*nodepb.LogsResponse) error) error
 }
@@ -51,14 +51,14 @@ type Config struct {
 	NodeID string
 	Local  Local
 	Edge   Lines // the requests that this node's URL service has answered
-	// History is that of this node; nil: only lines in memory are served.
+	// History serves this node's history. If it is nil, only lines in memory are served.
 	History loghistorypb.LogHistoryServer
 	// Peer returns a connection to another node.
 	Peer   func(nodeID string) (grpc.ClientConnInterface, error)
 	Logger hclog.Logger
 
-	Hold      time.Duration // how long lines are held back to be merged; 200 ms
-	Heartbeat time.Duration // between signs of life; 15 s
+	Hold      time.Duration // how long lines are held back to be merged; default: 200 ms
+	Heartbeat time.Duration // the time between signs of life; default: 15 s
 }
 
 // Service answers for package waypoint.logs.
@@ -104,33 +104,38 @@ func (s *Service) Stream(req *logspb.StreamRequest, stream logspb.Logs_StreamSer
 		return err
 	}
 	notices := []string{notice}
-	var past map[string]bool
+	var fromHistory map[string]bool
 	if s.cfg.History != nil && wantsHistory(tx, req) {
 		if h := newHistoryReader(s.cfg, tx, req, stream); h != nil {
 			if err := h.run(stream.Context()); err != nil {
 				return err
 			}
-			req, past, notices = h.req, h.read, append(notices, h.hint())
+			req = h.req
+			fromHistory = h.read
+			notices = append(notices, h.hint())
 		}
 	}
 	if err := exists(tx, req); err != nil {
-		if past[cmp.Or(req.GetInstanceId(), req.GetDeploymentId())] {
-			return nil // only the history knows it
+		if fromHistory[cmp.Or(req.GetInstanceId(), req.GetDeploymentId())] {
+			return nil // Only the history knows the instance or deployment.
 		}
 		return err
 	}
-	return s.streamLive(req, past, slices.DeleteFunc(notices, func(text string) bool { return text == "" }), stream)
+	notices = slices.DeleteFunc(notices, func(text string) bool { return text == "" })
+	return s.streamLive(req, fromHistory, notices, stream)
 }
 
-// streamLive sends the lines that nodes have in memory. past has the IDs of the sequences and deployments of which
-// the history was sent.
-func (s *Service) streamLive(req *logspb.StreamRequest, past map[string]bool, notices []string, stream logspb.Logs_StreamServer) error {
+// streamLive sends the lines that nodes have in memory. fromHistory has the IDs of the sequences and deployments
+// whose history has been sent.
+func (s *Service) streamLive(
+	req *logspb.StreamRequest, fromHistory map[string]bool, notices []string, stream logspb.Logs_StreamServer,
+) error {
 	group := task.NewGroup(stream.Context())
 	events := make(chan event, waitingEvents)
 	out := newOutput(s.cfg, req.GetFollow(), stream, events)
 	out.notices = notices
 	group.Go("", func(ctx context.Context) error {
-		err := newFollower(s.cfg, req, past, events).run(ctx)
+		err := newFollower(s.cfg, req, fromHistory, events).run(ctx)
 		if err != nil {
 			return err
 		}
@@ -191,7 +196,8 @@ func wants(req *logspb.StreamRequest, source logspb.Source) bool {
 
 // readsInstances reports whether the caller wants more than requests.
 func readsInstances(req *logspb.StreamRequest) bool {
-	return len(req.GetSources()) == 0 || slices.ContainsFunc(req.GetSources(), func(s logspb.Source) bool { return s != logspb.Source_SOURCE_EDGE })
+	notEdge := func(s logspb.Source) bool { return s != logspb.Source_SOURCE_EDGE }
+	return len(req.GetSources()) == 0 || slices.ContainsFunc(req.GetSources(), notEdge)
 }
 
 // exists returns an error if the requested instance or deployment does not exist.
@@ -221,8 +227,8 @@ func appExists(tx *state.Tx, app *apppb.Ref) error {
 	return nil
 }
 
-// matching lists the requested instances: by name, those of a deployment, or those of the
-// deployment that serves each app, see state.Tx.DefaultDeployment.
+// matching lists the requested instances: the named instance, the instances of the named deployment, or else
+// the instances of the deployment that serves each app (see state.Tx.DefaultDeployment).
 func matching(tx *state.Tx, req *logspb.StreamRequest) []*deploymentpb.Instance {
 	if id := req.GetInstanceId(); id != "" {
 		if row := tx.Instance(id); row != nil {
@@ -241,7 +247,8 @@ func matching(tx *state.Tx, req *logspb.StreamRequest) []*deploymentpb.Instance 
 		key := app{ref.GetProject(), ref.GetApp(), ref.GetWorkspace()}
 		id, known := chosen[key]
 		if !known {
-			if d := tx.DefaultDeployment(ref); !d.GetDatabase() || req.GetApp().GetApp() != "" { // a database must be named
+			// The lines of a database are sent only if the caller names it.
+			if d := tx.DefaultDeployment(ref); !d.GetDatabase() || req.GetApp().GetApp() != "" {
 				id = d.GetId()
 			}
 			chosen[key] = id

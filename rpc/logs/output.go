@@ -24,10 +24,10 @@ const (
 
 // event is a message of the readers and the follower to the output.
 type event struct {
-	open   string     // lines of this instance, or of this sequence of requests, will come
-	app    *apppb.Ref // of open
-	node   string     // of open: the name of the node that has answered the requests
-	done   string     // no more lines of this one will come now
+	open   string     // id of an instance or of a sequence of requests whose lines will come
+	app    *apppb.Ref // the app that open belongs to
+	node   string     // if open is a sequence of requests, the name of the node that has answered them
+	done   string     // id of an instance or sequence from which no more lines come for now
 	batch  *logspb.Batch
 	notice string
 	end    bool // nothing will come any more
@@ -49,8 +49,8 @@ type output struct {
 	stream    logspb.Logs_StreamServer
 	events    <-chan event
 	merger    *logs.Merger
-	apps      map[string]*apppb.Ref // of the instances that no batch was sent of
-	nodes     map[string]string     // of the sequences of requests
+	apps      map[string]*apppb.Ref // by instance id, until the instance's first batch is sent
+	nodes     map[string]string     // names of nodes, by the id of their sequence of requests
 	notices   []string
 	end       bool
 }
@@ -61,8 +61,12 @@ func newOutput(cfg Config, follow bool, stream logspb.Logs_StreamServer, events 
 		hold = max(hold, historyHold)
 	}
 	return &output{
-		heartbeat: cfg.Heartbeat, stream: stream, events: events,
-		merger: logs.NewMerger(hold, mergeBytes), apps: map[string]*apppb.Ref{}, nodes: map[string]string{},
+		heartbeat: cfg.Heartbeat,
+		stream:    stream,
+		events:    events,
+		merger:    logs.NewMerger(hold, mergeBytes),
+		apps:      map[string]*apppb.Ref{},
+		nodes:     map[string]string{},
 	}
 }
 
@@ -150,7 +154,8 @@ func (o *output) send(beat bool) (sent bool, err error) {
 		if err := o.stream.Send(response); err != nil {
 			return sent, err
 		}
-		if sent = true; response.GetHeartbeat() {
+		sent = true
+		if response.GetHeartbeat() {
 			return sent, nil
 		}
 	}

@@ -19,14 +19,16 @@ const (
 )
 
 // Volume counts the lines that the instances of an app have written in each step of time. Each node
-// counts those of its instances.
+// counts the lines of its own instances.
 func (s *Service) Volume(ctx context.Context, req *logspb.VolumeRequest) (*logspb.VolumeResponse, error) {
 	app, err := names.Ref(req.GetApp())
 	if err != nil {
 		return nil, err
 	}
 	if n := req.GetSteps(); n == 0 || n > maxSteps || req.GetStep().AsDuration() <= 0 {
-		return nil, errs.New(errs.Invalid, "volume of logs: %d steps of %s are out of range: ask for 1 to %d steps", n, req.GetStep().AsDuration(), maxSteps)
+		return nil, errs.New(errs.Invalid,
+			"volume of logs: %d steps of %s are out of range: ask for 1 to %d steps",
+			n, req.GetStep().AsDuration(), maxSteps)
 	}
 	tx, _, err := s.view(ctx)
 	if err != nil {
@@ -36,7 +38,11 @@ func (s *Service) Volume(ctx context.Context, req *logspb.VolumeRequest) (*logsp
 	for _, row := range tx.Instances(app, "", true) {
 		home := homes[row.GetNodeId()]
 		if home == nil {
-			home = &nodepb.CountLinesRequest{Start: req.GetStart().AsTime().UnixNano(), Step: int64(req.GetStep().AsDuration()), Steps: req.GetSteps()}
+			home = &nodepb.CountLinesRequest{
+				Start: req.GetStart().AsTime().UnixNano(),
+				Step:  int64(req.GetStep().AsDuration()),
+				Steps: req.GetSteps(),
+			}
 			homes[row.GetNodeId()] = home
 		}
 		home.InstanceIds = append(home.InstanceIds, row.GetId())
@@ -79,7 +85,9 @@ func (s *Service) count(ctx context.Context, homes map[string]*nodepb.CountLines
 	return list
 }
 
-func (s *Service) countAt(ctx context.Context, nodeID string, req *nodepb.CountLinesRequest) (*nodepb.CountLinesResponse, error) {
+func (s *Service) countAt(
+	ctx context.Context, nodeID string, req *nodepb.CountLinesRequest,
+) (*nodepb.CountLinesResponse, error) {
 	if nodeID == s.cfg.NodeID {
 		return s.cfg.Local.CountLines(ctx, req), nil
 	}

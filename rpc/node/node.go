@@ -32,8 +32,8 @@ type Consensus interface {
 
 // Clock is the cluster's time.
 type Clock interface {
-	// Compare returns the time of this node's own clock, and whether it is known, here or
-	// to the calling node, that the cluster's time has agreed with some clock.
+	// Compare returns the time of this node's own clock. It also reports whether this node or the
+	// calling node knows that the cluster's time has agreed with some clock.
 	Compare(settled bool) (local time.Time, known bool)
 	// AcceptAsLeader accepts a large step of the clocks. On a follower it fails with
 	// KIND_UNAVAILABLE.
@@ -55,8 +55,8 @@ type Leadership interface {
 	TransferAsLeader(to string) error
 }
 
-// Leases are renewed by the leader. A renewal that it does not grant means that the
-// attempt is over. If the number of answers is not that of the renewals, this node is
+// Leases has the leases of jobs, which the leader renews. A renewal that is not granted means that the
+// attempt is over. If Renew does not return an answer for each renewal, this node is
 // not the leader.
 type Leases interface {
 	Renew(ctx context.Context, renewals []*nodepb.Renewal) []bool
@@ -69,7 +69,7 @@ type Lock interface {
 	Renew(ctx context.Context, namespace string, lease int64) (ttl int64, err error)
 }
 
-// Instances are those attached to this node.
+// Instances are the instances that are attached to this node.
 type Instances interface {
 	Logs(ctx context.Context, req *nodepb.LogsRequest, send func(*nodepb.LogsResponse) error) error
 	CountLines(ctx context.Context, req *nodepb.CountLinesRequest) *nodepb.CountLinesResponse
@@ -94,14 +94,16 @@ type Edge interface {
 	DrainRequests(ctx context.Context, req *nodepb.DrainRequest) (requests uint32, err error)
 }
 
-// Requests are those that this node's URL service has answered.
+// Requests serves the log of the requests that this node's URL service has answered.
 type Requests interface {
 	Logs(ctx context.Context, req *nodepb.LogsRequest, send func(*nodepb.LogsResponse) error) error
 }
 
 // Outputs is the output of jobs whose runners are attached to this node.
 type Outputs interface {
-	JobOutput(ctx context.Context, fence *deploymentpb.Fence, offset uint64, send func(*nodepb.JobOutputResponse) error) error
+	JobOutput(
+		ctx context.Context, fence *deploymentpb.Fence, offset uint64, send func(*nodepb.JobOutputResponse) error,
+	) error
 }
 
 // Config holds the dependencies of the service.
@@ -119,9 +121,9 @@ type Config struct {
 	Tunnels    Tunnels
 	Edge       Edge
 	Requests   Requests
-	GossipKey  func() []byte // nil if this node may not have the current one
+	GossipKey  func() []byte // returns nil if this node's key may be out of date
 	RootKeys   func(ctx context.Context, req *nodepb.RootKeysRequest) (*nodepb.RootKeysResponse, error)
-	ProbeURL   func(ctx context.Context, node *clusterpb.Node) error // connects to its URL service
+	ProbeURL   func(ctx context.Context, node *clusterpb.Node) error // connects to a node's URL service
 }
 
 // Service answers for package waypoint.node.
@@ -147,11 +149,11 @@ func (s *Service) Apply(ctx context.Context, req *nodepb.ApplyRequest) (*nodepb.
 }
 
 // maxRows bounds the rows in an answer to Apply, in bytes. It keeps well below
-// the size of a message that a node accepts: results that got lost would leave
-// commands in doubt that were carried out.
+// the size of a message that a node accepts, because losing the results would leave
+// the other node in doubt about commands that were applied.
 const maxRows = 4 << 20
 
-// boundRows leaves out the rows that do not fit. The other node then reads them.
+// boundRows leaves out the rows that do not fit. The other node then reads them from its own state.
 func boundRows(results []*commandpb.Result, limit int) {
 	for _, result := range results {
 		if size := proto.Size(result.GetRows()); size <= limit {
@@ -171,7 +173,7 @@ func (s *Service) ReadIndex(ctx context.Context, req *nodepb.ReadIndexRequest) (
 	return &nodepb.ReadIndexResponse{Epoch: epoch, Index: index}, nil
 }
 
-// Confirm answers with the time by this node's clock. Strangers are refused before, so
+// Confirm answers with the time by this node's clock. The interceptors refuse nodes that are not members, so
 // an answer also confirms that the caller is a member.
 func (s *Service) Confirm(_ context.Context, req *nodepb.ConfirmRequest) (*nodepb.ConfirmResponse, error) {
 	local, settled := s.cfg.Clock.Compare(req.GetClockSettled())
@@ -188,7 +190,9 @@ func (s *Service) RootKeys(ctx context.Context, req *nodepb.RootKeysRequest) (*n
 }
 
 // AcceptClock accepts a large step of the clocks as the leader.
-func (s *Service) AcceptClock(ctx context.Context, req *clusterpb.AcceptClockRequest) (*clusterpb.AcceptClockResponse, error) {
+func (s *Service) AcceptClock(
+	ctx context.Context, req *clusterpb.AcceptClockRequest,
+) (*clusterpb.AcceptClockResponse, error) {
 	return s.cfg.Clock.AcceptAsLeader(ctx, req)
 }
 
@@ -202,7 +206,9 @@ func (s *Service) RemoveNode(ctx context.Context, req *nodepb.RemoveNodeRequest)
 }
 
 // RenewLeases renews leases as the leader.
-func (s *Service) RenewLeases(ctx context.Context, req *nodepb.RenewLeasesRequest) (*nodepb.RenewLeasesResponse, error) {
+func (s *Service) RenewLeases(
+	ctx context.Context, req *nodepb.RenewLeasesRequest,
+) (*nodepb.RenewLeasesResponse, error) {
 	granted := s.cfg.Leases.Renew(ctx, req.GetRenewals())
 	if len(granted) != len(req.GetRenewals()) {
 		return nil, errs.New(errs.Unavailable, "renew leases: this node is not the leader")
@@ -249,7 +255,8 @@ func (s *Service) Exec(stream nodepb.NodeService_ExecServer) error {
 // Connect asks an instance that is attached here to connect to the calling node.
 func (s *Service) Connect(ctx context.Context, req *nodepb.ConnectRequest) (*nodepb.ConnectResponse, error) {
 	if req.GetNodeId() != call.From(ctx).NodeID {
-		return nil, errs.New(errs.Invalid, "connect: node %s asks for a connection to node %s", call.From(ctx).NodeID, req.GetNodeId())
+		return nil, errs.New(errs.Invalid,
+			"connect: node %s asks for a connection to node %s", call.From(ctx).NodeID, req.GetNodeId())
 	}
 	if err := s.cfg.Tunnels.Ask(req); err != nil {
 		return nil, err

@@ -44,22 +44,33 @@ func (l Local) Status() *nodepb.StatusResponse {
 	_, index := l.Store.Index()
 	callers, since, complete := l.Callers.Callers()
 	status := &nodepb.StatusResponse{
-		AppliedIndex: index,
-		Instances:    uint32(l.Instances.Attached()), Runners: uint32(l.Runners.Attached()),
-		CallersSince: timestamppb.New(since), CallersIncomplete: !complete,
-		Archives: l.Archives(), Authority: l.Authority(), Visited: l.Visited(),
+		AppliedIndex:      index,
+		Instances:         uint32(l.Instances.Attached()),
+		Runners:           uint32(l.Runners.Attached()),
+		CallersSince:      timestamppb.New(since),
+		CallersIncomplete: !complete,
+		Archives:          l.Archives(),
+		Authority:         l.Authority(),
+		Visited:           l.Visited(),
 	}
 	if l.Logs != nil {
 		status.Logs = l.Logs()
 	}
 	for _, c := range callers {
 		status.Callers = append(status.Callers, &clusterpb.CommandLine{
-			User: c.User, Program: c.Program, Ca: c.CA, LastSeen: timestamppb.New(c.LastSeen),
-			Build: &versionpb.Build{Release: c.Release, Ranges: c.Ranges},
+			User:     c.User,
+			Program:  c.Program,
+			Ca:       c.CA,
+			LastSeen: timestamppb.New(c.LastSeen),
+			Build:    &versionpb.Build{Release: c.Release, Ranges: c.Ranges},
 		})
 	}
 	for _, s := range l.Callers.UserStreams() {
-		status.Streams = append(status.Streams, &clusterpb.UserStream{User: s.User, Method: s.Method, OpenedAt: timestamppb.New(s.Opened)})
+		status.Streams = append(status.Streams, &clusterpb.UserStream{
+			User:     s.User,
+			Method:   s.Method,
+			OpenedAt: timestamppb.New(s.Opened),
+		})
 	}
 	return status
 }
@@ -74,7 +85,9 @@ func (s *Service) Status(_ context.Context, req *nodepb.StatusRequest) (*nodepb.
 }
 
 // TransferLeader transfers leadership from this node.
-func (s *Service) TransferLeader(_ context.Context, req *nodepb.TransferLeaderRequest) (*nodepb.TransferLeaderResponse, error) {
+func (s *Service) TransferLeader(
+	_ context.Context, req *nodepb.TransferLeaderRequest,
+) (*nodepb.TransferLeaderResponse, error) {
 	if err := s.cfg.Leadership.TransferAsLeader(req.GetTo()); err != nil {
 		return nil, err
 	}
@@ -85,7 +98,8 @@ func (s *Service) TransferLeader(_ context.Context, req *nodepb.TransferLeaderRe
 func (s *Service) ProbeURL(ctx context.Context, req *nodepb.ProbeURLRequest) (*nodepb.ProbeURLResponse, error) {
 	node := s.cfg.Local.Store.Read().Node(req.GetNodeId())
 	if node.GetUrlAddr() == "" {
-		return nil, errs.New(errs.NotFound, "probe: this node knows of no URL service of node %q", names.Short(req.GetNodeId()))
+		return nil, errs.New(errs.NotFound,
+			"probe: this node knows of no URL service of node %q", names.Short(req.GetNodeId()))
 	}
 	if err := s.cfg.ProbeURL(ctx, node); err != nil {
 		return &nodepb.ProbeURLResponse{Error: err.Error()}, nil

@@ -60,10 +60,15 @@ func (s *Service) AddTarget(ctx context.Context, req *notifypb.AddTargetRequest)
 		return nil, errs.New(errs.PermissionDenied, "only admins add targets for the whole cluster: name a project")
 	}
 	target := &notifypb.Target{
-		Id: call.ID(ctx, 0), Name: req.GetName(), Project: req.GetProject(), Service: service, Host: host,
-		Events: slices.Compact(slices.Sorted(slices.Values(req.GetEvents()))),
+		Id:      call.ID(ctx, 0),
+		Name:    req.GetName(),
+		Project: req.GetProject(),
+		Service: service,
+		Host:    host,
+		Events:  slices.Compact(slices.Sorted(slices.Values(req.GetEvents()))),
 	}
-	if target.SealedUrl, err = s.cfg.Sealer.Seal([]byte(req.GetUrl()), state.TargetAAD(target.GetId()), info.RequestID); err != nil {
+	target.SealedUrl, err = s.cfg.Sealer.Seal([]byte(req.GetUrl()), state.TargetAAD(target.GetId()), info.RequestID)
+	if err != nil {
 		return nil, err
 	}
 	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_NotifyAdd{NotifyAdd: &commandpb.NotifyAdd{Target: target}})
@@ -83,13 +88,15 @@ func check(req *notifypb.AddTargetRequest) error {
 	if err := names.Optional("project", req.GetProject()); err != nil {
 		return err
 	}
-	types, whose := notifypb.Types(), "there is no event"
+	types := notifypb.Types()
+	problem := "there is no event"
 	if req.GetProject() != "" {
-		types, whose = notifypb.ProjectTypes(), "projects have no event"
+		types = notifypb.ProjectTypes()
+		problem = "projects have no event"
 	}
 	for _, event := range req.GetEvents() {
 		if !slices.Contains(types, event) {
-			return errs.New(errs.Invalid, "%s %q: use %s", whose, names.Short(event), strings.Join(types, ", "))
+			return errs.New(errs.Invalid, "%s %q: use %s", problem, names.Short(event), strings.Join(types, ", "))
 		}
 	}
 	return nil
@@ -97,66 +104,96 @@ func check(req *notifypb.AddTargetRequest) error {
 
 // shown returns a target as users get it.
 func shown(row *notifypb.Target) *notifypb.Target {
-	status, box := row.GetStatus(), row.GetOutbox()
+	status := row.GetStatus()
+	box := row.GetOutbox()
 	return &notifypb.Target{
-		Id: row.GetId(), Name: row.GetName(), Project: row.GetProject(), Events: row.GetEvents(), Service: row.GetService(), Host: row.GetHost(),
-		Restricted: row.GetRestricted(), Disabled: row.GetDisabled(), Actor: row.GetActor(), CreatedAt: row.GetCreatedAt(),
+		Id:         row.GetId(),
+		Name:       row.GetName(),
+		Project:    row.GetProject(),
+		Events:     row.GetEvents(),
+		Service:    row.GetService(),
+		Host:       row.GetHost(),
+		Restricted: row.GetRestricted(),
+		Disabled:   row.GetDisabled(),
+		Actor:      row.GetActor(),
+		CreatedAt:  row.GetCreatedAt(),
 		Status: &notifypb.Status{
-			DeliveredAt: status.GetDeliveredAt(), Error: status.GetError(), Failures: status.GetFailures(), FailingSince: status.GetFailingSince(),
-			Waiting: uint32(len(box.GetQueue()) + len(box.GetMessage().GetEvents())),
+			DeliveredAt:  status.GetDeliveredAt(),
+			Error:        status.GetError(),
+			Failures:     status.GetFailures(),
+			FailingSince: status.GetFailingSince(),
+			Waiting:      uint32(len(box.GetQueue()) + len(box.GetMessage().GetEvents())),
 		},
 	}
 }
 
-// ListTargets returns the targets. Tokens for some projects do not see those of the cluster.
-func (s *Service) ListTargets(ctx context.Context, req *notifypb.ListTargetsRequest) (*notifypb.ListTargetsResponse, error) {
+// ListTargets returns the targets. A token that is limited to some projects does not see the cluster's own targets.
+func (s *Service) ListTargets(
+	ctx context.Context, req *notifypb.ListTargetsRequest,
+) (*notifypb.ListTargetsResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	answer := &notifypb.ListTargetsResponse{}
 	for _, row := range tx.NotifyTargets() {
-		if (req.GetProject() == "" || req.GetProject() == row.GetProject()) && (row.GetProject() != "" || call.From(ctx).Scope.All()) {
+		selected := req.GetProject() == "" || req.GetProject() == row.GetProject()
+		visible := row.GetProject() != "" || call.From(ctx).Scope.All()
+		if selected && visible {
 			answer.Targets = append(answer.Targets, shown(row))
 		}
 	}
 	return answer, nil
 }
 
-// RemoveTarget removes a target with what waits for it.
-func (s *Service) RemoveTarget(ctx context.Context, req *notifypb.RemoveTargetRequest) (*notifypb.RemoveTargetResponse, error) {
-	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_NotifyRemove{NotifyRemove: &commandpb.NotifyRemove{Id: req.GetId()}}); err != nil {
+// RemoveTarget removes a target and the messages that wait for it.
+func (s *Service) RemoveTarget(
+	ctx context.Context, req *notifypb.RemoveTargetRequest,
+) (*notifypb.RemoveTargetResponse, error) {
+	command := &commandpb.Command_NotifyRemove{NotifyRemove: &commandpb.NotifyRemove{Id: req.GetId()}}
+	if _, err := s.cfg.State.Write(ctx, command); err != nil {
 		return nil, err
 	}
 	return &notifypb.RemoveTargetResponse{}, nil
 }
 
-// TestTarget queues a test, which takes the way of all messages, and waits for the result.
-func (s *Service) TestTarget(ctx context.Context, req *notifypb.TestTargetRequest) (*notifypb.TestTargetResponse, error) {
+// TestTarget queues a test message, which is delivered like any other message, and waits for the result.
+func (s *Service) TestTarget(
+	ctx context.Context, req *notifypb.TestTargetRequest,
+) (*notifypb.TestTargetResponse, error) {
 	at, err := call.Birth(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_NotifyTest{NotifyTest: &commandpb.NotifyTest{Id: req.GetId(), Event: &notifypb.Event{
-		Key: notifypb.TypeTest, Type: notifypb.TypeTest, At: timestamppb.New(at),
-		Title: "Test of notifications", Detail: shorten.Line(call.From(ctx).Subject, 128) + " has asked for this message", Impact: "Messages arrive here.",
-	}}}); err != nil {
+	event := &notifypb.Event{
+		Key:    notifypb.TypeTest,
+		Type:   notifypb.TypeTest,
+		At:     timestamppb.New(at),
+		Title:  "Test of notifications",
+		Detail: shorten.Line(call.From(ctx).Subject, 128) + " has asked for this message",
+		Impact: "Messages arrive here.",
+	}
+	command := &commandpb.Command_NotifyTest{NotifyTest: &commandpb.NotifyTest{Id: req.GetId(), Event: event}}
+	if _, err := s.cfg.State.Write(ctx, command); err != nil {
 		return nil, err
 	}
-	if _, err := s.cfg.State.Read(ctx); err != nil { // this node has the test now
+	if _, err := s.cfg.State.Read(ctx); err != nil { // After the read barrier, this node's state has the test.
 		return nil, err
 	}
 	bounded, cancel := context.WithTimeout(ctx, notifypb.TestWait)
 	defer cancel()
 	for {
 		watch := state.NewWatchSet()
-		switch row := s.cfg.State.ReadLocal(ctx).Watch(watch).NotifyTarget(req.GetId()); {
+		row := s.cfg.State.ReadLocal(ctx).Watch(watch).NotifyTarget(req.GetId())
+		switch {
 		case row == nil:
 			return nil, errs.New(errs.NotFound, "the target has been removed")
 		case !row.GetOutbox().Testing():
 			return &notifypb.TestTargetResponse{Target: shown(row)}, nil
 		case watch.Wait(bounded) != nil:
-			return nil, errs.New(errs.Deadline, "the test has no result after %s, and may still arrive: see \"waypoint notify list\"", notifypb.TestWait)
+			return nil, errs.New(errs.Deadline,
+				"the test has no result after %s, and may still arrive: see \"waypoint notify list\"",
+				notifypb.TestWait)
 		}
 	}
 }

@@ -42,7 +42,9 @@ func (s *Service) Register(r grpc.ServiceRegistrar) { projectpb.RegisterProjectS
 
 // ApplyProject makes a project, adds apps to it, and changes its repository and the values that it
 // has for the variables of its file.
-func (s *Service) ApplyProject(ctx context.Context, req *projectpb.ApplyProjectRequest) (*projectpb.ApplyProjectResponse, error) {
+func (s *Service) ApplyProject(
+	ctx context.Context, req *projectpb.ApplyProjectRequest,
+) (*projectpb.ApplyProjectResponse, error) {
 	if err := names.Check("project", req.GetName()); err != nil {
 		return nil, err
 	}
@@ -69,8 +71,16 @@ func (s *Service) ApplyProject(ctx context.Context, req *projectpb.ApplyProjectR
 	}
 	apps := slices.Compact(slices.Sorted(slices.Values(req.GetApps())))
 	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_ProjectApply{
-		ProjectApply: &commandpb.ProjectApply{Name: req.GetName(), Apps: apps, Variables: variables, DeleteVariables: req.GetDeleteVariables(),
-			Source: source, DeleteSource: req.GetDeleteSource(), InheritTokens: req.GetInheritTokens(), InheritVolumes: req.GetInheritVolumes()},
+		ProjectApply: &commandpb.ProjectApply{
+			Name:            req.GetName(),
+			Apps:            apps,
+			Variables:       variables,
+			DeleteVariables: req.GetDeleteVariables(),
+			Source:          source,
+			DeleteSource:    req.GetDeleteSource(),
+			InheritTokens:   req.GetInheritTokens(),
+			InheritVolumes:  req.GetInheritVolumes(),
+		},
 	})
 	if err != nil {
 		return nil, err
@@ -78,12 +88,18 @@ func (s *Service) ApplyProject(ctx context.Context, req *projectpb.ApplyProjectR
 	if rows.GetProject() == nil {
 		return nil, missing(req.GetName())
 	}
-	records := s.cfg.State.ReadLocal(ctx).Meta().NodeVersion >= 3
-	return &projectpb.ApplyProjectResponse{Project: public(rows.GetProject()), RecordsVolumes: records, Predecessor: rows.GetPredecessor()}, nil
+	recordsVolumes := s.cfg.State.ReadLocal(ctx).Meta().NodeVersion >= 3
+	return &projectpb.ApplyProjectResponse{
+		Project:        public(rows.GetProject()),
+		RecordsVolumes: recordsVolumes,
+		Predecessor:    rows.GetPredecessor(),
+	}, nil
 }
 
 // GetProject returns one project.
-func (s *Service) GetProject(ctx context.Context, req *projectpb.GetProjectRequest) (*projectpb.GetProjectResponse, error) {
+func (s *Service) GetProject(
+	ctx context.Context, req *projectpb.GetProjectRequest,
+) (*projectpb.GetProjectResponse, error) {
 	if err := names.Check("project", req.GetName()); err != nil {
 		return nil, err
 	}
@@ -99,11 +115,14 @@ func (s *Service) GetProject(ctx context.Context, req *projectpb.GetProjectReque
 }
 
 func missing(name string) error {
-	return errs.New(errs.NotFound, "project %s does not exist: see \"waypoint project list\", or make it with \"waypoint project apply\"", name)
+	return errs.New(errs.NotFound,
+		"project %s does not exist: see \"waypoint project list\", or make it with \"waypoint project apply\"", name)
 }
 
 // ListProjects returns all projects, sorted by name.
-func (s *Service) ListProjects(ctx context.Context, req *projectpb.ListProjectsRequest) (*projectpb.ListProjectsResponse, error) {
+func (s *Service) ListProjects(
+	ctx context.Context, req *projectpb.ListProjectsRequest,
+) (*projectpb.ListProjectsResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -114,7 +133,9 @@ func (s *Service) ListProjects(ctx context.Context, req *projectpb.ListProjectsR
 }
 
 // DestroyProject forgets a project.
-func (s *Service) DestroyProject(ctx context.Context, req *projectpb.DestroyProjectRequest) (*projectpb.DestroyProjectResponse, error) {
+func (s *Service) DestroyProject(
+	ctx context.Context, req *projectpb.DestroyProjectRequest,
+) (*projectpb.DestroyProjectResponse, error) {
 	if err := names.Check("project", req.GetName()); err != nil {
 		return nil, err
 	}
@@ -129,7 +150,9 @@ func (s *Service) DestroyProject(ctx context.Context, req *projectpb.DestroyProj
 }
 
 // DestroyApp forgets an app of a project.
-func (s *Service) DestroyApp(ctx context.Context, req *projectpb.DestroyAppRequest) (*projectpb.DestroyAppResponse, error) {
+func (s *Service) DestroyApp(
+	ctx context.Context, req *projectpb.DestroyAppRequest,
+) (*projectpb.DestroyAppResponse, error) {
 	if err := cmp.Or(names.Check("project", req.GetProject()), names.Check("app", req.GetApp())); err != nil {
 		return nil, err
 	}
@@ -145,7 +168,9 @@ func (s *Service) DestroyApp(ctx context.Context, req *projectpb.DestroyAppReque
 }
 
 // ListWorkspaces returns the workspaces of a project or of all, sorted by name.
-func (s *Service) ListWorkspaces(ctx context.Context, req *projectpb.ListWorkspacesRequest) (*projectpb.ListWorkspacesResponse, error) {
+func (s *Service) ListWorkspaces(
+	ctx context.Context, req *projectpb.ListWorkspacesRequest,
+) (*projectpb.ListWorkspacesResponse, error) {
 	if err := names.Optional("project", req.GetProject()); err != nil {
 		return nil, err
 	}

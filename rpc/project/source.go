@@ -41,21 +41,24 @@ func (s *Service) sealSource(ctx context.Context, req *projectpb.ApplyProjectReq
 	secret := req.GetSource().GetCredentials()
 	salt := call.From(ctx).RequestID
 	if text := secret.GetWebhook(); text != "" {
-		if source.SealedWebhook, err = s.cfg.Sealer.Seal([]byte(text), state.WebhookAAD(req.GetName()), salt); err != nil {
+		source.SealedWebhook, err = s.cfg.Sealer.Seal([]byte(text), state.WebhookAAD(req.GetName()), salt)
+		if err != nil {
 			return nil, err
 		}
 	}
 	if secret.GetPassword()+secret.GetSshKey() == "" {
 		return source, nil
 	}
-	plain, err := proto.MarshalOptions{Deterministic: true}.Marshal(&gitpb.Credentials{Password: secret.GetPassword(), SshKey: secret.GetSshKey()})
+	credentials := &gitpb.Credentials{Password: secret.GetPassword(), SshKey: secret.GetSshKey()}
+	plain, err := proto.MarshalOptions{Deterministic: true}.Marshal(credentials)
 	if err == nil {
 		source.Sealed, err = s.cfg.Sealer.Seal(plain, state.SourceAAD(req.GetName()), salt)
 	}
 	return source, err
 }
 
-// checkSource returns what users can set of a repository, except for secrets, in clean form.
+// checkSource checks the settings of a repository, and returns in clean form those that users can set, without
+// the secrets.
 func checkSource(s *gitpb.Source) (*gitpb.Source, error) {
 	url, err := remote.ParseURL(s.GetUrl())
 	if err != nil {
@@ -64,15 +67,18 @@ func checkSource(s *gitpb.Source) (*gitpb.Source, error) {
 	secret := s.GetCredentials()
 	switch {
 	case proto.Size(s) > maxSource:
-		return nil, errs.New(errs.Exhausted, "the settings of the repository have %d bytes and may have at most %d", proto.Size(s), maxSource)
+		return nil, errs.New(errs.Exhausted,
+			"the settings of the repository have %d bytes and may have at most %d", proto.Size(s), maxSource)
 	case secret.GetPassword() != "" && (!url.Secret() || url.Scheme == "ssh"):
-		return nil, errs.New(errs.Invalid, "a password for %s would be of no use or readable by others: use it with https://", url)
+		return nil, errs.New(errs.Invalid,
+			"a password for %s would be of no use or readable by others: use it with https://", url)
 	case secret.GetSshKey() != "" && url.Scheme != "ssh":
 		return nil, errs.New(errs.Invalid, "an SSH key is of no use for %s: use a URL like git@HOST:PATH", url)
 	case strings.ContainsAny(s.GetUsername()+secret.GetPassword(), "\n\x00"):
 		return nil, errs.New(errs.Invalid, "the username or password of the repository has a line break")
 	case s.GetPoll() != nil && s.GetPoll().AsDuration() < minPoll:
-		return nil, errs.New(errs.Invalid, "the repository cannot be polled every %s: use at least %s", s.GetPoll().AsDuration(), minPoll)
+		return nil, errs.New(errs.Invalid,
+			"the repository cannot be polled every %s: use at least %s", s.GetPoll().AsDuration(), minPoll)
 	}
 	if len(s.GetHostKeys()) > 0 {
 		if err := remote.CheckHostKeys(s.GetHostKeys()); err != nil {
@@ -83,8 +89,13 @@ func checkSource(s *gitpb.Source) (*gitpb.Source, error) {
 		return nil, err
 	}
 	clean := &gitpb.Source{
-		Url: url.String(), Path: path.Clean("/" + s.GetPath())[1:], Submodules: s.GetSubmodules(), OnlyPath: s.GetOnlyPath(), HostKeys: s.GetHostKeys(),
-		Poll: s.GetPoll(), Username: s.GetUsername(),
+		Url:        url.String(),
+		Path:       path.Clean("/" + s.GetPath())[1:],
+		Submodules: s.GetSubmodules(),
+		OnlyPath:   s.GetOnlyPath(),
+		HostKeys:   s.GetHostKeys(),
+		Poll:       s.GetPoll(),
+		Username:   s.GetUsername(),
 	}
 	seen := map[string]bool{}
 	for _, b := range s.GetBranches() {

@@ -31,12 +31,16 @@ func (s *Service) seal(ctx context.Context, req *projectpb.ApplyProjectRequest) 
 	}
 	for _, name := range changed {
 		if !variableName.MatchString(name) {
-			return nil, errs.New(errs.Invalid, "variable name %q is not allowed: begin with a letter or \"_\" and use letters, digits, \"_\" and \"-\"", names.Short(name))
+			return nil, errs.New(errs.Invalid,
+				"variable name %q is not allowed: begin with a letter or \"_\" and use letters, digits, "+
+					"\"_\" and \"-\"",
+				names.Short(name))
 		}
 	}
 	var sealed []*projectpb.Variable
 	for _, name := range slices.Sorted(maps.Keys(req.GetVariables())) {
-		envelope, err := s.cfg.Sealer.Seal([]byte(req.GetVariables()[name]), state.ProjectVariableAAD(req.GetName(), name), call.From(ctx).RequestID)
+		aad := state.ProjectVariableAAD(req.GetName(), name)
+		envelope, err := s.cfg.Sealer.Seal([]byte(req.GetVariables()[name]), aad, call.From(ctx).RequestID)
 		if err != nil {
 			return nil, err
 		}

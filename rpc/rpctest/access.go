@@ -43,7 +43,12 @@ func (f *Fixture) UserWith(role authpb.Role, projects ...string) string {
 	secret := token.New()
 	row := &authpb.Token{
 		SecretHash: secret.Hash(),
-		Id:         ids.New(), Kind: authpb.TokenKind_TOKEN_KIND_USER, Subject: access.RoleName(role), CreatedBy: "bootstrap", Role: role, Projects: projects,
+		Id:         ids.New(),
+		Kind:       authpb.TokenKind_TOKEN_KIND_USER,
+		Subject:    access.RoleName(role),
+		CreatedBy:  "bootstrap",
+		Role:       role,
+		Projects:   projects,
 	}
 	f.Do(&commandpb.Command_TokenCreate{TokenCreate: &commandpb.TokenCreate{Token: row}})
 	return secret.Text(row.GetId())
@@ -63,7 +68,7 @@ func Methods(services map[string]grpc.ServiceInfo) []string {
 
 // Access calls each method as each caller, with an empty message, and fails the
 // test if the server admits a caller that the method's policy does not name or whose role
-// lacks the right, or refuses another one. It works on any server, also one with no real state.
+// lacks the right, or if it refuses any other caller. It works on any server, even one with no real state.
 func Access(t *testing.T, methods []string, callers []Caller) {
 	t.Helper()
 	table, err := policy.Load()
@@ -80,7 +85,8 @@ func Access(t *testing.T, methods []string, callers []Caller) {
 			want := expected(rule, caller)
 			err := Call(t.Context(), caller.Conn, method)
 			if got := refusal(err); got != want {
-				t.Errorf("%s as %s: refused as %v, want %v (0: admitted); error: %v", method, caller.Name, got, want, err)
+				t.Errorf("%s as %s: refused as %v, want %v (0: admitted); error: %v",
+					method, caller.Name, got, want, err)
 			}
 		}
 	}
@@ -95,7 +101,8 @@ func expected(rule *policypb.Policy, caller Caller) errs.Kind {
 	case caller.Kind == policypb.Caller_CALLER_USER && role.Holds(rule.GetRight()) != nil:
 		return errs.PermissionDenied
 	case caller.Kind == policypb.Caller_CALLER_JOB && rule.GetRight() == policypb.Right_RIGHT_RUN:
-		return errs.PermissionDenied // Only the jobs of the swarm have that right, and the caller's is about a project.
+		// Only jobs about the swarm have this right, and the caller's job is about a project.
+		return errs.PermissionDenied
 	case policy.Admits(rule, caller.Kind):
 		return 0
 	case caller.Kind == policypb.Caller_CALLER_UNSPECIFIED, caller.Kind == policypb.Caller_CALLER_ANONYMOUS:
@@ -135,7 +142,8 @@ func Call(ctx context.Context, conn grpc.ClientConnInterface, method string) err
 	return nil
 }
 
-// Own keeps the methods of this project.
+// Own returns only Waypoint's own methods.
 func Own(methods []string) []string {
-	return slices.DeleteFunc(slices.Clone(methods), func(m string) bool { return !strings.HasPrefix(m, "/waypoint.") })
+	foreign := func(method string) bool { return !strings.HasPrefix(method, "/waypoint.") }
+	return slices.DeleteFunc(slices.Clone(methods), foreign)
 }

@@ -27,7 +27,9 @@ func (a *Authority) pool() *x509.CertPool {
 func (a *Authority) serverTLS(t testing.TB) *tls.Config {
 	return &tls.Config{
 		Certificates: []tls.Certificate{a.ca.Issue(t, serverName)},
-		ClientAuth:   tls.VerifyClientCertIfGiven, ClientCAs: a.pool(), MinVersion: tls.VersionTLS13,
+		ClientAuth:   tls.VerifyClientCertIfGiven,
+		ClientCAs:    a.pool(),
+		MinVersion:   tls.VersionTLS13,
 	}
 }
 

@@ -31,13 +31,19 @@ func (Everything) Register(r grpc.ServiceRegistrar) {
 }
 
 func describe(service protoreflect.ServiceDescriptor) *grpc.ServiceDesc {
-	desc := &grpc.ServiceDesc{ServiceName: string(service.FullName()), HandlerType: (*any)(nil), Metadata: service.ParentFile().Path()}
+	desc := &grpc.ServiceDesc{
+		ServiceName: string(service.FullName()),
+		HandlerType: (*any)(nil),
+		Metadata:    service.ParentFile().Path(),
+	}
 	for i := range service.Methods().Len() {
 		method := service.Methods().Get(i)
 		if method.IsStreamingClient() || method.IsStreamingServer() {
 			desc.Streams = append(desc.Streams, grpc.StreamDesc{
-				StreamName: string(method.Name()), Handler: answerStream(method),
-				ServerStreams: method.IsStreamingServer(), ClientStreams: method.IsStreamingClient(),
+				StreamName:    string(method.Name()),
+				Handler:       answerStream(method),
+				ServerStreams: method.IsStreamingServer(),
+				ClientStreams: method.IsStreamingClient(),
 			})
 			continue
 		}
@@ -53,7 +59,7 @@ func describe(service protoreflect.ServiceDescriptor) *grpc.ServiceDesc {
 func newRequest(method protoreflect.MethodDescriptor) proto.Message {
 	request, err := protoregistry.GlobalTypes.FindMessageByName(method.Input().FullName())
 	if err != nil {
-		panic(err) // the program links the service, but not its messages
+		panic(err) // The program links the service, but not its messages.
 	}
 	return request.New().Interface()
 }
@@ -69,7 +75,9 @@ func answerStream(method protoreflect.MethodDescriptor) grpc.StreamHandler {
 
 func answerUnary(method protoreflect.MethodDescriptor) grpc.MethodHandler {
 	name := fmt.Sprintf("/%s/%s", method.Parent().FullName(), method.Name())
-	return func(srv any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
+	return func(
+		srv any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor,
+	) (any, error) {
 		request := newRequest(method)
 		if err := decode(request); err != nil {
 			return nil, err

@@ -34,7 +34,7 @@ import (
 	"waypoint/version"
 )
 
-// term is that of every entry.
+// term is the Raft term of every entry.
 const term = 1
 
 // Fixture is one node in memory. It implements call.Consensus.
@@ -81,7 +81,13 @@ func New(t testing.TB) *Fixture {
 func (f *Fixture) bootstrap() {
 	f.t.Helper()
 	secret := token.New()
-	first := &authpb.Token{Id: ids.New(), Kind: authpb.TokenKind_TOKEN_KIND_USER, Subject: "admin", CreatedBy: "bootstrap", SecretHash: secret.Hash()}
+	first := &authpb.Token{
+		Id:         ids.New(),
+		Kind:       authpb.TokenKind_TOKEN_KIND_USER,
+		Subject:    "admin",
+		CreatedBy:  "bootstrap",
+		SecretHash: secret.Hash(),
+	}
 	f.mustApply(&commandpb.Command{
 		RequestId: ids.New(),
 		TokenId:   commandpb.NodeTokenID(f.NodeID),
@@ -99,8 +105,13 @@ func (f *Fixture) bootstrap() {
 
 func (f *Fixture) node(id, name string) *clusterpb.Node {
 	return &clusterpb.Node{
-		Id: id, Name: name, Serial: "01", Addr: "127.0.0.1:9701", GossipAddr: "127.0.0.1:9703",
-		Build: version.Build(), BootId: f.BootID,
+		Id:         id,
+		Name:       name,
+		Serial:     "01",
+		Addr:       "127.0.0.1:9701",
+		GossipAddr: "127.0.0.1:9703",
+		Build:      version.Build(),
+		BootId:     f.BootID,
 	}
 }
 
@@ -111,9 +122,14 @@ func (f *Fixture) join(nodeID string) {
 	row := &authpb.Token{Id: ids.New(), Kind: authpb.TokenKind_TOKEN_KIND_JOIN, SecretHash: secret[:]}
 	f.Do(&commandpb.Command_TokenCreate{TokenCreate: &commandpb.TokenCreate{Token: row}})
 	node := f.node(nodeID, "node-"+nodeID)
-	node.Addr, node.GossipAddr = nodeID+":9701", nodeID+":9703"
+	node.Addr = nodeID + ":9701"
+	node.GossipAddr = nodeID + ":9703"
 	f.Do(&commandpb.Command_JoinTokenUse{JoinTokenUse: &commandpb.JoinTokenUse{
-		TokenId: row.GetId(), SecretHash: secret[:], CsrKeyHash: secret[:], Serial: nodeID, Node: node,
+		TokenId:    row.GetId(),
+		SecretHash: secret[:],
+		CsrKeyHash: secret[:],
+		Serial:     nodeID,
+		Node:       node,
 	}})
 }
 
@@ -208,8 +224,8 @@ func (l *Leader) Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.
 	return l.fixture.Apply(ctx, stamped)
 }
 
-// OnApply calls hook with each command before it is applied; an error of it is
-// the command's. Nil removes it.
+// OnApply calls hook with each command before it is applied. If hook returns an error,
+// the command fails with it. Nil removes the hook.
 func (f *Fixture) OnApply(hook func(*commandpb.Command) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -258,15 +274,26 @@ func (f *Fixture) TokenUntil(kind authpb.TokenKind, subject string, expires time
 func (f *Fixture) Job(spec *jobpb.Spec) (*deploymentpb.Fence, string) {
 	f.t.Helper()
 	row, _ := f.Token(authpb.TokenKind_TOKEN_KIND_RUNNER, "runner")
-	runner, job, secret := ids.New(), ids.New(), token.New()
+	runner := ids.New()
+	job := ids.New()
+	secret := token.New()
 	f.Do(&commandpb.Command_RunnerAttach{RunnerAttach: &commandpb.RunnerAttach{Runner: &runnerpb.Runner{
-		Id: runner, Name: runner, Host: runner, Slots: 1, NodeId: f.NodeID, NodeBoot: f.BootID, Generation: 1, TokenId: row.GetId(),
+		Id:         runner,
+		Name:       runner,
+		Host:       runner,
+		Slots:      1,
+		NodeId:     f.NodeID,
+		NodeBoot:   f.BootID,
+		Generation: 1,
+		TokenId:    row.GetId(),
 	}}})
 	spec = proto.CloneOf(spec)
 	spec.Target = &jobpb.Target{RunnerId: runner}
 	f.Do(&commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: job, Spec: spec}})
 	f.Lead(&commandpb.Command_JobAssign{JobAssign: &commandpb.JobAssign{
-		Id: job, RunnerId: runner, Credential: &jobpb.Credential{SecretHash: secret.Hash()},
+		Id:         job,
+		RunnerId:   runner,
+		Credential: &jobpb.Credential{SecretHash: secret.Hash()},
 	}})
 	return &deploymentpb.Fence{JobId: job, Attempt: 1}, secret.Text(commandpb.JobTokenID(job, 1))
 }

@@ -51,9 +51,12 @@ func (f *Fixture) Unstarted() *Server { return f.unstarted(nil) }
 func (f *Fixture) unstarted(change func(*serve.Config)) *Server {
 	f.t.Helper()
 	cfg := serve.Config{
-		Store: f.Store, ReadBarrier: f.ReadBarrier, Peers: f.CA,
+		Store:       f.Store,
+		ReadBarrier: f.ReadBarrier,
+		Peers:       f.CA,
 		Credentials: credentials.NewTLS(f.CA.serverTLS(f.t)),
-		NodeName:    "test", Logger: f.Logger,
+		NodeName:    "test",
+		Logger:      f.Logger,
 	}
 	if change != nil {
 		change(&cfg)
@@ -116,16 +119,25 @@ func headers(tokenText string) metadata.MD {
 func (s *Server) connect(creds credentials.TransportCredentials, md metadata.MD) *grpc.ClientConn {
 	t := s.fixture.t
 	t.Helper()
+	dial := func(ctx context.Context, _ string) (net.Conn, error) { return s.listener.DialContext(ctx) }
+	unary := func(
+		ctx context.Context, method string, req, reply any,
+		cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption,
+	) error {
+		return invoke(merge(ctx, md), method, req, reply, cc, opts...)
+	}
+	stream := func(
+		ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn,
+		method string, open grpc.Streamer, opts ...grpc.CallOption,
+	) (grpc.ClientStream, error) {
+		return open(merge(ctx, md), desc, cc, method, opts...)
+	}
 	conn, err := grpc.NewClient("passthrough:///test",
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return s.listener.DialContext(ctx) }),
+		grpc.WithContextDialer(dial),
 		grpc.WithTransportCredentials(creds),
-		grpc.WithStaticStreamWindowSize(64<<10), // a test that does not read holds no more
-		grpc.WithUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-			return invoke(merge(ctx, md), method, req, reply, cc, opts...)
-		}),
-		grpc.WithStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-			return open(merge(ctx, md), desc, cc, method, opts...)
-		}),
+		grpc.WithStaticStreamWindowSize(64<<10), // This bounds what is buffered for a test that does not read.
+		grpc.WithUnaryInterceptor(unary),
+		grpc.WithStreamInterceptor(stream),
 	)
 	if err != nil {
 		t.Fatalf("connect: %v", err)

@@ -75,7 +75,8 @@ func (s *Service) Session(stream runnerpb.RunnerService_SessionServer) error {
 // pinned returns the fingerprint of the certificate authority that a client says it pins.
 func pinned(ctx context.Context) string {
 	headers, _ := metadata.FromIncomingContext(ctx)
-	if values := headers.Get(protocol.HeaderCA); len(values) > 0 && len(values[0]) == len(protocol.Fingerprint(nil)) {
+	values := headers.Get(protocol.HeaderCA)
+	if len(values) > 0 && len(values[0]) == len(protocol.Fingerprint(nil)) {
 		return values[0]
 	}
 	return ""

@@ -67,7 +67,9 @@ func (s *Service) SetSwarm(ctx context.Context, req *runnerpb.SetSwarmRequest) (
 		return nil, err
 	}
 	plain, err := proto.MarshalOptions{Deterministic: true}.Marshal(&runnerpb.Swarm{
-		Id: swarm.GetId(), Managers: swarm.GetManagers(), JoinToken: swarm.GetJoinToken(),
+		Id:        swarm.GetId(),
+		Managers:  swarm.GetManagers(),
+		JoinToken: swarm.GetJoinToken(),
 	})
 	if err != nil {
 		return nil, err
@@ -76,15 +78,17 @@ func (s *Service) SetSwarm(ctx context.Context, req *runnerpb.SetSwarmRequest) (
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.cfg.State.Write(ctx, &commandpb.Command_SwarmSet{SwarmSet: &commandpb.SwarmSet{Fence: req.GetFence(), Sealed: sealed}})
+	command := &commandpb.Command_SwarmSet{SwarmSet: &commandpb.SwarmSet{Fence: req.GetFence(), Sealed: sealed}}
+	_, err = s.cfg.State.Write(ctx, command)
 	return &runnerpb.SetSwarmResponse{}, err
 }
 
-// checkSwarmJob refuses callers that are not that attempt of a job about the swarm. So nobody gets a
-// join token without a job that everybody can see.
+// checkSwarmJob refuses every caller but the job that fence names, and refuses that job unless it is about the
+// swarm. So nobody gets a join token without a job that everybody can see.
 func checkSwarmJob(ctx context.Context, tx *state.Tx, fence *deploymentpb.Fence) error {
 	attempt := call.From(ctx).Attempt
-	if attempt == nil || fence.GetJobId() != attempt.GetJobId() || tx.Job(attempt.GetJobId()).GetSpec().GetOperation() != jobpb.Operation_OPERATION_SWARM {
+	ownJob := attempt != nil && fence.GetJobId() == attempt.GetJobId()
+	if !ownJob || tx.Job(attempt.GetJobId()).GetSpec().GetOperation() != jobpb.Operation_OPERATION_SWARM {
 		return errs.New(errs.PermissionDenied, "only a job about the swarm may do this")
 	}
 	return nil

@@ -51,16 +51,21 @@ func (s *Service) List(ctx context.Context, req *schedulepb.ListRequest) (*sched
 	if err != nil {
 		return nil, err
 	}
-	answer, now := &schedulepb.ListResponse{}, s.cfg.Now()
-	answer.Schedules, answer.NextPageToken, err = call.Page(req, tx.Schedules(filter), func(row *schedulepb.Schedule) *schedulepb.Status {
-		return status(tx, row, now)
-	})
+	answer := &schedulepb.ListResponse{}
+	now := s.cfg.Now()
+	show := func(row *schedulepb.Schedule) *schedulepb.Status { return status(tx, row, now) }
+	answer.Schedules, answer.NextPageToken, err = call.Page(req, tx.Schedules(filter), show)
 	return answer, err
 }
 
 func status(tx *state.Tx, row *schedulepb.Schedule, now time.Time) *schedulepb.Status {
 	spec := row.GetSpec()
-	status := &schedulepb.Status{App: row.GetApp(), Spec: spec, SucceededAt: row.GetSucceededAt(), Problem: tx.ScheduleProblem(row, now)}
+	status := &schedulepb.Status{
+		App:         row.GetApp(),
+		Spec:        spec,
+		SucceededAt: row.GetSucceededAt(),
+		Problem:     tx.ScheduleProblem(row, now),
+	}
 	if times, err := cron.Parse(spec.GetCron(), spec.GetTimeZone()); err != nil {
 		status.Problem = err.Error()
 	} else if next := times.Next(row.GetHandledUntil().AsTime()); !next.IsZero() {
@@ -76,7 +81,8 @@ func status(tx *state.Tx, row *schedulepb.Schedule, now time.Time) *schedulepb.S
 // shown returns a run as users get it.
 func shown(tx *state.Tx, row *schedulepb.Run) *schedulepb.Run {
 	run := proto.CloneOf(row)
-	run.Execution, run.Output = nil, nil
+	run.Execution = nil
+	run.Output = nil
 	if run.GetState() == schedulepb.State_STATE_PENDING {
 		_, run.Reason = tx.RunInstances(row)
 	}
@@ -97,7 +103,7 @@ func check(req named) (*apppb.Ref, error) {
 	return ref, names.Check("schedule", req.GetName())
 }
 
-// runs returns the runs of a schedule that exists or has any, newest first.
+// runs returns the runs of a schedule, newest first. A schedule that was removed is found for as long as it has runs.
 func (s *Service) runs(ctx context.Context, req named) (*state.Tx, []*schedulepb.Run, error) {
 	ref, err := check(req)
 	if err != nil {
@@ -109,7 +115,9 @@ func (s *Service) runs(ctx context.Context, req named) (*state.Tx, []*schedulepb
 	}
 	runs := tx.ScheduleRuns(ref, req.GetName())
 	if len(runs) == 0 && tx.Schedule(ref, req.GetName()) == nil {
-		return nil, nil, errs.New(errs.NotFound, "app %q has no schedule %q in workspace %q: see \"waypoint schedule list\"", ref.GetApp(), req.GetName(), ref.GetWorkspace())
+		return nil, nil, errs.New(errs.NotFound,
+			"app %q has no schedule %q in workspace %q: see \"waypoint schedule list\"",
+			ref.GetApp(), req.GetName(), ref.GetWorkspace())
 	}
 	return tx, runs, nil
 }
@@ -134,21 +142,27 @@ func (s *Service) GetRun(ctx context.Context, req *schedulepb.GetRunRequest) (*s
 		return nil, err
 	}
 	for _, run := range runs {
-		if run.GetSequence() == req.GetSequence() || req.GetSequence() == 0 && run.GetStartedAt() != nil {
+		newestStarted := req.GetSequence() == 0 && run.GetStartedAt() != nil
+		if run.GetSequence() == req.GetSequence() || newestStarted {
 			answer := outputFrom(run, req.GetOffset())
 			answer.Run = shown(tx, run)
 			return answer, nil
 		}
 	}
 	if req.GetSequence() == 0 {
-		return nil, errs.New(errs.NotFound, "no run of schedule %q has started: see \"waypoint schedule history %[1]s\"", req.GetName())
+		return nil, errs.New(errs.NotFound,
+			"no run of schedule %q has started: see \"waypoint schedule history %[1]s\"", req.GetName())
 	}
-	return nil, errs.New(errs.NotFound, "schedule %q has no run %d, or it is no longer kept: see \"waypoint schedule history %[1]s\"", req.GetName(), req.GetSequence())
+	return nil, errs.New(errs.NotFound,
+		"schedule %q has no run %d, or it is no longer kept: see \"waypoint schedule history %[1]s\"",
+		req.GetName(), req.GetSequence())
 }
 
-// outputFrom returns the output of a run from an offset on, as text. It holds back a character whose rest may follow.
+// outputFrom returns the output of a run from an offset on, as text. While the run is active, it holds back an
+// incomplete UTF-8 character at the end, whose other bytes may still follow.
 func outputFrom(run *schedulepb.Run, offset uint64) *schedulepb.GetRunResponse {
-	tail, total := run.GetOutput().GetTail(), run.GetOutput().Total()
+	tail := run.GetOutput().GetTail()
+	total := run.GetOutput().Total()
 	first := total - uint64(len(tail))
 	offset = min(offset, total)
 	from := max(offset, first)
@@ -159,7 +173,11 @@ func outputFrom(run *schedulepb.Run, offset uint64) *schedulepb.GetRunResponse {
 			break
 		}
 	}
-	return &schedulepb.GetRunResponse{Output: strings.ToValidUTF8(string(tail), "\uFFFD"), Omitted: from - offset, NextOffset: from + uint64(len(tail))}
+	return &schedulepb.GetRunResponse{
+		Output:     strings.ToValidUTF8(string(tail), "\uFFFD"),
+		Omitted:    from - offset,
+		NextOffset: from + uint64(len(tail)),
+	}
 }
 
 // Start adds a run that is due now.
@@ -168,7 +186,10 @@ func (s *Service) Start(ctx context.Context, req *schedulepb.StartRequest) (*sch
 	if err != nil {
 		return nil, err
 	}
-	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_ScheduleStart{ScheduleStart: &commandpb.ScheduleStart{App: ref, Name: req.GetName(), Id: call.ID(ctx, 0)}})
+	command := &commandpb.Command_ScheduleStart{
+		ScheduleStart: &commandpb.ScheduleStart{App: ref, Name: req.GetName(), Id: call.ID(ctx, 0)},
+	}
+	rows, err := s.cfg.State.Write(ctx, command)
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +205,8 @@ func (s *Service) Stop(ctx context.Context, req *schedulepb.StopRequest) (*sched
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_ScheduleStop{ScheduleStop: &commandpb.ScheduleStop{App: ref, Name: req.GetName()}}); err != nil {
+	command := &commandpb.Command_ScheduleStop{ScheduleStop: &commandpb.ScheduleStop{App: ref, Name: req.GetName()}}
+	if _, err := s.cfg.State.Write(ctx, command); err != nil {
 		return nil, err
 	}
 	return &schedulepb.StopResponse{}, nil

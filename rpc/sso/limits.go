@@ -15,12 +15,12 @@ import (
 const (
 	// maxRequests is how many calls may wait for the provider at a time.
 	maxRequests = 16
-	// minSweep is the number of buckets from which on the full ones are forgotten.
+	// minSweep is how many buckets there must be before the full ones are forgotten.
 	minSweep = 256
 )
 
-// limits keep callers without a token from loading this node or the provider, from guessing codes, and from filling the
-// state or a log.
+// limits keep callers without a token from overloading this node or the provider, from guessing codes, and from
+// filling the state or a log.
 type limits struct {
 	requests chan struct{} // has an element for each call that waits for the provider
 	warnings rate.Sometimes
@@ -33,7 +33,9 @@ type limits struct {
 
 func newLimits() *limits {
 	return &limits{
-		requests: make(chan struct{}, maxRequests), warnings: rate.Sometimes{Interval: time.Second}, all: rate.NewLimiter(20, 200),
+		requests:  make(chan struct{}, maxRequests),
+		warnings:  rate.Sometimes{Interval: time.Second},
+		all:       rate.NewLimiter(20, 200),
 		addresses: buckets{every: time.Second, burst: 60, byKey: map[string]*rate.Limiter{}},
 		people:    buckets{every: time.Minute, burst: 20, byKey: map[string]*rate.Limiter{}},
 	}
@@ -43,17 +45,20 @@ func newLimits() *limits {
 func (l *limits) admit(address string) error {
 	if from, err := netip.ParseAddrPort(address); err == nil {
 		ip := from.Addr().Unmap()
-		if address = ip.String(); ip.Is6() { // one machine has a whole network
+		address = ip.String()
+		if ip.Is6() { // With IPv6, one machine has a whole /64 network.
 			address = netip.PrefixFrom(ip, 64).Masked().String()
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.all.Tokens() < 1: // before a bucket is made, which bounds their number
-		return errs.New(errs.Exhausted, "this server gets too many logins: try again in a minute, or log in with a token")
+	case l.all.Tokens() < 1: // This check comes before a bucket is made, so it bounds the number of buckets.
+		return errs.New(errs.Exhausted,
+			"this server gets too many logins: try again in a minute, or log in with a token")
 	case !l.addresses.take(address):
-		return errs.New(errs.Exhausted, "too many logins come from %s: try again in a minute, or log in with a token", address)
+		return errs.New(errs.Exhausted,
+			"too many logins come from %s: try again in a minute, or log in with a token", address)
 	}
 	l.all.Allow()
 	return nil
@@ -75,7 +80,8 @@ func (l *limits) beginRequest() (end func(), err error) {
 	case l.requests <- struct{}{}:
 		return func() { <-l.requests }, nil
 	default:
-		return nil, errs.New(errs.Exhausted, "%d logins wait for the provider already: try again in a minute, or log in with a token", maxRequests)
+		return nil, errs.New(errs.Exhausted,
+			"%d logins wait for the provider already: try again in a minute, or log in with a token", maxRequests)
 	}
 }
 

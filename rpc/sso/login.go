@@ -29,15 +29,18 @@ import (
 
 const (
 	ticketAAD = "sso-ticket"
-	// maxWebLifetime is that of all logins to the web UI.
+	// maxWebLifetime bounds the lifetime of a login to the web UI.
 	maxWebLifetime = 12 * time.Hour
 )
 
-// asNode returns the context in which this node reads and writes for a caller without a token. That one can neither
-// choose the request ID nor ask for stale rules.
+// asNode returns the context in which this node reads and writes for a caller without a token. In this context the
+// caller can neither choose the request ID nor ask for stale rules.
 func (s *Service) asNode(ctx context.Context) context.Context {
 	return call.With(ctx, &call.Info{
-		Caller: policypb.Caller_CALLER_NODE, TokenID: commandpb.NodeTokenID(s.cfg.NodeID), Scope: access.Everything(), RequestID: ids.At(s.cfg.Now()),
+		Caller:    policypb.Caller_CALLER_NODE,
+		TokenID:   commandpb.NodeTokenID(s.cfg.NodeID),
+		Scope:     access.Everything(),
+		RequestID: ids.At(s.cfg.Now()),
 	})
 }
 
@@ -52,13 +55,16 @@ func (s *Service) admit(ctx context.Context) (*state.Tx, *ssopb.Settings, error)
 	}
 	settings, err := s.settings(tx)
 	if settings == nil && err == nil {
-		err = errs.New(errs.NotFound, "this cluster has no single sign-on: log in with a token, or ask an admin to run \"waypoint operator sso\"")
+		err = errs.New(errs.NotFound,
+			"this cluster has no single sign-on: log in with a token, or ask an admin to run \"waypoint operator sso\"")
 	}
 	return tx, settings, err
 }
 
-// ask calls use with the provider.
-func (s *Service) ask(ctx context.Context, settings *ssopb.Settings, use func(context.Context, *sso.Provider) error) error {
+// withProvider discovers the provider and calls use with it, within the limits on concurrency and time.
+func (s *Service) withProvider(
+	ctx context.Context, settings *ssopb.Settings, use func(context.Context, *sso.Provider) error,
+) error {
 	end, err := s.limits.beginRequest()
 	if err != nil {
 		return err
@@ -74,7 +80,8 @@ func (s *Service) ask(ctx context.Context, settings *ssopb.Settings, use func(co
 		s.limits.warnings.Do(func() {
 			s.cfg.Logger.Warn("a login has failed", "issuer", settings.GetIssuer(), "error", failure.Detail)
 		})
-		return errs.New(errs.Conflict, "%s", failure.Summary) // not Unavailable, for which clients would leave this node
+		// The kind is not Unavailable, because clients would then leave this node.
+		return errs.New(errs.Conflict, "%s", failure.Summary)
 	}
 	return err
 }
@@ -87,37 +94,49 @@ func (s *Service) StartLogin(ctx context.Context, req *ssopb.StartLoginRequest) 
 	}
 	now := s.cfg.Now()
 	ticket := &ssopb.Ticket{
-		TokenId: ids.At(now), Flow: req.GetFlow(), Issuer: settings.GetIssuer(), ClientId: settings.GetClientId(),
-		State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), ExpiresAt: timestamppb.New(now.Add(sso.LoginTimeout)),
+		TokenId:   ids.At(now),
+		Flow:      req.GetFlow(),
+		Issuer:    settings.GetIssuer(),
+		ClientId:  settings.GetClientId(),
+		State:     rand.Text(),
+		Nonce:     rand.Text(),
+		Verifier:  oauth2.GenerateVerifier(),
+		ExpiresAt: timestamppb.New(now.Add(sso.LoginTimeout)),
 	}
-	if ticket.RedirectUri, err = redirectURI(settings, req); err != nil {
+	ticket.RedirectUri, err = redirectURI(settings, req)
+	if err != nil {
 		return nil, err
 	}
 	answer := &ssopb.StartLoginResponse{State: ticket.GetState()}
-	if answer.Ticket, err = s.seal(ticket, []byte(ticketAAD), ticket.GetTokenId()); err != nil {
+	answer.Ticket, err = s.seal(ticket, []byte(ticketAAD), ticket.GetTokenId())
+	if err != nil {
 		return nil, err
 	}
-	return answer, s.ask(ctx, settings, func(_ context.Context, p *sso.Provider) error {
+	err = s.withProvider(ctx, settings, func(_ context.Context, p *sso.Provider) error {
 		answer.Url = p.LoginURL(ticket)
 		return nil
 	})
+	return answer, err
 }
 
-// redirectURI returns where the browser comes back to. Callers choose no host.
+// redirectURI returns where the browser comes back to. Callers cannot choose the host.
 func redirectURI(settings *ssopb.Settings, req *ssopb.StartLoginRequest) (string, error) {
 	switch req.GetFlow() {
 	case ssopb.Flow_FLOW_LOOPBACK:
 		if req.GetPort() == 0 || req.GetPort() > math.MaxUint16 {
 			return "", errs.New(errs.Invalid, "the request has no port on which it waits for the browser")
 		}
-		return fmt.Sprintf("http://localhost:%d%s", req.GetPort(), sso.CallbackPath), nil // the form of Entra ID takes no 127.0.0.1
+		// The host is a name because the settings form of Entra ID does not accept 127.0.0.1.
+		return fmt.Sprintf("http://localhost:%d%s", req.GetPort(), sso.CallbackPath), nil
 	case ssopb.Flow_FLOW_WEB, ssopb.Flow_FLOW_CODE:
 		if settings.GetUrl() == "" {
-			return "", errs.New(errs.NotFound, "single sign-on does not know the web UI's URL: ask an admin to run \"waypoint operator sso -url=...\"")
+			return "", errs.New(errs.NotFound,
+				"single sign-on does not know the web UI's URL: ask an admin to run \"waypoint operator sso -url=...\"")
 		}
 		return settings.GetUrl() + sso.CallbackPath, nil
 	}
-	return "", errs.New(errs.Invalid, "the request does not say where the browser comes back to: use a client of the server's release")
+	return "", errs.New(errs.Invalid,
+		"the request does not say where the browser comes back to: use a client of the server's release")
 }
 
 // FinishLogin makes a token or a login code for the person who has logged in, if a rule allows it.
@@ -135,7 +154,7 @@ func (s *Service) FinishLogin(ctx context.Context, req *ssopb.FinishLoginRequest
 		return &ssopb.FinishLoginResponse{Token: row}, err
 	}
 	var person sso.Person
-	err = s.ask(ctx, settings, func(ctx context.Context, p *sso.Provider) (err error) {
+	err = s.withProvider(ctx, settings, func(ctx context.Context, p *sso.Provider) (err error) {
 		person, err = p.Identify(ctx, ticket, req.GetCode(), s.cfg.Now)
 		return err
 	})
@@ -145,24 +164,28 @@ func (s *Service) FinishLogin(ctx context.Context, req *ssopb.FinishLoginRequest
 	if err != nil {
 		return nil, err
 	}
-	// With notes, the audit log has the call even if it fails.
+	// These notes make the audit log record the call even if it fails.
 	call.From(ctx).Note("subject", person.Name)
 	call.From(ctx).Note("provider_id", person.ID)
 	row := s.newToken(ticket.GetTokenId(), ticket.GetFlow(), settings, req.GetSecretHash())
 	row.Subject = person.Name
-	if row.Role, row.Projects, err = sso.Rights(settings, person); err != nil {
+	row.Role, row.Projects, err = sso.Rights(settings, person)
+	if err != nil {
 		return nil, err
 	}
-	row, err = s.store(ctx, &commandpb.SSOLogin{Token: row, Generations: sso.Generations(settings, person, row.GetRole())})
+	generations := sso.Generations(settings, person, row.GetRole())
+	row, err = s.store(ctx, &commandpb.SSOLogin{Token: row, Generations: generations})
 	return &ssopb.FinishLoginResponse{Token: row}, err
 }
 
 // ticket returns the login that a request finishes.
 func (s *Service) ticket(settings *ssopb.Settings, req *ssopb.FinishLoginRequest) (*ssopb.Ticket, error) {
 	ticket := &ssopb.Ticket{}
+	err := s.open(req.GetTicket(), []byte(ticketAAD), ticket)
+	sameState := subtle.ConstantTimeCompare([]byte(req.GetState()), []byte(ticket.GetState())) == 1
 	var problem string
-	switch err := s.open(req.GetTicket(), []byte(ticketAAD), ticket); {
-	case err != nil, subtle.ConstantTimeCompare([]byte(req.GetState()), []byte(ticket.GetState())) != 1:
+	switch {
+	case err != nil || !sameState:
 		problem = "this login was not started here"
 	case !s.cfg.Now().Before(ticket.GetExpiresAt().AsTime()):
 		problem = "this login has taken too long"
@@ -183,27 +206,37 @@ func (s *Service) RedeemCode(ctx context.Context, req *ssopb.RedeemCodeRequest) 
 		return nil, err
 	}
 	if len(req.GetSecretHash()) != token.HashSize {
-		return nil, errs.New(errs.Invalid, "the request has no hash of the token's secret: use a client of the server's release")
+		return nil, errs.New(errs.Invalid,
+			"the request has no hash of the token's secret: use a client of the server's release")
 	}
 	code := tx.LoginCode(sso.HashCode(req.GetCode()))
 	if code == nil {
 		return nil, errs.New(errs.NotFound, "the code is not known: check that you typed it as the page shows it")
 	}
 	row := s.newToken(ids.Derive(code.GetId(), 0), ssopb.Flow_FLOW_LOOPBACK, settings, req.GetSecretHash())
-	row.Subject, row.Role, row.Projects = code.GetSubject(), code.GetRole(), code.GetProjects()
+	row.Subject = code.GetSubject()
+	row.Role = code.GetRole()
+	row.Projects = code.GetProjects()
 	row, err = s.store(ctx, &commandpb.SSOLogin{Token: row, CodeId: code.GetId()})
 	return &ssopb.RedeemCodeResponse{Token: row}, err
 }
 
-// newToken returns the record of what a flow results in, without its holder.
+// newToken returns the record of the token or login code that a flow produces, without its subject and rights.
 func (s *Service) newToken(id string, flow ssopb.Flow, settings *ssopb.Settings, hash []byte) *authpb.Token {
-	row := &authpb.Token{Id: id, Kind: authpb.TokenKind_TOKEN_KIND_USER, Description: "single sign-on", SecretHash: hash}
+	row := &authpb.Token{
+		Id:          id,
+		Kind:        authpb.TokenKind_TOKEN_KIND_USER,
+		Description: "single sign-on",
+		SecretHash:  hash,
+	}
 	lifetime := sso.Lifetime(settings)
 	switch flow {
 	case ssopb.Flow_FLOW_WEB:
-		row.Description, lifetime = "single sign-on, web UI", min(lifetime, maxWebLifetime)
+		row.Description = "single sign-on, web UI"
+		lifetime = min(lifetime, maxWebLifetime)
 	case ssopb.Flow_FLOW_CODE:
-		row.Kind, lifetime = authpb.TokenKind_TOKEN_KIND_LOGIN_CODE, sso.CodeLifetime
+		row.Kind = authpb.TokenKind_TOKEN_KIND_LOGIN_CODE
+		lifetime = sso.CodeLifetime
 	}
 	row.ExpiresAt = timestamppb.New(s.cfg.Now().Add(lifetime).Truncate(time.Second))
 	return row
@@ -220,7 +253,7 @@ func (s *Service) store(ctx context.Context, login *commandpb.SSOLogin) (*authpb
 	return shownTo(rows.GetToken(), login.GetToken().GetSecretHash())
 }
 
-// shownTo returns a login's record, without its hash, to the caller that it was made for.
+// shownTo returns a login's record without its hash, but only to the caller that has sent this hash.
 func shownTo(row *authpb.Token, hash []byte) (*authpb.Token, error) {
 	if !bytes.Equal(row.GetSecretHash(), hash) {
 		return nil, errs.New(errs.PermissionDenied, "this login has been used: log in again")

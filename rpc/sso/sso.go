@@ -1,5 +1,5 @@
 // Package sso serves single sign-on: its settings, and logins, whose callers have no token yet. A node keeps nothing
-// about a login that has started. Package waypoint/sso talks to the provider and applies the rules.
+// about a login that has started. Package internal/sso talks to the provider and applies the rules.
 package sso
 
 import (
@@ -32,7 +32,7 @@ type Config struct {
 	State   *call.State
 	Keyring Keyring
 	NodeID  string
-	Address func(context.Context) string // of the caller, as host:port
+	Address func(context.Context) string // returns the caller's host:port
 	Now     func() time.Time             // the cluster's time
 	Logger  hclog.Logger
 }
@@ -93,29 +93,34 @@ func (s *Service) GetSettings(ctx context.Context, _ *ssopb.GetSettingsRequest) 
 	}
 	settings, err := s.settings(tx)
 	return &ssopb.GetSettingsResponse{
-		Settings: withoutSecret(settings), HasClientSecret: settings.GetClientSecret() != "", Suspended: sso.Suspended(settings, tx),
+		Settings:        withoutSecret(settings),
+		HasClientSecret: settings.GetClientSecret() != "",
+		Suspended:       sso.Suspended(settings, tx),
 	}, err
 }
 
 func withoutSecret(settings *ssopb.Settings) *ssopb.Settings {
-	if settings = proto.CloneOf(settings); settings != nil {
+	settings = proto.CloneOf(settings)
+	if settings != nil {
 		settings.ClientSecret = ""
 	}
 	return settings
 }
 
-// SetSettings replaces the settings. Tokens that people have got stay valid.
+// SetSettings replaces the settings. Tokens from earlier logins stay valid.
 func (s *Service) SetSettings(ctx context.Context, req *ssopb.SetSettingsRequest) (*ssopb.SetSettingsResponse, error) {
 	if req.GetOff() == (req.GetSettings() != nil) {
 		return nil, errs.New(errs.Invalid, "the request must either have settings or turn single sign-on off")
 	}
-	set, settings := &commandpb.SSOSet{}, req.GetSettings()
+	set := &commandpb.SSOSet{}
+	settings := req.GetSettings()
 	if settings != nil {
 		if err := s.prepare(ctx, settings, req.GetKeepClientSecret()); err != nil {
 			return nil, err
 		}
 		var err error
-		if set.Sealed, err = s.seal(settings, state.SecretAAD(state.SSOSecret), call.From(ctx).RequestID); err != nil {
+		set.Sealed, err = s.seal(settings, state.SecretAAD(state.SSOSecret), call.From(ctx).RequestID)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -123,7 +128,9 @@ func (s *Service) SetSettings(ctx context.Context, req *ssopb.SetSettingsRequest
 		return nil, err
 	}
 	return &ssopb.SetSettingsResponse{
-		Settings: withoutSecret(settings), HasClientSecret: settings.GetClientSecret() != "", Suspended: sso.Suspended(settings, s.cfg.State.ReadLocal(ctx)),
+		Settings:        withoutSecret(settings),
+		HasClientSecret: settings.GetClientSecret() != "",
+		Suspended:       sso.Suspended(settings, s.cfg.State.ReadLocal(ctx)),
 	}, nil
 }
 
@@ -153,19 +160,23 @@ func (s *Service) prepare(ctx context.Context, settings *ssopb.Settings, keepSec
 	}
 	sso.SetGenerations(settings, old, tx)
 	if keepSecret {
-		if old.GetClientSecret() != "" && (old.GetIssuer() != settings.GetIssuer() || old.GetClientId() != settings.GetClientId()) {
-			return errs.New(errs.Invalid, "the stored client secret is for another issuer or client: pass -client-secret too")
+		otherClient := old.GetIssuer() != settings.GetIssuer() || old.GetClientId() != settings.GetClientId()
+		if old.GetClientSecret() != "" && otherClient {
+			return errs.New(errs.Invalid,
+				"the stored client secret is for another issuer or client: pass -client-secret too")
 		}
 		settings.ClientSecret = old.GetClientSecret()
 	}
 	if old.GetIssuer() == settings.GetIssuer() && old.GetIssuerCa() == settings.GetIssuerCa() {
-		return nil // rules can change while the provider is down
+		return nil // The provider is not asked, so that rules can change while it is down.
 	}
 	ctx, cancel := context.WithTimeout(ctx, sso.CallTimeout)
 	defer cancel()
 	_, err = sso.Discover(ctx, settings)
 	if failure, ok := errors.AsType[*sso.Error](err); ok {
-		return errs.New(errs.Invalid, "%s is no OpenID Connect provider that this server can use: check -issuer and -issuer-ca: %s", settings.GetIssuer(), failure.Detail)
+		return errs.New(errs.Invalid,
+			"%s is no OpenID Connect provider that this server can use: check -issuer and -issuer-ca: %s",
+			settings.GetIssuer(), failure.Detail)
 	}
 	return err
 }

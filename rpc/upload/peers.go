@@ -14,10 +14,11 @@ import (
 	"waypoint/internal/upload/store"
 )
 
-// others returns the other nodes, those that are drained last. A node prefers the same one
-// each time, because that one has earlier versions of the same folders.
+// others returns the other nodes, with the drained nodes last. The order is the same each time, because the
+// node that comes first has earlier versions of the same folders.
 func (s *Service) others() []*clusterpb.Node {
-	nodes := slices.DeleteFunc(slices.Clone(s.cfg.State.Read().Nodes()), func(n *clusterpb.Node) bool { return n.GetId() == s.cfg.NodeID })
+	isSelf := func(n *clusterpb.Node) bool { return n.GetId() == s.cfg.NodeID }
+	nodes := slices.DeleteFunc(slices.Clone(s.cfg.State.Read().Nodes()), isSelf)
 	rank := func(n *clusterpb.Node) int {
 		switch {
 		case n.GetDrainedAt() != nil:
@@ -84,21 +85,27 @@ func sendArchive(archive *store.Archive, send func(*uploadpb.GetResponse) error)
 	return w.Flush()
 }
 
-// forward sends a folder that another node has. If none has it, the error is missing.
-func (s *Service) forward(ctx context.Context, req *uploadpb.GetRequest, send func(*uploadpb.GetResponse) error, missing error) error {
+// forward sends a folder that another node has. If no node has it, forward returns the error missing.
+func (s *Service) forward(
+	ctx context.Context, req *uploadpb.GetRequest, send func(*uploadpb.GetResponse) error, missing error,
+) error {
 	for _, node := range s.others() {
 		found, err := s.forwardFrom(ctx, node, req, send)
 		if found {
 			return err
 		}
 		if !errs.Is(err, errs.NotFound) {
-			missing = errs.New(errs.Unavailable, "the folder that was sent for this job may be on node %s, which does not respond: %w", node.GetName(), err)
+			missing = errs.New(errs.Unavailable,
+				"the folder that was sent for this job may be on node %s, which does not respond: %w",
+				node.GetName(), err)
 		}
 	}
 	return missing
 }
 
-func (s *Service) forwardFrom(ctx context.Context, node *clusterpb.Node, req *uploadpb.GetRequest, send func(*uploadpb.GetResponse) error) (found bool, err error) {
+func (s *Service) forwardFrom(
+	ctx context.Context, node *clusterpb.Node, req *uploadpb.GetRequest, send func(*uploadpb.GetResponse) error,
+) (found bool, err error) {
 	client, err := s.client(node)
 	if err != nil {
 		return false, err

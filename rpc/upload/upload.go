@@ -1,7 +1,7 @@
 // Package upload serves the folders that users send for jobs on other machines. The node that
 // receives one copies it to another node before it answers, so that the folder survives the
 // loss of either; runners get it through any node. How folders are kept is the business of
-// package upload/store.
+// package internal/upload/store.
 package upload
 
 import (
@@ -32,9 +32,10 @@ type Config struct {
 	State   *state.Store
 	NodeID  string
 	// Peer returns a connection to another node.
-	Peer    func(nodeID string) (grpc.ClientConnInterface, error)
-	Logger  hclog.Logger
-	Silence time.Duration // after which a transfer without progress ends; 30 s
+	Peer   func(nodeID string) (grpc.ClientConnInterface, error)
+	Logger hclog.Logger
+	// Silence is how long a transfer may make no progress before it is ended. Default: 30 s.
+	Silence time.Duration
 }
 
 // Service answers for package waypoint.upload.
@@ -59,7 +60,7 @@ func fromNode(ctx context.Context) bool {
 	return call.From(ctx).Caller == policypb.Caller_CALLER_NODE
 }
 
-// enter waits for a place among the transfers, of which other nodes need none.
+// enter waits for a place among the transfers. Calls of other nodes need no place.
 func enter(ctx context.Context, places chan struct{}) (leave func(), err error) {
 	if fromNode(ctx) {
 		return func() {}, nil
@@ -74,7 +75,8 @@ func enter(ctx context.Context, places chan struct{}) (leave func(), err error) 
 
 // watch ends the stream if progress is not called for a while.
 func (s *Service) watch(ctx context.Context) (progress func(), stop func() bool) {
-	return call.From(ctx).EndIfSilent(s.cfg.Silence, errs.New(errs.Unavailable, "the transfer has made no progress for %s: try again", s.cfg.Silence))
+	stalled := errs.New(errs.Unavailable, "the transfer has made no progress for %s: try again", s.cfg.Silence)
+	return call.From(ctx).EndIfSilent(s.cfg.Silence, stalled)
 }
 
 // Put receives a folder.
@@ -95,7 +97,9 @@ func (s *Service) Put(stream grpc.BidiStreamingServer[uploadpb.PutRequest, uploa
 	return stream.Send(&uploadpb.PutResponse{Id: id})
 }
 
-func (s *Service) receive(stream grpc.BidiStreamingServer[uploadpb.PutRequest, uploadpb.PutResponse]) (id string, err error) {
+func (s *Service) receive(
+	stream grpc.BidiStreamingServer[uploadpb.PutRequest, uploadpb.PutResponse],
+) (id string, err error) {
 	progress, stop := s.watch(stream.Context())
 	defer stop()
 	receive := func() (*uploadpb.PutRequest, error) {
@@ -127,8 +131,12 @@ func (s *Service) receive(stream grpc.BidiStreamingServer[uploadpb.PutRequest, u
 // Get sends a folder, which may be on another node.
 func (s *Service) Get(req *uploadpb.GetRequest, stream grpc.ServerStreamingServer[uploadpb.GetResponse]) error {
 	ctx := stream.Context()
-	if attempt := call.From(ctx).Attempt; attempt != nil && s.cfg.State.Read().Job(attempt.GetJobId()).GetSpec().GetUploadId() != req.GetId() {
-		return errs.New(errs.PermissionDenied, "job %s may only read the directory that it was submitted with", attempt.GetJobId())
+	if attempt := call.From(ctx).Attempt; attempt != nil {
+		job := s.cfg.State.Read().Job(attempt.GetJobId())
+		if job.GetSpec().GetUploadId() != req.GetId() {
+			return errs.New(errs.PermissionDenied,
+				"job %s may only read the directory that it was submitted with", attempt.GetJobId())
+		}
 	}
 	leave, err := enter(ctx, s.gets)
 	if err != nil {

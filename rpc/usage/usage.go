@@ -69,8 +69,11 @@ func (s *Service) List(ctx context.Context, req *usagepb.ListRequest) (*usagepb.
 	response := &usagepb.ListResponse{}
 	for _, row := range rows {
 		response.Instances = append(response.Instances, &usagepb.Instance{
-			Id: row.GetId(), App: row.GetApp(), DeploymentSequence: row.GetDeploymentSequence(), Machine: cmp.Or(row.GetMachine(), row.GetHost()),
-			Usage: answers[row.GetNodeId()].GetInstances()[row.GetId()],
+			Id:                 row.GetId(),
+			App:                row.GetApp(),
+			DeploymentSequence: row.GetDeploymentSequence(),
+			Machine:            cmp.Or(row.GetMachine(), row.GetHost()),
+			Usage:              answers[row.GetNodeId()].GetInstances()[row.GetId()],
 		})
 	}
 	for node, err := range failures {
@@ -78,13 +81,15 @@ func (s *Service) List(ctx context.Context, req *usagepb.ListRequest) (*usagepb.
 		if errs.Is(err, errs.Unimplemented) {
 			why = "it needs an upgrade to release 0.2"
 		}
-		response.Warnings = append(response.Warnings, fmt.Sprintf("no CPU and memory of the instances that are connected to node %s: %s", cmp.Or(tx.Node(node).GetName(), node), why))
+		name := cmp.Or(tx.Node(node).GetName(), node)
+		warning := fmt.Sprintf("no CPU and memory of the instances that are connected to node %s: %s", name, why)
+		response.Warnings = append(response.Warnings, warning)
 	}
 	slices.Sort(response.Warnings)
 	return response, nil
 }
 
-// ListLocal returns the figures of this node's instances, at least those of the project.
+// ListLocal returns the figures of this node's instances. Of the request's filter it applies only the project.
 func (s *Service) ListLocal(_ context.Context, req *usagepb.ListRequest) (*usagepb.ListLocalResponse, error) {
 	response := &usagepb.ListLocalResponse{Instances: map[string]*entrypointpb.Usage{}}
 	for _, sample := range s.cfg.Local.Current() {
@@ -108,21 +113,26 @@ func (s *Service) History(ctx context.Context, req *usagepb.HistoryRequest) (*us
 	if err != nil {
 		return nil, err
 	}
-	if tx.Project(ref.GetProject()) == nil { // or the caller may not see it
+	if tx.Project(ref.GetProject()) == nil { // The project is also nil if the caller may not see it.
 		return nil, errs.New(errs.NotFound, "history of CPU and memory: there is no project %q", ref.GetProject())
 	}
 	var nodes []string
 	for _, node := range tx.Nodes() {
 		nodes = append(nodes, node.GetId())
 	}
-	answers, _ := ask(ctx, s, nodes, &usagepb.HistoryRequest{App: ref, Span: req.GetSpan()}, s.HistoryLocal, usagepb.UsageServiceClient.HistoryLocal)
+	local := &usagepb.HistoryRequest{App: ref, Span: req.GetSpan()}
+	answers, _ := ask(ctx, s, nodes, local, s.HistoryLocal, usagepb.UsageServiceClient.HistoryLocal)
 	response := &usagepb.HistoryResponse{}
 	for _, answer := range answers {
-		response.Step, response.Peaks = answer.GetStep(), append(response.Peaks, answer.GetPeaks()...)
+		response.Step = answer.GetStep()
+		response.Peaks = append(response.Peaks, answer.GetPeaks()...)
 	}
 	response.Peaks = usage.Merge(response.Peaks)
-	if p := tx.Predecessor(ref.GetProject()); p != nil { // nodes may still have the peaks of that project
-		response.Peaks = slices.DeleteFunc(response.Peaks, func(peak *usagepb.Peak) bool { return peak.GetStart().AsTime().Before(p.GetDestroyedAt().AsTime()) })
+	// Nodes may still have the peaks of a destroyed project of the same name.
+	if p := tx.Predecessor(ref.GetProject()); p != nil {
+		response.Peaks = slices.DeleteFunc(response.Peaks, func(peak *usagepb.Peak) bool {
+			return peak.GetStart().AsTime().Before(p.GetDestroyedAt().AsTime())
+		})
 	}
 	return response, nil
 }
@@ -151,7 +161,8 @@ func ask[Request, Response any](ctx context.Context, s *Service, nodes []string,
 	}
 	var asking task.WaitGroup
 	var mu sync.Mutex
-	answers, failures := map[string]Response{}, map[string]error{}
+	answers := map[string]Response{}
+	failures := map[string]error{}
 	for _, node := range nodes {
 		asking.Go(func() {
 			answer, err := at(node)

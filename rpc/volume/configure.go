@@ -21,11 +21,11 @@ import (
 )
 
 const (
-	minRandom     = 26 // characters, as of crypto/rand.Text
+	minRandom     = 26 // characters; as many as crypto/rand.Text returns
 	passwordBytes = 20
 )
 
-// Configure replaces the schedules of an app.
+// Configure replaces the backup schedules of an app.
 func (s *Service) Configure(ctx context.Context, req *volumepb.ConfigureRequest) (*volumepb.ConfigureResponse, error) {
 	app, err := names.Ref(req.GetApp())
 	if err != nil {
@@ -35,11 +35,11 @@ func (s *Service) Configure(ctx context.Context, req *volumepb.ConfigureRequest)
 		return nil, errs.New(errs.Invalid, "random must have at least %d characters", minRandom)
 	}
 	command := &commandpb.VolumeConfigure{App: app, Fence: req.GetFence()}
-	for i, schedule := range req.GetSchedules() {
-		if err := checkSchedule(schedule); err != nil {
+	for i, backupSchedule := range req.GetSchedules() {
+		if err := checkBackupSchedule(backupSchedule); err != nil {
 			return nil, err
 		}
-		sealed, err := s.seal(app, schedule, req.GetRandom())
+		sealed, err := s.seal(app, backupSchedule, req.GetRandom())
 		if err != nil {
 			return nil, err
 		}
@@ -50,33 +50,42 @@ func (s *Service) Configure(ctx context.Context, req *volumepb.ConfigureRequest)
 	return &volumepb.ConfigureResponse{}, err
 }
 
-func checkSchedule(s *volumepb.Schedule) error {
-	switch every := s.GetEvery().AsDuration(); {
+func checkBackupSchedule(s *volumepb.Schedule) error {
+	every := s.GetEvery().AsDuration()
+	lacksEndpoint := s.GetStore().GetBucket() != "" && s.GetStore().GetEndpoint() == ""
+	switch {
 	case every < time.Minute || s.GetKeep().AsDuration() < every:
 		return errs.New(errs.Invalid, "backups need at least a minute between them, and must be kept at least as long")
-	case s.GetImage() == "" || s.GetStore().GetBucket() != "" && s.GetStore().GetEndpoint() == "":
+	case s.GetImage() == "" || lacksEndpoint:
 		return errs.New(errs.Invalid, "backups need an image, and a bucket needs an endpoint")
 	}
 	return names.Check("volume", s.GetVolume())
 }
 
-// seal takes the secrets out of a schedule. They get no salt, so that the state machine sees which have not changed.
-func (s *Service) seal(app *apppb.Ref, given *volumepb.Schedule, random string) (sealed *commandpb.VolumeSchedule, err error) {
+// seal moves the secrets of a backup schedule into sealed fields. It seals them without a salt, so that the state
+// machine can see which secrets have not changed.
+func (s *Service) seal(
+	app *apppb.Ref, given *volumepb.Schedule, random string,
+) (sealed *commandpb.VolumeSchedule, err error) {
 	store := given.GetStore()
 	sealed = &commandpb.VolumeSchedule{Schedule: proto.CloneOf(given), OwnPassword: store.GetPassword() != ""}
 	sealed.Schedule.Store = cmp.Or(store.Public(), &backuppb.Store{})
 
 	mac := hmac.New(sha256.New, []byte(random))
 	mac.Write([]byte(given.GetVolume()))
-	password := cmp.Or(store.GetPassword(), base32.StdEncoding.EncodeToString(mac.Sum(nil)[:passwordBytes]))
-	sealed.SealedPassword, err = s.cfg.Keyring.Seal([]byte(password), state.BackupPasswordAAD(app.GetProject(), app.GetWorkspace(), given.GetVolume()), "")
+	derived := base32.StdEncoding.EncodeToString(mac.Sum(nil)[:passwordBytes])
+	password := cmp.Or(store.GetPassword(), derived)
+	passwordAAD := state.BackupPasswordAAD(app.GetProject(), app.GetWorkspace(), given.GetVolume())
+	sealed.SealedPassword, err = s.cfg.Keyring.Seal([]byte(password), passwordAAD, "")
 	if err != nil || !store.HasKey() {
 		return sealed, err
 	}
-	key, err := proto.MarshalOptions{Deterministic: true}.Marshal(&backuppb.Store{AccessKeyId: store.GetAccessKeyId(), SecretAccessKey: store.GetSecretAccessKey()})
+	credentials := &backuppb.Store{AccessKeyId: store.GetAccessKeyId(), SecretAccessKey: store.GetSecretAccessKey()}
+	key, err := proto.MarshalOptions{Deterministic: true}.Marshal(credentials)
 	if err != nil {
 		return nil, err
 	}
-	sealed.SealedKey, err = s.cfg.Keyring.Seal(key, state.BackupKeyAAD(app.GetProject(), app.GetWorkspace(), given.GetVolume()), "")
+	keyAAD := state.BackupKeyAAD(app.GetProject(), app.GetWorkspace(), given.GetVolume())
+	sealed.SealedKey, err = s.cfg.Keyring.Seal(key, keyAAD, "")
 	return sealed, err
 }

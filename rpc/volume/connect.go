@@ -17,7 +17,7 @@ import (
 	"waypoint/rpc/call"
 )
 
-// openTimeout is how long the first message of a stream may take, and so may a keeper until it accepts.
+// openTimeout is how long the first message of a stream may take, and how long a keeper may take to accept.
 const openTimeout = 15 * time.Second
 
 type serverStream = grpc.BidiStreamingServer[volumepb.Chunk, volumepb.Chunk]
@@ -30,21 +30,22 @@ type chunks interface {
 
 // ticket is a connection that waits for its keeper.
 type ticket struct {
-	tokenID  string // of the keeper's runner
+	tokenID  string // id of the token of the keeper's runner
 	caller   serverStream
 	accepted chan struct{} // closed by Accept
 	ended    chan error    // receives the result of Accept
 }
 
-// Connect connects a job with the keeper of its volume's backups, through the home node of that machine's runner. No
-// error is errs.Unavailable: the caller would take this node for the culprit and leave it.
+// Connect connects a job with the keeper of its volume's backups, through the home node of that machine's runner. It
+// never returns errs.Unavailable, because the caller would blame this node and leave it.
 func (s *Service) Connect(stream serverStream) error {
 	ctx := stream.Context()
 	open, err := firstOf(stream)
 	if err != nil {
 		return err
 	}
-	tx, fromNode := s.cfg.State.ReadLocal(ctx), call.From(ctx).Caller == policypb.Caller_CALLER_NODE
+	tx := s.cfg.State.ReadLocal(ctx)
+	fromNode := call.From(ctx).Caller == policypb.Caller_CALLER_NODE
 	if !fromNode {
 		_, b, err := volumeOfJob(ctx, tx)
 		if err != nil {
@@ -54,12 +55,15 @@ func (s *Service) Connect(stream serverStream) error {
 	}
 	err = errs.New(errs.NotFound, "no runner is connected there")
 	for _, r := range tx.VolumeAgents() {
-		if r.GetHost() == open.GetHost() && (r.GetNodeId() == s.cfg.NodeID || !fromNode) {
-			if r.GetNodeId() == s.cfg.NodeID {
-				err = s.await(stream, r, open.GetRepository())
-			} else {
-				err = s.forward(stream, r.GetNodeId(), open)
-			}
+		if r.GetHost() != open.GetHost() {
+			continue
+		}
+		if r.GetNodeId() == s.cfg.NodeID {
+			err = s.await(stream, r, open.GetRepository())
+			break
+		}
+		if !fromNode { // A connection is forwarded at most once.
+			err = s.forward(stream, r.GetNodeId(), open)
 			break
 		}
 	}
@@ -70,18 +74,26 @@ func (s *Service) Connect(stream serverStream) error {
 }
 
 func firstOf(stream serverStream) (*volumepb.Chunk, error) {
-	_, stop := call.From(stream.Context()).EndIfSilent(openTimeout, errs.New(errs.Deadline, "no first message within %s", openTimeout))
+	timedOut := errs.New(errs.Deadline, "no first message within %s", openTimeout)
+	_, stop := call.From(stream.Context()).EndIfSilent(openTimeout, timedOut)
 	defer stop()
 	return stream.Recv()
 }
 
-// await asks a runner of this node to accept a connection, and returns when that has ended.
+// await asks a runner of this node to accept a connection, and returns when the connection has ended.
 func (s *Service) await(caller serverStream, keeper *runnerpb.Runner, repository string) error {
-	id, t := rand.Text(), &ticket{tokenID: keeper.GetTokenId(), caller: caller, accepted: make(chan struct{}), ended: make(chan error, 1)}
+	id := rand.Text()
+	t := &ticket{
+		tokenID:  keeper.GetTokenId(),
+		caller:   caller,
+		accepted: make(chan struct{}),
+		ended:    make(chan error, 1),
+	}
 	s.mu.Lock()
 	s.tickets[id] = t
 	s.mu.Unlock()
-	if s.cfg.Send(keeper.GetId(), &runnerpb.Down{Kind: &runnerpb.Down_Keep{Keep: &runnerpb.Keep{Ticket: id, Repository: repository}}}) {
+	keep := &runnerpb.Keep{Ticket: id, Repository: repository}
+	if s.cfg.Send(keeper.GetId(), &runnerpb.Down{Kind: &runnerpb.Down_Keep{Keep: keep}}) {
 		waiting, cancel := context.WithTimeout(caller.Context(), openTimeout)
 		defer cancel()
 		select {
@@ -107,7 +119,7 @@ func (s *Service) take(id, tokenID string) *ticket {
 	return t
 }
 
-// Accept joins the stream of a keeper with the one that waits for it.
+// Accept joins the stream of a keeper with the stream that waits for it.
 func (s *Service) Accept(stream serverStream) (err error) {
 	first, err := firstOf(stream)
 	if err != nil {
@@ -121,7 +133,7 @@ func (s *Service) Accept(stream serverStream) (err error) {
 	defer func() { t.ended <- err }()
 	close(t.accepted)
 	if err := t.caller.Send(&volumepb.Chunk{}); err != nil {
-		return nil // the caller is gone
+		return nil // The caller is gone.
 	}
 	return join(t.caller, stream, func() { info.End(errs.New(errs.Canceled, "the connection has ended")) })
 }
@@ -138,20 +150,21 @@ func (s *Service) forward(caller serverStream, nodeID string, open *volumepb.Chu
 	if err != nil {
 		return errs.FromStatus(err)
 	}
-	_ = home.Send(open) // if it fails, Recv returns why
+	_ = home.Send(open) // If Send fails, Recv returns the reason.
 	return errs.FromStatus(join(caller, home, cancel))
 }
 
-// join copies between a caller and a keeper until either ends. It calls endKeeper when the caller has.
+// join copies between a caller and a keeper until either ends. It calls endKeeper when the caller has ended.
 func join(caller, keeper chunks, endKeeper func()) error {
-	// This may go on for as long as Recv blocks, which ends with the caller's stream.
+	// Nobody waits for this goroutine, because its Recv is interrupted only when the caller's stream ends.
 	task.Start(func() {
 		for {
 			chunk, err := caller.Recv()
 			if err != nil {
 				endKeeper()
+				return
 			}
-			if err != nil || keeper.Send(chunk) != nil {
+			if keeper.Send(chunk) != nil {
 				return
 			}
 		}
@@ -165,7 +178,7 @@ func join(caller, keeper chunks, endKeeper func()) error {
 			return err
 		}
 		if caller.Send(chunk) != nil {
-			return nil // the caller is gone
+			return nil // The caller is gone.
 		}
 	}
 }

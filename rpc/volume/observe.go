@@ -21,7 +21,11 @@ func (s *Service) ListOnHost(ctx context.Context, req *volumepb.ListOnHostReques
 				continue
 			}
 			status := p.BackupsOf(v.GetWorkspace(), v.GetName()).GetStatus()
-			list = append(list, &volumepb.Volume{Project: p.GetName(), Volume: v, Backups: &volumepb.Backups{Status: status}})
+			list = append(list, &volumepb.Volume{
+				Project: p.GetName(),
+				Volume:  v,
+				Backups: &volumepb.Backups{Status: status},
+			})
 		}
 	}
 	answer := &volumepb.ListResponse{}
@@ -31,6 +35,7 @@ func (s *Service) ListOnHost(ctx context.Context, req *volumepb.ListOnHostReques
 
 // Observe records whether a machine has a volume.
 func (s *Service) Observe(ctx context.Context, req *volumepb.ObserveRequest) (*volumepb.ObserveResponse, error) {
-	_, err := s.cfg.State.Write(ctx, &commandpb.Command_VolumeObserve{VolumeObserve: &commandpb.VolumeObserve{Observation: req}})
+	command := &commandpb.Command_VolumeObserve{VolumeObserve: &commandpb.VolumeObserve{Observation: req}}
+	_, err := s.cfg.State.Write(ctx, command)
 	return &volumepb.ObserveResponse{}, err
 }

@@ -14,7 +14,8 @@ import (
 	"waypoint/rpc/call"
 )
 
-// GetStore returns the store of a volume's backups, with its key, to a job that deploys the app which has them.
+// GetStore returns the store of a volume's backups to a job that deploys. The store's key is included only if the job
+// covers the app that has configured the backups.
 func (s *Service) GetStore(ctx context.Context, req *volumepb.GetStoreRequest) (*volumepb.GetStoreResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
@@ -29,7 +30,7 @@ func (s *Service) GetStore(ctx context.Context, req *volumepb.GetStoreRequest) (
 		return &volumepb.GetStoreResponse{}, nil
 	}
 	if spec.GetApp() != "" && spec.GetApp() != b.GetApp().GetApp() {
-		return &volumepb.GetStoreResponse{Store: b.GetSchedule().GetStore()}, nil // the key belongs to another app
+		return &volumepb.GetStoreResponse{Store: b.GetSchedule().GetStore()}, nil // The key belongs to another app.
 	}
 	store, err := s.storeWithKey(b)
 	return &volumepb.GetStoreResponse{Store: store}, err
@@ -42,7 +43,8 @@ func (s *Service) storeWithKey(b *volumepb.Backups) (*backuppb.Store, error) {
 		return store, nil
 	}
 	app := b.GetApp()
-	plain, err := s.cfg.Keyring.Open(b.GetSealedKey(), state.BackupKeyAAD(app.GetProject(), app.GetWorkspace(), b.GetSchedule().GetVolume()))
+	aad := state.BackupKeyAAD(app.GetProject(), app.GetWorkspace(), b.GetSchedule().GetVolume())
+	plain, err := s.cfg.Keyring.Open(b.GetSealedKey(), aad)
 	if err == nil {
 		err = proto.UnmarshalOptions{Merge: true}.Unmarshal(plain, store)
 	}

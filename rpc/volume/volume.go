@@ -40,7 +40,7 @@ type Config struct {
 	NodeID  string
 	// Peer returns a connection to another node.
 	Peer func(nodeID string) (grpc.ClientConnInterface, error)
-	// Send sends a message to a runner, and reports whether that is attached to this node.
+	// Send queues a message for a runner. It reports false if the runner is not attached here or its queue is full.
 	Send func(runnerID string, message *runnerpb.Down) bool
 }
 
@@ -73,8 +73,14 @@ func (s *Service) List(ctx context.Context, req *volumepb.ListRequest) (*volumep
 	for _, p := range tx.Projects() {
 		for _, v := range p.GetVolumes() {
 			b := p.BackupsOf(v.GetWorkspace(), v.GetName())
-			if ref := (&apppb.Ref{Project: p.GetName(), App: filter.GetApp(), Workspace: v.GetWorkspace()}); selects(tx, filter, ref, v, b) {
-				list = append(list, &volumepb.Volume{Project: p.GetName(), Volume: v, Backups: b.Public(), Problem: tx.VolumeProblem(p, v, s.cfg.Now())})
+			ref := &apppb.Ref{Project: p.GetName(), App: filter.GetApp(), Workspace: v.GetWorkspace()}
+			if selects(tx, filter, ref, v, b) {
+				list = append(list, &volumepb.Volume{
+					Project: p.GetName(),
+					Volume:  v,
+					Backups: b.Public(),
+					Problem: tx.VolumeProblem(p, v, s.cfg.Now()),
+				})
 			}
 		}
 	}
@@ -85,21 +91,34 @@ func (s *Service) List(ctx context.Context, req *volumepb.ListRequest) (*volumep
 
 // selects reports whether a filter matches a volume. Ref has the volume's project and workspace, and the filter's app.
 func selects(tx *state.Tx, filter, ref *apppb.Ref, v *deploymentpb.Volume, b *volumepb.Backups) bool {
-	if cmp.Or(filter.GetProject(), ref.GetProject()) != ref.GetProject() || cmp.Or(filter.GetWorkspace(), ref.GetWorkspace()) != ref.GetWorkspace() {
+	otherProject := filter.GetProject() != "" && filter.GetProject() != ref.GetProject()
+	otherWorkspace := filter.GetWorkspace() != "" && filter.GetWorkspace() != ref.GetWorkspace()
+	if otherProject || otherWorkspace {
 		return false
 	}
-	return ref.GetApp() == "" || b.GetApp().GetApp() == ref.GetApp() || slices.ContainsFunc(tx.Deployments(ref, false, 0), func(d *deploymentpb.Deployment) bool {
+	if ref.GetApp() == "" || b.GetApp().GetApp() == ref.GetApp() {
+		return true
+	}
+	return slices.ContainsFunc(tx.Deployments(ref, false, 0), func(d *deploymentpb.Deployment) bool {
 		return d.GetStorage().Has(v.GetName())
 	})
 }
 
 // GetPassword returns the password of a volume's backups.
-func (s *Service) GetPassword(ctx context.Context, req *volumepb.GetPasswordRequest) (*volumepb.GetPasswordResponse, error) {
+func (s *Service) GetPassword(
+	ctx context.Context, req *volumepb.GetPasswordRequest,
+) (*volumepb.GetPasswordResponse, error) {
 	workspace := cmp.Or(req.GetWorkspace(), names.DefaultWorkspace)
-	if err := cmp.Or(names.Check("project", req.GetProject()), names.Check("workspace", workspace), names.Check("volume", req.GetName())); err != nil {
+	err := cmp.Or(
+		names.Check("project", req.GetProject()),
+		names.Check("workspace", workspace),
+		names.Check("volume", req.GetName()),
+	)
+	if err != nil {
 		return nil, err
 	}
-	if err := call.From(ctx).Scope.Check(policypb.Right_RIGHT_READ_SECRETS, access.Object{Project: req.GetProject(), Workspace: workspace}); err != nil {
+	object := access.Object{Project: req.GetProject(), Workspace: workspace}
+	if err := call.From(ctx).Scope.Check(policypb.Right_RIGHT_READ_SECRETS, object); err != nil {
 		return nil, err
 	}
 	tx, err := s.cfg.State.Read(ctx)
@@ -108,19 +127,25 @@ func (s *Service) GetPassword(ctx context.Context, req *volumepb.GetPasswordRequ
 	}
 	b := tx.Project(req.GetProject()).BackupsOf(workspace, req.GetName())
 	if b == nil {
-		return nil, errs.New(errs.NotFound, "project %s has no backups of a volume %q in workspace %s: see \"waypoint volume list\"", req.GetProject(), req.GetName(), workspace)
+		return nil, errs.New(errs.NotFound,
+			"project %s has no backups of a volume %q in workspace %s: see \"waypoint volume list\"",
+			req.GetProject(), req.GetName(), workspace)
 	}
 	passwords, err := s.passwords(b)
 	if err != nil {
 		return nil, err
 	}
-	return &volumepb.GetPasswordResponse{Password: passwords[0], Repository: cmp.Or(b.URL(), "backups/"+b.Folder())}, nil
+	return &volumepb.GetPasswordResponse{
+		Password:   passwords[0],
+		Repository: cmp.Or(b.URL(), "backups/"+b.Folder()),
+	}, nil
 }
 
 func (s *Service) passwords(b *volumepb.Backups) ([]string, error) {
+	aad := state.BackupPasswordAAD(b.GetApp().GetProject(), b.GetApp().GetWorkspace(), b.GetSchedule().GetVolume())
 	var list []string
 	for _, sealed := range b.GetSealedPasswords() {
-		plain, err := s.cfg.Keyring.Open(sealed, state.BackupPasswordAAD(b.GetApp().GetProject(), b.GetApp().GetWorkspace(), b.GetSchedule().GetVolume()))
+		plain, err := s.cfg.Keyring.Open(sealed, aad)
 		if err != nil {
 			return nil, fmt.Errorf("decrypt the password of the backups: %w", err)
 		}
@@ -140,7 +165,8 @@ func (s *Service) GetWork(ctx context.Context, _ *volumepb.GetWorkRequest) (*vol
 		return nil, err
 	}
 	work := &volumepb.GetWorkResponse{Volume: v, Backups: b.Public(), Machines: tx.Keepers(v, b)}
-	if work.Passwords, err = s.passwords(b); err != nil {
+	work.Passwords, err = s.passwords(b)
+	if err != nil {
 		return nil, err
 	}
 	work.Backups.Schedule.Store, err = s.storeWithKey(b)
@@ -163,6 +189,7 @@ func (s *Service) Report(ctx context.Context, req *volumepb.ReportRequest) (*vol
 	if req.GetFence() == nil {
 		return nil, errs.New(errs.Invalid, "a report needs the attempt of its job")
 	}
-	_, err := s.cfg.State.Write(ctx, &commandpb.Command_VolumeReport{VolumeReport: &commandpb.VolumeReport{Report: req}})
+	command := &commandpb.Command_VolumeReport{VolumeReport: &commandpb.VolumeReport{Report: req}}
+	_, err := s.cfg.State.Write(ctx, command)
 	return &volumepb.ReportResponse{}, err
 }
