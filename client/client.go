@@ -3,8 +3,8 @@
 // request id, and adds the token, the protocol ranges and the session index. The command
 // line, the runner and the entrypoint use it, so it must stay small.
 //
-// Of the cluster's services it calls only Version.Get itself, and it must not know what its
-// callers call.
+// Of the cluster's services it calls only Version.Get itself. It must not know which services
+// its callers use.
 package client
 
 import (
@@ -38,14 +38,14 @@ type Config struct {
 	CA string
 	// Token is sent with each call; empty for anonymous calls.
 	Token string
-	// Ranges are the protocol ranges to send; nil: those of this build.
+	// Ranges are the protocol ranges to send. Default: the ranges of this build.
 	Ranges *versionpb.Ranges
 	// Spread chooses nodes at random, and moves some clients when a node comes back, so
 	// that the load stays even. Runners and entrypoints set it.
 	Spread bool
-	// Logger logs changes of the node; nil: no log.
+	// Logger logs when the client changes nodes. Default: no log.
 	Logger hclog.Logger
-	// Dial opens a TCP connection to host:port; nil: the usual way. Tests use it to reach
+	// Dial opens a TCP connection to host:port. Default: a net.Dialer. Tests set it to reach
 	// other network namespaces.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }
@@ -61,27 +61,27 @@ type Client struct {
 	observed      observed
 	tuning        tuning
 	rebalanced    chan struct{}
-	dialing       chan struct{}      // holds a token while somebody connects
-	ctx           context.Context    // of all goroutines of the client
+	dialing       chan struct{}      // holds a token while a goroutine connects
+	ctx           context.Context    // ends all goroutines of the client
 	cancel        context.CancelFunc // called by Close
-	everConnected atomic.Bool        // to a server of this cluster
+	everConnected atomic.Bool        // the client has reached a server of this cluster at least once
 
 	mu         sync.Mutex
 	current    *nodeConn
-	failedNode string                 // where the last current connection failed
-	open       map[*nodeConn]struct{} // current and those that still carry streams
+	failedNode string                 // address of the node whose connection was current and has failed
+	open       map[*nodeConn]struct{} // current, and the older connections that still carry streams
 	closed     bool
 	tasks      sync.WaitGroup
 }
 
 // tuning holds the timeouts of a client, which tests change.
 type tuning struct {
-	connect time.Duration // to one address, including the first call
-	stagger time.Duration // until the next address is dialed beside a slow one
-	try     time.Duration // for the first try of a unary call; doubles with each
-	unary   time.Duration // for a unary call whose context has no deadline
-	longest time.Duration // for any unary call, half of dedupeWindow
-	refresh time.Duration // between two looks at the servers of the cluster
+	connect time.Duration // limit for connecting to one address, including the first call
+	stagger time.Duration // pause until the next address is dialed beside a slow one
+	try     time.Duration // limit for the first try of a unary call; it doubles with each try
+	unary   time.Duration // limit for a unary call whose context has no deadline
+	longest time.Duration // limit for a unary call whose context has a deadline; half of dedupeWindow
+	refresh time.Duration // average pause between two requests for the list of servers
 }
 
 func defaultTuning() tuning {
@@ -141,8 +141,8 @@ func New(cfg Config) (*Client, error) {
 // another node. All errors are those of package errs.
 func (c *Client) Conn() grpc.ClientConnInterface { return conn{c} }
 
-// DialTLS opens a connection of its own to a server of the cluster, with another protocol
-// than the API. The client does not use or close it.
+// DialTLS opens a separate connection to a server of the cluster, for a protocol other
+// than the API. The client neither uses nor closes it.
 func (c *Client) DialTLS(ctx context.Context, addr, alpn string) (*splice.TLSConn, error) {
 	raw, err := c.cfg.Dial(ctx, addr)
 	if err != nil {
@@ -172,17 +172,18 @@ func (c *Client) Current() string {
 	return c.current.addr
 }
 
-// Avoid makes the next connection prefer other nodes than addr. If addr is the current
-// node, new calls use another one from now on; open streams continue.
+// Avoid makes the next connection prefer nodes other than addr. If addr is the current
+// node, new calls use another node from now on; open streams continue.
 func (c *Client) Avoid(addr string) {
 	c.endpoints.failed(addr, "avoided on request")
 	c.mu.Lock()
 	n := c.current
-	if n != nil && n.addr == addr {
+	isCurrent := n != nil && n.addr == addr
+	if isCurrent {
 		c.failedNode = addr
 	}
 	c.mu.Unlock()
-	if n != nil && n.addr == addr {
+	if isCurrent {
 		c.leave(n)
 	}
 }
@@ -191,8 +192,8 @@ func (c *Client) Avoid(addr string) {
 func (c *Client) Prefer(addrs []string) { c.endpoints.prefer(addrs) }
 
 // Rebalance receives a value when a client with Spread has moved to another node for an
-// even load. The holder of a long stream should then open a new one and close the old
-// one, which works until then.
+// even load. The holder of a long stream should then open a new stream and close the old
+// one, which keeps working until then.
 func (c *Client) Rebalance() <-chan struct{} { return c.rebalanced }
 
 // Close ends every call and stream and waits for the client's goroutines.
@@ -227,7 +228,7 @@ func WithRequestID(ctx context.Context, id string) context.Context {
 	return context.WithValue(ctx, requestIDKey{}, id)
 }
 
-// WithToken makes the calls of ctx use another token than the client's.
+// WithToken makes the calls of ctx use this token instead of the client's.
 func WithToken(ctx context.Context, token string) context.Context {
 	return context.WithValue(ctx, tokenKey{}, token)
 }
@@ -239,7 +240,7 @@ func TokenOf(ctx context.Context) string {
 }
 
 // Sticky makes all streams of ctx, and of contexts derived from it, use the connection of
-// the first one, even when the client has moved its other calls to another node. When the
+// the first stream, even when the client has moved its other calls to another node. When the
 // connection or the last of these streams has ended, a new stream fails with
 // errs.Unavailable.
 func Sticky(ctx context.Context) context.Context {

@@ -13,8 +13,8 @@ import (
 
 var errClosed = errs.New(errs.Canceled, "the client is closed")
 
-// acquire returns the current connection, counted, and opens one if there is none.
-// Concurrent callers wait for the same one.
+// acquire returns the current connection, and opens one if there is none. Concurrent
+// callers wait for the same connection. The caller must release it.
 func (c *Client) acquire(ctx context.Context) (*nodeConn, error) {
 	select {
 	case c.dialing <- struct{}{}:
@@ -73,7 +73,11 @@ func (c *Client) setCurrent(n *nodeConn) error {
 // program, which may be the init process of somebody else's container.
 func (c *Client) background(fn func()) {
 	c.tasks.Go(func() {
-		if err := task.Protect(func() error { fn(); return nil }); err != nil {
+		err := task.Protect(func() error {
+			fn()
+			return nil
+		})
+		if err != nil {
 			c.cfg.Logger.Error("the connection to the servers is no longer monitored", "error", err)
 		}
 	})
@@ -86,7 +90,7 @@ func (c *Client) watch(n *nodeConn) {
 		c.cfg.Logger.Debug("connection ended", "server", n.addr)
 		c.fail(n, "the connection ended")
 	}
-	// Streams may still use it.
+	// Streams may still use the connection, so it stays in c.open until it is shut down.
 	for s := n.cc.GetState(); s != connectivity.Shutdown; s = n.cc.GetState() {
 		if !n.cc.WaitForStateChange(c.ctx, s) {
 			return
@@ -127,7 +131,7 @@ type dialResult struct {
 // errDrained is why a connection to a drained node is not used.
 var errDrained = errors.New("the node is drained")
 
-// dialFirst returns the first connection that works. One to a drained node is used only
+// dialFirst returns the first connection that works. It uses a drained node only
 // if no other node can be reached.
 func (c *Client) dialFirst(ctx context.Context) (*nodeConn, error) {
 	n, err := c.dialEach(ctx, false)
@@ -137,10 +141,10 @@ func (c *Client) dialFirst(ctx context.Context) (*nodeConn, error) {
 	return n, err
 }
 
-// dialEach dials the addresses in order, the next one as soon as one has failed or is
-// slow, and returns the first connection that works. If all who answer belong to
-// another cluster, and this client never reached a server of its own, the error is
-// final: the configuration is wrong, and waiting does not help. The error is errDrained
+// dialEach dials the addresses in order, and returns the first connection that works. It dials
+// the next address as soon as one has failed or is slow. If all addresses belong to
+// another cluster, and this client has never reached a server of its own, the error is
+// final, because the configuration is wrong and waiting does not help. The error is errDrained
 // if the only nodes that answered are drained.
 func (c *Client) dialEach(ctx context.Context, useDrained bool) (*nodeConn, error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -151,15 +155,18 @@ func (c *Client) dialEach(ctx context.Context, useDrained bool) (*nodeConn, erro
 	results := make(chan dialResult, len(addrs))
 	slow := time.NewTicker(c.tuning.stagger)
 	defer slow.Stop()
-	untrusted, drained := 0, false
-	for next, pending := 0, 0; next < len(addrs) || pending > 0; {
+	untrusted := 0
+	drained := false
+	next, pending := 0, 0
+	for next < len(addrs) || pending > 0 {
 		if ctx.Err() != nil {
 			discard(results, pending)
 			return nil, ctx.Err()
 		}
 		if next < len(addrs) {
 			c.startDial(ctx, addrs[next], useDrained, results)
-			next, pending = next+1, pending+1
+			next++
+			pending++
 		}
 		select {
 		case <-slow.C:
@@ -170,7 +177,8 @@ func (c *Client) dialEach(ctx context.Context, useDrained bool) (*nodeConn, erro
 				discard(results, pending)
 				return r.conn, nil
 			}
-			if err := (untrustedError{}); errors.As(r.err, &err) {
+			var notOurs untrustedError
+			if errors.As(r.err, &notOurs) {
 				untrusted++
 			}
 			drained = drained || errors.Is(r.err, errDrained)
@@ -183,7 +191,9 @@ func (c *Client) dialEach(ctx context.Context, useDrained bool) (*nodeConn, erro
 		return nil, errDrained
 	}
 	if untrusted == len(addrs) && !c.everConnected.Load() {
-		return nil, errs.New(errs.Unauthenticated, "no server of this cluster at the configured addresses, or the configured server CA is wrong: %s", c.endpoints.summary())
+		return nil, errs.New(errs.Unauthenticated,
+			"no server of this cluster at the configured addresses, or the configured server CA is wrong: %s",
+			c.endpoints.summary())
 	}
 	return nil, errs.New(errs.Unavailable, "no server can be reached: %s", c.endpoints.summary())
 }

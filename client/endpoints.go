@@ -22,8 +22,8 @@ type endpoints struct {
 	mu         sync.Mutex
 	configured []string
 	learned    []string           // from servers
-	preferred  []string           // for the next connection only
-	failures   map[string]failure // last, by address
+	preferred  []string           // tried first, but only for the next connection
+	failures   map[string]failure // the last failure of each address
 }
 
 type failure struct {
@@ -90,9 +90,9 @@ func (e *endpoints) prefer(addrs []string) {
 	e.preferred = unique(addrs)
 }
 
-// order returns the addresses in the order in which to try them: preferred ones,
-// those without a recent failure (shuffled or as configured), then the others,
-// oldest failure first.
+// order returns the addresses in the order in which to try them. The preferred addresses come
+// first, then the addresses without a recent failure (shuffled or as configured), and then the
+// others, the oldest failure first.
 func (e *endpoints) order(shuffle bool) []string {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -25,7 +25,7 @@ import (
 
 const (
 	maxMessage = 16 << 20 // bytes of one received message
-	// Windows have a fixed size, because to find a better one gRPC would ping the
+	// The flow control windows have fixed sizes. To tune them, gRPC would ping the
 	// server with each answer, which costs as much as the call.
 	streamWindow = 256 << 10
 	connWindow   = 1 << 20
@@ -38,14 +38,14 @@ var errDialedBefore = errors.New("the connection has ended")
 type nodeConn struct {
 	addr    string
 	cc      *grpc.ClientConn
-	servers []string      // of the cluster, as the node said first; nil if it did not
+	servers []string      // the cluster's servers according to the node's first answer; nil if it named none
 	retired chan struct{} // closed by retire
 
 	mu   sync.Mutex
 	uses int
 }
 
-// acquire counts a call; false if the connection is retired.
+// acquire counts a call. It reports false if the connection is retired.
 func (n *nodeConn) acquire() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -56,8 +56,8 @@ func (n *nodeConn) acquire() bool {
 	return true
 }
 
-// acquireMore counts a stream beside others. It also works on a retired connection
-// as long as that is used.
+// acquireMore counts a stream beside other streams. It also works on a retired connection,
+// as long as the connection is still in use.
 func (n *nodeConn) acquireMore() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -100,8 +100,8 @@ func (n *nodeConn) closeIfUnused() {
 	}
 }
 
-// connect opens a connection: TCP, TLS, HTTP/2, and a first call, whose answer says
-// what time it is on the servers before anything is written.
+// connect opens a connection: TCP, TLS, HTTP/2, and a first call. The answer to that call tells
+// the client the servers' time, which it needs for request ids before it writes anything.
 func (c *Client) connect(ctx context.Context, addr string, useDrained bool) (*nodeConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.tuning.connect)
 	defer cancel()
@@ -136,7 +136,9 @@ func (c *Client) dialOptions(transport *dialTracker) []grpc.DialOption {
 			MinConnectTimeout: 2 * c.tuning.connect,
 		}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
-			Time: protocol.ClientKeepalive, Timeout: protocol.ClientKeepaliveTimeout, PermitWithoutStream: true,
+			Time:                protocol.ClientKeepalive,
+			Timeout:             protocol.ClientKeepaliveTimeout,
+			PermitWithoutStream: true,
 		}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
 		grpc.WithStaticStreamWindowSize(streamWindow),
@@ -146,7 +148,9 @@ func (c *Client) dialOptions(transport *dialTracker) []grpc.DialOption {
 
 // firstCall waits for the connection and calls Version.Get. The answer is nil if the
 // server does not have that method.
-func (c *Client) firstCall(ctx context.Context, cc *grpc.ClientConn, transport *dialTracker) (*versionpb.GetResponse, error) {
+func (c *Client) firstCall(
+	ctx context.Context, cc *grpc.ClientConn, transport *dialTracker,
+) (*versionpb.GetResponse, error) {
 	cc.Connect()
 	for s := cc.GetState(); s != connectivity.Ready; s = cc.GetState() {
 		if s == connectivity.TransientFailure || s == connectivity.Shutdown {
@@ -163,7 +167,7 @@ func (c *Client) firstCall(ctx context.Context, cc *grpc.ClientConn, transport *
 	c.observed.learn(header, sent, time.Now())
 	switch {
 	case err == nil, status.Code(err) == codes.Unimplemented:
-		return got, nil // a server without that service has answered too
+		return got, nil // Even a server without the Version service has answered.
 	case errors.Is(ctx.Err(), context.Canceled):
 		return nil, ctx.Err()
 	case ctx.Err() != nil, status.Code(err) == codes.Canceled, status.Code(err) == codes.DeadlineExceeded:
@@ -174,15 +178,15 @@ func (c *Client) firstCall(ctx context.Context, cc *grpc.ClientConn, transport *
 	}
 }
 
-// dialTracker dials and shakes hands once. It keeps the error, which gRPC returns only
-// inside of a longer text that changes.
+// dialTracker dials and performs the TLS handshake, only once. It keeps the error, which gRPC
+// returns only as part of a longer text that varies.
 type dialTracker struct {
 	credentials.TransportCredentials
 	dialFunc func(ctx context.Context, addr string) (net.Conn, error)
 
 	mu      sync.Mutex
 	dialed  bool
-	missing string // the step that has not happened yet
+	missing string // says which step has not happened yet, for the error after a timeout
 	err     error
 }
 
@@ -199,7 +203,8 @@ func (d *dialTracker) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return raw, err
 }
 
-// notSentLimit is small, so that a keystroke does not wait behind a download on the same connection.
+// notSentLimit bounds the unsent bytes in a socket. It is small, so that a keystroke does not wait behind a
+// download on the same connection.
 const notSentLimit = 16 << 10
 
 func dial(ctx context.Context, addr string) (net.Conn, error) {
@@ -212,8 +217,11 @@ func dial(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // ClientHandshake records the result of the TLS handshake.
-func (d *dialTracker) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	sockopt.LimitSilence(raw, protocol.ProbeTimeout) // gRPC has set a limit with which a single lost probe is enough
+func (d *dialTracker) ClientHandshake(
+	ctx context.Context, authority string, raw net.Conn,
+) (net.Conn, credentials.AuthInfo, error) {
+	// This replaces the limit that gRPC has set, under which a single lost probe would end the connection.
+	sockopt.LimitSilence(raw, protocol.ProbeTimeout)
 	secure, info, err := d.TransportCredentials.ClientHandshake(ctx, authority, raw)
 	d.record(err, "connected, but no HTTP/2")
 	return secure, info, err
@@ -222,7 +230,7 @@ func (d *dialTracker) ClientHandshake(ctx context.Context, authority string, raw
 // Clone returns the same tracker, because a connection has only one.
 func (d *dialTracker) Clone() credentials.TransportCredentials { return d }
 
-// record keeps the error of a step, or what is missing until the next one.
+// record keeps the error of a step. After a success it keeps missing, which describes the wait for the next step.
 func (d *dialTracker) record(err error, missing string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -234,8 +242,8 @@ func (d *dialTracker) record(err error, missing string) {
 	}
 }
 
-// simplify returns an error whose text is the same each time: without our local port,
-// and without the way in which exactly a connection was closed.
+// simplify returns an error whose text is the same each time. It leaves out the local port,
+// and how exactly a connection was closed.
 func simplify(err error) error {
 	for _, closed := range []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE} {
 		if errors.Is(err, closed) {
@@ -262,7 +270,7 @@ func (d *dialTracker) timeout(ctx context.Context) error {
 	return errors.New(d.missing + " in time")
 }
 
-// cause returns the recorded error, or the other one if there is none.
+// cause returns the recorded error, or other if none was recorded.
 func (d *dialTracker) cause(other error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -19,11 +19,11 @@ type observed struct {
 	mu    sync.Mutex
 	epoch string
 	index uint64
-	time  time.Time // of the servers
-	at    time.Time // when it was that time, by our clock; the monotonic reading allows for changes of the clock
+	time  time.Time // the servers' time in the last reply
+	at    time.Time // the local time of that reply; its monotonic reading is immune to changes of the clock
 }
 
-// learn reads the header or trailer of a reply that was sent between two times.
+// learn reads the header or trailer of a reply, which the server made between sent and received.
 func (o *observed) learn(md metadata.MD, sent, received time.Time) {
 	if v := md.Get(protocol.HeaderIndex); len(v) > 0 {
 		if epoch, index, err := protocol.DecodeIndex(v[0]); err == nil {
@@ -34,7 +34,8 @@ func (o *observed) learn(md metadata.MD, sent, received time.Time) {
 		if ms, err := strconv.ParseInt(v[0], 10, 64); err == nil {
 			between := sent.Add(received.Sub(sent) / 2)
 			o.mu.Lock()
-			o.time, o.at = time.UnixMilli(ms), between
+			o.time = time.UnixMilli(ms)
+			o.at = between
 			o.mu.Unlock()
 		}
 	}
@@ -47,7 +48,8 @@ func (o *observed) advance(epoch string, index uint64) {
 	defer o.mu.Unlock()
 	switch {
 	case epoch > o.epoch:
-		o.epoch, o.index = epoch, index
+		o.epoch = epoch
+		o.index = index
 	case epoch == o.epoch && index > o.index:
 		o.index = index
 	}
@@ -91,8 +93,8 @@ func (c *Client) outgoing(ctx context.Context, requestID string) context.Context
 	return metadata.AppendToOutgoingContext(ctx, kv...)
 }
 
-// requestID returns the id that the caller chose, or a new one with the servers' time.
-func (c *Client) requestID(ctx context.Context) (id string, callers bool) {
+// requestID returns the id that the caller chose, or a new id with the servers' time.
+func (c *Client) requestID(ctx context.Context) (id string, chosenByCaller bool) {
 	if id, ok := ctx.Value(requestIDKey{}).(string); ok && id != "" {
 		return id, true
 	}

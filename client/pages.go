@@ -9,7 +9,7 @@ import (
 )
 
 // Invoke makes a unary call. A list that comes in several pages is read to its end, or until it has as many
-// rows as page_size says. The rows are the first field of its answers.
+// rows as page_size says. The rows must be in the first field of the answer.
 func (n conn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	if err := n.invoke(ctx, method, args, reply, opts...); err != nil {
 		return err
@@ -21,7 +21,8 @@ func (n conn) Invoke(ctx context.Context, method string, args, reply any, opts .
 	m := list.ProtoReflect()
 	token := m.Descriptor().Fields().ByName("next_page_token")
 	for token != nil && m.Has(token) {
-		request := nextPage(args.(proto.Message), m.Get(token), m.Get(m.Descriptor().Fields().ByNumber(1)).List().Len())
+		rows := m.Get(m.Descriptor().Fields().ByNumber(1)).List().Len()
+		request := nextPage(args.(proto.Message), m.Get(token), rows)
 		if request == nil {
 			return nil
 		}
@@ -35,10 +36,12 @@ func (n conn) Invoke(ctx context.Context, method string, args, reply any, opts .
 	return nil
 }
 
-// nextPage returns the request for what follows the rows that a request has got so far, nil if it wants no more.
+// nextPage returns the request for the page after the rows that have arrived so far, or nil if the caller wants
+// no more rows.
 func nextPage(request proto.Message, token protoreflect.Value, rows int) proto.Message {
 	next := proto.Clone(request)
-	m, fields := next.ProtoReflect(), request.ProtoReflect().Descriptor().Fields()
+	m := next.ProtoReflect()
+	fields := request.ProtoReflect().Descriptor().Fields()
 	m.Set(fields.ByName("page_token"), token)
 	if size := fields.ByName("page_size"); m.Has(size) {
 		if uint64(rows) >= m.Get(size).Uint() {

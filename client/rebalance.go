@@ -13,7 +13,7 @@ const serversTimeout = 5 * time.Second
 
 // refreshServers asks a node for the servers of the cluster from time to time, until the
 // connection is retired. The node's first answer has already named them. If the node is
-// drained, new calls use another one. With Config.Spread it moves the client if that
+// drained, new calls use another node. With Config.Spread, refreshServers moves the client if that
 // makes the load more even.
 func (c *Client) refreshServers(n *nodeConn) {
 	known := n.servers
@@ -43,7 +43,8 @@ func (c *Client) refreshServers(n *nodeConn) {
 		if servers == nil {
 			continue
 		}
-		if target := rebalanceTarget(known, servers, n.addr, lost); c.cfg.Spread && target != "" {
+		target := rebalanceTarget(known, servers, n.addr, lost)
+		if c.cfg.Spread && target != "" {
 			c.rebalance(n, target)
 			return
 		}
@@ -51,7 +52,7 @@ func (c *Client) refreshServers(n *nodeConn) {
 	}
 }
 
-// getServers asks a node for the servers of the cluster; nil if it does not say.
+// getServers asks a node for the servers of the cluster. It returns nil if the node names none.
 func (c *Client) getServers(n *nodeConn) *versionpb.GetResponse {
 	ctx, cancel := context.WithTimeout(c.ctx, serversTimeout)
 	defer cancel()
@@ -63,8 +64,8 @@ func (c *Client) getServers(n *nodeConn) *versionpb.GetResponse {
 	return got
 }
 
-// takeFailedNode returns and forgets the node that the client was on before and that
-// failed.
+// takeFailedNode returns the address of the node that the client has lost before the current
+// connection, if any, and forgets it.
 func (c *Client) takeFailedNode(current *nodeConn) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -77,9 +78,9 @@ func (c *Client) takeFailedNode(current *nodeConn) string {
 }
 
 // rebalanceTarget decides whether to move for an even spread, and where to. If k of n
-// servers are new since the last look, each client moves to one of them with probability
+// servers are new since the last refresh, each client moves to one of them with probability
 // k/n, which evens out the numbers exactly. A node that was away only briefly is in both
-// lists: half of the clients that lost it go back.
+// lists, so it is not new; half of the clients that have lost it go back to it.
 func rebalanceTarget(known, servers []string, current, lost string) string {
 	if known == nil || len(servers) < 2 {
 		return ""
@@ -96,7 +97,8 @@ func rebalanceTarget(known, servers []string, current, lost string) string {
 		}
 		return ""
 	}
-	if lost != "" && slices.Contains(servers, lost) && slices.Contains(known, lost) && rand.IntN(2) == 0 {
+	lostIsBack := lost != "" && slices.Contains(servers, lost) && slices.Contains(known, lost)
+	if lostIsBack && rand.IntN(2) == 0 {
 		return lost
 	}
 	return ""

@@ -16,7 +16,9 @@ import (
 
 // NewStream opens a stream on the current node, or on the next one that accepts it. The
 // caller must receive until an error comes, or cancel ctx.
-func (n conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (n conn) NewStream(
+	ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	id, _ := n.c.requestID(ctx)
 	affinity, _ := ctx.Value(affinityKey{}).(*affinity)
 	if node := affinity.get(); node != nil {
@@ -44,8 +46,10 @@ func (n conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method strin
 	}
 }
 
-// openBeside opens a stream on a connection that may be retired, beside others.
-func (c *Client) openBeside(ctx context.Context, node *nodeConn, desc *grpc.StreamDesc, method, id string, opts []grpc.CallOption) (grpc.ClientStream, error) {
+// openBeside opens a stream beside the other streams of a connection, even if the connection is retired.
+func (c *Client) openBeside(
+	ctx context.Context, node *nodeConn, desc *grpc.StreamDesc, method, id string, opts []grpc.CallOption,
+) (grpc.ClientStream, error) {
 	if !node.acquireMore() {
 		return nil, errs.New(errs.Unavailable, "%s: the connection of this stream has ended", node.addr)
 	}
@@ -57,7 +61,9 @@ func (c *Client) openBeside(ctx context.Context, node *nodeConn, desc *grpc.Stre
 	return s, nil
 }
 
-func (c *Client) openStream(ctx context.Context, node *nodeConn, desc *grpc.StreamDesc, method, id string, opts []grpc.CallOption) (*stream, error) {
+func (c *Client) openStream(
+	ctx context.Context, node *nodeConn, desc *grpc.StreamDesc, method, id string, opts []grpc.CallOption,
+) (*stream, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	raw, err := node.cc.NewStream(c.outgoing(ctx, id), desc, method, opts...)
 	if err != nil {
@@ -91,7 +97,7 @@ func (s *stream) RecvMsg(m any) error {
 	err := s.ClientStream.RecvMsg(m)
 	s.readHeader.Do(func() {
 		if md, headerErr := s.Header(); headerErr == nil {
-			// The server may have sent it long ago, so its time is useless.
+			// The server may have sent the header long ago, so the time in it is useless.
 			s.c.observed.learn(withoutTime(md), s.opened, s.opened)
 		}
 	})
@@ -138,8 +144,8 @@ func withoutTime(md metadata.MD) metadata.MD {
 	return md
 }
 
-// affinity is the connection that the streams of a Sticky context use. A nil affinity is
-// that of other contexts.
+// affinity is the connection that the streams of a Sticky context use. It is nil for
+// other contexts.
 type affinity struct {
 	mu   sync.Mutex
 	node *nodeConn

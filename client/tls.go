@@ -101,9 +101,12 @@ func checkServer(cs tls.ConnectionState, roots rootsOf) error {
 		Intermediates: intermediates,
 		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	})
-	if invalid := (x509.CertificateInvalidError{}); errors.As(err, &invalid) && invalid.Reason == x509.Expired {
-		return fmt.Errorf("this machine's clock says %s, but the server's certificate is valid from %s to %s: set the clock",
-			time.Now().UTC().Format(time.DateTime), leaf.NotBefore.Format(time.DateOnly), leaf.NotAfter.Format(time.DateOnly))
+	var invalid x509.CertificateInvalidError
+	if errors.As(err, &invalid) && invalid.Reason == x509.Expired {
+		return fmt.Errorf(
+			"this machine's clock says %s, but the server's certificate is valid from %s to %s: set the clock",
+			time.Now().UTC().Format(time.DateTime),
+			leaf.NotBefore.Format(time.DateOnly), leaf.NotAfter.Format(time.DateOnly))
 	}
 	if err != nil {
 		return fmt.Errorf("verify the server's certificate: %w", err)

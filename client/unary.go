@@ -45,7 +45,7 @@ func (n conn) invoke(ctx context.Context, method string, args, reply any, opts .
 	}
 	limit, cancel := u.limit(ctx)
 	defer cancel()
-	u.id, u.callersID = n.c.requestID(ctx)
+	u.id, u.idFromCaller = n.c.requestID(ctx)
 	pause := backoff.New(minPause, maxPause)
 	for {
 		err, retry := u.try(limit)
@@ -58,8 +58,8 @@ func (n conn) invoke(ctx context.Context, method string, args, reply any, opts .
 	}
 }
 
-// Waits is the option of a unary call whose method waits for something, for at most that long. The
-// node has this time beside the usual one before it counts as failed.
+// Waits is an option for a unary call whose method waits for something, for at most longest. The
+// node gets this time in addition to the usual limit before it counts as failed.
 func Waits(longest time.Duration) grpc.CallOption { return waits{longest: longest} }
 
 type waits struct {
@@ -83,15 +83,15 @@ type unary struct {
 	opts        []grpc.CallOption
 	waits       time.Duration // see Waits
 
-	id         string
-	callersID  bool   // the caller chose the id
-	idReplaced bool   // because our clock was wrong
-	tries      uint   // that reached a node
-	unanswered string // a node that received the call and did not answer
-	refusal    error  // last answer of a node that could not carry out the call
+	id           string
+	idFromCaller bool   // the caller chose the id
+	idReplaced   bool   // the id was replaced once, because the local clock was wrong
+	tries        uint   // how many tries have reached a node
+	unanswered   string // address of a node that received the call and did not answer
+	refusal      error  // the last answer of a node that could not carry out the call
 }
 
-// try makes one try. It returns retry if the error is no definite answer.
+// try makes one try. retry is true if the error is not a definite answer.
 func (u *unary) try(ctx context.Context) (err error, retry bool) {
 	node, err := u.c.acquire(ctx)
 	if err != nil {
@@ -99,7 +99,8 @@ func (u *unary) try(ctx context.Context) (err error, retry bool) {
 		return err, ctx.Err() != nil || errs.Is(err, errs.Unavailable)
 	}
 	defer node.release()
-	try, cancel := context.WithTimeout(ctx, u.waits+u.c.tuning.try<<min(u.tries, 6))
+	tryLimit := u.c.tuning.try << min(u.tries, 6)
+	try, cancel := context.WithTimeout(ctx, u.waits+tryLimit)
 	defer cancel()
 	u.tries++
 
@@ -113,7 +114,7 @@ func (u *unary) try(ctx context.Context) (err error, retry bool) {
 	if err == nil {
 		return nil, false
 	}
-	if len(trailer.Get(protocol.HeaderPushback)) > 0 { // this token makes too many calls
+	if len(trailer.Get(protocol.HeaderPushback)) > 0 { // The token makes too many calls.
 		u.refusal = errs.FromStatus(err)
 		return u.refusal, true
 	}
@@ -122,10 +123,11 @@ func (u *unary) try(ctx context.Context) (err error, retry bool) {
 
 // classify decides what the error of a try means.
 func (u *unary) classify(ctx, try context.Context, node *nodeConn, err error) (result error, retry bool) {
-	answered, kind := errs.Answered(err), errs.KindOf(err)
+	answered := errs.Answered(err)
+	kind := errs.KindOf(err)
 	err = errs.FromStatus(err)
-	// A node whose work was cut off by our deadline or by its own shutdown may say so
-	// itself. That is no definite answer either.
+	// A node whose work was cut off by our deadline or by its own shutdown may answer with
+	// Deadline or Canceled. Such an answer is not definite either.
 	indefinite := !answered || kind == errs.Deadline || kind == errs.Canceled
 	switch {
 	case indefinite && ctx.Err() != nil:
@@ -144,7 +146,7 @@ func (u *unary) classify(ctx, try context.Context, node *nodeConn, err error) (r
 		u.c.fail(node, err.Error())
 		return err, true
 	case kind == errs.OutcomeUnknown && answered && !u.expired():
-		// The node has stopped waiting. With the same id another one finds out.
+		// The node has stopped waiting for the outcome. Another node can find it out from the request id.
 		u.unanswered = node.addr
 		u.c.fail(node, err.Error())
 		return err, true
@@ -166,7 +168,7 @@ func (u *unary) expired() bool {
 // refusedForClock reports whether the servers refused the request id only because our
 // clock was wrong when it was created, so that the call can be repeated with a new id.
 func (u *unary) refusedForClock(kind errs.Kind) bool {
-	if u.callersID || u.idReplaced || u.unanswered != "" {
+	if u.idFromCaller || u.idReplaced || u.unanswered != "" {
 		return false
 	}
 	created, err := ids.Time(u.id)
@@ -174,8 +176,9 @@ func (u *unary) refusedForClock(kind errs.Kind) bool {
 		return false
 	}
 	age := u.c.observed.now().Sub(created)
-	return kind == errs.OutcomeUnknown && age > dedupeWindow ||
-		kind == errs.Invalid && age < -dedupeWindow/2
+	tooOld := kind == errs.OutcomeUnknown && age > dedupeWindow
+	tooNew := kind == errs.Invalid && age < -dedupeWindow/2
+	return tooOld || tooNew
 }
 
 // timeoutError returns the error of a call that ran out of time; err is that of the
@@ -185,7 +188,8 @@ func (u *unary) timeoutError(ctx context.Context, err error) error {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return errs.New(errs.Canceled, "the call was canceled: %w", err)
 	case u.unanswered != "" && !readOnly(u.method):
-		return errs.New(errs.OutcomeUnknown, "no answer from %s; the change may still apply: check before retrying (%s)",
+		return errs.New(errs.OutcomeUnknown,
+			"no answer from %s; the change may still apply: check before retrying (%s)",
 			u.unanswered, u.c.endpoints.summary())
 	case u.refusal != nil:
 		return errs.New(errs.KindOf(u.refusal), "%w", u.refusal)

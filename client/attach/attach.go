@@ -1,6 +1,6 @@
 // Package attach keeps an entrypoint or a runner attached to a node, its home node. Both hold
 // the same conversation: hello and welcome, pings, a move to another node, and a goodbye. The
-// node's side is package session/attach.
+// node's side is package rpc/session/attach.
 //
 // It must not know what else the messages say.
 package attach
@@ -39,7 +39,7 @@ type Handler[Up, Down any] interface {
 	// Hello returns the first message.
 	Hello() *Up
 	// Welcome handles the node's first message and returns the servers that it names, or false
-	// if it is no welcome.
+	// if the message is not a welcome.
 	Welcome(*Down) (servers []string, ok bool)
 	// Receive handles each later message.
 	Receive(*Down)
@@ -55,12 +55,12 @@ type Client[Up, Down any] struct {
 	Ping           *Up
 	PingInterval   time.Duration
 	WelcomeTimeout time.Duration
-	// Stable is how long a stream must last for the pauses to start over: a node may refuse
-	// what it has just welcomed.
+	// Stable is how long a stream must last before the pauses between tries start over, because a
+	// node may refuse a stream that it has just welcomed.
 	Stable time.Duration
 	// Overlap keeps the old stream during a move, until another node has welcomed the new one.
 	Overlap bool
-	// Permanent reports whether an error ends Run; nil: none does.
+	// Permanent reports whether an error ends Run. If Permanent is nil, no error does.
 	Permanent func(error) bool
 	// OnError gets the other errors, once for each cause until a node sends a welcome.
 	OnError func(error)
@@ -81,12 +81,13 @@ func (c *Client[Up, Down]) Attached() bool { return c.attached.Load() }
 // received the goodbye. A panic costs the stream, not the process.
 func (c *Client[Up, Down]) Run(ctx context.Context) error {
 	policy := resume.Policy{MinPause: minPause, MaxPause: maxPause, Retry: c.retry}
-	return policy.Run(ctx, func(_ context.Context, progress func()) error { // Stream.Sticky outlives its stream
+	// The attempt's context is not used, because Stream.Sticky must outlive its stream.
+	return policy.Run(ctx, func(_ context.Context, progress func()) error {
 		return task.Protect(func() error { return c.stayAttached(ctx, progress) })
 	})
 }
 
-// stayAttached attaches, and moves whenever that is asked for. It returns nil after the
+// stayAttached attaches, and moves to another node whenever it is asked to. It returns nil after the
 // goodbye, and an error when there is no home node.
 func (c *Client[Up, Down]) stayAttached(ctx context.Context, progress func()) error {
 	home, err := c.attach(ctx)
@@ -117,10 +118,12 @@ func (c *Client[Up, Down]) stayAttached(ctx context.Context, progress func()) er
 		if !c.Overlap {
 			home.close()
 		}
-		switch next, err := c.attach(ctx); {
+		next, err := c.attach(ctx)
+		switch {
 		case err == nil:
 			home.close()
-			home, moveAgain = next, nil
+			home = next
+			moveAgain = nil
 			pause.Reset()
 		case c.Overlap && ctx.Err() == nil && c.retry(err):
 			moveAgain = time.After(pause.Next())
@@ -148,7 +151,7 @@ func (c *Client[Up, Down]) attach(ctx context.Context) (*Stream[Up, Down], error
 
 func (c *Client[Up, Down]) permanent(err error) bool { return c.Permanent != nil && c.Permanent(err) }
 
-// retry reports whether to go on after an error, and then passes it to OnError.
+// retry reports whether to go on after an error. If so, it passes the first error of each cause to OnError.
 func (c *Client[Up, Down]) retry(err error) bool {
 	if c.permanent(err) {
 		return false

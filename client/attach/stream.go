@@ -20,9 +20,9 @@ var errGoodbye = errors.New("the node has received the goodbye")
 
 // Stream is one attach stream. Its goroutines end together.
 type Stream[Up, Down any] struct {
-	Node       string          // address
+	Node       string          // the node's address
 	Generation uint64          // counts the client's streams from 1
-	Sticky     context.Context // for other streams to the same node; it ends with that of Client.Run
+	Sticky     context.Context // for other streams to the same node; it ends with the context of Client.Run
 
 	client   *Client[Up, Down]
 	handler  Handler[Up, Down]
@@ -36,11 +36,16 @@ type Stream[Up, Down any] struct {
 	goodbyeSent atomic.Bool
 
 	ended chan struct{} // closed when all goroutines have ended
-	err   error         // set before that
+	err   error         // set before ended is closed
 }
 
 func newStream[Up, Down any](ctx context.Context, c *Client[Up, Down]) *Stream[Up, Down] {
-	s := &Stream[Up, Down]{Sticky: client.Sticky(ctx), client: c, reopen: make(chan struct{}, 1), ended: make(chan struct{})}
+	s := &Stream[Up, Down]{
+		Sticky: client.Sticky(ctx),
+		client: c,
+		reopen: make(chan struct{}, 1),
+		ended:  make(chan struct{}),
+	}
 	s.ctx, s.cancel = context.WithCancelCause(s.Sticky)
 	return s
 }
@@ -52,11 +57,13 @@ func (s *Stream[Up, Down]) open() (err error) {
 		s.cancel(errs.New(errs.Unavailable, "no answer from %s within %s", client.NodeOf(s.Sticky), c.WelcomeTimeout))
 	})
 	defer timeout.Stop()
-	if s.raw, err = c.Open(s.ctx); err != nil {
+	s.raw, err = c.Open(s.ctx)
+	if err != nil {
 		return err
 	}
 	c.generation++
-	s.Node, s.Generation = client.NodeOf(s.Sticky), c.generation
+	s.Node = client.NodeOf(s.Sticky)
+	s.Generation = c.generation
 	s.handler = c.NewHandler(s)
 	if err := s.Send(s.handler.Hello()); err != nil {
 		return err
@@ -78,7 +85,7 @@ func (s *Stream[Up, Down]) run() {
 	defer close(s.ended)
 	s.err = task.Run(s.ctx, s.receive, s.keepAlive, s.handler.Send, func(ctx context.Context) error {
 		<-ctx.Done()
-		s.cancel(context.Cause(ctx)) // the others may be blocked in the stream
+		s.cancel(context.Cause(ctx)) // The other goroutines may be blocked in the stream.
 		return nil
 	})
 }
@@ -99,7 +106,8 @@ func (s *Stream[Up, Down]) recv() (*Down, error) {
 // receive passes on the node's messages and returns why the stream has ended.
 func (s *Stream[Up, Down]) receive(context.Context) error {
 	for {
-		switch down, err := s.recv(); {
+		down, err := s.recv()
+		switch {
 		case err == nil:
 			s.handler.Receive(down)
 		case !errors.Is(err, io.EOF):
@@ -168,7 +176,7 @@ func (s *Stream[Up, Down]) Move(servers []string) {
 	s.Reopen()
 }
 
-// Reopen replaces the stream with a new one, which has a new hello. It does not wait for that.
+// Reopen replaces the stream with a new stream, which sends a new hello. It does not wait for the new stream.
 func (s *Stream[Up, Down]) Reopen() {
 	select {
 	case s.reopen <- struct{}{}:

@@ -25,13 +25,13 @@ import (
 )
 
 const (
-	closeWait       = time.Second     // for the last messages to arrive, and the last output to be written
-	resumeTolerance = 2 * time.Second // that an attempt to resume may take beyond protocol.ExecResumeTimeout
-	noticeDelay     = 2 * time.Second // until a user is told of an interruption
+	closeWait       = time.Second     // how long to wait for the last messages, and for the last writes of output
+	resumeTolerance = 2 * time.Second // how long an attempt to resume may take beyond protocol.ExecResumeTimeout
+	noticeDelay     = 2 * time.Second // how long an interruption lasts before the user is told
 	minPause        = 50 * time.Millisecond
 	maxPause        = time.Second
-	maxUnwritten    = 16 * window.Size // bytes of output that wait to be written
-	maxSignals      = 64               // that wait to be sent
+	maxUnwritten    = 16 * window.Size // bytes of output that may wait to be written
+	maxSignals      = 64               // signals that may wait to be sent
 	maxInterrupts   = 3
 )
 
@@ -58,7 +58,8 @@ type Config struct {
 // input and, after an early end, a write of output, which cannot be interrupted.
 func Run(ctx context.Context, api execpb.ExecClient, cfg Config) (code int, err error) {
 	c := newRemoteCommand(api, cfg)
-	over, written := make(chan struct{}), make(chan struct{})
+	over := make(chan struct{})
+	written := make(chan struct{})
 	var watching sync.WaitGroup
 	watching.Go(func() { c.watchSignals(over) })
 	go func() {
@@ -93,7 +94,7 @@ type remoteCommand struct {
 
 	mu        sync.Mutex
 	changed   sync.Cond
-	stream    *stream // nil: none
+	stream    *stream // nil between streams
 	input     window.Sender
 	inputEOF  bool
 	signals   []*execpb.Input    // to be sent
@@ -105,10 +106,16 @@ type remoteCommand struct {
 	failed    chan struct{} // closed when failure is set
 }
 
+// The indexes of remoteCommand.outputs.
+const (
+	stdoutIndex = 0
+	stderrIndex = 1
+)
+
 // piece is received output.
 type piece struct {
 	data   []byte
-	output int // 0: standard output, 1: standard error
+	output int // stdoutIndex or stderrIndex
 }
 
 func newRemoteCommand(api execpb.ExecClient, cfg Config) *remoteCommand {
@@ -123,14 +130,16 @@ func newRemoteCommand(api execpb.ExecClient, cfg Config) *remoteCommand {
 // carry opens one stream after another until the session has ended or cannot be
 // resumed.
 func (c *remoteCommand) carry(ctx context.Context) error {
-	var lost time.Time // when the last working stream was lost; zero: there was none
+	var lost time.Time // when the last working stream was lost; zero until then
 	notice := time.AfterFunc(noticeDelay, c.notifyInterruption)
-	notice.Stop() // until a stream is lost
+	notice.Stop() // The timer starts when a stream is lost.
 	defer notice.Stop()
 	policy := resume.Policy{
-		MinPause: minPause, MaxPause: maxPause, Limit: protocol.ExecResumeTimeout,
-		Retry: func(err error) bool { return c.permanent(err) == nil },
-		Wake:  ctx.Done, // Run then aborts the session, which ends this loop
+		MinPause: minPause,
+		MaxPause: maxPause,
+		Limit:    protocol.ExecResumeTimeout,
+		Retry:    func(err error) bool { return c.permanent(err) == nil },
+		Wake:     ctx.Done, // When ctx ends, Run aborts the session, which ends this loop.
 	}
 	err := policy.Run(context.WithoutCancel(ctx), func(ctx context.Context, progress func()) error {
 		worked, err := c.useStream(ctx, lost)
@@ -148,7 +157,9 @@ func (c *remoteCommand) carry(ctx context.Context) error {
 		return nil
 	}
 	return cmp.Or(c.permanent(err),
-		fmt.Errorf("exec: session lost: %w; it could not be resumed within %s, so its command was killed; run it again", err, protocol.ExecResumeTimeout))
+		fmt.Errorf(
+			"exec: session lost: %w; it could not be resumed within %s, so its command was killed; run it again",
+			err, protocol.ExecResumeTimeout))
 }
 
 // refusedError is an error that the other side has sent as a refusal.
@@ -162,7 +173,7 @@ func (c *remoteCommand) permanent(err error) error {
 	case errors.As(err, &refused):
 		return fmt.Errorf("exec: %w", refused.error)
 	case c.opened == nil:
-		return err // nothing was started, and the server's message says so
+		return err // Nothing was started, and the server's message says so.
 	case !retryable(err):
 		return fmt.Errorf("exec: %w", err)
 	}
@@ -187,7 +198,8 @@ func (c *remoteCommand) ended() bool {
 }
 
 func retryable(err error) bool {
-	return errors.Is(err, io.EOF) || errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Canceled) || errs.Is(err, errs.Deadline)
+	return errors.Is(err, io.EOF) ||
+		errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Canceled) || errs.Is(err, errs.Deadline)
 }
 
 // abort closes the session, which kills its command, without waiting for it.
@@ -241,4 +253,6 @@ func (c *remoteCommand) finished() bool {
 }
 
 // waiting returns how many bytes of output are received but not written.
-func (c *remoteCommand) waiting() int { return c.outputs[0].Waiting() + c.outputs[1].Waiting() }
+func (c *remoteCommand) waiting() int {
+	return c.outputs[stdoutIndex].Waiting() + c.outputs[stderrIndex].Waiting()
+}

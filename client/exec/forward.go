@@ -12,8 +12,8 @@ import (
 	"waypoint/internal/window"
 )
 
-// Forward connects conn with a port of an instance until the instance has ended its
-// direction, and closes conn. A connection to a port cannot be resumed: if its server
+// Forward connects conn with a port of an instance until the instance closes its side of the
+// connection, and then closes conn. A connection to a port cannot be resumed: if its server
 // fails, the error is errs.Unavailable.
 func Forward(ctx context.Context, api execpb.ExecClient, open *execpb.ForwardOpen, conn net.Conn) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -21,7 +21,8 @@ func Forward(ctx context.Context, api execpb.ExecClient, open *execpb.ForwardOpe
 	defer sending.Wait()
 	defer conn.Close()
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	defer stop()
 	stream, err := api.Forward(ctx)
 	if err != nil {
 		return err
@@ -53,10 +54,10 @@ func sendFrom(conn net.Conn, stream execpb.Exec_ForwardClient) {
 	for {
 		n, err := conn.Read(buf)
 		if n > 0 && stream.Send(&execpb.ForwardInput{Data: buf[:n]}) != nil {
-			return // Recv returns why
+			return // Recv in Forward returns the reason.
 		}
 		if err != nil {
-			_ = stream.CloseSend() // the other direction goes on
+			_ = stream.CloseSend() // The other direction goes on.
 			return
 		}
 	}

@@ -28,7 +28,7 @@ func (c *remoteCommand) readInput() {
 	}
 }
 
-// awaitInputRoom waits until there is room for another block; false at the end.
+// awaitInputRoom waits until there is room for another block. It reports false when the session has ended.
 func (c *remoteCommand) awaitInputRoom() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,7 +47,7 @@ func (c *remoteCommand) writeOutput() {
 			return
 		}
 		to := c.cfg.Stdout
-		if p.output == 1 {
+		if p.output == stderrIndex {
 			to = c.cfg.Stderr
 		}
 		if _, err := to.Write(p.data); err != nil {
@@ -77,7 +77,8 @@ func (c *remoteCommand) outputWritten(p piece) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.outputs[p.output].Consume(len(p.data))
-	if c.stream != nil && c.outputs[0].Unacked()+c.outputs[1].Unacked() >= window.AckInterval {
+	unacked := c.outputs[stdoutIndex].Unacked() + c.outputs[stderrIndex].Unacked()
+	if c.stream != nil && unacked >= window.AckInterval {
 		c.stream.ackDue = true
 	}
 	c.changed.Broadcast()
@@ -112,8 +113,8 @@ func (c *remoteCommand) watchSignals(over <-chan struct{}) {
 	}
 }
 
-// forward queues a signal for the command. Without a stream signals wait, up to
-// maxSignals of them.
+// forward queues a signal for the command. While there is no stream, up to
+// maxSignals signals wait.
 func (c *remoteCommand) forward(sig os.Signal) {
 	number, _ := sig.(syscall.Signal)
 	c.mu.Lock()

@@ -39,17 +39,20 @@ func (c *remoteCommand) useStream(ctx context.Context, lost time.Time) (worked b
 	}
 	defer c.detach(st)
 	if !lost.IsZero() {
-		timeout := time.AfterFunc(time.Until(lost.Add(protocol.ExecResumeTimeout+resumeTolerance)), func() {
+		deadline := lost.Add(protocol.ExecResumeTimeout + resumeTolerance)
+		timeout := time.AfterFunc(time.Until(deadline), func() {
 			if !c.isOpened(st) {
 				cancel()
 			}
 		})
 		defer timeout.Stop()
 	}
-	if st.raw, err = c.api.Start(ctx); err != nil {
+	st.raw, err = c.api.Start(ctx)
+	if err != nil {
 		return false, err
 	}
-	if err := st.raw.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: c.openMessage()}}); err != nil && !errors.Is(err, io.EOF) {
+	open := &execpb.Input{Kind: &execpb.Input_Open{Open: c.openMessage()}}
+	if err := st.raw.Send(open); err != nil && !errors.Is(err, io.EOF) {
 		return false, err
 	}
 	var sending sync.WaitGroup
@@ -98,7 +101,7 @@ func (c *remoteCommand) openMessage() *execpb.Open {
 	defer c.mu.Unlock()
 	open := proto.CloneOf(c.open)
 	open.InstanceId = c.opened.GetInstanceId()
-	open.Resume = &execpb.Resume{Stdout: c.outputs[0].Received(), Stderr: c.outputs[1].Received()}
+	open.Resume = &execpb.Resume{Stdout: c.outputs[stdoutIndex].Received(), Stderr: c.outputs[stderrIndex].Received()}
 	c.resized = open.GetTty()
 	return open
 }
@@ -118,9 +121,9 @@ func (c *remoteCommand) receive(st *stream) error {
 		case *execpb.Output_Opened:
 			err = c.handleOpened(st, kind.Opened)
 		case *execpb.Output_Stdout:
-			err = c.handleOutput(0, out.GetOffset(), kind.Stdout)
+			err = c.handleOutput(stdoutIndex, out.GetOffset(), kind.Stdout)
 		case *execpb.Output_Stderr:
-			err = c.handleOutput(1, out.GetOffset(), kind.Stderr)
+			err = c.handleOutput(stderrIndex, out.GetOffset(), kind.Stderr)
 		case *execpb.Output_StdinAck:
 			c.mu.Lock()
 			c.input.Ack(kind.StdinAck)
@@ -128,7 +131,8 @@ func (c *remoteCommand) receive(st *stream) error {
 			c.mu.Unlock()
 		case *execpb.Output_Exit:
 			c.handleExit(kind.Exit)
-			defer time.AfterFunc(closeWait, st.cancel).Stop()
+			timer := time.AfterFunc(closeWait, st.cancel)
+			defer timer.Stop()
 		case *execpb.Output_Refused:
 			return refusedError{errs.FromProto(kind.Refused)}
 		}
@@ -145,17 +149,18 @@ func (c *remoteCommand) handleOpened(st *stream, opened *execpb.Opened) error {
 		c.opened = opened
 	}
 	if !c.input.Resume(opened.GetStdinOffset()) {
-		return errs.New(errs.Conflict, "session lost: it continues at byte %d of the input, which is not available", opened.GetStdinOffset())
+		return errs.New(errs.Conflict,
+			"session lost: it continues at byte %d of the input, which is not available", opened.GetStdinOffset())
 	}
 	st.openedAt = time.Now()
 	// The last acknowledgment over an older stream may not have arrived.
-	st.ackDue = c.outputs[0].Consumed()+c.outputs[1].Consumed() > 0
+	st.ackDue = c.outputs[stdoutIndex].Consumed()+c.outputs[stderrIndex].Consumed() > 0
 	c.changed.Broadcast()
 	return nil
 }
 
-// handleOutput queues output to be written. It blocks while too much output waits:
-// if the other side ignores the window, or after many interruptions, each of which
+// handleOutput queues output to be written. It blocks while too much output waits. That
+// happens if the other side ignores the window, or after many interruptions, because each resumption
 // acknowledges what has arrived and so lets another window of output come.
 func (c *remoteCommand) handleOutput(output int, offset uint64, data []byte) error {
 	c.mu.Lock()
@@ -166,7 +171,8 @@ func (c *remoteCommand) handleOutput(output int, offset uint64, data []byte) err
 	received := c.outputs[output].Received()
 	fresh, ok := c.outputs[output].Accept(offset, data)
 	if !ok {
-		return errs.New(errs.Conflict, "session lost: output is missing, received byte %d after byte %d", offset, received)
+		return errs.New(errs.Conflict,
+			"session lost: output is missing, received byte %d after byte %d", offset, received)
 	}
 	if len(fresh) > 0 {
 		c.unwritten = append(c.unwritten, piece{fresh, output})
@@ -217,7 +223,7 @@ func (c *remoteCommand) pending(st *stream) *execpb.Input {
 		return nil
 	case c.exit != nil:
 		st.closed = true
-		return ackMessage(c.outputs[0].Received(), c.outputs[1].Received(), true)
+		return ackMessage(c.outputs[stdoutIndex].Received(), c.outputs[stderrIndex].Received(), true)
 	case c.resized:
 		c.resized = false
 		return &execpb.Input{Kind: &execpb.Input_Size{Size: c.cfg.Size()}}
@@ -227,7 +233,7 @@ func (c *remoteCommand) pending(st *stream) *execpb.Input {
 		return in
 	case st.ackDue:
 		st.ackDue = false
-		return ackMessage(c.outputs[0].Ack(), c.outputs[1].Ack(), false)
+		return ackMessage(c.outputs[stdoutIndex].Ack(), c.outputs[stderrIndex].Ack(), false)
 	}
 	if offset, data := c.input.Next(); len(data) > 0 {
 		return &execpb.Input{Kind: &execpb.Input_Stdin{Stdin: data}, Offset: offset}
