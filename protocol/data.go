@@ -24,7 +24,8 @@ func WriteDataHello(w io.Writer, hello proto.Message) error {
 		return errs.New(errs.Internal, "encode the first message of a data connection: %w", err)
 	}
 	if len(frame)-2 > maxDataHello {
-		return errs.New(errs.Invalid, "the first message of a data connection has %d bytes, more than %d", len(frame)-2, maxDataHello)
+		return errs.New(errs.Invalid,
+			"the first message of a data connection has %d bytes, more than %d", len(frame)-2, maxDataHello)
 	}
 	binary.BigEndian.PutUint16(frame, uint16(len(frame)-2))
 	_, err = w.Write(frame)
@@ -39,7 +40,8 @@ func ReadDataHello(r io.Reader, hello proto.Message) error {
 	}
 	n := binary.BigEndian.Uint16(size[:])
 	if n > maxDataHello {
-		return errs.New(errs.Invalid, "the first message of a data connection has %d bytes, more than %d", n, maxDataHello)
+		return errs.New(errs.Invalid,
+			"the first message of a data connection has %d bytes, more than %d", n, maxDataHello)
 	}
 	message := make([]byte, n)
 	if _, err := io.ReadFull(r, message); err != nil {

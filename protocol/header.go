@@ -9,7 +9,7 @@ import (
 	"waypoint/errs"
 )
 
-// maxHeader bounds the headers that are decoded, in bytes. Both are far
+// maxHeader bounds the headers that are decoded, in bytes. Real headers are far
 // shorter; the bound keeps a hostile peer from making us parse a megabyte.
 const maxHeader = 1024
 
@@ -27,7 +27,7 @@ func EncodeRanges(ranges *versionpb.Ranges) string {
 
 // DecodeRanges is the inverse of EncodeRanges. Names of protocols that this
 // build does not know are skipped, so that newer sides may add some. An empty
-// header is that of a side that speaks nothing. The error is of kind Invalid.
+// header means that the side speaks no protocol. The error is of kind Invalid.
 func DecodeRanges(header string) (*versionpb.Ranges, error) {
 	ranges := &versionpb.Ranges{}
 	if header == "" {

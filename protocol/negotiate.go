@@ -34,14 +34,16 @@ func Negotiate(name string, server, client *versionpb.Range) (uint32, error) {
 	if server != nil && client.GetCurrent() < server.GetMin() {
 		m.Upgrade = UpgradeClient
 	}
-	peer, advice := "client", "upgrade the "+m.Upgrade
+	peer := "client"
+	advice := "upgrade the " + m.Upgrade
 	if name == Entrypoint {
 		peer = "entrypoint"
 		if m.Upgrade == UpgradeClient {
 			advice = "build and deploy the application again with a newer one"
 		}
 	}
-	err := errs.New(errs.Protocol, "the %s speaks %s of the %s protocol, the server %s: %s", peer, words(client), name, words(server), advice)
+	err := errs.New(errs.Protocol,
+		"the %s speaks %s of the %s protocol, the server %s: %s", peer, words(client), name, words(server), advice)
 	err.Mismatch = m
 	return 0, err
 }

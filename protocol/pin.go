@@ -5,8 +5,8 @@ import (
 	"encoding/hex"
 )
 
-// Fingerprint returns "sha256:" and the hex SHA-256 of a certificate in DER. Clients pin that of the
-// cluster's certificate authority.
+// Fingerprint returns "sha256:" and the hex SHA-256 of a certificate in DER. Clients pin the fingerprint
+// of the cluster's certificate authority.
 func Fingerprint(der []byte) string {
 	sum := sha256.Sum256(der)
 	return "sha256:" + hex.EncodeToString(sum[:])

@@ -23,15 +23,15 @@ const (
 const (
 	HeaderRanges        = "waypoint-protocols"  // call: EncodeRanges of the client
 	HeaderRequestID     = "waypoint-request-id" // call: a ULID, the same in every retry
-	HeaderIndex         = "waypoint-index"      // both: EncodeIndex; replies of unary calls carry it in the trailer
+	HeaderIndex         = "waypoint-index"      // both: EncodeIndex; unary replies carry it in the trailer
 	HeaderStale         = "waypoint-stale"      // call: "1" if an old answer will do
-	HeaderBrowser       = "waypoint-browser"    // call: from the node's own web UI: that one's key, a space, and the browser's address
+	HeaderBrowser       = "waypoint-browser"    // call: the key of the node's web UI, a space, the browser's address
 	HeaderTime          = "waypoint-time"       // reply: the server's clock, Unix milliseconds, decimal
 	HeaderCA            = "waypoint-ca"         // call: Fingerprint of the certificate authority that the client pins
 	HeaderAuthorization = "authorization"       // call: "Bearer " and the token's text
 
-	// HeaderPushback is in the trailer of a call that was refused because its caller makes too many: nothing was
-	// done, and it can be repeated after that many milliseconds. The name is that of gRPC.
+	// HeaderPushback is in the trailer of a call that was refused because its caller makes too many calls. Nothing was
+	// done, and the call can be repeated after the given number of milliseconds. The name is gRPC's own.
 	HeaderPushback = "grpc-retry-pushback-ms"
 )
 

@@ -40,7 +40,7 @@ type Part struct {
 // Action is what has to be done about a part when the servers are upgraded.
 type Action string
 
-// The actions. Only with None, Later and Upgrade the servers can be upgraded.
+// The actions. The servers can be upgraded only if every part's action is None, Later or Upgrade.
 const (
 	None    Action = "none"    // it may stay as it is
 	Later   Action = "later"   // it may stay, and should be upgraded after the servers
@@ -54,7 +54,7 @@ const (
 type Verdict struct {
 	Part    Part
 	Action  Action
-	Version uint32 // that it will use of its protocol; 0 if there is none
+	Version uint32 // the version of its protocol that the part will use; 0 if there is none
 	Advice  string // for display: why, and what to do
 }
 
@@ -81,35 +81,42 @@ func judge(target *versionpb.Build, part Part, servers int) Verdict {
 		v.Action, v.Advice = judgeStep(part.Build, target, servers)
 	}
 	name := part.Kind.Protocol()
-	wanted, spoken := Of(target.GetRanges(), name), Of(part.Build.GetRanges(), name)
+	wanted := Of(target.GetRanges(), name)
+	spoken := Of(part.Build.GetRanges(), name)
 	common, ok := highestCommon(wanted, spoken)
 	if ok {
 		v.Version = common
 	}
 	switch {
 	case v.Action == First || v.Action == TooNew || v.Action == Unknown:
+		// judgeStep has found an obstacle already.
 	case spoken == nil:
-		v.Action, v.Advice = Unknown, fmt.Sprintf("does not say which versions of the %s protocol it speaks", name)
+		v.Action = Unknown
+		v.Advice = fmt.Sprintf("does not say which versions of the %s protocol it speaks", name)
 	case !ok && spoken.GetCurrent() < wanted.GetMin():
 		v.Action = First
-		v.Advice = fmt.Sprintf("must be %s before the servers are upgraded: it speaks %s of the %s protocol, they will speak %s",
+		v.Advice = fmt.Sprintf(
+			"must be %s before the servers are upgraded: it speaks %s of the %s protocol, they will speak %s",
 			part.Kind.renewal(), words(spoken), name, words(wanted))
 	case !ok:
 		v.Action = TooNew
-		v.Advice = fmt.Sprintf("is too new: it speaks %s of the %s protocol, the servers will speak %s; choose a newer server release",
+		v.Advice = fmt.Sprintf(
+			"is too new: it speaks %s of the %s protocol, the servers will speak %s; choose a newer server release",
 			words(spoken), name, words(wanted))
 	case part.Kind == PartNode:
+		// The result of judgeStep stands.
 	case spoken.GetCurrent() < wanted.GetCurrent():
 		v.Action = Later
 		v.Advice = fmt.Sprintf("may stay: version %d of the %s protocol is common; upgrade it some day", common, name)
 	default:
-		v.Action, v.Advice = None, fmt.Sprintf("may stay: version %d of the %s protocol is common", common, name)
+		v.Action = None
+		v.Advice = fmt.Sprintf("may stay: version %d of the %s protocol is common", common, name)
 	}
 	return v
 }
 
-// judgeStep applies the rules for servers. Several go one release at a time, because they run
-// side by side during the upgrade. A single one only has to open its own data.
+// judgeStep applies the rules for servers. Several servers go one release at a time, because they run
+// side by side during the upgrade. A single server only has to open its own data.
 func judgeStep(from, to *versionpb.Build, servers int) (Action, string) {
 	if from.GetRelease() == to.GetRelease() && from.GetCommit() == to.GetCommit() {
 		return None, "runs this build already"

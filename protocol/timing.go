@@ -17,7 +17,7 @@ const (
 	ClientKeepalive = 13 * time.Second
 	// ClientKeepaliveTimeout is how long the answer may take.
 	ClientKeepaliveTimeout = 3 * time.Second
-	// PeerKeepalive and PeerKeepaliveTimeout are the same between two servers.
+	// PeerKeepalive and PeerKeepaliveTimeout are the idle time and the timeout between two servers.
 	PeerKeepalive        = 12 * time.Second
 	PeerKeepaliveTimeout = 5 * time.Second
 	// ServerKeepalive and ServerKeepaliveTimeout are for a server's own pings,
@@ -27,11 +27,11 @@ const (
 )
 
 // Probes that the kernel sends on a connection without traffic. A machine that has lost its power
-// or its network closes no connection; they find that, at no cost for the programs.
+// or its network closes no connection. The probes detect such a machine, at no cost for the programs.
 const (
 	// ProbeIdle is how long a connection is idle before the first probe.
 	ProbeIdle = 2 * time.Second
-	// ProbeInterval is the time between two of them.
+	// ProbeInterval is the time between two probes.
 	ProbeInterval = time.Second
 	// ProbeTimeout is how long the other machine may be silent. Several probes may be lost.
 	ProbeTimeout = 5 * time.Second
@@ -66,8 +66,8 @@ const (
 	// ExecResumeTimeout is how long a session whose stream was lost waits to be
 	// resumed. Then its command is killed.
 	ExecResumeTimeout = 10 * time.Second
-	// ExecExitTimeout is how long the exit code of an ended command waits
-	// instead. It covers the time in which a silent loss goes unnoticed.
+	// ExecExitTimeout replaces ExecResumeTimeout once the command has ended: the exit code waits for
+	// so long. It also covers the time in which a silent loss of the connection goes unnoticed.
 	ExecExitTimeout = ExecResumeTimeout + 20*time.Second
 )
 
@@ -80,8 +80,8 @@ const (
 	JobLeaseMargin = 2 * time.Second
 )
 
-// DrainTimeout is how long requests of the URL service may take to end before their
-// instances do.
+// DrainTimeout is how long requests of the URL service may take to finish before their
+// instances are stopped.
 const DrainTimeout = 30 * time.Second
 
 // AddressTTL is how long resolvers may keep the addresses of an app's name in the cluster's zone.

@@ -23,7 +23,8 @@ func CheckStoredData(from, to *versionpb.Build) error {
 	}
 	oldest, err := parseRelease(cmp.Or(to.GetOldest(), to.GetPrevious()))
 	if err != nil {
-		return errs.New(errs.Invalid, "the build of release %s does not name the oldest release whose data it opens", to.GetRelease())
+		return errs.New(errs.Invalid,
+			"the build of release %s does not name the oldest release whose data it opens", to.GetRelease())
 	}
 	if written.compare(oldest) < 0 {
 		return errs.New(errs.Conflict, "release %s opens the data of %s and later, not that of %s: run %s first",
@@ -34,7 +35,7 @@ func CheckStoredData(from, to *versionpb.Build) error {
 
 // CheckServerStep checks that a server of build to can run beside a server of build from,
 // as in a rolling upgrade: from must be the same release, with any patch, or the one just
-// before it. The newer build says which that is, since the older one cannot know. The
+// before it. The newer build says which release that is, since the older build cannot know. The
 // errors are those of CheckStoredData.
 func CheckServerStep(from, to *versionpb.Build) error {
 	return checkStep(version.Releases(), from, to)
@@ -57,7 +58,8 @@ func parseUpgrade(from, to *versionpb.Build) (older, newer release, err error) {
 	}
 	newer, err = parseRelease(to.GetRelease())
 	if err == nil && newer.compare(older) < 0 {
-		err = errs.New(errs.Conflict, "release %s cannot use the state of the newer release %s: run %s or the release after it",
+		err = errs.New(errs.Conflict,
+			"release %s cannot use the state of the newer release %s: run %s or the release after it",
 			to.GetRelease(), from.GetRelease(), older)
 	}
 	return older, newer, err
@@ -89,7 +91,8 @@ func checkStep(table []version.ReleaseRow, from, to *versionpb.Build) error {
 func between(table []version.ReleaseRow, from, previous release) []string {
 	var names []string
 	for _, row := range table {
-		if r, err := parseRelease(row.Name); err == nil && r.compare(from) > 0 && r.compare(previous) < 0 {
+		r, err := parseRelease(row.Name)
+		if err == nil && r.compare(from) > 0 && r.compare(previous) < 0 {
 			names = append(names, row.Name)
 		}
 	}

@@ -10,7 +10,8 @@ import (
 // conclude sets the result and the answer.
 func (a *Assessment) conclude() {
 	var blocked []Component
-	upgrades, servers := 0, 0
+	upgrades := 0
+	servers := 0
 	for _, part := range a.Components {
 		if part.Action == protocol.First || part.Action == protocol.TooNew {
 			blocked = append(blocked, part)
@@ -24,13 +25,19 @@ func (a *Assessment) conclude() {
 	}
 	switch {
 	case len(blocked) > 0:
-		a.Result, a.Answer = Unsafe, "Not safe yet: "+obstacles(blocked)+"."
+		a.Result = Unsafe
+		a.Answer = "Not safe yet: " + obstacles(blocked) + "."
 	case len(a.Missing) > 0:
-		a.Result, a.Answer = Unclear, "Cannot tell: "+strings.Join(a.Missing, "; ")+"."
+		a.Result = Unclear
+		a.Answer = "Cannot tell: " + strings.Join(a.Missing, "; ") + "."
 	case upgrades == 0:
-		a.Result, a.Answer = Safe, fmt.Sprintf("Nothing to upgrade: %s already.", count(servers, "server runs", "servers run")+" "+a.Release)
+		a.Result = Safe
+		running := count(servers, "server runs", "servers run")
+		a.Answer = fmt.Sprintf("Nothing to upgrade: %s already.", running+" "+a.Release)
 	default:
-		a.Result, a.Answer = Safe, fmt.Sprintf("Safe: %s can be upgraded to %s, one at a time.", count(upgrades, "server", "servers"), a.Release)
+		a.Result = Safe
+		upgradable := count(upgrades, "server", "servers")
+		a.Answer = fmt.Sprintf("Safe: %s can be upgraded to %s, one at a time.", upgradable, a.Release)
 	}
 }
 
@@ -59,7 +66,7 @@ func (c *Component) Verdict() (mark, verdict string) {
 // obstacles says what to do before the servers can be upgraded.
 func obstacles(blocked []Component) string {
 	if blocked[0].Kind == protocol.PartNode {
-		return blocked[0].Advice // the others follow from the choice of another release
+		return blocked[0].Advice // The other obstacles depend on which release is chosen instead.
 	}
 	if len(blocked) == 1 {
 		verb := "must be upgraded first"

@@ -30,9 +30,9 @@ const (
 type Assessment struct {
 	Result     Result      `json:"result"`
 	Answer     string      `json:"answer"`  // one sentence
-	Release    string      `json:"release"` // of the target
+	Release    string      `json:"release"` // the release to upgrade to
 	Rule       string      `json:"rule"`    // which releases servers can be upgraded from, in one sentence
-	Missing    []string    `json:"missing"` // what is not known; for Unclear at least one
+	Missing    []string    `json:"missing"` // what is not known; not empty if the result is Unclear
 	Components []Component `json:"components"`
 }
 
@@ -40,12 +40,12 @@ type Assessment struct {
 type Component struct {
 	Kind         protocol.PartKind `json:"kind"`
 	Name         string            `json:"name"`
-	Users        []string          `json:"users,omitempty"` // of command lines
+	Users        []string          `json:"users,omitempty"` // who has used the command lines
 	Count        int               `json:"count"`
-	Disconnected int               `json:"disconnected"` // of them: they may come back
+	Disconnected int               `json:"disconnected"` // how many of Count are disconnected, and may come back
 	Release      string            `json:"release"`
-	Protocol     string            `json:"protocol"` // that it speaks to the servers
-	Min          uint32            `json:"min"`      // version of it
+	Protocol     string            `json:"protocol"` // the protocol that the component speaks to the servers
+	Min          uint32            `json:"min"`      // the oldest version of that protocol that it speaks
 	Current      uint32            `json:"current"`
 	Action       protocol.Action   `json:"action"`
 	Advice       string            `json:"advice"`
@@ -64,14 +64,19 @@ func Assess(target *versionpb.Build, c *clusterpb.ComponentsResponse) *Assessmen
 	for i, v := range protocol.Report(target, parts) {
 		part := &a.Components[i]
 		spoken := protocol.Of(part.build.GetRanges(), part.Kind.Protocol())
-		part.Release, part.Protocol = part.build.GetRelease(), part.Kind.Protocol()
-		part.Min, part.Current = spoken.GetMin(), spoken.GetCurrent()
-		part.Action, part.Advice = v.Action, v.Advice
+		part.Release = part.build.GetRelease()
+		part.Protocol = part.Kind.Protocol()
+		part.Min = spoken.GetMin()
+		part.Current = spoken.GetCurrent()
+		part.Action = v.Action
+		part.Advice = v.Advice
 		if v.Action == protocol.Unknown {
 			a.Missing = append(a.Missing, fmt.Sprintf("%s %s", part.subject(), v.Advice))
 		}
 	}
-	slices.SortStableFunc(a.Components, func(x, y Component) int { return cmp.Compare(urgency(x.Action), urgency(y.Action)) })
+	slices.SortStableFunc(a.Components, func(x, y Component) int {
+		return cmp.Compare(urgency(x.Action), urgency(y.Action))
+	})
 	a.conclude()
 	return a
 }
@@ -82,9 +87,12 @@ func rule(target *versionpb.Build) string {
 	case target.GetPrevious() == "":
 		return "Servers cannot skip a release."
 	case target.GetOldest() == "":
-		return fmt.Sprintf("Servers cannot skip a release: %s upgrades from %s.", target.GetRelease(), target.GetPrevious())
+		return fmt.Sprintf(
+			"Servers cannot skip a release: %s upgrades from %s.", target.GetRelease(), target.GetPrevious())
 	}
-	return fmt.Sprintf("%s runs beside servers of %s, and opens the data of every release since %s.", target.GetRelease(), target.GetPrevious(), target.GetOldest())
+	return fmt.Sprintf(
+		"%s runs beside servers of %s, and opens the data of every release since %s.",
+		target.GetRelease(), target.GetPrevious(), target.GetOldest())
 }
 
 // urgency sorts actions.
@@ -102,9 +110,11 @@ func missing(c *clusterpb.ComponentsResponse) []string {
 	}
 	list := []string{}
 	for _, r := range c.GetCallRecords() {
-		switch name := names[r.GetNodeId()]; {
+		name := names[r.GetNodeId()]
+		switch {
 		case r.GetError() != "":
-			list = append(list, fmt.Sprintf("server %s did not say which command lines call it: %s", name, r.GetError()))
+			list = append(list, fmt.Sprintf(
+				"server %s did not say which command lines call it: %s", name, r.GetError()))
 		case r.GetIncomplete():
 			list = append(list, fmt.Sprintf("server %s was called by more command lines than it remembers", name))
 		}
@@ -115,18 +125,29 @@ func missing(c *clusterpb.ComponentsResponse) []string {
 func components(c *clusterpb.ComponentsResponse) []Component {
 	var list []Component
 	for _, m := range c.GetMembers() {
-		list = append(list, Component{Kind: protocol.PartNode, Name: m.GetNode().GetName(), Count: 1, build: m.GetNode().GetBuild()})
+		list = append(list, Component{
+			Kind:  protocol.PartNode,
+			Name:  m.GetNode().GetName(),
+			Count: 1,
+			build: m.GetNode().GetBuild(),
+		})
 	}
 	for _, r := range c.GetRunners() {
 		list = append(list, Component{
-			Kind: protocol.PartRunner, Name: r.GetName(), Count: int(r.GetConnected() + r.GetDisconnected()),
-			Disconnected: int(r.GetDisconnected()), build: r.GetBuild(),
+			Kind:         protocol.PartRunner,
+			Name:         r.GetName(),
+			Count:        int(r.GetConnected() + r.GetDisconnected()),
+			Disconnected: int(r.GetDisconnected()),
+			build:        r.GetBuild(),
 		})
 	}
 	for _, i := range c.GetInstances() {
 		list = append(list, Component{
-			Kind: protocol.PartEntrypoint, Name: Deployment(i), Count: int(i.GetConnected() + i.GetDisconnected()),
-			Disconnected: int(i.GetDisconnected()), build: i.GetBuild(),
+			Kind:         protocol.PartEntrypoint,
+			Name:         Deployment(i),
+			Count:        int(i.GetConnected() + i.GetDisconnected()),
+			Disconnected: int(i.GetDisconnected()),
+			build:        i.GetBuild(),
 		})
 	}
 	return append(list, commandLines(c.GetCommandLines())...)
@@ -142,17 +163,19 @@ func Deployment(i *clusterpb.Instances) string {
 	return name
 }
 
-// commandLines groups command lines of the same build: there may be one of each
-// developer.
+// commandLines groups the command lines of the same build, since each developer may
+// have one.
 func commandLines(lines []*clusterpb.CommandLine) []Component {
 	var list []Component
 	groups := map[string]int{}
 	for _, line := range lines {
-		key := line.GetProgram() + " " + line.GetBuild().GetRelease() + " " + protocol.EncodeRanges(line.GetBuild().GetRanges())
+		build := line.GetBuild()
+		key := line.GetProgram() + " " + build.GetRelease() + " " + protocol.EncodeRanges(build.GetRanges())
 		i, known := groups[key]
 		if !known {
 			i = len(list)
-			groups[key], list = i, append(list, Component{Kind: protocol.PartCLI, build: line.GetBuild()})
+			groups[key] = i
+			list = append(list, Component{Kind: protocol.PartCLI, build: build})
 		}
 		user := line.GetUser()
 		if line.GetProgram() != protocol.Agent {

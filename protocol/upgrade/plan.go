@@ -11,10 +11,10 @@ import (
 
 // Plan is the order in which the servers are upgraded.
 type Plan struct {
-	Release string `json:"release"` // of the target
+	Release string `json:"release"` // the release to upgrade to
 	Steps   []Step `json:"steps"`   // one per server that is not upgraded yet
-	// Interrupts means that there is no quorum while a voter restarts: the cluster has
-	// fewer than three.
+	// Interrupts means that there is no quorum while a voter restarts, because the cluster has
+	// fewer than three voters.
 	Interrupts bool `json:"interrupts"`
 	// Afterwards are the components that should be upgraded after the servers.
 	Afterwards []Component `json:"afterwards"`
@@ -26,7 +26,7 @@ type Step struct {
 	ID       string `json:"id"`
 	Addr     string `json:"addr"`
 	Role     string `json:"role"`    // "nonvoter", "follower" or "leader"
-	Release  string `json:"release"` // that it runs now
+	Release  string `json:"release"` // the release that the server runs now
 	Commands []Line `json:"commands"`
 }
 
@@ -52,7 +52,8 @@ func NewPlan(a *Assessment, c *clusterpb.ComponentsResponse) *Plan {
 	p.Interrupts = voters < 3
 	order := []string{"nonvoter", "follower", "leader"}
 	slices.SortStableFunc(p.Steps, func(x, y Step) int {
-		return cmp.Or(cmp.Compare(slices.Index(order, x.Role), slices.Index(order, y.Role)), strings.Compare(x.Name, y.Name))
+		byRole := cmp.Compare(slices.Index(order, x.Role), slices.Index(order, y.Role))
+		return cmp.Or(byRole, strings.Compare(x.Name, y.Name))
 	})
 	for _, part := range a.Components {
 		if part.Action == protocol.Later {
@@ -72,19 +73,25 @@ func (a *Assessment) action(server string) protocol.Action {
 	return protocol.Unknown
 }
 
-func (p *Plan) step(m *clusterpb.Member, others bool) Step {
+func (p *Plan) step(m *clusterpb.Member, hasOtherServers bool) Step {
 	node := m.GetNode()
-	s := Step{Name: node.GetName(), ID: node.GetId(), Addr: node.GetAddr(), Role: "follower", Release: node.GetBuild().GetRelease()}
+	s := Step{
+		Name:    node.GetName(),
+		ID:      node.GetId(),
+		Addr:    node.GetAddr(),
+		Role:    "follower",
+		Release: node.GetBuild().GetRelease(),
+	}
 	switch {
 	case m.GetLeader():
 		s.Role = "leader"
 	case m.GetSuffrage() != "voter":
 		s.Role = "nonvoter"
 	}
-	if s.Role == "leader" && others {
+	if s.Role == "leader" && hasOtherServers {
 		s.Commands = append(s.Commands, Line{Command: "waypoint operator raft transfer-leader"})
 	}
-	if others {
+	if hasOtherServers {
 		s.Commands = append(s.Commands, Line{Command: "waypoint operator upgrade drain " + s.Name})
 	}
 	s.Commands = append(s.Commands,
