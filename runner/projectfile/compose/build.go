@@ -9,13 +9,15 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// builder returns the service whose build makes the image of this one, nil if there is none.
+// builder returns the service whose build makes the image that s runs, which may be s itself. It returns nil if the
+// image is not built in this project.
 func (s *service) builder() *service {
 	if s.config.Build != nil {
 		return s
 	}
 	for _, name := range s.project.ServiceNames() {
-		if other := s.serviceConfig(name); other.Build != nil && s.vars.value(other.Image) == s.vars.value(s.config.Image) {
+		other := s.serviceConfig(name)
+		if other.Build != nil && s.vars.value(other.Image) == s.vars.value(s.config.Image) {
 			return &service{translator: s.translator, config: other}
 		}
 	}
@@ -39,41 +41,56 @@ func (s *service) writeBuild(w *writer) {
 	w.block(`use "docker"`, func() { builder.writeDockerBuild(w) })
 }
 
-func (s *service) writeDockerBuild(w *writer) {
-	b := s.config.Build
-	context, dockerfile := b.Context, b.Dockerfile
-	if filepath.IsAbs(context) {
-		dockerfile = absolute(context, cmp.Or(dockerfile, "Dockerfile"))
-		s.needs[context], s.needs[dockerfile] = true, true
-		if context, dockerfile = s.relative(context), s.relative(dockerfile); filepath.IsLocal(context) && context != "." {
-			context = "./" + context
+// buildPaths returns the context and the Dockerfile of the service's build, as the project file has them.
+func (s *service) buildPaths() (context, dockerfile string) {
+	context = s.config.Build.Context
+	dockerfile = s.config.Build.Dockerfile
+	// The library has made local paths absolute, so any other context is a URL.
+	if !filepath.IsAbs(context) {
+		if withPassword.MatchString(context) || s.vars.hide(context) != context {
+			s.refuse("the URL of the context has a secret: clone the repository, and name its directory", "build",
+				"context")
+			return ".", dockerfile
 		}
-	} else if withPassword.MatchString(context) || s.vars.hide(context) != context {
-		s.refuse("the URL of the context has a secret: clone the repository, and name its directory", "build", "context")
-		context = "."
+		return context, dockerfile
 	}
+	dockerfile = absolute(context, cmp.Or(dockerfile, "Dockerfile"))
+	s.needs[context] = true
+	s.needs[dockerfile] = true
+	context = s.relative(context)
+	if filepath.IsLocal(context) && context != "." {
+		context = "./" + context
+	}
+	return context, s.relative(dockerfile)
+}
+
+func (s *service) writeDockerBuild(w *writer) {
+	build := s.config.Build
+	context, dockerfile := s.buildPaths()
 	w.text("context", context)
 	if filepath.Clean(dockerfile) != filepath.Join(context, "Dockerfile") {
 		w.text("dockerfile", dockerfile)
 	}
-	if b.Target != "" {
-		w.set("target", s.vars.expression(b.Target))
+	if build.Target != "" {
+		w.set("target", s.vars.expression(build.Target))
 	}
-	w.text("platform", cmp.Or(s.config.Platform, strings.Join(b.Platforms, ",")))
-	w.text("network", b.Network)
-	w.flag("no_cache", b.NoCache)
-	w.set("cache_from", list(b.CacheFrom, quote))
-	w.set("cache_to", list(b.CacheTo, quote))
-	w.set("extra_hosts", list(slices.Sorted(slices.Values(b.ExtraHosts.AsList(":"))), quote))
+	w.text("platform", cmp.Or(s.config.Platform, strings.Join(build.Platforms, ",")))
+	w.text("network", build.Network)
+	w.flag("no_cache", build.NoCache)
+	w.set("cache_from", list(build.CacheFrom, quote))
+	w.set("cache_to", list(build.CacheTo, quote))
+	w.set("extra_hosts", list(slices.Sorted(slices.Values(build.ExtraHosts.AsList(":"))), quote))
 	var agents []string
-	for _, key := range b.SSH {
+	for _, key := range build.SSH {
 		agents = append(agents, strings.TrimSuffix(key.ID+"="+key.Path, "="))
 	}
 	w.set("ssh", list(slices.Sorted(slices.Values(agents)), quote))
-	w.set("build_args", object(s.expressions(b.Args)))
+	w.set("build_args", object(s.expressions(build.Args)))
 	secrets := map[string]string{}
-	for _, secret := range b.Secrets {
-		if content := s.content(types.FileObjectConfig(s.project.Secrets[secret.Source]), "build", "secrets", "~"+secret.Source); content != "" {
+	for _, secret := range build.Secrets {
+		definition := types.FileObjectConfig(s.project.Secrets[secret.Source])
+		content := s.content(definition, "build", "secrets", "~"+secret.Source)
+		if content != "" {
 			secrets[cmp.Or(secret.Target, secret.Source)] = content
 		}
 	}

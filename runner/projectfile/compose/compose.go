@@ -1,5 +1,6 @@
-// Package compose translates the files of Docker Compose to a project file. compose-go reads and merges
-// them. The values of variables stay out of the result, and each of its lines has an origin in those files.
+// Package compose translates the files of Docker Compose to a project file. The library compose-go reads and merges
+// the files. The values of variables stay out of the translation, which refers to variables of its own instead.
+// Each line of the translation has an origin in the Compose files, at which its mistakes are reported.
 //
 // It must not evaluate project files, nor read the environment of its process.
 package compose
@@ -15,7 +16,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// The variables that select what is read.
+// These variables of Docker Compose select which files and services are read, and name the project.
 const (
 	EnvFile      = "COMPOSE_FILE"
 	EnvName      = "COMPOSE_PROJECT_NAME"
@@ -24,42 +25,57 @@ const (
 	envEnvFiles  = "COMPOSE_ENV_FILES"
 )
 
-// Options are what Compose files are read with.
+// Options are the inputs with which Compose files are read.
 type Options struct {
-	Values       map[string]string // as in the shell of Docker Compose: they override .env
-	Name         string            // of the project, unless files or values name it; default: that of the directory
-	Temporary    bool              // the directory is gone when instances run
-	Placeholders bool              // if the files cannot be read without more values, use "1" for those that are missing
+	// Values take the place of the shell's environment in Docker Compose, so they override the file .env.
+	Values map[string]string
+	// Name is the name of the project, unless the files or the values name it. The default is the directory's name.
+	Name string
+	// Temporary says that the directory will be gone when instances run, so that they cannot mount its files.
+	Temporary bool
+	// Placeholders gives missing variables the value "1" if the files cannot be read without them.
+	Placeholders bool
 }
 
 // Position is a place in a Compose file. Line is 0 for the whole file.
 type Position struct {
-	File         string // absolute
+	File         string // an absolute path
 	Line, Column int
 }
 
-// Problem is a mistake in the files, or something that has no counterpart.
+// Problem is a mistake in the Compose files, or a part of them that has no counterpart in Waypoint.
 type Problem struct {
 	Position
 	Message string
-	Service string // "": all
-	Refused bool   // the app would be wrong or less safe; otherwise it is a warning
+	// Service is the service that the problem concerns. It is empty if the problem concerns the whole project.
+	Service string
+	// Refused says that the app would be wrong or less safe than with Docker Compose. Other problems are warnings.
+	Refused bool
 }
 
 func (p *Problem) Error() string { return fmt.Sprintf("%s:%d: %s", p.File, p.Line, p.Message) }
 
 // Translation is what the Compose files of a directory mean.
 type Translation struct {
-	Name     string
-	Apps     []string          // in the order in which they start
-	Files    []string          // the Compose files, relative to the directory
-	Text     []byte            // the project file
-	Origins  []Position        // of its lines
-	Values   map[string]string // of its variables
-	Used     []string          // the names of all variables that have an effect
-	Disabled []string          // services whose profiles are not selected
-	Missing  []string          // those that have a placeholder
-	Needs    []string          // absolute paths of the files that were read or will be, and of the builds' contexts
+	Name string
+	// Apps are the names of the apps, in the order in which they start.
+	Apps []string
+	// Files are the paths of the Compose files, relative to the directory.
+	Files []string
+	// Text is the project file.
+	Text []byte
+	// Origins has, for each line of Text, the place in the Compose files that the line was made from.
+	Origins []Position
+	// Values are the values of the variables that Text declares.
+	Values map[string]string
+	// Used are the names of all variables that have an effect on the Compose files.
+	Used []string
+	// Disabled are the services whose profiles are not selected.
+	Disabled []string
+	// Missing are the variables that have a placeholder instead of a value.
+	Missing []string
+	// Needs are the absolute paths of the builds' contexts, and of the files that were read or that Text will read.
+	Needs    []string
 	Problems []Problem
 }
 
@@ -68,16 +84,20 @@ func Translate(dir string, options Options) (*Translation, error) {
 	r := newReader(dir, options)
 	project, err := r.load()
 	if err != nil && options.Placeholders && len(r.vars.blank) > 0 {
-		again := newReader(dir, options)
-		again.vars.placeholders = slices.Sorted(maps.Keys(r.vars.blank))
-		if loaded, failed := again.load(); failed == nil {
-			r, project, err = again, loaded, nil
+		// The first attempt has found out which variables are missing.
+		retry := newReader(dir, options)
+		retry.vars.placeholders = slices.Sorted(maps.Keys(r.vars.blank))
+		if loaded, retryErr := retry.load(); retryErr == nil {
+			r = retry
+			project = loaded
+			err = nil
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	return translate(&translator{input: r.input, project: project}), nil
+	t := &translator{input: r.input, project: project}
+	return t.translate(), nil
 }
 
 // translator translates a project that has been loaded.
@@ -87,14 +107,18 @@ type translator struct {
 	problems []Problem
 }
 
-func translate(t *translator) *Translation {
-	result := &Translation{Name: t.project.Name, Missing: t.vars.placeholders, Disabled: t.project.DisabledServiceNames()}
+func (t *translator) translate() *Translation {
+	result := &Translation{
+		Name:     t.project.Name,
+		Missing:  t.vars.placeholders,
+		Disabled: t.project.DisabledServiceNames(),
+	}
 	for _, file := range t.project.ComposeFiles {
 		result.Files = append(result.Files, t.relative(file))
 	}
-	checkProject(t)
+	t.checkProject()
 	var apps writer
-	for _, config := range startOrder(t) {
+	for _, config := range t.startOrder() {
 		s := &service{translator: t, config: config}
 		if config.GetScale() == 0 {
 			s.warn("no app is made, because it has no replicas")
@@ -104,28 +128,44 @@ func translate(t *translator) *Translation {
 		result.Apps = append(result.Apps, config.Name)
 	}
 	if len(result.Apps) == 0 {
-		t.report(true, "", t.files.find("services"), "no service is to run: add one, or select profiles with "+envProfiles)
+		t.refuseAt("", t.files.find("services"), "no service is to run: add one, or select profiles with "+envProfiles)
 	}
+
+	// The variables come first in the file, but only writing the apps has shown which of them are used.
 	w := writer{at: t.files.find("name")}
-	w.line("# Translated from %s. Waypoint now reads this file instead.", strings.Join(strings.Fields(strings.Join(result.Files, ", ")), " "))
+	// A line break in the name of a file would end the comment.
+	files := strings.Join(strings.Fields(strings.Join(result.Files, ", ")), " ")
+	w.line("# Translated from %s. Waypoint now reads this file instead.", files)
 	w.line("# Apps start in this order. Run \"waypoint up\" to build, deploy and release them.")
 	w.line("project = %s", quote(result.Name))
 	result.Values = t.vars.declare(&w, t.input)
 	w.append(&apps)
-	result.Text, result.Origins = w.format(), w.origins
-	result.Used, result.Needs = slices.Sorted(maps.Keys(t.vars.used)), slices.Sorted(maps.Keys(t.needs))
-	slices.SortStableFunc(t.problems, func(a, b Problem) int { return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line)) })
+
+	result.Text = w.format()
+	result.Origins = w.origins
+	result.Used = slices.Sorted(maps.Keys(t.vars.used))
+	result.Needs = slices.Sorted(maps.Keys(t.needs))
+	slices.SortStableFunc(t.problems, func(a, b Problem) int {
+		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line))
+	})
 	result.Problems = t.problems
 	return result
 }
 
-func (t *translator) report(refused bool, service string, at Position, message string) {
-	t.problems = append(t.problems, Problem{Position: at, Message: message, Service: service, Refused: refused})
+// warnAt reports a difference from Docker Compose. Service is empty if it concerns the whole project.
+func (t *translator) warnAt(service string, at Position, message string) {
+	t.problems = append(t.problems, Problem{Position: at, Message: message, Service: service})
 }
 
-// startOrder returns the services after those that they depend on. Docker Compose starts all others at once, but here each
-// must be ready before the next one starts. So databases come first, and services with a URL last.
-func startOrder(t *translator) []*types.ServiceConfig {
+// refuseAt is like warnAt, for a difference that would make an app wrong or less safe.
+func (t *translator) refuseAt(service string, at Position, message string) {
+	t.problems = append(t.problems, Problem{Position: at, Message: message, Service: service, Refused: true})
+}
+
+// startOrder returns the services in the order in which they start: each after the services that it depends on.
+// Docker Compose starts independent services at once, but here each must be ready before the next one starts.
+// So among independent services, databases come first and services with a URL last.
+func (t *translator) startOrder() []*types.ServiceConfig {
 	rank := func(name string) int {
 		s := service{translator: t, config: t.serviceConfig(name)}
 		if s.isDatabase() {
@@ -136,9 +176,10 @@ func startOrder(t *translator) []*types.ServiceConfig {
 		}
 		return 2
 	}
+	line := func(name string) int { return t.files.find("services", name).Line }
 	names := t.project.ServiceNames()
 	slices.SortStableFunc(names, func(a, b string) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(t.files.find("services", a).Line, t.files.find("services", b).Line))
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(line(a), line(b)))
 	})
 	var all []*types.ServiceConfig
 	seen := map[string]bool{}
@@ -167,9 +208,9 @@ func (t *translator) serviceConfig(name string) *types.ServiceConfig {
 	return &config
 }
 
-// relative returns an absolute path as the project file has it.
-func (r *input) relative(path string) string {
-	if below, err := filepath.Rel(r.dir, path); err == nil {
+// relative makes an absolute path relative to the project's directory, as it is written in the project file.
+func (in *input) relative(path string) string {
+	if below, err := filepath.Rel(in.dir, path); err == nil {
 		return below
 	}
 	return path

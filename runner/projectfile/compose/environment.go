@@ -16,11 +16,15 @@ import (
 
 // environment has the variables of a service.
 type environment struct {
-	files  []string          // expressions that read its env_file
-	own    map[string]string // expressions by name
-	values map[string]string // of all
+	// files has an expression for each env_file, which reads that file.
+	files []string
+	// own has the expressions for the variables in the service's environment attribute, by name.
+	own map[string]string
+	// values has the values of all variables, from both sources, by name.
+	values map[string]string
 }
 
+// expression returns the expression for all variables, in which the service's own override those of its files.
 func (e *environment) expression() string {
 	parts := slices.Clone(e.files)
 	if len(e.own) > 0 || len(parts) == 0 {
@@ -32,11 +36,13 @@ func (e *environment) expression() string {
 	return "merge(" + strings.Join(parts, ", ") + ")"
 }
 
-// expressions returns those for the variables that have a value.
+// expressions returns the expressions for the variables of an environment or of build arguments, by name. It leaves out
+// variables without a value.
 func (s *service) expressions(variables types.MappingWithEquals) map[string]string {
 	all := map[string]string{}
 	for _, marked := range slices.Sorted(maps.Keys(variables)) {
-		name, text := s.vars.value(marked), variables[marked]
+		name := s.vars.value(marked)
+		text := variables[marked]
 		switch {
 		case text != nil:
 			all[name] = s.vars.named(name, *text)
@@ -51,7 +57,8 @@ func (s *service) expressions(variables types.MappingWithEquals) map[string]stri
 
 func (s *service) environment() *environment {
 	e := &environment{own: s.expressions(s.config.Environment), values: map[string]string{}}
-	from := map[string]string{} // by name: the expression that reads the file with its value
+	// For each variable from an env_file, from has the expression that reads that file.
+	from := map[string]string{}
 	for i, file := range s.config.EnvFiles {
 		where := []string{"env_file", fmt.Sprint(i)}
 		if _, err := os.Stat(file.Path); errors.Is(err, fs.ErrNotExist) {
@@ -61,9 +68,11 @@ func (s *service) environment() *environment {
 		} else if file.Format != "" {
 			s.refuse("env_file cannot have a format: remove it, and put values with $ in single quotes", where...)
 		} else if err := s.addEnvFile(e, file.Path, from); err != nil {
-			problem := fileProblem(file.Path, err)
-			errors.As(err, &problem)
-			s.report(true, s.config.Name, problem.Position, problem.Message)
+			var problem *Problem
+			if !errors.As(err, &problem) {
+				problem = fileProblem(file.Path, err)
+			}
+			s.refuseAt(s.config.Name, problem.Position, problem.Message)
 		}
 	}
 	for name, text := range s.config.Environment {
@@ -74,8 +83,10 @@ func (s *service) environment() *environment {
 	return e
 }
 
-// addEnvFile adds a file whose references mean the variables of the project, of the service, or of an earlier file.
+// addEnvFile adds the variables of an env_file. A reference in the file means a variable of the project, of the
+// service's environment, or of an earlier env_file, in this order.
 func (s *service) addEnvFile(e *environment, path string, from map[string]string) error {
+	// The first pass only finds out which names the file defines, so any value will do for its references.
 	entries, err := s.readEnvFile(path, func(string) (string, bool) { return "1", true })
 	if err != nil {
 		return err
@@ -83,6 +94,7 @@ func (s *service) addEnvFile(e *environment, path string, from map[string]string
 	defines := func(name string) bool {
 		return slices.ContainsFunc(entries, func(entry envfile.Entry) bool { return entry.Name == name })
 	}
+	// The second pass collects the expressions for the outer variables that the file refers to.
 	outer := map[string]string{}
 	entries, err = s.readEnvFile(path, func(name string) (string, bool) {
 		if value, ok := s.vars.lookup(name); ok {
@@ -109,10 +121,12 @@ func (s *service) addEnvFile(e *environment, path string, from map[string]string
 	e.files = append(e.files, call)
 	for _, entry := range entries {
 		if entry.Blank {
-			s.report(false, s.config.Name, Position{path, entry.Line, 1}, entry.Name+" refers to a variable that is not set: put a value with $ in single quotes")
+			s.warnAt(s.config.Name, Position{File: path, Line: entry.Line, Column: 1},
+				entry.Name+" refers to a variable that is not set: put a value with $ in single quotes")
 		}
 		if !entry.NoValue {
-			e.values[entry.Name], from[entry.Name] = entry.Value, call
+			e.values[entry.Name] = entry.Value
+			from[entry.Name] = call
 		}
 	}
 	return nil

@@ -30,30 +30,32 @@ const maxFile = 1 << 20
 
 const dotEnv = ".env"
 
-// input is what is known of the Compose files of a directory.
+// input is what the reader has learned about the Compose files of a directory, and what the translator builds on.
 type input struct {
 	dir     string
 	options Options
 	vars    *variables
 	files   sources
-	needs   map[string]bool
+	// needs is the set of absolute paths that becomes Translation.Needs.
+	needs map[string]bool
 }
 
-// reader loads them.
+// reader loads Compose files through the library compose-go, and fills in an input on the way.
 type reader struct{ *input }
 
 func newReader(dir string, options Options) *reader {
 	return &reader{&input{dir: dir, options: options, vars: newVariables(), needs: map[string]bool{}}}
 }
 
-// Exists reports whether a directory has a Compose file with a standard name, or the values or its .env name one.
+// Exists reports whether a directory has a Compose file with a standard name, or whether COMPOSE_FILE names one, either
+// in the values or in the directory's .env.
 func Exists(dir string, values map[string]string) bool {
 	r := newReader(dir, Options{Values: values})
-	_ = r.readVariables() // Translate reports the error if there is a Compose file
+	_ = r.readVariables() // If there is a Compose file, Translate will report the error.
 	return len(r.composeFiles()) > 0
 }
 
-// readRegular reads a file of limited size. Devices and pipes may never end.
+// readRegular reads a regular file of at most maxFile bytes. It refuses devices and pipes, which may never end.
 func readRegular(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -70,13 +72,18 @@ func readRegular(path string) ([]byte, error) {
 	return textfile.ReadRaw(f, maxFile)
 }
 
-// fileProblem describes an error about a whole file, or about the line that it begins with.
+// lineNumber matches a line number in the message of a parser.
+var lineNumber = regexp.MustCompile(`\bline (\d+)`)
+
+// fileProblem turns an error about a file into a problem. Its position is the last line that the message mentions,
+// or else the whole file.
 func fileProblem(path string, err error) *Problem {
-	if failed := (*fs.PathError)(nil); errors.As(err, &failed) {
-		err = failed.Err
+	var pathErr *fs.PathError
+	if errors.As(err, &pathErr) {
+		err = pathErr.Err
 	}
 	p := &Problem{Position: Position{File: path}, Message: err.Error(), Refused: true}
-	if found := regexp.MustCompile(`\bline (\d+)`).FindAllStringSubmatch(p.Message, -1); found != nil {
+	if found := lineNumber.FindAllStringSubmatch(p.Message, -1); found != nil {
 		p.Line, _ = strconv.Atoi(found[len(found)-1][1])
 		p.Column = 1
 	}
@@ -90,7 +97,7 @@ func absolute(dir, path string) string {
 	return filepath.Join(dir, path)
 }
 
-// readVariables sets the variables of the options, and of the directory's .env.
+// readVariables defines the variables of the options, and then those of .env or of the files in COMPOSE_ENV_FILES.
 func (r *reader) readVariables() error {
 	for name, value := range r.options.Values {
 		r.vars.define(name, value, "")
@@ -100,6 +107,7 @@ func (r *reader) readVariables() error {
 	}
 	r.vars.define("PWD", r.dir, "")
 	list := r.vars.get(envEnvFiles)
+	// The first definition of a variable stays, so the last file is read first.
 	for _, name := range slices.Backward(strings.Split(cmp.Or(list, dotEnv), ",")) {
 		if err := r.readDotEnv(absolute(r.dir, name), list != ""); err != nil {
 			return err
@@ -108,10 +116,12 @@ func (r *reader) readVariables() error {
 	return nil
 }
 
-// readDotEnv sets the variables of a file that have no value yet.
+// readDotEnv defines those variables of a .env file that have no value yet.
 func (r *reader) readDotEnv(path string, required bool) error {
-	if info, err := os.Stat(path); !required && (errors.Is(err, fs.ErrNotExist) || err == nil && info.IsDir()) {
-		return nil // Python's virtual environments have that name too
+	info, err := os.Stat(path)
+	isDir := err == nil && info.IsDir() // Python's virtual environments are often directories named .env.
+	if !required && (isDir || errors.Is(err, fs.ErrNotExist)) {
+		return nil
 	}
 	entries, err := r.readEnvFile(path, r.vars.lookup)
 	for _, entry := range slices.Backward(entries) {
@@ -122,12 +132,13 @@ func (r *reader) readDotEnv(path string, required bool) error {
 	return err
 }
 
-func (r *input) readEnvFile(path string, lookup func(string) (string, bool)) ([]envfile.Entry, error) {
+// readEnvFile parses a .env file, whose references to outer variables are resolved by lookup.
+func (in *input) readEnvFile(path string, lookup func(string) (string, bool)) ([]envfile.Entry, error) {
 	raw, err := readRegular(path)
 	if err != nil {
 		return nil, fileProblem(path, err)
 	}
-	r.needs[path] = true
+	in.needs[path] = true
 	entries, err := envfile.Parse(raw, lookup)
 	if err != nil {
 		return nil, fileProblem(path, err)
@@ -143,10 +154,12 @@ func (r *reader) composeFiles() (paths []string) {
 		}
 		return paths
 	}
-	for _, names := range [][]string{
-		{"compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"},
-		{"compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"},
-	} {
+	mainNames := []string{"compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"}
+	overrideNames := []string{
+		"compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml",
+	}
+	// The first name of each kind that exists is taken. An override file does not count without a main file.
+	for _, names := range [][]string{mainNames, overrideNames} {
 		at := slices.IndexFunc(names, func(name string) bool {
 			info, err := os.Stat(filepath.Join(r.dir, name))
 			return err == nil && !info.IsDir()
@@ -179,7 +192,9 @@ func (r *reader) load() (*types.Project, error) {
 		if err != nil {
 			return nil, err
 		}
-		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: path, Content: append([]byte{}, text...)})
+		// The content must not be nil even if the file is empty, or the library would read the file itself.
+		content := append([]byte{}, text...)
+		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: path, Content: content})
 	}
 	details.Environment = r.vars.references()
 	project, err := loadProject(details, func(o *loader.Options) { r.configure(o, details.WorkingDir) })
@@ -190,10 +205,12 @@ func (r *reader) load() (*types.Project, error) {
 	return project, nil
 }
 
-// loadProject calls the library, which asserts the types of some values before it checks them.
-func loadProject(details types.ConfigDetails, configure func(*loader.Options)) (project *types.Project, err error) {
-	logrus.SetOutput(io.Discard) // it would log parts of values
-	err = task.Protect(func() (err error) {
+// loadProject calls the library. It turns panics into errors, because the library asserts the types of some values
+// before it has validated them.
+func loadProject(details types.ConfigDetails, configure func(*loader.Options)) (*types.Project, error) {
+	logrus.SetOutput(io.Discard) // The library would log parts of values, which may be secrets.
+	var project *types.Project
+	err := task.Protect(func() (err error) {
 		project, err = loader.LoadWithContext(context.Background(), details, configure)
 		return err
 	})
@@ -212,40 +229,49 @@ func (r *reader) readCompose(path string) ([]byte, error) {
 	if err != nil {
 		return nil, fileProblem(path, err)
 	}
+
 	r.needs[path] = true
 	return text, nil
 }
 
+// configure sets the options of the library.
 func (r *reader) configure(o *loader.Options, workingDir string) {
-	name := r.vars.get(EnvName)
-	o.SetProjectName(cmp.Or(name, r.options.Name, loader.NormalizeProjectName(filepath.Base(workingDir)), "app"), name != "")
+	explicitName := r.vars.get(EnvName)
+	dirName := loader.NormalizeProjectName(filepath.Base(workingDir))
+	o.SetProjectName(cmp.Or(explicitName, r.options.Name, dirName, "app"), explicitName != "")
 	o.Profiles = strings.Fields(strings.ReplaceAll(r.vars.get(envProfiles), ",", " "))
-	o.SkipResolveEnvironment, o.SkipResolveLabels = true, true
+	o.SkipResolveEnvironment = true
+	o.SkipResolveLabels = true
 	o.SkipConsistencyCheck = len(r.vars.placeholders) > 0
-	// The library calls the cast for a path right after it has substituted the value there.
+
+	// A cast is a function that the library calls for an attribute right after it has substituted the variables in its
+	// value. The casts below use this to put references back in place of values, and to learn of further files.
 	o.Interpolate.Substitute = r.vars.substitute
 	casts := maps.Clone(o.Interpolate.TypeCastMapping)
 	o.Interpolate.TypeCastMapping = casts
-	for paths, cast := range map[string]func(string) (any, error){
-		"image user working_dir build.target command.* entrypoint.* healthcheck.test healthcheck.test.*": r.vars.keepText,
-		"environment.* labels.* build.args.*": r.vars.keepText,
-		"command entrypoint":                  r.vars.keepCommand,
-		"extends.file":                        r.noteCompose,
+	for _, attribute := range []tree.Path{
+		"image", "user", "working_dir", "build.target", "command.*", "entrypoint.*",
+		"healthcheck.test", "healthcheck.test.*", "environment.*", "labels.*", "build.args.*",
 	} {
-		for path := range strings.FieldsSeq(paths) {
-			casts[tree.Path("services.*."+path)] = cast
-		}
+		casts["services.*."+attribute] = r.vars.keepText
 	}
+	casts["services.*.command"] = r.vars.keepCommand
+	casts["services.*.entrypoint"] = r.vars.keepCommand
+	casts["services.*.extends.file"] = r.noteCompose
 	casts["configs.*.content"] = r.vars.keepText
-	casts["include.*"], casts["include.*.path"], casts["include.*.path.*"] = r.noteCompose, r.noteCompose, r.noteCompose
-	casts["include.*.env_file"], casts["include.*.env_file.*"] = r.noteEnvFile, r.noteEnvFile
+	casts["include.*"] = r.noteCompose
+	casts["include.*.path"] = r.noteCompose
+	casts["include.*.path.*"] = r.noteCompose
+	casts["include.*.env_file"] = r.noteEnvFile
+	casts["include.*.env_file.*"] = r.noteEnvFile
 	casts["include.*.project_directory"] = func(dir string) (any, error) {
 		_, err := r.noteEnvFile(filepath.Join(dir, dotEnv))
 		return dir, err
 	}
 }
 
-// candidates returns the files that a path in one of the Compose files may mean.
+// candidates returns the existing files that a path may mean. A cast does not learn which Compose file it is called
+// for, so a relative path is tried next to each of them.
 func (r *reader) candidates(path string) (found []string) {
 	for _, file := range r.files {
 		candidate := absolute(filepath.Dir(file.path), path)
@@ -256,11 +282,16 @@ func (r *reader) candidates(path string) (found []string) {
 	return found
 }
 
-// noteCompose reads a Compose file before the library, which has no limits and tells no lines.
+// noteCompose is the cast for the path of an included or extended Compose file. It reads the file before the library
+// does, because the library neither limits its size nor remembers the positions of its attributes.
 func (r *reader) noteCompose(path string) (any, error) {
 	found := r.candidates(path)
 	if len(found) == 0 {
-		return path, &Problem{Position: r.files.search(r.vars.last.raw), Message: "there is no file " + strconv.Quote(r.vars.last.raw) + "; only local files can be included or extended"}
+		typed := r.vars.last.raw
+		return path, &Problem{
+			Position: r.files.search(typed),
+			Message:  "there is no file " + strconv.Quote(typed) + "; only local files can be included or extended",
+		}
 	}
 	for _, candidate := range found {
 		if _, err := r.readCompose(candidate); err != nil {
@@ -273,7 +304,7 @@ func (r *reader) noteCompose(path string) (any, error) {
 	return path, nil
 }
 
-// noteEnvFile is noteCompose for the variables of an included file.
+// noteEnvFile is the cast for the path of an included file's .env file. It records the variables in that file.
 func (r *reader) noteEnvFile(path string) (any, error) {
 	if path == os.DevNull {
 		return path, nil
@@ -290,8 +321,10 @@ func (r *reader) noteEnvFile(path string) (any, error) {
 	return path, nil
 }
 
-// attributePath matches what the library's errors say about their place.
-var attributePath = regexp.MustCompile(`\b((?:services|volumes|networks|secrets|configs)(?:\.[\w-]+)+)|service "([^"]+)"|properties '([^']+)'`)
+// attributePath matches the three ways in which the library's errors name their place: by a path such as
+// services.web.ports, by the name of a service, or by the name of an unknown attribute.
+var attributePath = regexp.MustCompile(
+	`\b((?:services|volumes|networks|secrets|configs)(?:\.[\w-]+)+)|service "([^"]+)"|properties '([^']+)'`)
 
 // explain returns an error of the library with its position, and without secrets.
 func (r *reader) explain(err error) *Problem {
@@ -303,23 +336,28 @@ func (r *reader) explain(err error) *Problem {
 	case errors.As(err, &problem):
 		return problem
 	case errors.As(err, &required):
-		return &Problem{Position: r.files.search("${" + required.Variable), Message: r.vars.hide(required.Error()) + "; " + setRemedy}
+		return &Problem{
+			Position: r.files.search("${" + required.Variable),
+			Message:  r.vars.hide(required.Error()) + "; " + setRemedy,
+		}
 	case errors.As(err, &panicked):
 		message = "an attribute has the wrong type: run \"docker compose config\" to find it"
 	case strings.HasSuffix(message, " false schema"):
-		message = strings.TrimSuffix(message, "false schema") + "is not an attribute of Compose files: check its spelling and indentation"
+		message = strings.TrimSuffix(message, "false schema") +
+			"is not an attribute of Compose files: check its spelling and indentation"
 	case strings.HasPrefix(message, "invalid interpolation format"):
 		message += ` Write "$$" for a dollar sign.`
 	}
 	var path []string
 	for _, found := range attributePath.FindAllStringSubmatch(message, -1) {
+		dotted, service, attribute := found[1], found[2], found[3]
 		switch {
-		case found[3] != "":
-			path = append(path, found[3])
-		case path == nil && found[2] != "":
-			path = []string{"services", found[2]}
+		case attribute != "":
+			path = append(path, attribute)
+		case path == nil && service != "":
+			path = []string{"services", service}
 		case path == nil:
-			path = strings.Split(found[1], ".")
+			path = strings.Split(dotted, ".")
 		}
 	}
 	for _, file := range r.files {

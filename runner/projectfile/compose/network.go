@@ -12,12 +12,16 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// databases are the last parts of the names of images that get no URL, whatever they publish.
-const databases = "postgres postgresql postgis pgvector timescaledb timescaledb-ha pgbouncer mysql mysql-server mariadb percona-server " +
-	"mongo mongodb redis redismod redis-stack-server valkey keydb dragonfly memcached cassandra scylla couchdb cockroach " +
+// databases lists the images of databases by the last part of their names. They get no URL, whatever they publish.
+const databases = "postgres postgresql postgis pgvector timescaledb timescaledb-ha pgbouncer " +
+	"mysql mysql-server mariadb percona-server mongo mongodb " +
+	"redis redismod redis-stack-server valkey keydb dragonfly memcached cassandra scylla couchdb cockroach " +
 	"elasticsearch opensearch clickhouse-server etcd"
 
-// isImage reports whether the service has an image with one of these names.
+// caches lists those databases that are often run without a volume on purpose.
+const caches = "redis valkey memcached keydb redismod"
+
+// isImage reports whether the service pulls an image with one of these names, which are separated by spaces.
 func (s *service) isImage(names string) bool {
 	name := path.Base(s.vars.value(s.config.Image))
 	name, _, _ = strings.Cut(strings.ReplaceAll(name, "@", ":"), ":")
@@ -26,49 +30,65 @@ func (s *service) isImage(names string) bool {
 
 func (s *service) isDatabase() bool { return s.isImage(databases) }
 
-// speaksOther reports whether a port is known for another protocol than plain HTTP, or for a database or a debugger.
-func speaksOther(port uint32) bool {
+// isNonHTTPPort reports whether a port is well known for something other than a website over plain HTTP.
+func isNonHTTPPort(port uint32) bool {
 	return slices.Contains([]uint32{
-		1433, 1521, 2379, 2380, 3306, 5432, 5984, 6379, 6432, 7687, 9042, 9200, 9300, 11211, 26257, 26379, 27017, 33060, // databases
-		1883, 2181, 4222, 5671, 5672, 8883, 9092, 9093, 29092, 61616, // messages
-		21, 22, 23, 25, 53, 110, 143, 389, 445, 465, 587, 636, 993, 995, 1025, 2222, 3389, 5044, 5900, 25565, 50051, // others
-		443, 8443, 9443, // TLS
-		2345, 5005, 5858, 9003, 9229, 9230, 35729, // debuggers
+		// Databases
+		1433, 1521, 2379, 2380, 3306, 5432, 5984, 6379, 6432, 7687, 9042, 9200, 9300, 11211, 26257, 26379, 27017, 33060,
+		// Message brokers
+		1883, 2181, 4222, 5671, 5672, 8883, 9092, 9093, 29092, 61616,
+		// Mail, file transfer, remote logins and other protocols
+		21, 22, 23, 25, 53, 110, 143, 389, 445, 465, 587, 636, 993, 995, 1025, 2222, 3389, 5044, 5900, 25565, 50051,
+		// HTTP over TLS
+		443, 8443, 9443,
+		// Debuggers
+		2345, 5005, 5858, 9003, 9229, 9230, 35729,
 	}, port)
 }
 
-// webPort returns the published port that gets the URL, nil if there is none.
+// These ranks say how likely a published port is to serve HTTP.
+const (
+	notHTTP = iota
+	maybeHTTP
+	commonlyHTTP
+	declaredHTTP
+)
+
+// webPort returns the published port that gets the URL, or nil if there is none.
 func (s *service) webPort() *types.ServicePortConfig {
 	var best *types.ServicePortConfig
-	bestRank := 0
-	for i, p := range s.config.Ports {
-		rank := 1
+	bestRank := notHTTP
+	for i, port := range s.config.Ports {
+		rank := maybeHTTP
 		switch {
-		case p.Protocol != "" && p.Protocol != "tcp":
-			rank = 0
-		case p.AppProtocol == "http":
-			rank = 3
-		case p.AppProtocol != "" || s.isDatabase() || speaksOther(p.Target):
-			rank = 0
-		case slices.Contains([]uint32{80, 3000, 8000, 8080}, p.Target):
-			rank = 2
+		case port.Protocol != "" && port.Protocol != "tcp":
+			rank = notHTTP
+		case port.AppProtocol == "http":
+			rank = declaredHTTP
+		case port.AppProtocol != "" || s.isDatabase() || isNonHTTPPort(port.Target):
+			rank = notHTTP
+		case slices.Contains([]uint32{80, 3000, 8000, 8080}, port.Target):
+			rank = commonlyHTTP
 		}
 		if rank > bestRank {
-			best, bestRank = &s.config.Ports[i], rank
+			best = &s.config.Ports[i]
+			bestRank = rank
 		}
 	}
 	return best
 }
 
-// checkPorts reports the published ports besides that of the URL.
+// checkPorts reports the published ports other than web, the port that gets the URL. They cannot be published here.
 func (s *service) checkPorts(web *types.ServicePortConfig) {
 	var others []string
 	for _, p := range s.config.Ports {
-		if text := strings.TrimSuffix(fmt.Sprintf("%d/%s", p.Target, p.Protocol), "/tcp"); web == nil || text != fmt.Sprint(web.Target) {
+		text := strings.TrimSuffix(fmt.Sprintf("%d/%s", p.Target, p.Protocol), "/tcp")
+		if web == nil || text != fmt.Sprint(web.Target) {
 			others = append(others, text)
 		}
 	}
-	if others = slices.Compact(others); len(others) == 0 {
+	others = slices.Compact(others)
+	if len(others) == 0 {
 		return
 	}
 	first, _, _ := strings.Cut(others[0], "/")
@@ -79,9 +99,13 @@ func (s *service) checkPorts(web *types.ServicePortConfig) {
 	if len(others) > 1 {
 		what = "ports " + strings.Join(others, ", ") + " are not published"
 	}
-	hasURL := func(name string) bool { return (&service{s.translator, s.serviceConfig(name)}).webPort() != nil }
+	hasURL := func(name string) bool {
+		other := service{translator: s.translator, config: s.serviceConfig(name)}
+		return other.webPort() != nil
+	}
 	if !s.isDatabase() && !slices.ContainsFunc(s.project.ServiceNames(), hasURL) {
-		s.refuse(what+`, and the project has no URL: only HTTP reaches apps from outside; write "app_protocol: http" if it is that, or remove ports`, "ports", "~"+first)
+		s.refuse(what+`, and the project has no URL: only HTTP reaches apps from outside; `+
+			`write "app_protocol: http" if it is that, or remove ports`, "ports", "~"+first)
 		return
 	}
 	s.warn(what+`: only other services and "waypoint port-forward" reach it`, "ports", "~"+first)
@@ -95,7 +119,8 @@ func (s *service) checkOwnURL(web *types.ServicePortConfig, env *environment) {
 	old := regexp.MustCompile(`://(localhost|127\.0\.0\.1):` + regexp.QuoteMeta(web.Published) + `\b`)
 	for _, name := range slices.Sorted(maps.Keys(env.values)) {
 		if old.MatchString(env.values[name]) {
-			s.warn(name+" names localhost:"+web.Published+`, where visitors do not find the app: use the URL that "waypoint up" prints`, "environment", name)
+			s.warn(name+" names localhost:"+web.Published+`, where visitors do not find the app: `+
+				`use the URL that "waypoint up" prints`, "environment", name)
 		}
 	}
 }
@@ -108,17 +133,19 @@ func (s *service) writeURL(w *writer, port *types.ServicePortConfig) {
 	where := []string{"ports", fmt.Sprint("~", port.Target)}
 	w.at = s.at(where...)
 	w.set("port", fmt.Sprint(port.Target))
-	visitors := []string{"127.0.0.0/8", "::1"}
-	switch addr, _ := netip.ParseAddr(port.HostIP); {
+	addr, _ := netip.ParseAddr(port.HostIP) // A port without an address results in the invalid address.
+	switch {
 	case addr.IsLoopback():
-		s.warn("its URL admits only visitors on the servers' own machines, because the port is for "+port.HostIP, where...)
-		w.set("allow", list(visitors, quote))
+		s.warn("its URL admits only visitors on the servers' own machines, because the port is for "+
+			port.HostIP, where...)
+		w.set("allow", list([]string{"127.0.0.0/8", "::1"}, quote))
 	case addr.IsValid() && !addr.IsUnspecified():
-		s.refuse("a URL is on all addresses of the servers, not only on "+port.HostIP+`: remove the address, and use "allow" after "waypoint init"`, where...)
+		s.refuse("a URL is on all addresses of the servers, not only on "+port.HostIP+`: remove the address, `+
+			`and use "allow" after "waypoint init"`, where...)
 	}
 }
 
-// writeNames writes by which names the app is found, and what it finds.
+// writeNames writes the names by which other apps find this app, its segments of the network, and its extra hosts.
 func (s *service) writeNames(w *writer) {
 	c := s.config
 	aliases := []string{c.ContainerName, c.Hostname}
@@ -151,9 +178,10 @@ func (s *service) externalNetworks() (names []string) {
 	return names
 }
 
-// segments returns the service's networks if these keep some services of the project apart. Otherwise one does for all.
+// segments returns the service's networks as segments of the project's network. It returns nil if the networks
+// keep no services apart, because one common network is then enough.
 func (s *service) segments() (names []string) {
-	if !separated(s.translator) {
+	if !s.isSegmented() {
 		return nil
 	}
 	for _, key := range slices.Sorted(maps.Keys(s.config.Networks)) {
@@ -167,17 +195,23 @@ func (s *service) segments() (names []string) {
 	return names
 }
 
-// separated reports whether two services have no network in common, whatever the profiles.
-func separated(t *translator) bool {
+// isSegmented reports whether any two services have no network in common, whichever profiles are selected.
+func (t *translator) isSegmented() bool {
 	all := t.project.AllServices()
 	for _, a := range all {
 		for _, b := range all {
-			if len(a.Networks) > 0 && len(b.Networks) > 0 && !slices.ContainsFunc(slices.Collect(maps.Keys(a.Networks)), func(key string) bool {
-				_, shared := b.Networks[key]
-				return shared
-			}) {
+			if len(a.Networks) > 0 && len(b.Networks) > 0 && !shareNetwork(a, b) {
 				return true
 			}
+		}
+	}
+	return false
+}
+
+func shareNetwork(a, b types.ServiceConfig) bool {
+	for key := range a.Networks {
+		if _, shared := b.Networks[key]; shared {
+			return true
 		}
 	}
 	return false

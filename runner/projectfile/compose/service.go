@@ -12,13 +12,15 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// The defaults of Docker's health checks, and how long an app may take to start at least: many install themselves first.
+// These are the defaults of Docker's health checks.
 const (
 	healthInterval = 30 * time.Second
 	healthTimeout  = 30 * time.Second
 	healthRetries  = 3
-	minStart       = 3 * time.Minute
 )
+
+// minStart is the least time that an app gets to become ready. Many apps install themselves when they first start.
+const minStart = 3 * time.Minute
 
 // service translates a service to an app.
 type service struct {
@@ -26,23 +28,26 @@ type service struct {
 	config *types.ServiceConfig
 }
 
+// at returns the position of one of the service's attributes. See sources.find for the form of the path.
 func (s *service) at(path ...string) Position {
 	return s.files.find(append([]string{"services", s.config.Name}, path...)...)
 }
 
-// warn reports a difference at an attribute, and refuse one that makes the app wrong or less safe.
+// warn reports a difference from Docker Compose at one of the service's attributes.
 func (s *service) warn(message string, path ...string) {
-	s.report(false, s.config.Name, s.at(path...), "service "+s.config.Name+": "+message)
+	s.warnAt(s.config.Name, s.at(path...), "service "+s.config.Name+": "+message)
 }
 
+// refuse is like warn, for a difference that would make the app wrong or less safe.
 func (s *service) refuse(message string, path ...string) {
-	s.report(true, s.config.Name, s.at(path...), "service "+s.config.Name+": "+message)
+	s.refuseAt(s.config.Name, s.at(path...), "service "+s.config.Name+": "+message)
 }
 
 func (s *service) write(w *writer) {
 	s.checkAttributes()
 	s.checkDependencies()
-	env, storage := s.environment(), s.storage()
+	env := s.environment()
+	storage := s.storage()
 	port := s.webPort()
 	s.checkPorts(port)
 	s.checkOwnURL(port, env)
@@ -60,35 +65,38 @@ func (s *service) write(w *writer) {
 	})
 }
 
-func (s *service) writeHealth(w *writer, web bool) {
-	h := s.config.HealthCheck
-	if h == nil || h.Disable || len(h.Test) < 2 {
-		if web {
+func (s *service) writeHealth(w *writer, hasURL bool) {
+	check := s.config.HealthCheck
+	if check == nil || check.Disable || len(check.Test) < 2 {
+		if hasURL {
 			w.text("start", duration(minStart))
 		}
 		return
 	}
-	command := []string(h.Test[1:])
-	if h.Test[0] == "CMD-SHELL" {
+	command := []string(check.Test[1:])
+	if check.Test[0] == "CMD-SHELL" {
 		command = []string{"/bin/sh", "-c", strings.Join(command, " ")}
 	}
-	or := func(d *types.Duration, otherwise time.Duration) time.Duration {
+	durationOr := func(d *types.Duration, fallback time.Duration) time.Duration {
 		if d == nil || *d <= 0 {
-			return otherwise
+			return fallback
 		}
 		return max(time.Duration(*d), time.Second)
 	}
 	retries := uint64(healthRetries)
-	if h.Retries != nil {
-		retries = min(*h.Retries, 1000)
+	if check.Retries != nil {
+		retries = min(*check.Retries, 1000)
 	}
-	interval := or(h.Interval, healthInterval)
+	interval := durationOr(check.Interval, healthInterval)
 	w.set("command", list(command, s.vars.expression))
 	w.text("interval", duration(interval))
-	w.text("timeout", duration(or(h.Timeout, healthTimeout)))
-	w.text("start", duration(max(minStart, or(h.StartPeriod, 0)+time.Duration(retries)*interval)))
+	w.text("timeout", duration(durationOr(check.Timeout, healthTimeout)))
+	// Docker gives up on a container after the start period and then as many failed checks as there are retries.
+	untilUnhealthy := durationOr(check.StartPeriod, 0) + time.Duration(retries)*interval
+	w.text("start", duration(max(minStart, untilUnhealthy)))
 }
 
+// duration formats a duration for the project file, such as "3m" instead of "3m0s".
 func duration(d time.Duration) string {
 	if text := d.String(); strings.HasSuffix(text, "m0s") {
 		return strings.TrimSuffix(text, "0s")
@@ -130,7 +138,7 @@ func (s *service) writeDeploy(w *writer, port *types.ServicePortConfig, env *env
 	}
 	w.set("labels", object(labels))
 	w.block("container", func() {
-		w.flag("create_binds", storage.create)
+		w.flag("create_binds", storage.createBinds)
 		s.writeNames(w)
 		s.writeLimits(w)
 	})
@@ -150,16 +158,23 @@ func (s *service) writeCommand(w *writer) {
 	w.set("command", list(command, s.vars.expression))
 }
 
-// restart returns the policy. Without one, an app must still come back after a crash or a reboot.
+// restart returns the value of the attribute "restart", or "" for its default, "always". A service without a policy
+// gets that default too, unlike in Docker Compose, because an app must come back after a crash or a reboot.
 func (s *service) restart() string {
 	policy, _, _ := strings.Cut(s.config.Restart, ":")
 	if d := s.config.Deploy; d != nil && d.RestartPolicy != nil {
 		policy = cmp.Or(d.RestartPolicy.Condition, policy)
 	}
-	return map[string]string{"no": "never", "none": "never", "on-failure": "on-failure"}[policy]
+	switch policy {
+	case "no", "none":
+		return "never"
+	case "on-failure":
+		return "on-failure"
+	}
+	return ""
 }
 
-// limits returns the limits for each instance, wherever they are set.
+// limits returns the limits for each instance, from deploy.resources or else from the service's own attributes.
 func (s *service) limits() types.Resource {
 	var limits types.Resource
 	if d := s.config.Deploy; d != nil && d.Resources.Limits != nil {
@@ -172,7 +187,8 @@ func (s *service) limits() types.Resource {
 }
 
 func (s *service) resources() map[string]string {
-	all, limits := map[string]string{}, s.limits()
+	all := map[string]string{}
+	limits := s.limits()
 	if limits.NanoCPUs > 0 {
 		all["cpu"] = quote(strconv.FormatFloat(float64(limits.NanoCPUs), 'f', -1, 32))
 	}
@@ -213,7 +229,9 @@ func (s *service) writeLimits(w *writer) {
 		sysctls[name] = quote(value)
 	}
 	for name, limit := range c.Ulimits {
-		ulimits[name] = quote(fmt.Sprintf("%d:%d", cmp.Or(limit.Single, limit.Soft), cmp.Or(limit.Single, limit.Hard)))
+		soft := cmp.Or(limit.Single, limit.Soft)
+		hard := cmp.Or(limit.Single, limit.Hard)
+		ulimits[name] = quote(fmt.Sprintf("%d:%d", soft, hard))
 	}
 	w.set("sysctls", object(sysctls))
 	w.set("ulimits", object(ulimits))
@@ -226,13 +244,19 @@ func noNewPrivileges(option string) bool {
 func (s *service) checkDependencies() {
 	for _, name := range slices.Sorted(maps.Keys(s.config.DependsOn)) {
 		other, active := s.project.Services[name]
-		switch condition := s.config.DependsOn[name].Condition; {
-		case !active:
+		if !active {
+			continue
+		}
+		condition := s.config.DependsOn[name].Condition
+		hasTest := other.HealthCheck != nil && len(other.HealthCheck.Test) > 0
+		switch {
 		case condition == types.ServiceConditionCompletedSuccessfully:
-			s.refuse("it waits for "+name+" to end, but apps keep running: run that command at the start of this service's own, "+
+			s.refuse("it waits for "+name+" to end, but apps keep running: "+
+				"run that command at the start of this service's own, "+
 				"or remove it and use before_release after \"waypoint init\"", "depends_on", name, "condition")
-		case condition == types.ServiceConditionHealthy && (other.HealthCheck == nil || len(other.HealthCheck.Test) == 0):
-			s.warn("the HEALTHCHECK of an image does not count: give "+name+" a healthcheck with a test", "depends_on", name, "condition")
+		case condition == types.ServiceConditionHealthy && !hasTest:
+			s.warn("the HEALTHCHECK of an image does not count: give "+name+" a healthcheck with a test",
+				"depends_on", name, "condition")
 		}
 	}
 }

@@ -20,9 +20,11 @@ type source struct {
 	root *yaml.Node
 }
 
-// sources finds the positions of attributes, which the merged project has lost. Later ones override earlier ones.
+// sources are the documents of all Compose files. They give the positions of attributes, which the merged project has
+// lost. Later documents override earlier ones.
 type sources []source
 
+// add parses the documents of a file. An empty file gets one empty document, so that positions can name the file.
 func (s *sources) add(path string, text []byte) error {
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	for documents := 0; ; documents++ {
@@ -43,27 +45,30 @@ func (s *sources) add(path string, text []byte) error {
 	}
 }
 
-// match is the longest part of a path that some file has.
+// match is the result of looking for an attribute by its path: the longest beginning of the path that some file has.
 type match struct {
 	at    Position
 	value *yaml.Node
-	depth int
+	depth int // how many names of the path were found
 }
 
-// find returns the position of an attribute, or of the nearest one around it. An item of a list is named by its index, its key, or by
-// "~" and a part of its text.
+// find returns the position of the attribute with this path, or else that of the nearest attribute around it. The path
+// names an item of a list by its index, by its key as in KEY=value, or by "~" followed by a part of its text.
 func (s sources) find(path ...string) Position {
 	steps := maxSteps
 	return s.match(path, &steps).at
 }
 
+// match looks for a path in all documents, and in the services that a service extends. It counts down steps, and gives
+// up when none are left.
 func (s sources) match(path []string, steps *int) match {
 	best := match{at: Position{File: s[0].path}}
 	for _, file := range slices.Backward(s) {
 		node := file.root
 		for i, name := range path {
 			var key *yaml.Node
-			if key, node = child(node, name, steps); node == nil {
+			key, node = child(node, name, steps)
+			if node == nil {
 				break
 			}
 			if i >= best.depth {
@@ -71,20 +76,27 @@ func (s sources) match(path []string, steps *int) match {
 			}
 		}
 	}
-	if best.depth < 2 || best.depth == len(path) || path[0] != "services" || path[2] == "extends" || *steps <= 0 {
+	// If the service exists but lacks the attribute, the attribute may come from the service that it extends.
+	lacksAttribute := best.depth >= 2 && best.depth < len(path) && path[0] == "services"
+	if !lacksAttribute || path[2] == "extends" || *steps <= 0 {
 		return best
 	}
-	if base := s.match([]string{"services", path[1], "extends", "service"}, steps); base.depth > 2 && base.value.Value != path[1] {
-		if inherited := s.match(append([]string{"services", base.value.Value}, path[2:]...), steps); inherited.depth > best.depth {
+	service := path[1]
+	base := s.match([]string{"services", service, "extends", "service"}, steps)
+	if base.depth > 2 && base.value.Value != service {
+		inherited := s.match(append([]string{"services", base.value.Value}, path[2:]...), steps)
+		if inherited.depth > best.depth {
 			return inherited
 		}
 	}
 	return best
 }
 
-// child returns the key and the value of an attribute, or an item of a list as both. They are nil if there is none.
+// child returns the key and the value of the attribute with this name in a node. For an item of a list, both results
+// are the item. They are nil if the node has no such child.
 func child(node *yaml.Node, name string, steps *int) (key, value *yaml.Node) {
-	if *steps--; *steps < 0 {
+	*steps--
+	if *steps < 0 {
 		return nil, nil
 	}
 	switch node.Kind {
@@ -93,12 +105,14 @@ func child(node *yaml.Node, name string, steps *int) (key, value *yaml.Node) {
 	case yaml.SequenceNode:
 		part, byText := strings.CutPrefix(name, "~")
 		for i, item := range node.Content {
-			if name == strconv.Itoa(i) || name == item.Value || strings.HasPrefix(item.Value, name+"=") || byText && containing(item, part) != nil {
+			hasKey := item.Value == name || strings.HasPrefix(item.Value, name+"=")
+			hasText := byText && containing(item, part) != nil
+			if name == strconv.Itoa(i) || hasKey || hasText {
 				return item, item
 			}
 		}
 	case yaml.MappingNode:
-		var merged []*yaml.Node
+		var merged []*yaml.Node // the mappings that YAML's merge key "<<" includes
 		for pair := range slices.Chunk(node.Content, 2) {
 			switch {
 			case pair[0].Value == name:
@@ -110,7 +124,8 @@ func child(node *yaml.Node, name string, steps *int) (key, value *yaml.Node) {
 			}
 		}
 		for _, other := range merged {
-			if key, value = child(other, name, steps); value != nil {
+			key, value = child(other, name, steps)
+			if value != nil {
 				return key, value
 			}
 		}

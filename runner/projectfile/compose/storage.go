@@ -19,19 +19,22 @@ const (
 	maxDelivered = 64 << 10
 )
 
-// storage is what a service has besides its image.
+// storage has the mounts and files of a service.
 type storage struct {
+	// These are the items of the attributes volumes, external_volumes, binds and scratch_path.
 	volumes, external, binds, scratch []string
 	files                             []file
-	create                            bool // the missing directories of binds
+	// createBinds says that missing directories of binds are created.
+	createBinds bool
 }
 
-// file is one that the entrypoint writes.
+// file is a file that the entrypoint writes in each instance.
 type file struct {
-	at            Position
-	path, content string // the latter is an expression
-	mode          uint32
-	owner         string
+	at      Position
+	path    string
+	content string // an expression
+	mode    uint32
+	owner   string
 }
 
 func (st *storage) writeMounts(w *writer) {
@@ -71,22 +74,28 @@ func (s *service) storage() *storage {
 	}
 	for _, entry := range s.config.Tmpfs {
 		target, options, _ := strings.Cut(entry, ":")
-		if st.scratch = append(st.scratch, target); options != "" {
+		st.scratch = append(st.scratch, target)
+		if options != "" {
 			s.warn("the options of tmpfs have no effect", "tmpfs", "~"+target)
 		}
 	}
 	for _, ref := range s.config.Secrets {
 		target := absolute(secretsDir, cmp.Or(ref.Target, ref.Source))
-		s.addFile(st, types.FileReferenceConfig(ref), target, types.FileObjectConfig(s.project.Secrets[ref.Source]), "secrets")
+		definition := types.FileObjectConfig(s.project.Secrets[ref.Source])
+		s.addFile(st, types.FileReferenceConfig(ref), target, definition, "secrets")
 	}
 	for _, ref := range s.config.Configs {
 		target := absolute("/", cmp.Or(ref.Target, ref.Source))
-		s.addFile(st, types.FileReferenceConfig(ref), target, types.FileObjectConfig(s.project.Configs[ref.Source]), "configs")
+		definition := types.FileObjectConfig(s.project.Configs[ref.Source])
+		s.addFile(st, types.FileReferenceConfig(ref), target, definition, "configs")
 	}
-	if slices.ContainsFunc(st.files, func(f file) bool { return path.Dir(f.path) == secretsDir }) && !slices.Contains(st.scratch, secretsDir) {
-		st.scratch = append(st.scratch, secretsDir) // any user can write there
+	hasSecrets := slices.ContainsFunc(st.files, func(f file) bool { return path.Dir(f.path) == secretsDir })
+	if hasSecrets && !slices.Contains(st.scratch, secretsDir) {
+		// The entrypoint runs as the app's user, and any user can write to a scratch directory.
+		st.scratch = append(st.scratch, secretsDir)
 	}
-	if s.isDatabase() && !s.isImage("redis valkey memcached keydb redismod") && !slices.ContainsFunc(s.config.Volumes, keepsData) {
+	needsVolume := s.isDatabase() && !s.isImage(caches)
+	if needsVolume && !slices.ContainsFunc(s.config.Volumes, keepsData) {
 		s.warn("its data lasts only if its image declares a VOLUME for it: add a volume", "image")
 	}
 	return st
@@ -94,9 +103,11 @@ func (s *service) storage() *storage {
 
 // keepsData reports whether a mount is a place for data that lasts.
 func keepsData(v types.ServiceVolumeConfig) bool {
-	return !v.ReadOnly && (v.Type == types.VolumeTypeVolume || v.Type == types.VolumeTypeBind && mayBeDirectory(v.Source))
+	isBoundDirectory := v.Type == types.VolumeTypeBind && mayBeDirectory(v.Source)
+	return !v.ReadOnly && (v.Type == types.VolumeTypeVolume || isBoundDirectory)
 }
 
+// mayBeDirectory reports whether a path is a directory or does not exist yet.
 func mayBeDirectory(path string) bool {
 	info, err := os.Stat(path)
 	return err != nil || info.IsDir()
@@ -124,7 +135,8 @@ func mountText(source string, v types.ServiceVolumeConfig) string {
 }
 
 func (s *service) addVolume(st *storage, v types.ServiceVolumeConfig, where []string) {
-	if v.Source == "" { // Docker Compose passes it on to the next container
+	if v.Source == "" {
+		// Docker Compose passes an anonymous volume on to the next container, so here it needs a name that lasts.
 		st.volumes = append(st.volumes, mountText(notWord.ReplaceAllString(s.config.Name+v.Target, "-"), v))
 		return
 	}
@@ -133,10 +145,12 @@ func (s *service) addVolume(st *storage, v types.ServiceVolumeConfig, where []st
 	case bool(volume.External):
 		st.external = append(st.external, mountText(volume.Name, v))
 	case len(volume.DriverOpts) > 0 || volume.Driver != "" && volume.Driver != "local":
-		s.report(true, s.config.Name, s.files.find("volumes", v.Source),
-			"volume "+v.Source+`: drivers and their options have no counterpart: use "docker volume create", and write "external: true"`)
+		s.refuseAt(s.config.Name, s.files.find("volumes", v.Source),
+			"volume "+v.Source+`: drivers and their options have no counterpart: `+
+				`use "docker volume create", and write "external: true"`)
 	case volume.Name != "" && volume.Name != s.project.Name+"_"+v.Source:
-		s.warn("the volume "+volume.Name+` has a name of its own, and must exist: use "docker volume create", or remove the name`, where...)
+		s.warn("the volume "+volume.Name+` has a name of its own, and must exist: `+
+			`use "docker volume create", or remove the name`, where...)
 		st.external = append(st.external, mountText(volume.Name, v))
 	default:
 		st.volumes = append(st.volumes, mountText(v.Source, v))
@@ -145,20 +159,27 @@ func (s *service) addVolume(st *storage, v types.ServiceVolumeConfig, where []st
 
 func (s *service) addBind(st *storage, v types.ServiceVolumeConfig, where []string) {
 	source := v.Source
+	// The library has made the source absolute. It becomes relative again if it is in the project's directory, or if
+	// the Compose file has it as a path with "..".
 	steps := maxSteps
 	typed := s.files.match(append([]string{"services", s.config.Name}, where...), &steps).value
-	if below := s.relative(source); filepath.IsLocal(below) {
-		source = strings.TrimSuffix("./"+below, "/.")
+	relative := s.relative(source)
+	if filepath.IsLocal(relative) {
+		source = strings.TrimSuffix("./"+relative, "/.")
 	} else if typed != nil && containing(typed, "..") != nil {
-		source = below
+		source = relative
 	}
 	if filepath.IsAbs(source) || !s.options.Temporary {
 		st.binds = append(st.binds, mountText(source, v))
-		st.create = st.create || v.Bind != nil && bool(v.Bind.CreateHostPath) && mayBeDirectory(v.Source)
+		if v.Bind != nil && bool(v.Bind.CreateHostPath) && mayBeDirectory(v.Source) {
+			st.createBinds = true
+		}
 		return
 	}
+	// The source will be gone when instances run, so they can only get a copy of it from the cluster.
 	if !isDeliverable(v.Source) {
-		s.refuse(source+" is in the project's directory, which a runner has only during the job: use a volume or an absolute path, or copy it into the image", where...)
+		s.refuse(source+" is in the project's directory, which a runner has only during the job: "+
+			"use a volume or an absolute path, or copy it into the image", where...)
 		return
 	}
 	if !v.ReadOnly {
@@ -169,7 +190,12 @@ func (s *service) addBind(st *storage, v types.ServiceVolumeConfig, where []stri
 		mode = 0o755
 	}
 	s.needs[v.Source] = true
-	st.files = append(st.files, file{at: s.at(where...), path: v.Target, content: "file(" + quote(source) + ")", mode: mode})
+	st.files = append(st.files, file{
+		at:      s.at(where...),
+		path:    v.Target,
+		content: "file(" + quote(source) + ")",
+		mode:    mode,
+	})
 }
 
 // isDeliverable reports whether the cluster can give instances a file.
@@ -178,25 +204,35 @@ func isDeliverable(path string) bool {
 	return err == nil && len(content) <= maxDelivered && utf8.Valid(content)
 }
 
-// addFile adds a secret or a config.
-func (s *service) addFile(st *storage, ref types.FileReferenceConfig, target string, from types.FileObjectConfig, kind string) {
+// addFile adds a secret or a config at the path target. Ref is the service's reference to it, from is its definition
+// at the top level, and kind is "secrets" or "configs".
+func (s *service) addFile(
+	st *storage, ref types.FileReferenceConfig, target string, from types.FileObjectConfig, kind string,
+) {
 	where := []string{kind, "~" + ref.Source}
 	content := s.content(from, where...)
 	if content == "" {
 		return
 	}
-	if from.File != "" && (path.Dir(target) != secretsDir || !isDeliverable(from.File)) { // the app's user may be unable to write there
+	// Outside the directory of secrets the app's user may be unable to write, so a file is mounted there if possible.
+	if from.File != "" && (path.Dir(target) != secretsDir || !isDeliverable(from.File)) {
 		s.addBind(st, types.ServiceVolumeConfig{Source: from.File, Target: target, ReadOnly: true}, where)
 		return
 	}
-	f := file{at: s.at(where...), path: target, content: content, mode: 0o444, owner: strings.TrimSuffix(ref.UID+":"+ref.GID, ":")}
+	f := file{
+		at:      s.at(where...),
+		path:    target,
+		content: content,
+		mode:    0o444,
+		owner:   strings.TrimSuffix(ref.UID+":"+ref.GID, ":"),
+	}
 	if ref.Mode != nil {
 		f.mode = uint32(*ref.Mode)
 	}
 	st.files = append(st.files, f)
 }
 
-// content returns the expression for a secret or a config, "" if it is refused.
+// content returns the expression for the content of a secret or a config, or "" if it has refused the definition.
 func (s *service) content(from types.FileObjectConfig, where ...string) string {
 	switch {
 	case bool(from.External) || from.Driver != "" || from.TemplateDriver != "":
@@ -212,7 +248,8 @@ func (s *service) content(from types.FileObjectConfig, where ...string) string {
 		s.refuse("variable "+from.Environment+" has no value: "+setRemedy, where...)
 	default:
 		expression := s.vars.named(from.Environment, from.Content)
-		if _, references := s.vars.split(from.Content); from.Environment != "" && len(references) == 1 {
+		_, references := s.vars.split(from.Content)
+		if from.Environment != "" && len(references) == 1 {
 			references[0].sensitive = true
 		}
 		return expression

@@ -9,19 +9,23 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// The attributes of a service, by what becomes of them. All others are refused, also those that a later library adds.
+// These are the attributes of a service that are translated, and those that only get a warning. All others are refused,
+// including any that a later version of the library adds.
 const (
-	translated = "name profiles image build platform pull_policy command entrypoint environment env_file depends_on links healthcheck " +
-		"ports expose networks container_name hostname extra_hosts volumes tmpfs secrets configs restart scale deploy user working_dir " +
-		"read_only labels cpus mem_limit pids_limit shm_size ulimits sysctls cap_add cap_drop security_opt stop_signal stop_grace_period " +
-		"init attach " +
-		"build.context build.dockerfile build.args build.target build.platforms build.network build.no_cache build.cache_from " +
-		"build.cache_to build.extra_hosts build.ssh build.secrets " +
-		"deploy.replicas deploy.resources deploy.restart_policy deploy.resources.limits deploy.resources.reservations " +
-		"deploy.restart_policy.condition"
-	withoutEffect = "annotations label_file logging log_driver log_opt develop tty stdin_open domainname dns_opt pull_refresh_after " +
-		"cpu_count cpu_percent cpu_shares cpuset blkio_config mem_reservation memswap_limit mem_swappiness oom_kill_disable oom_score_adj " +
-		"build.labels build.tags build.pull build.provenance build.sbom build.no_cache_filter build.shm_size build.ulimits build.isolation " +
+	translated = "name profiles image build platform pull_policy command entrypoint environment env_file " +
+		"depends_on links healthcheck ports expose networks container_name hostname extra_hosts " +
+		"volumes tmpfs secrets configs restart scale deploy user working_dir read_only labels " +
+		"cpus mem_limit pids_limit shm_size ulimits sysctls cap_add cap_drop security_opt " +
+		"stop_signal stop_grace_period init attach " +
+		"build.context build.dockerfile build.args build.target build.platforms build.network build.no_cache " +
+		"build.cache_from build.cache_to build.extra_hosts build.ssh build.secrets " +
+		"deploy.replicas deploy.resources deploy.restart_policy " +
+		"deploy.resources.limits deploy.resources.reservations deploy.restart_policy.condition"
+	withoutEffect = "annotations label_file logging log_driver log_opt develop tty stdin_open " +
+		"domainname dns_opt pull_refresh_after cpu_count cpu_percent cpu_shares cpuset blkio_config " +
+		"mem_reservation memswap_limit mem_swappiness oom_kill_disable oom_score_adj " +
+		"build.labels build.tags build.pull build.provenance build.sbom build.no_cache_filter " +
+		"build.shm_size build.ulimits build.isolation " +
 		"deploy.labels deploy.update_config deploy.rollback_config deploy.endpoint_mode " +
 		"deploy.resources.reservations.cpus deploy.resources.reservations.memory " +
 		"deploy.restart_policy.delay deploy.restart_policy.max_attempts deploy.restart_policy.window"
@@ -55,14 +59,16 @@ func attributesOf(value any) (names []string) {
 		return nil
 	}
 	for i := range v.NumField() {
-		field, about := v.Field(i), v.Type().Field(i)
-		name, _, _ := strings.Cut(about.Tag.Get("yaml"), ",")
-		switch kind := field.Kind(); {
-		case about.Anonymous:
+		field := v.Field(i)
+		declaration := v.Type().Field(i)
+		name, _, _ := strings.Cut(declaration.Tag.Get("yaml"), ",")
+		isAttribute := name != "" && name != "-" && name[0] != '#' // The library keeps extensions under "#extensions".
+		isCollection := field.Kind() == reflect.Slice || field.Kind() == reflect.Map
+		isEmpty := field.IsZero() || (isCollection && field.Len() == 0)
+		switch {
+		case declaration.Anonymous:
 			names = append(names, attributesOf(field.Interface())...)
-		case name == "" || name == "-" || name[0] == '#' || field.IsZero():
-		case (kind == reflect.Slice || kind == reflect.Map) && field.Len() == 0:
-		default:
+		case isAttribute && !isEmpty:
 			names = append(names, name)
 		}
 	}
@@ -73,13 +79,17 @@ func (s *service) checkAttributes() {
 	c := s.config
 	parts := map[string]any{"": c, "build.": c.Build, "deploy.": c.Deploy}
 	if d := c.Deploy; d != nil {
-		parts["deploy.resources.reservations."], parts["deploy.restart_policy."] = d.Resources.Reservations, d.RestartPolicy
+		parts["deploy.resources.reservations."] = d.Resources.Reservations
+		parts["deploy.restart_policy."] = d.RestartPolicy
 	}
 	for _, prefix := range slices.Sorted(maps.Keys(parts)) {
 		for _, name := range attributesOf(parts[prefix]) {
-			switch name = prefix + name; {
-			case slices.Contains(strings.Fields(translated), name), name == "deploy.mode" && c.Deploy.Mode == "replicated":
-			case slices.Contains(strings.Fields(withoutEffect), name), name == "network_mode" && c.NetworkMode == "bridge":
+			name = prefix + name
+			switch {
+			case slices.Contains(strings.Fields(translated), name):
+			case name == "deploy.mode" && c.Deploy.Mode == "replicated":
+			case slices.Contains(strings.Fields(withoutEffect), name),
+				name == "network_mode" && c.NetworkMode == "bridge":
 				s.warn(name+" has no effect", strings.Split(name, ".")...)
 			default:
 				s.refuse(name+" has no counterpart: "+remedy(name), strings.Split(name, ".")...)
@@ -89,45 +99,57 @@ func (s *service) checkAttributes() {
 	for _, option := range c.SecurityOpt {
 		switch {
 		case noNewPrivileges(option):
-		case strings.HasSuffix(option, "unconfined") || strings.HasSuffix(option, "disable") || strings.HasSuffix(option, "false"):
+		case weakensSecurity(option):
 			s.warn("security_opt "+option+" has no effect: the engine's defaults apply", "security_opt", option)
 		default:
-			s.refuse("security_opt "+option+" has no counterpart: remove it if the engine's defaults will do", "security_opt", option)
+			s.refuse("security_opt "+option+" has no counterpart: remove it if the engine's defaults will do",
+				"security_opt", option)
 		}
 	}
 	s.checkNetworks()
 }
 
-// checkProject reports what does not belong to one service.
-func checkProject(t *translator) {
+// weakensSecurity reports whether an item of security_opt turns a protection off, so that ignoring it is safe.
+func weakensSecurity(option string) bool {
+	return strings.HasSuffix(option, "unconfined") ||
+		strings.HasSuffix(option, "disable") ||
+		strings.HasSuffix(option, "false")
+}
+
+// checkProject reports the problems that do not belong to one service.
+func (t *translator) checkProject() {
 	for _, name := range slices.Sorted(maps.Keys(t.vars.blank)) {
-		t.report(false, "", t.files.search("${"+name, "$"+name), "variable "+name+" has no value, and counts as empty: "+setRemedy)
+		t.warnAt("", t.files.search("${"+name, "$"+name),
+			"variable "+name+" has no value, and counts as empty: "+setRemedy)
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.project.Jobs)) {
-		t.report(true, "", t.files.find("jobs", name), "job "+name+` has no counterpart: remove it, and use a schedule block after "waypoint init"`)
+		t.refuseAt("", t.files.find("jobs", name),
+			"job "+name+` has no counterpart: remove it, and use a schedule block after "waypoint init"`)
 	}
 	for _, key := range slices.Sorted(maps.Keys(t.project.Networks)) {
 		for _, s := range t.project.ServiceNames() {
 			if _, joins := t.project.Services[s].Networks[key]; joins {
-				checkNetwork(t, key, t.project.Networks[key])
+				t.checkProjectNetwork(key, t.project.Networks[key])
 				break
 			}
 		}
 	}
 }
 
-func checkNetwork(t *translator, key string, network types.NetworkConfig) {
+func (t *translator) checkProjectNetwork(key string, network types.NetworkConfig) {
 	for _, name := range attributesOf(network) {
 		at := t.files.find("networks", key, name)
 		switch {
 		case bool(network.External), name == "name" && network.Name == t.project.Name+"_"+key:
 		case name == "driver" && (network.Driver == "bridge" || network.Driver == "overlay"):
 		case name == "internal":
-			t.report(true, "", at, "network "+key+": internal has no counterpart, because instances connect to the servers: remove it if they may reach the internet")
+			t.refuseAt("", at, "network "+key+": internal has no counterpart, "+
+				"because instances connect to the servers: remove it if they may reach the internet")
 		case name == "driver" || name == "driver_opts":
-			t.report(true, "", at, "network "+key+": "+name+` has no counterpart: use "docker network create", and write "external: true"`)
+			t.refuseAt("", at, "network "+key+": "+name+` has no counterpart: `+
+				`use "docker network create", and write "external: true"`)
 		default:
-			t.report(false, "", at, "network "+key+": "+name+" has no effect")
+			t.warnAt("", at, "network "+key+": "+name+" has no effect")
 		}
 	}
 }

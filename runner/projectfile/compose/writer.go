@@ -16,32 +16,39 @@ const maxLine = 100
 
 // writer writes a project file, and remembers where each line comes from.
 type writer struct {
-	lines   []string
+	lines []string
+	// origins has, for each line, the place in the Compose files that it was made from.
 	origins []Position
-	at      Position // of the next line
+	// at is the origin of the lines that are written next.
+	at Position
 }
 
 func (w *writer) line(format string, args ...any) {
 	for line := range strings.SplitSeq(fmt.Sprintf(format, args...), "\n") {
-		w.lines, w.origins = append(w.lines, line), append(w.origins, w.at)
+		w.lines = append(w.lines, line)
+		w.origins = append(w.origins, w.at)
 	}
 }
 
 func (w *writer) append(other *writer) {
-	w.lines, w.origins = append(w.lines, other.lines...), append(w.origins, other.origins...)
+	w.lines = append(w.lines, other.lines...)
+	w.origins = append(w.origins, other.origins...)
 }
 
-// block writes a block, unless it is empty.
+// block writes a block whose content the function body writes. If body writes nothing, the block is left out.
 func (w *writer) block(header string, body func()) {
-	before, at := len(w.lines), w.at
+	before := len(w.lines)
+	at := w.at
 	if before == 0 || !strings.HasSuffix(w.lines[before-1], "{") {
 		w.line("")
 	}
 	w.line("%s {", header)
 	opened := len(w.lines)
 	body()
-	if w.at = at; len(w.lines) == opened {
-		w.lines, w.origins = w.lines[:before], w.origins[:before]
+	w.at = at
+	if len(w.lines) == opened {
+		w.lines = w.lines[:before]
+		w.origins = w.origins[:before]
 		return
 	}
 	w.line("}")
@@ -54,21 +61,24 @@ func (w *writer) set(name, expression string) {
 	}
 }
 
+// text writes an attribute that is a string, unless the string is empty.
 func (w *writer) text(name, value string) {
 	if value != "" {
 		w.set(name, quote(value))
 	}
 }
 
+// flag writes an attribute that is true, and leaves out one that is false.
 func (w *writer) flag(name string, value bool) {
 	if value {
 		w.set(name, "true")
 	}
 }
 
-// format indents the lines, and keeps their numbers.
+// format returns the indented text. It neither adds nor removes lines, so that the origins stay valid.
 func (w *writer) format() []byte { return hclwrite.Format([]byte(strings.Join(w.lines, "\n") + "\n")) }
 
+// list returns the expression for a list. The function expression converts each item.
 func list(items []string, expression func(string) string) string {
 	all := make([]string, len(items))
 	for i, item := range items {
@@ -82,7 +92,7 @@ func list(items []string, expression func(string) string) string {
 
 var plainKey = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 
-// object returns a map of expressions.
+// object returns the expression for a map, whose values are expressions already.
 func object(entries map[string]string) string {
 	if len(entries) == 0 {
 		return "{}"
@@ -100,16 +110,21 @@ func object(entries map[string]string) string {
 
 func quote(text string) string { return `"` + escape(text, false) + `"` }
 
-// escape returns a text as it stands between quotes. Open says that "${" follows it.
-func escape(text string, open bool) string {
+// escape returns a text as it is written between the quotes of a template. If beforeReference is true, "${" will
+// follow the text directly.
+func escape(text string, beforeReference bool) string {
 	var b strings.Builder
 	for i, r := range text {
 		rest := text[min(i+1, len(text)):]
-		switch special := r == '$' || r == '%'; {
-		case special && strings.HasPrefix(rest, "{"):
+		isSigil := r == '$' || r == '%'
+		afterSigils := strings.TrimLeft(rest, "$%")
+		leadsToBrace := strings.HasPrefix(afterSigils, "{") || (beforeReference && afterSigils == "")
+		switch {
+		case isSigil && strings.HasPrefix(rest, "{"):
 			b.WriteString(string(r) + string(r))
-		case special && strings.HasPrefix(strings.TrimLeft(rest, "$%"), "{"), special && open && strings.Trim(rest, "$%") == "":
-			fmt.Fprintf(&b, `\u%04x`, r) // it would change the meaning of what follows
+		case isSigil && leadsToBrace:
+			// Written as itself, the character could combine with the sigils after it into an escape such as "$${".
+			fmt.Fprintf(&b, `\u%04x`, r)
 		case r == '"' || r == '\\':
 			b.WriteString(`\` + string(r))
 		case r == '\n':
