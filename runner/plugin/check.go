@@ -5,7 +5,7 @@ import "slices"
 // Checker is a body, as Configurable.NewBody returns it, whose values can be checked before anything is built.
 type Checker interface {
 	// Check returns an error that the stage would certainly have. It does not use the network, and may change
-	// the body. Values that are not known yet are missing from it.
+	// the body. Values that are not known yet are missing from the body.
 	Check(req *CheckRequest) error
 }
 
@@ -17,27 +17,34 @@ type Producer interface {
 // ArtifactKind is what a build makes.
 type ArtifactKind int
 
-// The kinds of artifacts.
+// These are the kinds of artifacts.
 const (
-	AnyArtifact   ArtifactKind = iota // not known
-	ImageArtifact                     // a container image, or a name
-	PathArtifact                      // a file or a directory
-	NoArtifact
+	AnyArtifact   ArtifactKind = iota // The kind is not known.
+	ImageArtifact                     // The artifact is a container image, or a name that may be that of an image.
+	PathArtifact                      // The artifact is a file or a directory.
+	NoArtifact                        // The build makes nothing.
 )
 
 // CheckRequest is the input of Checker.
 type CheckRequest struct {
-	App          App
-	Incomplete   []string     // attributes, of any block, whose values or some of whose elements are not known yet
-	FinalFiles   bool         // the stage will find the files that are there now; otherwise Check must not look at any
-	Artifact     ArtifactKind // that a registry or a platform will get
-	Port         int          // from the url block; 0: none, or not known
-	NoEntrypoint bool         // the project file disables the entrypoint
-	BackedUp     []string     // volumes that have backup blocks
-	Platform     any          // for releasers: the checked body of the deploy stage; nil: not known
+	App App
+	// Incomplete names the attributes, of the body or any block in it, whose values are not or not wholly known yet.
+	Incomplete []string
+	// FinalFiles says that the stage will find the files that exist now. If it is false, Check must not look at files.
+	FinalFiles bool
+	// Artifact is the kind of artifact that a registry or a platform will get.
+	Artifact ArtifactKind
+	// Port is the port in the app's url block. It is 0 if the block has none, or if the value is not known.
+	Port int
+	// NoEntrypoint says that the project file disables the entrypoint.
+	NoEntrypoint bool
+	// BackedUp are the names of the volumes that have backup blocks.
+	BackedUp []string
+	// Platform is, for a releaser, the checked body of the deploy stage. It is nil if that body is not known.
+	Platform any
 }
 
-// Knows reports whether the body has all that these attributes will have.
+// Knows reports whether the body already has the final values of all these attributes.
 func (r *CheckRequest) Knows(attributes ...string) bool {
 	return !slices.ContainsFunc(attributes, func(name string) bool { return slices.Contains(r.Incomplete, name) })
 }

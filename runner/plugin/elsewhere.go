@@ -7,8 +7,8 @@ type localKey struct{}
 // WithLocal marks the context of a job that runs inside a user's command, not on a runner of the cluster.
 func WithLocal(ctx context.Context) context.Context { return context.WithValue(ctx, localKey{}, true) }
 
-// Remedy says what to do if this machine lacks something that a job needs. How to provide it here, such as
-// "install Docker", comes second for users who can send the job to a runner.
+// Remedy returns advice for a job that needs something which this machine lacks. The argument here says how to provide
+// it on this machine, such as "install Docker". Users who can send the job to a runner instead are told that first.
 func Remedy(ctx context.Context, here string) string {
 	if ctx.Value(localKey{}) == nil {
 		return here
@@ -18,7 +18,8 @@ func Remedy(ctx context.Context, here string) string {
 
 // OtherSwarmError is the error of a platform for a deployment in a Docker swarm that this machine is not in.
 type OtherSwarmError struct {
-	Here string // ID of this machine's swarm; empty: it is in none
+	// Here is the ID of the swarm that this machine is in. It is empty if the machine is in no swarm.
+	Here string
 	Err  error
 }
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// EnvStopSignal is the variable that tells the entrypoint how its command is stopped.
+// EnvStopSignal is the variable that tells the entrypoint which signal stops its command.
 const EnvStopSignal = "WAYPOINT_ENTRYPOINT_STOP_SIGNAL"
 
 // EnvMachine is the variable that tells the entrypoint the name of its machine, which a container cannot find out.
@@ -30,7 +30,9 @@ func (e *Entrypoint) Loopback() bool {
 		if err != nil {
 			return false
 		}
-		if ip, err := netip.ParseAddr(host); host != "localhost" && (err != nil || !ip.IsLoopback()) {
+		ip, err := netip.ParseAddr(host)
+		isLoopback := host == "localhost" || (err == nil && ip.IsLoopback())
+		if !isLoopback {
 			return false
 		}
 	}

@@ -5,37 +5,40 @@ import (
 	"io"
 )
 
-// Authenticator is a Builder or Registry whose body can have a login to the registry of the image
-// that it makes. Artifacts are recorded without it, so that deployments ask again.
+// Authenticator is a Builder or Registry whose body can have a login to the registry of the image that it makes.
+// Artifacts are recorded without the login, so each deployment asks the plugin for it again.
 type Authenticator interface {
-	// Login returns the login for an artifact's image, like Image.Login. It is empty if the body has
-	// none, or one for another registry.
+	// Login returns the login for an artifact's image, in the form of Image.Login. The result is empty if the body
+	// has no login, or a login for another registry.
 	Login(body Body, artifact *Artifact) (string, error)
 }
 
-// StatusReporter is a Platform that knows how its instances are. For those without the
-// entrypoint nothing else does.
+// StatusReporter is a Platform that knows the state of its instances. For instances without the entrypoint, the
+// platform is the only source of that state.
 type StatusReporter interface {
 	// Status returns the status of each instance that the platform runs or has tried to.
 	Status(ctx context.Context, deployment *Deployment) ([]InstanceStatus, error)
 }
 
-// InstanceStatus is how an instance is, as its platform sees it.
+// InstanceStatus is the state of an instance, as its platform sees it.
 type InstanceStatus struct {
-	Name   string // of the process, container or pod, for messages
-	State  InstanceState
-	Reason string // why it is not ready: "exited with code 1", "the image cannot be pulled"
-	Output string // its last lines, if it may have ended before the cluster got them
+	// Name is the name of the process, container or pod, for messages.
+	Name  string
+	State InstanceState
+	// Reason says why the instance is not ready, such as "exited with code 1" or "the image cannot be pulled".
+	Reason string
+	// Output has the instance's last lines, if it may have ended before the cluster got them.
+	Output string
 }
 
 // InstanceState says whether an instance can serve.
 type InstanceState int
 
-// The states of an instance.
+// These are the states of an instance.
 const (
-	InstanceStarting InstanceState = iota // or starting again
-	InstanceReady
-	InstanceFailed // and the platform does not start it again
+	InstanceStarting InstanceState = iota // The instance is starting, or starting again.
+	InstanceReady                         // The instance can serve.
+	InstanceFailed                        // The instance has failed, and the platform does not start it again.
 )
 
 // Scaler is a Platform that can change the number of instances of a deployment.
@@ -49,20 +52,20 @@ type Scaler interface {
 type ScaleRequest struct {
 	Deployment
 	Instances int
-	ShareData bool // as in DeployRequest
+	ShareData bool // See DeployRequest.ShareData.
 	Output    io.Writer
 }
 
-// Sharer is a Platform with volumes. It says again what Plan.Shared was, for deployments of release 0.1, which did not
-// record it. Release 0.3 may remove this.
+// Sharer is a Platform with volumes. Shared returns what Plan.Shared would have been for a deployment of release 0.1,
+// which did not record it. Release 0.3 may remove this interface.
 type Sharer interface {
 	Shared(ctx context.Context, deployment *Deployment) ([]string, error)
 }
 
 // Comparer is a Platform that has to stop the old version of some apps before it starts the new one.
 type Comparer interface {
-	// Unchanged reports whether Deploy would stop a deployment only to start the same again. The data of its plan is that of
-	// the current one.
+	// Unchanged reports whether Deploy would stop the current deployment only to start equal instances again.
+	// It is called only if the data of the request's plan equals that of the current deployment.
 	Unchanged(ctx context.Context, current *Deployment, req *DeployRequest) (bool, error)
 }
 
@@ -78,10 +81,15 @@ type Restorer interface {
 // RestoreRequest is the input of Restorer.
 type RestoreRequest struct {
 	Deployment
-	ServerAddrs []string // host:port, for the entrypoints; empty: as when it was deployed
-	ShareData   bool     // as in DeployRequest
-	Undo        bool     // the instances were stopped for another deployment that has failed, so nothing may keep them from starting
-	Output      io.Writer
+	// ServerAddrs are the addresses, as host:port, that the entrypoints connect to. If it is empty, they keep the
+	// addresses with which they were deployed.
+	ServerAddrs []string
+	// ShareData is as in DeployRequest.
+	ShareData bool
+	// Undo says that the instances were stopped for another deployment, which has failed. Nothing may then keep them
+	// from starting.
+	Undo   bool
+	Output io.Writer
 }
 
 // Suspender is a Platform that stops the instances of a deployment which no longer serves, and
@@ -108,7 +116,9 @@ type ReleaseDestroyer interface {
 
 // DestroyReleaseRequest is the input of ReleaseDestroyer.
 type DestroyReleaseRequest struct {
-	App    App    // without Dir
-	Data   []byte // of the newest release that succeeded; empty if none has
+	// App lacks its Dir.
+	App App
+	// Data is that of the newest release that succeeded. It is empty if no release has succeeded.
+	Data   []byte
 	Output io.Writer
 }

@@ -58,43 +58,57 @@ type Releaser interface {
 // App identifies an app in a workspace.
 type App struct {
 	Project, Name, Workspace string
-	// Generation is the number of destroyed projects that had the project's name. What outlives a project and is found by
-	// its name must carry it.
+	// Generation is the number of destroyed projects that had the project's name. Anything that outlives a project and
+	// is found by the project's name, such as a volume, must carry the generation.
 	Generation uint32
 
-	Dir       string            // absolute path of the app's directory; empty if there is no project file
-	Temporary bool              // Dir is removed when the job has ended
-	Source    *Source           // that Dir was taken from; nil: unknown
-	Secrets   map[string]string // the values of the project's sensitive variables by name; masked in all output
+	// Dir is the absolute path of the app's directory. It is empty if the job has no project file.
+	Dir string
+	// Temporary says that Dir is removed when the job has ended.
+	Temporary bool
+	// Source is the commit that Dir was taken from. It is nil if that is not known.
+	Source *Source
+	// Secrets are the values of the project's sensitive variables, by name. They are masked in all output.
+	Secrets map[string]string
 }
 
 // Source is a commit of a Git repository.
 type Source struct {
-	URL      string // of the repository; empty for a user's own working tree
+	URL      string // the URL of the repository; empty for a user's own working tree
 	Ref      string // the branch or tag that was asked for, if any
-	Commit   string // its full hash
-	Path     string // of the project's folder in the repository; empty: its root
-	Modified bool   // the working tree has changes that are not in the commit
+	Commit   string // the full hash of the commit
+	Path     string // the project's directory in the repository; empty for its root
+	Modified bool   // whether the working tree has changes that are not in the commit
 }
 
 // Artifact is the result of a build.
 type Artifact struct {
-	Description string            // for users: a path, an image name
-	HostBound   bool              // exists only on the runner's machine
-	Image       *Image            // nil: it is not a container image
-	Values      map[string]string // for platforms, and in the project file as artifact.<name>
+	// Description names the artifact for users, such as by its path or the name of its image.
+	Description string
+	// HostBound says that the artifact exists only on the runner's machine.
+	HostBound bool
+	// Image is nil if the artifact is not a container image.
+	Image *Image
+	// Values are for platforms, and for the project file, which reads them as artifact.NAME.
+	Values map[string]string
 }
 
 // Image is a container image.
 type Image struct {
-	Name       string     // for the engine or a registry, with a tag: "registry.example.com/shop/web:3"
-	Digest     string     // "sha256:<hex>": of the manifest in the registry, or the image's ID in the engine
-	Pushed     bool       // it is in a registry; otherwise only in the engine of the machine that built it
-	Entrypoint bool       // its containers start the entrypoint
-	Built      string     // the digest before it was pushed, which may have added the entrypoint
-	Ports      ImagePorts // zero if only the platform can read the image
-	// Login is secret: how the project file logs in to the image's registry, as base64 of Docker's
-	// AuthConfig. It is never recorded. Empty: like the Docker CLI.
+	// Name is the name in the engine or in a registry, with a tag, such as "registry.example.com/shop/web:3".
+	Name string
+	// Digest is "sha256:<hex>". It is the digest of the manifest in the registry, or the image's ID in the engine.
+	Digest string
+	// Pushed says that the image is in a registry. Otherwise it is only on the machine that built it.
+	Pushed bool
+	// Entrypoint says that containers of the image start the entrypoint.
+	Entrypoint bool
+	// Built is the digest that the image had before it was pushed, which may have added the entrypoint.
+	Built string
+	// Ports is zero if only the platform can read the image.
+	Ports ImagePorts
+	// Login is the project file's login to the image's registry, as base64 of Docker's AuthConfig. It is secret and
+	// never recorded. If it is empty, the logins of the Docker CLI are used.
 	Login string
 }
 
@@ -107,105 +121,127 @@ type BuildRequest struct {
 
 // PushRequest is the input of Registry.
 type PushRequest struct {
-	App        App
-	Body       Body
-	Artifact   *Artifact
-	Entrypoint Binary // to add to images; nil: leave them as they are
+	App      App
+	Body     Body
+	Artifact *Artifact
+	// Entrypoint finds the entrypoint that is added to images. If it is nil, images are left as they are.
+	Entrypoint Binary
 	Output     io.Writer
 }
 
 // Binary finds the entrypoint for an operating system and architecture in Go's terms, such
 // as "linux" and "arm64", on the runner's machine. If there is none, the error is errs.Invalid
-// and says where it was looked for.
+// and says where the entrypoint was looked for.
 type Binary func(system, arch string) (path string, err error)
 
 // Plan describes what Deploy will start.
 type Plan struct {
-	Instances  int
-	Entrypoint bool   // instances run under the entrypoint
-	HostBound  bool   // only a runner on this machine can destroy the deployment
-	Data       []byte // what Destroy needs besides the deployment's ID; at most 64 KiB
-	// Shared is what all instances write to: "volume data", "directory /srv/db". Most databases do not survive that.
-	Shared  []string
-	Volumes []Volume // of the project that the instances write to
-	// PrintsToken says that Deploy writes the entrypoint's token to its output for the user. Servers keep it from viewers.
+	Instances int
+	// Entrypoint says that the instances run under the entrypoint.
+	Entrypoint bool
+	// HostBound says that only a runner on this machine can destroy the deployment.
+	HostBound bool
+	// Data is what Destroy needs besides the deployment's ID. It has at most 64 KiB.
+	Data []byte
+	// Shared describes the storage that all instances write to, such as "volume data" or "directory /srv/db".
+	// Most databases do not survive several writers.
+	Shared []string
+	// Volumes are the project's volumes that the instances write to.
+	Volumes []Volume
+	// PrintsToken says that Deploy writes the entrypoint's token to its output, for the user. The servers then hide
+	// the token from viewers.
 	PrintsToken bool
 }
 
 // Entrypoint is the configuration of the entrypoint of an instance.
 type Entrypoint struct {
-	Binary      Binary   // nil: the project file disables the entrypoint
-	ServerAddrs []string // host:port
-	ServerCA    string   // PEM or "sha256:<hex>"
-	Token       string   // secret; valid only for this deployment
+	Binary      Binary   // nil if the project file disables the entrypoint
+	ServerAddrs []string // the addresses of the servers, as host:port
+	ServerCA    string   // the servers' certificate authority, as PEM or "sha256:<hex>"
+	Token       string   // a secret that is valid only for this deployment
 }
 
-// DeployRequest is the input of Platform. For Plan, the fields ID, Sequence, Data and Volumes are not
-// set, and of Entrypoint only Binary is.
+// DeployRequest is the input of Platform. For Plan, the fields ID, Sequence, Data, Volumes and Serving are not
+// set, and of Entrypoint only Binary is set.
 type DeployRequest struct {
-	App        App
-	Body       Body
-	Artifact   *Artifact
-	Port       int    // that the app listens on: the instances get it as PORT; 0: any free one
-	Settings   string // a digest of all else that the project file says about the instances, such as the config block
-	ID         string
-	Sequence   uint64   // v1, v2, ...
-	Data       []byte   // of its plan
-	Volumes    []Volume // of its plan
-	Known      KnownVolumes
-	Siblings   []Sibling
-	ShareData  bool              // the instances may write to volumes and directories that another program is writing to
-	Hosts      map[string]string // addresses that names are to have in the instances, such as those of databases in a swarm
-	Serving    Serving           // only set for Deploy
+	App      App
+	Body     Body
+	Artifact *Artifact
+	// Port is the port that the app listens on, which the instances get as PORT. If it is 0, any free port will do.
+	Port int
+	// Settings is a digest of everything else that the project file says about the instances, such as the config block.
+	Settings string
+	// ID identifies the deployment. Sequence is its number, which users see as v1, v2 and so on.
+	ID       string
+	Sequence uint64
+	// Data and Volumes are those of the deployment's plan.
+	Data     []byte
+	Volumes  []Volume
+	Known    KnownVolumes
+	Siblings []Sibling
+	// ShareData lets the instances write to volumes and directories that another program is writing to.
+	ShareData bool
+	// Hosts maps names to the addresses that they must have in the instances, such as the names of databases in a
+	// swarm.
+	Hosts      map[string]string
+	Serving    Serving
 	Entrypoint Entrypoint
 	Output     io.Writer
 }
 
-// Sibling is another app that the project file deploys. If the file gives both the same data, they share it on purpose.
+// Sibling is another app that the project file deploys. If the file gives two apps the same volume or directory,
+// they share it on purpose.
 type Sibling struct {
 	App  App
-	Body Body // nil if it has another platform
+	Body Body // nil if the sibling has another platform
 }
 
 // Serving is the app's released deployment, if the same plugin has made it; otherwise it is zero.
 type Serving struct {
 	ID       string
 	Sequence uint64
-	Port     int // on which its instances have passed their checks; 0: unknown
+	Port     int // the port on which the instances have passed their checks; 0 if it is not known
 }
 
 // KnownVolumes says where the volumes of the app's project are. Volumes outlive deployments.
 type KnownVolumes struct {
-	Recorded bool     // the cluster remembers the volumes of plans
-	Volumes  []Volume // of the project in the app's workspace
-	Here     bool     // use those of the machine that deploys, and new ones, although they are on another one
+	// Recorded says that the cluster remembers the volumes of plans.
+	Recorded bool
+	// Volumes are the project's volumes in the app's workspace.
+	Volumes []Volume
+	// Here says to use the volumes of the machine that deploys, or to create new ones there, although the project's
+	// volumes are on another machine.
+	Here bool
 
-	// Since is the oldest App.Generation whose volumes are the project's. Older ones belong to a destroyed project.
+	// Since is the oldest App.Generation whose volumes belong to the project. Older volumes belong to a destroyed
+	// project.
 	Since uint32
-	// Left are the volumes that destroyed projects of this name had in the app's workspace, and that the project has not inherited.
+	// Left are the volumes that destroyed projects of the same name had in the app's workspace, and that the project
+	// has not inherited.
 	Left []Volume
-	// InheritRemedy tells users how the project gets those.
+	// InheritRemedy tells users how the project can inherit the volumes in Left.
 	InheritRemedy string
 }
 
 // Volume is a volume that belongs to a project in a workspace.
 type Volume struct {
-	Name    string // in the project file
-	Source  string // on the machine
-	Host    string // name of the machine that has it
-	Machine string // its ID for the platform
-	ID      string // that the volume carries there; empty: none is known yet
-	Missing bool   // the machine is known to lack it, or was removed
+	Name    string // the volume's name in the project file
+	Source  string // the volume's name on its machine
+	Host    string // the name of the machine that has the volume
+	Machine string // the ID by which the platform knows that machine
+	ID      string // the ID that the volume carries on its machine; empty if none is known yet
+	Missing bool   // whether the machine is known to lack the volume, or was removed
 }
 
 // Deployed is the result of a deployment.
 type Deployed struct {
 	URL string
-	// Replaced says that instances of the app's other deployments were stopped, because only
-	// one can run. The platform is a Restorer, which starts them again.
+	// Replaced says that instances of the app's other deployments were stopped, because only one deployment
+	// can run at a time. The platform is then a Restorer, which can start them again.
 	Replaced bool
-	// OwnPorts are ports of the runner's machine that the instances want if the app ignores PORT. If they fail because one is
-	// in use, Deploy is called again with it as Port, and replaces them.
+	// OwnPorts are the ports of the runner's machine that the instances will open if the app ignores PORT. If the
+	// instances fail because one of these ports is in use, Deploy is called again with that port as Port, and
+	// replaces the instances.
 	OwnPorts []int
 }
 
@@ -214,7 +250,7 @@ type Deployment struct {
 	App      App
 	ID       string
 	Sequence uint64
-	Data     []byte // of its plan
+	Data     []byte // the data of the deployment's plan
 }
 
 // DestroyRequest is the input of Destroy.
@@ -226,13 +262,16 @@ type DestroyRequest struct {
 // ReleaseRequest is the input of Releaser.
 type ReleaseRequest struct {
 	Deployment
-	Body   Body   // nil for a rollback
-	Repeat []byte // for a rollback: data of the deployment's last release, which is to be made again
+	// Body is nil for a rollback.
+	Body Body
+	// Repeat is set for a rollback. It is the data of the deployment's last release, which is to be made again.
+	Repeat []byte
 	Output io.Writer
 }
 
 // Released is the result of a release.
 type Released struct {
-	URL  string
-	Data []byte // for ReleaseDestroyer; at most 64 KiB
+	URL string
+	// Data is for ReleaseDestroyer and for a rollback. It has at most 64 KiB.
+	Data []byte
 }

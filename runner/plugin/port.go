@@ -12,12 +12,14 @@ import (
 	"waypoint/errs"
 )
 
-// CheckPort returns an error if a process of this machine has the port that an instance is to
-// use in the machine's network: health checks and requests would reach that one.
+// CheckPort returns an error if a process of this machine listens on the port that an instance is to use in the
+// machine's own network. Health checks and requests would reach that process instead of the instance.
 func CheckPort(port string) error {
 	listener, err := net.Listen("tcp", ":"+port)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return errs.New(errs.Conflict, "port %s is in use on this machine: stop what has it, or remove port from the url block and let the app listen on PORT", port)
+		return errs.New(errs.Conflict,
+			"port %s is in use on this machine: "+
+				"stop what has it, or remove port from the url block and let the app listen on PORT", port)
 	}
 	if err == nil {
 		listener.Close()
@@ -28,16 +30,19 @@ func CheckPort(port string) error {
 // DefaultPort is the port of a container whose project file and image name none.
 const DefaultPort = 3000
 
-// The variables that tell the entrypoint about ports besides PORT.
+// These variables tell the entrypoint about ports besides PORT.
 const (
-	EnvOtherPorts  = "WAYPOINT_ENTRYPOINT_OTHER_PORTS"  // that count if the app opens one of them instead
-	EnvForwardPort = "WAYPOINT_ENTRYPOINT_FORWARD_PORT" // the first that is not the app's leads to it
+	// EnvOtherPorts lists the ports that count as the app's port if the app opens one of them instead of PORT.
+	EnvOtherPorts = "WAYPOINT_ENTRYPOINT_OTHER_PORTS"
+	// EnvForwardPort lists ports that others expect the app on. The entrypoint forwards the first of them that the app
+	// does not listen on to the app's port.
+	EnvForwardPort = "WAYPOINT_ENTRYPOINT_FORWARD_PORT"
 )
 
-// ImagePorts is what an image says about the port of its app. 0 is nothing.
+// ImagePorts is what an image says about the port of its app. A field is 0 if the image does not say.
 type ImagePorts struct {
-	Env     int // the value of its variable PORT
-	Exposed int // its only exposed TCP port
+	Env     int // the value of the image's variable PORT
+	Exposed int // the exposed TCP port, if the image has exactly one
 }
 
 // PortsOf returns the ports of an image with these variables (NAME=VALUE) and exposed ports ("80/tcp").
@@ -50,7 +55,8 @@ func PortsOf(env []string, exposed map[string]struct{}) ImagePorts {
 	}
 	tcp := map[int]bool{}
 	for item := range exposed {
-		if text, protocol, _ := strings.Cut(item, "/"); protocol == "" || strings.EqualFold(protocol, "tcp") {
+		text, protocol, _ := strings.Cut(item, "/")
+		if protocol == "" || strings.EqualFold(protocol, "tcp") {
 			ports.Exposed = portNumber(text)
 			tcp[ports.Exposed] = true
 		}
@@ -69,14 +75,14 @@ func portNumber(text string) int {
 	return int(port)
 }
 
-// Port returns the value for PORT. It is never the exposed port: that may be a second one, for metrics or a debugger, of
-// an app that listens on PORT.
+// Port returns the value for PORT. It never takes the exposed port, because an app that listens on PORT may expose
+// a second port for metrics or a debugger.
 func (p ImagePorts) Port() int { return cmp.Or(p.Env, DefaultPort) }
 
-// Others returns the ports besides port on which an app may listen that ignores PORT, the likeliest first. Serving is
-// Serving.Port.
+// Others returns the ports, besides port, on which an app that ignores PORT may listen, the likeliest first.
+// The argument serving is Serving.Port.
 func (p ImagePorts) Others(port, serving int) []int {
-	if secondary(p.Exposed, serving) {
+	if isSecondary(p.Exposed, serving) {
 		p.Exposed = 0
 	}
 	var others []int
@@ -88,9 +94,9 @@ func (p ImagePorts) Others(port, serving int) []int {
 	return others
 }
 
-// secondary reports whether an exposed port is one that the app may open before its main one. That must not make it
-// ready, nor get its requests.
-func secondary(exposed, serving int) bool {
+// isSecondary reports whether an exposed port seems to be an additional port, which the app may open before its main
+// port. Such a port must neither make the app ready nor get its requests.
+func isSecondary(exposed, serving int) bool {
 	switch exposed {
 	case 80, serving:
 		return false
@@ -101,7 +107,7 @@ func secondary(exposed, serving int) bool {
 	return serving != 0
 }
 
-// JoinPorts returns ports as EnvOtherPorts has them.
+// JoinPorts formats ports as the value of EnvOtherPorts or EnvForwardPort.
 func JoinPorts(ports []int) string {
 	texts := make([]string, len(ports))
 	for i, port := range ports {

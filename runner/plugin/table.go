@@ -18,8 +18,8 @@ type Table struct {
 	Releasers  map[string]Releaser
 }
 
-// Builder returns the builder with this name. If there is none, the error is errs.Invalid and says
-// which one may be meant, or it is errs.Unimplemented and says which there are.
+// Builder returns the builder with this name. If there is none but a builder has a similar name, the error is
+// errs.Invalid and suggests that name. Otherwise it is errs.Unimplemented and lists all builders.
 func (t *Table) Builder(name string) (Builder, error) { return find(t.Builders, "builder", name) }
 
 // Registry is like Builder.
@@ -46,15 +46,19 @@ func find[P any](plugins map[string]P, kind, name string) (P, error) {
 	if near := nearest(name, names); near != "" {
 		return none, errs.New(errs.Invalid, "unknown %s %q: did you mean %q?", kind, name, near)
 	}
-	return none, errs.New(errs.Unimplemented, "there is no %s %q; this version has: %s", kind, name, strings.Join(names, ", "))
+	return none, errs.New(errs.Unimplemented,
+		"there is no %s %q; this version has: %s", kind, name, strings.Join(names, ", "))
 }
 
 // nearest returns the name that differs least from the given one, or "" if none is near.
 func nearest(name string, names []string) string {
-	best, edits := "", 3
+	best := ""
+	bestDistance := 3 // A name that needs this many edits is too different.
 	for _, other := range names {
-		if n := levenshtein.Distance(name, other, nil); n < min(edits, len(other)) {
-			best, edits = other, n
+		distance := levenshtein.Distance(name, other, nil)
+		if distance < min(bestDistance, len(other)) {
+			best = other
+			bestDistance = distance
 		}
 	}
 	return best

@@ -11,8 +11,10 @@ import (
 // Scratch returns an image without files for an operating system and architecture in Go's terms.
 func Scratch(system, arch string) (v1.Image, error) {
 	config, err := json.Marshal(v1.ConfigFile{
-		OS: system, Architecture: arch, Created: v1.Time{Time: time.Unix(0, 0).UTC()},
-		RootFS: v1.RootFS{Type: "layers", DiffIDs: []v1.Hash{}},
+		OS:           system,
+		Architecture: arch,
+		Created:      v1.Time{Time: time.Unix(0, 0).UTC()},
+		RootFS:       v1.RootFS{Type: "layers", DiffIDs: []v1.Hash{}},
 	})
 	if err != nil {
 		return nil, err
@@ -20,10 +22,10 @@ func Scratch(system, arch string) (v1.Image, error) {
 	return assemble(newManifest(), config, nil)
 }
 
-// Append returns the base with another layer. by is for the image's history. settings replaces fields of
-// what containers are started with, such as "Entrypoint"; all others stay, also those that
-// this program does not know.
-func Append(base v1.Image, added v1.Layer, by string, settings map[string]any) (v1.Image, error) {
+// Append returns the base image with another layer. CreatedBy is the layer's entry in the image's history. Settings
+// replace fields of the configuration with which containers are started, such as "Entrypoint". All other fields stay,
+// including those that this program does not know.
+func Append(base v1.Image, added v1.Layer, createdBy string, settings map[string]any) (v1.Image, error) {
 	manifest, err := base.Manifest()
 	if err != nil {
 		return nil, err
@@ -35,14 +37,14 @@ func Append(base v1.Image, added v1.Layer, by string, settings map[string]any) (
 	if err != nil {
 		return nil, err
 	}
-	config, err := appendConfig(base, added, by, settings)
+	config, err := appendConfig(base, added, createdBy, settings)
 	if err != nil {
 		return nil, err
 	}
 	return assemble(manifest, config, append(slices.Clone(layers), added))
 }
 
-func appendConfig(base v1.Image, added v1.Layer, by string, settings map[string]any) ([]byte, error) {
+func appendConfig(base v1.Image, added v1.Layer, createdBy string, settings map[string]any) ([]byte, error) {
 	raw, err := base.RawConfigFile()
 	if err != nil {
 		return nil, err
@@ -57,8 +59,9 @@ func appendConfig(base v1.Image, added v1.Layer, by string, settings map[string]
 	}
 	config.RootFS.DiffIDs = append(config.RootFS.DiffIDs, id)
 	changes := map[string]any{"rootfs": config.RootFS}
-	if len(config.History) > 0 || len(config.RootFS.DiffIDs) == 1 { // each layer has an entry, or none has
-		changes["history"] = append(config.History, v1.History{Created: config.Created, CreatedBy: by})
+	// Either each layer has an entry in the history, or no layer has.
+	if len(config.History) > 0 || len(config.RootFS.DiffIDs) == 1 {
+		changes["history"] = append(config.History, v1.History{Created: config.Created, CreatedBy: createdBy})
 	}
 	var current struct {
 		Config json.RawMessage `json:"config"`
@@ -78,7 +81,7 @@ func appendConfig(base v1.Image, added v1.Layer, by string, settings map[string]
 func change(object json.RawMessage, fields map[string]any) ([]byte, error) {
 	all := map[string]any{}
 	if len(object) > 0 {
-		var old map[string]json.RawMessage // keeps numbers and unknown fields as they are
+		var old map[string]json.RawMessage // Raw messages keep numbers and unknown fields as they are.
 		if err := json.Unmarshal(object, &old); err != nil {
 			return nil, err
 		}

@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	maxText  = 8 << 20   // bytes of an archive's texts, such as the image's configuration
-	maxFiles = 100 << 10 // in an archive
+	maxText  = 8 << 20   // the bytes of all JSON files in an archive, such as the image's configuration
+	maxFiles = 100 << 10 // the number of files in an archive
 )
 
 // FromArchive reads the image that "docker save" writes. Its layers become files in dir, which must
-// exist as long as the image is used; those without compression are compressed.
+// exist as long as the image is used. Layers without compression are compressed.
 func FromArchive(r io.Reader, dir string) (v1.Image, error) {
 	a, err := readArchive(r, dir)
 	if err != nil {
@@ -72,12 +72,12 @@ func (a *archive) image(configName string, names []string) (v1.Image, error) {
 	return assemble(newManifest(), config, layers)
 }
 
-// archive has the files of an archive by their clean names.
+// archive has the files of an image's archive, each by its cleaned name.
 type archive struct {
-	dir    string
-	texts  map[string][]byte
-	layers map[string]*layer
-	links  map[string]string
+	dir    string            // the directory to which layers are written
+	texts  map[string][]byte // the content of JSON files
+	layers map[string]*layer // all other regular files
+	links  map[string]string // the targets of links
 }
 
 func (a *archive) read(files *tar.Reader) error {
@@ -105,11 +105,13 @@ func (a *archive) read(files *tar.Reader) error {
 	return fmt.Errorf("it has more than %d files", maxFiles)
 }
 
-// add adds a text or a layer, which only the content tells apart.
+// add adds a file, which is either a JSON text or a layer. Only the content tells them apart. Left is the number of
+// bytes that texts may still have.
 func (a *archive) add(name string, size int64, content io.Reader, left *int64) error {
 	buffered := bufio.NewReader(content)
 	start, _ := buffered.Peek(1)
-	if size <= *left && (bytes.Equal(start, []byte("{")) || bytes.Equal(start, []byte("["))) {
+	mayBeJSON := string(start) == "{" || string(start) == "["
+	if mayBeJSON && size <= *left {
 		text, err := io.ReadAll(buffered)
 		if err != nil {
 			return err
@@ -119,15 +121,16 @@ func (a *archive) add(name string, size int64, content io.Reader, left *int64) e
 			a.texts[name] = text
 			return nil
 		}
-		buffered.Reset(bytes.NewReader(text)) // the first file of a layer can have such a name
+		// It is a layer after all: a tar archive begins with the name of its first file, which can begin with a
+		// bracket.
+		buffered.Reset(bytes.NewReader(text))
 	}
 	stored, err := storeLayer(filepath.Join(a.dir, fmt.Sprintf("layer%d", len(a.layers))), buffered)
 	a.layers[name] = stored
 	return err
 }
 
-// layer returns a layer of the image. Older engines write one that occurs twice only once, and
-// a link.
+// layer returns a layer of the image. If a layer occurs twice, older engines write it once and add a link to it.
 func (a *archive) layer(name string, id v1.Hash) (v1.Layer, error) {
 	name = path.Clean(name)
 	if target, ok := a.links[name]; ok {

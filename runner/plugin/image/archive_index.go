@@ -12,17 +12,17 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// AllFromArchive is FromArchive for an image that may be for several platforms. Then the result is a v1.ImageIndex,
-// else a v1.Image.
+// AllFromArchive is like FromArchive, for an image that may be for several platforms. The result is a v1.ImageIndex if
+// the archive has several platforms, and a v1.Image otherwise.
 //
 // Engines with containerd's image store save all platforms, but name only their own in manifest.json. The others are
-// found through index.json, which also lists those that the engine has not pulled, and attestations.
+// found through index.json, which also lists attestations and the platforms that the engine has not pulled.
 func AllFromArchive(r io.Reader, dir string) (partial.WithRawManifest, error) {
 	a, err := readArchive(r, dir)
 	if err != nil {
 		return nil, err
 	}
-	one, err := a.defaultImage()
+	single, err := a.defaultImage()
 	if err != nil {
 		return nil, err
 	}
@@ -37,14 +37,15 @@ func AllFromArchive(r io.Reader, dir string) (partial.WithRawManifest, error) {
 		}
 	}
 	if len(images) < 2 {
-		return one, nil
+		return single, nil
 	}
 	return mutate.AppendManifests(mutate.IndexMediaType(empty.Index, types.DockerManifestList), images...), nil
 }
 
 func blobName(digest v1.Hash) string { return path.Join("blobs", digest.Algorithm, digest.Hex) }
 
-// manifests returns the manifests that the archive has of an index, and of the indexes in it.
+// manifests returns the manifests of images that an index lists, directly or through other indexes. It skips those that
+// the archive lacks, as well as attestations and signatures. Only a signature's manifest has a subject.
 func (a *archive) manifests(text []byte, seen map[v1.Hash]bool) (all []v1.Manifest) {
 	var index v1.IndexManifest
 	if json.Unmarshal(text, &index) != nil {
@@ -59,26 +60,28 @@ func (a *archive) manifests(text []byte, seen map[v1.Hash]bool) (all []v1.Manife
 		var manifest v1.Manifest
 		if described.MediaType.IsIndex() {
 			all = append(all, a.manifests(text, seen)...)
-		} else if json.Unmarshal(text, &manifest) == nil && manifest.Subject == nil { // else a signature
+		} else if json.Unmarshal(text, &manifest) == nil && manifest.Subject == nil {
 			all = append(all, manifest)
 		}
 	}
 	return all
 }
 
-// platformImage returns the image of a manifest, nil if it is none or the archive lacks its content.
+// platformImage returns the image of a manifest. It returns nil if the manifest describes something other than an
+// image, or if the archive lacks the image's configuration.
 func (a *archive) platformImage(manifest v1.Manifest) (*mutate.IndexAddendum, error) {
 	var config v1.ConfigFile
-	if json.Unmarshal(a.texts[blobName(manifest.Config.Digest)], &config) != nil || config.OS == "" || config.OS == "unknown" {
+	err := json.Unmarshal(a.texts[blobName(manifest.Config.Digest)], &config)
+	if err != nil || config.OS == "" || config.OS == "unknown" {
 		return nil, nil
 	}
 	var layers []string
 	for _, l := range manifest.Layers {
 		layers = append(layers, blobName(l.Digest))
 	}
-	made, err := a.image(blobName(manifest.Config.Digest), layers)
+	image, err := a.image(blobName(manifest.Config.Digest), layers)
 	if err != nil {
 		return nil, err
 	}
-	return &mutate.IndexAddendum{Add: made, Descriptor: v1.Descriptor{Platform: config.Platform()}}, nil
+	return &mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: config.Platform()}}, nil
 }

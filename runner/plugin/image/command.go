@@ -9,8 +9,8 @@ import (
 // own, so that a volume can hold it where the image's file system is read-only.
 const EntrypointPath = "/.waypoint/waypoint-entrypoint"
 
-// StartsEntrypoint reports whether a container with this Entrypoint, or with this Cmd if it has
-// no Entrypoint, starts the entrypoint, wherever somebody has installed that in the image.
+// StartsEntrypoint reports whether a container's command starts the entrypoint, wherever that is installed in the
+// image. The command is the container's Entrypoint, or its Cmd if it has no Entrypoint.
 func StartsEntrypoint(command []string) bool {
 	return len(command) > 0 && path.Base(command[0]) == path.Base(EntrypointPath)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // Copy returns the image with its layers in new files in dir, which must exist as long as the copy
-// is used. It takes layers from known, which may be nil, instead of reading them again.
+// is used. Layers that the image known has are taken from there and not read again. Known may be nil.
 func Copy(from v1.Image, dir string, known v1.Image) (v1.Image, error) {
 	config, err := from.ConfigFile()
 	if err != nil {
@@ -31,8 +31,8 @@ func Copy(from v1.Image, dir string, known v1.Image) (v1.Image, error) {
 		if copies[i], err = copyLayer(l, filepath.Join(dir, fmt.Sprintf("copy%d", i)), known); err != nil {
 			return nil, err
 		}
-		if made, ok := copies[i].(*layer); ok && made.diffID == (v1.Hash{}) {
-			made.diffID = config.RootFS.DiffIDs[i]
+		if stored, ok := copies[i].(*layer); ok && stored.diffID == (v1.Hash{}) {
+			stored.diffID = config.RootFS.DiffIDs[i]
 		}
 	}
 	return assemble(newManifest(), raw, copies)

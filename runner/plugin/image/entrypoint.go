@@ -27,9 +27,9 @@ func Starts(base v1.Image) (bool, error) {
 // command returns what a container of the image starts.
 func command(c *v1.ConfigFile) []string { return slices.Concat(c.Config.Entrypoint, c.Config.Cmd) }
 
-// WithEntrypoint returns an image whose containers start the entrypoint, and that what
-// the base would start: the base and one layer. It returns the base itself if that starts
-// the entrypoint. The same base and entrypoint result in the same digest.
+// WithEntrypoint returns the base image with one more layer, which has the entrypoint. Its containers start the
+// entrypoint, which starts the base's command. If the base already starts the entrypoint, the base itself is returned.
+// The same base and entrypoint result in the same digest.
 func WithEntrypoint(base v1.Image, find plugin.Binary) (v1.Image, error) {
 	config, err := base.ConfigFile()
 	if err != nil {
@@ -39,7 +39,9 @@ func WithEntrypoint(base v1.Image, find plugin.Binary) (v1.Image, error) {
 		return base, nil
 	}
 	if len(command(config)) == 0 {
-		return nil, errs.New(errs.Invalid, "the image has neither ENTRYPOINT nor CMD, so the entrypoint has nothing to start: set one of them where the image is built")
+		return nil, errs.New(errs.Invalid,
+			"the image has neither ENTRYPOINT nor CMD, so the entrypoint has nothing to start: "+
+				"set one of them where the image is built")
 	}
 	binary, err := find(config.OS, config.Architecture)
 	if err != nil {
@@ -50,7 +52,8 @@ func WithEntrypoint(base v1.Image, find plugin.Binary) (v1.Image, error) {
 		return nil, errs.New(errs.Invalid, "read the entrypoint: %w", err)
 	}
 	settings := map[string]any{"Entrypoint": AddEntrypoint(config.Config.Entrypoint)}
-	if signal := config.Config.StopSignal; signal != "" { // only whoever stops the container knows it
+	if signal := config.Config.StopSignal; signal != "" {
+		// Only the engine reads the image's stop signal, so the entrypoint needs it as a variable.
 		settings["Env"] = slices.Concat([]string{plugin.EnvStopSignal + "=" + signal}, config.Config.Env)
 	}
 	return Append(base, added, "waypoint: add "+EntrypointPath, settings)

@@ -20,22 +20,24 @@ type assembled struct {
 
 var _ v1.Image = (*assembled)(nil)
 
-// assemble returns an image. The manifest describes the first of the layers, or none yet:
-// assemble adds the others and the configuration.
+// assemble makes an image from its parts. The manifest may already describe some layers at the beginning of the list.
+// assemble adds the remaining layers and the configuration to a copy of it.
 func assemble(manifest *v1.Manifest, config []byte, layers []v1.Layer) (v1.Image, error) {
 	manifest = manifest.DeepCopy()
 	digest, size, err := v1.SHA256(bytes.NewReader(config))
 	if err != nil {
 		return nil, err
 	}
-	manifest.Config.Digest, manifest.Config.Size, manifest.Config.Data = digest, size, nil
+	manifest.Config.Digest = digest
+	manifest.Config.Size = size
+	manifest.Config.Data = nil
 	for _, l := range layers[len(manifest.Layers):] {
 		described, err := partial.Descriptor(l)
 		if err != nil {
 			return nil, err
 		}
 		if described.MediaType == types.DockerLayer && manifest.MediaType == types.OCIManifestSchema1 {
-			described.MediaType = types.OCILayer // some registries reject a mixture
+			described.MediaType = types.OCILayer // Some registries reject a mixture of OCI's and Docker's types.
 		}
 		manifest.Layers = append(manifest.Layers, *described)
 	}
@@ -48,7 +50,9 @@ func assemble(manifest *v1.Manifest, config []byte, layers []v1.Layer) (v1.Image
 
 func newManifest() *v1.Manifest {
 	return &v1.Manifest{
-		SchemaVersion: 2, MediaType: types.DockerManifestSchema2, Config: v1.Descriptor{MediaType: types.DockerConfigJSON},
+		SchemaVersion: 2,
+		MediaType:     types.DockerManifestSchema2,
+		Config:        v1.Descriptor{MediaType: types.DockerConfigJSON},
 	}
 }
 

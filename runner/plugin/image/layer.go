@@ -16,11 +16,11 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// layer is a layer that has been compressed once. The library's own ones are compressed again
-// whenever they are read. It is gzip, because older engines cannot read zstd.
+// layer is a layer that has been compressed once, whereas the library's own layers are compressed again whenever they
+// are read. The compression is gzip, because older engines cannot read zstd.
 type layer struct {
 	digest, diffID v1.Hash
-	size           int64 // compressed, in bytes
+	size           int64 // the compressed size in bytes
 	open           func() (io.ReadCloser, error)
 }
 
@@ -39,11 +39,17 @@ func FileLayer(path string, write func(io.Writer) error) (v1.Layer, error) {
 	return store(path, func(file io.Writer) (*layer, error) { return compress(file, gzip.BestSpeed, write) })
 }
 
-// storeLayer is FileLayer for a layer that is compressed, or not. It does not set the DiffID of one
-// that is compressed with gzip.
+// These are the first bytes of compressed data.
+const (
+	gzipMagic = "\x1f\x8b"
+	zstdMagic = "\x28\xb5\x2f\xfd"
+)
+
+// storeLayer is like FileLayer, for a layer that may be compressed with gzip or zstd. A layer with gzip is stored as it
+// is, so its diffID is not known and stays zero.
 func storeLayer(path string, source *bufio.Reader) (*layer, error) {
-	start, _ := source.Peek(4)
-	if bytes.HasPrefix(start, []byte{0x1f, 0x8b}) {
+	start, _ := source.Peek(len(zstdMagic))
+	if bytes.HasPrefix(start, []byte(gzipMagic)) {
 		return store(path, func(file io.Writer) (*layer, error) {
 			digest := sha256.New()
 			size, err := io.Copy(io.MultiWriter(file, digest), source)
@@ -51,7 +57,7 @@ func storeLayer(path string, source *bufio.Reader) (*layer, error) {
 		})
 	}
 	content := io.Reader(source)
-	if bytes.Equal(start, []byte{0x28, 0xb5, 0x2f, 0xfd}) {
+	if string(start) == zstdMagic {
 		plain, err := zstd.NewReader(source)
 		if err != nil {
 			return nil, err
@@ -72,30 +78,32 @@ func store(path string, fill func(file io.Writer) (*layer, error)) (*layer, erro
 	if err != nil {
 		return nil, err
 	}
-	made, err := fill(file)
+	result, err := fill(file)
 	if cerr := file.Close(); err == nil {
 		err = cerr
 	}
 	if err != nil {
 		return nil, err
 	}
-	made.open = func() (io.ReadCloser, error) { return os.Open(path) }
-	return made, nil
+	result.open = func() (io.ReadCloser, error) { return os.Open(path) }
+	return result, nil
 }
 
-// memoryLayer is FileLayer in memory, for a small layer.
+// memoryLayer is like FileLayer, but keeps the layer in memory. It is for small layers.
 func memoryLayer(write func(io.Writer) error) (v1.Layer, error) {
 	var content bytes.Buffer
-	made, err := compress(&content, gzip.DefaultCompression, write)
+	result, err := compress(&content, gzip.DefaultCompression, write)
 	if err != nil {
 		return nil, err
 	}
-	made.open = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(content.Bytes())), nil }
-	return made, nil
+	result.open = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(content.Bytes())), nil }
+	return result, nil
 }
 
 func compress(to io.Writer, level int, write func(io.Writer) error) (*layer, error) {
-	digest, diffID, size := sha256.New(), sha256.New(), counter(0)
+	digest := sha256.New()
+	diffID := sha256.New()
+	var size counter
 	zip, err := gzip.NewWriterLevel(io.MultiWriter(to, digest, &size), level)
 	if err != nil {
 		return nil, err
@@ -120,7 +128,7 @@ func (c *counter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// unzip returns the decompressed content. Closing it closes the compressed one.
+// unzip returns the decompressed content. Closing the result closes the compressed reader.
 func unzip(compressed io.ReadCloser, err error) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
