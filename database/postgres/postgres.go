@@ -26,10 +26,18 @@ var _ database.Engine = Engine{}
 
 // Body is the body of use "postgres" in a database block.
 type Body struct {
-	Version    string            `hcl:"version,optional"`    // tag of the official image, 14 or newer, such as "17" or "17.6-bookworm"; default: "17"
-	Image      string            `hcl:"image,optional"`      // another image that is based on an official one with Debian; not Alpine
-	Extensions []string          `hcl:"extensions,optional"` // such as ["vector", "postgis"]; they are installed, and created in all databases of the apps
-	Parameters map[string]string `hcl:"parameters,optional"` // of PostgreSQL, such as max_connections; a change restarts the members in turn
+	// Version is a tag of the official PostgreSQL image, 14 or newer, such as `"17"` or `"17.6-bookworm"`. The default
+	// is `"17"`.
+	Version string `hcl:"version,optional"`
+	// Image names another image to run, which must be based on an official PostgreSQL image with Debian, not Alpine.
+	// The default is the official image with the tag `version`.
+	Image string `hcl:"image,optional"`
+	// Extensions lists extensions, such as `["vector", "postgis"]`. They are installed, and created in all databases
+	// of the apps. There are none by default.
+	Extensions []string `hcl:"extensions,optional"`
+	// Parameters has settings of PostgreSQL, such as `max_connections`. A change restarts the members one after the
+	// other. There are none by default.
+	Parameters map[string]string `hcl:"parameters,optional"`
 }
 
 const (

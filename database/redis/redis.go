@@ -28,9 +28,15 @@ var _ database.Engine = Engine{}
 
 // Body is the body of use "redis" in a database block.
 type Body struct {
-	Version    string            `hcl:"version,optional"`    // tag of the official image, 7 or newer, such as "7" or "7.4-bookworm"; default: "7"
-	Image      string            `hcl:"image,optional"`      // another image that is based on an official one with Debian
-	Parameters map[string]string `hcl:"parameters,optional"` // as in redis.conf, such as maxmemory; a change restarts the members in turn
+	// Version is a tag of the official Redis image, 7 or newer, such as `"7"` or `"7.4-bookworm"`. The default is
+	// `"7"`.
+	Version string `hcl:"version,optional"`
+	// Image names another image to run, which must be based on an official Redis image with Debian. The default is the
+	// official image with the tag `version`.
+	Image string `hcl:"image,optional"`
+	// Parameters has settings as in `redis.conf`, such as `maxmemory`. A change restarts the members one after the
+	// other. There are none by default.
+	Parameters map[string]string `hcl:"parameters,optional"`
 }
 
 const (

@@ -15,51 +15,74 @@ import (
 	"waypoint/runner/projectfile/eval"
 )
 
-type (
-	// configBlock is the app's configuration, which instances get from the cluster. Variables that are set with "waypoint config
-	// set -app" override it. At the top level of the file it applies to all apps.
-	configBlock struct {
-		Env      mapExpr `hcl:"env,optional"`      // environment variables
-		FileMap  mapExpr `hcl:"file,optional"`     // contents of files, by absolute path
-		Internal mapExpr `hcl:"internal,optional"` // values that env and file can use as config.internal.NAME
+// configBlock has the app's [configuration](../guides/configuration.md), which instances get from the cluster.
+// Variables that are set with `waypoint config set -app` override those of the block. At the top level of the file,
+// the block applies to all apps.
+type configBlock struct {
+	// Env maps the names of environment variables to their values. There are none by default.
+	Env mapExpr `hcl:"env,optional"`
+	// FileMap maps absolute paths to the contents of files that are written in each instance.
+	// There are none by default.
+	FileMap mapExpr `hcl:"file,optional"`
+	// Internal has values that the app does not get, but that `env` and `file` can read as `config.internal.NAME`.
+	// There are none by default.
+	Internal mapExpr `hcl:"internal,optional"`
 
-		Reload                string    `hcl:"reload,optional"` // what instances do when their configuration changes: "restart" (default), "signal", or "next-start" for nothing
-		ReloadRange           hcl.Range `hcl:"reload,attr_value_range"`
-		Signal                string    `hcl:"signal,optional"` // for reload = "signal", such as "HUP"
-		SignalRange           hcl.Range `hcl:"signal,attr_value_range"`
-		MaxUnavailable        string    `hcl:"max_unavailable,optional"` // instances that may restart at a time, such as 2 or "25%" (default)
-		MaxUnavailableRange   hcl.Range `hcl:"max_unavailable,attr_value_range"`
-		FileChangeSignal      string    `hcl:"file_change_signal,optional"` // the same as reload = "signal" and signal
-		FileChangeSignalRange hcl.Range `hcl:"file_change_signal,attr_value_range"`
+	// Reload says what instances do when their configuration changes. With `"restart"`, the default, they restart
+	// the app. With `"signal"`, they send it `signal`. With `"next-start"`, the change waits until the app next starts.
+	Reload      string    `hcl:"reload,optional"`
+	ReloadRange hcl.Range `hcl:"reload,attr_value_range"`
+	// Signal is the signal that makes the app read its files again, such as `"HUP"`. It has no default, and must be set
+	// if and only if `reload` is `"signal"`.
+	Signal      string    `hcl:"signal,optional"`
+	SignalRange hcl.Range `hcl:"signal,attr_value_range"`
+	// MaxUnavailable is how many instances may restart at a time, as a number such as `2` or as a share.
+	// The default is `"25%"`.
+	MaxUnavailable      string    `hcl:"max_unavailable,optional"`
+	MaxUnavailableRange hcl.Range `hcl:"max_unavailable,attr_value_range"`
+	// FileChangeSignal is short for `reload = "signal"` with this value as `signal`. It has no default, and is ignored
+	// if `reload` is set.
+	FileChangeSignal      string    `hcl:"file_change_signal,optional"`
+	FileChangeSignalRange hcl.Range `hcl:"file_change_signal,attr_value_range"`
 
-		Files      []fileBlock   `hcl:"file,block"`
-		Workspaces []scopedBlock `hcl:"workspace,block"` // env, file and internal for the workspace with this name
-		Selectors  []namedBlock  `hcl:"label,block"`     // not supported; use a workspace block
-	}
-	// fileBlock is a file of which more than the content is set.
-	fileBlock struct {
-		Path       string    `hcl:"path,label"`
-		PathRange  hcl.Range `hcl:"path,label_range"`
-		Content    textExpr  `hcl:"content"`       // the text of the file
-		Name       string    `hcl:"name,optional"` // of the variable that holds it; default: its path in upper case, as in ETC_APP_CONF
-		Mode       string    `hcl:"mode,optional"` // octal permissions; default: "0600"
-		ModeRange  hcl.Range `hcl:"mode,attr_value_range"`
-		Owner      string    `hcl:"owner,optional"` // "user", "user:group" or ":group"; default: the entrypoint's user
-		OwnerRange hcl.Range `hcl:"owner,attr_value_range"`
-	}
-)
+	Files []fileBlock `hcl:"file,block"`
+	// Each `workspace` block has `env`, `file` and `internal` for the workspace that its label names. Its variables and
+	// files replace those with the same name or path, and the others stay.
+	Workspaces []scopedBlock `hcl:"workspace,block"`
+	// Each `label` block is not supported: use a workspace block.
+	Selectors []namedBlock `hcl:"label,block"`
+}
+
+// fileBlock describes a file for the app's instances that needs a mode, an owner or a name besides its content.
+// The label of the block is the absolute path of the file.
+type fileBlock struct {
+	Path      string    `hcl:"path,label"`
+	PathRange hcl.Range `hcl:"path,label_range"`
+	// Content is the text of the file.
+	Content textExpr `hcl:"content"`
+	// Name is the name of the configuration variable that holds the file. The default is made from the path:
+	// `/etc/app.conf` becomes `ETC_APP_CONF`.
+	Name string `hcl:"name,optional"`
+	// Mode has the permissions of the file as an octal number. The default is `"0600"`.
+	Mode      string    `hcl:"mode,optional"`
+	ModeRange hcl.Range `hcl:"mode,attr_value_range"`
+	// Owner is the owner of the file, written as `"user"`, `"user:group"` or `":group"`. The default is the user
+	// that runs the entrypoint.
+	Owner      string    `hcl:"owner,optional"`
+	OwnerRange hcl.Range `hcl:"owner,attr_value_range"`
+}
 
 // envName matches the variable names that the cluster accepts, such as Elasticsearch's "discovery.type".
 var envName = regexp.MustCompile(`^[a-zA-Z0-9_][a-zA-Z0-9_.:-]*$`)
 
-// variableName matches those that shells accept too.
+// variableName matches the variable names that shells accept too.
 var variableName = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]*$`)
 
 // ValidEnvName reports whether the cluster accepts a name for a variable of an app.
 func ValidEnvName(name string) bool { return envName.MatchString(name) }
 
 // ValidFilePath reports whether an app can have a file at this path: absolute, clean
-// and not the root directory. Servers check more.
+// and not the root directory. Servers apply further rules.
 func ValidFilePath(name string) bool {
 	return path.IsAbs(name) && path.Clean(name) == name && name != "/"
 }
@@ -86,20 +109,22 @@ func FileVariable(path string) string {
 	return name
 }
 
-// config merges a block's variables into the app's. A variable replaces the one with the
-// same name, and a file also the one with the same path.
+// config merges the variables and files of a config block into the app. Each of them replaces the app's variable or
+// file with the same name, and a file also replaces the file with the same path.
 func (l *loader) config(app *App, block *configBlock, scope *hcl.EvalContext) hcl.Diagnostics {
 	if block == nil {
 		return nil
 	}
-	inner, diags := l.withInternal(app, block, scope)
+	inner, diags := l.withInternal(block, scope)
 	env, d := evaluateMap(block.Env, inner)
-	diags = append(append(diags, d...), checkEnv(env)...)
+	diags = append(diags, d...)
+	diags = append(diags, checkEnv(env)...)
 	files, d := l.files(app, block, env.texts, inner)
 	diags = append(diags, d...)
 	app.Files = slices.DeleteFunc(app.Files, func(old File) bool {
 		_, inEnv := env.texts[old.Name]
-		return inEnv || slices.ContainsFunc(files, func(f File) bool { return f.Name == old.Name || f.Path == old.Path })
+		replaces := func(file File) bool { return file.Name == old.Name || file.Path == old.Path }
+		return inEnv || slices.ContainsFunc(files, replaces)
 	})
 	for _, file := range files {
 		delete(app.Env, file.Name)
@@ -111,9 +136,10 @@ func (l *loader) config(app *App, block *configBlock, scope *hcl.EvalContext) hc
 	for _, selector := range block.Selectors {
 		app.lacks(selector.Range, l.dir, "Labels cannot select configuration: use a workspace block.")
 	}
-	return append(diags, override(l, app, block.Workspaces, scope, func(target *App, other *configBlock, inner *hcl.EvalContext) hcl.Diagnostics {
-		return append(noPolicy(other), l.config(target, other, inner)...)
-	})...)
+	applyWorkspace := func(target *App, workspace *configBlock, inner *hcl.EvalContext) hcl.Diagnostics {
+		return append(refusePolicy(workspace), l.config(target, workspace, inner)...)
+	}
+	return append(diags, override(l, app, block.Workspaces, scope, applyWorkspace)...)
 }
 
 // checkEnv reports the variables that the cluster would refuse after the build.
@@ -121,18 +147,20 @@ func checkEnv(env stringMap) hcl.Diagnostics {
 	var diags hcl.Diagnostics
 	for _, name := range slices.Sorted(maps.Keys(env.texts)) {
 		if !envName.MatchString(name) {
-			diags = append(diags, hclfile.Invalid(env.at[name], "Invalid name", "The variable name "+strconv.Quote(name)+
-				` must begin with a letter, a digit or "_", and may also contain ".", ":" and "-".`))
+			diags = append(diags, hclfile.Invalid(env.at[name], "Invalid name",
+				"The variable name "+strconv.Quote(name)+
+					` must begin with a letter, a digit or "_", and may also contain ".", ":" and "-".`))
 		}
 		if strings.ContainsRune(env.texts[name], 0) {
-			diags = append(diags, hclfile.Invalid(env.at[name], "Invalid value", "The value of "+strconv.Quote(name)+" has a NUL byte, which variables cannot have: use base64encode, or a file."))
+			diags = append(diags, hclfile.Invalid(env.at[name], "Invalid value", "The value of "+
+				strconv.Quote(name)+" has a NUL byte, which variables cannot have: use base64encode, or a file."))
 		}
 	}
 	return diags
 }
 
-// withInternal returns the scope for the values of a config block.
-func (l *loader) withInternal(app *App, block *configBlock, scope *hcl.EvalContext) (*hcl.EvalContext, hcl.Diagnostics) {
+// withInternal returns the scope for the values of a config block, which has config.internal and the dynamic functions.
+func (l *loader) withInternal(block *configBlock, scope *hcl.EvalContext) (*hcl.EvalContext, hcl.Diagnostics) {
 	scope = l.evaluator.Scope(scope, nil)
 	maps.Copy(scope.Functions, eval.DynamicFunctions(cty.String))
 	internal, diags := evaluateMap(block.Internal, scope)
@@ -147,8 +175,10 @@ func (l *loader) withInternal(app *App, block *configBlock, scope *hcl.EvalConte
 	return scope, diags
 }
 
-// files evaluates a block's files. Names and paths must be unique.
-func (l *loader) files(app *App, block *configBlock, env map[string]string, scope *hcl.EvalContext) ([]File, hcl.Diagnostics) {
+// files evaluates the files of a config block, whose environment variables are env. Names and paths must be unique.
+func (l *loader) files(
+	app *App, block *configBlock, env map[string]string, scope *hcl.EvalContext,
+) ([]File, hcl.Diagnostics) {
 	byPath, diags := evaluateMap(block.FileMap, scope)
 	app.keepDynamic(byPath, l.dir)
 	var files []File
@@ -160,19 +190,23 @@ func (l *loader) files(app *App, block *configBlock, env map[string]string, scop
 		for _, other := range files {
 			switch {
 			case other.Path == file.Path:
-				diags = append(diags, hclfile.Invalid(at, "Duplicate file", "This block already has a file "+strconv.Quote(file.Path)+"."))
+				diags = append(diags, hclfile.Invalid(at, "Duplicate file",
+					"This block already has a file "+strconv.Quote(file.Path)+"."))
 			case other.Name == file.Name:
-				diags = append(diags, hclfile.Invalid(at, "Duplicate variable", "The file "+strconv.Quote(other.Path)+" in this block already uses the variable "+
-					strconv.Quote(file.Name)+". Set another name for this file."))
+				diags = append(diags, hclfile.Invalid(at, "Duplicate variable",
+					"The file "+strconv.Quote(other.Path)+" in this block already uses the variable "+
+						strconv.Quote(file.Name)+". Set another name for this file."))
 			}
 		}
 		files = append(files, file)
 	}
 	for _, name := range slices.Sorted(maps.Keys(byPath.texts)) {
-		if at := byPath.at[name]; path.IsAbs(name) {
+		at := byPath.at[name]
+		if path.IsAbs(name) {
 			add(File{Name: FileVariable(name), Path: path.Clean(name), Content: byPath.texts[name]}, at)
 		} else {
-			app.lacks(at, l.dir, "The file "+strconv.Quote(name)+" needs an absolute path: files cannot be relative to the app's working directory.")
+			app.lacks(at, l.dir, "The file "+strconv.Quote(name)+" needs an absolute path: "+
+				"files cannot be relative to the app's working directory.")
 		}
 	}
 	for _, b := range block.Files {
@@ -199,16 +233,19 @@ func (l *loader) file(app *App, b fileBlock, scope *hcl.EvalContext) (File, hcl.
 		file.Name = FileVariable(b.Path)
 	}
 	if !variableName.MatchString(file.Name) {
-		diags = append(diags, hclfile.Invalid(b.PathRange, "Invalid name", "The variable name "+strconv.Quote(file.Name)+
-			" must begin with a letter or \"_\" and contain only letters, digits and \"_\"."))
+		diags = append(diags, hclfile.Invalid(b.PathRange, "Invalid name",
+			"The variable name "+strconv.Quote(file.Name)+
+				" must begin with a letter or \"_\" and contain only letters, digits and \"_\"."))
 	}
 	if !fileOwner.MatchString(b.Owner) {
-		diags = append(diags, hclfile.Invalid(b.OwnerRange, "Invalid owner", "The owner "+strconv.Quote(b.Owner)+` must be "user", "user:group" or ":group", with names or numbers.`))
+		diags = append(diags, hclfile.Invalid(b.OwnerRange, "Invalid owner",
+			"The owner "+strconv.Quote(b.Owner)+` must be "user", "user:group" or ":group", with names or numbers.`))
 	}
 	if b.Mode != "" {
 		mode, ok := ParseFileMode(b.Mode)
 		if !ok {
-			diags = append(diags, hclfile.Invalid(b.ModeRange, "Invalid mode", "The mode "+strconv.Quote(b.Mode)+" must be octal permissions such as \"0640\"."))
+			diags = append(diags, hclfile.Invalid(b.ModeRange, "Invalid mode",
+				"The mode "+strconv.Quote(b.Mode)+" must be octal permissions such as \"0640\"."))
 		}
 		file.Mode = mode
 	}

@@ -10,11 +10,14 @@ import (
 	"waypoint/internal/hclfile"
 )
 
-// stringMap is the value of an attribute that is a map of strings.
+// stringMap is the value of an attribute that is a map of strings. All its fields have the keys of that map.
 type stringMap struct {
-	texts   map[string]string
-	at      map[string]hcl.Range // positions of the values
-	unknown map[string]bool      // values that are known only while an app runs
+	// texts are the known values.
+	texts map[string]string
+	// at are the positions of the values.
+	at map[string]hcl.Range
+	// unknown marks the values that would come from another system while the app runs.
+	unknown map[string]bool
 }
 
 // evaluateMap evaluates a map of strings. It leaves out null values.
@@ -24,12 +27,17 @@ func evaluateMap(expr hcl.Expression, scope *hcl.EvalContext) (stringMap, hcl.Di
 	if diags.HasErrors() || value.IsNull() {
 		return m, diags
 	}
-	if !value.IsWhollyKnown() && !value.CanIterateElements() || !value.Type().IsObjectType() && !value.Type().IsMapType() {
-		return m, hcl.Diagnostics{hclfile.Invalid(expr.Range(), "Invalid value", "This must be a map of strings, such as { NAME = \"value\" }.")}
+	isOpaque := !value.IsWhollyKnown() && !value.CanIterateElements()
+	isMap := value.Type().IsObjectType() || value.Type().IsMapType()
+	if isOpaque || !isMap {
+		return m, hcl.Diagnostics{hclfile.Invalid(expr.Range(), "Invalid value",
+			`This must be a map of strings, such as { NAME = "value" }.`)}
 	}
-	pairs, _ := hcl.ExprMap(expr) // none if it is no literal map
+	// Only a map that is written as a literal has a position for each value. Other expressions have no pairs.
+	pairs, _ := hcl.ExprMap(expr)
 	for _, pair := range pairs {
-		if key, d := pair.Key.Value(scope); !d.HasErrors() && key.Type() == cty.String && key.IsKnown() && !key.IsNull() {
+		key, d := pair.Key.Value(scope)
+		if !d.HasErrors() && key.Type() == cty.String && key.IsKnown() && !key.IsNull() {
 			m.at[key.AsString()] = pair.Value.Range()
 		}
 	}
@@ -42,7 +50,8 @@ func evaluateMap(expr hcl.Expression, scope *hcl.EvalContext) (stringMap, hcl.Di
 		text, err := convert.Convert(element, cty.String)
 		switch {
 		case err != nil:
-			diags = append(diags, hclfile.Invalid(m.at[name], "Invalid value", "The value of "+strconv.Quote(name)+" must be a string, a number or a boolean."))
+			diags = append(diags, hclfile.Invalid(m.at[name], "Invalid value",
+				"The value of "+strconv.Quote(name)+" must be a string, a number or a boolean."))
 		case !text.IsKnown():
 			m.unknown[name] = true
 		case !text.IsNull():
@@ -52,15 +61,15 @@ func evaluateMap(expr hcl.Expression, scope *hcl.EvalContext) (stringMap, hcl.Di
 	return m, diags
 }
 
-// boolValue evaluates an attribute that is true or false. It returns otherwise if it is not set.
-func boolValue(expr hcl.Expression, scope *hcl.EvalContext, otherwise bool) (bool, hcl.Diagnostics) {
+// boolValue evaluates an attribute that is true or false. If the attribute is not set, it returns fallback.
+func boolValue(expr hcl.Expression, scope *hcl.EvalContext, fallback bool) (bool, hcl.Diagnostics) {
 	value, diags := expr.Value(scope)
 	if diags.HasErrors() || value.IsNull() {
-		return otherwise, diags
+		return fallback, diags
 	}
 	value, err := convert.Convert(value, cty.Bool)
 	if err != nil || !value.IsKnown() {
-		return otherwise, hcl.Diagnostics{hclfile.Invalid(expr.Range(), "Invalid value", "This must be true or false.")}
+		return fallback, hcl.Diagnostics{hclfile.Invalid(expr.Range(), "Invalid value", "This must be true or false.")}
 	}
 	return value.True(), nil
 }

@@ -1,114 +1,170 @@
 package projectfile
 
-import (
-	"github.com/hashicorp/hcl/v2"
-)
+import "github.com/hashicorp/hcl/v2"
 
-// The types of attributes that are evaluated later than their block, with more variables. Their
-// comments are the types in docs/reference/project-file.md.
+// These are the types of attributes that are evaluated later than their block, when more variables are known.
+// The comment after each alias is the type that docs/reference/project-file.md shows.
 type (
 	anyExpr  = hcl.Expression // any type
 	boolExpr = hcl.Expression // bool
 	textExpr = hcl.Expression // string
+	listExpr = hcl.Expression // list of strings
 	mapExpr  = hcl.Expression // map of strings
 	typeExpr = hcl.Expression // type
 )
 
-// The blocks of a project file. docs/reference/project-file.md is generated from them: the comment of a type
-// documents its block, and the comment of a field the attribute. Attributes that a struct does not
-// name are errors, unless it has a remain field.
-type (
-	// rootBlock is the top level of the file.
-	rootBlock struct {
-		Project           textExpr         `hcl:"project"`                     // name of the project; it can use workspace.name, but no variables
-		Labels            mapExpr          `hcl:"labels,optional"`             // for all apps; see labels of an app
-		DisableEntrypoint boolExpr         `hcl:"disable_entrypoint,optional"` // for all apps; see disable_entrypoint of an app
-		Variables         []variableBlock  `hcl:"variable,block"`
-		Config            *laterBlock      `hcl:"config,block"`   // for all apps; see config of an app
-		Runner            []laterBlock     `hcl:"runner,block"`   // where remote operations take the project from
-		Plugins           []namedBlock     `hcl:"plugin,block"`   // has no effect
-		Pipelines         []namedBlock     `hcl:"pipeline,block"` // has no effect
-		Databases         []databaseHeader `hcl:"database,block"` // a database
-		Apps              []appHeader      `hcl:"app,block"`      // an application
-	}
-	// variableBlock declares a variable that expressions can use as var.NAME.
-	variableBlock struct {
-		Name        string         `hcl:"name,label"`
-		Range       hcl.Range      `hcl:",def_range"`
-		Type        typeExpr       `hcl:"type,optional"`        // string, number, bool, any, list(TYPE), set(TYPE), map(TYPE), object({ NAME = TYPE }) or tuple([TYPE]); default: that of default
-		Default     *hcl.Attribute `hcl:"default,optional"`     // value if no other is given; it can use workspace.name, path.project and functions; without it, operations need one
-		Description string         `hcl:"description,optional"` // for readers of the file
-		Sensitive   *bool          `hcl:"sensitive,optional"`   // hide the value in the output of jobs; default: only if it comes from "waypoint project apply -var"
-		Env         []string       `hcl:"env,optional"`         // environment variables of the runner that give the default; the first one that is not empty counts
-		EnvFile     string         `hcl:"env_file,optional"`    // a .env file that has those, or the variable's own name, if the environment lacks them; it need not exist
-	}
-	// appHeader is the part of an app that is read first.
-	appHeader struct {
-		Name      string    `hcl:"name,label"`
-		NameRange hcl.Range `hcl:"name,label_range"`
-		Body      hcl.Body  `hcl:",remain"`
-	}
-	// appBlock is an application. Its name is unique in the project.
-	appBlock struct {
-		Path       string        `hcl:"path,optional"`   // directory of the app, relative to the project's; default: the project's
-		Labels     mapExpr       `hcl:"labels,optional"` // labels for expressions, as in labels["env"]; "waypoint/workspace" is the workspace
-		Runner     []laterBlock  `hcl:"runner,block"`    // has no effect
-		Parts      partsBlock    `hcl:",remain"`
-		Workspaces []scopedBlock `hcl:"workspace,block"` // what is different in the workspace with this name: all of the above except path, labels and runner
-	}
-	// partsBlock is what a workspace can override in an app.
-	partsBlock struct {
-		Before            []string     `hcl:"before_release,optional"`     // command that runs once in an instance of each new version before it gets traffic
-		DisableEntrypoint boolExpr     `hcl:"disable_entrypoint,optional"` // run the app without the entrypoint: no logs, exec, configuration and URL
-		URL               *urlBlock    `hcl:"url,block"`
-		Health            *healthBlock `hcl:"health,block"`
-		Config            *configBlock `hcl:"config,block"`
-		Build             *buildBlock  `hcl:"build,block"`
-		Deploy            *stageBlock  `hcl:"deploy,block"`  // runs instances of what was built
-		Release           *stageBlock  `hcl:"release,block"` // directs requests to them
+// The structs with hcl tags in this package are the blocks of a project file. docs/reference/project-file.md is
+// generated from their comments, in which it replaces the name of a type or a field with that of its block or
+// attribute. An attribute that a struct does not name is an error, unless the struct has a remain field.
 
-		Backups   []volumeBackupBlock `hcl:"backup,block"`
-		Schedules []scheduleBlock     `hcl:"schedule,block"`
-	}
-	// buildBlock builds the app and, with a registry, uploads the result.
-	buildBlock struct {
-		Registry *stageBlock `hcl:"registry,block"` // uploads what was built
-		Stage    stageBlock  `hcl:",remain"`
-	}
-	// stageBlock is a stage of an operation.
-	stageBlock struct {
-		Labels            mapExpr       `hcl:"labels,optional"`             // added to those of the app in this stage
-		DisableEntrypoint boolExpr      `hcl:"disable_entrypoint,optional"` // like disable_entrypoint of the app; also allowed in a use block
-		Use               *useBlock     `hcl:"use,block"`
-		Hooks             []hookBlock   `hcl:"hook,block"`
-		Workspaces        []scopedBlock `hcl:"workspace,block"` // another use block, hooks and disable_entrypoint for the workspace with this name
-		Selectors         []namedBlock  `hcl:"label,block"`     // not supported; use a workspace block
-	}
-	// useBlock selects a plugin by its name and configures it.
-	useBlock struct {
-		Plugin      string    `hcl:"plugin,label"`
-		PluginRange hcl.Range `hcl:"plugin,label_range"`
-		Body        hcl.Body  `hcl:",remain"`
-	}
-	// hookBlock runs a command in the app's directory before or after a stage.
-	hookBlock struct {
-		When      textExpr `hcl:"when"`                // "before" or "after"
-		Command   anyExpr  `hcl:"command"`             // the program and its arguments, as a list
-		OnFailure textExpr `hcl:"on_failure,optional"` // "fail" (default), or "continue" to ignore a failure
-	}
-	// scopedBlock is a block for one workspace.
-	scopedBlock struct {
-		Name string   `hcl:"name,label"`
-		Body hcl.Body `hcl:",remain"`
-	}
-	// laterBlock is a block that is not decoded here.
-	laterBlock struct {
-		Body hcl.Body `hcl:",remain"`
-	}
-	// namedBlock is a block that has no effect.
-	namedBlock struct {
-		Name  string    `hcl:"name,label"`
-		Range hcl.Range `hcl:",def_range"`
-		Body  hcl.Body  `hcl:",remain"`
-	}
-)
+// rootBlock names the project and contains all other blocks.
+type rootBlock struct {
+	// Project is the name of the project. The expression can use `workspace.name`, but no variables.
+	Project textExpr `hcl:"project"`
+	// Labels are labels for all apps, which expressions read as in `labels["env"]`. There are none by default.
+	Labels mapExpr `hcl:"labels,optional"`
+	// DisableEntrypoint runs all apps without the entrypoint, unless an app sets the attribute itself.
+	// The default is false.
+	DisableEntrypoint boolExpr `hcl:"disable_entrypoint,optional"`
+
+	Variables []variableBlock `hcl:"variable,block"`
+	// The `config` block at the top level has the same attributes as that of an app, and applies to all apps.
+	Config *laterBlock `hcl:"config,block"`
+	// The `runner` block names the Git repository from which runners take the project.
+	Runner []laterBlock `hcl:"runner,block"`
+	// Each `plugin` block has no effect.
+	Plugins []namedBlock `hcl:"plugin,block"`
+	// Each `pipeline` block has no effect.
+	Pipelines []namedBlock `hcl:"pipeline,block"`
+	// Each `database` block declares a database for the apps of the project.
+	Databases []databaseHeader `hcl:"database,block"`
+	// Each `app` block declares an application.
+	Apps []appHeader `hcl:"app,block"`
+}
+
+// variableBlock declares a variable, which expressions read as `var.NAME`. The label of the block is the name.
+type variableBlock struct {
+	Name  string    `hcl:"name,label"`
+	Range hcl.Range `hcl:",def_range"`
+	// Type is one of `string`, `number`, `bool`, `any`, `list(TYPE)`, `set(TYPE)`, `map(TYPE)`,
+	// `object({ NAME = TYPE })` and `tuple([TYPE])`. By default, the variable has the type of its default value.
+	Type typeExpr `hcl:"type,optional"`
+	// Default is the value of the variable if no other source gives it one. The expression can use `workspace.name`,
+	// `path.project` and functions. Without a default, operations fail unless they are given a value.
+	Default *hcl.Attribute `hcl:"default,optional"`
+	// Description explains the variable to readers of the file. It is empty by default.
+	Description string `hcl:"description,optional"`
+	// Sensitive hides the value in the output of jobs. By default, a variable is sensitive only if
+	// `waypoint project apply -var` has stored a value for it.
+	Sensitive *bool `hcl:"sensitive,optional"`
+	// Env names environment variables of the runner. The first of them that is not empty overrides the default value.
+	// By default, none are read.
+	Env []string `hcl:"env,optional"`
+	// EnvFile is the path of a `.env` file, which need not exist. If the runner's environment gives no value, the
+	// names in `env` and then the variable's own name are looked up in this file. By default, no file is read.
+	EnvFile string `hcl:"env_file,optional"`
+}
+
+// appHeader is the part of an app's block that is decoded first, before any expression is evaluated.
+type appHeader struct {
+	Name      string    `hcl:"name,label"`
+	NameRange hcl.Range `hcl:"name,label_range"`
+	Body      hcl.Body  `hcl:",remain"`
+}
+
+// appBlock declares an application. The label of the block is the app's name, which must be unique in the project.
+type appBlock struct {
+	// Path is the directory of the app, relative to the project's directory. The default is the project's directory.
+	Path string `hcl:"path,optional"`
+	// Labels are added to the labels of the top level, and expressions read them as in `labels["env"]`. By default
+	// there is only the label `waypoint/workspace`, whose value is the name of the workspace.
+	Labels mapExpr `hcl:"labels,optional"`
+	// Each `runner` block has no effect.
+	Runner []laterBlock `hcl:"runner,block"`
+	Parts  partsBlock   `hcl:",remain"`
+	// Each `workspace` block says what is different in the workspace that its label names. It can contain everything
+	// in this table except `path`, `labels` and `workspace`.
+	Workspaces []scopedBlock `hcl:"workspace,block"`
+}
+
+// partsBlock has the attributes and blocks of an app that a workspace block can override.
+type partsBlock struct {
+	// BeforeRelease is a command with its arguments, such as a migration. It runs once in an instance of each new
+	// version, before that version gets traffic. By default, no command runs.
+	BeforeRelease []string `hcl:"before_release,optional"`
+	// DisableEntrypoint runs the app without the [entrypoint](entrypoint.md), so that it has no logs, exec sessions,
+	// configuration or URL. The default is the value at the top level, or else false.
+	DisableEntrypoint boolExpr `hcl:"disable_entrypoint,optional"`
+
+	URL    *urlBlock    `hcl:"url,block"`
+	Health *healthBlock `hcl:"health,block"`
+	Config *configBlock `hcl:"config,block"`
+	Build  *buildBlock  `hcl:"build,block"`
+	// The `deploy` block says how instances of the built artifact are run.
+	Deploy *stageBlock `hcl:"deploy,block"`
+	// The `release` block says how requests are directed to the instances of a deployment.
+	Release *stageBlock `hcl:"release,block"`
+
+	Backups   []volumeBackupBlock `hcl:"backup,block"`
+	Schedules []scheduleBlock     `hcl:"schedule,block"`
+}
+
+// buildBlock says how the app is built. The result of a build is called its artifact.
+type buildBlock struct {
+	// The `registry` block says where the artifact is uploaded after the build.
+	Registry *stageBlock `hcl:"registry,block"`
+	Stage    stageBlock  `hcl:",remain"`
+}
+
+// stageBlock configures one stage of an operation, such as `waypoint up`.
+type stageBlock struct {
+	// Labels are added to the labels of the app for the expressions of this stage. By default, none are added.
+	Labels mapExpr `hcl:"labels,optional"`
+	// DisableEntrypoint, if true, has the same effect as `disable_entrypoint` of the app. The attribute is also
+	// allowed in the `use` block. The default is false.
+	DisableEntrypoint boolExpr `hcl:"disable_entrypoint,optional"`
+
+	Use   *useBlock   `hcl:"use,block"`
+	Hooks []hookBlock `hcl:"hook,block"`
+	// Each `workspace` block replaces the `use` block, the hooks or `disable_entrypoint` of this stage in the
+	// workspace that its label names.
+	Workspaces []scopedBlock `hcl:"workspace,block"`
+	// Each `label` block is not supported: use a workspace block.
+	Selectors []namedBlock `hcl:"label,block"`
+}
+
+// useBlock selects the [plugin](plugins.md) that its label names, and contains that plugin's attributes.
+type useBlock struct {
+	Plugin      string    `hcl:"plugin,label"`
+	PluginRange hcl.Range `hcl:"plugin,label_range"`
+	Body        hcl.Body  `hcl:",remain"`
+}
+
+// hookBlock runs a command on the runner, in the app's directory, before or after a stage.
+type hookBlock struct {
+	// When says whether the command runs `"before"` or `"after"` the stage.
+	When textExpr `hcl:"when"`
+	// Command is the program and its arguments.
+	Command listExpr `hcl:"command"`
+	// OnFailure says what happens if the command fails. With `"fail"`, the default, the operation fails too.
+	// With `"continue"`, the failure is ignored.
+	OnFailure textExpr `hcl:"on_failure,optional"`
+}
+
+// scopedBlock is a block that applies only in the workspace with its name.
+type scopedBlock struct {
+	Name string   `hcl:"name,label"`
+	Body hcl.Body `hcl:",remain"`
+}
+
+// laterBlock is a block whose body is decoded later than the block around it, or not at all.
+type laterBlock struct {
+	Body hcl.Body `hcl:",remain"`
+}
+
+// namedBlock is a block with a label that is accepted for files of HashiCorp Waypoint, but never decoded.
+type namedBlock struct {
+	Name  string    `hcl:"name,label"`
+	Range hcl.Range `hcl:",def_range"`
+	Body  hcl.Body  `hcl:",remain"`
+}

@@ -20,15 +20,19 @@ import (
 	"waypoint/runner/projectfile/eval"
 )
 
-// A directory with the files of Docker Compose stands for a project file: LoadProject and its like take its path, and
-// evaluate the translation. The files see the values of variables, never the environment of a runner.
+// A directory with the files of Docker Compose can stand in for a project file. LoadProject and MissingVariables then
+// take the path of the directory, and evaluate the translation of its files. Compose files see the values of variables,
+// but never the environment of a runner.
 
-// Locate is FindProject, but without a project file it returns the nearest directory with Compose files. Values
-// may name these.
+// Locate is like FindProject, but if there is no project file it returns the nearest directory with Compose files.
+// COMPOSE_FILE in values can say what these files are called.
 func Locate(dir string, values map[string]string) (string, error) {
 	path, err := FindProject(dir)
-	start, failed := filepath.Abs(dir)
-	if !errs.Is(err, errs.NotFound) || failed != nil || Misnamed(start) != "" {
+	if !errs.Is(err, errs.NotFound) {
+		return path, err
+	}
+	start, absErr := filepath.Abs(dir)
+	if absErr != nil || Misnamed(start) != "" {
 		return path, err
 	}
 	for parent := start; ; parent = filepath.Dir(parent) {
@@ -41,7 +45,8 @@ func Locate(dir string, values map[string]string) (string, error) {
 	}
 }
 
-// In is Locate for a job's directory, without its parents. If there is neither, it returns the path that a project file would have.
+// In is like Locate, but looks only in the directory of a job and not in its parents. If the directory has neither
+// a project file nor Compose files, In returns the path that a project file would have.
 func In(dir string, options Options) string {
 	path := filepath.Join(dir, FileName)
 	if _, err := os.Lstat(path); err != nil && compose.Exists(dir, merged(options.Stored, options.Given)) {
@@ -56,6 +61,7 @@ func IsCompose(path string) bool {
 	return err == nil && info.IsDir() && filepath.Base(path) != FileName
 }
 
+// merged returns the entries of all maps. Later maps override earlier ones.
 func merged(all ...map[string]string) map[string]string {
 	result := map[string]string{}
 	for _, values := range all {
@@ -64,14 +70,16 @@ func merged(all ...map[string]string) map[string]string {
 	return result
 }
 
-// ShellValues returns the variables that Compose files see in a command's environment, overridden by given ones.
+// ShellValues returns the variables that Compose files see. They are those of a command's environment, overridden by
+// those with the prefix WP_VAR_, and then by the given values.
 func ShellValues(environ []string, given map[string]string) map[string]string {
 	plain, prefixed := map[string]string{}, map[string]string{}
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")
 		if short, ok := strings.CutPrefix(name, EnvPrefix); ok {
 			prefixed[short] = value
-		} else if !strings.HasPrefix(name, "WAYPOINT_") && name != "PWD" { // project files do not see tokens either
+		} else if !strings.HasPrefix(name, "WAYPOINT_") && name != "PWD" {
+			// Waypoint's own variables include tokens, which project files do not see either.
 			plain[name] = value
 		}
 	}
@@ -80,23 +88,27 @@ func ShellValues(environ []string, given map[string]string) map[string]string {
 
 func translate(dir string, options compose.Options) (*compose.Translation, error) {
 	t, err := compose.Translate(dir, options)
-	if problem := (*compose.Problem)(nil); errors.As(err, &problem) {
+	var problem *compose.Problem
+	if errors.As(err, &problem) {
 		return nil, errs.New(errs.Invalid, "%w", hclfile.Mistakes{mistakeOf(*problem, dir)})
 	}
 	return t, err
 }
 
 func mistakeOf(p compose.Problem, dir string) hclfile.Mistake {
-	return hclfile.Mistake{Position: hclfile.PositionOf(rangeAt(p.Position, hcl.Range{}), dir), Message: p.Message}
+	return mistakeAt(rangeAt(p.Position, hcl.Range{}), dir, p.Message)
 }
 
-// rangeAt returns a range that is reported at another position.
+// rangeAt returns a copy of r that is reported at another position. Its byte offsets stay, because they are used to
+// read the source text of expressions.
 func rangeAt(at compose.Position, r hcl.Range) hcl.Range {
-	r.Filename, r.Start.Line, r.Start.Column = at.File, at.Line, at.Column
+	r.Filename = at.File
+	r.Start.Line = at.Line
+	r.Start.Column = at.Column
 	return r
 }
 
-// LoadComposeOutline is LoadOutline for a directory with Compose files, which see the result of ShellValues.
+// LoadComposeOutline is like LoadOutline, for a directory with Compose files. Values is the result of ShellValues.
 func LoadComposeOutline(dir string, values map[string]string) (*Outline, error) {
 	t, err := translate(dir, compose.Options{Values: withAutoValues(dir, nil, values), Placeholders: true})
 	if err != nil {
@@ -108,13 +120,16 @@ func LoadComposeOutline(dir string, values map[string]string) (*Outline, error) 
 			outline.Shell[name] = value
 		}
 	}
-	if outline.Shell[compose.EnvFile] != "" { // a runner has the directory at another path
-		outline.Shell[compose.EnvFile] = strings.Join(t.Files, cmp.Or(values[compose.EnvSeparator], string(os.PathListSeparator)))
+	if outline.Shell[compose.EnvFile] != "" {
+		// The paths must be relative, because a runner has the directory at another path.
+		separator := cmp.Or(values[compose.EnvSeparator], string(os.PathListSeparator))
+		outline.Shell[compose.EnvFile] = strings.Join(t.Files, separator)
 	}
 	return outline, checkUTF8(outline.Shell)
 }
 
-// withAutoValues merges values in the order of a project file. Evaluating the translation reports the mistakes of *.auto.wpvars.
+// withAutoValues merges the stored values, those in the directory's *.auto.wpvars and the given values, in the same
+// order as for a project file. It ignores mistakes in these files: the evaluation of the translation reports them.
 func withAutoValues(dir string, stored, given map[string]string) map[string]string {
 	l := &loader{evaluator: eval.New(dir, nil), dir: dir}
 	var auto map[string]string
@@ -125,9 +140,11 @@ func withAutoValues(dir string, stored, given map[string]string) map[string]stri
 	return merged(stored, auto, given)
 }
 
-// FromCompose returns the project file for the Compose files in a directory, the names of these, and the warnings about
-// them. If a part is refused, the error lists all such parts.
-func FromCompose(dir string, values map[string]string) (text []byte, files []string, warnings hclfile.Mistakes, err error) {
+// FromCompose translates the Compose files in a directory. It returns the text of a project file, the names of the
+// Compose files, and warnings about them. If parts of the files are refused, the error lists all such parts.
+func FromCompose(
+	dir string, values map[string]string,
+) (text []byte, files []string, warnings hclfile.Mistakes, err error) {
 	t, err := translate(dir, compose.Options{Values: withAutoValues(dir, nil, values)})
 	if err != nil {
 		return nil, nil, nil, err
@@ -146,37 +163,54 @@ func FromCompose(dir string, values map[string]string) (text []byte, files []str
 	return t.Text, t.Files, warnings, nil
 }
 
-// readCompose is readFile for a loader of a directory with Compose files. It gives all variables their values.
-func readCompose(l *loader) ([]byte, error) {
-	o := l.options
-	t, err := translate(l.dir, compose.Options{Values: withAutoValues(l.dir, o.Stored, o.Given), Name: o.Name, Temporary: o.Temporary, Placeholders: o.Placeholders})
+// readCompose translates the Compose files in the loader's directory, and returns the text of a project file.
+// It changes the loader's options so that all variables of the translation have their values.
+func (l *loader) readCompose() ([]byte, error) {
+	original := l.options
+	t, err := translate(l.dir, compose.Options{
+		Values:       withAutoValues(l.dir, original.Stored, original.Given),
+		Name:         original.Name,
+		Temporary:    original.Temporary,
+		Placeholders: original.Placeholders,
+	})
 	if err != nil {
 		return nil, err
 	}
-	l.translation, l.options.Given, l.options.Environ = t, t.Values, nil
-	l.options.Stored = maps.Clone(o.Stored)
-	maps.DeleteFunc(l.options.Stored, func(name, _ string) bool { return strings.HasPrefix(name, "COMPOSE_") }) // they are no secrets
-	l.project.Path, l.project.Missing = filepath.Join(l.dir, t.Files[0]), t.Missing
+	l.translation = t
+	l.options.Given = t.Values
+	l.options.Environ = nil
+	// Stored values are hidden in the output of jobs, but settings such as COMPOSE_PROFILES are no secrets.
+	l.options.Stored = maps.Clone(original.Stored)
+	maps.DeleteFunc(l.options.Stored, func(name, _ string) bool { return strings.HasPrefix(name, "COMPOSE_") })
+
+	l.project.Path = filepath.Join(l.dir, t.Files[0])
+	l.project.Missing = t.Missing
+	l.project.Needs = slices.Clone(t.Needs)
 	for _, service := range t.Disabled {
 		l.project.Disabled = append(l.project.Disabled, CanonicalName(service))
 	}
-	l.project.Needs = slices.Clone(t.Needs)
-	for _, name := range slices.Sorted(maps.Keys(o.Given)) {
+	for _, name := range slices.Sorted(maps.Keys(original.Given)) {
 		if !slices.Contains(t.Used, name) {
-			l.project.Warnings = append(l.project.Warnings, hclfile.Mistake{Position: hclfile.Position{File: t.Files[0]}, Message: "variable " + strconv.Quote(name) + " is not used"})
+			l.project.Warnings = append(l.project.Warnings, hclfile.Mistake{
+				Position: hclfile.Position{File: t.Files[0]},
+				Message:  "variable " + strconv.Quote(name) + " is not used",
+			})
 		}
 	}
 	return t.Text, nil
 }
 
-// addProblems gives the project what its translation lacks. A job fails only for what its apps need.
-func addProblems(l *loader) error {
+// addComposeProblems hands the problems of the translation to the project and its apps. A refused part of a service
+// fails only the jobs that include its app. Any other refused part is returned as an error, together with all the rest.
+func (l *loader) addComposeProblems() error {
 	if l.translation == nil {
 		return nil
 	}
 	var general hclfile.Mistakes
 	for _, p := range l.translation.Problems {
-		switch app, m := l.project.App(p.Service), mistakeOf(p, l.dir); {
+		app := l.project.App(p.Service)
+		m := mistakeOf(p, l.dir)
+		switch {
 		case !p.Refused:
 			l.project.Warnings = append(l.project.Warnings, m)
 		case app != nil:
@@ -194,7 +228,8 @@ func addProblems(l *loader) error {
 	return errs.New(errs.Unimplemented, "%w", general)
 }
 
-// relocate gives all parts of a translation the positions of what they were made from.
+// relocate changes all positions in the syntax tree of a translation to the places in the Compose files that they
+// were made from. Origins has such a place for each line of the translation.
 func relocate(body *hclsyntax.Body, origins []compose.Position) {
 	move := func(r *hcl.Range) {
 		if r.Filename == FileName && r.Start.Line >= 1 {
@@ -204,7 +239,8 @@ func relocate(body *hclsyntax.Body, origins []compose.Position) {
 	_ = hclsyntax.VisitAll(body, func(node hclsyntax.Node) hcl.Diagnostics {
 		if v := reflect.ValueOf(node); v.Kind() == reflect.Pointer {
 			for i := range v.Elem().NumField() {
-				if field := v.Elem().Field(i); field.Type() == reflect.TypeFor[hcl.Range]() && field.CanSet() {
+				field := v.Elem().Field(i)
+				if field.Type() == reflect.TypeFor[hcl.Range]() && field.CanSet() {
 					move(field.Addr().Interface().(*hcl.Range))
 				}
 			}

@@ -16,61 +16,74 @@ const DatabaseNameRule = `must begin with a letter and contain at most 32 lower-
 // MaxDatabaseName is the length of the longest name of a database.
 const MaxDatabaseName = 32
 
-var (
-	databaseName = regexp.MustCompile(`^[a-z]([a-z0-9-]{0,30}[a-z0-9])?$`)
-)
+var databaseName = regexp.MustCompile(`^[a-z]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
 // ValidDatabaseName reports whether a database can have the name.
 func ValidDatabaseName(name string) bool { return databaseName.MatchString(name) }
 
-type (
-	// databaseHeader is the part of a database that is read first.
-	databaseHeader struct {
-		Name      string    `hcl:"name,label"`
-		NameRange hcl.Range `hcl:"name,label_range"`
-		Body      hcl.Body  `hcl:",remain"`
-	}
-	// databaseBlock is a database for all apps of the project. Each workspace has its own.
-	databaseBlock struct {
-		Use           useBlock             `hcl:"use,block"`
-		Variable      string               `hcl:"variable,optional"` // in which apps get its URL; default: the engine's, such as DATABASE_URL, and for a later one of the same engine NAME_DATABASE_URL
-		VariableRange hcl.Range            `hcl:"variable,attr_value_range"`
-		Members       int                  `hcl:"members,optional"` // 1 or 3; default: 3 as soon as three machines are in the swarm
-		MembersRange  hcl.Range            `hcl:"members,attr_value_range"`
-		Resources     map[string]string    `hcl:"resources,optional"` // limits for each member: cpu, in cores, and memory, such as "2GB"
-		Backup        *databaseBackupBlock `hcl:"backup,block"`
-	}
-	// databaseBackupBlock says where and how often a database is backed up. Without it, the defaults apply.
-	databaseBackupBlock struct {
-		Store storeBlock `hcl:",remain"`
-		Range hcl.Range  `hcl:",def_range"`
-	}
-)
+// databaseHeader is the part of a database's block that is decoded first, before any expression is evaluated.
+type databaseHeader struct {
+	Name      string    `hcl:"name,label"`
+	NameRange hcl.Range `hcl:"name,label_range"`
+	Body      hcl.Body  `hcl:",remain"`
+}
 
-// Database is a database block.
+// databaseBlock declares a [database](../guides/data.md) for all apps of the project. The label of the block is the
+// database's name. Each workspace gets a database of its own.
+type databaseBlock struct {
+	// The `use` block selects the engine, [`postgres`](plugins.md#database-postgres) or
+	// [`redis`](plugins.md#database-redis), and contains that engine's attributes. It is required.
+	Use useBlock `hcl:"use,block"`
+	// Variable names the environment variable in which apps get the URL of the database. The default depends on the
+	// engine, such as `DATABASE_URL`. Further databases of the same engine put their name in front, as in
+	// `NAME_DATABASE_URL`.
+	Variable      string    `hcl:"variable,optional"`
+	VariableRange hcl.Range `hcl:"variable,attr_value_range"`
+	// Members is the number of copies of the database, each on its own machine, and must be 1 or 3. By default, the
+	// database has one member, and three as soon as `waypoint up` finds three machines in the swarm.
+	Members      int       `hcl:"members,optional"`
+	MembersRange hcl.Range `hcl:"members,attr_value_range"`
+	// Resources limits each member. The key `cpu` is a number of cores, and `memory` is a size such as `"2GB"`.
+	// By default, there are no limits.
+	Resources map[string]string    `hcl:"resources,optional"`
+	Backup    *databaseBackupBlock `hcl:"backup,block"`
+}
+
+// databaseBackupBlock says where and how often a database is backed up. A database without the block is backed up
+// with the defaults. Without `to`, the backups stay on the machines of the database's own members, and go to no other
+// machine. **A database with one member then has its data and its backups on the same machine, and loses both with
+// that machine.** See [backups of databases](../guides/data.md#where-backups-go).
+type databaseBackupBlock struct {
+	Store storeBlock `hcl:",remain"`
+	Range hcl.Range  `hcl:",def_range"`
+}
+
+// Database is an evaluated database block.
 type Database struct {
 	Name      string
 	Use       *Use
-	Variable  string // empty: the default
-	Members   int    // 0: the default
+	Variable  string // empty for the default
+	Members   int    // 0 for the default
 	Resources map[string]string
 	Backup    Backup
 }
 
-// add evaluates the block and adds it to the project, which has its apps already.
-func (h databaseHeader) add(l *loader, scope *hcl.EvalContext) hcl.Diagnostics {
-	if !ValidDatabaseName(h.Name) {
-		return hcl.Diagnostics{hclfile.Invalid(h.NameRange, "Invalid name", "The name "+strconv.Quote(h.Name)+" of this database "+DatabaseNameRule+".")}
+// addDatabase evaluates the block of a database and adds it to the project, which must have its apps already.
+func (l *loader) addDatabase(header databaseHeader, scope *hcl.EvalContext) hcl.Diagnostics {
+	if !ValidDatabaseName(header.Name) {
+		return hcl.Diagnostics{hclfile.Invalid(header.NameRange, "Invalid name",
+			"The name "+strconv.Quote(header.Name)+" of this database "+DatabaseNameRule+".")}
 	}
-	taken := l.project.App(h.Name) != nil
+	taken := l.project.App(header.Name) != nil
 	for _, other := range l.project.Databases {
-		taken = taken || other.Name == h.Name
+		taken = taken || other.Name == header.Name
 	}
 	if taken {
-		return hcl.Diagnostics{hclfile.Invalid(h.NameRange, "Duplicate name", "This file already has an app or a database named "+strconv.Quote(h.Name)+".")}
+		return hcl.Diagnostics{hclfile.Invalid(header.NameRange, "Duplicate name",
+			"This file already has an app or a database named "+strconv.Quote(header.Name)+".")}
 	}
 	var block databaseBlock
-	if diags := gohcl.DecodeBody(h.Body, scope, &block); diags.HasErrors() {
+	if diags := gohcl.DecodeBody(header.Body, scope, &block); diags.HasErrors() {
 		return diags
 	}
 	if block.Backup == nil {
@@ -78,17 +91,24 @@ func (h databaseHeader) add(l *loader, scope *hcl.EvalContext) hcl.Diagnostics {
 	}
 	backup, diags := block.Backup.Store.evaluate(l, block.Backup.Range)
 	if block.Backup.Store.To == "" && block.Backup.Store.Password != "" {
-		diags = append(diags, hclfile.Invalid(block.Backup.Store.PasswordRange, "Missing bucket", `Only backups in a bucket are encrypted: set "to", or remove the password.`))
+		diags = append(diags, hclfile.Invalid(block.Backup.Store.PasswordRange, "Missing bucket",
+			`Only backups in a bucket are encrypted: set "to", or remove the password.`))
 	}
 	if block.Variable != "" && !variableName.MatchString(block.Variable) {
-		diags = append(diags, hclfile.Invalid(block.VariableRange, "Invalid name", "This must be the name of an environment variable, such as \"DATABASE_URL\"."))
+		diags = append(diags, hclfile.Invalid(block.VariableRange, "Invalid name",
+			"This must be the name of an environment variable, such as \"DATABASE_URL\"."))
 	}
 	if n := block.Members; n != 0 && n != 1 && n != 3 {
-		diags = append(diags, hclfile.Invalid(block.MembersRange, "Invalid number", "A database has 1 or 3 members: of two, neither could go on alone without risking writes."))
+		diags = append(diags, hclfile.Invalid(block.MembersRange, "Invalid number",
+			"A database has 1 or 3 members: of two, neither could go on alone without risking writes."))
 	}
 	l.project.Databases = append(l.project.Databases, &Database{
-		Name: h.Name, Variable: block.Variable, Members: block.Members, Resources: block.Resources, Backup: backup,
-		Use: &Use{Plugin: block.Use.Plugin, Range: block.Use.PluginRange, body: block.Use.Body, scope: scope, dir: l.dir, evaluator: l.evaluator},
+		Name:      header.Name,
+		Use:       l.newUse(&block.Use, block.Use.Body, scope),
+		Variable:  block.Variable,
+		Members:   block.Members,
+		Resources: block.Resources,
+		Backup:    backup,
 	})
 	return diags
 }

@@ -17,8 +17,9 @@ import (
 	"waypoint/runner/projectfile/eval"
 )
 
-// DecodeKnown is Decode before the stage runs. It leaves out attributes, and elements of lists and maps, whose
-// values are unknown, and returns the names of these attributes, without those of their blocks. Call Check first.
+// DecodeKnown is like Decode, for the time before the stage runs. It leaves out the attributes, and the elements of
+// lists and maps, whose values are unknown. It returns the names of the attributes that are therefore incomplete,
+// without the names of the blocks around them. Call Check first.
 func (u *Use) DecodeKnown(target any, unknown eval.Unknown) (incomplete []string, err error) {
 	scope, restore := u.evaluator.ScopeWithout(u.scope, unknown)
 	defer restore()
@@ -27,7 +28,7 @@ func (u *Use) DecodeKnown(target any, unknown eval.Unknown) (incomplete []string
 	return d.incomplete, err
 }
 
-// knownDecoder decodes what is known of bodies into structs with gohcl tags.
+// knownDecoder decodes the known values of a body into a struct with gohcl tags.
 type knownDecoder struct {
 	scope      *hcl.EvalContext
 	incomplete []string
@@ -38,7 +39,8 @@ func (d *knownDecoder) body(body hcl.Body, target reflect.Value) hcl.Diagnostics
 	content, _, diags := body.PartialContent(schema)
 	for i := range target.NumField() {
 		name, kind, _ := strings.Cut(target.Type().Field(i).Tag.Get("hcl"), ",")
-		switch attr := content.Attributes[name]; {
+		attr := content.Attributes[name]
+		switch {
 		case kind == "block":
 			diags = append(diags, d.blocks(content.Blocks.OfType(name), target.Field(i))...)
 		case attr != nil:
@@ -51,7 +53,9 @@ func (d *knownDecoder) body(body hcl.Body, target reflect.Value) hcl.Diagnostics
 // blocks decodes the blocks of one type, without their labels, into a struct, a pointer or a slice.
 func (d *knownDecoder) blocks(blocks hcl.Blocks, field reflect.Value) hcl.Diagnostics {
 	if len(blocks) > 1 && field.Kind() != reflect.Slice {
-		return hcl.Diagnostics{hclfile.Invalid(blocks[1].DefRange, "Duplicate "+blocks[1].Type+" block", "Only one "+blocks[1].Type+" block is allowed.")}
+		extra := blocks[1]
+		return hcl.Diagnostics{hclfile.Invalid(extra.DefRange, "Duplicate "+extra.Type+" block",
+			"Only one "+extra.Type+" block is allowed.")}
 	}
 	var diags hcl.Diagnostics
 	for i, block := range blocks {
@@ -75,7 +79,8 @@ func (d *knownDecoder) attribute(attr *hcl.Attribute, target any) hcl.Diagnostic
 		return diags
 	}
 	want, err := gocty.ImpliedType(target)
-	if err != nil { // the plugin evaluates it
+	if err != nil {
+		// The field is an expression, which the plugin evaluates itself.
 		d.incomplete = append(d.incomplete, attr.Name)
 		return nil
 	}
@@ -89,8 +94,9 @@ func (d *knownDecoder) attribute(attr *hcl.Attribute, target any) hcl.Diagnostic
 	}
 	if !converted.IsWhollyKnown() {
 		d.incomplete = append(d.incomplete, attr.Name)
-		var some bool
-		if converted, some = knownElements(converted); !some {
+		var hasKnown bool
+		converted, hasKnown = knownElements(converted)
+		if !hasKnown {
 			return nil
 		}
 	}
@@ -102,7 +108,8 @@ func knownElements(value cty.Value) (cty.Value, bool) {
 	switch {
 	case !value.IsKnown():
 	case value.Type().IsListType():
-		known := slices.DeleteFunc(value.AsValueSlice(), func(element cty.Value) bool { return !element.IsWhollyKnown() })
+		isUnknown := func(element cty.Value) bool { return !element.IsWhollyKnown() }
+		known := slices.DeleteFunc(value.AsValueSlice(), isUnknown)
 		return cty.TupleVal(known), len(known) > 0
 	case value.Type().IsMapType():
 		known := value.AsValueMap()

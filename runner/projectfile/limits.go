@@ -14,17 +14,16 @@ import (
 	"waypoint/internal/signals"
 )
 
-// This file has rules of the servers, which would otherwise refuse an app only after its build.
-
+// These limits repeat those of the servers, which would otherwise refuse an app only after its build.
 const (
-	maxConfigValue   = 64 << 10  // bytes of a variable or a file
+	maxConfigValue   = 64 << 10  // bytes of one variable or file
 	maxConfigTotal   = 256 << 10 // bytes of all values and paths of an app
-	maxConfigEntries = 512
-	maxHealthPath    = 2048 // bytes
-	maxHealthCommand = 4096 // bytes, with one after each argument
+	maxConfigEntries = 512       // variables and files of an app
+	maxHealthPath    = 2048      // bytes of the path of a health check
+	maxHealthCommand = 4096      // bytes of the command of a health check, counting a separator after each argument
 )
 
-// The signals that apps cannot handle, by their numbers on Linux.
+// Apps cannot handle these two signals. The numbers are those of Linux.
 const sigKill, sigStop = 9, 19
 
 // fileOwner matches "user", "user:group" and ":group".
@@ -33,9 +32,10 @@ var fileOwner = regexp.MustCompile(`^(\w[\w.-]*)?(:\w[\w.-]*)?$`)
 // checkSizes reports what is too large in the app's configuration and health check.
 func (a *App) checkSizes(at hcl.Range) hcl.Diagnostics {
 	var diags hcl.Diagnostics
-	limit := func(what string, size, most int, advice string) {
-		if size > most {
-			diags = append(diags, hclfile.Invalid(at, "Too large", fmt.Sprintf("%s has %d bytes and may have at most %d. %s", what, size, most, advice)))
+	limit := func(what string, size, allowed int, advice string) {
+		if size > allowed {
+			diags = append(diags, hclfile.Invalid(at, "Too large",
+				fmt.Sprintf("%s has %d bytes and may have at most %d. %s", what, size, allowed, advice)))
 		}
 	}
 	const advice = "Put large files into the image."
@@ -50,33 +50,40 @@ func (a *App) checkSizes(at hcl.Range) hcl.Diagnostics {
 	}
 	limit("The configuration of this app", total, maxConfigTotal, advice)
 	if n := len(a.Env) + len(a.Files); n > maxConfigEntries {
-		diags = append(diags, hclfile.Invalid(at, "Too large", fmt.Sprintf("This app has %d variables and files, and may have at most %d.", n, maxConfigEntries)))
+		diags = append(diags, hclfile.Invalid(at, "Too large",
+			fmt.Sprintf("This app has %d variables and files, and may have at most %d.", n, maxConfigEntries)))
 	}
 	health := a.Service.GetHealth()
 	limit("The path of the health check", len(health.GetHttp()), maxHealthPath, "Use a shorter one.")
-	limit("The command of the health check", len(strings.Join(health.GetCommand(), " "))+1, maxHealthCommand, "Move it to a script.")
+	commandSize := len(strings.Join(health.GetCommand(), " ")) + 1
+	limit("The command of the health check", commandSize, maxHealthCommand, "Move it to a script.")
 	return diags
 }
 
-// checkPolicy reports the mistakes in the block that has set an app's policy.
+// checkPolicy reports the mistakes in the config block from which an app takes its policy.
 func checkPolicy(block *configBlock) hcl.Diagnostics {
 	var diags hcl.Diagnostics
 	if text := block.MaxUnavailable; text != "" {
-		digits, share := strings.CutSuffix(text, "%")
-		if n, err := strconv.ParseUint(digits, 10, 31); err != nil || n == 0 || share && n > 100 {
+		digits, isShare := strings.CutSuffix(text, "%")
+		n, err := strconv.ParseUint(digits, 10, 31)
+		if err != nil || n == 0 || (isShare && n > 100) {
 			diags = append(diags, hclfile.Invalid(block.MaxUnavailableRange, "Invalid max_unavailable",
-				`This must be a number of instances from 1 up, or a share from "1%" to "100%", not `+strconv.Quote(text)+"."))
+				`This must be a number of instances from 1 up, or a share from "1%" to "100%", not `+
+					strconv.Quote(text)+"."))
 		}
 	}
 	number, known := signals.Number(block.Signal)
 	switch {
 	case block.Reload != "signal" && block.Signal != "":
-		diags = append(diags, hclfile.Invalid(block.SignalRange, "Signal without effect", `Add reload = "signal", or remove the signal.`))
+		diags = append(diags, hclfile.Invalid(block.SignalRange, "Signal without effect",
+			`Add reload = "signal", or remove the signal.`))
 	case block.Reload != "signal":
 	case block.Signal == "":
-		diags = append(diags, hclfile.Invalid(block.ReloadRange, "Missing signal", `Add the signal that makes the app read its files again, such as signal = "HUP".`))
+		diags = append(diags, hclfile.Invalid(block.ReloadRange, "Missing signal",
+			`Add the signal that makes the app read its files again, such as signal = "HUP".`))
 	case !known || number == sigKill || number == sigStop:
-		diags = append(diags, hclfile.Invalid(block.SignalRange, "Invalid signal", `This must be a signal that apps can handle, such as "HUP", not `+strconv.Quote(block.Signal)+"."))
+		diags = append(diags, hclfile.Invalid(block.SignalRange, "Invalid signal",
+			`This must be a signal that apps can handle, such as "HUP", not `+strconv.Quote(block.Signal)+"."))
 	}
 	return diags
 }

@@ -22,6 +22,11 @@ func diagnosticsError(diags hcl.Diagnostics, dir string) error {
 	return errs.New(errs.Invalid, "%w", hclfile.MistakesOf(diags, FileName, dir))
 }
 
+// mistakeAt returns a mistake at a place in a file, whose path becomes relative to dir.
+func mistakeAt(at hcl.Range, dir, message string) hclfile.Mistake {
+	return hclfile.Mistake{Position: hclfile.PositionOf(at, dir), Message: message}
+}
+
 // loader evaluates a project file for one workspace.
 type loader struct {
 	evaluator *eval.Evaluator
@@ -36,7 +41,8 @@ type loader struct {
 	envFiles map[string]map[string]string
 }
 
-// newLoader returns a loader for the file at path, and its content.
+// newLoader returns a loader for the project file at path, and the content of the file. If path is a directory with
+// Compose files, the content is their translation.
 func newLoader(path string, options Options) (*loader, []byte, error) {
 	if options.Workspace == "" {
 		options.Workspace = DefaultWorkspace
@@ -61,7 +67,7 @@ func newLoader(path string, options Options) (*loader, []byte, error) {
 	}
 	if dir, err := filepath.Abs(path); err == nil && IsCompose(dir) {
 		l := start(dir, FileName)
-		src, err := readCompose(l)
+		src, err := l.readCompose()
 		return l, src, err
 	}
 	abs, src, err := readFile(path)
@@ -71,6 +77,7 @@ func newLoader(path string, options Options) (*loader, []byte, error) {
 	return start(filepath.Dir(abs), abs), src, nil
 }
 
+// load evaluates the content of the project file into l.project.
 func (l *loader) load(src []byte) hcl.Diagnostics {
 	root, diags := parse(l.evaluator, src, l.path, l.translation)
 	if diags.HasErrors() {
@@ -79,11 +86,12 @@ func (l *loader) load(src []byte) hcl.Diagnostics {
 	scope := l.evaluator.Root(l.options.Workspace)
 	name, diags := root.name(scope)
 	values, d := l.variables(root.Variables)
-	if diags = append(diags, d...); diags.HasErrors() {
+	diags = append(diags, d...)
+	if diags.HasErrors() {
 		return diags
 	}
 	l.project.Name = name
-	scope = l.evaluator.Scope(scope, map[string]cty.Value{"var": cty.ObjectVal(values), "project": eval.Strings("name", name)})
+	scope = l.projectScope(scope, name, values)
 	scope, diags = l.withLabels(root.Labels, scope)
 	for _, header := range root.Apps {
 		app, d := l.app(root, header, scope)
@@ -98,7 +106,7 @@ func (l *loader) load(src []byte) hcl.Diagnostics {
 	}
 	l.project.Unsupported = unsupportedBlocks(root, l.dir)
 	for _, block := range root.Databases {
-		diags = append(diags, block.add(l, scope)...)
+		diags = append(diags, l.addDatabase(block, scope)...)
 	}
 	return diags
 }
@@ -120,7 +128,15 @@ func parse(e *eval.Evaluator, src []byte, path string, translation *compose.Tran
 	return &root, diags
 }
 
-// withLabels returns a scope in which labels has more entries.
+// projectScope returns a child of the root scope that has the name of the project and the values of its variables.
+func (l *loader) projectScope(root *hcl.EvalContext, name string, values map[string]cty.Value) *hcl.EvalContext {
+	return l.evaluator.Scope(root, map[string]cty.Value{
+		"var":     cty.ObjectVal(values),
+		"project": eval.Strings("name", name),
+	})
+}
+
+// withLabels evaluates a labels attribute, and returns a child of the scope whose "labels" has these entries too.
 func (l *loader) withLabels(expr mapExpr, scope *hcl.EvalContext) (*hcl.EvalContext, hcl.Diagnostics) {
 	added, diags := evaluateMap(expr, scope)
 	labels := map[string]cty.Value{"waypoint/workspace": cty.StringVal(l.options.Workspace)}
@@ -136,6 +152,7 @@ func (l *loader) withLabels(expr mapExpr, scope *hcl.EvalContext) (*hcl.EvalCont
 	return l.evaluator.Scope(scope, map[string]cty.Value{"labels": cty.MapVal(labels)}), diags
 }
 
+// app evaluates the block of an app. The app is nil if the block cannot be decoded.
 func (l *loader) app(root *rootBlock, header appHeader, scope *hcl.EvalContext) (*App, hcl.Diagnostics) {
 	name := CanonicalName(header.Name)
 	if diags := checkName(name, "app", header.NameRange); diags.HasErrors() {
@@ -146,41 +163,55 @@ func (l *loader) app(root *rootBlock, header appHeader, scope *hcl.EvalContext) 
 	if diags.HasErrors() {
 		return nil, diags
 	}
-	scope = l.evaluator.Scope(scope, map[string]cty.Value{"path": eval.Strings("project", l.dir, "pwd", l.dir, "app", dir)})
+	paths := eval.Strings("project", l.dir, "pwd", l.dir, "app", dir)
+	scope = l.evaluator.Scope(scope, map[string]cty.Value{"path": paths})
 	var block appBlock
-	if diags = gohcl.DecodeBody(header.Body, scope, &block); diags.HasErrors() {
+	diags = gohcl.DecodeBody(header.Body, scope, &block)
+	if diags.HasErrors() {
 		return nil, diags
 	}
 	scope, diags = l.withLabels(block.Labels, scope)
+
+	// The top level is applied first, then the app's block, then the block for the workspace.
 	app := newApp(name, dir)
 	var d hcl.Diagnostics
 	app.NoEntrypoint, d = boolValue(root.DisableEntrypoint, scope, false)
 	diags = append(diags, d...)
-	var all configBlock
+	var projectConfig configBlock
 	if root.Config != nil {
-		diags = append(diags, gohcl.DecodeBody(root.Config.Body, scope, &all)...)
-		diags = append(diags, l.config(app, &all, scope)...)
+		diags = append(diags, gohcl.DecodeBody(root.Config.Body, scope, &projectConfig)...)
+		diags = append(diags, l.config(app, &projectConfig, scope)...)
 	}
-	diags = append(diags, app.applyPolicy(block.Parts.Config, &all)...)
+	diags = append(diags, app.applyPolicy(block.Parts.Config, &projectConfig)...)
 	diags = append(diags, l.apply(app, &block.Parts, scope)...)
-	diags = append(diags, override(l, app, block.Workspaces, scope, func(target *App, parts *partsBlock, inner *hcl.EvalContext) hcl.Diagnostics {
-		return append(noPolicy(parts.Config), l.apply(target, parts, inner)...)
-	})...)
+	applyWorkspace := func(target *App, parts *partsBlock, inner *hcl.EvalContext) hcl.Diagnostics {
+		return append(refusePolicy(parts.Config), l.apply(target, parts, inner)...)
+	}
+	diags = append(diags, override(l, app, block.Workspaces, scope, applyWorkspace)...)
+
 	diags = append(diags, app.checkSizes(header.NameRange)...)
 	app.Unsupported = append(app.Unsupported, slices.Collect(maps.Values(app.dynamic))...)
 	app.Unsupported.Sort()
 	for _, stage := range []*Stage{app.Build, app.Registry, app.Deploy, app.Release} {
-		app.NoEntrypoint = app.NoEntrypoint || stage != nil && stage.noEntrypoint
+		if stage != nil && stage.noEntrypoint {
+			app.NoEntrypoint = true
+		}
 	}
 	diags = append(diags, app.checkSchedules(header.NameRange)...)
 	return app, diags
 }
 
 func newApp(name, dir string) *App {
-	return &App{Name: name, Dir: dir, Env: map[string]string{}, Service: &deploymentpb.Service{}, dynamic: map[string]hclfile.Mistake{}}
+	return &App{
+		Name:    name,
+		Dir:     dir,
+		Env:     map[string]string{},
+		Service: &deploymentpb.Service{},
+		dynamic: map[string]hclfile.Mistake{},
+	}
 }
 
-// appDir evaluates the app's path before the rest, which may refer to it.
+// appDir evaluates only the path attribute of an app, because the other attributes may refer to path.app.
 func (l *loader) appDir(header appHeader, scope *hcl.EvalContext) (string, hcl.Diagnostics) {
 	var head struct {
 		Path string   `hcl:"path,optional"`
@@ -190,16 +221,16 @@ func (l *loader) appDir(header appHeader, scope *hcl.EvalContext) (string, hcl.D
 	return l.evaluator.Path(head.Path), diags
 }
 
-// apply sets what a block of an app, or of a workspace in it, says.
+// apply sets the parts of an app that the app's block, or a workspace block in it, contains.
 func (l *loader) apply(app *App, parts *partsBlock, scope *hcl.EvalContext) hcl.Diagnostics {
-	if parts.Before != nil {
-		app.BeforeRelease = parts.Before
+	if parts.BeforeRelease != nil {
+		app.BeforeRelease = parts.BeforeRelease
 	}
 	var diags, d hcl.Diagnostics
 	app.NoEntrypoint, diags = boolValue(parts.DisableEntrypoint, scope, app.NoEntrypoint)
 	diags = append(diags, app.applyService(parts.URL, parts.Health)...)
 	diags = append(diags, l.config(app, parts.Config, scope)...)
-	diags = append(diags, app.applyBackups(l, parts.Backups)...)
+	diags = append(diags, l.applyBackups(app, parts.Backups)...)
 	diags = append(diags, app.applySchedules(parts.Schedules, l.project.Secrets)...)
 	set := func(stage **Stage, block *stageBlock) {
 		*stage, d = l.stage(app, block, scope)
@@ -221,8 +252,8 @@ func (l *loader) apply(app *App, parts *partsBlock, scope *hcl.EvalContext) hcl.
 	return diags
 }
 
-// override decodes the blocks for workspaces, and applies that of the selected one to the app. It
-// applies the others to an app that is not used, to report their errors early.
+// override decodes workspace blocks into values of type T. It applies the block of the selected workspace to app.
+// It applies each of the others to a throwaway app without a name, so that their mistakes are reported early.
 func override[T any](l *loader, app *App, blocks []scopedBlock, scope *hcl.EvalContext,
 	apply func(target *App, block *T, inner *hcl.EvalContext) hcl.Diagnostics) hcl.Diagnostics {
 	var diags hcl.Diagnostics
@@ -231,30 +262,33 @@ func override[T any](l *loader, app *App, blocks []scopedBlock, scope *hcl.EvalC
 		if block.Name != l.options.Workspace {
 			target = newApp("", "")
 		}
-		diags = append(diags, l.in(block, scope, func(inner *hcl.EvalContext) hcl.Diagnostics {
+		decodeAndApply := func(inner *hcl.EvalContext) hcl.Diagnostics {
 			var decoded T
 			if diags := gohcl.DecodeBody(block.Body, inner, &decoded); diags.HasErrors() {
 				return diags
 			}
 			return apply(target, &decoded, inner)
-		})...)
+		}
+		diags = append(diags, l.inWorkspace(block.Name, scope, decodeAndApply)...)
 	}
 	return diags
 }
 
-// in evaluates a block for a workspace in that workspace. If it is not the selected one, calls of
-// functions may fail: a file that they read may only exist there.
-func (l *loader) in(block scopedBlock, scope *hcl.EvalContext, evaluate func(*hcl.EvalContext) hcl.Diagnostics) hcl.Diagnostics {
-	if block.Name == l.options.Workspace {
+// inWorkspace calls evaluate with a scope in which workspace.name is the given name. If that is not the selected
+// workspace, failed function calls are not reported: a file that they read may exist only where that workspace is used.
+func (l *loader) inWorkspace(
+	name string, scope *hcl.EvalContext, evaluate func(*hcl.EvalContext) hcl.Diagnostics,
+) hcl.Diagnostics {
+	if name == l.options.Workspace {
 		return evaluate(scope)
 	}
-	diags := evaluate(l.evaluator.Scope(scope, map[string]cty.Value{"workspace": eval.Strings("name", block.Name)}))
-	failed := func(d *hcl.Diagnostic) bool {
+	diags := evaluate(l.evaluator.Scope(scope, map[string]cty.Value{"workspace": eval.Strings("name", name)}))
+	isFailedCall := func(d *hcl.Diagnostic) bool {
 		call, ok := hcl.DiagnosticExtra[hclsyntax.FunctionCallDiagExtra](d)
 		return ok && call.FunctionCallError() != nil
 	}
-	if slices.ContainsFunc(diags, failed) {
-		return nil // others may only follow from it
+	if slices.ContainsFunc(diags, isFailedCall) {
+		return nil // The other errors may be mere consequences of the failed call.
 	}
 	return diags
 }
@@ -263,10 +297,12 @@ func (l *loader) in(block scopedBlock, scope *hcl.EvalContext, evaluate func(*hc
 func unsupportedBlocks(root *rootBlock, dir string) hclfile.Mistakes {
 	var list hclfile.Mistakes
 	for _, block := range root.Pipelines {
-		list = append(list, hclfile.Mistake{Position: hclfile.PositionOf(block.Range, dir), Message: "Pipelines are not supported: run \"waypoint build\", \"waypoint deploy\" and \"waypoint release\" one after the other."})
+		list = append(list, mistakeAt(block.Range, dir, "Pipelines are not supported: "+
+			`run "waypoint build", "waypoint deploy" and "waypoint release" one after the other.`))
 	}
 	for _, block := range root.Plugins {
-		list = append(list, hclfile.Mistake{Position: hclfile.PositionOf(block.Range, dir), Message: "Plugins are part of this program: the plugin block has no effect."})
+		list = append(list, mistakeAt(block.Range, dir,
+			"Plugins are part of this program: the plugin block has no effect."))
 	}
 	return list
 }

@@ -14,14 +14,17 @@ import (
 // Outline is the part of a project file that can be read without evaluating it, and
 // therefore without values for its variables.
 type Outline struct {
-	Path      string // absolute path of the file, or of the directory with Compose files
-	Dir       string // directory of the file
-	Name      string
-	Apps      []string          // their names, in the file's order
-	Databases []string          // likewise
-	Variables []string          // likewise
-	Environ   []string          // names of the environment variables that these read
-	Shell     map[string]string // for Compose files: the values that they take from the command; otherwise nil
+	Path string // the absolute path of the file, or of the directory with Compose files
+	Dir  string // the directory of the file
+	Name string
+	// Apps, Databases and Variables are the names of these blocks, in the order of the file.
+	Apps      []string
+	Databases []string
+	Variables []string
+	// Environ are the names of the environment variables that the variable blocks read.
+	Environ []string
+	// Shell has the values that Compose files take from the command's environment. It is nil for a project file.
+	Shell map[string]string
 }
 
 // Has reports whether the file has an app with this name.
@@ -69,7 +72,8 @@ func (o *Outline) read(root *rootBlock, scope *hcl.EvalContext) hcl.Diagnostics 
 		o.Databases = append(o.Databases, db.Name)
 	}
 	for _, v := range root.Variables {
-		o.Variables, o.Environ = append(o.Variables, v.Name), append(o.Environ, v.Env...)
+		o.Variables = append(o.Variables, v.Name)
+		o.Environ = append(o.Environ, v.Env...)
 	}
 	return diags
 }
@@ -85,5 +89,6 @@ func (r *rootBlock) name(scope *hcl.EvalContext) (string, hcl.Diagnostics) {
 }
 
 func duplicateApp(header appHeader) *hcl.Diagnostic {
-	return hclfile.Invalid(header.NameRange, "Duplicate app", "This file already has an app named "+strconv.Quote(header.Name)+".")
+	return hclfile.Invalid(header.NameRange, "Duplicate app",
+		"This file already has an app named "+strconv.Quote(header.Name)+".")
 }

@@ -36,23 +36,26 @@ func (a *App) applyPolicy(blocks ...*configBlock) hcl.Diagnostics {
 			continue
 		}
 		if block.FileChangeSignal != "" && block.Reload == "" {
-			block.Reload, block.Signal, block.SignalRange = "signal", block.FileChangeSignal, block.FileChangeSignalRange
+			block.Reload = "signal"
+			block.Signal = block.FileChangeSignal
+			block.SignalRange = block.FileChangeSignalRange
 		}
 		if block.Reload == "" && block.Signal == "" && block.MaxUnavailable == "" {
 			continue
 		}
 		a.Policy = &Policy{Reload: block.Reload, Signal: block.Signal, MaxUnavailable: block.MaxUnavailable}
 		if block.Reload != "" && !slices.Contains(ReloadNames(), block.Reload) {
+			names := strings.Join(ReloadNames(), ", ")
 			return hcl.Diagnostics{hclfile.Invalid(block.ReloadRange, "Unknown reload",
-				"\"reload\" must be one of "+strings.Join(ReloadNames(), ", ")+", not "+strconv.Quote(block.Reload)+".")}
+				`"reload" must be one of `+names+", not "+strconv.Quote(block.Reload)+".")}
 		}
 		return checkPolicy(block)
 	}
 	return nil
 }
 
-// noPolicy rejects a policy in the config block of a workspace.
-func noPolicy(block *configBlock) hcl.Diagnostics {
+// refusePolicy reports the attributes of a policy in a config block that belongs to a workspace.
+func refusePolicy(block *configBlock) hcl.Diagnostics {
 	if block == nil {
 		return nil
 	}
@@ -60,7 +63,8 @@ func noPolicy(block *configBlock) hcl.Diagnostics {
 	for _, at := range []hcl.Range{block.ReloadRange, block.SignalRange, block.MaxUnavailableRange} {
 		if !at.Empty() {
 			diags = append(diags, hclfile.Invalid(at, "Policy in a workspace",
-				"An app has the same policy in all workspaces. Move reload, signal and max_unavailable to the config block of the app."))
+				"An app has the same policy in all workspaces. "+
+					"Move reload, signal and max_unavailable to the config block of the app."))
 		}
 	}
 	return diags

@@ -25,21 +25,27 @@ const DefaultWorkspace = "default"
 
 // Project is a project file, evaluated for one workspace.
 type Project struct {
-	Path      string // absolute path of the file
-	Dir       string // directory of the file
+	Path      string // the absolute path of the file
+	Dir       string // the directory of the file
 	Name      string
 	Workspace string
-	Apps      []*App      // in the file's order
-	Databases []*Database // likewise
-	Disabled  []string    // services of Compose files whose profiles are not selected; they are no apps, but have not been removed
-	// Secrets are the values of sensitive variables by name. Those of an object also have entries
+	// Apps and Databases are in the order of the file.
+	Apps      []*App
+	Databases []*Database
+	// Disabled are the services of Compose files whose profiles are not selected. They are not among the apps, but
+	// must not be treated as apps that were removed.
+	Disabled []string
+	// Secrets are the values of sensitive variables by name. The attributes of an object also have entries
 	// of their own, such as "login.password".
 	Secrets map[string]string
 	// Unsupported are parts of the file that have no effect.
 	Unsupported hclfile.Mistakes
-	Missing     []string         // variables that have a placeholder; see Options
-	Warnings    hclfile.Mistakes // about what Compose files mean here
-	// Needs are the absolute paths that a runner must get even if they are ignored: .env files, and what Compose files name.
+	// Missing are the names of the variables that have a placeholder instead of a value. See Options.Placeholders.
+	Missing []string
+	// Warnings say where Compose files mean something else here than in Docker Compose.
+	Warnings hclfile.Mistakes
+	// Needs are the absolute paths that must be uploaded to a runner even if ignore files exclude them: .env files,
+	// and the files that Compose files name.
 	Needs []string
 
 	evaluator *eval.Evaluator
@@ -48,18 +54,22 @@ type Project struct {
 // App is one app of a project, with the overrides of the workspace applied.
 type App struct {
 	Name string
-	Dir  string            // absolute; the project's directory unless the app sets path
-	Env  map[string]string // the config block's variables; never nil
-	// Files are the config block's variables that instances write to files, sorted
+	// Dir is the absolute path of the app's directory. It is the project's directory unless the app sets path.
+	Dir string
+	// Env has the environment variables of the config blocks. It is never nil.
+	Env map[string]string
+	// Files are the variables of the config blocks that instances write to files, sorted
 	// by name. None of them is also in Env.
-	Files  []File
-	Policy *Policy // nil if the file sets no part of it
+	Files []File
+	// Policy is nil if the file sets no part of the policy.
+	Policy *Policy
 	// BeforeRelease is a command that runs once in an instance of each new version
-	// before it gets traffic; empty: none.
+	// before that version gets traffic. It may be empty.
 	BeforeRelease []string
-	// Service is what the url and health blocks say; never nil.
+	// Service has the settings of the url and health blocks. It is never nil.
 	Service *deploymentpb.Service
-	Rules   *hostnamepb.Rules // what the url block says about requests; nil without one
+	// Rules are the url block's rules for requests. They are nil if the app has no url block.
+	Rules   *hostnamepb.Rules
 	Backups []VolumeBackup
 
 	Schedules []*deploymentpb.ScheduleSpec
@@ -68,7 +78,9 @@ type App struct {
 	NoEntrypoint bool
 	// Unsupported are parts of the file that the app needs and this version does not have.
 	Unsupported hclfile.Mistakes
-	dynamic     map[string]hclfile.Mistake // for Unsupported, by variable or file
+	// dynamic has a mistake for each variable or file whose value is from another system. Those that no narrower
+	// block overrides are added to Unsupported.
+	dynamic map[string]hclfile.Mistake
 
 	// Stages that the file omits are nil.
 	Build    *Stage
@@ -82,8 +94,8 @@ type File struct {
 	Name    string // name of the variable
 	Path    string
 	Content string
-	Mode    uint32 // 0: the cluster's default
-	Owner   string // empty: the user of the process that writes it
+	Mode    uint32 // 0 for the cluster's default
+	Owner   string // empty for the user of the process that writes the file
 }
 
 // Policy is how an app applies configuration changes. Empty fields mean the default.
@@ -104,8 +116,8 @@ type Stage struct {
 // Hook is a command that runs in the app's directory before or after a stage.
 type Hook struct {
 	When     When
-	Command  []string // not empty
-	Continue bool     // ignore a failure of the command
+	Command  []string // never empty
+	Continue bool     // whether to ignore a failure of the command
 }
 
 // When is when a hook runs, relative to its stage.
@@ -164,24 +176,32 @@ func FindProject(dir string) (string, error) {
 			return path, nil
 		}
 		if parent == filepath.Dir(parent) {
-			return "", errs.New(errs.NotFound, "no %s in %s or its parents; %s", FileName, start, cmp.Or(Misnamed(start), `create one with "waypoint init"`))
+			advice := cmp.Or(Misnamed(start), `create one with "waypoint init"`)
+			return "", errs.New(errs.NotFound, "no %s in %s or its parents; %s", FileName, start, advice)
 		}
 	}
 }
 
-// Options are what a project file is evaluated with.
+// Options are the inputs with which a project file is evaluated.
 type Options struct {
-	Workspace string            // empty: DefaultWorkspace
-	Stored    map[string]string // values of variables that the cluster keeps; files named *.auto.wpvars override them
-	Given     map[string]string // values from Variables, which override all others
-	Environ   []string          // "NAME=value", for variables with env
-	Commit    *eval.Commit      // that the directory was taken from; nil: ask git
-	// Placeholders gives variables without a value one that fits their type, to check the
-	// rest of the file: "1", 1 or true, and collections of them.
+	// Workspace is the selected workspace. If it is empty, DefaultWorkspace is selected.
+	Workspace string
+	// Stored are the values of variables that the cluster keeps. Files named *.auto.wpvars override them.
+	Stored map[string]string
+	// Given are values that the function Variables has collected. They override all others.
+	Given map[string]string
+	// Environ is the runner's environment, as "NAME=value". Variables with env, and backup blocks, read it.
+	Environ []string
+	// Commit is the commit that the directory was taken from. If it is nil, the git program is asked.
+	Commit *eval.Commit
+	// Placeholders gives each variable without a value a value that fits its type, so that the
+	// rest of the file can be checked. Placeholders are "1", 1 or true, and collections of those values.
 	Placeholders bool
 
-	Name      string // of a project whose Compose files name none; default: that of their directory
-	Temporary bool   // the directory is removed after the job, so Compose files cannot mount its files
+	// Name is the name of the project if its Compose files set none. The default is the name of their directory.
+	Name string
+	// Temporary says that the directory is removed after the job, so that Compose files cannot mount its files.
+	Temporary bool
 }
 
 // LoadProject reads the project file at path and evaluates it. If the file is invalid, the
@@ -192,10 +212,11 @@ func LoadProject(path string, options Options) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	if diags := l.evaluator.Run(func() hcl.Diagnostics { return l.load(src) }); diags.HasErrors() {
+	diags := l.evaluator.Run(func() hcl.Diagnostics { return l.load(src) })
+	if diags.HasErrors() {
 		return nil, errors.Join(diagnosticsError(diags, l.dir), l.project.Close())
 	}
-	if err := addProblems(l); err != nil {
+	if err := l.addComposeProblems(); err != nil {
 		return nil, errors.Join(err, l.project.Close())
 	}
 	l.project.Needs = append(l.project.Needs, l.evaluator.EnvFiles()...)
@@ -228,12 +249,15 @@ func (p *Project) Close() error { return p.evaluator.Close() }
 
 // readFile returns the absolute path and the content of the project file at path.
 func readFile(path string) (abs string, src []byte, err error) {
-	if abs, err = filepath.Abs(path); err != nil {
+	abs, err = filepath.Abs(path)
+	if err != nil {
 		return "", nil, errs.New(errs.Invalid, "read project file: %w", err)
 	}
-	if src, err = eval.ReadText(abs, textfile.Normalize); errors.Is(err, fs.ErrNotExist) {
+	src, err = eval.ReadText(abs, textfile.Normalize)
+	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil, errs.New(errs.NotFound, "read project file: %w", err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return "", nil, errs.New(errs.Invalid, "read project file: %w", err)
 	}
 	return abs, src, nil

@@ -1,6 +1,7 @@
 package projectfile_test
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -51,54 +52,78 @@ func checkPart(t *testing.T, document, name, text string) {
 
 // section is a block of the file or a plugin: types[body] has its attributes.
 type section struct {
-	title, about string
-	types        structs
-	body         string
+	// key names the section in the lists of released attributes, so it must never change.
+	key string
+	// title is the heading. It is the key, unless two sections have the same key.
+	title string
+	about string
+	types structs
+	body  string
 }
 
 func blocksText(t *testing.T) string {
 	var text strings.Builder
 	for _, s := range blockSections(t) {
-		fmt.Fprintf(&text, "### %s\n\n%s\n%s", s.title, s.about, s.types.table(s.body))
+		fmt.Fprintf(&text, "### %s\n\n%s\n%s", s.title, s.about, s.types.table(t, s.body))
 	}
 	return strings.TrimSpace(text.String()) + "\n"
 }
 
 func pluginsText(t *testing.T) string {
 	var text strings.Builder
-	written := map[string]bool{}
 	for _, s := range pluginSections(t) {
-		fmt.Fprintf(&text, "## %s\n\n%s\n%s", s.title, s.about, s.types.table(s.body))
-		s.types.nested(&text, s.body, "", written)
+		fmt.Fprintf(&text, "## %s\n\n%s\n%s%s", s.title, s.about, s.types.table(t, s.body), s.types.nested(t, s.body))
 	}
 	return strings.TrimSpace(text.String()) + "\n"
 }
 
-// blockSections returns the blocks of the file, from the top level down.
+// blockSections returns the blocks of the file. Each block is followed by the blocks in it.
 func blockSections(t *testing.T) []section {
 	types := structsIn(t, ".")
-	names := map[string][]string{"rootBlock": {""}, "appBlock": {"app"}, "databaseBlock": {"database"}, "runnerBlock": {"runner"}} // by type: the names of its blocks
-	order := []string{"rootBlock", "appBlock", "databaseBlock", "runnerBlock"}                                                     // the file refers to apps, databases and the runner by other types
-	for i := 0; i < len(order); i++ {
-		for _, f := range types.fields(order[i]) {
-			if f.kind != "block" || !types.documented(f.typ) {
+	// The top level decodes these blocks later, so its fields have other types.
+	decodedLater := map[string]string{"app": "appBlock", "database": "databaseBlock", "runner": "runnerBlock"}
+
+	order := []string{"rootBlock"}
+	names := map[string][]string{} // the names of the blocks, by their type
+	parents := map[string]string{} // the type of the first block that contains a type
+	var visit func(parent string)
+	visit = func(parent string) {
+		var added []string
+		for _, f := range types.fields(parent) {
+			typ := f.typ
+			if parent == "rootBlock" {
+				typ = cmp.Or(decodedLater[f.name], typ)
+			}
+			if f.kind != "block" || !types.documented(typ) {
 				continue
 			}
-			if !slices.Contains(order, f.typ) {
-				order = append(order, f.typ)
+			if names[typ] == nil {
+				added = append(added, typ)
+				parents[typ] = parent
 			}
-			if !slices.Contains(names[f.typ], f.name) {
-				names[f.typ] = append(names[f.typ], f.name)
+			if !slices.Contains(names[typ], f.name) {
+				names[typ] = append(names[typ], f.name)
 			}
+		}
+		for _, typ := range added {
+			order = append(order, typ)
+			visit(typ)
 		}
 	}
+	visit("rootBlock")
+
 	var sections []section
 	for _, typ := range order {
-		title := "Top level"
-		if names[typ][0] != "" {
-			title = codeList(names[typ])
+		s := section{key: "Top level", about: types.about(t, typ, names[typ]), types: types, body: typ}
+		if names[typ] != nil {
+			s.key = codeList(names[typ])
 		}
-		sections = append(sections, section{title, types[typ].text(), types, typ})
+		s.title = s.key
+		hasSameNames := func(other string) bool { return other != typ && slices.Equal(names[other], names[typ]) }
+		if slices.ContainsFunc(order, hasSameNames) {
+			s.title += " in " + codeList(names[parents[typ]])
+		}
+		sections = append(sections, s)
 	}
 	return sections
 }
@@ -112,7 +137,10 @@ func pluginSections(t *testing.T) []section {
 		name    string
 		plugins map[string]any
 	}{
-		{"build", anyOf(table.Builders)}, {"registry", anyOf(table.Registries)}, {"deploy", anyOf(table.Platforms)}, {"release", anyOf(table.Releasers)},
+		{"build", anyOf(table.Builders)},
+		{"registry", anyOf(table.Registries)},
+		{"deploy", anyOf(table.Platforms)},
+		{"release", anyOf(table.Releasers)},
 		{"database", anyOf(engines.All())},
 	} {
 		for _, name := range slices.Sorted(maps.Keys(stage.plugins)) {
@@ -145,22 +173,21 @@ func pluginSection(t *testing.T, title string, p any) section {
 		t.Fatalf("%s must implement plugin.Configurable", typ)
 	}
 	body := reflect.TypeOf(configurable.NewBody()).Elem().Name()
-	about := afterColon(types[typ.Name()].doc)
-	if about == "" {
-		about = afterColon(types["package"].doc)
+	about := cmp.Or(afterColon(types[typ.Name()].doc), afterColon(types["package"].doc))
+	if _, more, found := strings.Cut(types[body].doc, ". "); found {
+		about += " " + more
 	}
-	if about == "" {
-		t.Errorf("the comment of %s must say what the plugin does after a colon", typ)
+	about, err := withSubject(about, "it", "This plugin")
+	if err != nil {
+		t.Errorf("the comment of %s must say after a colon what the plugin does, and %s may add to it: %v", typ, body, err)
 	}
-	_, more, _ := strings.Cut(types[body].doc, ". ")
-	return section{title, wrap(about + " " + more), types, body}
+	return section{key: title, title: title, about: wrap(about), types: types, body: body}
 }
 
-// afterColon returns what the first paragraph of a comment says after its first colon.
+// afterColon returns what a comment says after its first colon.
 func afterColon(doc string) string {
-	paragraph, _, _ := strings.Cut(doc, "\n\n")
-	_, text, _ := strings.Cut(strings.ReplaceAll(paragraph, "\n", " "), ": ")
-	return sentence(strings.TrimSpace(text))
+	_, text, _ := strings.Cut(doc, ": ")
+	return text
 }
 
 // functionsText describes our own functions, and only names those of HCL's standard library.
@@ -172,7 +199,7 @@ func functionsText(t *testing.T) string {
 	text.WriteString("| function | meaning |\n|---|---|\n")
 	all := projectfile.Functions()
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if strings.Contains(string(src), `"`+name+`": stdlib.`) {
+		if regexp.MustCompile(`"` + name + `": +stdlib\.`).Match(src) {
 			standard = append(standard, name)
 			continue
 		}

@@ -18,11 +18,11 @@ func attributes(t *testing.T) []string {
 	var found []string
 	for _, s := range blockSections(t) {
 		for _, f := range s.types.fields(s.body) {
-			found = append(found, s.title+": "+f.name)
+			found = append(found, s.key+": "+f.name)
 		}
 	}
 	for _, s := range pluginSections(t) {
-		found = append(found, s.types.paths(s.body, s.title+": ")...)
+		found = append(found, s.types.paths(s.body, s.key+": ")...)
 	}
 	for name := range projectfile.Functions() {
 		found = append(found, "function "+name)

@@ -11,20 +11,31 @@ import (
 	"waypoint/internal/htpasswd"
 )
 
-// rules returns what the block says about requests. An empty htpasswd or allow is a mistake, since it would let everybody in.
+// rules returns the block's rules for requests. An htpasswd or allow that is set but empty is a mistake, because
+// it would let everybody in.
 func (b *urlBlock) rules() (*hostnamepb.Rules, hcl.Diagnostics) {
-	rules := &hostnamepb.Rules{Allow: b.Allow, Compress: b.Compress, ErrorPage: b.ErrorPage, MaintenancePage: b.MaintenancePage}
-	diags := append(checkPage(b.ErrorPage, b.ErrorPageRange), checkPage(b.MaintenancePage, b.MaintenancePageRange)...)
+	rules := &hostnamepb.Rules{
+		Allow:           b.Allow,
+		Compress:        b.Compress,
+		ErrorPage:       b.ErrorPage,
+		MaintenancePage: b.MaintenancePage,
+	}
+	diags := checkPage(b.ErrorPage, b.ErrorPageRange)
+	diags = append(diags, checkPage(b.MaintenancePage, b.MaintenancePageRange)...)
 	if b.Htpasswd != nil {
 		rules.Htpasswd = *b.Htpasswd
 		if len(rules.Htpasswd) > hostnamepb.MaxHtpasswd {
-			diags = append(diags, hclfile.Invalid(b.HtpasswdRange, "Too many users", fmt.Sprintf("The lines may have at most %d KiB.", hostnamepb.MaxHtpasswd>>10)))
+			diags = append(diags, hclfile.Invalid(b.HtpasswdRange, "Too many users",
+				fmt.Sprintf("The lines may have at most %d KiB.", hostnamepb.MaxHtpasswd>>10)))
 		} else if _, err := htpasswd.Parse(rules.Htpasswd); err != nil {
-			diags = append(diags, hclfile.Invalid(b.HtpasswdRange, "Invalid htpasswd", htpasswdAdvice(rules.Htpasswd, err)))
+			advice := htpasswdAdvice(rules.Htpasswd, err)
+			diags = append(diags, hclfile.Invalid(b.HtpasswdRange, "Invalid htpasswd", advice))
 		}
 	}
 	if b.Allow != nil && (len(b.Allow) == 0 || len(b.Allow) > hostnamepb.MaxNetworks) {
-		return rules, append(diags, hclfile.Invalid(b.AllowRange, "Invalid networks", fmt.Sprintf("List from 1 to %d networks. To allow all, leave it out or use null.", hostnamepb.MaxNetworks)))
+		return rules, append(diags, hclfile.Invalid(b.AllowRange, "Invalid networks",
+			fmt.Sprintf("List from 1 to %d networks. To allow all, leave it out or use null.",
+				hostnamepb.MaxNetworks)))
 	}
 	for _, text := range b.Allow {
 		if _, err := hostnamepb.ParseNetwork(text); err != nil {
@@ -45,9 +56,11 @@ func checkPage(page string, at hcl.Range) hcl.Diagnostics {
 	switch {
 	case len(page) > hostnamepb.MaxPage:
 		return hcl.Diagnostics{hclfile.Invalid(at, "Page too large",
-			fmt.Sprintf("It has %d bytes and may have at most %d KiB. Load large images from another host.", len(page), hostnamepb.MaxPage>>10))}
+			fmt.Sprintf("It has %d bytes and may have at most %d KiB. Load large images from another host.",
+				len(page), hostnamepb.MaxPage>>10))}
 	case page != "" && !strings.Contains(page, "<"):
-		return hcl.Diagnostics{hclfile.Invalid(at, "Invalid page", `This must be HTML, not the name of a file: use file("page.html").`)}
+		return hcl.Diagnostics{hclfile.Invalid(at, "Invalid page",
+			`This must be HTML, not the name of a file: use file("page.html").`)}
 	}
 	return nil
 }

@@ -13,62 +13,90 @@ import (
 	"waypoint/internal/hclfile"
 )
 
-type (
-	// urlBlock is about the requests that the app serves, and the URLs that it has in the cluster.
-	urlBlock struct {
-		Enabled      *bool     `hcl:"enabled,optional"` // false: a worker, which listens on no port and has no URL; default: true
-		Port         *int      `hcl:"port,optional"`    // that the app listens on; default: it must listen on the one in the environment variable PORT
-		PortRange    hcl.Range `hcl:"port,attr_value_range"`
-		AutoHostname *bool     `hcl:"auto_hostname,optional"` // false: no URL, except for names from "waypoint hostname add"; default: true
-		Private      bool      `hcl:"private,optional"`       // URLs of deployments open only with "waypoint open"
-		Range        hcl.Range `hcl:",def_range"`
+// urlBlock describes the requests that the app serves, and the [URLs](../guides/urls.md) that it has in the cluster.
+type urlBlock struct {
+	// Enabled can be set to false for a worker, which listens on no port and has no URL. The default is true.
+	Enabled *bool `hcl:"enabled,optional"`
+	// Port is the TCP port on which the app listens. By default, the app must listen on the port that it gets in the
+	// environment variable `PORT`.
+	Port      *int      `hcl:"port,optional"`
+	PortRange hcl.Range `hcl:"port,attr_value_range"`
+	// AutoHostname can be set to false so that the app gets no hostname by itself. It then has only the names from
+	// `waypoint hostname add`. The default is true.
+	AutoHostname *bool `hcl:"auto_hostname,optional"`
+	// Private closes the URLs of single deployments to all visitors but those who come with a link from
+	// `waypoint open`. The default is false.
+	Private bool      `hcl:"private,optional"`
+	Range   hcl.Range `hcl:",def_range"`
 
-		Htpasswd             *string   `hcl:"htpasswd,optional"` // users who may visit, as in file(".htpasswd"); default: no password is needed
-		HtpasswdRange        hcl.Range `hcl:"htpasswd,attr_value_range"`
-		Allow                []string  `hcl:"allow,optional"` // networks and addresses that visitors must come from, such as "10.0.0.0/8"; default: all
-		AllowRange           hcl.Range `hcl:"allow,attr_value_range"`
-		Compress             bool      `hcl:"compress,optional"`   // compress text with gzip
-		ErrorPage            string    `hcl:"error_page,optional"` // HTML for when the app does not answer, as in file("50x.html")
-		ErrorPageRange       hcl.Range `hcl:"error_page,attr_value_range"`
-		MaintenancePage      string    `hcl:"maintenance_page,optional"` // HTML for the time after "waypoint maintenance on"
-		MaintenancePageRange hcl.Range `hcl:"maintenance_page,attr_value_range"`
-	}
-	// healthBlock says when an instance is ready. Without it, an instance is ready when it accepts connections on its port, or, if
-	// it is a worker, when it has run for 5 seconds. At most one of http, tcp and command can be set.
-	healthBlock struct {
-		HTTP          string    `hcl:"http,optional"` // path of a GET request that must be answered with a status from 200 to 399
-		HTTPRange     hcl.Range `hcl:"http,attr_value_range"`
-		Host          string    `hcl:"host,optional"` // Host header of that request; default: the first of the app's names that it accepts
-		HostRange     hcl.Range `hcl:"host,attr_value_range"`
-		TCP           bool      `hcl:"tcp,optional"`      // the port must accept connections
-		Command       []string  `hcl:"command,optional"`  // command in the instance that must exit with 0
-		Interval      string    `hcl:"interval,optional"` // between checks of an instance that is ready; default: "10s"
-		IntervalRange hcl.Range `hcl:"interval,attr_value_range"`
-		Timeout       string    `hcl:"timeout,optional"` // for one check; default: "2s"
-		TimeoutRange  hcl.Range `hcl:"timeout,attr_value_range"`
-		Start         string    `hcl:"start,optional"` // how long an instance may take to become ready; default: "60s"
-		StartRange    hcl.Range `hcl:"start,attr_value_range"`
-		Range         hcl.Range `hcl:",def_range"`
-	}
-)
+	// Htpasswd lists the users who may visit the app, with the hashes of their passwords, as in `file(".htpasswd")`.
+	// By default, visitors need no password.
+	Htpasswd      *string   `hcl:"htpasswd,optional"`
+	HtpasswdRange hcl.Range `hcl:"htpasswd,attr_value_range"`
+	// Allow lists the networks and addresses from which visitors must come, such as `"10.0.0.0/8"`. By default,
+	// all addresses are allowed.
+	Allow      []string  `hcl:"allow,optional"`
+	AllowRange hcl.Range `hcl:"allow,attr_value_range"`
+	// Compress makes the servers compress the app's text responses with gzip. The default is false.
+	Compress bool `hcl:"compress,optional"`
+	// ErrorPage is the HTML that visitors get when the app does not answer, as in `file("50x.html")`. By default,
+	// they get a short built-in message.
+	ErrorPage      string    `hcl:"error_page,optional"`
+	ErrorPageRange hcl.Range `hcl:"error_page,attr_value_range"`
+	// MaintenancePage is the HTML that visitors get after `waypoint maintenance on`. By default, they get a short
+	// built-in message.
+	MaintenancePage      string    `hcl:"maintenance_page,optional"`
+	MaintenancePageRange hcl.Range `hcl:"maintenance_page,attr_value_range"`
+}
 
-// applyService sets what the blocks say about the app's service. A block replaces an
-// earlier one of its kind.
+// healthBlock says when an instance is ready. Set at most one of `http`, `tcp` and `command`. Without any of them,
+// an instance is ready when it accepts connections on its port, and a worker is ready when it has run for 5 seconds.
+type healthBlock struct {
+	// HTTP is the path of a GET request, such as `"/healthz"`. The check passes if the response has a status from
+	// 200 to 399. By default, no request is sent.
+	HTTP      string    `hcl:"http,optional"`
+	HTTPRange hcl.Range `hcl:"http,attr_value_range"`
+	// Host is the Host header of the request for `http`. By default, the check tries the app's own hostnames and then
+	// `localhost`, until the app answers with a status that is not from 400 to 499.
+	Host      string    `hcl:"host,optional"`
+	HostRange hcl.Range `hcl:"host,attr_value_range"`
+	// TCP makes the check pass if the app's port accepts a connection. The default is false.
+	TCP bool `hcl:"tcp,optional"`
+	// Command is a program with its arguments that runs in the instance. The check passes if it exits with 0.
+	// By default, no command runs.
+	Command []string `hcl:"command,optional"`
+	// Interval is the duration between two checks of an instance that is ready. The default is `"10s"`.
+	Interval      string    `hcl:"interval,optional"`
+	IntervalRange hcl.Range `hcl:"interval,attr_value_range"`
+	// Timeout is the duration after which one check has failed. The default is `"2s"`.
+	Timeout      string    `hcl:"timeout,optional"`
+	TimeoutRange hcl.Range `hcl:"timeout,attr_value_range"`
+	// Start is the duration that a new instance may take to become ready. The default is `"60s"`.
+	Start      string    `hcl:"start,optional"`
+	StartRange hcl.Range `hcl:"start,attr_value_range"`
+	Range      hcl.Range `hcl:",def_range"`
+}
+
+// applyService sets the app's service from a url block and a health block, either of which may be nil. Each block
+// replaces all settings from an earlier block of its kind.
 func (a *App) applyService(url *urlBlock, health *healthBlock) hcl.Diagnostics {
 	var diags hcl.Diagnostics
-	var at hcl.Range // of the last block
-	s := a.Service
+	var at hcl.Range // the position of the last block that is applied
+	service := a.Service
 	if url != nil {
 		at = url.Range
 		a.Rules, diags = url.rules()
-		s.Worker = url.Enabled != nil && !*url.Enabled
-		s.NoHostname = s.Worker || url.AutoHostname != nil && !*url.AutoHostname
-		s.Private, s.Port = url.Private, 0
+		service.Worker = url.Enabled != nil && !*url.Enabled
+		refusesHostname := url.AutoHostname != nil && !*url.AutoHostname
+		service.NoHostname = service.Worker || refusesHostname
+		service.Private = url.Private
+		service.Port = 0
 		if url.Port != nil {
 			if *url.Port < 1 || *url.Port > 65535 {
-				diags = append(diags, hclfile.Invalid(url.PortRange, "Invalid port", "The port must be from 1 to 65535."))
+				diags = append(diags, hclfile.Invalid(url.PortRange, "Invalid port",
+					"The port must be from 1 to 65535."))
 			}
-			s.Port = uint32(*url.Port)
+			service.Port = uint32(*url.Port)
 		}
 	}
 	if health != nil {
@@ -77,9 +105,11 @@ func (a *App) applyService(url *urlBlock, health *healthBlock) hcl.Diagnostics {
 		diags = append(diags, d...)
 		start, d := duration("start", health.Start, health.StartRange)
 		diags = append(diags, d...)
-		s.Health, s.StartTimeout = check, start
+		service.Health = check
+		service.StartTimeout = start
 	}
-	if !at.Empty() && s.Worker && (s.Health.GetHttp() != "" || s.Health.GetTcp()) {
+	checksPort := service.Health.GetHttp() != "" || service.Health.GetTcp()
+	if !at.Empty() && service.Worker && checksPort {
 		diags = append(diags, hclfile.Invalid(at, "Health check without a port",
 			"The app has no port, because its url block says enabled = false. Use a command to check it."))
 	}
@@ -95,20 +125,25 @@ func (b *healthBlock) check() (*deploymentpb.HealthCheck, hcl.Diagnostics) {
 			kinds++
 		}
 	}
+	hasTiming := b.Interval != "" || b.Timeout != ""
 	switch {
 	case b.Host != "" && b.HTTP == "":
-		return nil, hcl.Diagnostics{hclfile.Invalid(b.HostRange, "Host without a request", `Only a check with http has a host. Add a path, such as http = "/healthz".`)}
+		return nil, hcl.Diagnostics{hclfile.Invalid(b.HostRange, "Host without a request",
+			`Only a check with http has a host. Add a path, such as http = "/healthz".`)}
 	case !deploymentpb.ValidHost(b.Host):
-		return nil, hcl.Diagnostics{hclfile.Invalid(b.HostRange, "Invalid host", `The host must be a name or an address, with or without a port, such as "shop.example.com".`)}
-	case kinds > 1 || kinds == 0 && b.Interval+b.Timeout != "":
-		return nil, hcl.Diagnostics{hclfile.Invalid(b.Range, "Invalid health check", "Set exactly one of http, tcp and command.")}
+		return nil, hcl.Diagnostics{hclfile.Invalid(b.HostRange, "Invalid host",
+			`The host must be a name or an address, with or without a port, such as "shop.example.com".`)}
+	case kinds > 1 || (kinds == 0 && hasTiming):
+		return nil, hcl.Diagnostics{hclfile.Invalid(b.Range, "Invalid health check",
+			"Set exactly one of http, tcp and command.")}
 	case kinds == 0:
 		return nil, nil
 	}
 	check := &deploymentpb.HealthCheck{Http: b.HTTP, Host: b.Host, Tcp: b.TCP, Command: b.Command}
 	var diags, d hcl.Diagnostics
 	if b.HTTP != "" && !strings.HasPrefix(b.HTTP, "/") {
-		diags = append(diags, hclfile.Invalid(b.HTTPRange, "Invalid path", `The path must begin with "/", such as "/healthz".`))
+		diags = append(diags, hclfile.Invalid(b.HTTPRange, "Invalid path",
+			`The path must begin with "/", such as "/healthz".`))
 	}
 	check.Interval, d = duration("interval", b.Interval, b.IntervalRange)
 	diags = append(diags, d...)
@@ -124,7 +159,8 @@ func duration(name, text string, at hcl.Range) (*durationpb.Duration, hcl.Diagno
 	d, err := amount.ParseDuration(text)
 	if err != nil || d < time.Second {
 		return nil, hcl.Diagnostics{hclfile.Invalid(at, "Invalid duration",
-			strconv.Quote(name)+" must be a duration of at least a second, such as \"10s\" or \"2m\", not "+strconv.Quote(text)+".")}
+			strconv.Quote(name)+" must be a duration of at least a second, such as \"10s\" or \"2m\", not "+
+				strconv.Quote(text)+".")}
 	}
 	return durationpb.New(d), nil
 }

@@ -9,29 +9,30 @@ import (
 	"waypoint/internal/hclfile"
 )
 
-// stage evaluates a stage. Its block for the selected workspace replaces the plugin, and if it has
-// hooks, also those.
+// stage evaluates the block of a stage. A block for the selected workspace in it replaces the plugin if it has a
+// use block, and all hooks if it has any.
 func (l *loader) stage(app *App, block *stageBlock, scope *hcl.EvalContext) (*Stage, hcl.Diagnostics) {
 	scope, diags := l.withLabels(block.Labels, scope)
-	without, d := boolValue(block.DisableEntrypoint, scope, false)
+	noEntrypoint, d := boolValue(block.DisableEntrypoint, scope, false)
 	diags = append(diags, d...)
-	diags = append(diags, override(l, app, block.Workspaces, scope, func(target *App, other *stageBlock, inner *hcl.EvalContext) hcl.Diagnostics {
+	applyWorkspace := func(target *App, workspace *stageBlock, inner *hcl.EvalContext) hcl.Diagnostics {
 		if target != app {
-			return nil
+			return nil // The block is for another workspace.
 		}
-		if other.Use != nil {
-			block.Use = other.Use
+		if workspace.Use != nil {
+			block.Use = workspace.Use
 		}
-		if len(other.Hooks) > 0 {
-			block.Hooks = other.Hooks
+		if len(workspace.Hooks) > 0 {
+			block.Hooks = workspace.Hooks
 		}
-		without, d = boolValue(other.DisableEntrypoint, inner, without)
+		noEntrypoint, d = boolValue(workspace.DisableEntrypoint, inner, noEntrypoint)
 		return d
-	})...)
+	}
+	diags = append(diags, override(l, app, block.Workspaces, scope, applyWorkspace)...)
 	for _, selector := range block.Selectors {
 		app.lacks(selector.Range, l.dir, "Labels cannot select a plugin: use a workspace block.")
 	}
-	stage := &Stage{noEntrypoint: without}
+	stage := &Stage{noEntrypoint: noEntrypoint}
 	if block.Use != nil {
 		diags = append(diags, l.use(stage, block.Use, scope)...)
 	}
@@ -48,15 +49,16 @@ func (l *loader) stage(app *App, block *stageBlock, scope *hcl.EvalContext) (*St
 func (l *loader) use(stage *Stage, block *useBlock, scope *hcl.EvalContext) hcl.Diagnostics {
 	var common struct {
 		DisableEntrypoint boolExpr `hcl:"disable_entrypoint,optional"`
-		DisableCEB        boolExpr `hcl:"disable_ceb,optional"` // its older name
+		DisableCEB        boolExpr `hcl:"disable_ceb,optional"` // the older name of disable_entrypoint
 		Rest              hcl.Body `hcl:",remain"`
 	}
 	diags := gohcl.DecodeBody(block.Body, scope, &common)
 	for _, expr := range []boolExpr{common.DisableEntrypoint, common.DisableCEB} {
-		without, d := boolValue(expr, scope, false)
-		stage.noEntrypoint, diags = stage.noEntrypoint || without, append(diags, d...)
+		noEntrypoint, d := boolValue(expr, scope, false)
+		stage.noEntrypoint = stage.noEntrypoint || noEntrypoint
+		diags = append(diags, d...)
 	}
-	stage.Use = &Use{Plugin: block.Plugin, Range: block.PluginRange, body: common.Rest, scope: scope, dir: l.dir, evaluator: l.evaluator}
+	stage.Use = l.newUse(block, common.Rest, scope)
 	return diags
 }
 
@@ -74,20 +76,22 @@ func newHook(block hookBlock, scope *hcl.EvalContext) (Hook, hcl.Diagnostics) {
 		return Hook{}, diags
 	}
 	if when != string(Before) && when != string(After) {
-		diags = append(diags, hclfile.Invalid(block.When.Range(), "Invalid hook time", `"when" must be "before" or "after".`))
+		diags = append(diags, hclfile.Invalid(block.When.Range(), "Invalid hook time",
+			`"when" must be "before" or "after".`))
 	}
 	if onFailure != "" && onFailure != "continue" && onFailure != "fail" {
 		diags = append(diags, hclfile.Invalid(block.OnFailure.Range(), "Invalid on_failure",
 			`"on_failure" must be "continue" or "fail".`))
 	}
 	if len(command) == 0 || command[0] == "" {
-		diags = append(diags, hclfile.Invalid(block.Command.Range(), "Empty command", "The command of a hook must not be empty."))
+		diags = append(diags, hclfile.Invalid(block.Command.Range(), "Empty command",
+			"The command of a hook must not be empty."))
 	}
 	return Hook{When: When(when), Command: command, Continue: onFailure == "continue"}, diags
 }
 
-// require evaluates a required attribute that was decoded as an expression to keep its
-// position. gohcl treats such attributes as optional.
+// require evaluates a required attribute into target. It is for attributes that were decoded as an expression to
+// keep their position, because gohcl treats all such attributes as optional.
 func require(expr hcl.Expression, name string, scope *hcl.EvalContext, target any) hcl.Diagnostics {
 	if v, diags := expr.Value(scope); !diags.HasErrors() && v.IsNull() {
 		return hcl.Diagnostics{hclfile.Invalid(expr.Range(), "Missing required argument",

@@ -20,77 +20,103 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// defaultKeep is how long backups are kept unless their block says so.
+	// defaultKeep is how long backups are kept unless their block sets "keep".
 	defaultKeep = 14 * day
 	// minPassword is the length of the shortest password for backups.
 	minPassword = 12
 )
 
-// storeBlock is what all backup blocks have. They include it as their remain field.
+// storeBlock has the attributes that the backup blocks of volumes and databases share. Both include it as their
+// remain field.
 type storeBlock struct {
-	To              string    `hcl:"to,optional"` // "s3://BUCKET/PATH" in an S3-compatible store; default: the cluster's other machines
-	ToRange         hcl.Range `hcl:"to,attr_value_range"`
-	Every           string    `hcl:"every,optional"` // time between backups, such as "1h"; default: "1d"
-	EveryRange      hcl.Range `hcl:"every,attr_value_range"`
-	Keep            string    `hcl:"keep,optional"` // how long backups are kept; default: "14d"
-	KeepRange       hcl.Range `hcl:"keep,attr_value_range"`
-	Endpoint        string    `hcl:"endpoint,optional"` // URL of the store; default: Amazon S3 in the region
-	EndpointRange   hcl.Range `hcl:"endpoint,attr_value_range"`
-	Region          string    `hcl:"region,optional"` // of the bucket; default: "us-east-1"
-	CA              string    `hcl:"ca,optional"`     // PEM certificates to check the endpoint with, as in file("ca.pem"); default: the usual authorities
-	CARange         hcl.Range `hcl:"ca,attr_value_range"`
-	AccessKeyID     string    `hcl:"access_key_id,optional"`     // default: AWS_ACCESS_KEY_ID in the environment of the runner that deploys, unless it is temporary; else the stored key
-	SecretAccessKey string    `hcl:"secret_access_key,optional"` // default: AWS_SECRET_ACCESS_KEY there
-	Password        string    `hcl:"password,optional"`          // that backups are encrypted with; default for a volume: the cluster makes one; for a database: none
-	PasswordRange   hcl.Range `hcl:"password,attr_value_range"`
+	// To is a folder in a bucket of an S3-compatible store, written as `"s3://BUCKET/PATH"`. By default, the backups
+	// stay on machines of the cluster, as described above.
+	To      string    `hcl:"to,optional"`
+	ToRange hcl.Range `hcl:"to,attr_value_range"`
+	// Every is the duration between two backups, at least a minute, such as `"1h"`. The default is `"1d"`.
+	Every      string    `hcl:"every,optional"`
+	EveryRange hcl.Range `hcl:"every,attr_value_range"`
+	// Keep is the duration for which backups are kept. It must be at least as long as `every`. The default is `"14d"`,
+	// or the value of `every` if that is longer.
+	Keep      string    `hcl:"keep,optional"`
+	KeepRange hcl.Range `hcl:"keep,attr_value_range"`
+	// Endpoint is the URL of the store, such as `"https://HOST:PORT"`. The default is Amazon S3 in `region`.
+	Endpoint      string    `hcl:"endpoint,optional"`
+	EndpointRange hcl.Range `hcl:"endpoint,attr_value_range"`
+	// Region is the region of the bucket. The default is `"us-east-1"`.
+	Region string `hcl:"region,optional"`
+	// CA has the PEM certificates with which the endpoint's certificate is checked, as in `file("ca.pem")`.
+	// By default, the usual public authorities are trusted.
+	CA      string    `hcl:"ca,optional"`
+	CARange hcl.Range `hcl:"ca,attr_value_range"`
+	// AccessKeyID is the ID of the key for the bucket. The default is `AWS_ACCESS_KEY_ID` in the environment of the
+	// runner that deploys. If that variable is not set, or its key is temporary, the key that the cluster has stored
+	// from an earlier deployment is used.
+	AccessKeyID string `hcl:"access_key_id,optional"`
+	// SecretAccessKey is the secret of the key for the bucket. Set it together with `access_key_id`. The default is
+	// `AWS_SECRET_ACCESS_KEY` in the environment of the runner that deploys.
+	SecretAccessKey string `hcl:"secret_access_key,optional"`
+	// Password encrypts the backups, and has at least 12 characters. By default, the cluster makes a password for a
+	// volume, and the backups of a database are not encrypted. A database can have a password only together with `to`.
+	Password      string    `hcl:"password,optional"`
+	PasswordRange hcl.Range `hcl:"password,attr_value_range"`
 }
 
-// Backup is what all backup blocks say.
+// Backup has the settings that the backups of volumes and databases share.
 type Backup struct {
-	// Store is never nil. Its keys are empty if neither the block nor the environment has them: that is
+	// Store is never nil. Its key is empty if neither the block nor the environment has one. That is
 	// no mistake in the file, which may be deployed from another machine.
-	Store       *backuppb.Store
-	KeySource   KeySource
-	Every, Keep time.Duration
+	Store     *backuppb.Store
+	KeySource KeySource
+	Every     time.Duration // the time between two backups
+	Keep      time.Duration // how long backups are kept
 }
 
 // KeySource says where the key of a store is from, if it has one.
 type KeySource int
 
-// The sources of keys.
 const (
-	KeyInBlock       KeySource = iota
-	KeyInEnvironment           // AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, which may be set for another purpose
-	KeyIsTemporary             // likewise, and it belongs to a session that ends
+	// KeyInBlock means that the backup block has the key.
+	KeyInBlock KeySource = iota
+	// KeyInEnvironment means that the key is from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, which may have been
+	// set for another purpose.
+	KeyInEnvironment
+	// KeyIsTemporary means that the key is from the environment too, and belongs to a session that will end.
+	KeyIsTemporary
 )
 
 func (b *storeBlock) keySource(options Options) KeySource {
-	const temporaryPrefix = "ASIA" // of the IDs that AWS STS gives out
+	const temporaryPrefix = "ASIA" // The IDs that AWS STS gives out begin with these letters.
+	hasSessionToken := options.getenv("AWS_SESSION_TOKEN") != ""
 	switch {
 	case b.AccessKeyID != "":
 		return KeyInBlock
-	case options.getenv("AWS_SESSION_TOKEN") != "" || strings.HasPrefix(options.getenv("AWS_ACCESS_KEY_ID"), temporaryPrefix):
+	case hasSessionToken || strings.HasPrefix(options.getenv("AWS_ACCESS_KEY_ID"), temporaryPrefix):
 		return KeyIsTemporary
 	}
 	return KeyInEnvironment
 }
 
-// evaluate evaluates the attributes that all backup blocks have; at is the position of the block. It adds
-// the keys and the password to the project's secrets.
+// evaluate checks and converts the attributes of a backup block, whose position is at. It adds the secret of the key
+// and the password to the project's secrets.
 func (b *storeBlock) evaluate(l *loader, at hcl.Range) (Backup, hcl.Diagnostics) {
 	every, diags := longDuration("every", b.Every, day, b.EveryRange)
 	keep, d := longDuration("keep", b.Keep, max(defaultKeep, every), b.KeepRange)
-	if diags = append(diags, d...); !diags.HasErrors() && keep < every {
-		diags = append(diags, hclfile.Invalid(b.KeepRange, "Invalid duration", `"keep" must be at least as long as "every".`))
+	diags = append(diags, d...)
+	if !diags.HasErrors() && keep < every {
+		diags = append(diags, hclfile.Invalid(b.KeepRange, "Invalid duration",
+			`"keep" must be at least as long as "every".`))
 	}
 	store := &backuppb.Store{Password: b.Password}
 	if b.Password != "" && len(b.Password) < minPassword && !l.project.isPlaceholder(b.Password) {
-		diags = append(diags, hclfile.Invalid(b.PasswordRange, "Password too short", "Use at least "+strconv.Itoa(minPassword)+" characters, or leave it to the cluster."))
+		diags = append(diags, hclfile.Invalid(b.PasswordRange, "Password too short",
+			"Use at least "+strconv.Itoa(minPassword)+" characters, or leave it to the cluster."))
 	}
 	if b.To != "" {
 		diags = append(diags, b.bucket(l, store, at)...)
 	} else if b.Endpoint+b.Region+b.CA+b.AccessKeyID+b.SecretAccessKey != "" {
-		diags = append(diags, hclfile.Invalid(at, "Missing bucket", `The block describes a store: name the bucket too, as in to = "s3://BUCKET/PATH".`))
+		diags = append(diags, hclfile.Invalid(at, "Missing bucket",
+			`The block describes a store: name the bucket too, as in to = "s3://BUCKET/PATH".`))
 	}
 	for _, secret := range []string{store.GetSecretAccessKey(), store.GetPassword()} {
 		if secret != "" {
@@ -108,37 +134,60 @@ var (
 // bucket sets the fields of a store that is an S3 bucket.
 func (b *storeBlock) bucket(l *loader, store *backuppb.Store, at hcl.Range) hcl.Diagnostics {
 	var diags hcl.Diagnostics
-	check := func(ok bool, value string, at hcl.Range, summary, detail string) {
-		if !ok && !l.project.isPlaceholder(value) {
+	refuse := func(value string, at hcl.Range, summary, detail string) {
+		if !l.project.isPlaceholder(value) {
 			diags = append(diags, hclfile.Invalid(at, summary, detail))
 		}
 	}
 	rest, isS3 := strings.CutPrefix(b.To, "s3://")
 	store.Bucket, store.Path, _ = strings.Cut(strings.TrimRight(rest, "/"), "/")
-	clean := store.Path == "" || path.Clean("/"+store.Path) == "/"+store.Path
-	check(isS3 && bucketName.MatchString(store.Bucket) && bucketPath.MatchString(store.Path) && clean, b.To, b.ToRange, "Invalid store",
-		`"to" must be like "s3://BUCKET/PATH", not `+strconv.Quote(b.To)+`. The URL of a store other than Amazon S3 belongs in "endpoint".`)
+	if !isS3 || !bucketName.MatchString(store.Bucket) || !validBucketPath(store.Path) {
+		refuse(b.To, b.ToRange, "Invalid store", `"to" must be like "s3://BUCKET/PATH", not `+strconv.Quote(b.To)+
+			`. The URL of a store other than Amazon S3 belongs in "endpoint".`)
+	}
 
 	store.Region = cmp.Or(b.Region, "us-east-1")
 	store.Endpoint = strings.TrimSuffix(cmp.Or(b.Endpoint, "https://s3."+store.Region+".amazonaws.com"), "/")
-	u, err := url.Parse(store.Endpoint)
-	check(err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.Hostname() != "" && u.Scheme+"://"+u.Host == store.Endpoint,
-		b.Endpoint, cmp.Or(b.EndpointRange, at), "Invalid endpoint", `The endpoint must be like "https://HOST" or "https://HOST:PORT", without a bucket or a user.`)
+	if !validEndpoint(store.Endpoint) {
+		refuse(b.Endpoint, cmp.Or(b.EndpointRange, at), "Invalid endpoint",
+			`The endpoint must be like "https://HOST" or "https://HOST:PORT", without a bucket or a user.`)
+	}
 
 	store.Ca = b.CA
-	check(b.CA == "" || x509.NewCertPool().AppendCertsFromPEM([]byte(b.CA)), b.CA, b.CARange, "Invalid certificate",
-		`"ca" must be the text of PEM certificates, as in file("ca.pem").`)
+	if b.CA != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(b.CA)) {
+		refuse(b.CA, b.CARange, "Invalid certificate",
+			`"ca" must be the text of PEM certificates, as in file("ca.pem").`)
+	}
 
-	store.AccessKeyId, store.SecretAccessKey = b.AccessKeyID, b.SecretAccessKey
-	if b.AccessKeyID+b.SecretAccessKey == "" {
-		store.AccessKeyId, store.SecretAccessKey = l.options.getenv("AWS_ACCESS_KEY_ID"), l.options.getenv("AWS_SECRET_ACCESS_KEY")
+	store.AccessKeyId = b.AccessKeyID
+	store.SecretAccessKey = b.SecretAccessKey
+	if b.AccessKeyID == "" && b.SecretAccessKey == "" {
+		store.AccessKeyId = l.options.getenv("AWS_ACCESS_KEY_ID")
+		store.SecretAccessKey = l.options.getenv("AWS_SECRET_ACCESS_KEY")
 	} else if b.AccessKeyID == "" || b.SecretAccessKey == "" {
-		diags = append(diags, hclfile.Invalid(at, "Incomplete key", `Set both "access_key_id" and "secret_access_key", or neither.`))
+		diags = append(diags, hclfile.Invalid(at, "Incomplete key",
+			`Set both "access_key_id" and "secret_access_key", or neither.`))
 	}
 	return diags
 }
 
-// isPlaceholder reports whether a text may stand for a variable that has no value; see Options.
+// validBucketPath reports whether a path in a bucket has only safe characters, and no parts such as "..".
+func validBucketPath(name string) bool {
+	isClean := path.Clean("/"+name) == "/"+name
+	return isClean && bucketPath.MatchString(name)
+}
+
+// validEndpoint reports whether a URL consists of only the scheme http or https, a host and perhaps a port.
+func validEndpoint(endpoint string) bool {
+	u, err := url.Parse(endpoint)
+	if err != nil || u.Hostname() == "" {
+		return false
+	}
+	isHTTP := u.Scheme == "https" || u.Scheme == "http"
+	return isHTTP && u.Scheme+"://"+u.Host == endpoint
+}
+
+// isPlaceholder reports whether a text may stand for a variable that has no value. See Options.Placeholders.
 func (p *Project) isPlaceholder(text string) bool { return len(p.Missing) > 0 && text == "1" }
 
 func (o Options) getenv(name string) string {
@@ -151,13 +200,14 @@ func (o Options) getenv(name string) string {
 }
 
 // longDuration parses an optional duration of at least a minute, which may begin with days: "14d", "1d12h".
-func longDuration(name, text string, otherwise time.Duration, at hcl.Range) (time.Duration, hcl.Diagnostics) {
+func longDuration(name, text string, fallback time.Duration, at hcl.Range) (time.Duration, hcl.Diagnostics) {
 	if text == "" {
-		return otherwise, nil
+		return fallback, nil
 	}
 	if d, err := amount.ParseSpan(text); err == nil && d >= time.Minute {
 		return d, nil
 	}
-	return otherwise, hcl.Diagnostics{hclfile.Invalid(at, "Invalid duration",
-		strconv.Quote(name)+` must be a duration of at least a minute, such as "30m", "12h" or "14d", not `+strconv.Quote(text)+".")}
+	return fallback, hcl.Diagnostics{hclfile.Invalid(at, "Invalid duration",
+		strconv.Quote(name)+` must be a duration of at least a minute, such as "30m", "12h" or "14d", not `+
+			strconv.Quote(text)+".")}
 }

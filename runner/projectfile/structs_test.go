@@ -1,12 +1,14 @@
 package projectfile_test
 
 import (
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -26,9 +28,12 @@ type structType struct {
 
 // field is a field with a gohcl tag.
 type field struct {
-	name, kind string // of the tag: "path", "optional"
-	typ        string // name of the type, or its description
-	doc        string
+	goName     string
+	name, kind string // the two parts of the tag, such as "path" and "optional"
+	typ        string // the name of the type, or its description
+	repeated   bool   // whether the field is a slice
+	doc        string // the comment above the field, as one line
+	trailing   string // the comment after the field
 }
 
 // structsIn parses the package in a directory.
@@ -44,7 +49,7 @@ func structsIn(t *testing.T, dir string) structs {
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
 		must.NoError(t, err)
 		if file.Doc != nil {
-			all["package"].doc = file.Doc.Text()
+			all["package"].doc = firstParagraph(file.Doc.Text())
 		}
 		all.read(file, described)
 	}
@@ -77,7 +82,7 @@ func (all structs) read(file *ast.File, described map[string]string) {
 				described[typ.Name.Name] = strings.TrimSpace(typ.Comment.Text())
 			}
 			if body, ok := typ.Type.(*ast.StructType); ok {
-				all[typ.Name.Name] = &structType{typ.Name.Name, doc, fieldsOf(body)}
+				all[typ.Name.Name] = &structType{typ.Name.Name, oneLine(doc), fieldsOf(body)}
 			}
 		}
 	}
@@ -86,12 +91,21 @@ func (all structs) read(file *ast.File, described map[string]string) {
 func fieldsOf(body *ast.StructType) []field {
 	var fields []field
 	for _, f := range body.Fields.List {
-		if f.Tag == nil {
+		if f.Tag == nil || len(f.Names) == 0 {
 			continue
 		}
 		tag, _ := strconv.Unquote(f.Tag.Value)
 		name, kind, _ := strings.Cut(reflect.StructTag(tag).Get("hcl"), ",")
-		fields = append(fields, field{name, kind, typeWords(f.Type), strings.TrimSpace(f.Doc.Text() + f.Comment.Text())})
+		_, repeated := f.Type.(*ast.ArrayType)
+		fields = append(fields, field{
+			goName:   f.Names[0].Name,
+			name:     name,
+			kind:     kind,
+			typ:      typeWords(f.Type),
+			repeated: repeated,
+			doc:      oneLine(f.Doc.Text()),
+			trailing: oneLine(f.Comment.Text()),
+		})
 	}
 	return fields
 }
@@ -144,87 +158,124 @@ func (all structs) documented(name string) bool {
 	return all[name] != nil && len(all.fields(name)) > 0
 }
 
-// table describes the attributes and blocks of a type. Neighbors with the same description share a
-// row. What is only accepted for files of HashiCorp Waypoint is left to docs/guides/from-waypoint.md.
-func (all structs) table(name string) string {
-	type row struct {
-		names    []string
-		typ, doc string
-	}
-	var rows []row
+// withoutEffect matches the comments of what is only accepted for the files of HashiCorp Waypoint. The reference leaves
+// these attributes and blocks to docs/guides/from-waypoint.md.
+var withoutEffect = regexp.MustCompile("^(\\w+|Each `\\w+` block) (has no effect|is not supported)")
+
+// table describes the attributes and blocks of a type. It fails the test for each description that is not made of
+// whole sentences.
+func (all structs) table(t *testing.T, name string) string {
+	text := "| name | type | meaning |\n|---|---|---|\n"
 	for _, f := range all.fields(name) {
-		if strings.HasPrefix(f.doc, "has no effect") || strings.HasPrefix(f.doc, "not supported") {
+		if withoutEffect.MatchString(f.doc) {
 			continue
 		}
-		typ, doc := f.typ, f.doc
-		if f.kind == "block" {
+		meaning, err := all.describe(f)
+		if err != nil {
+			t.Errorf("the comment of %s, for %q in %s: %v", f.goName, f.name, name, err)
+		}
+		typ := f.typ
+		switch f.kind {
+		case "block":
 			typ = "block"
-			if doc == "" && all[f.typ] != nil {
-				doc = strings.TrimSuffix(firstSentence(all[f.typ].text()), ".")
-			}
+		case "":
+			typ += ", required"
 		}
-		if f.kind == "" {
-			doc = strings.TrimSuffix("required; "+doc, "; ")
-		}
-		if last := len(rows) - 1; last >= 0 && rows[last].typ == typ && rows[last].doc == doc {
-			rows[last].names = append(rows[last].names, f.name)
-		} else {
-			rows = append(rows, row{[]string{f.name}, typ, doc})
-		}
-	}
-	text := "| name | type | meaning |\n|---|---|---|\n"
-	for _, r := range rows {
-		text += fmt.Sprintf("| %s | %s | %s |\n", codeList(r.names), r.typ, cell(r.doc))
+		text += fmt.Sprintf("| `%s` | %s | %s |\n", f.name, typ, cell(meaning))
 	}
 	return text + "\n"
 }
 
-// nested writes the tables of the blocks in a type, unless a block with the same name and
-// attributes has been written. Path names the blocks around it.
-func (all structs) nested(text *strings.Builder, name, path string, written map[string]bool) {
-	for _, f := range all.fields(name) {
-		if f.kind != "block" || !all.documented(f.typ) {
-			continue
+// describe returns the comment of a field as the reference has it, with the attribute as its subject. A block without
+// a comment is described by the first sentence of its type's comment.
+func (all structs) describe(f field) (string, error) {
+	if f.trailing != "" {
+		return "", errors.New("write it above the field, in whole sentences")
+	}
+	if f.kind != "block" {
+		text, err := withSubject(f.doc, f.goName, "`"+f.name+"`")
+		if err == nil && f.kind == "optional" && !statesDefault.MatchString(f.doc[len(f.goName):]) {
+			err = errors.New("say what the default is, or that there is none")
 		}
-		if table := all.table(f.typ); !written[f.name+table] {
-			written[f.name+table] = true
-			fmt.Fprintf(text, "In `%s%s`:\n\n%s", path, f.name, table)
-			all.nested(text, f.typ, path+f.name+".", written)
+		return text, err
+	}
+	subject := "The `" + f.name + "` block"
+	if f.repeated && !strings.HasPrefix(f.doc, subject) {
+		subject = "Each `" + f.name + "` block"
+	}
+	if f.doc == "" && all[f.typ] != nil {
+		return withSubject(firstSentence(all[f.typ].doc), f.typ, subject)
+	}
+	return withSubject(f.doc, subject, subject)
+}
+
+// about returns the comment of a type as the introduction to the blocks with these names.
+func (all structs) about(t *testing.T, typ string, names []string) string {
+	subject := "Each of these blocks"
+	switch {
+	case len(names) == 0:
+		subject = "The top level of the file"
+	case len(names) == 1:
+		subject = "The `" + names[0] + "` block"
+	}
+	text, err := withSubject(all[typ].doc, typ, subject)
+	if err != nil {
+		t.Errorf("the comment of %s: %v", typ, err)
+	}
+	return wrap(text)
+}
+
+// nested describes the blocks in a type, and the blocks in those. Blocks of the same type share a table.
+func (all structs) nested(t *testing.T, name string) string {
+	var order []string
+	paths := map[string][]string{} // the paths of the blocks, such as "pod.container", by their type
+	var visit func(name, prefix string)
+	visit = func(name, prefix string) {
+		for _, f := range all.fields(name) {
+			if f.kind != "block" || !all.documented(f.typ) {
+				continue
+			}
+			if paths[f.typ] == nil {
+				order = append(order, f.typ)
+			}
+			paths[f.typ] = append(paths[f.typ], prefix+f.name)
+			visit(f.typ, prefix+f.name+".")
 		}
 	}
+	visit(name, "")
+
+	var text strings.Builder
+	for _, typ := range order {
+		fmt.Fprintf(&text, "### %s\n\n%s\n%s", codeList(paths[typ]), all.about(t, typ, paths[typ]), all.table(t, typ))
+	}
+	return text.String()
 }
 
 func codeList(names []string) string { return "`" + strings.Join(names, "`, `") + "`" }
 
 // text returns the comment of a type without the type's name.
-func (s *structType) text() string {
-	doc := strings.TrimPrefix(strings.ReplaceAll(s.doc, "\n", " "), s.name+" ")
-	return wrap(sentence(strings.TrimSpace(strings.TrimPrefix(doc, "is "))))
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+func firstParagraph(text string) string {
+	paragraph, _, _ := strings.Cut(text, "\n\n")
+	return oneLine(paragraph)
 }
 
 func firstSentence(text string) string {
-	first, _, _ := strings.Cut(strings.ReplaceAll(text, "\n", " "), ". ")
-	return first
-}
-
-func sentence(text string) string {
-	if text == "" {
-		return ""
+	if first, _, found := strings.Cut(text, ". "); found {
+		return first + "."
 	}
-	return strings.ToUpper(text[:1]) + text[1:]
+	return text
 }
 
-func cell(text string) string {
-	text = strings.NewReplacer("|", `\|`, "<", `\<`, `\"`, `"`).Replace(text)
-	return strings.Join(strings.Fields(text), " ")
-}
+func cell(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
 
-// wrap breaks text into lines of at most 140 characters.
+// wrap breaks text into lines of at most 120 characters.
 func wrap(text string) string {
 	var out strings.Builder
 	column := 0
 	for word := range strings.FieldsSeq(text) {
-		if column > 0 && column+1+len(word) > 140 {
+		if column > 0 && column+1+len(word) > 120 {
 			out.WriteString("\n")
 			column = 0
 		} else if column > 0 {

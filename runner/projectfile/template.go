@@ -10,7 +10,7 @@ func Template(project, app string) string {
 	return strings.NewReplacer("PROJECT", project, "APP", app).Replace(template)
 }
 
-// DockerTemplate is Template for a directory that has a Dockerfile with this name.
+// DockerTemplate is like Template, for a directory that has a Dockerfile with the given name.
 func DockerTemplate(project, app, dockerfile string) string {
 	body := "{}"
 	if dockerfile != "Dockerfile" {

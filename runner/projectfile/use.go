@@ -17,12 +17,24 @@ import (
 // Use is a "use" block: the name of a plugin and the undecoded body.
 type Use struct {
 	Plugin string
-	Range  hcl.Range // position of the name
+	Range  hcl.Range // the position of the plugin's name
 
 	body      hcl.Body
 	dir       string // the project's directory, to which positions are relative
 	scope     *hcl.EvalContext
 	evaluator *eval.Evaluator
+}
+
+// newUse returns a use block whose plugin will decode body in the given scope.
+func (l *loader) newUse(block *useBlock, body hcl.Body, scope *hcl.EvalContext) *Use {
+	return &Use{
+		Plugin:    block.Plugin,
+		Range:     block.PluginRange,
+		body:      body,
+		dir:       l.dir,
+		scope:     scope,
+		evaluator: l.evaluator,
+	}
 }
 
 // Decode decodes the body into target, a pointer to a struct with gohcl tags. Unknown
@@ -38,7 +50,8 @@ func (u *Use) Decode(target any, objects map[string]map[string]string) error {
 		}
 		variables[name] = cty.ObjectVal(values)
 	}
-	return u.run(func() hcl.Diagnostics { return gohcl.DecodeBody(u.body, u.evaluator.Scope(u.scope, variables), target) })
+	scope := u.evaluator.Scope(u.scope, variables)
+	return u.run(func() hcl.Diagnostics { return gohcl.DecodeBody(u.body, scope, target) })
 }
 
 func (u *Use) run(fn func() hcl.Diagnostics) error {
@@ -50,7 +63,7 @@ func (u *Use) run(fn func() hcl.Diagnostics) error {
 
 // Check reports mistakes that can be found before the body is decoded: attributes and blocks that
 // target, a pointer to a struct with gohcl tags, does not have, and references to unknown
-// objects and functions. later are the names of objects that exist only when the body is decoded.
+// objects and functions. Later lists the objects that will exist only when the body is decoded.
 func (u *Use) Check(target any, later ...string) error {
 	variables := make(map[string]cty.Value, len(later))
 	for _, name := range later {
@@ -65,7 +78,7 @@ func (u *Use) Check(target any, later ...string) error {
 func checkBody(body hcl.Body, target reflect.Type, scope *hcl.EvalContext) hcl.Diagnostics {
 	schema, partial := gohcl.ImpliedBodySchema(reflect.New(target).Interface())
 	if partial {
-		return nil // the plugin decodes the rest
+		return nil // The struct has a remain field, so only the plugin knows which attributes are valid.
 	}
 	content, diags := body.Content(schema)
 	for _, attr := range content.Attributes {
@@ -104,7 +117,8 @@ func checkReferences(expr hcl.Expression, scope *hcl.EvalContext) hcl.Diagnostic
 				return nil
 			}
 		}
-		return hcl.Diagnostics{hclfile.Invalid(call.NameRange, "Unknown function", "There is no function "+strconv.Quote(call.Name)+".")}
+		return hcl.Diagnostics{hclfile.Invalid(call.NameRange, "Unknown function",
+			"There is no function "+strconv.Quote(call.Name)+".")}
 	})...)
 }
 

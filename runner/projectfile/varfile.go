@@ -24,10 +24,9 @@ import (
 // file.
 const EnvPrefix = "WP_VAR_"
 
-// Variables collects values for the variables of the project file at path, as text for
-// Options.Given: from environ ("WP_VAR_x=v", ignoring undeclared names), then from
-// files with "x = v" lines, or in JSON, then from flags ("x=v"). Later sources override earlier
-// ones.
+// Variables collects values for the variables of the project file at path, as text for Options.Given. Each of these
+// sources overrides those before it: entries such as "WP_VAR_x=v" in environ, of which undeclared names are ignored;
+// variable files (see ReadVarFile); and flags such as "x=v".
 func Variables(path string, flags, files, environ []string) (map[string]string, error) {
 	abs, src, err := readFile(path)
 	if err != nil {
@@ -44,7 +43,7 @@ func Variables(path string, flags, files, environ []string) (map[string]string, 
 		for _, v := range root.Variables {
 			for _, entry := range environ {
 				if value, ok := strings.CutPrefix(entry, EnvPrefix+v.Name+"="); ok {
-					vars[v.Name] = value // also an empty one
+					vars[v.Name] = value // An empty value counts too.
 				}
 			}
 		}
@@ -82,7 +81,8 @@ func ParseVariables(flags []string) (map[string]string, error) {
 func checkUTF8(vars map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(vars)) {
 		if !utf8.ValidString(name + "=" + vars[name]) {
-			return errs.New(errs.Invalid, "variable %q is not UTF-8: change the encoding of the shell, or use -var-file", name)
+			return errs.New(errs.Invalid,
+				"variable %q is not UTF-8: change the encoding of the shell, or use -var-file", name)
 		}
 	}
 	return nil
@@ -108,14 +108,14 @@ func ReadVarFile(path string) (values map[string]string, err error) {
 	return values, nil
 }
 
-// autoValues reads the files in the project's directory that set variables. All must be
-// declared.
+// autoValues reads the variable files in the project's directory that are used without being named: *.auto.wpvars and
+// *.auto.wpvars.json. It reports the variables in them that are not among the keys of declared.
 func (l *loader) autoValues(declared map[string]cty.Value) (map[string]string, hcl.Diagnostics) {
 	all := make(map[string]string)
 	var diags hcl.Diagnostics
 	var files []string
 	for _, pattern := range []string{"*.auto.wpvars", "*.auto.wpvars.json"} {
-		found, _ := filepath.Glob(filepath.Join(escapeGlob(l.dir), pattern)) // the pattern is valid
+		found, _ := filepath.Glob(filepath.Join(escapeGlob(l.dir), pattern)) // Only an invalid pattern is an error.
 		files = append(files, found...)
 	}
 	slices.Sort(files)
@@ -130,7 +130,8 @@ func (l *loader) autoValues(declared map[string]cty.Value) (map[string]string, h
 		diags = append(diags, d...)
 		for name, value := range values {
 			if _, ok := declared[name]; !ok {
-				diags = append(diags, hclfile.Invalid(at, "Undeclared variable", "The project file has no variable "+strconv.Quote(name)+"."))
+				diags = append(diags, hclfile.Invalid(at, "Undeclared variable",
+					"The project file has no variable "+strconv.Quote(name)+"."))
 			}
 			all[name] = value
 		}

@@ -17,8 +17,9 @@ import (
 	"waypoint/runner/projectfile/eval"
 )
 
-// variables returns the value of every declared variable. Of several, the last one counts: the
-// default, env, the cluster's, *.auto.wpvars, and those of the options. It also collects the secrets.
+// variables returns the value of every declared variable, and adds the sensitive ones to the project's secrets.
+// Of these sources, the last that has a value wins: the default, env_file, env, the values that the cluster stores,
+// *.auto.wpvars, and the given values of the options.
 func (l *loader) variables(blocks []variableBlock) (map[string]cty.Value, hcl.Diagnostics) {
 	values := make(map[string]cty.Value, len(blocks))
 	for _, block := range blocks {
@@ -28,52 +29,63 @@ func (l *loader) variables(blocks []variableBlock) (map[string]cty.Value, hcl.Di
 	maps.Copy(given, l.options.Given)
 	for _, name := range slices.Sorted(maps.Keys(l.options.Given)) {
 		if _, ok := values[name]; !ok {
-			diags = append(diags, &hcl.Diagnostic{Severity: hcl.DiagError, Summary: "Undeclared variable",
-				Detail: "The file has no variable " + strconv.Quote(name) + "."})
+			diags = append(diags, &hcl.Diagnostic{
+				Severity: hcl.DiagError,
+				Summary:  "Undeclared variable",
+				Detail:   "The file has no variable " + strconv.Quote(name) + ".",
+			})
 		}
 	}
 	for name, value := range l.options.Stored {
 		if _, ok := values[name]; !ok {
-			l.project.Secrets[name] = value // a plugin may know it by its name
+			l.project.Secrets[name] = value // The file does not declare the variable, but a plugin may read it by name.
 		}
 	}
-	var secret []string
+	var sensitive []string
 	var variables []eval.Variable
 	for _, block := range blocks {
 		if values[block.Name] != cty.NilVal {
-			diags = append(diags, hclfile.Invalid(block.Range, "Duplicate variable", "This file already has a variable named "+strconv.Quote(block.Name)+"."))
+			diags = append(diags, hclfile.Invalid(block.Range, "Duplicate variable",
+				"This file already has a variable named "+strconv.Quote(block.Name)+"."))
 			continue
 		}
-		stored, isStored := l.options.Stored[block.Name]
-		text, ok := given[block.Name]
-		if !ok {
-			text, ok = stored, isStored
-		}
-		if !ok {
-			text, ok = lookupEnv(l.options.Environ, block.Env)
-		}
-		if !ok {
-			var d hcl.Diagnostics
-			text, ok, d = fromEnvFile(l, block)
-			diags = append(diags, d...)
-		}
-		variable, d := l.variable(block, text, ok)
-		l.evaluator.Charge(variable.Value) // text may have become a number with many digits
+		text, isGiven, d := l.textOf(block, given)
+		diags = append(diags, d...)
+		variable, d := l.variable(block, text, isGiven)
+		l.evaluator.Charge(variable.Value) // A short text may have become a number with many digits.
 		values[block.Name] = variable.Value
 		variables = append(variables, variable)
 		diags = append(diags, d...)
-		if sensitive := block.Sensitive; sensitive != nil && *sensitive || sensitive == nil && isStored {
-			secret = append(secret, block.Name)
+		_, isSensitive := l.options.Stored[block.Name]
+		if block.Sensitive != nil {
+			isSensitive = *block.Sensitive
+		}
+		if isSensitive {
+			sensitive = append(sensitive, block.Name)
 		}
 	}
 	values = l.evaluator.KeepNumberTexts(variables, l.evaluator.Root(l.options.Workspace))
-	for _, name := range secret {
+	for _, name := range sensitive {
 		addSecrets(l.project.Secrets, name, values[name])
 	}
 	return values, diags
 }
 
-// lookupEnv returns the first of the environment variables that is not empty.
+// textOf returns the text that the strongest source has for a variable, and false if no source has one.
+func (l *loader) textOf(block variableBlock, given map[string]string) (string, bool, hcl.Diagnostics) {
+	if text, ok := given[block.Name]; ok {
+		return text, true, nil
+	}
+	if text, ok := l.options.Stored[block.Name]; ok {
+		return text, true, nil
+	}
+	if text, ok := lookupEnv(l.options.Environ, block.Env); ok {
+		return text, true, nil
+	}
+	return l.fromEnvFile(block)
+}
+
+// lookupEnv returns the value of the first of the named environment variables that is not empty.
 func lookupEnv(environ, names []string) (value string, ok bool) {
 	for _, name := range names {
 		for _, entry := range environ {
@@ -142,10 +154,12 @@ func (l *loader) variable(block variableBlock, text string, isGiven bool) (eval.
 		"Variable "+strconv.Quote(block.Name)+" "+problem+". "+advice)}
 }
 
-// declared returns the default of a variable (null without one) and the type of its values.
+// declared returns the default of a variable, which is null if it has none, and the type that its values must have.
 func (b *variableBlock) declared(scope *hcl.EvalContext) (def cty.Value, want cty.Type, diags hcl.Diagnostics) {
-	def, want = cty.NullVal(cty.DynamicPseudoType), cty.DynamicPseudoType
+	def = cty.NullVal(cty.DynamicPseudoType)
+	want = cty.DynamicPseudoType
 	if b.Type != nil {
+		// For a missing attribute, gohcl sets an expression that is null. A type such as string is no valid value.
 		if declared, d := b.Type.Value(nil); d.HasErrors() || !declared.IsNull() {
 			want, diags = typeexpr.TypeConstraint(b.Type)
 		}
@@ -171,22 +185,24 @@ func (b *variableBlock) declared(scope *hcl.EvalContext) (def cty.Value, want ct
 }
 
 // fromEnvFile returns the value that a variable has in its env_file, which need not exist.
-func fromEnvFile(l *loader, block variableBlock) (text string, ok bool, diags hcl.Diagnostics) {
+func (l *loader) fromEnvFile(block variableBlock) (text string, ok bool, diags hcl.Diagnostics) {
 	if block.EnvFile == "" {
 		return "", false, nil
 	}
-	values, known := l.envFiles[block.EnvFile]
-	if !known {
+	values, wasRead := l.envFiles[block.EnvFile]
+	if !wasRead {
+		fromEnviron := func(name string) (string, bool) { return lookupEnv(l.options.Environ, []string{name}) }
 		var err error
-		values, err = l.evaluator.ReadEnvFile(block.EnvFile, func(name string) (string, bool) { return lookupEnv(l.options.Environ, []string{name}) })
-		if l.envFiles[block.EnvFile] = values; err != nil && !errors.Is(err, fs.ErrNotExist) {
+		values, err = l.evaluator.ReadEnvFile(block.EnvFile, fromEnviron)
+		l.envFiles[block.EnvFile] = values // An unreadable file is remembered too, so that it is reported only once.
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", false, hcl.Diagnostics{hclfile.Invalid(block.Range, "Unreadable file", err.Error()+".")}
 		}
 	}
 	for _, name := range append(block.Env, block.Name) {
-		if text, ok = values[name]; ok {
-			break
+		if text, ok := values[name]; ok {
+			return text, true, nil
 		}
 	}
-	return text, ok, nil
+	return "", false, nil
 }

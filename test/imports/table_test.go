@@ -201,6 +201,7 @@ func manyMethods() map[string]string {
 		"runner/plugin/docker/engine.Engine": "one connection, with each call that adds something to that of Docker's client",
 		"runner.deployStage":                 "the longest stage, with what it embeds: its app, its project file and its job",
 		"runner/projectfile/compose.service": "one for each group of a service's attributes, and its translator's",
+		"runner/projectfile/eval.Evaluator":  "most implement one function of expressions, and share its budget",
 	}
 }
 

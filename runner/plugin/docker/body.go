@@ -14,29 +14,61 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// Body is the body of use "docker" in a deploy block. Its expressions can use artifact.image,
-// artifact.tag and the other values of the artifact.
+// Body is the body of use "docker" in a deploy block. Expressions in the block can use `artifact.image`,
+// `artifact.tag` and the other values of the artifact.
 type Body struct {
-	Replicas          *int              `hcl:"replicas,optional"`           // number of instances; default: 1
-	ServicePort       int               `hcl:"service_port,optional"`       // that the app listens on; it gets it in PORT; default: port of the url block, or [that of the image](../guides/docker.md#ports)
-	StaticEnvironment map[string]string `hcl:"static_environment,optional"` // variables, in addition to those of the image; the app's configuration overrides them
-	Command           []string          `hcl:"command,optional"`            // instead of the image's CMD
-	Entrypoint        []string          `hcl:"entrypoint,optional"`         // instead of the image's ENTRYPOINT and CMD
-	Volumes           []string          `hcl:"volumes,optional"`            // "name:/path", or "name:/path:ro" to only read; one version at a time can write to a volume; a swarm runs all instances where the volume is
-	ExternalVolumes   []string          `hcl:"external_volumes,optional"`   // like volumes, but those of another project or made by hand, by their names in the engine
-	Binds             []string          `hcl:"binds,optional"`              // "/host/path:/path", or with ":ro"; a relative path is in the app's directory; one version at a time can write to a directory, unless the app has several replicas; a swarm runs all instances on one machine
-	ScratchPath       []string          `hcl:"scratch_path,optional"`       // directories for temporary files, in memory
-	Networks          []string          `hcl:"networks,optional"`           // networks to join, in addition to that of the project; in a swarm those with the driver "overlay"
-	Resources         map[string]string `hcl:"resources,optional"`          // limits for each instance: cpu, in cores, and memory, such as "256MB"
-	Restart           string            `hcl:"restart,optional"`            // when the command has exited: "always" (default), "on-failure" or "never"
-	User              string            `hcl:"user,optional"`               // default: that of the image
-	ReadOnly          bool              `hcl:"read_only,optional"`          // makes the root file system read-only
-	Labels            map[string]string `hcl:"labels,optional"`             // labels of the containers
+	// Replicas is the number of instances. The default is 1.
+	Replicas *int `hcl:"replicas,optional"`
+	// ServicePort is the port on which the app listens, and which it gets as `PORT`. The default is `port` of the `url`
+	// block, or else [the port of the image](../guides/docker.md#ports).
+	ServicePort int `hcl:"service_port,optional"`
+	// StaticEnvironment has environment variables in addition to those of the image. The app's configuration overrides
+	// them. There are none by default.
+	StaticEnvironment map[string]string `hcl:"static_environment,optional"`
+	// Command replaces the CMD of the image. By default, that of the image applies.
+	Command []string `hcl:"command,optional"`
+	// Entrypoint replaces both the ENTRYPOINT and the CMD of the image. By default, those of the image apply.
+	Entrypoint []string `hcl:"entrypoint,optional"`
+	// Volumes lists the [volumes](../guides/docker.md#volumes) to mount, each as `"NAME:/path"`, or as
+	// `"NAME:/path:ro"` to only read it. Only one version of the app at a time can write to a volume. A swarm runs all
+	// instances on the machine that has the volume. There are none by default.
+	Volumes []string `hcl:"volumes,optional"`
+	// ExternalVolumes is like `volumes`, for volumes of another project or volumes that were made by hand. Each is
+	// given by its name in the Docker engine. There are none by default.
+	ExternalVolumes []string `hcl:"external_volumes,optional"`
+	// Binds lists files and directories of the machine to mount, each as `"/host/path:/path"`, with `:ro` at the end to
+	// only read it. A relative host path begins at the app's directory. Only one version of the app at a time can write
+	// to a directory, unless the app has several replicas. A swarm runs all instances on one machine. There are none
+	// by default.
+	Binds []string `hcl:"binds,optional"`
+	// ScratchPath lists directories for temporary files, which are kept in memory. There are none by default.
+	ScratchPath []string `hcl:"scratch_path,optional"`
+	// Networks lists Docker networks that the instances join in addition to the project's network. In a swarm, they
+	// must have the driver `overlay`. There are none by default.
+	Networks []string `hcl:"networks,optional"`
+	// Resources limits each instance. The key `cpu` is a number of cores, and `memory` is a size such as `"256MB"`.
+	// By default, there are no limits.
+	Resources map[string]string `hcl:"resources,optional"`
+	// Restart says when a command that has exited is started again: `"always"`, `"on-failure"` or `"never"`.
+	// The default is `"always"`.
+	Restart string `hcl:"restart,optional"`
+	// User is the user that runs the app in the container. The default is the user of the image.
+	User string `hcl:"user,optional"`
+	// ReadOnly makes the root file system of the containers read-only. The default is false.
+	ReadOnly bool `hcl:"read_only,optional"`
+	// Labels are added to the labels of the containers. By default, none are added.
+	Labels map[string]string `hcl:"labels,optional"`
 
-	KeepImageVolumes bool    `hcl:"keep_image_volumes,optional" json:",omitempty"` // gives each [VOLUME of the image](../guides/docker.md#volumes-of-the-image) a volume that lasts, as Docker Compose does
-	ProjectNetwork   bool    `hcl:"project_network,optional" json:",omitempty"`    // never use the host's network, so that [names](../guides/docker.md#names) resolve even if the servers have loopback addresses
-	NoPort           bool    `hcl:"no_port,optional" json:",omitempty"`            // for an app without URL: leave PORT as the image and static_environment have it
-	Container        *Tuning `hcl:"container,block" json:",omitempty"`             // settings that few apps need
+	// KeepImageVolumes gives each [VOLUME of the image](../guides/docker.md#volumes-of-the-image) a volume that lasts
+	// from one deployment to the next, as Docker Compose does. The default is false.
+	KeepImageVolumes bool `hcl:"keep_image_volumes,optional" json:",omitempty"`
+	// ProjectNetwork keeps the app out of the host's network, so that the [names of apps](../guides/docker.md#names)
+	// resolve even if the servers have only loopback addresses. The default is false.
+	ProjectNetwork bool `hcl:"project_network,optional" json:",omitempty"`
+	// NoPort is for an app without a URL. It leaves the variable `PORT` as the image and `static_environment` have it.
+	// The default is false.
+	NoPort    bool    `hcl:"no_port,optional" json:",omitempty"`
+	Container *Tuning `hcl:"container,block" json:",omitempty"`
 
 	findings
 }

@@ -22,23 +22,45 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// Tuning has the settings of containers that few apps need.
+// Tuning has settings of the containers that few apps need.
 type Tuning struct {
-	WorkingDir      string            `hcl:"working_dir,optional"`       // default: that of the image
-	Hostname        string            `hcl:"hostname,optional"`          // default: the app's name and the instance's number
-	Aliases         []string          `hcl:"aliases,optional"`           // more names by which other apps find this one
-	Segments        []string          `hcl:"segments,optional"`          // [parts of the project's network](../guides/docker.md#names) to join instead of the common one
-	ExtraHosts      []string          `hcl:"extra_hosts,optional"`       // "name:address", for /etc/hosts; the address "host-gateway" is the machine
-	CreateBinds     bool              `hcl:"create_binds,optional"`      // create missing directories of binds on the runner's machine
-	StopSignal      string            `hcl:"stop_signal,optional"`       // default: that of the image
-	StopTimeout     string            `hcl:"stop_timeout,optional"`      // from that signal until the app is killed; default: "25s"
-	CapAdd          []string          `hcl:"cap_add,optional"`           // Linux capabilities, such as "NET_ADMIN"
-	CapDrop         []string          `hcl:"cap_drop,optional"`          // those to remove, or "ALL"
-	NoNewPrivileges bool              `hcl:"no_new_privileges,optional"` // setuid programs gain nothing; a swarm needs Docker 25 for it
-	Sysctls         map[string]string `hcl:"sysctls,optional"`           // kernel parameters of the container's namespaces
-	Ulimits         map[string]string `hcl:"ulimits,optional"`           // such as nofile = "1024:65536" (soft and hard), or one number for both
-	PidsLimit       int64             `hcl:"pids_limit,optional"`        // most processes in an instance
-	ShmSize         string            `hcl:"shm_size,optional"`          // of /dev/shm; default: "64MB"
+	// WorkingDir is the directory in which the app starts. The default is the working directory of the image.
+	WorkingDir string `hcl:"working_dir,optional"`
+	// Hostname is the hostname in each container. The default is the app's name and the instance's number, such as
+	// `web-1`.
+	Hostname string `hcl:"hostname,optional"`
+	// Aliases are further names by which other apps of the project find this app. There are none by default.
+	Aliases []string `hcl:"aliases,optional"`
+	// Segments lists the [parts of the project's network](../guides/docker.md#names) that the app joins. It then
+	// reaches only apps that share a segment with it. By default, the app joins the network that all apps share.
+	Segments []string `hcl:"segments,optional"`
+	// ExtraHosts lists further entries for `/etc/hosts`, each as `"NAME:ADDRESS"`. The address `host-gateway` stands
+	// for the container's machine. There are none by default.
+	ExtraHosts []string `hcl:"extra_hosts,optional"`
+	// CreateBinds creates the directories of `binds` that are missing on the runner's machine. The default is false.
+	CreateBinds bool `hcl:"create_binds,optional"`
+	// StopSignal is the signal that asks the app to end. The default is the stop signal of the image.
+	StopSignal string `hcl:"stop_signal,optional"`
+	// StopTimeout is the duration from the stop signal until the app is killed. The default is `"25s"`.
+	StopTimeout string `hcl:"stop_timeout,optional"`
+	// CapAdd lists Linux capabilities that are added to Docker's usual set, such as `"NET_ADMIN"`. By default,
+	// none are added.
+	CapAdd []string `hcl:"cap_add,optional"`
+	// CapDrop lists Linux capabilities that are removed from Docker's usual set, or `"ALL"`. By default, none are
+	// removed.
+	CapDrop []string `hcl:"cap_drop,optional"`
+	// NoNewPrivileges keeps setuid programs from gaining privileges. In a swarm, it needs Docker 25 or newer.
+	// The default is false.
+	NoNewPrivileges bool `hcl:"no_new_privileges,optional"`
+	// Sysctls sets kernel parameters in the container's namespaces, by their names. By default, none are set.
+	Sysctls map[string]string `hcl:"sysctls,optional"`
+	// Ulimits sets limits of the app's processes, as in `nofile = "1024:65536"` for a soft and a hard limit. A single
+	// number sets both. By default, the limits of the Docker engine apply.
+	Ulimits map[string]string `hcl:"ulimits,optional"`
+	// PidsLimit is the largest number of processes in one instance. By default, Waypoint sets no limit.
+	PidsLimit int64 `hcl:"pids_limit,optional"`
+	// ShmSize is the size of `/dev/shm`, with a unit. The default is `"64MB"`.
+	ShmSize string `hcl:"shm_size,optional"`
 }
 
 const (

@@ -23,13 +23,19 @@ var (
 	_ plugin.Configurable = Builder{}
 )
 
-// Body is the body of use "exec". Output and Name exclude each other; without both, the
-// artifact is the app's directory.
+// Body is the body of use "exec". Set at most one of `output` and `name`. With neither, the artifact is the app's
+// directory.
 type Body struct {
-	Command []string          `hcl:"command"`
-	Env     map[string]string `hcl:"env,optional"`
-	Output  string            `hcl:"output,optional"` // a file or directory, relative to the app's directory: artifact.path
-	Name    string            `hcl:"name,optional"`   // any other name of the artifact, such as an image: artifact.name
+	// Command is the program that builds the app, and its arguments.
+	Command []string `hcl:"command"`
+	// Env has environment variables for the command, in addition to those of the runner. There are none by default.
+	Env map[string]string `hcl:"env,optional"`
+	// Output is the file or directory that the command creates, relative to the app's directory. Later stages read its
+	// absolute path as `artifact.path`. The default is the app's directory.
+	Output string `hcl:"output,optional"`
+	// Name names an artifact that is not a file, such as an image that the command has built. Later stages read it as
+	// `artifact.name`. It has no default.
+	Name string `hcl:"name,optional"`
 }
 
 // NewBody implements plugin.Configurable.
@@ -68,7 +74,8 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 		return nil, err
 	}
 	fmt.Fprintf(req.Output, "run %q in %s\n", body.Command, req.App.Dir)
-	err := subprocess.Run(ctx, subprocess.Command{Args: body.Command, Dir: req.App.Dir, Env: body.Env, Output: req.Output})
+	command := subprocess.Command{Args: body.Command, Dir: req.App.Dir, Env: body.Env, Output: req.Output}
+	err := subprocess.Run(ctx, command)
 	if err != nil {
 		return nil, fmt.Errorf("build: %w", err)
 	}
@@ -85,7 +92,8 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 		return nil, errs.New(errs.Invalid, "check the build's output: %w", err)
 	}
 	description := path
-	if req.App.Temporary && body.Output != "" { // the path would mean nothing later
+	if req.App.Temporary && body.Output != "" {
+		// The absolute path would mean nothing once the directory is removed.
 		description = body.Output
 	}
 	return &plugin.Artifact{

@@ -17,7 +17,8 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// Platform is the platform "external": it hands out the environment for instances that somebody else runs.
+// Platform is the platform "external": it starts nothing, but hands out the environment with which instances that
+// somebody else runs can connect to the cluster.
 type Platform struct{}
 
 var (
@@ -25,11 +26,15 @@ var (
 	_ plugin.Configurable = Platform{}
 )
 
-// Body is the body of use "external". Its expressions can use deployment.id, and artifact.image
+// Body is the body of use "external". Expressions in the block can use `deployment.id`, as well as `artifact.image`
 // and the other values of the artifact.
 type Body struct {
-	File      string `hcl:"file,optional"`      // gets the environment, and can be read only by the runner's user; default: it is printed, and only developers and admins see its token
-	Instances int    `hcl:"instances,optional"` // number that must be ready before the deployment succeeds; default: 0
+	// File is the path of a file on the runner's machine to which the environment is written. Only the runner's user
+	// can read the file. By default, the environment is printed in the job's output, where only developers and admins
+	// see its token.
+	File string `hcl:"file,optional"`
+	// Instances is the number of instances that must be ready before the deployment succeeds. The default is 0.
+	Instances int `hcl:"instances,optional"`
 }
 
 // maxInstances limits the damage of a typo.
@@ -52,8 +57,8 @@ func (Platform) Plan(_ context.Context, req *plugin.DeployRequest) (*plugin.Plan
 
 func decode(req *plugin.DeployRequest, id string) (*Body, error) {
 	body := &Body{}
-	err := req.Body.Decode(body, map[string]map[string]string{"artifact": req.Artifact.Values, "deployment": {"id": id}})
-	if err != nil {
+	objects := map[string]map[string]string{"artifact": req.Artifact.Values, "deployment": {"id": id}}
+	if err := req.Body.Decode(body, objects); err != nil {
 		return nil, err
 	}
 	return body, body.Check(&plugin.CheckRequest{App: req.App})
@@ -69,7 +74,8 @@ func (b *Body) Check(req *plugin.CheckRequest) error {
 	}
 	if b.File != "" && !filepath.IsAbs(b.File) {
 		if req.App.Temporary {
-			return errs.New(errs.Invalid, `use "external": file = %q would be removed when this job has ended: use an absolute path`, b.File)
+			return errs.New(errs.Invalid,
+				`use "external": file = %q would be removed when this job has ended: use an absolute path`, b.File)
 		}
 		b.File = filepath.Join(req.App.Dir, b.File)
 	}
@@ -77,7 +83,8 @@ func (b *Body) Check(req *plugin.CheckRequest) error {
 }
 
 func errNoEntrypoint() error {
-	return errs.New(errs.Invalid, `use "external" needs the entrypoint, by which the cluster knows the instances: remove disable_entrypoint`)
+	return errs.New(errs.Invalid,
+		`use "external" needs the entrypoint, by which the cluster knows the instances: remove disable_entrypoint`)
 }
 
 // Deploy implements plugin.Platform.
@@ -88,13 +95,15 @@ func (Platform) Deploy(_ context.Context, req *plugin.DeployRequest) (*plugin.De
 	}
 	text := environment(req)
 	if body.File == "" {
-		fmt.Fprintf(req.Output, "start %s under the entrypoint with this environment:\n%s", req.Artifact.Description, text)
+		fmt.Fprintf(req.Output,
+			"start %s under the entrypoint with this environment:\n%s", req.Artifact.Description, text)
 		return &plugin.Deployed{}, nil
 	}
 	if err := atomicfile.Write(body.File, []byte(text), 0o600); err != nil {
 		return nil, errs.New(errs.Invalid, `use "external": write the environment: %w`, err)
 	}
-	fmt.Fprintf(req.Output, "start %s under the entrypoint with the environment in %s\n", req.Artifact.Description, body.File)
+	fmt.Fprintf(req.Output,
+		"start %s under the entrypoint with the environment in %s\n", req.Artifact.Description, body.File)
 	return &plugin.Deployed{}, nil
 }
 
@@ -113,8 +122,9 @@ func environment(req *plugin.DeployRequest) string {
 }
 
 // Destroy implements plugin.Platform. Whoever runs the instances has to stop them. The file stays,
-// because it may be that of another version.
+// because a newer deployment may have written to the same path.
 func (Platform) Destroy(_ context.Context, req *plugin.DestroyRequest) error {
-	fmt.Fprintf(req.Output, "stop the instances of v%d where they run: the cluster no longer accepts their token\n", req.Sequence)
+	fmt.Fprintf(req.Output, "stop the instances of v%d where they run: the cluster no longer accepts their token\n",
+		req.Sequence)
 	return nil
 }

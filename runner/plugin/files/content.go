@@ -19,13 +19,12 @@ import (
 )
 
 const (
-	gitDir = ".git" // never in an image: it can have passwords
-	temp   = "tmp"
+	gitDir  = ".git" // This directory is never put into an image, because it can have passwords.
+	tempDir = "tmp"
 )
 
-// parentsIn returns the headers for a directory and its parents, from the top. Those that the
-// base has keep their owner and permissions. An image without a base gets a directory for
-// temporary files.
+// parentsIn returns the tar headers for a directory and its parents, from the top. Directories that the base image
+// has keep their owner and permissions. An image without a base also gets /tmp.
 func parentsIn(base v1.Image, dir string) ([]*tar.Header, error) {
 	layers, err := base.Layers()
 	if err != nil {
@@ -38,10 +37,10 @@ func parentsIn(base v1.Image, dir string) ([]*tar.Header, error) {
 		headers[name] = directory(name, 0o755)
 	}
 	if len(layers) == 0 {
-		if headers[temp] == nil {
-			names = append(names, temp)
+		if headers[tempDir] == nil {
+			names = append(names, tempDir)
 		}
-		headers[temp] = directory(temp, 0o1777)
+		headers[tempDir] = directory(tempDir, 0o1777)
 	}
 	for _, l := range layers {
 		if err := findDirectories(l, headers); err != nil {
@@ -50,7 +49,8 @@ func parentsIn(base v1.Image, dir string) ([]*tar.Header, error) {
 	}
 	var list []*tar.Header
 	for _, name := range names {
-		if header := headers[name]; header.Typeflag == tar.TypeDir { // a link stays a link
+		// A path that is a link in the base is left out, so that it stays a link.
+		if header := headers[name]; header.Typeflag == tar.TypeDir {
 			list = append(list, header)
 		}
 	}
@@ -68,7 +68,8 @@ func findDirectories(l v1.Layer, headers map[string]*tar.Header) error {
 		return err
 	}
 	defer content.Close()
-	for reader := tar.NewReader(content); ; {
+	reader := tar.NewReader(content)
+	for {
 		header, err := reader.Next()
 		if errors.Is(err, io.EOF) {
 			return nil
@@ -96,7 +97,7 @@ func write(ctx context.Context, w io.Writer, r *recipe, parents []*tar.Header) e
 	}
 	own := statedir.FindOwn()
 	err := filepath.WalkDir(r.source, func(file string, entry fs.DirEntry, err error) error {
-		if err = errors.Join(err, ctx.Err()); err != nil {
+		if err := errors.Join(err, ctx.Err()); err != nil {
 			return err
 		}
 		if entry.Name() == gitDir || own.Has(entry) {
@@ -111,11 +112,12 @@ func write(ctx context.Context, w io.Writer, r *recipe, parents []*tar.Header) e
 		}
 		if relative == "." {
 			if r.program == "" {
-				return nil // it is the working directory
+				return nil // The folder itself is the working directory, which is among the parents.
 			}
 			relative = r.program
 		}
-		return add(archive, file, strings.TrimPrefix(path.Join(r.Workdir, filepath.ToSlash(relative)), "/"), entry)
+		name := strings.TrimPrefix(path.Join(r.Workdir, filepath.ToSlash(relative)), "/")
+		return add(archive, file, name, entry)
 	})
 	if err != nil {
 		return err
@@ -133,7 +135,9 @@ func add(archive *tar.Writer, file, name string, entry fs.DirEntry) error {
 	case mode.IsDir():
 		return archive.WriteHeader(directory(name, 0o755))
 	case mode&fs.ModeSymlink != 0:
-		header.Typeflag, header.Size, header.Mode = tar.TypeSymlink, 0, 0o777
+		header.Typeflag = tar.TypeSymlink
+		header.Size = 0
+		header.Mode = 0o777
 		if header.Linkname, err = os.Readlink(file); err != nil {
 			return err
 		}

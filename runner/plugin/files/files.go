@@ -1,7 +1,7 @@
 // Package files is the builder "files": it makes a container image of a program or a folder,
 // without Docker. The same files result in the same image.
 //
-// What runs the image gets it as an archive. The package must not know engines.
+// The platform that runs the image gets it as an archive. The package must not know engines.
 package files
 
 import (
@@ -22,8 +22,10 @@ import (
 
 // Builder is the builder "files".
 type Builder struct {
-	StateDir string                  // absolute; has a directory with archives for each app
-	Engine   registry.SettingsReader // whose mirrors and insecure registries count for bases; may be nil
+	// StateDir is the absolute path of a directory that has a directory with archives for each app.
+	StateDir string
+	// Engine has the mirrors and insecure registries with which base images are pulled. It may be nil.
+	Engine registry.SettingsReader
 }
 
 var (
@@ -33,14 +35,27 @@ var (
 
 // Body is the body of use "files".
 type Body struct {
-	Path     string            `hcl:"path"`              // a program or a folder, relative to the app's directory
-	Command  []string          `hcl:"command,optional"`  // default: the program; of a folder, what the base starts
-	Workdir  string            `hcl:"workdir,optional"`  // has the files, and is where the command starts; default: /app
-	User     string            `hcl:"user,optional"`     // default: that of the base, or root
-	Env      map[string]string `hcl:"env,optional"`      // in addition to that of the base
-	Base     string            `hcl:"base,optional"`     // an image in a registry; default: none, the image has only the files
-	Image    string            `hcl:"image,optional"`    // its name, without a tag; default: waypoint/PROJECT-APP
-	Platform string            `hcl:"platform,optional"` // default: linux on the architecture of this machine
+	// Path is the program or the folder that goes into the image, relative to the app's directory.
+	Path string `hcl:"path"`
+	// Command is what containers of the image start. The default is the program in `path`. For a folder, the default
+	// is the command of the base image.
+	Command []string `hcl:"command,optional"`
+	// Workdir is the absolute path of the directory in the image that gets the files, and in which the command starts.
+	// The default is `"/app"`.
+	Workdir string `hcl:"workdir,optional"`
+	// User is the user that runs the command. It must be a number if there is no base image. The default is the user
+	// of the base image, or else root.
+	User string `hcl:"user,optional"`
+	// Env has environment variables for the image, in addition to those of the base image. There are none by default.
+	Env map[string]string `hcl:"env,optional"`
+	// Base is an image in a registry to which the files are added. By default, the image has nothing but the files.
+	Base string `hcl:"base,optional"`
+	// Image is the name of the new image, without a tag: each build gets a new tag. The default is
+	// `waypoint/PROJECT-APP`.
+	Image string `hcl:"image,optional"`
+	// Platform is the system and architecture of the image, such as `"linux/arm64"`. The default is Linux on the
+	// architecture of the runner's machine.
+	Platform string `hcl:"platform,optional"`
 }
 
 // NewBody implements plugin.Configurable.
@@ -68,23 +83,26 @@ func (b Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.A
 		return nil, errs.New(errs.Invalid, "create a directory for the image: %w", err)
 	}
 	defer os.RemoveAll(work)
-	made, err := r.make(ctx, work, archives)
+	built, err := r.build(ctx, work, archives)
 	if err != nil {
 		return nil, err
 	}
-	path, size, err := archives.add(work, target, made)
+	path, size, err := archives.add(work, target, built)
 	if err != nil {
 		return nil, errs.New(errs.Invalid, "write the image: %w", err)
 	}
-	id, err := made.ConfigName()
+	id, err := built.ConfigName()
 	if err != nil {
 		return nil, err
 	}
 	fmt.Fprintf(req.Output, "the image has %.1f MB\n", float64(size)/1e6)
-	full, tag := target.String(), target.TagStr()
+	fullName := target.String()
+	tag := target.TagStr()
 	return &plugin.Artifact{
-		Description: full, HostBound: true, Image: &plugin.Image{Name: full, Digest: id.String()},
-		Values: map[string]string{"image": strings.TrimSuffix(full, ":"+tag), "tag": tag, "archive": path},
+		Description: fullName,
+		HostBound:   true,
+		Image:       &plugin.Image{Name: fullName, Digest: id.String()},
+		Values:      map[string]string{"image": strings.TrimSuffix(fullName, ":"+tag), "tag": tag, "archive": path},
 	}, nil
 }
 
@@ -93,7 +111,8 @@ func (b Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.A
 func newName(body *Body, app plugin.App) (name.Tag, error) {
 	repository := cmp.Or(body.Image, image.Repository(app))
 	if _, err := name.NewRepository(repository); err != nil {
-		return name.Tag{}, errs.New(errs.Invalid, `use "files": %w; image is a name without a tag, which is new for each build`, err)
+		return name.Tag{}, errs.New(errs.Invalid,
+			`use "files": %w; image is a name without a tag, which is new for each build`, err)
 	}
 	return name.NewTag(repository + ":" + ids.New())
 }

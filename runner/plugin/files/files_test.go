@@ -140,7 +140,7 @@ func TestSameFilesResultInTheSameImage(t *testing.T) {
 func TestOldArchivesAreRemoved(t *testing.T) {
 	b, a := Builder{StateDir: t.TempDir()}, app(t, map[string]string{"out/run*": "#!run"})
 	var made []string
-	for range kept + 2 {
+	for range keptArchives + 2 {
 		artifact, _ := build(t, b, a, body{Path: "out", Command: []string{"./run"}})
 		made = append(made, artifact.Values["archive"])
 	}

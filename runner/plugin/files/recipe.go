@@ -23,12 +23,12 @@ import (
 
 const defaultWorkdir = "/app"
 
-// recipe is a checked body.
+// recipe is a body that has been checked, with its defaults and what the files on disk say.
 type recipe struct {
 	*Body
 	app      plugin.App
 	source   string // absolute path of the program or folder
-	program  string // its name in the image; empty: it is a folder
+	program  string // the program's name in the image; empty for a folder
 	platform v1.Platform
 	engine   registry.SettingsReader
 }
@@ -68,14 +68,22 @@ func newRecipe(body *Body, app plugin.App) (*recipe, error) {
 // Check implements plugin.Checker.
 func (b *Body) Check(req *plugin.CheckRequest) error {
 	if b.Workdir != "" && !path.IsAbs(b.Workdir) {
-		return errs.New(errs.Invalid, `use "files": workdir must be an absolute path in the image, such as %q, not %q`, defaultWorkdir, b.Workdir)
+		return errs.New(errs.Invalid,
+			`use "files": workdir must be an absolute path in the image, such as %q, not %q`,
+			defaultWorkdir, b.Workdir)
 	}
-	if system, arch, _ := strings.Cut(b.Platform, "/"); b.Platform != "" && (system != "linux" || arch == "" || strings.Contains(arch, "/")) {
-		return errs.New(errs.Invalid, `use "files": platform must be like "linux/amd64" or "linux/arm64", not %q`, b.Platform)
+	system, arch, _ := strings.Cut(b.Platform, "/")
+	validPlatform := system == "linux" && arch != "" && !strings.Contains(arch, "/")
+	if b.Platform != "" && !validPlatform {
+		return errs.New(errs.Invalid, `use "files": platform must be like "linux/amd64" or "linux/arm64", not %q`,
+			b.Platform)
 	}
-	if user, _, _ := strings.Cut(b.User, ":"); b.Base == "" && req.Knows("base") && user != "" {
+	user, _, _ := strings.Cut(b.User, ":")
+	hasNoBase := b.Base == "" && req.Knows("base")
+	if hasNoBase && user != "" {
 		if _, err := strconv.ParseUint(user, 10, 32); err != nil {
-			return errs.New(errs.Invalid, `use "files": without a base there are no users with names: set user to a number, such as "65532", not %q`, b.User)
+			return errs.New(errs.Invalid, `use "files": without a base there are no users with names: `+
+				`set user to a number, such as "65532", not %q`, b.User)
 		}
 	}
 	if b.Base != "" {
@@ -90,8 +98,8 @@ func (b *Body) Check(req *plugin.CheckRequest) error {
 // Produces implements plugin.Producer.
 func (*Body) Produces(*plugin.CheckRequest) plugin.ArtifactKind { return plugin.ImageArtifact }
 
-// make makes the image. Its layers are files in dir.
-func (r *recipe) make(ctx context.Context, dir string, archives store) (v1.Image, error) {
+// build makes the image. Its layers are files in dir.
+func (r *recipe) build(ctx context.Context, dir string, archives store) (v1.Image, error) {
 	base, err := r.base(ctx, dir, archives)
 	if err != nil {
 		return nil, err
@@ -136,11 +144,11 @@ func (r *recipe) settings(base v1.Image) (map[string]any, error) {
 	if err != nil {
 		return nil, err
 	}
-	old := config.Config
+	inBase := config.Config
 	labels := map[string]string{}
-	maps.Copy(labels, old.Labels)
+	maps.Copy(labels, inBase.Labels)
 	labels[image.BuildLabel] = image.BuildID(r.app)
-	settings := map[string]any{"WorkingDir": r.Workdir, "Labels": labels, "Env": environ(old.Env, r.Env)}
+	settings := map[string]any{"WorkingDir": r.Workdir, "Labels": labels, "Env": environ(inBase.Env, r.Env)}
 	if r.User != "" {
 		settings["User"] = r.User
 	}
@@ -150,16 +158,17 @@ func (r *recipe) settings(base v1.Image) (map[string]any, error) {
 	}
 	switch {
 	case len(command) > 0:
-		settings["Entrypoint"], settings["Cmd"] = nil, command
-	case len(old.Entrypoint)+len(old.Cmd) == 0:
+		settings["Entrypoint"] = nil
+		settings["Cmd"] = command
+	case len(inBase.Entrypoint)+len(inBase.Cmd) == 0:
 		return nil, errs.New(errs.Invalid, `use "files": set command: a folder does not say what to start`)
 	}
 	return settings, nil
 }
 
 // environ returns the variables of the base with others added or replaced.
-func environ(old []string, add map[string]string) []string {
-	env := slices.DeleteFunc(slices.Clone(old), func(entry string) bool {
+func environ(inBase []string, add map[string]string) []string {
+	env := slices.DeleteFunc(slices.Clone(inBase), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
 		_, replaced := add[name]
 		return replaced

@@ -16,20 +16,20 @@ import (
 	"waypoint/runner/plugin/image"
 )
 
-// kept is how many archives of an app are kept: the newest, and others to deploy them later.
-const kept = 3
+// keptArchives is how many archives of an app are kept. Those before the newest can still be deployed.
+const keptArchives = 3
 
 const suffix = ".tar"
 
-// store is the directory with the archives of an app. Their names begin with the time.
+// store is the directory with the archives of an app. The names of the archives begin with the time of their build.
 type store string
 
 func newStore(dir string, app plugin.App) store {
 	return store(filepath.Join(dir, url.PathEscape(image.BuildID(app))))
 }
 
-// workDir returns an empty directory for the layers of an image. An app has one build at a time,
-// so that what is there was left by one that was killed.
+// workDir returns an empty directory for the layers of an image. An app has one build at a time, so anything that is in
+// the directory was left by a build that was killed.
 func (s store) workDir() (string, error) {
 	dir := filepath.Join(string(s), "work")
 	if err := os.RemoveAll(dir); err != nil {
@@ -57,10 +57,11 @@ func (s store) newest(dir string) v1.Image {
 	return found
 }
 
-// add writes an archive and removes old ones. It returns its path and its size in bytes.
-func (s store) add(dir string, target name.Tag, made v1.Image) (path string, size int64, err error) {
+// add writes an image to a new archive, by way of the directory dir, and removes old archives. It returns the path of
+// the new archive and its size in bytes.
+func (s store) add(dir string, target name.Tag, image v1.Image) (path string, size int64, err error) {
 	temporary := filepath.Join(dir, "archive")
-	if err := tarball.WriteToFile(temporary, target, made); err != nil {
+	if err := tarball.WriteToFile(temporary, target, image); err != nil {
 		return "", 0, err
 	}
 	info, err := os.Stat(temporary)
@@ -72,7 +73,7 @@ func (s store) add(dir string, target name.Tag, made v1.Image) (path string, siz
 		return "", 0, err
 	}
 	archives := s.list()
-	for _, old := range archives[min(len(archives), kept):] {
+	for _, old := range archives[min(len(archives), keptArchives):] {
 		if err := os.Remove(old); err != nil {
 			return "", 0, err
 		}

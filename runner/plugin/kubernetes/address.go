@@ -10,8 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// balanced is the status of a Service or an Ingress.
-type balanced struct {
+// loadBalanced is the part of a Service or an Ingress that has its addresses.
+type loadBalanced struct {
 	Status struct {
 		LoadBalancer struct {
 			Ingress []struct{ Hostname, IP string }
@@ -20,11 +20,15 @@ type balanced struct {
 }
 
 // findURL returns the URL of a release for users outside of the cluster, or "".
-func (c *cluster) findURL(ctx context.Context, b *ReleaseBody, r *release, wait time.Duration, output io.Writer) (string, error) {
-	kind, host := services, ""
+func (c *cluster) findURL(
+	ctx context.Context, b *ReleaseBody, r *release, wait time.Duration, output io.Writer,
+) (string, error) {
+	kind := services
+	host := ""
 	switch {
 	case b.Ingress != nil:
-		kind, host = ingresses, b.Ingress.Host
+		kind = ingresses
+		host = b.Ingress.Host
 	case !b.LoadBalancer:
 		return "", nil
 	}
@@ -35,14 +39,16 @@ func (c *cluster) findURL(ctx context.Context, b *ReleaseBody, r *release, wait 
 		}
 	}
 	if host == "" {
-		fmt.Fprintf(output, "%s has no address after %s: see \"kubectl describe %s %s\"\n", r.Name, wait, kind.path().Resource, r.Name)
+		fmt.Fprintf(output, "%s has no address after %s: see \"kubectl describe %s %s\"\n",
+			r.Name, wait, kind.path().Resource, r.Name)
 		return "", nil
 	}
-	return b.url(host, r.Service["spec"].(object)["ports"].([]object)[0]["port"].(int)), nil
+	ports := r.Service["spec"].(object)["ports"].([]object)
+	return b.url(host, ports[0]["port"].(int)), nil
 }
 
-// awaitAddress returns the address of a Service or an Ingress, or "" if it has none after limit. That can take
-// longer, and the release is valid without it.
+// awaitAddress returns the address of a Service or an Ingress, or "" if it still has none after limit. A load balancer
+// can take longer than that, and the release is valid without its address.
 func (c *cluster) awaitAddress(ctx context.Context, kind resource, name string, limit time.Duration) (string, error) {
 	var address string
 	err := poll(ctx, "the address of "+name, limit, func() (bool, error) {
@@ -50,7 +56,7 @@ func (c *cluster) awaitAddress(ctx context.Context, kind resource, name string, 
 		if err != nil {
 			return false, explain(ctx, "look for the address of "+name, err)
 		}
-		var b balanced
+		var b loadBalanced
 		if err := decodeInto(found, &b); err != nil {
 			return false, err
 		}

@@ -10,92 +10,146 @@ import (
 	"waypoint/errs"
 )
 
-// Body is the body of use "kubernetes" in a deploy block. Its expressions can use artifact.image,
-// artifact.tag and the other values of the artifact.
+// Body is the body of use "kubernetes" in a deploy block. Expressions in the block can use `artifact.image`,
+// `artifact.tag` and the other values of the artifact.
 type Body struct {
-	Kubeconfig        string            `hcl:"kubeconfig,optional"`         // path; default: KUBECONFIG of the runner, ~/.kube/config, or the cluster that the runner is in
-	Context           string            `hcl:"context,optional"`            // of the kubeconfig; default: its current one
-	Namespace         string            `hcl:"namespace,optional"`          // default: that of the context
-	Replicas          *int              `hcl:"replicas,optional"`           // number of pods; default: 1
-	ServicePort       int               `hcl:"service_port,optional"`       // the app's PORT; default: the first port of the container, port of the url block, or [that of the image](../guides/docker.md#ports)
-	ProbePath         string            `hcl:"probe_path,optional"`         // Kubernetes checks the app with GET requests to this path
-	Probe             *Probe            `hcl:"probe,block"`                 // how patient these checks are
-	StaticEnvironment map[string]string `hcl:"static_environment,optional"` // variables of the app
-	ScratchPath       []string          `hcl:"scratch_path,optional"`       // empty directories that the containers of a pod share
-	ImageSecret       string            `hcl:"image_secret,optional"`       // name of a Secret with the login to the image's registry
-	ServiceAccount    string            `hcl:"service_account,optional"`    // of the pods
-	Labels            map[string]string `hcl:"labels,optional"`             // of the Deployment and its pods
-	Annotations       map[string]string `hcl:"annotations,optional"`        // of the pods
-	CPU               *Range            `hcl:"cpu,block"`                   // such as "250m"
-	Memory            *Range            `hcl:"memory,block"`                // such as "256Mi"
-	Resources         map[string]string `hcl:"resources,optional"`          // by requests_NAME and limits_NAME: requests_cpu, limits_memory
-	Autoscale         *Autoscale        `hcl:"autoscale,block"`             // lets Kubernetes choose the number of pods
-	Pod               *Pod              `hcl:"pod,block"`                   // more settings of the pods
+	// Kubeconfig is the path of a kubeconfig file. The default is the runner's `KUBECONFIG`, then `~/.kube/config`,
+	// and then the Kubernetes cluster that the runner itself runs in.
+	Kubeconfig string `hcl:"kubeconfig,optional"`
+	// Context is the context of the kubeconfig to use. The default is its current context.
+	Context string `hcl:"context,optional"`
+	// Namespace is the namespace to deploy to, which must exist. The default is the namespace of the context.
+	Namespace string `hcl:"namespace,optional"`
+	// Replicas is the number of pods, from 1 to 1,000. The default is 1.
+	Replicas *int `hcl:"replicas,optional"`
+	// ServicePort is the port on which the app listens, and which it gets as `PORT`. The default is the first of these
+	// that is set: `PORT` in `static_environment`, the first `port` block of the container, `port` of the `url` block,
+	// and [the port of the image](../guides/docker.md#ports).
+	ServicePort int `hcl:"service_port,optional"`
+	// ProbePath is the path to which Kubernetes sends GET requests, as the app's readiness and liveness probes.
+	// By default, the app has no probes.
+	ProbePath string `hcl:"probe_path,optional"`
+	Probe     *Probe `hcl:"probe,block"`
+	// StaticEnvironment has environment variables for the app. There are none by default.
+	StaticEnvironment map[string]string `hcl:"static_environment,optional"`
+	// ScratchPath lists paths at which the containers of a pod share an empty directory. There are none by default.
+	ScratchPath []string `hcl:"scratch_path,optional"`
+	// ImageSecret is the name of a Secret with the login to the image's registry. By default, the pods name no Secret.
+	ImageSecret string `hcl:"image_secret,optional"`
+	// ServiceAccount is the service account of the pods. The default is that of the namespace.
+	ServiceAccount string `hcl:"service_account,optional"`
+	// Labels are added to the labels of the Deployment and its pods. By default, none are added.
+	Labels map[string]string `hcl:"labels,optional"`
+	// Annotations are the annotations of the pods. There are none by default.
+	Annotations map[string]string `hcl:"annotations,optional"`
+	// The `cpu` block says how much CPU the app's container gets, in quantities such as `"250m"`.
+	CPU *Range `hcl:"cpu,block"`
+	// The `memory` block says how much memory the app's container gets, in quantities such as `"256Mi"`.
+	Memory *Range `hcl:"memory,block"`
+	// Resources sets requests and limits of any resource for the app's container. Its keys are `requests_NAME` and
+	// `limits_NAME`, such as `limits_memory`. The blocks `cpu` and `memory` override it. There are none by default.
+	Resources map[string]string `hcl:"resources,optional"`
+	Autoscale *Autoscale        `hcl:"autoscale,block"`
+	Pod       *Pod              `hcl:"pod,block"`
 }
 
-// Probe says how often a check with probe_path may fail.
+// Probe sets the timing of the probes that `probe_path` turns on.
 type Probe struct {
-	InitialDelay     int `hcl:"initial_delay,optional"`     // seconds until the first check; default: 5
-	Timeout          int `hcl:"timeout,optional"`           // of a check, in seconds; default: 5
-	FailureThreshold int `hcl:"failure_threshold,optional"` // failures in a row until the container is restarted; default: 30
+	// InitialDelay is the number of seconds from the start of the container to the first probe. The default is 5.
+	InitialDelay int `hcl:"initial_delay,optional"`
+	// Timeout is the number of seconds after which a probe has failed. The default is 5.
+	Timeout int `hcl:"timeout,optional"`
+	// FailureThreshold is the number of failed probes in a row after which the container is restarted.
+	// The default is 30.
+	FailureThreshold int `hcl:"failure_threshold,optional"`
 }
 
-// Range is how much of a resource a container gets.
+// Range says how much of a resource a container gets, in Kubernetes' quantities, such as `"250m"` of CPU or `"256Mi"`
+// of memory.
 type Range struct {
-	Request string `hcl:"request,optional"` // reserved for it
-	Limit   string `hcl:"limit,optional"`
+	// Request is the quantity that is reserved for the container. By default, no request is set.
+	Request string `hcl:"request,optional"`
+	// Limit is the largest quantity that the container may use. By default, no limit is set.
+	Limit string `hcl:"limit,optional"`
 }
 
-// Autoscale lets Kubernetes choose the number of pods. It replaces replicas.
+// Autoscale lets Kubernetes choose the number of pods by their use of CPU. It takes the place of `replicas`.
 type Autoscale struct {
-	MinReplicas int `hcl:"min_replicas,optional"` // default: 1
+	// MinReplicas is the smallest number of pods, and the number with which a deployment starts. The default is 1.
+	MinReplicas int `hcl:"min_replicas,optional"`
+	// MaxReplicas is the largest number of pods, at most 1,000.
 	MaxReplicas int `hcl:"max_replicas"`
-	CPUPercent  int `hcl:"cpu_percent,optional"` // of the requested CPU that pods are to use; default: 80
+	// CPUPercent is the percentage of their requested CPU that the pods should use on average. The default is 80.
+	CPUPercent int `hcl:"cpu_percent,optional"`
 }
 
-// Pod has the settings of pods.
+// Pod has further settings of the pods and their containers.
 type Pod struct {
 	SecurityContext *SecurityContext `hcl:"security_context,block"`
-	Container       *Container       `hcl:"container,block"`
-	Sidecars        []Sidecar        `hcl:"sidecar,block"` // another container in each pod, such as a proxy
+	// The `container` block configures the app's container. Its settings override those with the same name outside of
+	// the `pod` block.
+	Container *Container `hcl:"container,block"`
+	Sidecars  []Sidecar  `hcl:"sidecar,block"`
 }
 
-// Sidecar is a container that runs beside that of the app.
+// Sidecar adds a container that runs beside the app's container in each pod, such as a proxy.
 type Sidecar struct {
-	Image     string     `hcl:"image"`
+	// Image is the name of the sidecar's image.
+	Image string `hcl:"image"`
+	// The `container` block configures the sidecar's container.
 	Container *Container `hcl:"container,block"`
 }
 
-// SecurityContext is the user that the pod's processes run as.
+// SecurityContext says as which user the processes of a pod run.
 type SecurityContext struct {
-	RunAsUser    *int  `hcl:"run_as_user,optional" json:"runAsUser,omitempty"`
-	RunAsGroup   *int  `hcl:"run_as_group,optional" json:"runAsGroup,omitempty"`
+	// RunAsUser is the user ID of the processes. The default is the user of the image.
+	RunAsUser *int `hcl:"run_as_user,optional" json:"runAsUser,omitempty"`
+	// RunAsGroup is the group ID of the processes. By default, the container runtime chooses it.
+	RunAsGroup *int `hcl:"run_as_group,optional" json:"runAsGroup,omitempty"`
+	// RunAsNonRoot makes Kubernetes refuse to start a container that would run as root. The default is false.
 	RunAsNonRoot *bool `hcl:"run_as_non_root,optional" json:"runAsNonRoot,omitempty"`
-	FSGroup      *int  `hcl:"fs_group,optional" json:"fsGroup,omitempty"` // the group that owns volumes
+	// FSGroup is the ID of the group that owns the pod's volumes. By default, their group is not changed.
+	FSGroup *int `hcl:"fs_group,optional" json:"fsGroup,omitempty"`
 }
 
-// Container has the settings of a container. In the pod block they replace those outside of it with
-// the same name.
+// Container configures one container of each pod. For the app's container, an attribute that is not set here keeps the
+// value that it has outside of the `pod` block, and maps are merged.
 type Container struct {
-	Name              string            `hcl:"name,optional"`    // default: app, or sidecar-1 for the first sidecar
-	Command           []string          `hcl:"command,optional"` // instead of the image's ENTRYPOINT and CMD
-	Args              []string          `hcl:"args,optional"`    // instead of the image's CMD
-	Ports             []Port            `hcl:"port,block"`       // the container gets the first one as PORT
-	ProbePath         string            `hcl:"probe_path,optional"`
-	Probe             *Probe            `hcl:"probe,block"`
+	// Name is the name of the container. The default is `app`, and for sidecars `sidecar-1`, `sidecar-2` and so on.
+	Name string `hcl:"name,optional"`
+	// Command replaces both the ENTRYPOINT and the CMD of the image. By default, those of the image apply.
+	Command []string `hcl:"command,optional"`
+	// Args replaces the CMD of the image. By default, that of the image applies.
+	Args  []string `hcl:"args,optional"`
+	Ports []Port   `hcl:"port,block"`
+	// ProbePath is the path to which Kubernetes sends GET requests, as the container's readiness and liveness probes.
+	// A sidecar needs a `port` block for it. By default, the container has no probes.
+	ProbePath string `hcl:"probe_path,optional"`
+	Probe     *Probe `hcl:"probe,block"`
+	// StaticEnvironment has environment variables for the container. There are none by default.
 	StaticEnvironment map[string]string `hcl:"static_environment,optional"`
-	CPU               *Range            `hcl:"cpu,block"`
-	Memory            *Range            `hcl:"memory,block"`
-	Resources         map[string]string `hcl:"resources,optional"`
+	// The `cpu` block says how much CPU the container gets.
+	CPU *Range `hcl:"cpu,block"`
+	// The `memory` block says how much memory the container gets.
+	Memory *Range `hcl:"memory,block"`
+	// Resources sets requests and limits of any resource for the container. Its keys are `requests_NAME` and
+	// `limits_NAME`, such as `limits_memory`. There are none by default.
+	Resources map[string]string `hcl:"resources,optional"`
 }
 
-// Port is a port that a container listens on.
+// Port declares a port on which the container listens. The container gets the first such port as `PORT`, unless it is
+// the app's container and `service_port` or `static_environment` sets another.
 type Port struct {
-	Name     string `hcl:"name" json:"name,omitempty"`
-	Port     int    `hcl:"port" json:"containerPort"`
-	Protocol string `hcl:"protocol,optional" json:"protocol"`            // TCP (default), UDP or SCTP
-	HostPort int    `hcl:"host_port,optional" json:"hostPort,omitempty"` // port of the node that leads to it
-	HostIP   string `hcl:"host_ip,optional" json:"hostIP,omitempty"`     // address of the node for host_port; default: all
+	// Name is the name by which a Service can refer to the port.
+	Name string `hcl:"name" json:"name,omitempty"`
+	// Port is the number of the port in the container.
+	Port int `hcl:"port" json:"containerPort"`
+	// Protocol is `"TCP"`, `"UDP"` or `"SCTP"`. The default is `"TCP"`.
+	Protocol string `hcl:"protocol,optional" json:"protocol"`
+	// HostPort is a port of the pod's node that leads to this port. By default, no port of the node does.
+	HostPort int `hcl:"host_port,optional" json:"hostPort,omitempty"`
+	// HostIP is the address of the node on which `host_port` is open. By default, it is open on all addresses.
+	HostIP string `hcl:"host_ip,optional" json:"hostIP,omitempty"`
 }
 
 // maxReplicas limits the damage of a typo.
@@ -107,8 +161,10 @@ func (b *Body) container() *Container {
 	if b.Pod != nil && b.Pod.Container != nil {
 		c = *b.Pod.Container
 	}
-	c.ProbePath, c.Probe = cmp.Or(c.ProbePath, b.ProbePath), cmp.Or(c.Probe, b.Probe)
-	c.CPU, c.Memory = cmp.Or(c.CPU, b.CPU), cmp.Or(c.Memory, b.Memory)
+	c.ProbePath = cmp.Or(c.ProbePath, b.ProbePath)
+	c.Probe = cmp.Or(c.Probe, b.Probe)
+	c.CPU = cmp.Or(c.CPU, b.CPU)
+	c.Memory = cmp.Or(c.Memory, b.Memory)
 	c.StaticEnvironment = merge(b.StaticEnvironment, c.StaticEnvironment)
 	c.Resources = merge(b.Resources, c.Resources)
 	c.setDefaults("app")
@@ -116,11 +172,13 @@ func (b *Body) container() *Container {
 }
 
 func (c *Container) setDefaults(name string) {
-	c.Name, c.Probe = cmp.Or(c.Name, name), cmp.Or(c.Probe, &Probe{})
-	c.CPU, c.Memory = cmp.Or(c.CPU, &Range{}), cmp.Or(c.Memory, &Range{})
+	c.Name = cmp.Or(c.Name, name)
+	c.Probe = cmp.Or(c.Probe, &Probe{})
+	c.CPU = cmp.Or(c.CPU, &Range{})
+	c.Memory = cmp.Or(c.Memory, &Range{})
 }
 
-// merge returns a map with the entries of both. Those of the second one count.
+// merge returns a new map with the entries of a and b. Those of b override those of a.
 func merge(a, b map[string]string) map[string]string {
 	all := make(map[string]string, len(a)+len(b))
 	maps.Copy(all, a)
@@ -135,9 +193,12 @@ func (b *Body) setReplicas() error {
 		replicas = *b.Replicas
 	}
 	if a := b.Autoscale; a != nil {
-		a.MinReplicas, a.CPUPercent = cmp.Or(a.MinReplicas, 1), cmp.Or(a.CPUPercent, 80)
-		if replicas = a.MinReplicas; a.MaxReplicas < replicas || a.MaxReplicas > maxReplicas {
-			return errs.New(errs.Invalid, `use "kubernetes": max_replicas must be from %d to %d, not %d`, replicas, maxReplicas, a.MaxReplicas)
+		a.MinReplicas = cmp.Or(a.MinReplicas, 1)
+		a.CPUPercent = cmp.Or(a.CPUPercent, 80)
+		replicas = a.MinReplicas
+		if a.MaxReplicas < replicas || a.MaxReplicas > maxReplicas {
+			return errs.New(errs.Invalid,
+				`use "kubernetes": max_replicas must be from %d to %d, not %d`, replicas, maxReplicas, a.MaxReplicas)
 		}
 	}
 	if replicas < 1 || replicas > maxReplicas {
@@ -158,7 +219,8 @@ func (c *Container) requirements() (object, error) {
 		case kind != "" && (part == "limits" || part == "limit"):
 			limits[kind] = text
 		default:
-			return nil, errs.New(errs.Invalid, `use "kubernetes": resources has names such as requests_cpu and limits_memory, not %q`, name)
+			return nil, errs.New(errs.Invalid,
+				`use "kubernetes": resources has names such as requests_cpu and limits_memory, not %q`, name)
 		}
 	}
 	for name, r := range map[string]*Range{"cpu": c.CPU, "memory": c.Memory} {
@@ -172,7 +234,8 @@ func (c *Container) requirements() (object, error) {
 	for _, part := range []object{requests, limits} {
 		for name, text := range part {
 			if _, err := quantity.ParseQuantity(text.(string)); err != nil {
-				return nil, errs.New(errs.Invalid, `use "kubernetes": %s must be a quantity such as "250m" or "256Mi", not %q`, name, text)
+				return nil, errs.New(errs.Invalid,
+					`use "kubernetes": %s must be a quantity such as "250m" or "256Mi", not %q`, name, text)
 			}
 		}
 	}

@@ -15,7 +15,8 @@ import (
 // Check implements plugin.Checker.
 func (b *Body) Check(req *plugin.CheckRequest) error {
 	if req.LacksImage() {
-		return errs.New(errs.Invalid, `use "kubernetes": the build makes no container image: build with use "docker" or "files"`)
+		return errs.New(errs.Invalid,
+			`use "kubernetes": the build makes no container image: build with use "docker" or "files"`)
 	}
 	if _, err := kubeconfigPath(req.App, b.Kubeconfig); err != nil {
 		return err
@@ -56,7 +57,8 @@ func (b *Body) knownContainers(req *plugin.CheckRequest) ([]*container, error) {
 		return nil, err
 	}
 	app, err := newContainer(settings, "", l.port, nil)
-	if err != nil || !req.Knows("port") { // a sidecar would seem to have none
+	// While the ports are not known, a sidecar would seem to have none, and its probe_path would be refused.
+	if err != nil || !req.Knows("port") {
 		return []*container{app}, err
 	}
 	sidecars, err := b.sidecars()
@@ -65,12 +67,15 @@ func (b *Body) knownContainers(req *plugin.CheckRequest) ([]*container, error) {
 
 // Check implements plugin.Checker.
 func (b *ReleaseBody) Check(req *plugin.CheckRequest) error {
-	switch deploy, ok := req.Platform.(*Body); {
+	deploy, isKubernetes := req.Platform.(*Body)
+	switch {
 	case req.Platform == nil:
-	case !ok:
-		return errs.New(errs.Invalid, `use "kubernetes": the app does not run in Kubernetes: use "kubernetes" in the deploy block too, or remove the release block`)
+	case !isKubernetes:
+		return errs.New(errs.Invalid, `use "kubernetes": the app does not run in Kubernetes: `+
+			`use "kubernetes" in the deploy block too, or remove the release block`)
 	case deploy.Namespace != "" && b.Namespace != "" && b.Namespace != deploy.Namespace:
-		return errs.New(errs.Invalid, `use "kubernetes": the Service must be in the namespace of the deploy block, %s, not in %s`, deploy.Namespace, b.Namespace)
+		return errs.New(errs.Invalid, `use "kubernetes": the Service must be in the namespace of the deploy block, `+
+			`%s, not in %s`, deploy.Namespace, b.Namespace)
 	}
 	if _, err := kubeconfigPath(req.App, b.Kubeconfig); err != nil {
 		return err
@@ -78,18 +83,19 @@ func (b *ReleaseBody) Check(req *plugin.CheckRequest) error {
 	if _, err := b.ports(plugin.DefaultPort); err != nil {
 		return err
 	}
-	i := b.Ingress
-	if i == nil {
+	ingress := b.Ingress
+	if ingress == nil {
 		return nil
 	}
-	if !slices.Contains([]string{"", "Prefix", "Exact", "ImplementationSpecific"}, i.PathType) {
-		return errs.New(errs.Invalid, `use "kubernetes": path_type must be Prefix, Exact or ImplementationSpecific, not %q`, i.PathType)
+	if !slices.Contains([]string{"", "Prefix", "Exact", "ImplementationSpecific"}, ingress.PathType) {
+		return errs.New(errs.Invalid,
+			`use "kubernetes": path_type must be Prefix, Exact or ImplementationSpecific, not %q`, ingress.PathType)
 	}
-	if !strings.HasPrefix(cmp.Or(i.Path, "/"), "/") {
-		return errs.New(errs.Invalid, `use "kubernetes": path must begin with "/", unlike %q`, i.Path)
+	if !strings.HasPrefix(cmp.Or(ingress.Path, "/"), "/") {
+		return errs.New(errs.Invalid, `use "kubernetes": path must begin with "/", unlike %q`, ingress.Path)
 	}
 	var r rules
-	r.text("host", strings.TrimPrefix(i.Host, "*."), validation.IsDNS1123Subdomain)
+	r.text("host", strings.TrimPrefix(ingress.Host, "*."), validation.IsDNS1123Subdomain)
 	return r.err
 }
 
@@ -98,7 +104,7 @@ type rules struct{ err error }
 
 func (r *rules) text(what, value string, rule func(string) []string) {
 	if problems := rule(value); value != "" && len(problems) > 0 && r.err == nil {
-		problem, _, _ := strings.Cut(problems[0], " (e.g.") // a regular expression follows
+		problem, _, _ := strings.Cut(problems[0], " (e.g.") // The rest has a regular expression that helps nobody.
 		r.err = errs.New(errs.Invalid, `use "kubernetes": %s %q is invalid: %s`, what, value, problem)
 	}
 }

@@ -59,24 +59,25 @@ type appliedObject struct {
 
 // target is a namespace of a cluster, and how a runner has reached it.
 type target struct {
-	Kubeconfig string `json:"kubeconfig,omitempty"` // path; empty: the runner's default
+	Kubeconfig string `json:"kubeconfig,omitempty"` // a path; empty for the runner's default
 	Context    string `json:"context,omitempty"`
 	Namespace  string `json:"namespace"`
-	Server     string `json:"server"`        // URL
-	UID        string `json:"uid,omitempty"` // of the namespace; empty: the runner may not read it
+	Server     string `json:"server"`        // the URL of the API server
+	UID        string `json:"uid,omitempty"` // the namespace's UID; empty if the runner may not read it
 }
 
 // String describes a target for messages.
 func (t target) String() string { return fmt.Sprintf("namespace %s of %s", t.Namespace, t.Server) }
 
-// kubeconfigPath returns the absolute path of the kubeconfig in a body, "" if that has none. Later jobs
-// need it too.
+// kubeconfigPath returns the absolute path of the kubeconfig that a body names, or "" if it names none. The file must
+// outlive the job, because later jobs need it too.
 func kubeconfigPath(app plugin.App, path string) (string, error) {
 	switch {
 	case path == "" || filepath.IsAbs(path):
 		return path, nil
 	case app.Temporary:
-		return "", errs.New(errs.Invalid, `use "kubernetes": kubeconfig = %q would be removed when this job has ended: use an absolute path`, path)
+		return "", errs.New(errs.Invalid,
+			`use "kubernetes": kubeconfig = %q would be removed when this job has ended: use an absolute path`, path)
 	}
 	return filepath.Join(app.Dir, path), nil
 }
@@ -97,7 +98,8 @@ func connect(t target, output io.Writer) (*cluster, error) {
 	loader := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, overrides)
 	config, err := loader.ClientConfig()
 	if err != nil {
-		return nil, errs.New(errs.Invalid, `use "kubernetes": find the cluster: %w; set kubeconfig and context, or KUBECONFIG where the runner starts`, err)
+		return nil, errs.New(errs.Invalid, `use "kubernetes": find the cluster: %w; `+
+			`set kubeconfig and context, or KUBECONFIG where the runner starts`, err)
 	}
 	if t.Namespace, _, err = loader.Namespace(); err != nil {
 		return nil, errs.New(errs.Invalid, `use "kubernetes": find the namespace: %w; set namespace`, err)
@@ -108,10 +110,12 @@ func connect(t target, output io.Writer) (*cluster, error) {
 		}
 	}
 	t.Server = config.Host
-	config.Timeout, config.UserAgent = callTimeout, fieldManager
+	config.Timeout = callTimeout
+	config.UserAgent = fieldManager
 	config.WarningHandler = rest.NewWarningWriter(output, rest.WarningWriterOptions{})
 	if err := useAuthProvider(config); err != nil {
-		return nil, errs.New(errs.Invalid, `use "kubernetes": log in to %s with the auth-provider of the kubeconfig: %w`, t.Server, err)
+		return nil, errs.New(errs.Invalid,
+			`use "kubernetes": log in to %s with the auth-provider of the kubeconfig: %w`, t.Server, err)
 	}
 	client, err := dynamic.NewForConfig(config)
 	if err != nil {
@@ -128,7 +132,8 @@ func (c *cluster) identify(ctx context.Context) error {
 		c.UID = ""
 		return nil
 	case apierrors.IsNotFound(err):
-		return errs.New(errs.NotFound, "%s has no namespace %s: create it with \"kubectl create namespace %s\"", c.Server, c.Namespace, c.Namespace)
+		return errs.New(errs.NotFound, "%s has no namespace %s: create it with \"kubectl create namespace %s\"",
+			c.Server, c.Namespace, c.Namespace)
 	case err != nil:
 		return explain(ctx, "find namespace "+c.Namespace, err)
 	}
@@ -150,8 +155,8 @@ func (t target) reconnect(output io.Writer) (*cluster, error) {
 	return c, err
 }
 
-// reopen is like reconnect, and checks where that leads. If the namespace was deleted, the error is
-// errs.NotFound. If this runner reaches another cluster, it is errs.Conflict.
+// reopen is like reconnect, but also checks that the connection leads to the same namespace as before. If the namespace
+// was deleted, the error is errs.NotFound. If this runner reaches another cluster, the error is errs.Conflict.
 func (t target) reopen(ctx context.Context, output io.Writer) (*cluster, error) {
 	c, err := t.reconnect(output)
 	if err != nil {
@@ -161,14 +166,21 @@ func (t target) reopen(ctx context.Context, output io.Writer) (*cluster, error) 
 	if err != nil && !errs.Is(err, errs.NotFound) {
 		return nil, err
 	}
-	known, near := c.UID != "" && t.UID != "", c.Server == t.Server
+	// The UID identifies the namespace. If one of the runners may not read it, the server's URL has to do.
+	sameServer := c.Server == t.Server
+	sameNamespace := sameServer
+	if c.UID != "" && t.UID != "" {
+		sameNamespace = c.UID == t.UID
+	}
 	switch {
-	case err == nil && (known && c.UID == t.UID || !known && near):
+	case err == nil && sameNamespace:
 		return c, nil
-	case near:
+	case sameServer:
 		return nil, errs.New(errs.NotFound, "%s was deleted, with everything that was in it", t)
 	}
-	return nil, errs.New(errs.Conflict, "this was deployed to %s, but this runner reaches %s: use a runner with access to the first cluster, or set KUBECONFIG where the runner starts",
+	return nil, errs.New(errs.Conflict,
+		"this was deployed to %s, but this runner reaches %s: use a runner with access to the first cluster, "+
+			"or set KUBECONFIG where the runner starts",
 		t, c.Server)
 }
 
@@ -187,15 +199,18 @@ func (c *cluster) validate(ctx context.Context, r resource, o object) error {
 	return err
 }
 
-func (c *cluster) patch(ctx context.Context, r resource, o object, dryRun []string) (*unstructured.Unstructured, error) {
+func (c *cluster) patch(
+	ctx context.Context, r resource, o object, dryRun []string,
+) (*unstructured.Unstructured, error) {
 	name := o["metadata"].(object)["name"].(string)
 	encoded, err := json.Marshal(o)
 	if err != nil {
 		return nil, errs.New(errs.Internal, "encode %s %s: %w", r.path().Resource, name, err)
 	}
 	force := true
-	made, err := c.in(r).Patch(ctx, name, types.ApplyPatchType, encoded, metav1.PatchOptions{FieldManager: fieldManager, Force: &force, DryRun: dryRun})
-	return made, explain(ctx, fmt.Sprintf("apply %s %s", r.path().Resource, name), err)
+	options := metav1.PatchOptions{FieldManager: fieldManager, Force: &force, DryRun: dryRun}
+	applied, err := c.in(r).Patch(ctx, name, types.ApplyPatchType, encoded, options)
+	return applied, explain(ctx, fmt.Sprintf("apply %s %s", r.path().Resource, name), err)
 }
 
 // delete deletes an object and what it owns, if it exists.
@@ -235,7 +250,7 @@ func list[T any](ctx context.Context, c *cluster, r resource, options metav1.Lis
 	return all, nil
 }
 
-// explain says what has failed in a call, and of which kind that is.
+// explain turns the error of a call into one with a kind and, if possible, advice. What names the operation.
 func explain(ctx context.Context, what string, err error) error {
 	switch {
 	case err == nil:

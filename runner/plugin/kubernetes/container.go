@@ -16,13 +16,19 @@ import (
 // container is a container of a deployment's pods.
 type container struct {
 	*Container
-	image      string // reference
-	pull       string // when to pull it; empty: as Kubernetes does
-	entrypoint bool   // the image starts the entrypoint
+	// image is the reference of the container's image.
+	image string
+	// pull is the imagePullPolicy. It is empty for the default of Kubernetes.
+	pull string
+	// entrypoint says that the image starts the entrypoint.
+	entrypoint bool
 	resources  object
-	port       int               // that it listens on; 0: none is known
-	env        map[string]string // besides PORT; the values are in the Secret, because they may be passwords
-	prefix     string            // of the variables' names in the Secret
+	// port is the port that the container listens on, or 0 if none is known.
+	port int
+	// env has the variables besides PORT. Their values are kept in the Secret, because they may be passwords.
+	env map[string]string
+	// prefix is put in front of the names of these variables in the Secret, which all containers share.
+	prefix string
 }
 
 // newContainer checks the settings of a container. Variables are those that it gets besides its own.
@@ -33,8 +39,10 @@ func newContainer(settings *Container, image string, port int, variables map[str
 	}
 	for i := range c.Ports {
 		p := &c.Ports[i]
-		if p.Protocol = strings.ToUpper(cmp.Or(p.Protocol, "TCP")); !slices.Contains([]string{"TCP", "UDP", "SCTP"}, p.Protocol) {
-			return nil, errs.New(errs.Invalid, `use "kubernetes": protocol must be TCP, UDP or SCTP, not %q`, p.Protocol)
+		p.Protocol = strings.ToUpper(cmp.Or(p.Protocol, "TCP"))
+		if !slices.Contains([]string{"TCP", "UDP", "SCTP"}, p.Protocol) {
+			return nil, errs.New(errs.Invalid,
+				`use "kubernetes": protocol must be TCP, UDP or SCTP, not %q`, p.Protocol)
 		}
 	}
 	var err error
@@ -42,15 +50,16 @@ func newContainer(settings *Container, image string, port int, variables map[str
 	return c, err
 }
 
-// sidecars returns the containers that run beside that of the app. They do not get the entrypoint's
-// token: one that starts it would count as another instance.
+// sidecars returns the containers that run beside the app's container. They do not get the entrypoint's token,
+// because a sidecar that started the entrypoint would count as another instance.
 func (b *Body) sidecars() ([]*container, error) {
 	if b.Pod == nil {
 		return nil, nil
 	}
 	var all []*container
 	for i, s := range b.Pod.Sidecars {
-		settings, port := Container{}, 0
+		var settings Container
+		port := 0
 		if s.Container != nil {
 			settings = *s.Container
 		}
@@ -59,7 +68,8 @@ func (b *Body) sidecars() ([]*container, error) {
 			port = settings.Ports[0].Port
 		}
 		if settings.ProbePath != "" && port == 0 {
-			return nil, errs.New(errs.Invalid, `use "kubernetes": the sidecar %s has a probe_path, but no port: add a port block`, settings.Name)
+			return nil, errs.New(errs.Invalid,
+				`use "kubernetes": the sidecar %s has a probe_path, but no port: add a port block`, settings.Name)
 		}
 		c, err := newContainer(&settings, s.Image, port, nil)
 		if err != nil {
@@ -74,7 +84,10 @@ func (b *Body) sidecars() ([]*container, error) {
 // spec returns the container for the API. Secret is the name of the Secret with its environment.
 func (c *container) spec(secret string) object {
 	spec := object{
-		"name": c.Name, "image": c.image, "resources": c.resources, "env": c.environment(secret),
+		"name":      c.Name,
+		"image":     c.image,
+		"resources": c.resources,
+		"env":       c.environment(secret),
 		// Status shows the last lines of a container that has failed.
 		"terminationMessagePolicy": "FallbackToLogsOnError",
 	}
@@ -84,7 +97,8 @@ func (c *container) spec(secret string) object {
 	if c.pull != "" {
 		spec["imagePullPolicy"] = c.pull
 	}
-	if len(c.Command) > 0 { // replaces the image's ENTRYPOINT, with the entrypoint in it
+	if len(c.Command) > 0 {
+		// The command replaces the image's ENTRYPOINT, so it must start the entrypoint again.
 		spec["command"] = c.Command
 		if c.entrypoint {
 			spec["command"] = image.AddEntrypoint(c.Command)
@@ -94,12 +108,15 @@ func (c *container) spec(secret string) object {
 		spec["args"] = c.Args
 	}
 	if c.ProbePath != "" {
-		check := object{
+		readiness := object{
 			"httpGet":             object{"path": c.ProbePath, "port": c.port},
-			"initialDelaySeconds": cmp.Or(c.Probe.InitialDelay, 5), "timeoutSeconds": cmp.Or(c.Probe.Timeout, 5),
+			"initialDelaySeconds": cmp.Or(c.Probe.InitialDelay, 5),
+			"timeoutSeconds":      cmp.Or(c.Probe.Timeout, 5),
 		}
-		spec["readinessProbe"], spec["livenessProbe"] = check, maps.Clone(check)
-		spec["livenessProbe"].(object)["failureThreshold"] = cmp.Or(c.Probe.FailureThreshold, 30)
+		liveness := maps.Clone(readiness)
+		liveness["failureThreshold"] = cmp.Or(c.Probe.FailureThreshold, 30)
+		spec["readinessProbe"] = readiness
+		spec["livenessProbe"] = liveness
 	}
 	return spec
 }
@@ -111,15 +128,17 @@ func (c *container) environment(secret string) []object {
 		all = append(all, object{"name": envPort, "value": strconv.Itoa(c.port)})
 	}
 	if _, set := c.env[plugin.EnvMachine]; c.entrypoint && !set {
-		all = append(all, object{"name": plugin.EnvMachine, "valueFrom": object{"fieldRef": object{"fieldPath": "spec.nodeName"}}})
+		fromNode := object{"fieldRef": object{"fieldPath": "spec.nodeName"}}
+		all = append(all, object{"name": plugin.EnvMachine, "valueFrom": fromNode})
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.env)) {
-		all = append(all, object{"name": name, "valueFrom": object{"secretKeyRef": object{"name": secret, "key": c.prefix + name}}})
+		fromSecret := object{"secretKeyRef": object{"name": secret, "key": c.prefix + name}}
+		all = append(all, object{"name": name, "valueFrom": fromSecret})
 	}
 	return all
 }
 
-// ports returns the ports of the container, and among them that for which it gets PORT.
+// ports returns the ports that the container declares. The port that it gets as PORT is always among them.
 func (c *container) ports() []Port {
 	if c.port == 0 || slices.ContainsFunc(c.Ports, func(p Port) bool { return p.Port == c.port }) {
 		return c.Ports

@@ -19,7 +19,7 @@ const maxPulls = 3
 // history is what only the events of a pod say about a container that waits.
 type history struct {
 	failedPulls int
-	pullError   string // of the last one
+	pullError   string // the message of the last failed pull
 	warning     string // the newest event of the pod, if that is a warning
 }
 
@@ -37,24 +37,29 @@ func (c containerStatus) creating() bool {
 
 // cannotPull reports whether the container waits because the last pull of its image has failed.
 func (c containerStatus) cannotPull() bool {
-	return c.State.Waiting != nil && slices.Contains([]string{"ErrImagePull", "ImagePullBackOff", "RegistryUnavailable"}, c.State.Waiting.Reason)
+	reasons := []string{"ErrImagePull", "ImagePullBackOff", "RegistryUnavailable"}
+	return c.State.Waiting != nil && slices.Contains(reasons, c.State.Waiting.Reason)
 }
 
-// explainPull is explain for a container that cannot pull.
+// explainPull is the part of explain for a container that cannot pull its image.
 func (c *containerStatus) explainPull(s *plugin.InstanceStatus) {
 	// Between attempts, the status of older kubelets lacks the registry's answer.
 	message := cmp.Or(c.history.pullError, c.State.Waiting.Message)
 	s.Reason = "the image cannot be pulled, and Kubernetes tries again: " + message
 	if c.history.failedPulls >= maxPulls {
-		s.State, s.Reason = plugin.InstanceFailed, fmt.Sprintf("the image cannot be pulled in %d attempts: %s", c.history.failedPulls, message)
+		s.State = plugin.InstanceFailed
+		s.Reason = fmt.Sprintf("the image cannot be pulled in %d attempts: %s", c.history.failedPulls, message)
 	}
 }
 
-// readHistory completes one pod, to spare the API server: the first that cannot pull, or else the first that is being
-// created. If its events cannot be read, it has as much time as any pod that starts.
+// readHistory sets the history of the containers of one pod. To spare the API server, it reads only the events of the
+// first pod that cannot pull its image, or else of the first that is being created. If the events cannot be read, the
+// pod gets as much time as any pod that starts.
 func (c *cluster) readHistory(ctx context.Context, existing []podObject) {
 	first := func(waits func(containerStatus) bool) int {
-		return slices.IndexFunc(existing, func(p podObject) bool { return slices.ContainsFunc(p.Status.ContainerStatuses, waits) })
+		return slices.IndexFunc(existing, func(p podObject) bool {
+			return slices.ContainsFunc(p.Status.ContainerStatuses, waits)
+		})
 	}
 	i := first(containerStatus.cannotPull)
 	if i < 0 {
@@ -63,7 +68,8 @@ func (c *cluster) readHistory(ctx context.Context, existing []podObject) {
 	if i < 0 {
 		return
 	}
-	all, err := list[eventObject](ctx, c, events, metav1.ListOptions{FieldSelector: "involvedObject.name=" + existing[i].Metadata.Name})
+	options := metav1.ListOptions{FieldSelector: "involvedObject.name=" + existing[i].Metadata.Name}
+	all, err := list[eventObject](ctx, c, events, options)
 	if err != nil {
 		return
 	}
@@ -73,14 +79,18 @@ func (c *cluster) readHistory(ctx context.Context, existing []podObject) {
 	}
 }
 
-// historyOf reads the events of a container's pod. They are sorted by name, which has the time of their first occurrence.
+// historyOf returns the history of a container from the events of its pod. The API sorts events by their names, which
+// contain the time of their first occurrence.
 func historyOf(container string, all []eventObject) history {
 	var h history
 	for _, e := range all {
-		if e.InvolvedObject.FieldPath == "spec.containers{"+container+"}" && strings.HasPrefix(e.Message, "Failed to pull image") {
-			h.failedPulls, h.pullError = h.failedPulls+max(e.Count, 1), e.Message
+		isForContainer := e.InvolvedObject.FieldPath == "spec.containers{"+container+"}"
+		if isForContainer && strings.HasPrefix(e.Message, "Failed to pull image") {
+			h.failedPulls += max(e.Count, 1)
+			h.pullError = e.Message
 		}
-		if h.warning = ""; e.Type == "Warning" {
+		h.warning = ""
+		if e.Type == "Warning" {
 			h.warning = e.Reason + ": " + e.Message
 		}
 	}

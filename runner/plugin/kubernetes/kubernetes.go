@@ -31,19 +31,20 @@ var (
 // NewBody implements plugin.Configurable.
 func (Platform) NewBody() any { return &Body{} }
 
-// data is the data of a deployment.
+// data is what the cluster stores of a deployment's plan.
 type data struct {
 	Target     target `json:"target"`
-	Port       int    `json:"port"` // that the app listens on
+	Port       int    `json:"port"` // the port that the app listens on
 	Autoscaled bool   `json:"autoscaled,omitempty"`
 }
 
 func decodeData(d *plugin.Deployment) (*data, error) {
-	var known data
-	if err := json.Unmarshal(d.Data, &known); err != nil || known.Target.Namespace == "" {
-		return nil, errs.New(errs.Invalid, `v%d does not run in Kubernetes: use "kubernetes" in the deploy block too`, d.Sequence)
+	var stored data
+	if err := json.Unmarshal(d.Data, &stored); err != nil || stored.Target.Namespace == "" {
+		return nil, errs.New(errs.Invalid, `v%d does not run in Kubernetes: use "kubernetes" in the deploy block too`,
+			d.Sequence)
 	}
-	return &known, nil
+	return &stored, nil
 }
 
 // Plan implements plugin.Platform. It checks that the cluster can be reached and has the namespace.
@@ -66,15 +67,17 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 	return &plugin.Plan{Instances: *l.body.Replicas, Entrypoint: l.entrypoint, Data: encoded}, nil
 }
 
-// Deploy implements plugin.Platform. The Secret comes first, because pods need it, and gets the
-// Deployment as its owner afterwards, so that it goes with that.
+// Deploy implements plugin.Platform. The Secret is created first, because the pods need it. Afterward it gets the
+// Deployment as its owner, so that Kubernetes deletes it together with the Deployment.
 func (Platform) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plugin.Deployed, error) {
 	l, err := newLaunch(req)
 	if err != nil {
 		return nil, err
 	}
 	if l.entrypoint && req.Entrypoint.Loopback() {
-		return nil, errs.New(errs.Invalid, `use "kubernetes": the servers have only loopback addresses, which pods cannot reach: start them with another one (waypoint server run -addr=ADDRESS:9701)`)
+		return nil, errs.New(errs.Invalid,
+			`use "kubernetes": the servers have only loopback addresses, which pods cannot reach: `+
+				`start them with another one (waypoint server run -addr=ADDRESS:9701)`)
 	}
 	c, err := connect(l.target(), req.Output)
 	if err != nil {
@@ -84,11 +87,13 @@ func (Platform) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plugin.
 	if _, err := c.apply(ctx, secrets, secret); err != nil {
 		return nil, err
 	}
-	made, err := c.apply(ctx, deployments, l.deployment())
+	applied, err := c.apply(ctx, deployments, l.deployment())
 	if err != nil {
 		return nil, err
 	}
-	owner := []object{{"apiVersion": "apps/v1", "kind": "Deployment", "name": made.GetName(), "uid": made.GetUID()}}
+	owner := []object{
+		{"apiVersion": "apps/v1", "kind": "Deployment", "name": applied.GetName(), "uid": applied.GetUID()},
+	}
 	owned := []appliedObject{{secrets, secret}}
 	if l.body.Autoscale != nil {
 		owned = append(owned, appliedObject{autoscalers, l.autoscaler()})
@@ -101,27 +106,29 @@ func (Platform) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plugin.
 	}
 	fmt.Fprintf(req.Output, "deployment %s in %s\n", l.name, c.target)
 	if req.Entrypoint.Binary != nil && !l.entrypoint {
-		fmt.Fprintln(req.Output, "the image has no entrypoint, so the app runs without logs, configuration and the URL service: push the image with a registry block")
+		fmt.Fprintln(req.Output,
+			"the image has no entrypoint, so the app runs without logs, configuration and the URL service: "+
+				"push the image with a registry block")
 	}
 	return &plugin.Deployed{}, nil
 }
 
 // Destroy implements plugin.Platform. It does not wait for the pods: if their machine is down,
-// Kubernetes removes them when that is back.
+// Kubernetes removes them when the machine is back.
 func (Platform) Destroy(ctx context.Context, req *plugin.DestroyRequest) error {
-	known, err := decodeData(&req.Deployment)
+	stored, err := decodeData(&req.Deployment)
 	if err != nil {
 		return err
 	}
-	c, err := known.Target.reopen(ctx, req.Output)
+	c, err := stored.Target.reopen(ctx, req.Output)
 	if errs.Is(err, errs.NotFound) {
-		return nil // the namespace was deleted, with everything in it
+		return nil // The namespace was deleted, with everything in it.
 	}
 	if err != nil {
 		return err
 	}
 	name := objectName(&req.Deployment)
-	if known.Autoscaled {
+	if stored.Autoscaled {
 		if err := c.delete(ctx, autoscalers, name); err != nil {
 			return err
 		}
@@ -137,19 +144,21 @@ func (Platform) Scale(ctx context.Context, req *plugin.ScaleRequest) error {
 	if n := req.Instances; n < 0 || n > maxReplicas {
 		return errs.New(errs.Invalid, `use "kubernetes": replicas must be from 0 to %d, not %d`, maxReplicas, n)
 	}
-	known, err := decodeData(&req.Deployment)
+	stored, err := decodeData(&req.Deployment)
 	if err != nil {
 		return err
 	}
-	if known.Autoscaled {
-		return errs.New(errs.Invalid, "v%d has an autoscaler: change the autoscale block and run \"waypoint up\"", req.Sequence)
+	if stored.Autoscaled {
+		return errs.New(errs.Invalid, "v%d has an autoscaler: change the autoscale block and run \"waypoint up\"",
+			req.Sequence)
 	}
-	c, err := known.Target.reopen(ctx, req.Output)
+	c, err := stored.Target.reopen(ctx, req.Output)
 	if err != nil {
 		return err
 	}
 	name := objectName(&req.Deployment)
 	patch := fmt.Appendf(nil, `{"spec":{"replicas":%d}}`, req.Instances)
-	_, err = c.in(deployments).Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: fieldManager})
+	options := metav1.PatchOptions{FieldManager: fieldManager}
+	_, err = c.in(deployments).Patch(ctx, name, types.MergePatchType, patch, options)
 	return explain(ctx, "scale deployment "+name, err)
 }

@@ -13,18 +13,18 @@ import (
 
 const (
 	envPort = "PORT"
-	// settled is how many seconds a pod without a probe runs until it counts as available.
-	settled = 5
+	// minReadySeconds is how long a pod without a probe must run until it counts as available.
+	minReadySeconds = 5
 )
 
 // launch is what a deployment runs.
 type launch struct {
 	req        *plugin.DeployRequest
 	body       *Body
-	port       int          // that the app listens on
-	entrypoint bool         // the app runs under the entrypoint, which its image has
-	name       string       // of the objects
-	containers []*container // of each pod, first that of the app
+	port       int          // the port that the app listens on
+	entrypoint bool         // whether the app runs under the entrypoint, which its image must have
+	name       string       // the name of the Deployment, the Secret and the autoscaler
+	containers []*container // the containers of each pod, beginning with that of the app
 }
 
 // newLaunch decodes and checks the body for a deployment.
@@ -71,7 +71,7 @@ func (l *launch) app() (*container, error) {
 	}
 	c.entrypoint = l.entrypoint
 	if i := l.req.Artifact.Image; i != nil && !i.Pushed {
-		c.pull = "IfNotPresent" // it can only be there already
+		c.pull = "IfNotPresent" // No registry has the image, so it can only be on the node already.
 	}
 	return c, nil
 }
@@ -89,7 +89,8 @@ func (l *launch) setPort(c *Container) (variables map[string]string, err error) 
 	if l.port == 0 && len(c.Ports) > 0 {
 		l.port = c.Ports[0].Port
 	}
-	if l.port = cmp.Or(l.port, l.req.Port); l.port == 0 && l.entrypoint {
+	l.port = cmp.Or(l.port, l.req.Port)
+	if l.port == 0 && l.entrypoint {
 		variables = l.choosePort(l.req.Artifact.Image.Ports)
 	}
 	l.port = cmp.Or(l.port, plugin.DefaultPort)
@@ -99,28 +100,35 @@ func (l *launch) setPort(c *Container) (variables map[string]string, err error) 
 	return variables, nil
 }
 
-// choosePort is setPort for an app whose project file names no port. Release 0.1 gave it 3000, which sidecars and a
-// target_port may name.
+// choosePort is the part of setPort for an app whose project file names no port. Release 0.1 always gave such an app
+// the default port, 3000, and sidecars or a target_port may still name that port.
 func (l *launch) choosePort(image plugin.ImagePorts) (variables map[string]string) {
-	if l.port = image.Port(); l.body.Pod != nil && len(l.body.Pod.Sidecars) > 0 {
-		l.port = plugin.DefaultPort // one of them may have the image's port
+	l.port = image.Port()
+	if l.body.Pod != nil && len(l.body.Pod.Sidecars) > 0 {
+		l.port = plugin.DefaultPort // A sidecar may be listening on the image's port.
 	}
 	others := image.Others(l.port, l.req.Serving.Port)
 	if len(others) == 0 {
 		return nil
 	}
-	forward := slices.Compact([]int{l.port, plugin.DefaultPort}) // probes and the Service need PORT, whichever the app opens
-	return map[string]string{plugin.EnvOtherPorts: plugin.JoinPorts(others), plugin.EnvForwardPort: plugin.JoinPorts(forward)}
+	// Probes and the Service connect to PORT, whichever port the app opens.
+	forward := slices.Compact([]int{l.port, plugin.DefaultPort})
+	return map[string]string{
+		plugin.EnvOtherPorts:  plugin.JoinPorts(others),
+		plugin.EnvForwardPort: plugin.JoinPorts(forward),
+	}
 }
 
 // reference returns the name by which a cluster gets an artifact's image: by digest, unless
 // the image is only in an engine.
 func reference(a *plugin.Artifact) (string, error) {
-	switch i := a.Image; {
-	case i == nil && a.Values["name"] != "": // of use "exec"
+	i := a.Image
+	switch {
+	case i == nil && a.Values["name"] != "": // The builder "exec" has named an image.
 		return a.Values["name"], nil
 	case i == nil:
-		return "", errs.New(errs.Invalid, `use "kubernetes": the build has made %s, not a container image: add a registry block, or build with use "docker" or "files"`, a.Description)
+		return "", errs.New(errs.Invalid, `use "kubernetes": the build has made %s, not a container image: `+
+			`add a registry block, or build with use "docker" or "files"`, a.Description)
 	case i.Pushed && i.Digest != "" && !strings.Contains(i.Name, "@"):
 		return i.Name + "@" + i.Digest, nil
 	default:
@@ -160,7 +168,7 @@ func (l *launch) deployment() object {
 		},
 	}
 	if l.containers[0].ProbePath == "" {
-		spec["minReadySeconds"] = settled
+		spec["minReadySeconds"] = minReadySeconds
 	}
 	return object{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}
 }
@@ -197,11 +205,16 @@ func (l *launch) pod() object {
 
 func (l *launch) autoscaler() object {
 	a := l.body.Autoscale
-	return object{"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": l.metadata(), "spec": object{
-		"scaleTargetRef": object{"apiVersion": "apps/v1", "kind": "Deployment", "name": l.name},
-		"minReplicas":    a.MinReplicas, "maxReplicas": a.MaxReplicas,
-		"metrics": []object{{"type": "Resource", "resource": object{
-			"name": "cpu", "target": object{"type": "Utilization", "averageUtilization": a.CPUPercent},
-		}}},
-	}}
+	cpu := object{"name": "cpu", "target": object{"type": "Utilization", "averageUtilization": a.CPUPercent}}
+	return object{
+		"apiVersion": "autoscaling/v2",
+		"kind":       "HorizontalPodAutoscaler",
+		"metadata":   l.metadata(),
+		"spec": object{
+			"scaleTargetRef": object{"apiVersion": "apps/v1", "kind": "Deployment", "name": l.name},
+			"minReplicas":    a.MinReplicas,
+			"maxReplicas":    a.MaxReplicas,
+			"metrics":        []object{{"type": "Resource", "resource": cpu}},
+		},
+	}
 }

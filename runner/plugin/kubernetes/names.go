@@ -13,8 +13,10 @@ const (
 	// annotationApp says to which app a Service or an Ingress belongs: PROJECT/APP/WORKSPACE.
 	annotationApp = "waypoint/app"
 
-	maxLabel = 63 // bytes of a label's value, and of the name of a Service
-	maxSlug  = 24 // of an app's name in those of pods, which must not exceed maxLabel either
+	// maxLabel is the most bytes that the value of a label, or the name of a Service, may have.
+	maxLabel = 63
+	// maxSlug is how many bytes of an app's name are used in the names of pods, which must not exceed maxLabel either.
+	maxSlug = 24
 )
 
 // objectName returns the name of a deployment's objects, such as "web-v3-7k2m9qx4td".
@@ -39,7 +41,9 @@ func slug(name string, limit int) string {
 		}
 		return '-'
 	}, strings.ToLower(name))
-	if name = strings.Trim(name, "-"); name == "" || name[0] <= '9' {
+	name = strings.Trim(name, "-")
+	if name == "" || name[0] <= '9' {
+		// The name of a Service must begin with a letter.
 		name = "app-" + name
 	}
 	return strings.Trim(name[:min(len(name), limit)], "-")

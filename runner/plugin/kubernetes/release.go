@@ -21,7 +21,8 @@ const undoTimeout = 30 * time.Second
 // Releaser is the releaser "kubernetes": it directs traffic to the released pods with a Service, and
 // an Ingress if you want one.
 type Releaser struct {
-	// Wait is how long a release waits until pods are ready, and until a load balancer has an address; 0: 2 min.
+	// Wait is how long a release waits until pods are ready, and then until a load balancer has an address.
+	// The default is 2 minutes.
 	Wait time.Duration
 }
 
@@ -34,11 +35,12 @@ var (
 // NewBody implements plugin.Configurable.
 func (Releaser) NewBody() any { return &ReleaseBody{} }
 
-// release is what a release applies, and its data, so that a rollback can do the same again.
+// release has the objects that a release applies. It is stored as the release's data, so that a rollback can apply
+// the same objects again.
 type release struct {
 	Target  target `json:"target"`
-	Name    string `json:"name"`  // of the Service and the Ingress
-	Owner   string `json:"owner"` // the app
+	Name    string `json:"name"`  // the name of the Service and the Ingress
+	Owner   string `json:"owner"` // the value of annotationApp
 	Service object `json:"service"`
 	Ingress object `json:"ingress,omitempty"`
 	URL     string `json:"url,omitempty"`
@@ -47,16 +49,16 @@ type release struct {
 // Release implements plugin.Releaser. One change of the Service directs all new connections to the
 // pods of the deployment.
 func (r Releaser) Release(ctx context.Context, req *plugin.ReleaseRequest) (*plugin.Released, error) {
-	made, body, err := prepare(req)
+	wanted, body, err := prepare(req)
 	if err != nil {
 		return nil, err
 	}
-	c, err := made.Target.reopen(ctx, req.Output)
+	c, err := wanted.Target.reopen(ctx, req.Output)
 	if err != nil {
 		return nil, err
 	}
-	made.Target = c.target
-	existed, err := c.check(ctx, made)
+	wanted.Target = c.target
+	existed, err := c.check(ctx, wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -64,67 +66,71 @@ func (r Releaser) Release(ctx context.Context, req *plugin.ReleaseRequest) (*plu
 	if err := c.awaitPods(ctx, &req.Deployment, wait, req.Output); err != nil {
 		return nil, err
 	}
-	if err = c.publish(ctx, made); err == nil {
-		fmt.Fprintf(req.Output, "service %s in %s selects v%d\n", made.Name, c.target, req.Sequence)
+	err = c.publish(ctx, wanted)
+	if err == nil {
+		fmt.Fprintf(req.Output, "service %s in %s selects v%d\n", wanted.Name, c.target, req.Sequence)
 		if body != nil {
-			made.URL, err = c.findURL(ctx, body, made, wait, req.Output)
+			wanted.URL, err = c.findURL(ctx, body, wanted, wait, req.Output)
 		}
 	}
 	if err != nil {
 		if !existed {
-			c.undo(ctx, made, req.Output)
+			c.undo(ctx, wanted, req.Output)
 		}
 		return nil, err
 	}
-	encoded, err := json.Marshal(made)
+	encoded, err := json.Marshal(wanted)
 	if err != nil {
 		return nil, errs.New(errs.Internal, "encode the release's data: %w", err)
 	}
-	return &plugin.Released{URL: made.URL, Data: encoded}, nil
+	return &plugin.Released{URL: wanted.URL, Data: encoded}, nil
 }
 
 // prepare returns what to apply. For a rollback, that is what the deployment's last release has
 // applied, and there is no body.
 func prepare(req *plugin.ReleaseRequest) (*release, *ReleaseBody, error) {
-	made := &release{}
+	wanted := &release{}
 	if req.Body == nil {
-		if err := json.Unmarshal(req.Repeat, made); err != nil {
+		if err := json.Unmarshal(req.Repeat, wanted); err != nil {
 			return nil, nil, errs.New(errs.Internal, "decode the last release of v%d: %w", req.Sequence, err)
 		}
-		return made, nil, nil
+		return wanted, nil, nil
 	}
 	body := &ReleaseBody{}
 	if err := req.Body.Decode(body, nil); err != nil {
 		return nil, nil, err
 	}
-	known, err := decodeData(&req.Deployment)
+	stored, err := decodeData(&req.Deployment)
 	if err != nil {
 		return nil, nil, err
 	}
-	made.Target = known.Target
-	if n := body.Namespace; n != "" && n != made.Target.Namespace {
-		return nil, nil, errs.New(errs.Invalid, `use "kubernetes": v%d is in namespace %s, and its Service must be there too: set namespace = %q in the deploy block`,
-			req.Sequence, made.Target.Namespace, n)
+	wanted.Target = stored.Target
+	if n := body.Namespace; n != "" && n != wanted.Target.Namespace {
+		return nil, nil, errs.New(errs.Invalid,
+			`use "kubernetes": v%d is in namespace %s, and its Service must be there too: `+
+				`set namespace = %q in the deploy block`,
+			req.Sequence, wanted.Target.Namespace, n)
 	}
 	kubeconfig, err := kubeconfigPath(req.App, body.Kubeconfig)
 	if err != nil {
 		return nil, nil, err
 	}
-	made.Target.Kubeconfig = cmp.Or(kubeconfig, made.Target.Kubeconfig)
-	made.Target.Context = cmp.Or(body.Context, made.Target.Context)
-	ports, err := body.ports(known.Port)
+	wanted.Target.Kubeconfig = cmp.Or(kubeconfig, wanted.Target.Kubeconfig)
+	wanted.Target.Context = cmp.Or(body.Context, wanted.Target.Context)
+	ports, err := body.ports(stored.Port)
 	if err != nil {
 		return nil, nil, err
 	}
-	made.Name, made.Owner = serviceName(req.App), owner(req.App)
-	made.Service = body.service(&req.Deployment, ports)
+	wanted.Name = serviceName(req.App)
+	wanted.Owner = owner(req.App)
+	wanted.Service = body.service(&req.Deployment, ports)
 	if body.Ingress != nil {
-		made.Ingress = body.Ingress.object(&req.Deployment, ports[0]["port"])
+		wanted.Ingress = body.Ingress.object(&req.Deployment, ports[0]["port"])
 	}
-	return made, body, nil
+	return wanted, body, nil
 }
 
-// check returns an error if the Service or the Ingress belongs to somebody else, and whether the
+// check returns an error if the Service or the Ingress exists and belongs to somebody else. It also reports whether the
 // Service exists.
 func (c *cluster) check(ctx context.Context, r *release) (existed bool, err error) {
 	kinds := []resource{services}
@@ -140,7 +146,8 @@ func (c *cluster) check(ctx context.Context, r *release) (existed bool, err erro
 			return false, explain(ctx, "look for "+r.Name, err)
 		}
 		if other := found.GetAnnotations()[annotationApp]; other != r.Owner {
-			return false, errs.New(errs.Conflict, "%s %s exists in %s and belongs to %s: use another namespace, or delete it",
+			return false, errs.New(errs.Conflict,
+				"%s %s exists in %s and belongs to %s: use another namespace, or delete it",
 				found.GetKind(), r.Name, c.target, cmp.Or(other, "somebody else"))
 		}
 		existed = existed || kind == services
@@ -150,7 +157,8 @@ func (c *cluster) check(ctx context.Context, r *release) (existed bool, err erro
 
 // publish applies the Service and the Ingress, or removes the Ingress of an earlier release.
 func (c *cluster) publish(ctx context.Context, r *release) error {
-	if r.Ingress != nil { // if it is refused, the Service must not have switched
+	if r.Ingress != nil {
+		// The Ingress is validated first: if it is refused, the Service must not have switched.
 		if err := c.validate(ctx, ingresses, r.Ingress); err != nil {
 			return err
 		}
@@ -165,7 +173,8 @@ func (c *cluster) publish(ctx context.Context, r *release) error {
 	return err
 }
 
-// undo removes what the first release of an app has made before it failed: no data says where it is.
+// undo removes what the first release of an app has made before it failed. DestroyRelease could not do that later,
+// because a failed release has no data that says where its objects are.
 func (c *cluster) undo(ctx context.Context, r *release, output io.Writer) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
@@ -177,20 +186,20 @@ func (c *cluster) undo(ctx context.Context, r *release, output io.Writer) {
 // DestroyRelease implements plugin.ReleaseDestroyer.
 func (Releaser) DestroyRelease(ctx context.Context, req *plugin.DestroyReleaseRequest) error {
 	if len(req.Data) == 0 {
-		return nil // no release has succeeded, and those that fail remove what they have made
+		return nil // No release has succeeded, and those that fail remove their own objects.
 	}
-	var made release
-	if err := json.Unmarshal(req.Data, &made); err != nil {
+	var wanted release
+	if err := json.Unmarshal(req.Data, &wanted); err != nil {
 		return errs.New(errs.Internal, "decode the release's data: %w", err)
 	}
-	c, err := made.Target.reopen(ctx, req.Output)
+	c, err := wanted.Target.reopen(ctx, req.Output)
 	if errs.Is(err, errs.NotFound) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return c.removeAll(ctx, &made)
+	return c.removeAll(ctx, &wanted)
 }
 
 func (c *cluster) removeAll(ctx context.Context, r *release) error {
@@ -200,11 +209,11 @@ func (c *cluster) removeAll(ctx context.Context, r *release) error {
 	return c.remove(ctx, services, r)
 }
 
-// remove deletes the Service or the Ingress of an app, but not that of another one. A runner that may
-// not read Ingresses has made none.
+// remove deletes the Service or the Ingress of an app, unless an object of that name belongs to another app.
+// It is no error if the runner may not read Ingresses, because it cannot have made one then.
 func (c *cluster) remove(ctx context.Context, kind resource, r *release) error {
 	found, err := c.in(kind).Get(ctx, r.Name, metav1.GetOptions{})
-	if apierrors.IsNotFound(err) || kind == ingresses && apierrors.IsForbidden(err) {
+	if apierrors.IsNotFound(err) || (kind == ingresses && apierrors.IsForbidden(err)) {
 		return nil
 	}
 	if err != nil {

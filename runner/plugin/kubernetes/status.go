@@ -12,8 +12,8 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// maxEnds is how often a container may end before it has failed.
-const maxEnds = 3
+// maxExits is the number of exits at which a container counts as failed.
+const maxExits = 3
 
 // deploymentObject is what Status needs of a Deployment.
 type deploymentObject struct {
@@ -43,7 +43,7 @@ type containerStatus struct {
 		Waiting    *struct{ Reason, Message string }
 		Terminated *termination
 	}
-	history history // known only after readHistory
+	history history // This field is set by readHistory, not by the API.
 }
 
 type termination struct {
@@ -51,18 +51,18 @@ type termination struct {
 	Reason, Message string
 }
 
-// Status implements plugin.StatusReporter. It is called several times a second, so that it reads
-// the API server's cache: the resource version 0 is any that the server has.
+// Status implements plugin.StatusReporter. It is called several times a second, so it reads from the API server's
+// cache, which is what the resource version "0" asks for.
 func (Platform) Status(ctx context.Context, d *plugin.Deployment) ([]plugin.InstanceStatus, error) {
-	known, err := decodeData(d)
+	stored, err := decodeData(d)
 	if err != nil {
 		return nil, err
 	}
-	c, err := known.Target.reconnect(io.Discard)
+	c, err := stored.Target.reconnect(io.Discard)
 	if err != nil {
 		return nil, err
 	}
-	deployment, existing, err := c.look(ctx, d, "0")
+	deployment, existing, err := c.readDeployment(ctx, d, "0")
 	if deployment == nil {
 		return nil, err
 	}
@@ -70,9 +70,11 @@ func (Platform) Status(ctx context.Context, d *plugin.Deployment) ([]plugin.Inst
 	return statusOf(objectName(d), deployment, existing), nil
 }
 
-// look returns the Deployment, or nil if there is none, and those of its pods that no other one replaces.
-// Version is the resource version to read; empty: the newest.
-func (c *cluster) look(ctx context.Context, d *plugin.Deployment, version string) (*deploymentObject, []podObject, error) {
+// readDeployment returns the Deployment, or nil if there is none, and its pods. It leaves out pods that have ended or
+// are being deleted, because Kubernetes replaces those. Version is the resource version to read, or "" for the newest.
+func (c *cluster) readDeployment(
+	ctx context.Context, d *plugin.Deployment, version string,
+) (*deploymentObject, []podObject, error) {
 	name := objectName(d)
 	found, err := c.in(deployments).Get(ctx, name, metav1.GetOptions{ResourceVersion: version})
 	if apierrors.IsNotFound(err) {
@@ -85,7 +87,8 @@ func (c *cluster) look(ctx context.Context, d *plugin.Deployment, version string
 	if err := decodeInto(found, &deployment); err != nil {
 		return nil, nil, err
 	}
-	all, err := list[podObject](ctx, c, pods, metav1.ListOptions{LabelSelector: labelDeployment + "=" + d.ID, ResourceVersion: version})
+	options := metav1.ListOptions{LabelSelector: labelDeployment + "=" + d.ID, ResourceVersion: version}
+	all, err := list[podObject](ctx, c, pods, options)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -101,14 +104,18 @@ func statusOf(name string, d *deploymentObject, existing []podObject) []plugin.I
 	for _, p := range existing {
 		s := p.status()
 		if s.State == plugin.InstanceReady {
-			if available--; available < 0 {
+			// A ready pod counts only once the Deployment calls it available, which takes minReadySeconds.
+			available--
+			if available < 0 {
 				s.State = plugin.InstanceStarting
 			}
 		}
 		all = append(all, s)
 	}
-	if i := slices.IndexFunc(d.Status.Conditions, func(c condition) bool { return c.Type == "ReplicaFailure" && c.Status == "True" }); i >= 0 {
-		all = append(all, plugin.InstanceStatus{Name: name, Reason: "Kubernetes cannot create a pod: " + d.Status.Conditions[i].Message})
+	isFailure := func(c condition) bool { return c.Type == "ReplicaFailure" && c.Status == "True" }
+	if i := slices.IndexFunc(d.Status.Conditions, isFailure); i >= 0 {
+		reason := "Kubernetes cannot create a pod: " + d.Status.Conditions[i].Message
+		all = append(all, plugin.InstanceStatus{Name: name, Reason: reason})
 	}
 	return all
 }
@@ -116,12 +123,15 @@ func statusOf(name string, d *deploymentObject, existing []podObject) []plugin.I
 func (p *podObject) status() plugin.InstanceStatus {
 	s := plugin.InstanceStatus{Name: p.Metadata.Name}
 	for _, c := range p.Status.ContainerStatuses {
-		one := plugin.InstanceStatus{Name: s.Name}
-		if c.explain(&one); one.Reason != "" && len(p.Status.ContainerStatuses) > 1 {
-			one.Reason = "container " + c.Name + ": " + one.Reason
+		container := plugin.InstanceStatus{Name: s.Name}
+		c.explain(&container)
+		if container.Reason != "" && len(p.Status.ContainerStatuses) > 1 {
+			container.Reason = "container " + c.Name + ": " + container.Reason
 		}
-		if s.Reason == "" || one.State == plugin.InstanceFailed && s.State != plugin.InstanceFailed {
-			s = one
+		// The first container with a problem stands for the pod, unless a later one is the first that has failed.
+		isFirstFailure := container.State == plugin.InstanceFailed && s.State != plugin.InstanceFailed
+		if s.Reason == "" || isFirstFailure {
+			s = container
 		}
 	}
 	if s.Reason != "" {
@@ -132,13 +142,13 @@ func (p *podObject) status() plugin.InstanceStatus {
 		case c.Type == "Ready" && c.Status == "True":
 			s.State = plugin.InstanceReady
 		case c.Type == "PodScheduled" && c.Status == "False":
-			s.Reason = "no node can run it: " + c.Message // until there is one
+			s.Reason = "no node can run it: " + c.Message // The pod has not failed: a node may still come.
 		}
 	}
 	return s
 }
 
-// explain says why a container does not run, unless it does or only needs time.
+// explain sets in s why the container does not run. It leaves s alone if the container runs or only needs time.
 func (c *containerStatus) explain(s *plugin.InstanceStatus) {
 	if c.cannotPull() {
 		c.explainPull(s)
@@ -148,13 +158,15 @@ func (c *containerStatus) explain(s *plugin.InstanceStatus) {
 	if waiting := c.State.Waiting; waiting != nil {
 		switch waiting.Reason {
 		case "InvalidImageName", "ErrImageNeverPull":
-			s.State, s.Reason = plugin.InstanceFailed, "the image cannot be pulled: "+waiting.Message
+			s.State = plugin.InstanceFailed
+			s.Reason = "the image cannot be pulled: " + waiting.Message
 			return
 		case "ContainerCreating", "PodInitializing":
 			s.Reason = c.history.warning
 			return
 		}
-		if end = c.LastState.Terminated; end == nil {
+		end = c.LastState.Terminated
+		if end == nil {
 			s.Reason = waiting.Reason + ": " + waiting.Message
 			return
 		}
@@ -162,11 +174,13 @@ func (c *containerStatus) explain(s *plugin.InstanceStatus) {
 	if end == nil {
 		return
 	}
-	s.Reason, s.Output = fmt.Sprintf("exited with code %d", end.ExitCode), end.Message
+	s.Reason = fmt.Sprintf("exited with code %d", end.ExitCode)
+	s.Output = end.Message
 	if end.Reason == "OOMKilled" {
 		s.Reason += ", because it was out of memory"
 	}
-	if ends := c.RestartCount + 1; ends >= maxEnds {
-		s.State, s.Reason = plugin.InstanceFailed, fmt.Sprintf("ended %d times, the last time it %s", ends, s.Reason)
+	if exits := c.RestartCount + 1; exits >= maxExits {
+		s.State = plugin.InstanceFailed
+		s.Reason = fmt.Sprintf("ended %d times, the last time it %s", exits, s.Reason)
 	}
 }

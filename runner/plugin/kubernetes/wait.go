@@ -13,25 +13,27 @@ import (
 
 const pollInterval = 500 * time.Millisecond
 
-// awaitPods waits until a Service can switch to the pods of a deployment. It leads only to those that are
-// ready for Kubernetes, which probes them later than Waypoint does, and knows the sidecars. Pods that are stuck
-// or take longer than limit do not hold up the others.
+// awaitPods waits until a Service can switch to the pods of a deployment. A Service leads only to pods that are ready
+// for Kubernetes, which probes them later than Waypoint does and also considers their sidecars. Once one pod is ready,
+// pods that are stuck or take longer than limit do not hold up the release.
 func (c *cluster) awaitPods(ctx context.Context, d *plugin.Deployment, limit time.Duration, output io.Writer) error {
 	name := objectName(d)
-	var serves, told bool
+	var canServe, announced bool
 	var obstacle string
 	err := poll(ctx, "the pods of "+name, limit, func() (bool, error) {
-		deployment, existing, err := c.look(ctx, d, "")
+		deployment, existing, err := c.readDeployment(ctx, d, "")
 		if err != nil {
 			return false, err
 		}
 		if deployment == nil {
-			return false, errs.New(errs.NotFound, `deployment %s was deleted from %s: run "waypoint up"`, name, c.target)
+			return false, errs.New(errs.NotFound,
+				`deployment %s was deleted from %s: run "waypoint up"`, name, c.target)
 		}
 		ready, stuck := 0, 0
 		obstacle = ""
 		for _, p := range existing {
-			switch s := p.status(); {
+			s := p.status()
+			switch {
 			case s.State == plugin.InstanceReady:
 				ready++
 			case s.Reason != "":
@@ -39,19 +41,21 @@ func (c *cluster) awaitPods(ctx context.Context, d *plugin.Deployment, limit tim
 				obstacle = s.Name + ": " + s.Reason
 			}
 		}
-		serves = ready > 0 || deployment.Spec.Replicas == 0
-		done := serves && ready+stuck >= deployment.Spec.Replicas
-		if !done && !told {
+		canServe = ready > 0 || deployment.Spec.Replicas == 0
+		done := canServe && ready+stuck >= deployment.Spec.Replicas
+		if !done && !announced {
 			fmt.Fprintf(output, "wait until the pods of v%d are ready for Kubernetes\n", d.Sequence)
-			told = true
+			announced = true
 		}
 		return done, nil
 	})
-	if err != nil || serves {
+	if err != nil || canServe {
 		return err
 	}
 	hint := fmt.Sprintf(`check probe_path, and see "kubectl describe pods -n %s %s"`, c.Namespace, name)
-	return errs.New(errs.Deadline, "no pod of v%d is ready for Kubernetes after %s, so the Service stays as it is; %s", d.Sequence, limit, cmp.Or(obstacle, hint))
+	return errs.New(errs.Deadline,
+		"no pod of v%d is ready for Kubernetes after %s, so the Service stays as it is; %s",
+		d.Sequence, limit, cmp.Or(obstacle, hint))
 }
 
 // poll calls done until it returns true or an error, or until limit has passed, which is no error.

@@ -42,8 +42,8 @@ func CopyArtifact(from, to string) error {
 	return copyFile(from, to, info.Mode().Perm())
 }
 
-// artifactFS is a directory without its copies, which are in it if it is the home directory, and
-// without the sockets that are there.
+// artifactFS is a directory as it is copied. It leaves out sockets, and Waypoint's own directories with earlier copies,
+// which are inside the directory if that is the home directory.
 type artifactFS struct {
 	fs.ReadLinkFS
 	own statedir.Own
@@ -51,7 +51,8 @@ type artifactFS struct {
 
 func (a artifactFS) ReadDir(name string) ([]fs.DirEntry, error) {
 	entries, err := fs.ReadDir(a.ReadLinkFS, name)
-	return slices.DeleteFunc(entries, func(entry fs.DirEntry) bool { return entry.Type() == fs.ModeSocket || a.own.Has(entry) }), err
+	isLeftOut := func(entry fs.DirEntry) bool { return entry.Type() == fs.ModeSocket || a.own.Has(entry) }
+	return slices.DeleteFunc(entries, isLeftOut), err
 }
 
 func copyFile(from, to string, mode os.FileMode) error {

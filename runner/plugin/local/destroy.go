@@ -54,21 +54,22 @@ func (p *Platform) check(deployment *plugin.Deployment) error {
 	return nil
 }
 
-// stop ends some processes of a record, and what entrypoints that were killed have left running.
+// stop ends the given processes of a record. For those that have died already, such as entrypoints that were killed,
+// it ends the processes that they have left running.
 func (p *Platform) stop(ctx context.Context, id string, rec *record, processes []process, output io.Writer) error {
-	now, err := bootID()
+	boot, err := bootID()
 	if err != nil {
 		return errs.New(errs.Internal, "read this machine's boot ID: %w", err)
 	}
-	if rec.Boot != now {
-		return nil // no process has survived the reboot
+	if rec.Boot != boot {
+		return nil // No process has survived the reboot.
 	}
 	var running, killed []process
 	for _, proc := range processes {
 		switch {
 		case proc.alive():
 			running = append(running, proc)
-		case proc.PID != 0: // otherwise it was never started
+		case proc.PID != 0: // A process without a pid was never started.
 			killed = append(killed, proc)
 		}
 	}

@@ -14,28 +14,31 @@ import (
 // appKey identifies an app in a workspace.
 func appKey(app plugin.App) string { return app.Project + "/" + app.Name + "/" + app.Workspace }
 
-// adopt adds its app to the record of the serving deployment, if release 0.1 has written that.
+// adopt adds the app to the record of the serving deployment if that record lacks it, as those of release 0.1 do.
+// Without the app, replace would not find the deployment.
 func (p *Platform) adopt(app plugin.App, serving plugin.Serving) error {
 	if serving.ID == "" {
 		return nil
 	}
 	rec, err := loadRecord(p.dir(serving.ID))
 	if err != nil || rec.Launch == nil || rec.App != "" {
-		return nil // it may be on another machine
+		return nil // An unreadable or empty record is no error: the deployment may be on another machine.
 	}
-	rec.App, rec.Sequence = appKey(app), serving.Sequence
+	rec.App = appKey(app)
+	rec.Sequence = serving.Sequence
 	return rec.save(p.dir(serving.ID))
 }
 
-// replace starts the missing instances of a deployment, after it has stopped the app's other ones with the same
-// fixed port. It reports whether there were any. If the start fails, they run again.
+// replace starts the missing instances of a deployment. First it stops the app's other deployments that have the same
+// fixed port, and it reports whether there were any. If the start fails, it starts those deployments again.
 func (p *Platform) replace(ctx context.Context, id string, rec *record, output io.Writer) (replaced bool, err error) {
-	others, err := p.rivals(id, rec)
+	others, err := p.usingSamePort(id, rec)
 	if err != nil {
 		return false, err
 	}
 	for otherID, other := range others {
-		fmt.Fprintf(output, "stop v%d before v%d starts: both use port %s\n", other.Sequence, rec.Sequence, rec.Launch.port())
+		fmt.Fprintf(output, "stop v%d before v%d starts: both use port %s\n",
+			other.Sequence, rec.Sequence, rec.Launch.port())
 		err = errors.Join(err, p.suspend(ctx, otherID, other, output))
 	}
 	if err == nil {
@@ -50,8 +53,8 @@ func (p *Platform) replace(ctx context.Context, id string, rec *record, output i
 	return false, err
 }
 
-// rivals returns, by their IDs, the app's other deployments that run and have the same fixed port.
-func (p *Platform) rivals(id string, rec *record) (map[string]*record, error) {
+// usingSamePort returns, by their IDs, the app's other deployments that run and have the same fixed port.
+func (p *Platform) usingSamePort(id string, rec *record) (map[string]*record, error) {
 	port := rec.Launch.port()
 	if port == "" || rec.App == "" {
 		return nil, nil
@@ -70,7 +73,8 @@ func (p *Platform) rivals(id string, rec *record) (map[string]*record, error) {
 		if err != nil || dir.Name() == id || other.App != rec.App || other.Launch == nil {
 			continue
 		}
-		if other.Launch.port() == port && len(other.missing(boot)) < len(other.Processes) {
+		isRunning := len(other.missing(boot)) < len(other.Processes)
+		if other.Launch.port() == port && isRunning {
 			found[dir.Name()] = other
 		}
 	}

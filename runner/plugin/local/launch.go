@@ -22,12 +22,14 @@ type launch struct {
 	Servers    []string `json:"servers"` // host:port
 	Restart    string   `json:"restart"`
 	Log        string   `json:"log"`
-	StopSignal string   `json:"stop_signal,omitempty"` // default: TERM
+	StopSignal string   `json:"stop_signal,omitempty"` // empty for TERM
 }
 
 const (
-	envDeployment = "WAYPOINT_DEPLOYMENT_ID" // set for an instance and its child processes
-	always        = "always"
+	// envDeployment is set for an instance and its child processes, so that they can be recognized.
+	envDeployment = "WAYPOINT_DEPLOYMENT_ID"
+	// always is the default restart policy.
+	always = "always"
 	// maxLog is the size at which the entrypoint rotates a log, in bytes. It keeps one
 	// older file.
 	maxLog = 10 << 20
@@ -39,8 +41,13 @@ func newLaunch(req *plugin.DeployRequest, body *Body) (*launch, error) {
 		return nil, err
 	}
 	l := &launch{
-		Entrypoint: entrypoint, Command: body.Command, Dir: body.Dir,
-		Env: commandEnviron(body.Env, req.Port), Servers: req.Entrypoint.ServerAddrs, Restart: body.Restart, Log: body.Log,
+		Entrypoint: entrypoint,
+		Command:    body.Command,
+		Dir:        body.Dir,
+		Env:        commandEnviron(body.Env, req.Port),
+		Servers:    req.Entrypoint.ServerAddrs,
+		Restart:    body.Restart,
+		Log:        body.Log,
 		StopSignal: body.StopSignal,
 	}
 	if l.Restart == "" {
@@ -67,7 +74,7 @@ func (l *launch) port() string {
 	return ""
 }
 
-// checkPort returns an error if another process has that port.
+// checkPort returns an error if another process listens on the instance's port.
 func (l *launch) checkPort() error {
 	if port := l.port(); port != "" {
 		return plugin.CheckPort(port)
@@ -78,8 +85,9 @@ func (l *launch) checkPort() error {
 // shellVariable matches the variables that every shell passes on.
 var shellVariable = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]*=`)
 
-// environ returns the environment of the entrypoint. It passes through the shell of the gate, so variables
-// with other names travel as values, which the entrypoint unpacks.
+// environ returns the environment of the entrypoint. The environment passes through the shell that runs the gate
+// script, and shells drop variables with names such as "a.b". So these variables travel as the values of others,
+// which the entrypoint unpacks.
 func (l *launch) environ() []string {
 	env := slices.Clone(l.Env)
 	for i, entry := range env {

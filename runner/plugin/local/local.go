@@ -25,18 +25,23 @@ import (
 
 // Config is the configuration of the platform.
 type Config struct {
-	StateDir string        // has a directory per deployment; see DefaultStateDir
-	Grace    time.Duration // between the stop signal and SIGKILL; 0: 30 s
-	Poll     time.Duration // polling interval; 0: 50 ms
+	// StateDir has a directory for each deployment. See DefaultStateDir.
+	StateDir string
+	// Grace is the time between the stop signal and SIGKILL. The default is 30 s.
+	Grace time.Duration
+	// Poll is the time between two looks at processes that are to exit. The default is 50 ms.
+	Poll time.Duration
 }
 
 // Platform is the platform "local".
 type Platform struct {
 	config Config
 
-	mu       sync.Mutex
-	children map[int]syscall.WaitStatus // of this process, by pid; see running
-	reaping  bool                       // reapLater has begun
+	mu sync.Mutex
+	// children has the exit status of each child of this process, or the value running, by pid.
+	children map[int]syscall.WaitStatus
+	// reaping says that reapLater has set its timer.
+	reaping bool
 }
 
 var (
@@ -47,16 +52,27 @@ var (
 	_ plugin.Suspender      = (*Platform)(nil)
 )
 
-// Body is the body of use "local". Its expressions can use artifact.path (the
-// deployment's copy of the built file or directory), deployment.id and deployment.dir.
+// Body is the body of use "local". Expressions in the block can use `artifact.path`, which is the deployment's own copy
+// of the built file or directory, as well as `deployment.id` and the deployment's directory `deployment.dir`.
 type Body struct {
-	Command    []string          `hcl:"command,optional"`   // default: the artifact itself
-	Instances  *int              `hcl:"instances,optional"` // default: 1
-	Env        map[string]string `hcl:"env,optional"`
-	Dir        string            `hcl:"dir,optional"`         // working directory, relative to the app's directory; default: deployment.dir
-	Restart    string            `hcl:"restart,optional"`     // when the command has exited: "always" (default), "on-failure" or "never"
-	StopSignal string            `hcl:"stop_signal,optional"` // asks the command to end, such as "INT"; default: "TERM"
-	Log        string            `hcl:"log,optional"`         // "file" (default): <instance>.log in deployment.dir, rotated; "none"
+	// Command is the program that each instance runs, and its arguments. The default is the artifact itself.
+	Command []string `hcl:"command,optional"`
+	// Instances is the number of instances, from 1 to 1,000. The default is 1.
+	Instances *int `hcl:"instances,optional"`
+	// Env has environment variables for the command. By default, it inherits only `PATH`, `HOME`, `LANG` and `TZ` from
+	// the runner.
+	Env map[string]string `hcl:"env,optional"`
+	// Dir is the working directory of the command, relative to the app's directory. The default is `deployment.dir`.
+	Dir string `hcl:"dir,optional"`
+	// Restart says when a command that has exited is started again: `"always"`, `"on-failure"` or `"never"`.
+	// The default is `"always"`.
+	Restart string `hcl:"restart,optional"`
+	// StopSignal is the signal that asks the command to end, such as `"INT"`. The default is `"TERM"`.
+	StopSignal string `hcl:"stop_signal,optional"`
+	// Log says whether the output of instances is kept on their machine. With `"file"`, the default, it goes to
+	// `1.log`, `2.log` and so on in `deployment.dir`, and each file is rotated at 10 MiB. With `"none"`, no file is
+	// written.
+	Log string `hcl:"log,optional"`
 }
 
 // maxInstances limits the damage of a typo.
@@ -85,7 +101,7 @@ func DefaultStateDir() (string, error) {
 // NewBody implements plugin.Configurable.
 func (p *Platform) NewBody() any { return &Body{} }
 
-// data is the data of a deployment: the parent of its directory.
+// data is what the cluster stores of a deployment's plan: the parent of the deployment's directory.
 type data struct {
 	StateDir string `json:"state_dir"`
 }
@@ -137,7 +153,9 @@ func (b *Body) Check(req *plugin.CheckRequest) error {
 	if req.NoEntrypoint {
 		return errNoEntrypoint()
 	}
-	if !req.Knows("command") || req.Artifact == plugin.PathArtifact || req.Artifact == plugin.AnyArtifact {
+	// Without a command, a file that the build makes is run. A stand-in keeps the missing command from being an error.
+	mayBeFile := req.Artifact == plugin.PathArtifact || req.Artifact == plugin.AnyArtifact
+	if !req.Knows("command") || mayBeFile {
 		b.Command = []string{"known later"}
 	}
 	return b.complete(req.App, req.Port)
@@ -155,7 +173,8 @@ func (b *Body) complete(app plugin.App, port int) error {
 	}
 	if b.Dir != "" && !filepath.IsAbs(b.Dir) {
 		if app.Temporary {
-			return errs.New(errs.Invalid, `use "local": dir = %q would be removed when this job has ended: leave it out, so that instances start in deployment.dir, or use an absolute path`, b.Dir)
+			return errs.New(errs.Invalid, `use "local": dir = %q would be removed when this job has ended: `+
+				`leave it out, so that instances start in deployment.dir, or use an absolute path`, b.Dir)
 		}
 		b.Dir = filepath.Join(app.Dir, b.Dir)
 	}
@@ -169,7 +188,8 @@ func (b *Body) check(port int) error {
 	case n < 1 || n > maxInstances:
 		return errs.New(errs.Invalid, `use "local": instances must be from 1 to %d, not %d`, maxInstances, n)
 	case n > 1 && port != 0:
-		return errs.New(errs.Invalid, `use "local": %d instances on one machine cannot share port %d: remove port from the url block, and each gets a free one in PORT`, n, port)
+		return errs.New(errs.Invalid, `use "local": %d instances on one machine cannot share port %d: `+
+			`remove port from the url block, and each gets a free one in PORT`, n, port)
 	case len(b.Command) == 0:
 		return errs.New(errs.Invalid, `use "local": set command; the build has no file to run`)
 	case !slices.Contains([]string{"", "file", "none"}, b.Log):
@@ -177,7 +197,8 @@ func (b *Body) check(port int) error {
 	case b.StopSignal != "" && !known:
 		return errs.New(errs.Invalid, `use "local": stop_signal must be a signal such as "INT", not %q`, b.StopSignal)
 	case !slices.Contains([]string{"", "always", "on-failure", "never"}, b.Restart):
-		return errs.New(errs.Invalid, `use "local": restart must be "always", "on-failure" or "never", not %q`, b.Restart)
+		return errs.New(errs.Invalid,
+			`use "local": restart must be "always", "on-failure" or "never", not %q`, b.Restart)
 	}
 	return plugin.CheckVariables(`use "local": env`, b.Env)
 }
@@ -204,7 +225,12 @@ func (p *Platform) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plug
 	if err := p.adopt(req.App, req.Serving); err != nil {
 		return nil, err
 	}
-	rec := &record{App: appKey(req.App), Sequence: req.Sequence, Launch: launch, Processes: make([]process, *body.Instances)}
+	rec := &record{
+		App:       appKey(req.App),
+		Sequence:  req.Sequence,
+		Launch:    launch,
+		Processes: make([]process, *body.Instances),
+	}
 	replaced, err := p.replace(ctx, req.ID, rec, req.Output)
 	return &plugin.Deployed{Replaced: replaced}, err
 }

@@ -64,11 +64,16 @@ func (h *handle) killSession() {
 	}
 }
 
-// alive reports whether the process runs. A zombie does not, but the state is that of the first thread: while
-// others are left, the process has its files and ports, and wait4 does not report it.
+// alive reports whether the process runs. A zombie does not run, but the state in /proc is only that of the first
+// thread. While other threads are left, the process still has its files and ports, and wait4 does not report it.
 func (p process) alive() bool {
 	stat, err := readStat(p.PID)
-	return err == nil && stat.start == p.Start && stat.state != 'X' && (stat.state != 'Z' || stat.threads > 1)
+	if err != nil || stat.start != p.Start {
+		return false
+	}
+	isDead := stat.state == 'X'
+	isZombie := stat.state == 'Z' && stat.threads <= 1
+	return !isDead && !isZombie
 }
 
 func startTime(pid int) (uint64, error) {
@@ -99,9 +104,9 @@ func sessionMembers(session int) []process {
 	return members
 }
 
-// orphans returns the remaining processes of a session whose leader has exited, except for those that
-// others of them have started and may need to finish. They must have the deployment in their environment, because another
-// session may have reused the leader's pid.
+// orphans returns the remaining processes of a session whose leader has exited. It leaves out those whose parent is in
+// the session too, because the parent may need them to shut down cleanly. It returns only processes that have the
+// deployment in their environment, because another session may have reused the leader's pid.
 func orphans(session int, deployment string) []process {
 	var left []process
 	members := sessionMembers(session)
@@ -127,8 +132,8 @@ type stat struct {
 	state   byte
 	parent  int
 	session int
-	threads int    // with the first one, also if that is a zombie
-	start   uint64 // clock ticks since boot
+	threads int    // the number of threads, including the first even if that is a zombie
+	start   uint64 // the start time, in clock ticks since boot
 }
 
 func readStat(pid int) (stat, error) {

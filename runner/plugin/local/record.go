@@ -15,18 +15,23 @@ import (
 
 // record is what a machine knows of a deployment.
 type record struct {
-	App       string    `json:"app,omitempty"` // see appKey; empty: release 0.1 has deployed it
-	Sequence  uint64    `json:"sequence,omitempty"`
-	Launch    *launch   `json:"launch"`              // nil: no instance was started
-	Boot      string    `json:"boot"`                // boot ID of the machine when the processes were started
-	Processes []process `json:"processes"`           // one for each instance; without a pid: it was not started
-	Suspended bool      `json:"suspended,omitempty"` // the instances are to stay stopped, also after a reboot
+	// App is the result of appKey. It is empty in the records of release 0.1.
+	App      string `json:"app,omitempty"`
+	Sequence uint64 `json:"sequence,omitempty"`
+	// Launch is nil if no instance was ever started.
+	Launch *launch `json:"launch"`
+	// Boot is the boot ID that the machine had when the processes were started.
+	Boot string `json:"boot"`
+	// Processes has an entry for each instance. An entry without a pid is an instance that was not started.
+	Processes []process `json:"processes"`
+	// Suspended says that the instances are to stay stopped, even after a reboot.
+	Suspended bool `json:"suspended,omitempty"`
 }
 
 // missing returns the instances that do not run.
 func (r *record) missing(boot string) []process {
 	if r.Boot != boot {
-		return r.Processes // no process has survived the reboot
+		return r.Processes // No process has survived the reboot.
 	}
 	return slices.DeleteFunc(slices.Clone(r.Processes), process.alive)
 }
@@ -45,11 +50,11 @@ func (r *record) stopSignal() syscall.Signal {
 // the same start time.
 type process struct {
 	PID   int    `json:"pid"`
-	Start uint64 `json:"start"` // in the kernel's unit
+	Start uint64 `json:"start"` // the start time, in the kernel's unit
 }
 
-// recordPath returns the path of the record of the deployment with that directory. It is not
-// in there: an app may serve its working directory, and the record has the entrypoint's token.
+// recordPath returns the path of the record of the deployment whose directory is dir. The record is not inside that
+// directory, because an app may serve its working directory, and the record has the entrypoint's token.
 func recordPath(dir string) string { return dir + ".json" }
 
 func (r *record) save(dir string) error {

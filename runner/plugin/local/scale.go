@@ -31,8 +31,8 @@ func (p *Platform) Scale(ctx context.Context, req *plugin.ScaleRequest) error {
 	return p.startMissing(ctx, req.ID, rec, req.Output)
 }
 
-// Lost implements plugin.Restorer. On a machine that has not rebooted, only those
-// instances count that are always restarted: others may have exited for good.
+// Lost implements plugin.Restorer. If the machine has not rebooted, a missing instance counts as lost only if its
+// restart policy is "always". With another policy it may have exited for good.
 func (p *Platform) Lost() ([]string, error) {
 	boot, err := bootID()
 	if err != nil {
@@ -49,9 +49,10 @@ func (p *Platform) Lost() ([]string, error) {
 	for _, dir := range dirs {
 		rec, err := loadRecord(p.dir(dir.Name()))
 		if err != nil || rec.Launch == nil || rec.Suspended {
-			continue // without a launch, it was interrupted before it had an instance
+			continue // A deployment without a launch was interrupted before it had an instance.
 		}
-		if (rec.Boot != boot || rec.Launch.Restart == always) && len(rec.missing(boot)) > 0 {
+		shouldRun := rec.Boot != boot || rec.Launch.Restart == always
+		if shouldRun && len(rec.missing(boot)) > 0 {
 			lost = append(lost, dir.Name())
 		}
 	}
@@ -79,7 +80,8 @@ func (p *Platform) Restore(ctx context.Context, req *plugin.RestoreRequest) erro
 	return err
 }
 
-// Suspend implements plugin.Suspender. Two versions of a worker would do the same work twice.
+// Suspend implements plugin.Suspender. Old deployments are suspended because two versions of a worker would do the same
+// work twice.
 func (p *Platform) Suspend(ctx context.Context, req *plugin.SuspendRequest) error {
 	rec, err := p.launched(&req.Deployment)
 	if err != nil {

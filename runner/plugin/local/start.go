@@ -11,8 +11,8 @@ import (
 	"waypoint/errs"
 )
 
-// gate delays the instance until it is recorded. If the runner dies before that, the
-// pipe closes and the process exits.
+// gate is a shell script that delays an instance until its process is recorded: it waits for a line from a pipe.
+// If the runner dies before it has written that line, the pipe closes and the process exits.
 const gate = `read -r go && exec "$@" </dev/null`
 
 // startMissing starts the instances that do not run.
@@ -21,7 +21,8 @@ func (p *Platform) startMissing(ctx context.Context, id string, rec *record, out
 	if err != nil {
 		return errs.New(errs.Internal, "read this machine's boot ID: %w", err)
 	}
-	if rec.Boot != boot { // no process has survived
+	if rec.Boot != boot {
+		// No process has survived the reboot.
 		clear(rec.Processes)
 		rec.Boot = boot
 	}

@@ -28,7 +28,8 @@ func (p *Platform) Status(_ context.Context, d *plugin.Deployment) ([]plugin.Ins
 	for i, proc := range rec.Processes {
 		list[i] = plugin.InstanceStatus{Name: fmt.Sprintf("%d", i+1), State: plugin.InstanceReady}
 		if !proc.alive() {
-			list[i].State, list[i].Reason = plugin.InstanceFailed, p.exit(proc.PID)
+			list[i].State = plugin.InstanceFailed
+			list[i].Reason = p.describeExit(proc.PID)
 			list[i].Output = tail(logPath(dir, i), maxTail)
 		}
 	}
@@ -72,8 +73,8 @@ func (p *Platform) track(pid int) {
 // reapEvery is how often an idle runner looks for children that have ended.
 const reapEvery = 2 * time.Second
 
-// reapLater reaps until no child is left, also if the operation that stops the last one has another Platform. The
-// caller holds mu.
+// reapLater calls reap from time to time until no child is running. The operation that stops a child may use another
+// Platform value, which would leave a zombie. The caller holds mu.
 func (p *Platform) reapLater() {
 	if p.reaping {
 		return
@@ -102,12 +103,13 @@ func (p *Platform) forget(processes []process) {
 	}
 }
 
-// exit describes how a process ended that the caller has found not to be alive.
-func (p *Platform) exit(pid int) string {
-	p.reap() // only now: it may have ended since any earlier call
+// describeExit says how a process has ended. The caller has found that the process is not alive.
+func (p *Platform) describeExit(pid int) string {
+	p.reap() // The process may have ended since the last call of reap.
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch status, ok := p.children[pid]; {
+	status, ok := p.children[pid]
+	switch {
 	case !ok || status == running:
 		return "ended"
 	case status.Signaled():
@@ -118,7 +120,7 @@ func (p *Platform) exit(pid int) string {
 }
 
 // reap collects the exit status of children. Instances outlive the operation that
-// started them, so no goroutine waits for them; exit, awaitExit and reapLater call reap instead.
+// started them, so no goroutine waits for them. Whoever needs a status calls reap instead.
 func (p *Platform) reap() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -18,7 +18,7 @@ import (
 	"waypoint/internal/statedir"
 )
 
-// user is the builder's user.
+// user has the numeric IDs of a user, such as the one that a builder runs as.
 type user struct{ uid, gid int }
 
 // archive writes files for a container or the engine. All users can read them, because the run image
@@ -28,28 +28,29 @@ type archive struct {
 	owner user
 }
 
-// stream gives read the archive that write makes meanwhile.
+// stream calls write and read at the same time, and passes the tar archive that write makes to read.
 func stream(owner user, write func(*archive) error, read func(io.Reader) error) error {
 	r, w := io.Pipe()
-	var written error
+	var writeErr error
 	var writer sync.WaitGroup
 	writer.Go(func() {
 		a := &archive{tar.NewWriter(w), owner}
-		if written = write(a); written == nil {
-			written = a.Close()
+		writeErr = write(a)
+		if writeErr == nil {
+			writeErr = a.Close()
 		}
-		w.CloseWithError(written)
+		w.CloseWithError(writeErr)
 	})
 	err := read(r)
 	r.Close()
 	writer.Wait()
-	if written != nil && !errors.Is(written, io.ErrClosedPipe) {
-		return written // the reader has only seen the consequence
+	if writeErr != nil && !errors.Is(writeErr, io.ErrClosedPipe) {
+		return writeErr // The reader's error is only a consequence of this one.
 	}
 	return err
 }
 
-// add adds a file, folder or link. Of its permissions only that to execute counts.
+// add adds a file, folder or link. Of the permissions in from, only the permission to execute is kept.
 func (a *archive) add(name string, from *tar.Header, content io.Reader) error {
 	return a.addWithMode(name, from, 0, content)
 }
@@ -57,8 +58,14 @@ func (a *archive) add(name string, from *tar.Header, content io.Reader) error {
 // addWithMode is add with additional permissions.
 func (a *archive) addWithMode(name string, from *tar.Header, mode int64, content io.Reader) error {
 	header := &tar.Header{
-		Typeflag: from.Typeflag, Name: strings.TrimPrefix(name, "/"), Linkname: from.Linkname, Size: from.Size, ModTime: from.ModTime,
-		Mode: mode | 0o644, Uid: a.owner.uid, Gid: a.owner.gid,
+		Typeflag: from.Typeflag,
+		Name:     strings.TrimPrefix(name, "/"),
+		Linkname: from.Linkname,
+		Size:     from.Size,
+		ModTime:  from.ModTime,
+		Mode:     mode | 0o644,
+		Uid:      a.owner.uid,
+		Gid:      a.owner.gid,
 	}
 	if from.Typeflag != tar.TypeReg || from.Mode&0o111 != 0 {
 		header.Mode |= 0o755
@@ -82,12 +89,13 @@ func textHeader(name string, text []byte) *tar.Header {
 	return &tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(text)), ModTime: time.Now()}
 }
 
-// visit is called for each file of a folder or an archive. Names are relative to that.
+// visit is called for each file of a folder or an archive. The name in the header is relative to their root.
 type visit func(header *tar.Header, content io.Reader) error
 
 // walkArchive visits the files of a tar archive.
 func walkArchive(r io.Reader, fn visit) error {
-	for files := tar.NewReader(r); ; {
+	files := tar.NewReader(r)
+	for {
 		header, err := files.Next()
 		if errors.Is(err, io.EOF) {
 			return nil
@@ -105,7 +113,7 @@ func walkArchive(r io.Reader, fn visit) error {
 // selection chooses files of a folder. It never chooses .git and Waypoint's own folders, which can have passwords.
 type selection struct {
 	exclude ignore.Rules
-	include ignore.Rules // empty: everything
+	include ignore.Rules // If there are no such rules, everything is included.
 }
 
 // walk visits the chosen files. Links are not followed.
@@ -122,8 +130,8 @@ func (s selection) walk(dir string, fn visit) error {
 	return nil
 }
 
-// list returns what is chosen below a folder, each folder before its content. included holds for what no
-// pattern of include matches.
+// list returns the chosen files and folders below a folder of dir, each folder before its content. Included says
+// whether a file is chosen if no pattern of s.include matches it.
 func (s selection) list(dir, folder string, included bool, own statedir.Own) (names []string, err error) {
 	entries, err := os.ReadDir(filepath.Join(dir, folder))
 	if err != nil {
@@ -131,13 +139,15 @@ func (s selection) list(dir, folder string, included bool, own statedir.Own) (na
 	}
 	for _, entry := range entries {
 		name := path.Join(folder, entry.Name())
-		special := entry.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 // such as the socket of a development server
-		if special || entry.Name() == ".git" || own.Has(entry) || s.exclude.Match(name, entry.IsDir()) == ignore.Ignored {
+		// A special file is, for example, the socket of a development server.
+		isSpecial := entry.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0
+		isPrivate := entry.Name() == ".git" || own.Has(entry)
+		if isSpecial || isPrivate || s.exclude.Match(name, entry.IsDir()) == ignore.Ignored {
 			continue
 		}
 		chosen := included
 		if result := s.include.Match(name, entry.IsDir()); result != ignore.NoMatch {
-			chosen = result == ignore.Ignored // the pattern has no "!"
+			chosen = result == ignore.Ignored // Ignored means that a pattern without "!" has matched.
 		}
 		var below []string
 		if entry.IsDir() {
@@ -146,7 +156,8 @@ func (s selection) list(dir, folder string, included bool, own statedir.Own) (na
 			}
 		}
 		if chosen || len(below) > 0 {
-			names = append(append(names, name), below...)
+			names = append(names, name)
+			names = append(names, below...)
 		}
 	}
 	return names, nil
@@ -173,6 +184,7 @@ func visitFile(file, name string, fn visit) error {
 		return err
 	}
 	defer content.Close()
-	header.Typeflag, header.Size = tar.TypeReg, info.Size()
+	header.Typeflag = tar.TypeReg
+	header.Size = info.Size()
 	return fn(header, content)
 }

@@ -26,16 +26,18 @@ func platformAPIs() []string { return []string{"0.15", "0.14", "0.13", "0.12"} }
 type builderImage struct {
 	*engineImage
 	builderMetadata
-	user      user
-	api       string       // version of the Platform API
-	lifecycle *engineImage // replaces the builder's own one; nil: that is new enough
+	user user
+	// api is the version of the Platform API that is used with the lifecycle.
+	api string
+	// lifecycle is an image whose lifecycle replaces that of the builder. It is nil if the builder's is new enough.
+	lifecycle *engineImage
 }
 
 // builderMetadata is the label io.buildpacks.builder.metadata.
 type builderMetadata struct {
 	Buildpacks []reference
 	Images     []runImageNames
-	Stack      struct{ RunImage runImageNames } // before Platform API 0.12
+	Stack      struct{ RunImage runImageNames } // the run image of builders from before Platform API 0.12
 	Lifecycle  struct {
 		APIs struct {
 			Platform struct{ Supported, Deprecated []string }
@@ -55,15 +57,18 @@ func (e *engine) builder(ctx context.Context, name string) (*builderImage, error
 		return nil, err
 	}
 	b := &builderImage{engineImage: found}
-	if err = b.decodeLabel("io.buildpacks.builder.metadata", &b.builderMetadata); err == nil {
+	err = b.decodeLabel("io.buildpacks.builder.metadata", &b.builderMetadata)
+	if err == nil {
 		b.user, err = userIn(b.Config.Env)
 	}
 	if err != nil {
-		return nil, errs.New(errs.Invalid, `use "pack": %s is not a builder of buildpacks: %w; set builder to one such as %s`, name, err, defaultBuilder)
+		return nil, errs.New(errs.Invalid, `use "pack": %s is not a builder of buildpacks: %w; `+
+			`set builder to one such as %s`, name, err, defaultBuilder)
 	}
 	apis := b.Lifecycle.APIs.Platform
 	if b.api, err = negotiate(slices.Concat(apis.Supported, apis.Deprecated)); err != nil {
-		return nil, errs.New(errs.Invalid, `use "pack": builder %s: %w; use an older tag of it, or a newer Waypoint`, name, err)
+		return nil, errs.New(errs.Invalid,
+			`use "pack": builder %s: %w; use an older tag of it, or a newer Waypoint`, name, err)
 	}
 	if b.api == "" {
 		fmt.Fprintf(e.output, "builder %s is outdated: %s replaces its lifecycle\n", name, bridgeLifecycle)
@@ -73,7 +78,8 @@ func (e *engine) builder(ctx context.Context, name string) (*builderImage, error
 	return b, err
 }
 
-// negotiate returns the newest Platform API that a lifecycle speaks too, or "" if all of its are older.
+// negotiate returns the newest Platform API that both this package and a lifecycle speak. It returns "" if the
+// lifecycle speaks only older versions.
 func negotiate(theirs []string) (string, error) {
 	ours := platformAPIs()
 	for _, api := range ours {
@@ -82,7 +88,8 @@ func negotiate(theirs []string) (string, error) {
 		}
 	}
 	if slices.ContainsFunc(theirs, func(api string) bool { return compareVersions(api, ours[0]) > 0 }) {
-		return "", fmt.Errorf("it speaks Platform API %s, and Waypoint %s", strings.Join(theirs, ", "), strings.Join(ours, ", "))
+		return "", fmt.Errorf("it speaks Platform API %s, and Waypoint %s",
+			strings.Join(theirs, ", "), strings.Join(ours, ", "))
 	}
 	return "", nil
 }
@@ -94,9 +101,9 @@ func userIn(env []string) (user, error) {
 		name, value, _ := strings.Cut(variable, "=")
 		values[name] = value
 	}
-	uid, err := strconv.ParseUint(values["CNB_USER_ID"], 10, 31)
-	gid, other := strconv.ParseUint(values["CNB_GROUP_ID"], 10, 31)
-	if err != nil || other != nil {
+	uid, uidErr := strconv.ParseUint(values["CNB_USER_ID"], 10, 31)
+	gid, gidErr := strconv.ParseUint(values["CNB_GROUP_ID"], 10, 31)
+	if uidErr != nil || gidErr != nil {
 		return user{}, errors.New("CNB_USER_ID and CNB_GROUP_ID are not numbers")
 	}
 	return user{int(uid), int(gid)}, nil
@@ -108,22 +115,27 @@ func (b *builderImage) runImages() []string {
 	if len(b.Images) > 0 {
 		run = b.Images[0]
 	}
-	var near, far []string
+	var sameRegistry, elsewhere []string
 	for _, name := range slices.Concat([]string{run.Image}, run.Mirrors) {
 		if host := registryOf(name); host != "" && host == registryOf(b.name) {
-			near = append(near, name)
+			sameRegistry = append(sameRegistry, name)
 		} else if host != "" {
-			far = append(far, name)
+			elsewhere = append(elsewhere, name)
 		}
 	}
-	return append(near, far...)
+	return append(sameRegistry, elsewhere...)
 }
 
-// find returns the builder's buildpack with an ID and, unless it is empty, a version.
+// find returns the builder's buildpack with an ID and a version. If the version is empty, it returns the newest.
 func (b *builderImage) find(id, version string) (found reference, ok bool) {
 	for _, r := range b.Buildpacks {
-		if r.ID == id && (r.Version == version || version == "" && (!ok || compareVersions(r.Version, found.Version) > 0)) {
-			found, ok = r, true
+		if r.ID != id {
+			continue
+		}
+		isNewest := !ok || compareVersions(r.Version, found.Version) > 0
+		if r.Version == version || (version == "" && isNewest) {
+			found = r
+			ok = true
 		}
 	}
 	return found, ok
@@ -137,7 +149,8 @@ func (b *builderImage) order() (order, error) {
 	}
 	for _, g := range groups {
 		for i, r := range g.Group {
-			if found, ok := b.find(r.ID, r.Version); ok { // the label may lack versions, order.toml must not
+			// The label may lack versions, but order.toml must have them.
+			if found, ok := b.find(r.ID, r.Version); ok {
 				g.Group[i].Version = found.Version
 			}
 		}
@@ -147,14 +160,14 @@ func (b *builderImage) order() (order, error) {
 
 // ids lists the builder's buildpacks for messages.
 func (b *builderImage) ids() string {
-	const most = 30
+	const maxListed = 30
 	var ids []string
 	for _, r := range b.Buildpacks {
 		ids = append(ids, r.ID+"@"+r.Version)
 	}
 	slices.Sort(ids)
-	if len(ids) > most {
-		ids = append(ids[:most], fmt.Sprintf("%d more", len(ids)-most))
+	if len(ids) > maxListed {
+		ids = append(ids[:maxListed], fmt.Sprintf("%d more", len(ids)-maxListed))
 	}
 	if len(ids) == 0 {
 		return "no buildpacks"

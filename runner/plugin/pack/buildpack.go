@@ -27,11 +27,13 @@ const (
 // folderName matches IDs and versions that can name a buildpack's folder.
 var folderName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._+-]*$`)
 
-// buildpack is a buildpack of the builder, of an image, or one whose files are here.
+// buildpack is a buildpack that a build uses. If neither image nor walk is set, the builder already has it.
 type buildpack struct {
 	reference
+	// image is the image that has the buildpack, if it is from an image.
 	image *engineImage
-	walk  func(visit) error
+	// walk visits the files of the buildpack, if they are on this machine or in memory.
+	walk func(visit) error
 }
 
 // fromFiles returns the buildpack whose files walk visits.
@@ -55,7 +57,8 @@ func fromFiles(walk func(visit) error) (buildpack, error) {
 	}
 	b := buildpack{reference: *file.Buildpack, walk: walk}
 	if !folderName.MatchString(b.escapedID()) || !folderName.MatchString(b.Version) {
-		return buildpack{}, fmt.Errorf("its ID %q or its version %q is invalid: use letters, digits, dots and dashes", b.ID, b.Version)
+		return buildpack{}, fmt.Errorf("its ID %q or its version %q is invalid: use letters, digits, dots and dashes",
+			b.ID, b.Version)
 	}
 	return b, nil
 }
@@ -73,7 +76,8 @@ func (b buildpack) write(a *archive) error {
 		default:
 			return nil
 		}
-		if header.Name == "bin/detect" || header.Name == "bin/build" { // Windows has no such permission
+		// Files from Windows lack the permission to execute.
+		if header.Name == "bin/detect" || header.Name == "bin/build" {
 			header.Mode |= 0o111
 		}
 		return a.add(path.Join(folder, header.Name), header, content)
@@ -121,16 +125,22 @@ func inline(s source) (buildpack, error) {
 		return buildpack{}, errors.New("a script needs id and api")
 	}
 	description, err := toml.Marshal(map[string]any{
-		"api": s.Script.API, "buildpack": reference{ID: s.ID, Version: cmp.Or(s.Version, "0.0.0")}, "stacks": []map[string]string{{"id": "*"}},
+		"api":       s.Script.API,
+		"buildpack": reference{ID: s.ID, Version: cmp.Or(s.Version, "0.0.0")},
+		"stacks":    []map[string]string{{"id": "*"}},
 	})
 	if err != nil {
 		return buildpack{}, err
 	}
 	shell := "#!" + cmp.Or(s.Script.Shell, "/bin/sh") + "\n"
-	files := [][2]string{{buildpackFile, string(description)}, {"bin/detect", shell}, {"bin/build", shell + s.Script.Inline + "\n"}}
+	files := []struct{ name, text string }{
+		{buildpackFile, string(description)},
+		{"bin/detect", shell},
+		{"bin/build", shell + s.Script.Inline + "\n"},
+	}
 	return fromFiles(func(fn visit) error {
 		for _, f := range files {
-			if err := fn(textHeader(f[0], []byte(f[1])), strings.NewReader(f[1])); err != nil {
+			if err := fn(textHeader(f.name, []byte(f.text)), strings.NewReader(f.text)); err != nil {
 				return err
 			}
 		}

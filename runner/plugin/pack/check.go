@@ -23,11 +23,12 @@ func (b *Body) Check(*plugin.CheckRequest) error {
 // Produces implements plugin.Producer.
 func (*Body) Produces(*plugin.CheckRequest) plugin.ArtifactKind { return plugin.ImageArtifact }
 
-// checkNames checks the names of variables for buildpacks. Each becomes a file.
+// checkNames checks the names of variables for buildpacks. Each name becomes the name of a file.
 func checkNames(env map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		if name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/=\x00") {
-			return errs.New(errs.Invalid, `use "pack": %q cannot be the name of a variable: correct static_environment or %s`, name, descriptorFile)
+			return errs.New(errs.Invalid, `use "pack": %q cannot be the name of a variable: `+
+				`correct static_environment or %s`, name, descriptorFile)
 		}
 	}
 	return nil

@@ -19,21 +19,26 @@ import (
 
 // This file finds out what containerd's image store does not tell about an image.
 
-// wasPulled reports whether the engine's image by a name is from a registry. A pull would take the name of any other.
+// wasPulled reports whether the image that the engine has by a name is from a registry. Any other image, such as one
+// that the user has built, must not be pulled, because the pulled image would take its name.
 func (e *engine) wasPulled(ctx context.Context, name string, found image.InspectResponse) bool {
-	// Containerd's image store lists the ID as the digest of every image, wherever that is from.
-	if !slices.ContainsFunc(found.RepoDigests, func(listed string) bool { return strings.HasSuffix(listed, "@"+found.ID) }) {
+	// With Docker's own image store, only images from registries have digests. Containerd's image store lists the ID as
+	// the digest of every image, so that only the registry can tell.
+	isID := func(listed string) bool { return strings.HasSuffix(listed, "@"+found.ID) }
+	if !slices.ContainsFunc(found.RepoDigests, isID) {
 		return len(found.RepoDigests) > 0
 	}
 	if e.images.InRegistry(ctx, name) {
 		return true
 	}
-	fmt.Fprintf(e.output, "use the engine's copy of %s, which was not found in its registry; remove it to have it pulled\n", name)
+	fmt.Fprintf(e.output, "use the engine's copy of %s, which was not found in its registry; "+
+		"remove it to have it pulled\n", name)
 	return false
 }
 
-// describeIncomplete reads an image from its registry that the engine can run, but neither describe nor save. Containerd's image
-// store does not download a layer that it has unpacked before, also if that one was compressed differently (moby issue 49784).
+// describeIncomplete fills in i from its registry. It is for an image that the engine can run, but neither describe nor
+// save. Such images exist because containerd's image store does not download a layer that it has unpacked before, even
+// if that layer was compressed differently (moby issue 49784). The image like gives the platform, as in provide.
 func (e *engine) describeIncomplete(ctx context.Context, i, like *engineImage) error {
 	ref, err := name.ParseReference(i.name)
 	if err != nil {
@@ -46,7 +51,7 @@ func (e *engine) describeIncomplete(ctx context.Context, i, like *engineImage) e
 	if len(i.RepoDigests) == 0 {
 		return errors.New("it has no name")
 	}
-	_, digest, _ := strings.Cut(i.RepoDigests[0], "@") // this store lists the same one for all names
+	_, digest, _ := strings.Cut(i.RepoDigests[0], "@") // This store lists the same digest for all names.
 	i.remote, err = registry.Image(ctx, e.images, "pack", ref.Context().Digest(digest).String(), platform)
 	if err != nil {
 		return err
@@ -55,7 +60,9 @@ func (e *engine) describeIncomplete(ctx context.Context, i, like *engineImage) e
 	if err != nil {
 		return err
 	}
-	i.Os, i.Architecture, i.Variant = file.OS, file.Architecture, file.Variant
+	i.Os = file.OS
+	i.Architecture = file.Architecture
+	i.Variant = file.Variant
 	for _, id := range file.RootFS.DiffIDs {
 		i.RootFS.Layers = append(i.RootFS.Layers, id.String())
 	}
@@ -66,7 +73,7 @@ func (e *engine) describeIncomplete(ctx context.Context, i, like *engineImage) e
 	return json.Unmarshal(settings, &i.Config)
 }
 
-// platform returns the platform of an image, or of the engine if that is nil.
+// platform returns the platform of an image, or that of the engine if the image is nil.
 func (e *engine) platform(ctx context.Context, of *engineImage) (v1.Platform, error) {
 	if of != nil {
 		return v1.Platform{OS: of.Os, Architecture: of.Architecture}, nil
@@ -75,8 +82,8 @@ func (e *engine) platform(ctx context.Context, of *engineImage) (v1.Platform, er
 	return v1.Platform{OS: version.Os, Architecture: version.Arch}, err
 }
 
-// writeLayers adds the layers of an image as its registry has them, and returns their names. The engine that loads them
-// has the whole image from then on.
+// writeLayers adds the layers of an image as its registry has them, and returns their names in the archive. Once the
+// engine has loaded them, it has the whole image.
 func writeLayers(a *archive, from v1.Image) ([]string, error) {
 	layers, err := from.Layers()
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"waypoint/errs"
 )
 
-// Paths in the creator's container.
+// These are paths in the container of the creator, the program of the lifecycle that runs a whole build.
 const (
 	appDir        = "/workspace"
 	layersDir     = "/layers"
@@ -38,11 +38,20 @@ func (b *build) create(ctx context.Context) (string, error) {
 	owner := b.builder.user
 	created, err := b.engine.ContainerCreate(ctx, client.ContainerCreateOptions{
 		Config: &container.Config{
-			Image: b.builder.ID, Entrypoint: b.command(), Env: b.creatorEnv(), User: fmt.Sprintf("%d:%d", owner.uid, owner.gid),
-			WorkingDir: "/", Labels: b.engine.labels(), AttachStdout: true, AttachStderr: true,
+			Image:        b.builder.ID,
+			Entrypoint:   b.command(),
+			Env:          b.creatorEnv(),
+			User:         fmt.Sprintf("%d:%d", owner.uid, owner.gid),
+			WorkingDir:   "/",
+			Labels:       b.engine.labels(),
+			AttachStdout: true,
+			AttachStderr: true,
 		},
 		HostConfig: &container.HostConfig{
-			Mounts: mounts, CapDrop: []string{"ALL"}, SecurityOpt: []string{"no-new-privileges"}, LogConfig: container.LogConfig{Type: "none"},
+			Mounts:      mounts,
+			CapDrop:     []string{"ALL"},
+			SecurityOpt: []string{"no-new-privileges"},
+			LogConfig:   container.LogConfig{Type: "none"},
 		},
 	})
 	if err != nil {
@@ -53,8 +62,16 @@ func (b *build) create(ctx context.Context) (string, error) {
 
 func (b *build) command() []string {
 	command := []string{
-		lifecycleDir + "/creator", "-no-color", "-app=" + appDir, "-layers=" + layersDir, "-cache-dir=" + cacheDir, "-platform=" + platformDir,
-		"-layout", "-layout-dir=" + layoutDir, "-run-image=" + b.run.name, "-previous-image=" + previousImage,
+		lifecycleDir + "/creator",
+		"-no-color",
+		"-app=" + appDir,
+		"-layers=" + layersDir,
+		"-cache-dir=" + cacheDir,
+		"-platform=" + platformDir,
+		"-layout",
+		"-layout-dir=" + layoutDir,
+		"-run-image=" + b.run.name,
+		"-previous-image=" + previousImage,
 	}
 	if b.order != nil {
 		command = append(command, "-order="+orderFile)
@@ -67,7 +84,8 @@ func (b *build) command() []string {
 
 // creatorEnv returns the creator's variables. Buildpacks download through the runner's proxy.
 func (b *build) creatorEnv() []string {
-	// Layouts are experimental. The specification calls this mode "silent", at which the lifecycle warns.
+	// Layouts are an experimental feature. The specification calls the mode that allows them without a warning
+	// "silent", but the lifecycle warns unless the mode is "quiet".
 	env := []string{"CNB_PLATFORM_API=" + b.builder.api, "CNB_EXPERIMENTAL_MODE=quiet"}
 	for _, upper := range []string{"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"} {
 		lower := strings.ToLower(upper)
@@ -82,23 +100,24 @@ func (b *build) creatorEnv() []string {
 	return env
 }
 
-// fill copies the inputs to the container. Unlike mounts, that works with the engine of another machine.
+// fill copies the inputs to the container. Unlike mounting, copying also works with the engine of another machine.
 func (b *build) fill(ctx context.Context, id string) error {
 	if from := b.builder.lifecycle; from != nil {
 		if err := b.engine.copyFolder(ctx, from, lifecycleDir, id); err != nil {
 			return err
 		}
 	}
-	for _, one := range b.buildpacks {
-		if one.image == nil {
+	for _, pack := range b.buildpacks {
+		if pack.image == nil {
 			continue
 		}
-		if err := b.engine.copyFolder(ctx, one.image, buildpacksDir, id); err != nil {
+		if err := b.engine.copyFolder(ctx, pack.image, buildpacksDir, id); err != nil {
 			return err
 		}
 	}
 	err := stream(b.builder.user, b.writeInputs, func(content io.Reader) error {
-		_, err := b.engine.CopyToContainer(ctx, id, client.CopyToContainerOptions{DestinationPath: "/", Content: content})
+		options := client.CopyToContainerOptions{DestinationPath: "/", Content: content}
+		_, err := b.engine.CopyToContainer(ctx, id, options)
 		return err
 	})
 	if err != nil {
@@ -113,7 +132,8 @@ func (b *build) writeInputs(a *archive) error {
 	if err := a.addWithMode(appDir, &tar.Header{Typeflag: tar.TypeDir, ModTime: time.Now()}, 0o777, nil); err != nil {
 		return err
 	}
-	for _, folder := range []string{layersDir, cacheDir, newLayout} { // new volumes belong to root
+	// New volumes belong to root. Adding their folders gives them to the builder's user.
+	for _, folder := range []string{layersDir, cacheDir, newLayout} {
 		if err := a.addFolder(folder); err != nil {
 			return err
 		}
@@ -127,13 +147,13 @@ func (b *build) writeInputs(a *archive) error {
 		return err
 	}
 	ignored.warn(b.output)
-	a.owner = user{} // buildpacks must not change the rest
-	for _, one := range b.buildpacks {
-		if one.walk == nil {
+	a.owner = user{} // The remaining files belong to root, so that buildpacks cannot change them.
+	for _, pack := range b.buildpacks {
+		if pack.walk == nil {
 			continue
 		}
-		if err := one.write(a); err != nil {
-			return fmt.Errorf("buildpack %s: %w", one.ID, err)
+		if err := pack.write(a); err != nil {
+			return fmt.Errorf("buildpack %s: %w", pack.ID, err)
 		}
 	}
 	if err := b.writePlatform(a); err != nil {
@@ -164,12 +184,14 @@ func (b *build) writePlatform(a *archive) error {
 
 // runCreator runs the container to its end, and copies its output.
 func (b *build) runCreator(ctx context.Context, id string) error {
-	attached, err := b.engine.ContainerAttach(ctx, id, client.ContainerAttachOptions{Stream: true, Stdout: true, Stderr: true})
+	attachOptions := client.ContainerAttachOptions{Stream: true, Stdout: true, Stderr: true}
+	attached, err := b.engine.ContainerAttach(ctx, id, attachOptions)
 	if err != nil {
 		return errs.New(errs.Unavailable, "attach to the builder's container: %w", err)
 	}
 	defer attached.Close()
-	defer context.AfterFunc(ctx, attached.Close)()
+	stop := context.AfterFunc(ctx, attached.Close) // Closing the connection interrupts the copying below.
+	defer stop()
 	if _, err := b.engine.ContainerStart(ctx, id, client.ContainerStartOptions{}); err != nil {
 		return errs.New(errs.Invalid, "start builder %s: %w", b.builder.name, err)
 	}
@@ -194,9 +216,11 @@ func (b *build) explain(code int64) error {
 	case code == 12:
 		why = "it cannot run the Buildpack API of a buildpack; use another version of one of them"
 	case code == 20 && b.order != nil:
-		why = "not all of the listed buildpacks recognize the app in " + b.app.Dir + "; check its files, or list other buildpacks"
+		why = "not all of the listed buildpacks recognize the app in " + b.app.Dir + "; check its files, " +
+			"or list other buildpacks"
 	case code == 20:
-		why = "no buildpack recognizes the app in " + b.app.Dir + "; it needs a file such as package.json, requirements.txt or go.mod, or another builder"
+		why = "no buildpack recognizes the app in " + b.app.Dir + "; it needs a file such as package.json, " +
+			"requirements.txt or go.mod, or another builder"
 	case code == 21, code == 51:
 		why = "a buildpack failed; see its output"
 	case code == 137:

@@ -34,8 +34,11 @@ type engine struct {
 // engineImage is an image in the engine.
 type engineImage struct {
 	image.InspectResponse
-	name   string   // by which it was found
-	remote v1.Image // the same image in its registry, if the engine cannot save it; see describeIncomplete
+	// name is the name by which the image was found.
+	name string
+	// remote is the same image in its registry. It is set only if the engine cannot save the image. See
+	// describeIncomplete.
+	remote v1.Image
 }
 
 // decodeLabel decodes a label that has JSON.
@@ -49,17 +52,20 @@ func (i *engineImage) decodeLabel(name string, target any) error {
 	return nil
 }
 
-// provide returns an image for the platform of another one, or of the engine if that is nil. It pulls
-// again what was pulled before, because builders and run images get security updates under the same tag.
+// provide makes sure that the engine has an image, and returns it. The image is for the platform of the image like, or
+// for that of the engine if like is nil. An image that was pulled before is pulled again, because builders and run
+// images get security updates under the same tag.
 func (e *engine) provide(ctx context.Context, name string, like *engineImage) (*engineImage, error) {
 	found, err := e.ImageInspect(ctx, name)
 	if err != nil && !errdefs.IsNotFound(err) {
 		return nil, errs.New(errs.Invalid, "inspect image %q: %w", name, err)
 	}
-	if present := err == nil; !present || e.wasPulled(ctx, name, found.InspectResponse) {
-		if err := e.pull(ctx, name, like); err != nil && (!present || ctx.Err() != nil) {
-			return nil, errs.New(errs.Invalid, "pull image %s: %w", name, err)
-		} else if err != nil {
+	present := err == nil
+	if !present || e.wasPulled(ctx, name, found.InspectResponse) {
+		if err := e.pull(ctx, name, like); err != nil {
+			if !present || ctx.Err() != nil {
+				return nil, errs.New(errs.Invalid, "pull image %s: %w", name, err)
+			}
 			fmt.Fprintf(e.output, "use the engine's copy of %s, which may be outdated: %v\n", name, err)
 		}
 		if found, err = e.ImageInspect(ctx, name); err != nil {
@@ -69,7 +75,8 @@ func (e *engine) provide(ctx context.Context, name string, like *engineImage) (*
 	provided := &engineImage{InspectResponse: found.InspectResponse, name: name}
 	if provided.Os == "" {
 		if err := e.describeIncomplete(ctx, provided, like); err != nil {
-			return nil, errs.New(errs.Invalid, "the engine has image %s only in part, so its registry must provide the rest: %w", name, err)
+			return nil, errs.New(errs.Invalid,
+				"the engine has image %s only in part, so its registry must provide the rest: %w", name, err)
 		}
 	}
 	return provided, nil
@@ -105,7 +112,8 @@ func (e *engine) copyFolder(ctx context.Context, from *engineImage, folder, to s
 	}
 	if err == nil {
 		defer files.Content.Close()
-		_, err = e.CopyToContainer(ctx, to, client.CopyToContainerOptions{DestinationPath: path.Dir(folder), Content: files.Content})
+		options := client.CopyToContainerOptions{DestinationPath: path.Dir(folder), Content: files.Content}
+		_, err = e.CopyToContainer(ctx, to, options)
 	}
 	if err != nil {
 		return errs.New(errs.Invalid, "copy %s of image %s: %w", folder, from.name, err)

@@ -14,10 +14,14 @@ import (
 
 // gitIgnored finds the files of an app that .gitignore lists. They often have passwords, as .env does.
 type gitIgnored struct {
-	dir   string                  // of the app
-	root  string                  // of its repository; dir if it is in none
-	rules map[string]ignore.Rules // by folder
-	found []string                // folders end with a slash, and stand for their content
+	// dir is the app's directory.
+	dir string
+	// root is the root of the app's Git repository. It is dir if the app is in no repository.
+	root string
+	// rules has the content of each folder's .gitignore that has been read, by the path of the folder.
+	rules map[string]ignore.Rules
+	// found are the ignored files so far. The name of a folder ends with a slash, and stands for its content too.
+	found []string
 }
 
 func newGitIgnored(dir string) *gitIgnored {
@@ -31,15 +35,25 @@ func newGitIgnored(dir string) *gitIgnored {
 	return g
 }
 
-// add looks at a file or folder of the app. The content of a folder must come right after it.
+// add notes a file or folder of the app if Git ignores it. The content of a folder must be added right after the
+// folder.
 func (g *gitIgnored) add(name string, isFolder bool) {
-	if n := len(g.found); n > 0 && strings.HasSuffix(g.found[n-1], "/") && strings.HasPrefix(name, g.found[n-1]) || !g.lists(name, isFolder) {
+	if g.inLastFolder(name) || !g.lists(name, isFolder) {
 		return
 	}
 	if isFolder {
 		name += "/"
 	}
 	g.found = append(g.found, name)
+}
+
+// inLastFolder reports whether the last entry of found is a folder that contains name.
+func (g *gitIgnored) inLastFolder(name string) bool {
+	if len(g.found) == 0 {
+		return false
+	}
+	last := g.found[len(g.found)-1]
+	return strings.HasSuffix(last, "/") && strings.HasPrefix(name, last)
 }
 
 // lists reports whether the nearest .gitignore that has a pattern for a name ignores it.
@@ -49,11 +63,12 @@ func (g *gitIgnored) lists(name string, isFolder bool) bool {
 		folder = filepath.Dir(folder)
 		rules, known := g.rules[folder]
 		if !known {
-			text, _ := textfile.ReadFile(filepath.Join(folder, ".gitignore"), maxText) // then it lists nothing
+			// An unreadable file lists nothing.
+			text, _ := textfile.ReadFile(filepath.Join(folder, ".gitignore"), maxText)
 			rules = ignore.ParseGit(string(text), false)
 			g.rules[folder] = rules
 		}
-		below, _ := filepath.Rel(folder, file) // it is in the folder
+		below, _ := filepath.Rel(folder, file) // This cannot fail, because the file is below the folder.
 		if result := rules.Match(filepath.ToSlash(below), isFolder); result != ignore.NoMatch {
 			return result == ignore.Ignored
 		}
@@ -61,17 +76,18 @@ func (g *gitIgnored) lists(name string, isFolder bool) bool {
 	return false
 }
 
-// warn names what was found, that in the app's own directory first.
+// warn prints a warning with the ignored files that were found, beginning with those nearest to the app's directory.
 func (g *gitIgnored) warn(output io.Writer) {
-	const most = 10
+	const maxListed = 10
 	if len(g.found) == 0 {
 		return
 	}
 	depth := func(name string) int { return strings.Count(strings.TrimSuffix(name, "/"), "/") }
 	slices.SortStableFunc(g.found, func(a, b string) int { return depth(a) - depth(b) })
-	list := strings.Join(g.found[:min(len(g.found), most)], ", ")
-	if len(g.found) > most {
-		list += fmt.Sprintf(" and %d more", len(g.found)-most)
+	list := strings.Join(g.found[:min(len(g.found), maxListed)], ", ")
+	if len(g.found) > maxListed {
+		list += fmt.Sprintf(" and %d more", len(g.found)-maxListed)
 	}
-	fmt.Fprintf(output, "Warning: the image gets files that .gitignore lists: %s; to leave them out, name them in \"ignore\" of use \"pack\"\n", list)
+	fmt.Fprintf(output, "Warning: the image gets files that .gitignore lists: %s; "+
+		"to leave them out, name them in \"ignore\" of use \"pack\"\n", list)
 }

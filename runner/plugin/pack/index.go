@@ -32,6 +32,7 @@ func lookUp(ctx context.Context, index, id, version string) (string, error) {
 		return "", errors.New("IDs there are like heroku/nodejs")
 	}
 	namespace, name, _ := strings.Cut(id, "/")
+	// The index spreads its files over folders by the length and the first letters of the name.
 	folder := strconv.Itoa(len(name))
 	if len(name) == 3 {
 		folder += "/" + name[:2]
@@ -52,7 +53,8 @@ func lookUp(ctx context.Context, index, id, version string) (string, error) {
 		if err := json.Unmarshal(line, &e); err != nil {
 			return "", err
 		}
-		if e.Version == version || version == "" && !e.Yanked && (best.Addr == "" || compareVersions(e.Version, best.Version) > 0) {
+		isNewest := best.Addr == "" || compareVersions(e.Version, best.Version) > 0
+		if e.Version == version || (version == "" && !e.Yanked && isNewest) {
 			best = e
 		}
 	}
@@ -65,12 +67,12 @@ func lookUp(ctx context.Context, index, id, version string) (string, error) {
 // compareVersions compares versions such as 1.10.0. A pre-release is older than its release.
 func compareVersions(a, b string) int {
 	numbers := func(version string) (list []int) {
-		release, _, early := strings.Cut(version, "-")
+		release, _, isPrerelease := strings.Cut(version, "-")
 		for part := range strings.SplitSeq(release, ".") {
 			n, _ := strconv.Atoi(part)
 			list = append(list, n)
 		}
-		if early {
+		if isPrerelease {
 			return append(list, -1)
 		}
 		return append(list, 0)
@@ -106,6 +108,7 @@ func withoutSecrets(uri string) string {
 	if err != nil {
 		return "a malformed URL"
 	}
-	u.User, u.RawQuery = nil, ""
+	u.User = nil
+	u.RawQuery = ""
 	return u.String()
 }

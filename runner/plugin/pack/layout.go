@@ -27,11 +27,11 @@ const (
 // runImage is the base of the new image.
 type runImage struct {
 	*engineImage
-	layout string // its path in the creator's container
+	layout string // the path of the image's OCI layout in the creator's container
 	config v1.ConfigFile
 }
 
-// runImage provides the run image with a name or, without one, the builder's.
+// runImage provides the run image with the name chosen. If that is empty, it provides the builder's run image.
 func (e *engine) runImage(ctx context.Context, chosen string, builder *builderImage) (*runImage, error) {
 	names := []string{chosen}
 	if chosen == "" {
@@ -41,19 +41,20 @@ func (e *engine) runImage(ctx context.Context, chosen string, builder *builderIm
 		return nil, errs.New(errs.Invalid, `use "pack": builder %s names no run image: set run_image`, builder.name)
 	}
 	var failures []error
-	for _, one := range names {
-		found, err := e.provide(ctx, one, builder.engineImage)
+	for _, candidate := range names {
+		found, err := e.provide(ctx, candidate, builder.engineImage)
 		if err != nil {
 			failures = append(failures, err)
 			continue
 		}
 		if found.Architecture != builder.Architecture {
-			return nil, errs.New(errs.Invalid, `use "pack": run image %s is for %s, but builder %s for %s: set run_image to one that fits`,
-				one, found.Architecture, builder.name, builder.Architecture)
+			return nil, errs.New(errs.Invalid,
+				`use "pack": run image %s is for %s, but builder %s for %s: set run_image to one that fits`,
+				candidate, found.Architecture, builder.name, builder.Architecture)
 		}
 		run, err := newRunImage(found)
 		if err != nil {
-			return nil, errs.New(errs.Invalid, "read run image %s: %w", one, err)
+			return nil, errs.New(errs.Invalid, "read run image %s: %w", candidate, err)
 		}
 		return run, nil
 	}
@@ -65,10 +66,17 @@ func newRunImage(found *engineImage) (*runImage, error) {
 	if err != nil {
 		return nil, err
 	}
+	repository := ref.Context()
+	version := strings.ReplaceAll(ref.Identifier(), ":", "/") // a tag, or a digest as "sha256/HEX"
 	r := &runImage{
 		engineImage: found,
-		layout:      path.Join(layoutDir, ref.Context().RegistryStr(), ref.Context().RepositoryStr(), strings.ReplaceAll(ref.Identifier(), ":", "/")),
-		config:      v1.ConfigFile{OS: found.Os, Architecture: found.Architecture, Variant: found.Variant, RootFS: v1.RootFS{Type: "layers"}},
+		layout:      path.Join(layoutDir, repository.RegistryStr(), repository.RepositoryStr(), version),
+		config: v1.ConfigFile{
+			OS:           found.Os,
+			Architecture: found.Architecture,
+			Variant:      found.Variant,
+			RootFS:       v1.RootFS{Type: "layers"},
+		},
 	}
 	if !strings.HasPrefix(r.layout, layoutDir+"/") {
 		return nil, errors.New("its name is invalid")
@@ -97,7 +105,8 @@ func registryOf(image string) string {
 	return ref.Context().RegistryStr()
 }
 
-// writeLayout adds the run image as a sparse layout, which has no layers: the creator only adds to them.
+// writeLayout adds the run image as a sparse layout, which lacks the content of the layers. The creator does not need
+// that content, because it only adds layers on top.
 func (r *runImage) writeLayout(a *archive) error {
 	config, err := r.addBlob(a, types.OCIConfigJSON, r.config)
 	if err != nil {
@@ -112,7 +121,11 @@ func (r *runImage) writeLayout(a *archive) error {
 	if err != nil {
 		return err
 	}
-	index, err := json.Marshal(v1.IndexManifest{SchemaVersion: 2, MediaType: types.OCIImageIndex, Manifests: []v1.Descriptor{described}})
+	index, err := json.Marshal(v1.IndexManifest{
+		SchemaVersion: 2,
+		MediaType:     types.OCIImageIndex,
+		Manifests:     []v1.Descriptor{described},
+	})
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 const (
 	launcher   = lifecycleDir + "/launcher"
 	processDir = "/cnb/process"
-	maxLayers  = 127 // that engines accept
+	maxLayers  = 127 // the most layers that Docker engines accept in an image
 )
 
 // savedImage is an entry of manifest.json in an archive of "docker save".
@@ -27,8 +27,8 @@ type savedImage struct {
 	RepoTags, Layers []string
 }
 
-// load loads the image that the creator has written in a container into the engine. Buildpacks can write
-// there too, so only layers and settings are taken from it, never a name.
+// load loads the image that the creator has written in its container into the engine. Buildpacks can write to that
+// layout too, so only layers and settings are taken from it, and never the name of the image.
 func (b *build) load(ctx context.Context, id string) error {
 	config, added, err := b.readLayout(ctx, id)
 	if err != nil {
@@ -39,8 +39,9 @@ func (b *build) load(ctx context.Context, id string) error {
 	}
 	config.Config.Labels[image.BuildLabel] = image.BuildID(b.app)
 	b.chooseProcess(&config.Config)
-	err = stream(user{}, func(a *archive) error { return b.writeImage(ctx, a, id, config, added) }, func(r io.Reader) error { return b.engine.images.Load(ctx, r) })
-	if err != nil {
+	write := func(a *archive) error { return b.writeImage(ctx, a, id, config, added) }
+	read := func(r io.Reader) error { return b.engine.images.Load(ctx, r) }
+	if err := stream(user{}, write, read); err != nil {
 		return errs.New(errs.Invalid, "give the built image to the engine: %w", err)
 	}
 	return nil
@@ -63,9 +64,11 @@ func (b *build) readLayout(ctx context.Context, id string) (*v1.ConfigFile, []v1
 	if err := b.engine.readJSON(ctx, id, blobPath(newLayout, manifest.Config.Digest), &config); err != nil {
 		return nil, nil, err
 	}
-	base, all := b.run.config.RootFS.DiffIDs, config.RootFS.DiffIDs
+	base := b.run.config.RootFS.DiffIDs
+	all := config.RootFS.DiffIDs
+	beginsWithBase := len(all) >= len(base) && slices.Equal(all[:len(base)], base)
 	switch {
-	case len(all) != len(manifest.Layers) || len(all) < len(base) || !slices.Equal(all[:len(base)], base):
+	case len(all) != len(manifest.Layers) || !beginsWithBase:
 		return nil, nil, fmt.Errorf("it is not based on %s", b.run.name)
 	case len(all) > maxLayers:
 		return nil, nil, fmt.Errorf("it has %d layers, and at most %d are possible", len(all), maxLayers)
@@ -79,7 +82,8 @@ func (b *build) chooseProcess(config *v1.Config) {
 		return
 	}
 	var metadata struct{ Processes []struct{ Type string } }
-	_ = json.Unmarshal([]byte(config.Labels["io.buildpacks.build.metadata"]), &metadata) // then there are none
+	// An image whose label cannot be decoded has no processes.
+	_ = json.Unmarshal([]byte(config.Labels["io.buildpacks.build.metadata"]), &metadata)
 	var types []string
 	for _, p := range metadata.Processes {
 		types = append(types, p.Type)
@@ -90,12 +94,15 @@ func (b *build) chooseProcess(config *v1.Config) {
 	case len(types) > 0:
 		fmt.Fprintf(b.output, "the image has no default process: set process_type to one of %q\n", types)
 	default:
-		fmt.Fprintln(b.output, `the image has no process to start: add a Procfile with "web: COMMAND", or set command in the deploy block`)
+		fmt.Fprintln(b.output, `the image has no process to start: `+
+			`add a Procfile with "web: COMMAND", or set command in the deploy block`)
 	}
 }
 
 // writeImage writes an archive like that of "docker save".
-func (b *build) writeImage(ctx context.Context, a *archive, id string, config *v1.ConfigFile, added []v1.Descriptor) (err error) {
+func (b *build) writeImage(
+	ctx context.Context, a *archive, id string, config *v1.ConfigFile, added []v1.Descriptor,
+) (err error) {
 	saved := savedImage{Config: "config.json", RepoTags: []string{b.imageName(b.tag)}}
 	if saved.Layers, err = b.writeRunLayers(ctx, a); err != nil {
 		return fmt.Errorf("read run image %s: %w", b.run.name, err)
@@ -103,10 +110,8 @@ func (b *build) writeImage(ctx context.Context, a *archive, id string, config *v
 	for i, layer := range added {
 		name := fmt.Sprintf("layer%d", i)
 		saved.Layers = append(saved.Layers, name)
-		err := b.engine.readFile(ctx, id, blobPath(newLayout, layer.Digest), func(header *tar.Header, content io.Reader) error {
-			return a.add(name, header, content)
-		})
-		if err != nil {
+		addLayer := func(header *tar.Header, content io.Reader) error { return a.add(name, header, content) }
+		if err := b.engine.readFile(ctx, id, blobPath(newLayout, layer.Digest), addLayer); err != nil {
 			return fmt.Errorf("read layer %s: %w", layer.Digest, err)
 		}
 	}
@@ -122,8 +127,8 @@ func (b *build) writeImage(ctx context.Context, a *archive, id string, config *v
 	return nil
 }
 
-// writeRunLayers adds the layers of the run image, and returns their names. With containerd's image store,
-// an engine needs them although it has them.
+// writeRunLayers adds the layers of the run image, and returns their names. An engine with containerd's image store
+// needs these layers in the archive although it already has them.
 func (b *build) writeRunLayers(ctx context.Context, a *archive) ([]string, error) {
 	if b.run.remote != nil {
 		return writeLayers(a, b.run.remote)
@@ -138,7 +143,8 @@ func (b *build) writeRunLayers(ctx context.Context, a *archive) ([]string, error
 		switch header.Name {
 		case "manifest.json":
 			return json.NewDecoder(content).Decode(&images)
-		case "index.json", "oci-layout", "repositories": // they describe the run image too
+		case "index.json", "oci-layout", "repositories":
+			// These files describe the run image, not the new image.
 			return nil
 		}
 		return a.add(header.Name, header, content)

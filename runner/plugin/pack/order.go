@@ -34,37 +34,42 @@ type reference struct {
 type finder struct {
 	engine  *engine
 	builder *builderImage
-	dir     string // paths are relative to it
+	dir     string // the app's directory, to which the paths of buildpacks are relative
 	index   string // see Builder.Index
 }
 
-// findAll returns the order for a list of buildpacks, nil for an empty one, and the buildpacks.
+// findAll finds the buildpacks of a list, and returns them with the order that runs them. For an empty list the order
+// is nil, so that the builder's own order applies.
 func (f finder) findAll(ctx context.Context, sources []source) (order, []buildpack, error) {
 	if len(sources) == 0 {
 		return nil, nil, nil
 	}
-	groups, expanded := order{{}}, false
+	// There is a single group, until fromBuilder turns it into one group for each group of the builder.
+	groups := order{{}}
+	expanded := false
 	var all []buildpack
 	for _, s := range sources {
 		if s.URI == fromBuilder {
-			own, err := f.builder.order()
+			ofBuilder, err := f.builder.order()
 			if expanded {
 				err = errors.New("it can be listed only once")
 			}
 			if err != nil {
 				return nil, nil, errs.New(errs.Invalid, `use "pack": %s: %w`, fromBuilder, err)
 			}
-			for i := range own {
-				own[i].Group = slices.Concat(groups[0].Group, own[i].Group)
+			for i := range ofBuilder {
+				ofBuilder[i].Group = slices.Concat(groups[0].Group, ofBuilder[i].Group)
 			}
-			if expanded = true; len(own) > 0 {
-				groups = own
+			expanded = true
+			if len(ofBuilder) > 0 {
+				groups = ofBuilder
 			}
 			continue
 		}
 		found, err := f.find(ctx, s)
 		if err != nil {
-			return nil, nil, errs.New(errs.Invalid, `use "pack": buildpack %q: %w`, withoutSecrets(cmp.Or(s.URI, s.ID)), err)
+			return nil, nil, errs.New(errs.Invalid,
+				`use "pack": buildpack %q: %w`, withoutSecrets(cmp.Or(s.URI, s.ID)), err)
 		}
 		all = append(all, found)
 		for i := range groups {
@@ -113,14 +118,16 @@ func (f finder) byURI(ctx context.Context, uri string) (buildpack, error) {
 	return f.byID(ctx, uri)
 }
 
-// byID finds "id" or "id@version" in the builder, or else in the buildpack registry. What cannot be
-// an ID of that is the name of an image.
+// byID finds "id" or "id@version" in the builder, or else in the buildpack registry. A text that cannot be an ID in
+// that registry is taken as the name of an image.
 func (f finder) byID(ctx context.Context, text string) (buildpack, error) {
 	id, version := splitID(text)
 	if found, ok := f.builder.find(id, version); ok {
 		return buildpack{reference: found}, nil
 	}
-	if !registryID.MatchString(id) && strings.ContainsAny(id, "/:") || strings.Contains(version, ":") {
+	isImageName := !registryID.MatchString(id) && strings.ContainsAny(id, "/:")
+	hasDigest := strings.Contains(version, ":")
+	if isImageName || hasDigest {
 		return f.inImage(ctx, strings.TrimSuffix(text, "@"))
 	}
 	found, err := f.inRegistry(ctx, text)
@@ -132,7 +139,8 @@ func (f finder) byID(ctx context.Context, text string) (buildpack, error) {
 
 // splitID splits "id@version". The version is empty if the newest one is meant.
 func splitID(text string) (id, version string) {
-	if id, version, _ = strings.Cut(text, "@"); version == "latest" {
+	id, version, _ = strings.Cut(text, "@")
+	if version == "latest" {
 		version = ""
 	}
 	return id, version
@@ -154,7 +162,8 @@ func (f finder) inRegistry(ctx context.Context, text string) (buildpack, error) 
 	return f.inImage(ctx, name)
 }
 
-// inImage returns the main buildpack of a package, which also has those that it needs.
+// inImage returns the main buildpack of a buildpack package, which is an image that also has the buildpacks on which
+// the main one depends.
 func (f finder) inImage(ctx context.Context, name string) (buildpack, error) {
 	found, err := f.engine.provide(ctx, name, f.builder.engineImage)
 	if err != nil {

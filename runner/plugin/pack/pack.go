@@ -1,7 +1,7 @@
 // Package pack is the builder "pack": it makes a container image of an app's sources with Cloud Native
 // Buildpacks, without a Dockerfile.
 //
-// It is a platform in the terms of their specification. The builder image's creator runs in a container
+// In the terms of the Buildpacks specification, this package is a platform. The builder's creator runs in a container
 // that has neither privileges, nor the engine's socket, nor logins. It writes an OCI layout, which this
 // package loads into the engine. The package must not know how images are pushed or run.
 package pack
@@ -27,7 +27,8 @@ type Engine interface {
 	Connect(ctx context.Context) (*client.Client, error)
 	// Load adds the image in an archive like that of "docker save".
 	Load(ctx context.Context, archive io.Reader) error
-	// InRegistry reports whether the registry in an image's name is known to have the image that the engine has by that name.
+	// InRegistry reports whether the engine's image with this name is known to be in the registry that the name
+	// includes.
 	InRegistry(ctx context.Context, name string) bool
 	// Prune removes old builds of an app.
 	Prune(ctx context.Context, app plugin.App, output io.Writer)
@@ -36,7 +37,8 @@ type Engine interface {
 // Builder is the builder "pack".
 type Builder struct {
 	Engine Engine
-	Index  string // URL of the buildpack registry's index; default: the public one
+	// Index is the URL of the buildpack registry's index. The default is the public index.
+	Index string
 }
 
 var (
@@ -44,15 +46,27 @@ var (
 	_ plugin.Configurable = Builder{}
 )
 
-// Body is the body of use "pack". Its attributes override the app's project.toml.
+// Body is the body of use "pack". The attributes override those in the app's `project.toml`, and their defaults apply
+// only if that file does not set them.
 type Body struct {
-	Builder           string            `hcl:"builder,optional"`            // the image with the buildpacks; default: heroku/builder:24
-	Buildpacks        []string          `hcl:"buildpacks,optional"`         // exactly these, in this order: IDs, folders, archives or images; default: those of the builder that detect the app
-	StaticEnvironment map[string]string `hcl:"static_environment,optional"` // variables for the buildpacks; the app does not get them
-	Ignore            []string          `hcl:"ignore,optional"`             // files to leave out, as patterns of .gitignore
-	ProcessType       string            `hcl:"process_type,optional"`       // what the image starts, such as "worker" of a Procfile; default: what the buildpacks choose, or web
-	RunImage          string            `hcl:"run_image,optional"`          // the base of the image; default: the one that the builder names
-	NoCache           bool              `hcl:"no_cache,optional"`           // use nothing of earlier builds
+	// Builder is the builder image, which has the buildpacks. The default is `"heroku/builder:24"`.
+	Builder string `hcl:"builder,optional"`
+	// Buildpacks lists exactly the buildpacks to run, in their order. Each is an ID, a folder, an archive or an image.
+	// By default, those of the builder's buildpacks run that detect the app.
+	Buildpacks []string `hcl:"buildpacks,optional"`
+	// StaticEnvironment has environment variables for the buildpacks, which the running app does not get. There are
+	// none by default.
+	StaticEnvironment map[string]string `hcl:"static_environment,optional"`
+	// Ignore lists files that are left out of the build, as patterns of `.gitignore`. By default, only `.git` and
+	// Waypoint's own directories are left out.
+	Ignore []string `hcl:"ignore,optional"`
+	// ProcessType is the process that the image starts, such as `"worker"` from a Procfile. The default is the process
+	// that the buildpacks choose, or else `"web"`.
+	ProcessType string `hcl:"process_type,optional"`
+	// RunImage is the base of the new image. The default is the run image that the builder names.
+	RunImage string `hcl:"run_image,optional"`
+	// NoCache makes the build use no cache and no layers from earlier builds. The default is false.
+	NoCache bool `hcl:"no_cache,optional"`
 }
 
 // NewBody implements plugin.Configurable.
@@ -62,13 +76,13 @@ func (Builder) NewBody() any { return &Body{} }
 type build struct {
 	*recipe
 	app    plugin.App
-	tag    string // of the new image
+	tag    string // the tag of the new image
 	engine *engine
 	output io.Writer
 
 	builder    *builderImage
 	run        *runImage
-	order      order // nil: that of the builder
+	order      order // nil for the builder's own order
 	buildpacks []buildpack
 }
 
@@ -87,7 +101,13 @@ func (p Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.A
 		return nil, err
 	}
 	defer c.Close()
-	b := &build{recipe: r, app: req.App, tag: ids.New(), output: req.Output, engine: &engine{c, p.Engine, image.BuildID(req.App), req.Output}}
+	b := &build{
+		recipe: r,
+		app:    req.App,
+		tag:    ids.New(),
+		output: req.Output,
+		engine: &engine{Client: c, images: p.Engine, buildID: image.BuildID(req.App), output: req.Output},
+	}
 	artifact, err := p.build(ctx, b)
 	if err != nil && ctx.Err() != nil {
 		return nil, errs.New(errs.Canceled, "build with buildpacks: %w", context.Cause(ctx))
@@ -99,7 +119,8 @@ func (p Builder) build(ctx context.Context, b *build) (*plugin.Artifact, error) 
 	if err := b.prepare(ctx, p.Index); err != nil {
 		return nil, err
 	}
-	b.cleanUp(ctx, !b.NoCache) // after a runner that was killed
+	// A runner that was killed may have left containers and volumes behind.
+	b.cleanUp(ctx, !b.NoCache)
 	defer b.cleanUp(ctx, true)
 	id, err := b.create(ctx)
 	if err != nil {
@@ -118,8 +139,10 @@ func (p Builder) build(ctx context.Context, b *build) (*plugin.Artifact, error) 
 	}
 	p.Engine.Prune(ctx, b.app, b.output)
 	return &plugin.Artifact{
-		Description: name, HostBound: true, Image: &plugin.Image{Name: name, Digest: built.ID},
-		Values: map[string]string{"image": image.Repository(b.app), "tag": b.tag},
+		Description: name,
+		HostBound:   true,
+		Image:       &plugin.Image{Name: name, Digest: built.ID},
+		Values:      map[string]string{"image": image.Repository(b.app), "tag": b.tag},
 	}, nil
 }
 

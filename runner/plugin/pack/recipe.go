@@ -26,7 +26,8 @@ const (
 // recipe is what the body and project.toml ask for together.
 type recipe struct {
 	Body
-	sources []source // of the buildpacks; empty: as the builder detects them
+	// sources say where the buildpacks come from. If there are none, the builder detects which of its own apply.
+	sources []source
 	env     map[string]string
 	files   selection
 }
@@ -43,10 +44,12 @@ type variable struct {
 	ExecEnv     execEnvs `toml:"exec-env"`
 }
 
-// execEnvs are the execution environments to which schema 0.3 limits a buildpack or a variable; empty: all.
+// execEnvs are the execution environments to which schema 0.3 of project.toml limits a buildpack or a variable.
+// An empty list means all environments.
 type execEnvs []string
 
-// apply reports whether they include that of builds. It is always the lifecycle's default, in any workspace.
+// apply reports whether the list includes the environment of builds. In every workspace, that environment is the
+// lifecycle's default, "production".
 func (e execEnvs) apply() bool {
 	return len(e) == 0 || slices.Contains(e, "production") || slices.Contains(e, "*")
 }
@@ -58,7 +61,7 @@ type descriptor struct {
 	Group            []source
 	Pre, Post        struct{ Group []source }
 	Build            struct{ Env []variable }
-	Env              struct{ Build []variable } // as early editions of schema 0.2 had it
+	Env              struct{ Build []variable } // Early editions of schema 0.2 had the variables here.
 }
 
 func newRecipe(body *Body, dir string) (*recipe, error) {
@@ -101,7 +104,7 @@ func parseDescriptor(text string) (*descriptor, error) {
 			Schema string `toml:"schema-version"`
 		} `toml:"_"`
 		IO    struct{ Buildpacks descriptor }
-		Build struct { // of schema 0.1
+		Build struct { // the table of schema 0.1
 			Builder          string
 			Include, Exclude []string
 			Buildpacks       []source
@@ -113,15 +116,24 @@ func parseDescriptor(text string) (*descriptor, error) {
 	if err != nil {
 		return nil, err
 	}
-	d, old := &file.IO.Buildpacks, &file.Build
-	switch schema := file.Project.Schema; {
+	d := &file.IO.Buildpacks
+	schema := file.Project.Schema
+	switch {
 	case schema == "0.2", schema == "0.3":
 	case schema != "" && schema != "0.1":
 		return nil, fmt.Errorf("schema-version %q is not supported: use 0.2 or 0.3", schema)
 	case found.IsDefined("io", "buildpacks"):
 		return nil, errors.New(`io.buildpacks needs schema-version = "0.2" or "0.3" in the table [_]`)
 	default:
-		d = &descriptor{Builder: old.Builder, Include: old.Include, Exclude: old.Exclude, Group: old.Buildpacks, Pre: old.Pre, Post: old.Post}
+		old := &file.Build
+		d = &descriptor{
+			Builder: old.Builder,
+			Include: old.Include,
+			Exclude: old.Exclude,
+			Group:   old.Buildpacks,
+			Pre:     old.Pre,
+			Post:    old.Post,
+		}
 		d.Build.Env = old.Env
 	}
 	for _, key := range found.Undecoded() {
@@ -140,7 +152,9 @@ func (d *descriptor) sources() []source {
 	applying := func(all []source) []source {
 		return slices.DeleteFunc(slices.Clone(all), func(s source) bool { return !s.ExecEnv.apply() })
 	}
-	pre, group, post := applying(d.Pre.Group), applying(d.Group), applying(d.Post.Group)
+	pre := applying(d.Pre.Group)
+	group := applying(d.Group)
+	post := applying(d.Post.Group)
 	if len(group) == 0 && len(pre)+len(post) > 0 {
 		group = []source{{URI: fromBuilder}}
 	}

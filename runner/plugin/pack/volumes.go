@@ -21,31 +21,40 @@ const cleanUpTimeout = time.Minute
 // same builder.
 func (b *build) volumePrefix() string {
 	text := fmt.Appendf(nil, "%q %q %v", b.engine.buildID, b.builder.name, b.builder.user)
-	if b.app.Generation > 0 { // the layers of a destroyed project of this name are not used
+	if b.app.Generation > 0 {
+		// The layers of a destroyed project that had the same name must not be used.
 		text = fmt.Appendf(text, " %d", b.app.Generation)
 	}
 	key := sha256.Sum256(text)
 	return fmt.Sprintf("waypoint-pack-%x-", key[:8])
 }
 
-// cacheVolume has the layers that buildpacks cache, such as compilers and downloads.
+// cacheVolume returns the name of the volume with the layers that buildpacks cache, such as compilers and downloads.
 func (b *build) cacheVolume() string { return b.volumePrefix() + "cache" }
 
-// imageVolume has the layout of the image with a tag. The next build takes unchanged layers from it.
+// imageVolume returns the name of the volume with the layout of the image that has this tag. The next build takes
+// unchanged layers from that volume.
 func (b *build) imageVolume(tag string) string { return b.volumePrefix() + tag }
 
 // mounts creates the creator's volumes. Those without a name are removed with its container.
 func (b *build) mounts(ctx context.Context) ([]mount.Mount, error) {
-	all := []mount.Mount{{Target: appDir}, {Target: layersDir}, {Source: b.cacheVolume(), Target: cacheDir}, {Source: b.imageVolume(b.tag), Target: newLayout}}
+	all := []mount.Mount{
+		{Target: appDir},
+		{Target: layersDir},
+		{Source: b.cacheVolume(), Target: cacheDir},
+		{Source: b.imageVolume(b.tag), Target: newLayout},
+	}
 	if previous, _ := b.volumes(ctx); previous != "" {
 		all = append(all, mount.Mount{Source: previous, Target: previousLayout, ReadOnly: true})
 	}
 	for i, m := range all {
-		all[i].Type, all[i].VolumeOptions = mount.TypeVolume, &mount.VolumeOptions{NoCopy: true}
+		all[i].Type = mount.TypeVolume
+		all[i].VolumeOptions = &mount.VolumeOptions{NoCopy: true}
 		if m.Source == "" {
 			continue
 		}
-		if _, err := b.engine.VolumeCreate(ctx, client.VolumeCreateOptions{Name: m.Source, Labels: b.engine.labels()}); err != nil {
+		options := client.VolumeCreateOptions{Name: m.Source, Labels: b.engine.labels()}
+		if _, err := b.engine.VolumeCreate(ctx, options); err != nil {
 			return nil, errs.New(errs.Unavailable, "create volume %s: %w", m.Source, err)
 		}
 	}
@@ -66,7 +75,7 @@ func (b *build) volumes(ctx context.Context) (newest string, all []string) {
 	for _, v := range found.Items {
 		all = append(all, v.Name)
 	}
-	slices.Sort(all) // tags begin with the time of the build
+	slices.Sort(all) // Tags begin with the time of the build, so the newest volume comes last.
 	for _, name := range all {
 		if tag, ok := strings.CutPrefix(name, b.volumePrefix()); ok && name != b.cacheVolume() {
 			if _, err := b.engine.ImageInspect(ctx, b.imageName(tag)); err == nil {
@@ -77,8 +86,9 @@ func (b *build) volumes(ctx context.Context) (newest string, all []string) {
 	return newest, all
 }
 
-// cleanUp removes the containers and volumes of the app's builds, of which there is one at a time. With
-// keep, the cache and the newest image stay. Ctx may have ended. What fails is tried again next time.
+// cleanUp removes the containers and volumes of the app's builds. That is safe because an app has one build at a time.
+// If keep is true, the volumes with the cache and the newest image stay. cleanUp works even if ctx has ended. What it
+// fails to remove is tried again by the next build.
 func (b *build) cleanUp(ctx context.Context, keep bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTimeout)
 	defer cancel()
@@ -95,7 +105,8 @@ func (b *build) cleanUp(ctx context.Context, keep bool) {
 	}
 	newest, all := b.volumes(ctx)
 	for _, name := range all {
-		if !keep || name != newest && name != b.cacheVolume() {
+		isReusable := name == newest || name == b.cacheVolume()
+		if !keep || !isReusable {
 			_, err := b.engine.VolumeRemove(ctx, name, client.VolumeRemoveOptions{})
 			report(err)
 		}

@@ -21,11 +21,15 @@ func (b *RefBody) Check(req *plugin.CheckRequest) error {
 // Check implements plugin.Checker.
 func (b *PushBody) Check(req *plugin.CheckRequest) error {
 	if req.LacksImage() {
-		return errs.New(errs.Invalid, `use "docker": the build makes no container image: use "docker" or "files" in the build block`)
+		return errs.New(errs.Invalid,
+			`use "docker": the build makes no container image: use "docker" or "files" in the build block`)
 	}
 	b.Image = knownImage(b.Image, req)
-	if _, err := b.target(); err != nil || b.Local || !req.Knows("local") {
+	if _, err := b.target(); err != nil {
 		return err
+	}
+	if b.Local || !req.Knows("local") {
+		return nil // The login is not used, or may not be.
 	}
 	return checkLogin(b.EncodedAuth)
 }
@@ -42,7 +46,8 @@ func CheckName(use, image string) error {
 	return err
 }
 
-// knownImage returns the image of a body or, if it is not known yet, one with which the tag can be checked.
+// knownImage returns the image of a body. If that is not known yet, it returns a valid name in its place, so that
+// the tag can still be checked.
 func knownImage(image string, req *plugin.CheckRequest) string {
 	if req.Knows("image") {
 		return image

@@ -18,18 +18,21 @@ import (
 	"waypoint/errs"
 )
 
-// settingsTimeout is how long an engine may take to say its settings.
+// settingsTimeout is how long an engine may take to report its settings.
 const settingsTimeout = 10 * time.Second
 
-// Settings are those of an engine about registries.
+// Settings are a Docker engine's settings for registries.
 type Settings struct {
-	Mirrors          []string // of Docker Hub: URLs, in the order in which they are tried
-	InsecureHosts    []string // "host" or "host:port", as in the names of images
+	// Mirrors are the URLs of Docker Hub's mirrors, in the order in which they are tried.
+	Mirrors []string
+	// InsecureHosts are the registries that need no verified TLS, as "host" or "host:port" in the names of images.
+	InsecureHosts []string
+	// InsecureNetworks are the networks whose registries need no verified TLS.
 	InsecureNetworks []netip.Prefix
 }
 
-// SettingsReader is an engine whose settings count for this package too, so that it reaches the
-// registries which the engine does.
+// SettingsReader is a Docker engine. This package applies the engine's settings, so that it reaches the same
+// registries as the engine does.
 type SettingsReader interface {
 	RegistrySettings(ctx context.Context) (Settings, error)
 }
@@ -39,38 +42,50 @@ func (s Settings) insecure(ctx context.Context, registry string) bool {
 	if slices.Contains(s.InsecureHosts, registry) {
 		return true
 	}
-	// Engines always list loopback networks. Whoever answers a query for a name must not switch off TLS by that.
-	_, err := netip.ParseAddr(hostname(registry))
-	networks := slices.DeleteFunc(slices.Clone(s.InsecureNetworks), func(p netip.Prefix) bool { return err != nil && p.Addr().IsLoopback() })
-	return len(networks) > 0 && registry != name.DefaultRegistry && slices.ContainsFunc(resolve(ctx, registry), func(addr netip.Addr) bool {
-		return slices.ContainsFunc(networks, func(p netip.Prefix) bool { return p.Contains(addr) })
-	})
+	// Engines always list the loopback networks. These count only for a registry that is named by its address:
+	// otherwise whoever answers DNS queries could switch off TLS by answering with a loopback address.
+	networks := slices.Clone(s.InsecureNetworks)
+	if _, err := netip.ParseAddr(hostname(registry)); err != nil {
+		networks = slices.DeleteFunc(networks, func(p netip.Prefix) bool { return p.Addr().IsLoopback() })
+	}
+	if len(networks) == 0 || registry == name.DefaultRegistry {
+		return false
+	}
+	for _, addr := range resolve(ctx, registry) {
+		if slices.ContainsFunc(networks, func(p netip.Prefix) bool { return p.Contains(addr) }) {
+			return true
+		}
+	}
+	return false
 }
 
-// access is what a project says about the way to an image's registry.
+// access has a project's settings for reaching an image's registry.
 type access struct {
-	login    string // encoded; "": the runner's
-	insecure bool
+	login    string         // the result of encodeLogin; empty for the runner's logins
+	insecure bool           // whether the project file allows HTTP and any certificate
 	engine   SettingsReader // may be nil
 }
 
 // endpoint is a server that has an image: its registry, or a mirror.
 type endpoint struct {
 	registry string // "host" or "host:port"
-	prefix   string // of paths, before "/v2/"
-	login    string // encoded; "": the runner's
-	plain    bool   // HTTP may be used
-	insecure bool   // that, and certificates are not verified
+	prefix   string // the part of the server's paths before "/v2/"
+	login    string // the result of encodeLogin; empty for the runner's logins
+	plain    bool   // whether HTTP may be used
+	insecure bool   // whether HTTP may be used and certificates are not verified
 }
 
 // endpoints returns the registry of an image, and its mirrors.
 func (a access) endpoints(ctx context.Context, ref name.Reference) (origin endpoint, mirrors []endpoint) {
 	registry := ref.Context().RegistryStr()
 	var settings Settings
-	if host := hostname(registry); a.engine != nil && host != "127.0.0.1" && host != "localhost" { // which need no settings
+	// A registry on this machine may use HTTP whatever the settings say.
+	host := hostname(registry)
+	if a.engine != nil && host != "127.0.0.1" && host != "localhost" {
 		limited, cancel := context.WithTimeout(ctx, settingsTimeout)
 		defer cancel()
-		settings, _ = a.engine.RegistrySettings(limited) // runners need no engine
+		// An error is ignored, because a runner need not have an engine.
+		settings, _ = a.engine.RegistrySettings(limited)
 	}
 	origin = endpoint{registry: registry, login: a.login, insecure: a.insecure || settings.insecure(ctx, registry)}
 	if registry != name.DefaultRegistry {
@@ -80,16 +95,18 @@ func (a access) endpoints(ctx context.Context, ref name.Reference) (origin endpo
 		if u, err := url.Parse(mirror); err == nil && u.Host != "" {
 			// The login for Docker Hub is not for its mirrors.
 			mirrors = append(mirrors, endpoint{
-				registry: u.Host, prefix: strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/v2"),
-				plain: u.Scheme == "http", insecure: settings.insecure(ctx, u.Host),
+				registry: u.Host,
+				prefix:   strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/v2"),
+				plain:    u.Scheme == "http",
+				insecure: settings.insecure(ctx, u.Host),
 			})
 		}
 	}
 	return origin, mirrors
 }
 
-// get asks for an image, or for an index, from which the platform selects one. As in engines, the
-// first mirror that has it takes the place of the registry.
+// get fetches the manifest of an image or of an index. For an index, the platform selects the image. As in Docker
+// engines, the first mirror that has the image takes the place of the registry.
 func (a access) get(ctx context.Context, ref name.Reference, platform v1.Platform) (*remote.Descriptor, error) {
 	origin, mirrors := a.endpoints(ctx, ref)
 	var tried strings.Builder
@@ -117,7 +134,9 @@ func (e endpoint) get(ctx context.Context, ref name.Reference, platform v1.Platf
 }
 
 // open returns the name that an image has at the endpoint, and the options for the library.
-func (e endpoint) open(ctx context.Context, ref name.Reference, through http.RoundTripper) (name.Reference, []remote.Option, error) {
+func (e endpoint) open(
+	ctx context.Context, ref name.Reference, through http.RoundTripper,
+) (name.Reference, []remote.Option, error) {
 	login, err := logIn(e.login)
 	if err != nil {
 		return nil, nil, err
@@ -131,14 +150,14 @@ func (e endpoint) open(ctx context.Context, ref name.Reference, through http.Rou
 		return nil, nil, err
 	}
 	repository := registry.Repo(ref.Context().RepositoryStr())
-	var there name.Reference = repository.Tag(ref.Identifier())
+	var atEndpoint name.Reference = repository.Tag(ref.Identifier())
 	if _, pinned := ref.(name.Digest); pinned {
-		there = repository.Digest(ref.Identifier())
+		atEndpoint = repository.Digest(ref.Identifier())
 	}
-	return there, []remote.Option{login, remote.WithContext(ctx), remote.WithTransport(through)}, nil
+	return atEndpoint, []remote.Option{login, remote.WithContext(ctx), remote.WithTransport(through)}, nil
 }
 
-// transport returns the way to the endpoint, and to the servers that it refers to.
+// transport returns the HTTP transport for the endpoint, and for the servers to which the endpoint refers.
 func (e endpoint) transport() http.RoundTripper {
 	var t http.RoundTripper = &privateHosts{registry: e.registry, next: newGuard(e.registry, e.insecure, checkAddr)}
 	if e.prefix != "" {
@@ -147,7 +166,7 @@ func (e endpoint) transport() http.RoundTripper {
 	return headErrors{t}
 }
 
-// prefixed is the way to a mirror whose URL has a path. The library knows only hosts.
+// prefixed is the transport for a mirror whose URL has a path. It adds the path, because the library knows only hosts.
 type prefixed struct {
 	endpoint
 	next http.RoundTripper
@@ -155,7 +174,7 @@ type prefixed struct {
 
 // RoundTrip implements http.RoundTripper.
 func (p *prefixed) RoundTrip(req *http.Request) (*http.Response, error) {
-	// A redirect has the path that the mirror wants.
+	// A request that follows a redirect already has the path that the mirror wants.
 	if req.Response == nil && req.URL.Host == p.registry && strings.HasPrefix(req.URL.Path, "/v2/") {
 		req = req.Clone(req.Context())
 		req.URL.Path = p.prefix + req.URL.Path
@@ -166,7 +185,7 @@ func (p *prefixed) RoundTrip(req *http.Request) (*http.Response, error) {
 // hostname returns a host without its port and brackets.
 func hostname(host string) string { return (&url.URL{Host: host}).Hostname() }
 
-// resolve returns the addresses of a host, which may have a port; none if they are not known.
+// resolve returns the addresses of a host, which may have a port. It returns none if the lookup fails.
 func resolve(ctx context.Context, host string) []netip.Addr {
 	list, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", hostname(host))
 	for i := range list {

@@ -17,21 +17,25 @@ func LoginExpires(a *plugin.Artifact) bool {
 	}
 	encoded, err := EngineLogin(a.Image.Name, a)
 	if err != nil {
-		return false // whoever uses the login reports that
+		return false // The code that uses the login will report the error.
 	}
 	login, err := decodeLogin(encoded)
 	if err != nil {
 		return false
 	}
+	// These user names stand for a password that is a short-lived token.
 	usersOfTokens := []string{
-		"AWS",                                  // ECR: 12 hours
-		"oauth2accesstoken", "_dcgcloud_token", // Google: 1 hour
+		"AWS",                                  // Amazon ECR: 12 hours
+		"oauth2accesstoken",                    // Google: 1 hour
+		"_dcgcloud_token",                      // Google: 1 hour
 		"00000000-0000-0000-0000-000000000000", // Azure: 3 hours
-		"gitlab-ci-token",                      // until the CI job ends
+		"gitlab-ci-token",                      // GitLab: until the CI job ends
 		"cr_temp_user",                         // Alibaba Cloud: 1 hour
 	}
-	return slices.Contains(usersOfTokens, login.Username) || login.IdentityToken != "" || login.RegistryToken != "" ||
-		strings.HasPrefix(login.Password, "ghs_") || expiringJWT(login.Password) // ghs_: of a job of GitHub Actions
+	hasToken := login.IdentityToken != "" || login.RegistryToken != ""
+	isFromGitHubActions := strings.HasPrefix(login.Password, "ghs_")
+	return slices.Contains(usersOfTokens, login.Username) || hasToken || isFromGitHubActions ||
+		expiringJWT(login.Password)
 }
 
 // expiringJWT reports whether a password is a JSON Web Token with an expiration time.

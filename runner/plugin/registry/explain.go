@@ -17,11 +17,12 @@ import (
 	"waypoint/internal/shorten"
 )
 
-// maxWords is how many characters of an error are shown: a proxy may answer with a whole page.
-const maxWords = 800
+// maxErrorLength is how many characters of an error are shown: a proxy may answer with a whole page.
+const maxErrorLength = 800
 
 const (
-	insecureRemedy   = `add it to the Docker engine's insecure-registries, or set insecure = true in use "docker-pull" or the registry block`
+	insecureRemedy = `add it to the Docker engine's insecure-registries, ` +
+		`or set insecure = true in use "docker-pull" or the registry block`
 	repositoryRemedy = "check the name, or create the repository in the registry first"
 )
 
@@ -61,14 +62,18 @@ func diagnose(err error, registry string) (errs.Kind, string) {
 		return errs.Unavailable, ""
 	}
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	switch text := err.Error(); {
+	text := err.Error()
+	switch {
 	case errors.Is(err, outbound.ErrMetadata):
 		return errs.Invalid, ""
-	case strings.Contains(text, "link-local"): // the library has no types for these
-		return errs.Invalid, "only a registry on a private network may refer to private addresses, and none to link-local ones: give that server a DNS name"
+	case strings.Contains(text, "link-local"): // The library has no error type for addresses that it refuses.
+		return errs.Invalid, "only a registry on a private network may refer to private addresses, " +
+			"and none to link-local ones: give that server a DNS name"
 	case untrusted:
-		return errs.Invalid, "make the runner's operating system trust the certificate; or, to skip the check, " + insecureRemedy
-	case errors.Is(err, http.ErrSchemeMismatch) && !strings.Contains(text, `"http://`): // which was not tried
+		return errs.Invalid, "make the runner's operating system trust the certificate; " +
+			"or, to skip the check, " + insecureRemedy
+	case errors.Is(err, http.ErrSchemeMismatch) && !strings.Contains(text, `"http://`):
+		// The server speaks HTTP, and the library has not tried that.
 		return errs.Invalid, "for a registry without TLS, " + insecureRemedy
 	}
 	return errs.Unavailable, ""
@@ -79,17 +84,22 @@ func readable(err error) string {
 	text := urlQuery.ReplaceAllString(err.Error(), "$1")
 	text = markup.ReplaceAllString(strings.ReplaceAll(text, aliasSuffix, ""), " ")
 	text = strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
-	return shorten.Runes(text, maxWords)
+	return shorten.Runes(text, maxErrorLength)
 }
 
-// headErrors repeats a refused HEAD request with GET, whose response has a body that says why.
+// headErrors is a transport that repeats a refused HEAD request with GET, because only the response to GET has a body
+// that says why.
 type headErrors struct{ next http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
 func (h headErrors) RoundTrip(req *http.Request) (*http.Response, error) {
 	resp, err := h.next.RoundTrip(req)
-	if err != nil || req.Method != http.MethodHead || resp.StatusCode < 400 || resp.StatusCode == http.StatusNotFound {
+	if err != nil {
 		return resp, err
+	}
+	isRefused := resp.StatusCode >= 400 && resp.StatusCode != http.StatusNotFound
+	if req.Method != http.MethodHead || !isRefused {
+		return resp, nil
 	}
 	get := req.Clone(req.Context())
 	get.Method = http.MethodGet
@@ -97,9 +107,10 @@ func (h headErrors) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return resp, nil
 	}
-	if again.StatusCode == resp.StatusCode {
-		resp, again = again, resp
+	if again.StatusCode != resp.StatusCode {
+		again.Body.Close()
+		return resp, nil
 	}
-	again.Body.Close()
-	return resp, nil
+	resp.Body.Close()
+	return again, nil
 }

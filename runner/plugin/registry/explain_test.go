@@ -57,7 +57,7 @@ func TestWordsOfTheRegistryReachTheUser(t *testing.T) {
 				_, err = push(t, engine{"web:1": newImage(t)}, built(), PushBody{Image: image, Username: user, Password: password})
 			}
 			for _, want := range c.want {
-				if !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) || len(err.Error()) > 2*maxWords {
+				if !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) || len(err.Error()) > 2*maxErrorLength {
 					t.Errorf("want %q in %v", want, err)
 				}
 			}

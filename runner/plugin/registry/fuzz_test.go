@@ -24,7 +24,7 @@ func FuzzResponse(f *testing.F) {
 				t.Errorf("%s has an alias", host)
 			}
 		}
-		if line := readable(errors.New(text)); strings.ContainsFunc(line, unicode.IsControl) || utf8.RuneCountInString(line) > maxWords+len("...") {
+		if line := readable(errors.New(text)); strings.ContainsFunc(line, unicode.IsControl) || utf8.RuneCountInString(line) > maxErrorLength+len("...") {
 			t.Errorf("the error is %q", line)
 		}
 	})

@@ -14,20 +14,27 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// Auth is the block "auth": Docker's AuthConfig. Hostname, Email and ServerAddress are accepted,
-// but not needed: the image's name says which registry it is.
+// Auth has a login to the image's registry, with the fields of Docker's AuthConfig.
 type Auth struct {
-	Username      string `hcl:"username,optional"`
-	Password      string `hcl:"password,optional"`
-	Auth          string `hcl:"auth,optional"` // base64 of "username:password"
+	// Username is the user name for the registry. The default is `username` outside of this block.
+	Username string `hcl:"username,optional"`
+	// Password is the password or access token for the registry. The default is `password` outside of this block.
+	Password string `hcl:"password,optional"`
+	// Auth is `USERNAME:PASSWORD` in base64, as an alternative to these two attributes. It has no default.
+	Auth string `hcl:"auth,optional"`
+	// IdentityToken is a refresh token, for which the registry gives out access tokens. It has no default.
 	IdentityToken string `hcl:"identityToken,optional"`
+	// RegistryToken is a bearer token that is sent to the registry as it is. It has no default.
 	RegistryToken string `hcl:"registryToken,optional"`
-	Hostname      string `hcl:"hostname,optional"`
-	Email         string `hcl:"email,optional"`
+	// Hostname is accepted but ignored, because the image's name says which registry is meant.
+	Hostname string `hcl:"hostname,optional"`
+	// Email is accepted but ignored.
+	Email string `hcl:"email,optional"`
+	// ServerAddress is accepted but ignored, because the image's name says which registry is meant.
 	ServerAddress string `hcl:"serverAddress,optional"`
 }
 
-// encodeLogin returns the login that a body has, as encoded_auth has it; "" if it has none.
+// encodeLogin returns the login of a body in the format of the attribute encoded_auth, or "" if the body has no login.
 func encodeLogin(username, password, encoded string, auth *Auth) (string, error) {
 	if encoded != "" {
 		return encoded, nil
@@ -35,8 +42,11 @@ func encodeLogin(username, password, encoded string, auth *Auth) (string, error)
 	config := authn.AuthConfig{Username: username, Password: password}
 	if auth != nil {
 		config = authn.AuthConfig{
-			Username: cmp.Or(auth.Username, username), Password: cmp.Or(auth.Password, password), Auth: auth.Auth,
-			IdentityToken: auth.IdentityToken, RegistryToken: auth.RegistryToken,
+			Username:      cmp.Or(auth.Username, username),
+			Password:      cmp.Or(auth.Password, password),
+			Auth:          auth.Auth,
+			IdentityToken: auth.IdentityToken,
+			RegistryToken: auth.RegistryToken,
 		}
 	}
 	if config == (authn.AuthConfig{}) {
@@ -51,7 +61,7 @@ func encodeLogin(username, password, encoded string, auth *Auth) (string, error)
 
 // decodeLogin is the inverse of encodeLogin. Errors do not contain the login.
 func decodeLogin(encoded string) (config authn.AuthConfig, err error) {
-	// There are both alphabets, with and without padding.
+	// Tools write both alphabets of base64, with and without padding.
 	plain := strings.TrimRight(strings.NewReplacer("-", "+", "_", "/").Replace(strings.TrimSpace(encoded)), "=")
 	text, err := base64.RawStdEncoding.DecodeString(plain)
 	if err != nil || json.Unmarshal(text, &config) != nil {
@@ -82,7 +92,8 @@ func (Pull) Login(from plugin.Body, artifact *plugin.Artifact) (string, error) {
 // Login implements plugin.Authenticator.
 func (Push) Login(from plugin.Body, artifact *plugin.Artifact) (string, error) {
 	var body PushBody
-	if err := from.Decode(&body, map[string]map[string]string{"artifact": artifact.Values}); err != nil || !inRegistryOf(body.Image, artifact) {
+	err := from.Decode(&body, map[string]map[string]string{"artifact": artifact.Values})
+	if err != nil || !inRegistryOf(body.Image, artifact) {
 		return "", err
 	}
 	return encodeLogin(body.Username, body.Password, body.EncodedAuth, body.Auth)
@@ -94,13 +105,16 @@ func inRegistryOf(image string, artifact *plugin.Artifact) bool {
 	if artifact.Image == nil || !artifact.Image.Pushed {
 		return false
 	}
-	ours, err := name.ParseReference(image)
-	theirs, other := name.ParseReference(artifact.Image.Name)
-	return err == nil && other == nil && ours.Context().RegistryStr() == theirs.Context().RegistryStr()
+	configured, err := name.ParseReference(image)
+	if err != nil {
+		return false
+	}
+	built, err := name.ParseReference(artifact.Image.Name)
+	return err == nil && configured.Context().RegistryStr() == built.Context().RegistryStr()
 }
 
-// EngineLogin returns how to log in to the registry of an artifact's image, which has this name, as
-// Docker engines expect it in requests. Without a login in the project file, it is the Docker CLI's.
+// EngineLogin returns the login for the registry of an artifact's image, in the format that Docker engines expect in
+// requests. Image is the name of that image. If the project file has no login, that of the Docker CLI is returned.
 func EngineLogin(image string, artifact *plugin.Artifact) (string, error) {
 	var config authn.AuthConfig
 	var err error
@@ -131,7 +145,8 @@ func commandLineLogin(image string) (authn.AuthConfig, error) {
 		config, err = found.Authorization()
 	}
 	if err != nil {
-		return authn.AuthConfig{}, errs.New(errs.Invalid, "read the Docker CLI's login for %s: %w", ref.Context().RegistryStr(), err)
+		return authn.AuthConfig{}, errs.New(errs.Invalid,
+			"read the Docker CLI's login for %s: %w", ref.Context().RegistryStr(), err)
 	}
 	return *config, nil
 }

@@ -13,15 +13,15 @@ import (
 	"waypoint/runner/plugin/image"
 )
 
-// Pull is the builder "docker-pull": an image that exists in a registry. It checks that, and remembers
-// the digest, so that all instances run the same image even if the tag moves. Nothing is
-// downloaded: what pushes or runs the image does that.
+// Pull is the builder "docker-pull": it builds nothing, but uses an image that exists in a registry. It checks that the
+// image exists and remembers its digest, so that all instances run the same image even if the tag moves. It downloads
+// no layers, which is left to the stage that pushes or runs the image.
 type Pull struct {
 	Engine SettingsReader // may be nil
 }
 
-// Ref is the builder "docker-ref": the name of an image that exists, which is left to the platform. A Docker engine
-// pulls it for each deployment, and uses the one that it has if it cannot.
+// Ref is the builder "docker-ref": it passes the name of an existing image on to the platform, without contacting the
+// registry. A Docker engine pulls the image for each deployment, and uses its own copy if the pull fails.
 type Ref struct{}
 
 var (
@@ -32,22 +32,33 @@ var (
 	_ plugin.Configurable  = Ref{}
 )
 
-// PullBody is the body of use "docker-pull". Without a login it uses those of the Docker CLI.
+// PullBody is the body of use "docker-pull". If the block has no login, the logins of the runner's Docker CLI are used.
 type PullBody struct {
-	Image       string `hcl:"image"`
-	Tag         string `hcl:"tag,optional"`      // default: latest
-	Digest      string `hcl:"digest,optional"`   // sha256:...
-	Insecure    bool   `hcl:"insecure,optional"` // allow HTTP and any certificate; HTTP at a private IPv4 address needs no setting
-	Username    string `hcl:"username,optional"`
-	Password    string `hcl:"password,optional"`
-	EncodedAuth string `hcl:"encoded_auth,optional"` // base64 of Docker's AuthConfig
+	// Image is the name of the image, such as `"registry.example.com/shop/web"`.
+	Image string `hcl:"image"`
+	// Tag is the tag of the image, unless `image` includes it. The default is `"latest"`.
+	Tag string `hcl:"tag,optional"`
+	// Digest selects one exact image, and is written as `"sha256:HEX"`. By default, the tag selects the image.
+	Digest string `hcl:"digest,optional"`
+	// Insecure allows plain HTTP and any certificate for the registry. A registry with HTTP at a private IPv4 address
+	// works without this attribute. The default is false.
+	Insecure bool `hcl:"insecure,optional"`
+	// Username is the user name for the registry. It has no default.
+	Username string `hcl:"username,optional"`
+	// Password is the password or access token for the registry. It has no default.
+	Password string `hcl:"password,optional"`
+	// EncodedAuth is a whole login as Docker's AuthConfig in base64. It overrides the other ways to give a login, and
+	// has no default.
+	EncodedAuth string `hcl:"encoded_auth,optional"`
 	Auth        *Auth  `hcl:"auth,block"`
 }
 
 // RefBody is the body of use "docker-ref".
 type RefBody struct {
+	// Image is the name of the image, such as `"registry.example.com/shop/web"`.
 	Image string `hcl:"image"`
-	Tag   string `hcl:"tag,optional"` // default: latest
+	// Tag is the tag of the image, unless `image` includes it. The default is `"latest"`.
+	Tag string `hcl:"tag,optional"`
 }
 
 // NewBody implements plugin.Configurable.
@@ -71,25 +82,26 @@ func (p Pull) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Arti
 	if err != nil {
 		return nil, err
 	}
-	found, err := access{login: login, insecure: body.Insecure, engine: p.Engine}.get(ctx, ref, v1.Platform{OS: "linux", Architecture: runtime.GOARCH})
+	source := access{login: login, insecure: body.Insecure, engine: p.Engine}
+	found, err := source.get(ctx, ref, v1.Platform{OS: "linux", Architecture: runtime.GOARCH})
 	if err != nil {
 		return nil, err
 	}
-	made := artifact(full, ref, found.Digest.String())
-	made.Image.Login = login
+	result := artifact(full, ref, found.Digest.String())
+	result.Image.Login = login
 	if body.Insecure {
-		made.Values[insecureValue] = "true"
+		result.Values[insecureValue] = "true"
 	}
-	if err := describe(made.Image, found); err != nil {
+	if err := describe(result.Image, found); err != nil {
 		return nil, explain(ctx, "read image", ref, err)
 	}
-	return made, nil
+	return result, nil
 }
 
-// describe adds whether an image starts the entrypoint, and its ports. If it is for several architectures, that
-// of this machine stands for all; if it is not among them, nothing is known.
+// describe sets the ports of i, and whether it starts the entrypoint. In an index, the image for this machine's
+// architecture stands for all. If the index has no such image, both stay unknown.
 func describe(i *plugin.Image, found *remote.Descriptor) error {
-	one, err := found.Image()
+	single, err := found.Image()
 	var refused *transport.Error
 	if err != nil && found.MediaType.IsIndex() && !errors.As(err, &refused) {
 		return nil
@@ -97,15 +109,16 @@ func describe(i *plugin.Image, found *remote.Descriptor) error {
 	if err != nil {
 		return err
 	}
-	i.Ports = portsOf(one)
-	i.Entrypoint, err = image.Starts(one)
+	i.Ports = portsOf(single)
+	i.Entrypoint, err = image.Starts(single)
 	return err
 }
 
-// portsOf returns the ports of an image, or of that for this machine in an index, as far as they can be read.
+// portsOf returns the ports of an image. For an index, it takes the image for this machine. The result is zero if the
+// image cannot be read.
 func portsOf(content remote.Taggable) plugin.ImagePorts {
-	if one, err := forThisMachine(content); err == nil {
-		if file, err := one.ConfigFile(); err == nil {
+	if single, err := forThisMachine(content); err == nil {
+		if file, err := single.ConfigFile(); err == nil {
 			return plugin.PortsOf(file.Config.Env, file.Config.ExposedPorts)
 		}
 	}

@@ -14,10 +14,10 @@ import (
 	"waypoint/runner/plugin/image"
 )
 
-// Push is the registry "docker": it pushes the image, whatever has built it, and adds the entrypoint on
-// the way.
+// Push is the registry "docker": it pushes the built image to a registry, whichever plugin has built it, and adds the
+// entrypoint to the image on the way.
 type Push struct {
-	Engine Engine // that has the images which were built with it
+	Engine Engine // the Docker engine, from which images that it has built are read
 }
 
 var (
@@ -26,16 +26,25 @@ var (
 	_ plugin.Authenticator = Push{}
 )
 
-// PushBody is the body of use "docker" in a registry block. Without a login it uses those of the
-// Docker CLI. Its expressions can use the values of the build's artifact.
+// PushBody is the body of use "docker" in a registry block. If the block has no login, the logins of the runner's
+// Docker CLI are used. Expressions in the block can use the values of the build's artifact, such as `artifact.tag`.
 type PushBody struct {
-	Image       string `hcl:"image"`
-	Tag         string `hcl:"tag,optional"`      // default: latest
-	Local       bool   `hcl:"local,optional"`    // only give the image this name in the engine
-	Insecure    bool   `hcl:"insecure,optional"` // allow HTTP and any certificate; HTTP at a private IPv4 address needs no setting
-	Username    string `hcl:"username,optional"`
-	Password    string `hcl:"password,optional"`
-	EncodedAuth string `hcl:"encoded_auth,optional"` // base64 of Docker's AuthConfig
+	// Image is the name to push to, such as `"registry.example.com/shop/web"`.
+	Image string `hcl:"image"`
+	// Tag is the tag to push to, unless `image` includes it. The default is `"latest"`.
+	Tag string `hcl:"tag,optional"`
+	// Local only gives the image its new name in the runner's Docker engine, and pushes nothing. The default is false.
+	Local bool `hcl:"local,optional"`
+	// Insecure allows plain HTTP and any certificate for the registry. A registry with HTTP at a private IPv4 address
+	// works without this attribute. The default is false.
+	Insecure bool `hcl:"insecure,optional"`
+	// Username is the user name for the registry. It has no default.
+	Username string `hcl:"username,optional"`
+	// Password is the password or access token for the registry. It has no default.
+	Password string `hcl:"password,optional"`
+	// EncodedAuth is a whole login as Docker's AuthConfig in base64. It overrides the other ways to give a login, and
+	// has no default.
+	EncodedAuth string `hcl:"encoded_auth,optional"`
 	Auth        *Auth  `hcl:"auth,block"`
 }
 
@@ -73,9 +82,10 @@ func (p Push) push(ctx context.Context, req *plugin.PushRequest, body *PushBody)
 	if err != nil {
 		return nil, err
 	}
-	made := artifact(target.String(), target, "")
-	made.Image.Ports = portsOf(content)
-	if content, made.Image.Entrypoint, err = addEntrypoint(content, req); err != nil {
+	pushed := artifact(target.String(), target, "")
+	pushed.Image.Ports = portsOf(content)
+	content, pushed.Image.Entrypoint, err = addEntrypoint(content, req)
+	if err != nil {
 		return nil, fmt.Errorf("add the entrypoint to %s: %w", req.Artifact.Description, err)
 	}
 	origin, _ := access{login: login, insecure: body.Insecure, engine: p.Engine}.endpoints(ctx, target)
@@ -83,11 +93,12 @@ func (p Push) push(ctx context.Context, req *plugin.PushRequest, body *PushBody)
 	if err != nil {
 		return nil, err
 	}
-	made.Image.Digest, made.Values["digest"] = digest, digest
+	pushed.Image.Digest = digest
+	pushed.Values["digest"] = digest
 	if body.Insecure {
-		made.Values[insecureValue] = "true"
+		pushed.Values[insecureValue] = "true"
 	}
-	return made, nil
+	return pushed, nil
 }
 
 // target returns the name to push to.
@@ -98,19 +109,21 @@ func (b *PushBody) target() (name.Tag, error) {
 	}
 	tag, ok := ref.(name.Tag)
 	if !ok {
-		return name.Tag{}, errs.New(errs.Invalid, `use "docker": an image cannot be pushed to a digest: remove it from %s`, ref)
+		return name.Tag{}, errs.New(errs.Invalid,
+			`use "docker": an image cannot be pushed to a digest: remove it from %s`, ref)
 	}
 	return tag, nil
 }
 
-// addEntrypoint returns the image, or index of images, with the entrypoint, and whether it has it.
+// addEntrypoint adds the entrypoint to an image or an index of images, unless the request disables the entrypoint.
+// It also reports whether the result starts the entrypoint.
 func addEntrypoint(content remote.Taggable, req *plugin.PushRequest) (remote.Taggable, bool, error) {
 	if req.Entrypoint == nil {
-		one, ok := content.(v1.Image)
+		single, ok := content.(v1.Image)
 		if !ok {
 			return content, false, nil
 		}
-		has, err := image.Starts(one)
+		has, err := image.Starts(single)
 		return content, has, err
 	}
 	var err error

@@ -9,11 +9,11 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// insecureValue is the value of an artifact that is "true" if the project file calls its registry insecure.
-// It is recorded, for later deployments and rollbacks.
+// insecureValue is the key of an artifact's value that is "true" if the project file calls the registry insecure.
+// The value is recorded with the artifact, for later deployments and rollbacks.
 const insecureValue = "insecure"
 
-// join returns the name of an image. The tag or digest may also be in the image.
+// join returns the full name of an image. Tag and digest may be empty, as when image already includes them.
 func join(image, tag, digest string) string {
 	if tag != "" {
 		image += ":" + tag
@@ -28,7 +28,8 @@ func join(image, tag, digest string) string {
 func parse(use, image string) (name.Reference, error) {
 	ref, err := name.ParseReference(image)
 	if err != nil {
-		return nil, errs.New(errs.Invalid, `use %q: %w; an image is like "registry.example.com/shop/web", a tag like "1.2"`, use, err)
+		return nil, errs.New(errs.Invalid,
+			`use %q: %w; an image is like "registry.example.com/shop/web", a tag like "1.2"`, use, err)
 	}
 	return ref, nil
 }
@@ -41,9 +42,10 @@ func artifact(image string, ref name.Reference, digest string) *plugin.Artifact 
 		image, tag = image[:i], image[i+1:]
 	}
 	if t, ok := ref.(name.Tag); ok {
-		tag = t.TagStr() // perhaps the default one
+		tag = t.TagStr() // This is "latest" if the name has no tag.
 	}
-	full, values := join(image, tag, ""), map[string]string{"image": image}
+	full := join(image, tag, "")
+	values := map[string]string{"image": image}
 	if tag == "" {
 		full = join(image, "", digest)
 	} else {
@@ -52,5 +54,9 @@ func artifact(image string, ref name.Reference, digest string) *plugin.Artifact 
 	if digest != "" {
 		values["digest"] = digest
 	}
-	return &plugin.Artifact{Description: full, Image: &plugin.Image{Name: full, Digest: digest, Pushed: true}, Values: values}
+	return &plugin.Artifact{
+		Description: full,
+		Image:       &plugin.Image{Name: full, Digest: digest, Pushed: true},
+		Values:      values,
+	}
 }

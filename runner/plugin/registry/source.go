@@ -27,38 +27,38 @@ type Engine interface {
 	Tag(ctx context.Context, name, additional string) error
 }
 
-// open returns the artifact's image, or the index of its images. Their layers are read when they are
-// needed; those from an archive or the engine are files in dir then.
+// open returns the artifact's image, or the index of its images. Layers in a registry are read only when they are
+// needed. Layers from an archive or from the engine are written to files in dir.
 func (p Push) open(ctx context.Context, req *plugin.PushRequest, dir string) (remote.Taggable, error) {
-	made := req.Artifact
-	if made.Image != nil && made.Image.Pushed {
-		return p.fetch(ctx, made)
+	built := req.Artifact
+	if built.Image != nil && built.Image.Pushed {
+		return p.fetch(ctx, built)
 	}
 	var archive io.ReadCloser
 	var err error
-	if path := made.Values["archive"]; path != "" {
+	if path := built.Values["archive"]; path != "" {
 		archive, err = os.Open(path)
 	} else {
 		var name string
-		if name, err = engineName(made); err != nil {
+		if name, err = engineName(built); err != nil {
 			return nil, err
 		}
 		fmt.Fprintf(req.Output, "read %s from the engine\n", name)
 		archive, err = p.Engine.Save(ctx, name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read image %s: %w", made.Description, err)
+		return nil, fmt.Errorf("read image %s: %w", built.Description, err)
 	}
 	defer archive.Close()
 	content, err := image.AllFromArchive(archive, dir)
 	if err != nil {
-		return nil, errs.New(errs.Invalid, "read image %s: %w", made.Description, err)
+		return nil, errs.New(errs.Invalid, "read image %s: %w", built.Description, err)
 	}
 	return content, nil
 }
 
-// engineName returns the name of an artifact's image in the engine. The builder "exec" has only
-// that.
+// engineName returns the name of an artifact's image in the engine. An artifact of the builder "exec" has nothing but
+// that name.
 func engineName(a *plugin.Artifact) (string, error) {
 	if a.Image != nil {
 		return a.Image.Name, nil
@@ -66,12 +66,13 @@ func engineName(a *plugin.Artifact) (string, error) {
 	if name := a.Values["name"]; name != "" {
 		return name, nil
 	}
-	return "", errs.New(errs.Invalid, `use "docker": the build has made %s, not a container image: use "docker" or "files" in the build block`, a.Description)
+	return "", errs.New(errs.Invalid, `use "docker": the build has made %s, not a container image: `+
+		`use "docker" or "files" in the build block`, a.Description)
 }
 
 // fetch reads what a registry says about an artifact's image, but no layer.
-func (p Push) fetch(ctx context.Context, made *plugin.Artifact) (remote.Taggable, error) {
-	i := made.Image
+func (p Push) fetch(ctx context.Context, built *plugin.Artifact) (remote.Taggable, error) {
+	i := built.Image
 	ref, err := parse("docker", i.Name)
 	if err != nil {
 		return nil, err
@@ -79,7 +80,8 @@ func (p Push) fetch(ctx context.Context, made *plugin.Artifact) (remote.Taggable
 	if i.Digest != "" {
 		ref = ref.Context().Digest(i.Digest)
 	}
-	found, err := access{login: i.Login, insecure: made.Values[insecureValue] == "true", engine: p.Engine}.get(ctx, ref, v1.Platform{})
+	source := access{login: i.Login, insecure: built.Values[insecureValue] == "true", engine: p.Engine}
+	found, err := source.get(ctx, ref, v1.Platform{})
 	if err != nil {
 		return nil, err
 	}
@@ -106,54 +108,60 @@ func Image(ctx context.Context, engine SettingsReader, use, image string, platfo
 	if err != nil {
 		return nil, err
 	}
-	one, err := found.Image()
+	single, err := found.Image()
 	if err != nil {
 		return nil, explain(ctx, "read image", ref, err)
 	}
-	return one, nil
+	return single, nil
 }
 
-// tag gives the image another name in the engine. An image that is not there is loaded into it, from
-// an index that for the architecture of this machine.
+// tag gives the image another name in the engine. If the image is in an archive or a registry, it is first loaded into
+// the engine. Of an index, only the image for this machine's architecture is loaded.
 func (p Push) tag(ctx context.Context, req *plugin.PushRequest, target name.Tag, dir string) (*plugin.Artifact, error) {
-	made, old := artifact(target.String(), target, ""), req.Artifact
-	made.HostBound, made.Image.Pushed = true, false
-	if old.Values["archive"] == "" && (old.Image == nil || !old.Image.Pushed) {
+	old := req.Artifact
+	tagged := artifact(target.String(), target, "")
+	tagged.HostBound = true
+	tagged.Image.Pushed = false
+	inRegistry := old.Image != nil && old.Image.Pushed
+	if old.Values["archive"] == "" && !inRegistry {
 		name, err := engineName(old)
 		if err != nil {
 			return nil, err
 		}
 		if old.Image != nil {
-			made.Image.Digest, made.Image.Entrypoint = old.Image.Digest, old.Image.Entrypoint
+			tagged.Image.Digest = old.Image.Digest
+			tagged.Image.Entrypoint = old.Image.Entrypoint
 		}
-		return made, p.Engine.Tag(ctx, name, made.Image.Name)
+		return tagged, p.Engine.Tag(ctx, name, tagged.Image.Name)
 	}
 	content, err := p.open(ctx, req, dir)
 	if err != nil {
 		return nil, err
 	}
-	one, err := forThisMachine(content)
+	single, err := forThisMachine(content)
 	if err != nil {
 		return nil, fmt.Errorf("read image %s: %w", old.Description, err)
 	}
-	if made.Image.Entrypoint, err = image.Starts(one); err != nil {
+	if tagged.Image.Entrypoint, err = image.Starts(single); err != nil {
 		return nil, err
 	}
-	id, err := one.ConfigName()
+	id, err := single.ConfigName()
 	if err != nil {
 		return nil, err
 	}
-	made.Image.Digest = id.String()
-	return made, p.load(ctx, target, one, filepath.Join(dir, "archive"))
+	tagged.Image.Digest = id.String()
+	return tagged, p.load(ctx, target, single, filepath.Join(dir, "archive"))
 }
 
+// forThisMachine returns an image as it is, and of an index the image for Linux on this machine's architecture.
 func forThisMachine(content remote.Taggable) (v1.Image, error) {
 	index, ok := content.(v1.ImageIndex)
 	if !ok {
 		return content.(v1.Image), nil
 	}
 	platform := v1.Platform{OS: "linux", Architecture: runtime.GOARCH}
-	found, err := partial.FindImages(index, func(d v1.Descriptor) bool { return d.Platform != nil && d.Platform.Satisfies(platform) })
+	fits := func(d v1.Descriptor) bool { return d.Platform != nil && d.Platform.Satisfies(platform) }
+	found, err := partial.FindImages(index, fits)
 	if err == nil && len(found) == 0 {
 		err = errs.New(errs.Invalid, "there is none for %s", platform)
 	}
@@ -164,8 +172,8 @@ func forThisMachine(content remote.Taggable) (v1.Image, error) {
 }
 
 // load loads an image into the engine, through an archive.
-func (p Push) load(ctx context.Context, target name.Tag, one v1.Image, path string) error {
-	if err := tarball.WriteToFile(path, target, one); err != nil {
+func (p Push) load(ctx context.Context, target name.Tag, single v1.Image, path string) error {
+	if err := tarball.WriteToFile(path, target, single); err != nil {
 		return explain(ctx, "read the image for", target, err)
 	}
 	archive, err := os.Open(path)

@@ -23,33 +23,37 @@ import (
 // progressPause is the time between two lines about the progress of an upload.
 const progressPause = 5 * time.Second
 
-// upload pushes an image or index and returns its digest. Only layers that the registry lacks
-// are sent; it is asked to take those of its other repositories from there.
-func (e endpoint) upload(ctx context.Context, target name.Tag, content remote.Taggable, output io.Writer) (string, error) {
+// upload pushes an image or an index and returns its digest. It sends only the layers that the registry lacks.
+// For layers that the registry has in other repositories, it asks the registry to take them from there.
+func (e endpoint) upload(
+	ctx context.Context, target name.Tag, content remote.Taggable, output io.Writer,
+) (string, error) {
 	sent := &meter{next: e.transport()}
-	there, options, err := e.open(ctx, target, sent)
+	atEndpoint, options, err := e.open(ctx, target, sent)
 	if err != nil {
 		return "", err
 	}
 	fmt.Fprintf(output, "push %s\n", target)
-	defer sent.report(output, progressPause)()
-	// The library's own progress can make the program panic if a registry answers too early.
-	if err := remote.Push(there, content, options...); err != nil {
+	// The library can report progress too, but then makes the program panic if a registry answers too early.
+	stopReports := sent.report(output, progressPause)
+	defer stopReports()
+	if err := remote.Push(atEndpoint, content, options...); err != nil {
 		return "", e.explainPush(ctx, target, err)
 	}
 	digest, err := partial.Digest(content)
 	return digest.String(), err
 }
 
-// explainPush is explain for a push. If a repository is missing, ECR closes the connection of an upload
-// without a word, but tells those who pull.
+// explainPush is like explain, for a push. If the repository is missing, Amazon ECR closes the connection of an upload
+// without an answer. It does tell the reason to clients that pull, so explainPush tries a pull.
 func (e endpoint) explainPush(ctx context.Context, target name.Tag, err error) error {
 	explained := explain(ctx, "push", target, err)
 	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
 		return explained
 	}
 	_, err = e.get(ctx, target, v1.Platform{})
-	if refused, ok := errors.AsType[*transport.Error](err); ok && len(refused.Errors) > 0 && refused.Errors[0].Code == transport.NameUnknownErrorCode {
+	refused, ok := errors.AsType[*transport.Error](err)
+	if ok && len(refused.Errors) > 0 && refused.Errors[0].Code == transport.NameUnknownErrorCode {
 		return errs.New(errs.Invalid, "%w; %s; %s", explained, readable(err), repositoryRemedy)
 	}
 	return explained
@@ -83,10 +87,12 @@ func (b *meteredBody) Read(p []byte) (int, error) {
 
 // report writes how much has been sent, from time to time, until stop is called.
 func (m *meter) report(output io.Writer, pause time.Duration) (stop func()) {
-	done, ticker := make(chan struct{}), time.NewTicker(pause)
+	done := make(chan struct{})
+	ticker := time.NewTicker(pause)
 	var tasks sync.WaitGroup
 	tasks.Go(func() {
-		for last := int64(0); ; {
+		var last int64
+		for {
 			select {
 			case <-done:
 				return

@@ -9,7 +9,8 @@ import (
 	"waypoint/internal/envfile"
 )
 
-// ReadEnvFile returns the variables of a .env file, whose references may mean outer ones.
+// ReadEnvFile returns the variables of a .env file, whose name may be relative to the project's directory.
+// The function outer looks up the variables from outside the file to which its values can refer.
 func (e *Evaluator) ReadEnvFile(name string, outer func(string) (string, bool)) (map[string]string, error) {
 	raw, err := readRegular(e.Path(name))
 	if err != nil {
@@ -34,12 +35,13 @@ func (e *Evaluator) ReadEnvFile(name string, outer func(string) (string, bool)) 
 func (e *Evaluator) EnvFiles() []string { return e.envFiles }
 
 // envFileFunction returns the function "envfile".
-func envFileFunction(e *Evaluator) function.Function {
+func (e *Evaluator) envFileFunction() function.Function {
 	return function.New(&function.Spec{
-		Description: "Returns the variables of a .env file as a map. References in it mean those in vars, or earlier lines.",
-		Params:      []function.Parameter{{Name: "path", Type: cty.String}},
-		VarParam:    &function.Parameter{Name: "vars", Type: cty.Map(cty.String)},
-		Type:        function.StaticReturnType(cty.Map(cty.String)),
+		Description: "Returns the variables of a `.env` file as a map. A reference in the file, such as `${NAME}`, " +
+			"can name an entry of `vars` or a variable from an earlier line.",
+		Params:   []function.Parameter{{Name: "path", Type: cty.String}},
+		VarParam: &function.Parameter{Name: "vars", Type: cty.Map(cty.String)},
+		Type:     function.StaticReturnType(cty.Map(cty.String)),
 		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
 			outer := map[string]string{}
 			for _, vars := range args[1:] {

@@ -44,7 +44,7 @@ func New(dir string, commit *Commit) *Evaluator {
 		commit:  commit,
 		now:     time.Now().UTC(),
 		meter:   &meter{},
-		numbers: numberTexts{defaults: map[string]string{}, sources: map[string]string{}},
+		numbers: numberTexts{numericDefaults: map[string]string{}, otherDefaults: map[string]string{}},
 	}
 	e.common = e.functions()
 	return e
@@ -66,8 +66,8 @@ func (e *Evaluator) Charge(value cty.Value) { e.meter.spend(costOf(value)) }
 // are charged to the budget and its numbers keep their text. Call Prepare once, before any evaluation.
 func (e *Evaluator) Prepare(body *hclsyntax.Body, src []byte) {
 	e.accessed, _, _ = variableAccesses(body).split()
-	keepDelivered(e, body)
-	prepare(e, body, src)
+	e.keepDeliveredBytes(body)
+	e.prepare(body, src)
 }
 
 // Root returns the outermost scope, in which the name of the project and the defaults of variables are evaluated.

@@ -1,13 +1,10 @@
 package eval
 
 import (
-	"bytes"
-	"compress/gzip"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,7 +22,7 @@ import (
 // template, or a file that an expression reads.
 const maxFile = 1 << 20
 
-// readRegular reads a file of at most maxFile bytes. Devices and pipes may never end.
+// readRegular reads a regular file of at most maxFile bytes. It refuses devices and pipes, which may never end.
 func readRegular(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -46,13 +43,14 @@ func readRegular(path string) ([]byte, error) {
 	return src, err
 }
 
-// ReadText is readRegular with a decoder of package textfile.
+// ReadText reads a regular file of at most 1 MiB and converts it with decode, a decoder of package textfile.
 func ReadText(path string, decode func([]byte) ([]byte, error)) ([]byte, error) {
 	src, err := readRegular(path)
 	if err != nil {
 		return nil, err
 	}
-	if src, err = decode(src); err != nil {
+	src, err = decode(src)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return src, nil
@@ -65,25 +63,27 @@ func decodeUnlessUTF8(raw []byte) ([]byte, error) {
 	return textfile.Decode(raw)
 }
 
-// fileFunction returns the function "file".
-func fileFunction(e *Evaluator, decode func([]byte) ([]byte, error)) function.Function {
-	return textFunction("Returns the [text](#text) of a file of at most 1 MiB.", func(args []string) (string, error) {
+// fileFunction returns the function "file", which converts the bytes of a file with decode.
+func (e *Evaluator) fileFunction(decode func([]byte) ([]byte, error)) function.Function {
+	read := func(args []string) (string, error) {
 		src, err := ReadText(e.Path(args[0]), decode)
 		e.meter.spend(int64(len(src)))
-		if problem := (*textfile.Error)(nil); errors.As(err, &problem) {
+		var problem *textfile.Error
+		if errors.As(err, &problem) {
 			err = fmt.Errorf("%s: %w, or use filebase64", args[0], problem)
 		}
 		return string(src), err
-	}, "path")
+	}
+	return textFunction("Returns the [text](#text) of a file of at most 1 MiB.", read, "path")
 }
 
-// keepDelivered makes file(...) return the bytes of a file if they are the whole content of a file for
-// instances, whose app may need its line ends and byte order mark.
-func keepDelivered(e *Evaluator, body *hclsyntax.Body) {
+// keepDeliveredBytes finds the calls of file(...) whose result is the whole content of a file for instances, and makes
+// them return UTF-8 files unchanged. The app may need the line ends and the byte order mark.
+func (e *Evaluator) keepDeliveredBytes(body *hclsyntax.Body) {
 	keep := func(expr *hclsyntax.Expression) {
 		if call, ok := (*expr).(*hclsyntax.FunctionCallExpr); ok && call.Name == "file" {
 			*expr = rescope(call, func(inner *hcl.EvalContext) {
-				inner.Functions = map[string]function.Function{"file": fileFunction(e, decodeUnlessUTF8)}
+				inner.Functions = map[string]function.Function{"file": e.fileFunction(decodeUnlessUTF8)}
 			})
 		}
 	}
@@ -98,19 +98,20 @@ func keepDelivered(e *Evaluator, body *hclsyntax.Body) {
 				}
 			}
 		}
-		keepDelivered(e, block.Body)
+		e.keepDeliveredBytes(block.Body)
 	}
 }
 
 // addFileFunctions adds the functions that read files. Their paths are relative to the
 // project's directory.
 func (e *Evaluator) addFileFunctions(all map[string]function.Function) {
-	all["file"] = fileFunction(e, textfile.Decode)
-	all["filebase64"] = textFunction("Returns the content of a file of at most 1 MiB, in base64.", func(args []string) (string, error) {
+	all["file"] = e.fileFunction(textfile.Decode)
+	readBase64 := func(args []string) (string, error) {
 		src, err := readRegular(e.Path(args[0]))
 		e.meter.spend(int64(len(src)))
 		return base64.StdEncoding.EncodeToString(src), err
-	}, "path")
+	}
+	all["filebase64"] = textFunction("Returns the content of a file of at most 1 MiB, in base64.", readBase64, "path")
 	all["fileexists"] = function.New(&function.Spec{
 		Description: "Returns true if there is a file at the path.",
 		Params:      []function.Parameter{{Name: "path", Type: cty.String}},
@@ -120,47 +121,27 @@ func (e *Evaluator) addFileFunctions(all map[string]function.Function) {
 			return cty.BoolVal(err == nil && info.Mode().IsRegular()), nil
 		},
 	})
-	all["envfile"] = envFileFunction(e)
+	all["envfile"] = e.envFileFunction()
 	all["fileset"] = e.fileSet()
-	all["base64encode"] = textFunction("Encodes text in base64.", func(args []string) (string, error) {
-		return base64.StdEncoding.EncodeToString([]byte(args[0])), nil
-	}, "str")
-	all["base64decode"] = textFunction("Decodes text from base64.", func(args []string) (string, error) {
-		decoded, err := base64.StdEncoding.DecodeString(args[0])
-		if err == nil && !utf8.Valid(decoded) {
-			err = errors.New("the decoded value is not UTF-8 text")
-		}
-		return string(decoded), err
-	}, "str")
-	all["base64gzip"] = textFunction("Compresses text with gzip and encodes that in base64.", func(args []string) (string, error) {
-		var compressed bytes.Buffer
-		w := gzip.NewWriter(&compressed)
-		_, err := io.WriteString(w, args[0])
-		err = errors.Join(err, w.Close())
-		return base64.StdEncoding.EncodeToString(compressed.Bytes()), err
-	}, "str")
-	all["urlencode"] = textFunction("Encodes text for the query of a URL.", func(args []string) (string, error) {
-		return url.QueryEscape(args[0]), nil
-	}, "str")
-	addPathFunctions(all, e.Path)
 }
 
-func addPathFunctions(all map[string]function.Function, absolute func(path string) string) {
-	all["abspath"] = textFunction("Returns the absolute path of one that may be relative to the project's directory.", func(args []string) (string, error) {
-		return absolute(args[0]), nil
-	}, "path")
-	all["basename"] = textFunction("Returns the last component of a path.", func(args []string) (string, error) {
-		return filepath.Base(args[0]), nil
-	}, "path")
-	all["dirname"] = textFunction("Returns a path without its last component.", func(args []string) (string, error) {
-		return filepath.Dir(args[0]), nil
-	}, "path")
-	all["pathexpand"] = textFunction("Returns a path in which \"~\" at the beginning is replaced by the home directory.", func(args []string) (string, error) {
-		rest, ok := strings.CutPrefix(args[0], "~")
-		if !ok || rest != "" && rest[0] != '/' {
-			return args[0], nil
-		}
-		home, err := os.UserHomeDir()
-		return filepath.Join(home, rest), err
-	}, "path")
+// addPathFunctions adds the functions that compute paths without reading files.
+func (e *Evaluator) addPathFunctions(all map[string]function.Function) {
+	add := func(name string, impl func(path string) string, description string) {
+		all[name] = textFunction(description, func(args []string) (string, error) { return impl(args[0]), nil }, "path")
+	}
+	add("abspath", e.Path, "Makes a path absolute. A relative path begins at the project's directory.")
+	add("basename", filepath.Base, "Returns the last component of a path.")
+	add("dirname", filepath.Dir, "Returns a path without its last component.")
+	all["pathexpand"] = textFunction("Replaces `~` at the beginning of a path with the home directory.", expandHome,
+		"path")
+}
+
+func expandHome(args []string) (string, error) {
+	path := args[0]
+	if path != "~" && !strings.HasPrefix(path, "~/") {
+		return path, nil
+	}
+	home, err := os.UserHomeDir()
+	return filepath.Join(home, path[1:]), err
 }

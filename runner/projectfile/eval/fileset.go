@@ -2,6 +2,7 @@ package eval
 
 import (
 	"io/fs"
+	"math"
 	"os"
 	"strings"
 
@@ -14,8 +15,11 @@ import (
 // fileSet returns the function "fileset".
 func (e *Evaluator) fileSet() function.Function {
 	return function.New(&function.Spec{
-		Description: "Returns the paths of the files below a directory that match a pattern, relative to the directory. " +
-			"In patterns, * and ? stand for parts of a name, ** for any directories, [a-z] for a character, {a,b} for alternatives.",
+		Description: "Returns the paths of the files below a directory that match a pattern, " +
+			"relative to the directory. " +
+			"In a pattern, `*` stands for any part of a name, `?` for one character, " +
+			"`**` for any number of directories, " +
+			"`[a-z]` for one character of a range, and `{a,b}` for one of several alternatives.",
 		Params: []function.Parameter{{Name: "path", Type: cty.String}, {Name: "pattern", Type: cty.String}},
 		Type:   function.StaticReturnType(cty.Set(cty.String)),
 		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
@@ -29,18 +33,19 @@ func (e *Evaluator) fileSet() function.Function {
 }
 
 // matchingFiles returns the relative paths of the files below a directory that match a pattern.
-// What does not exist or cannot be read has no files.
+// Directories that do not exist or cannot be read count as empty.
 func (e *Evaluator) matchingFiles(dir, pattern string) []cty.Value {
-	// Patterns of .gitignore that begin with a slash are those of fileset, but for the alternatives.
+	// Once its alternatives are expanded, the pattern means the same as a line of .gitignore that begins with a slash.
 	rules := ignore.ParseGit("/"+strings.Join(e.alternatives(pattern), "\n/"), false)
 	deepest := strings.Count(pattern, "/")
 	if strings.Contains(pattern, "**") {
-		deepest = maxFile
+		deepest = math.MaxInt
 	}
 	tree := os.DirFS(dir)
 	var files []cty.Value
-	_ = fs.WalkDir(tree, ".", func(path string, entry fs.DirEntry, err error) error { // it never returns another error
-		e.meter.spend(valueCost + int64(len(rules)) + matching(pattern, path))
+	// The walk cannot fail, because the callback returns no error but SkipDir.
+	_ = fs.WalkDir(tree, ".", func(path string, entry fs.DirEntry, err error) error {
+		e.meter.spend(valueCost + int64(len(rules)) + matchingCost(pattern, path))
 		switch {
 		case err != nil:
 		case entry.IsDir() && path != "." && strings.Count(path, "/") >= deepest:
@@ -55,7 +60,7 @@ func (e *Evaluator) matchingFiles(dir, pattern string) []cty.Value {
 	return files
 }
 
-// alternatives returns the patterns that one with parts such as "{a,b}" stands for.
+// alternatives expands the parts of a pattern that look like "{a,b}", and returns all combinations.
 func (e *Evaluator) alternatives(pattern string) []string {
 	e.meter.spend(valueCost + int64(len(pattern)))
 	before, rest, _ := strings.Cut(pattern, "{")

@@ -17,52 +17,66 @@ const gitTimeout = 10 * time.Second
 
 // Commit is the commit that a project's directory was taken from.
 type Commit struct {
-	Hash     string // its full hash
-	Tag      string // its tag, if it has one
-	URL      string // of the repository, if it is known
-	Modified bool   // the directory has changes that are not in the commit
+	Hash     string // the full hash of the commit
+	Tag      string // the tag of the commit, or empty
+	URL      string // the URL of the repository, or empty if it is not known
+	Modified bool   // whether the directory has changes that are not in the commit
 }
 
-// addGitFunctions adds the functions that describe the commit. Without one in the options, they ask
+// addGitFunctions adds the functions that describe the commit. If the evaluator was given no commit, they ask
 // the git program about the project's directory.
 func (e *Evaluator) addGitFunctions(all map[string]function.Function) {
-	hash := func([]string) (string, error) {
-		if e.commit != nil {
-			return e.commit.Hash, nil
-		}
-		return e.git("rev-parse", "--verify", "HEAD")
+	all["gitrefhash"] = textFunction("Returns the full hash of the commit that is checked out.",
+		func([]string) (string, error) { return e.hash() })
+	all["gitreftag"] = textFunction("Returns the tag of the commit that is checked out, "+
+		"and fails if the commit has none.",
+		func([]string) (string, error) { return e.requiredTag() })
+
+	prettyRef := sync.OnceValues(e.prettyRef)
+	all["gitrefpretty"] = textFunction(
+		"Returns the tag of the commit that is checked out, or else the first 12 characters of its hash. "+
+			"If files have changed since the commit, the result ends in `_CHANGES_` and the time in seconds, "+
+			"so that each build gets its own name.",
+		func([]string) (string, error) { return prettyRef() })
+	all["gitremoteurl"] = textFunction("Returns the URL of the Git remote with this name, such as `origin`.",
+		func(args []string) (string, error) { return e.remoteURL(args[0]) }, "name")
+}
+
+func (e *Evaluator) hash() (string, error) {
+	if e.commit != nil {
+		return e.commit.Hash, nil
 	}
-	all["gitrefhash"] = textFunction("Returns the full hash of the commit that is checked out.", hash)
-	all["gitreftag"] = textFunction("Returns the tag of the commit that is checked out, or raises an error if it has none.", func([]string) (string, error) {
-		tag := e.tag()
-		if tag == "" {
-			return "", errors.New("the commit has no tag")
+	return e.git("rev-parse", "--verify", "HEAD")
+}
+
+func (e *Evaluator) requiredTag() (string, error) {
+	tag := e.tag()
+	if tag == "" {
+		return "", errors.New("the commit has no tag")
+	}
+	return tag, nil
+}
+
+func (e *Evaluator) prettyRef() (string, error) {
+	name := e.tag()
+	if name == "" {
+		hash, err := e.hash()
+		if err != nil {
+			return "", err
 		}
-		return tag, nil
-	})
-	pretty := sync.OnceValues(func() (string, error) {
-		name := e.tag()
-		if name == "" {
-			full, err := hash(nil)
-			if err != nil {
-				return "", err
-			}
-			name = full[:min(len(full), 12)]
-		}
-		if e.modified() {
-			name += fmt.Sprintf("_CHANGES_%d", e.now.Unix())
-		}
-		return name, nil
-	})
-	all["gitrefpretty"] = textFunction("Returns the tag of the commit that is checked out, or else the first 12 characters of its hash. "+
-		"If files have changed since, it ends in _CHANGES_ and the time in seconds, so that each build gets its own name.",
-		func([]string) (string, error) { return pretty() })
-	all["gitremoteurl"] = textFunction("Returns the URL of a remote repository, such as \"origin\".", func(args []string) (string, error) {
-		if e.commit != nil && e.commit.URL != "" {
-			return e.commit.URL, nil
-		}
-		return e.git("remote", "get-url", "--", args[0])
-	}, "name")
+		name = hash[:min(len(hash), 12)]
+	}
+	if e.modified() {
+		name += fmt.Sprintf("_CHANGES_%d", e.now.Unix())
+	}
+	return name, nil
+}
+
+func (e *Evaluator) remoteURL(name string) (string, error) {
+	if e.commit != nil && e.commit.URL != "" {
+		return e.commit.URL, nil
+	}
+	return e.git("remote", "get-url", "--", name)
 }
 
 // tag returns the tag of the commit, or "".
@@ -90,7 +104,9 @@ func (e *Evaluator) modified() bool {
 func (e *Evaluator) git(args ...string) (string, error) {
 	var stdout, stderr bytes.Buffer
 	cmd := exec.Command("git", args...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = e.dir, &stdout, &stderr
+	cmd.Dir = e.dir
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	cmd.Env = append(os.Environ(), "GIT_OPTIONAL_LOCKS=0")
 	if err := cmd.Start(); err != nil {
 		return "", err

@@ -8,47 +8,55 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// maxWork bounds what the evaluation of a file may cost: about the bytes of all values that its
-// expressions have on their way to the result, and more for slow functions. Otherwise a few
-// nested loops, or strings made of each other, could take any time and memory.
 const (
-	maxWork   = 32 << 20
-	valueCost = 64      // of a value, besides its text
-	errorCost = 4 << 10 // of an error
+	// maxWork is the budget for one evaluation. Its unit is roughly a byte of the values that expressions
+	// produce on their way to the result; slow functions cost more (see extraCosts). Without a budget, a few nested
+	// loops, or strings that are made of each other, could take any amount of time and memory.
+	maxWork = 32 << 20
+	// valueCost is the cost of every value, in addition to the length of its text.
+	valueCost = 64
+	// errorCost is the cost of every diagnostic that an expression returns.
+	errorCost = 4 << 10
 )
 
-// meter counts the cost of an evaluation and ends it when it becomes too high.
+// meter counts down the budget of an evaluation, and interrupts the evaluation when nothing is left.
 type meter struct{ left atomic.Int64 }
 
-// exhausted is the value with which spend panics: loops continue after errors.
+// exhausted is the value with which spend panics. An error would not do, because HCL's loops continue after errors.
 type exhausted struct{}
 
-// run evaluates expressions, with the whole budget.
+// run calls fn, which evaluates expressions, with the whole budget.
 func (m *meter) run(fn func() hcl.Diagnostics) (diags hcl.Diagnostics) {
 	m.left.Store(maxWork)
 	defer func() {
 		r := recover()
-		if _, ok := r.(exhausted); r != nil && !ok {
+		_, isExhausted := r.(exhausted)
+		if r != nil && !isExhausted {
 			panic(r)
 		}
-		if m.left.Load() < 0 { // functions turn panics into errors
-			diags = hcl.Diagnostics{{Severity: hcl.DiagError, Summary: "The file takes too much time and memory",
-				Detail: "Make the loops and values of its expressions smaller."}}
+		// The budget decides, not the panic: inside a function call, cty turns a panic into an error.
+		if m.left.Load() < 0 {
+			diags = hcl.Diagnostics{{
+				Severity: hcl.DiagError,
+				Summary:  "The file takes too much time and memory",
+				Detail:   "Make the loops and values of its expressions smaller.",
+			}}
 		}
 	}()
 	return fn()
 }
 
+// spend takes a cost from the budget. It panics with exhausted if the budget is used up.
 func (m *meter) spend(cost int64) {
 	if m.left.Add(-min(cost, maxWork+1)) < 0 {
 		panic(exhausted{})
 	}
 }
 
-// install makes the expressions in a tree metered.
+// install changes a syntax tree so that the values of its expressions are charged to the budget.
 func (m *meter) install(tree hclsyntax.Node) { hclsyntax.Walk(tree, installer{m}) }
 
-// installer replaces the expressions of each node after visiting them.
+// installer is a walker that replaces the children of each node with metered ones, after it has visited them.
 type installer struct{ meter *meter }
 
 func (installer) Enter(hclsyntax.Node) hcl.Diagnostics { return nil }
@@ -91,8 +99,12 @@ func (i installer) wrapAll(list []hclsyntax.Expression) {
 
 func (i installer) wrap(list ...*hclsyntax.Expression) {
 	for _, expr := range list {
-		if literal, ok := (*expr).(*hclsyntax.LiteralValueExpr); *expr == nil || ok && literal.Val.Type() == cty.String {
-			continue // its text is in the file
+		if *expr == nil {
+			continue
+		}
+		// A literal string costs nothing, because its text is already in the file.
+		if literal, ok := (*expr).(*hclsyntax.LiteralValueExpr); ok && literal.Val.Type() == cty.String {
+			continue
 		}
 		*expr = i.meter.wrap(*expr)
 	}
@@ -102,8 +114,8 @@ func (m *meter) wrap(expr hclsyntax.Expression) hclsyntax.Expression {
 	return metered{&hclsyntax.ParenthesesExpr{Expression: expr, SrcRange: expr.Range()}, m}
 }
 
-// metered is an expression whose value has its cost. As parentheses, it shows what it wraps to
-// those who walk the tree.
+// metered is an expression whose value is charged to a budget. It embeds parentheses, so that walkers of the
+// syntax tree still find the expression inside.
 type metered struct {
 	*hclsyntax.ParenthesesExpr
 	meter *meter
@@ -116,7 +128,7 @@ func (e metered) Value(scope *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
 	return value, diags
 }
 
-// UnwrapExpression is for functions of hcl that need a certain kind of expression.
+// UnwrapExpression returns the expression inside, for functions such as hcl.ExprMap that need a certain kind.
 func (e metered) UnwrapExpression() hcl.Expression { return e.Expression }
 
 // costOf returns the cost of a value. It counts no further than maxWork.

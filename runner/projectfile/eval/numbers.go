@@ -10,33 +10,39 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
-// plainNumber matches the numbers that HCL writes as they were typed.
+// plainNumber matches the numbers that HCL prints exactly as they were typed.
 var plainNumber = regexp.MustCompile(`^-?(0|[1-9]\d{0,49})(\.\d{0,49}[1-9])?$`)
 
-// hugeNumber matches those that are rather hashes, and would have too many digits.
+// hugeNumber matches numbers such as 12e4567. They are more likely hashes, and would have too many digits as numbers.
 var hugeNumber = regexp.MustCompile(`[eE][+-]?\d{3}`)
 
-// numberTexts keeps the text of numbers such as 1.10, 01234 and 12e4567, which are often versions,
-// postcodes and hashes. They become strings, which HCL converts wherever it needs a number. Only
-// operators and a few functions tell the two apart, and get the number.
+// numberTexts keeps the text of numbers such as 1.10, 01234 and 12e4567, which are often versions, postcodes and
+// hashes. In the syntax tree they are replaced with strings, which HCL converts wherever it needs a number. Only
+// operators and a few functions tell a string from a number, so their operands stay numbers.
 type numberTexts struct {
-	defaults  map[string]string // the text of defaults that make a variable a number, by its name
-	sources   map[string]string // that of other defaults, which may be lists or maps with numbers
-	asNumbers cty.Value         // "var" for operators and those functions; NilVal: the usual one
+	// numericDefaults has the source text of each default that is a number, by the name of its variable, unless the
+	// variable has a type.
+	numericDefaults map[string]string
+	// otherDefaults has the source text of all other defaults, which may be lists or maps with numbers.
+	otherDefaults map[string]string
+	// asNumbers is the value of "var" in operands. It is cty.NilVal if operands can use the usual value.
+	asNumbers cty.Value
 }
 
-// prepare makes a tree that was parsed from src ready for evaluation.
-func prepare(e *Evaluator, tree hclsyntax.Node, src []byte) {
+// prepare makes a syntax tree that was parsed from src ready for evaluation.
+func (e *Evaluator) prepare(tree hclsyntax.Node, src []byte) {
 	hclsyntax.Walk(tree, &numberWalker{numberTexts: &e.numbers, src: src, exempt: map[hclsyntax.Node]bool{}})
 	e.meter.install(tree)
 }
 
-// numberWalker turns numbers into strings.
+// numberWalker replaces the numbers that must keep their text with strings.
 type numberWalker struct {
 	*numberTexts
-	src    []byte
-	exempt map[hclsyntax.Node]bool // nodes in which numbers stay
-	depth  int                     // of such nodes around the current one
+	src []byte
+	// exempt are the nodes inside which numbers stay numbers.
+	exempt map[hclsyntax.Node]bool
+	// depth is the number of exempt nodes around the current node.
+	depth int
 }
 
 func (w *numberWalker) Enter(node hclsyntax.Node) hcl.Diagnostics {
@@ -48,7 +54,8 @@ func (w *numberWalker) Enter(node hclsyntax.Node) hcl.Diagnostics {
 	case *hclsyntax.UnaryOpExpr:
 		w.keepText(n)
 		w.exempt[n] = true
-	case *hclsyntax.ObjectConsKeyExpr: // m[01] is m["1"]
+	case *hclsyntax.ObjectConsKeyExpr:
+		// The key in { 01 = "a" } must become "1", because that is the key that the index in m[01] looks for.
 		w.exempt[n] = true
 	case *hclsyntax.BinaryOpExpr:
 		w.needNumbers(&n.LHS, &n.RHS)
@@ -73,18 +80,20 @@ func (w *numberWalker) Exit(node hclsyntax.Node) hcl.Diagnostics {
 }
 
 func (w *numberWalker) isExempt(node hclsyntax.Node) bool {
+	// Only these types are ever exempt. Some other nodes are slices or maps, which panic as keys of a Go map.
 	switch node.(type) {
-	case *hclsyntax.Attribute, *hclsyntax.UnaryOpExpr, *hclsyntax.ObjectConsKeyExpr, *rescoped: // some others cannot be keys of a map
+	case *hclsyntax.Attribute, *hclsyntax.UnaryOpExpr, *hclsyntax.ObjectConsKeyExpr, *rescoped:
 		return w.exempt[node]
 	}
 	return false
 }
 
-// number returns the literal of a number that may have a sign, or nil, and the text of both.
+// number returns the literal of a node that is a number, with or without a minus sign, and the source text of
+// the whole node. For other nodes the literal is nil.
 func (w *numberWalker) number(node hclsyntax.Node) (*hclsyntax.LiteralValueExpr, string) {
 	literal, _ := node.(*hclsyntax.LiteralValueExpr)
 	if sign, ok := node.(*hclsyntax.UnaryOpExpr); ok && sign.Op == hclsyntax.OpNegate {
-		if sign.SymbolRange.End == sign.Val.Range().Start { // "- 1" is no text of a number
+		if sign.SymbolRange.End == sign.Val.Range().Start { // In "- 1", the sign is not part of the number's text.
 			literal, _ = sign.Val.(*hclsyntax.LiteralValueExpr)
 		}
 	}
@@ -94,30 +103,38 @@ func (w *numberWalker) number(node hclsyntax.Node) (*hclsyntax.LiteralValueExpr,
 	return literal, string(node.Range().SliceBytes(w.src))
 }
 
+// keepText turns a node into a string if it is a number that HCL would print differently than it was typed.
 func (w *numberWalker) keepText(node hclsyntax.Node) {
 	literal, text := w.number(node)
 	if literal == nil || w.depth > 0 || plainNumber.MatchString(text) {
 		return
 	}
 	if sign, ok := node.(*hclsyntax.UnaryOpExpr); ok {
-		sign.Op = &hclsyntax.Operation{Type: cty.String, Impl: textFunction("", func(args []string) (string, error) { return args[0], nil }, "text")}
+		// The string includes the sign, so the negation must return its operand unchanged.
+		identity := textFunction("", func(args []string) (string, error) { return args[0], nil }, "text")
+		sign.Op = &hclsyntax.Operation{Type: cty.String, Impl: identity}
 	}
 	literal.Val = cty.StringVal(text)
 }
 
-// noteDefault leaves a number alone that says what the type of a variable is.
+// noteDefault records the source text of a variable's default. If the default is a number from which the variable
+// takes its type, it stays a number.
 func (w *numberWalker) noteDefault(block *hclsyntax.Block) {
-	def := block.Body.Attributes["default"]
-	if block.Type != "variable" || len(block.Labels) != 1 || def == nil {
+	attr := block.Body.Attributes["default"]
+	if block.Type != "variable" || len(block.Labels) != 1 || attr == nil {
 		return
 	}
-	if literal, text := w.number(def.Expr); literal != nil && block.Body.Attributes["type"] == nil {
-		w.exempt[def], w.defaults[block.Labels[0]] = true, text
+	name := block.Labels[0]
+	literal, text := w.number(attr.Expr)
+	if literal != nil && block.Body.Attributes["type"] == nil {
+		w.exempt[attr] = true
+		w.numericDefaults[name] = text
 	} else {
-		w.sources[block.Labels[0]] = string(def.Expr.Range().SliceBytes(w.src))
+		w.otherDefaults[name] = string(attr.Expr.Range().SliceBytes(w.src))
 	}
 }
 
+// needNumbers makes expressions see real numbers, in their literals and in the variables that they read.
 func (w *numberWalker) needNumbers(list ...*hclsyntax.Expression) {
 	if w.depth > 0 {
 		return
@@ -154,11 +171,11 @@ func (e *Evaluator) KeepNumberTexts(variables []Variable, root *hcl.EvalContext)
 		asTexts[v.Name] = v.Value
 		asNumbers[v.Name] = v.Value
 
-		text, isNumber := e.numbers.defaults[v.Name]
+		text, isNumber := e.numbers.numericDefaults[v.Name]
 		if v.IsGiven {
 			text = v.Text
 		} else if !isNumber {
-			text = e.numbers.sources[v.Name]
+			text = e.numbers.otherDefaults[v.Name]
 		}
 		if isNumber && !plainNumber.MatchString(text) {
 			asTexts[v.Name] = cty.StringVal(text)
@@ -177,7 +194,7 @@ func (e *Evaluator) KeepNumberTexts(variables []Variable, root *hcl.EvalContext)
 // withNumbers evaluates the text of a variable's list or map again, this time with numbers as HCL has them. It returns
 // false unless the result has numbers where the variable's value has strings.
 func (e *Evaluator) withNumbers(v Variable, text string, root *hcl.EvalContext) (cty.Value, bool) {
-	if count(v.Value) == 0 || !hasTextNumbers(text) {
+	if countElements(v.Value) == 0 || !hasTextNumbers(text) {
 		return cty.NilVal, false
 	}
 	expr, diags := hclsyntax.ParseExpression([]byte(text), "", hcl.InitialPos)
@@ -193,7 +210,7 @@ func (e *Evaluator) withNumbers(v Variable, text string, root *hcl.EvalContext) 
 	return value, !value.Type().Equals(v.Value.Type())
 }
 
-// hasTextNumbers reports whether an expression has numbers that keep their text, and all of them can be numbers too.
+// hasTextNumbers reports whether an expression has numbers that keep their text, and none of them is a huge number.
 func hasTextNumbers(expression string) (found bool) {
 	tokens, _ := hclsyntax.LexExpression([]byte(expression), "", hcl.InitialPos)
 	for _, token := range tokens {
@@ -207,7 +224,7 @@ func hasTextNumbers(expression string) (found bool) {
 	return found
 }
 
-// rescoped is an expression with a scope of its own.
+// rescoped is an expression that is evaluated in a child of its scope, which the function fill sets up.
 type rescoped struct {
 	*hclsyntax.ParenthesesExpr
 	fill func(inner *hcl.EvalContext)

@@ -12,14 +12,16 @@ import (
 // maxPlaceholderIndex is the highest index for which a placeholder has an element.
 const maxPlaceholderIndex = 255
 
-// accesses are the attributes and elements of a value that a file names, each as the steps from that value.
+// accesses are the attributes and elements of a value that the project file reads. Each access is the list of steps
+// that lead there from the value.
 type accesses []hcl.Traversal
 
 // variableAccesses returns the accesses to "var".
 func variableAccesses(tree hclsyntax.Node) accesses {
 	var all accesses
 	hclsyntax.VisitAll(tree, func(node hclsyntax.Node) hcl.Diagnostics {
-		if n, ok := node.(*hclsyntax.ScopeTraversalExpr); ok && n.Traversal.RootName() == "var" && len(n.Traversal) > 1 {
+		n, ok := node.(*hclsyntax.ScopeTraversalExpr)
+		if ok && n.Traversal.RootName() == "var" && len(n.Traversal) > 1 {
 			all = append(all, n.Traversal[1:])
 		}
 		return nil
@@ -27,7 +29,8 @@ func variableAccesses(tree hclsyntax.Node) accesses {
 	return all
 }
 
-// split returns the accesses to attributes by their names, those to all attributes and elements, and the length that a list needs.
+// split takes the first step of each access. It returns the remaining steps, both by the name of the attribute or key
+// and all together, and the length that a list needs so that all accessed indexes exist.
 func (a accesses) split() (byName map[string]accesses, inner accesses, length int) {
 	byName = map[string]accesses{}
 	for _, steps := range a {
@@ -41,7 +44,7 @@ func (a accesses) split() (byName map[string]accesses, inner accesses, length in
 			byName[step.Name] = append(byName[step.Name], rest...)
 		case hcl.TraverseIndex:
 			var index int
-			if name := str(step.Key); name != "" {
+			if name := knownString(step.Key); name != "" {
 				byName[name] = append(byName[name], rest...)
 			} else if gocty.FromCtyValue(step.Key, &index) == nil && index <= maxPlaceholderIndex {
 				length = max(length, index+1)
@@ -59,18 +62,20 @@ func (e *Evaluator) Placeholder(name string, want cty.Type) cty.Value {
 	return value
 }
 
-// placeholder returns some value of a type that has what the file accesses.
+// placeholder returns some value of the type want that has all attributes and elements in used.
 func placeholder(want cty.Type, used accesses) cty.Value {
 	byName, inner, length := used.split()
 	attrs := map[string]cty.Value{}
-	switch free := want == cty.DynamicPseudoType; {
+	anyType := want == cty.DynamicPseudoType
+	switch {
 	case want == cty.Number:
 		return cty.NumberIntVal(1)
 	case want == cty.Bool:
 		return cty.True
 	case want.IsListType():
-		return cty.ListVal(slices.Repeat([]cty.Value{placeholder(want.ElementType(), inner)}, max(length, 1)))
-	case free && length > 0:
+		element := placeholder(want.ElementType(), inner)
+		return cty.ListVal(slices.Repeat([]cty.Value{element}, max(length, 1)))
+	case anyType && length > 0:
 		return placeholder(cty.List(want), used)
 	case want.IsSetType():
 		return cty.SetVal([]cty.Value{placeholder(want.ElementType(), nil)})
@@ -85,7 +90,7 @@ func placeholder(want cty.Type, used accesses) cty.Value {
 			attrs[name] = placeholder(attr, byName[name])
 		}
 		return cty.ObjectVal(attrs)
-	case free && len(byName) > 0:
+	case anyType && len(byName) > 0:
 		for name, rest := range byName {
 			attrs[name] = placeholder(want, rest)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// maxSelector is the length of the longest selector, in bytes: its parser is recursive.
+// maxSelector is the length of the longest selector, in bytes. It limits the depth of the recursive parser.
 const maxSelector = 4 << 10
 
 // selectorToken matches a quoted text, an operator, a parenthesis, a word or a stray character.
@@ -21,8 +21,9 @@ var selectorToken = regexp.MustCompile("\"[^\"]*\"|`[^`]*`|[=!]=|[()]|[^\\s()=!\
 func (e *Evaluator) addSelectorFunctions(all map[string]function.Function) {
 	labels := function.Parameter{Name: "labels", Type: cty.Map(cty.String)}
 	all["selectormatch"] = function.New(&function.Spec{
-		Description: "Returns true if labels match a selector, such as \"env == production and team != web\". " +
-			"There are also: or, not, parentheses, NAME contains TEXT, NAME matches REGEXP, NAME is empty.",
+		Description: "Returns true if the labels match a selector, such as `env == production and team != web`. " +
+			"A selector can also use `or`, `not`, parentheses, `NAME contains TEXT`, `NAME matches REGEXP` " +
+			"and `NAME is empty`.",
 		Params: []function.Parameter{labels, {Name: "selector", Type: cty.String}},
 		Type:   function.StaticReturnType(cty.Bool),
 		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
@@ -31,9 +32,15 @@ func (e *Evaluator) addSelectorFunctions(all map[string]function.Function) {
 		},
 	})
 	all["selectorlookup"] = function.New(&function.Spec{
-		Description: "Returns the value of the first selector in a map, in alphabetical order, that labels match, or else the default. See selectormatch.",
-		Params:      []function.Parameter{labels, {Name: "selectors", Type: cty.Map(cty.DynamicPseudoType)}, {Name: "default", Type: cty.DynamicPseudoType}},
-		Type:        func(args []cty.Value) (cty.Type, error) { return args[1].Type().ElementType(), nil },
+		Description: "Tries the keys of the map `selectors` in alphabetical order, as in `selectormatch`, " +
+			"and returns " +
+			"the value of the first key that the labels match. If they match none, it returns `default`.",
+		Params: []function.Parameter{
+			labels,
+			{Name: "selectors", Type: cty.Map(cty.DynamicPseudoType)},
+			{Name: "default", Type: cty.DynamicPseudoType},
+		},
+		Type: func(args []cty.Value) (cty.Type, error) { return args[1].Type().ElementType(), nil },
 		Impl: func(args []cty.Value, result cty.Type) (cty.Value, error) {
 			for it := args[1].ElementIterator(); it.Next(); {
 				selector, value := it.Element()
@@ -62,15 +69,16 @@ func (e *Evaluator) selects(text string, labels map[string]cty.Value) (bool, err
 	return found, nil
 }
 
-// selector is a selector that is evaluated while it is parsed. A label that is not set is empty.
+// selector is a recursive-descent parser that evaluates a selector while it reads it. Each rule of the grammar is a
+// method that reports whether the labels match. A label that is not set counts as empty.
 type selector struct {
 	labels map[string]cty.Value
 	meter  *meter
-	tokens []string // that are left
+	tokens []string // the tokens that have not been read yet
 	err    error
 }
 
-// accept skips the next token if it is the given one.
+// accept consumes the next token if it equals the given token, and reports whether it did.
 func (s *selector) accept(token string) bool {
 	found := len(s.tokens) > 0 && s.tokens[0] == token
 	if found {
@@ -119,13 +127,14 @@ func (s *selector) not() bool {
 func (s *selector) comparison() bool {
 	left := s.operand()
 	if s.accept("is") {
-		not := s.accept("not")
+		negated := s.accept("not")
 		if !s.accept("empty") {
 			s.fail(`after "is" comes "empty" or "not empty"`)
 		}
-		return (s.label(left) == "") != not
+		return (s.label(left) == "") != negated
 	}
-	not, found := s.accept("not"), false
+	negated := s.accept("not")
+	found := false
 	switch {
 	case s.accept("=="):
 		found = s.label(left) == s.operand()
@@ -140,7 +149,7 @@ func (s *selector) comparison() bool {
 	default:
 		s.fail("after " + left + ` comes an operator such as "=="`)
 	}
-	return found != not
+	return found != negated
 }
 
 // operand returns the next token: the name of a label, or a value.
@@ -159,11 +168,11 @@ func (s *selector) label(name string) string {
 	if pointer, ok := strings.CutPrefix(name, "/"); ok {
 		name = strings.NewReplacer("~1", "/", "~0", "~").Replace(pointer)
 	}
-	return str(s.labels[name])
+	return knownString(s.labels[name])
 }
 
 func (s *selector) matches(text, pattern string) bool {
-	s.meter.spend(matching(pattern, text))
+	s.meter.spend(matchingCost(pattern, text))
 	found, err := regexp.MatchString(pattern, text)
 	if err != nil {
 		s.fail(err.Error())

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,14 +24,19 @@ import (
 )
 
 const (
-	maxTemplates     = 1000 // files in the directory of templatedir
-	maxTemplateDepth = 8    // of templates that use templates
+	// maxTemplates is how many files the directory of templatedir may have.
+	maxTemplates = 1000
+	// maxTemplateDepth is how many levels deep templates may render other templates.
+	maxTemplateDepth = 8
 )
 
-// templateFunctions returns the functions that render templates. A template can use the variables
-// and functions of the scope of the call. Depth counts the templates around it.
+// A renderFunc implements a template function. It gets the first argument, and the scope for the template.
+type renderFunc func(arg string, scope *hcl.EvalContext) (cty.Value, error)
+
+// templateFunctions returns the functions that render templates. A template can use the variables and functions
+// of the scope of the call. Depth is the number of templates around the call.
 func (e *Evaluator) templateFunctions(scope *hcl.EvalContext, depth int) map[string]function.Function {
-	define := func(param, description string, impl func(arg string, inner *hcl.EvalContext) (cty.Value, error)) function.Function {
+	define := func(param string, impl renderFunc, description string) function.Function {
 		return function.New(&function.Spec{
 			Description: description,
 			Params:      []function.Parameter{{Name: param, Type: cty.String}},
@@ -52,22 +58,30 @@ func (e *Evaluator) templateFunctions(scope *hcl.EvalContext, depth int) map[str
 		})
 	}
 	return map[string]function.Function{
-		"templatestring": define("template", "Renders a text as a template.", func(text string, inner *hcl.EvalContext) (cty.Value, error) {
-			return e.render([]byte(text), "template", inner)
-		}),
-		"templatefile": define("path", "Renders a file as a template and returns the path of the result, a temporary file with the same name.",
-			func(path string, inner *hcl.EvalContext) (cty.Value, error) {
-				return e.renderFiles([]string{e.Path(path)}, filepath.Dir(e.Path(path)), inner, filepath.Base(path))
-			}),
-		"templatedir": define("path", "Renders all files in a directory as templates and returns the path of the result, a temporary directory.",
-			func(path string, inner *hcl.EvalContext) (cty.Value, error) {
-				files, err := filesIn(e.Path(path))
-				if err != nil {
-					return cty.NilVal, err
-				}
-				return e.renderFiles(files, e.Path(path), inner, "")
-			}),
+		"templatestring": define("template", e.templateString, "Renders a text as a template and returns the result."),
+		"templatefile": define("path", e.templateFile,
+			"Renders a file as a template and returns the path of the result, a temporary file with the same name."),
+		"templatedir": define("path", e.templateDir,
+			"Renders all files in a directory as templates and returns the path of the result, a temporary directory."),
 	}
+}
+
+func (e *Evaluator) templateString(text string, scope *hcl.EvalContext) (cty.Value, error) {
+	return e.render([]byte(text), "template", scope)
+}
+
+func (e *Evaluator) templateFile(path string, scope *hcl.EvalContext) (cty.Value, error) {
+	file := e.Path(path)
+	return e.renderFiles([]string{file}, filepath.Dir(file), scope, filepath.Base(path))
+}
+
+func (e *Evaluator) templateDir(path string, scope *hcl.EvalContext) (cty.Value, error) {
+	dir := e.Path(path)
+	files, err := filesIn(dir)
+	if err != nil {
+		return cty.NilVal, err
+	}
+	return e.renderFiles(files, dir, scope, "")
 }
 
 // templateVariables merges the objects and maps of variables for a template.
@@ -95,7 +109,7 @@ func (e *Evaluator) render(src []byte, name string, scope *hcl.EvalContext) (cty
 	if diags.HasErrors() {
 		return cty.NilVal, hclfile.MistakesOf(diags, name, e.dir)
 	}
-	prepare(e, expr, src)
+	e.prepare(expr, src)
 	value, diags := e.meter.wrap(expr).Value(scope)
 	if diags.HasErrors() {
 		return cty.NilVal, hclfile.MistakesOf(diags, name, e.dir)
@@ -107,7 +121,8 @@ func (e *Evaluator) render(src []byte, name string, scope *hcl.EvalContext) (cty
 	return text, nil
 }
 
-// renderFiles renders the files below dir and returns the path of name among the results.
+// renderFiles renders files, which are below dir, to a temporary directory. It returns the path of name in that
+// directory.
 func (e *Evaluator) renderFiles(files []string, dir string, scope *hcl.EvalContext, name string) (cty.Value, error) {
 	results := make(map[string]string, len(files))
 	for _, file := range files {
@@ -128,8 +143,8 @@ func (e *Evaluator) renderFiles(files []string, dir string, scope *hcl.EvalConte
 		}
 		results[relative] = text.AsString()
 	}
-	made, err := e.rendered.write(results)
-	return cty.StringVal(filepath.Join(made, name)), err
+	resultDir, err := e.rendered.write(results)
+	return cty.StringVal(filepath.Join(resultDir, name)), err
 }
 
 // filesIn lists the files below a directory.
@@ -139,7 +154,8 @@ func filesIn(dir string) ([]string, error) {
 		if err != nil || entry.IsDir() {
 			return err
 		}
-		if files = append(files, path); len(files) > maxTemplates {
+		files = append(files, path)
+		if len(files) > maxTemplates {
 			return fmt.Errorf("%s has more than %d files", dir, maxTemplates)
 		}
 		return nil
@@ -150,11 +166,11 @@ func filesIn(dir string) ([]string, error) {
 // renderedFiles are the results of templates, in a temporary directory.
 type renderedFiles struct {
 	mu  sync.Mutex
-	dir *statedir.Temp // nil: nothing was written
+	dir *statedir.Temp // nil until the first file is written
 }
 
-// write writes files to a directory and returns its path. The same files have the same
-// directory, because a plugin may evaluate its body more than once.
+// write writes files, which are given by their relative paths, to a directory and returns its path. Equal files
+// get the same directory again, because a plugin's body may be evaluated more than once.
 func (r *renderedFiles) write(files map[string]string) (string, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -166,11 +182,7 @@ func (r *renderedFiles) write(files map[string]string) (string, error) {
 		r.dir = dir
 	}
 	hash := sha256.New()
-	names := make([]string, 0, len(files))
-	for name := range files {
-		names = append(names, name)
-	}
-	slices.Sort(names)
+	names := slices.Sorted(maps.Keys(files))
 	for _, name := range names {
 		fmt.Fprintf(hash, "%q %q\n", name, files[name])
 	}

@@ -20,8 +20,8 @@ import (
 	"waypoint/internal/textfile"
 )
 
-// Text returns the text from which ParseValue makes the same value: that of a string, a number
-// or a boolean, otherwise a literal.
+// Text returns the text from which ParseValue makes the same value again. A string, a number or a boolean is its own
+// text, and other values are written as literals. The text of a null or unknown value is empty.
 func Text(value cty.Value) (string, error) {
 	if value.IsNull() || !value.IsWhollyKnown() {
 		return "", nil
@@ -37,7 +37,7 @@ func Text(value cty.Value) (string, error) {
 	return escapeTemplates(string(encoded)), err
 }
 
-// escapeTemplates makes JSON a literal of the project file: there, strings are templates.
+// escapeTemplates turns JSON into an HCL literal with the same value. In HCL, strings are templates.
 func escapeTemplates(json string) string {
 	return strings.NewReplacer("${", "$${", "%{", "%%{").Replace(json)
 }
@@ -72,17 +72,20 @@ func (e *Evaluator) literal(text string) (cty.Value, error) {
 		return cty.NilVal, errors.New("it " + problem)
 	}
 	expr, diags := hclsyntax.ParseExpression([]byte(text), "", hcl.InitialPos)
-	if !diags.HasErrors() {
-		prepare(e, expr, []byte(text))
-		var value cty.Value
-		if value, diags = e.meter.wrap(expr).Value(nil); !diags.HasErrors() {
-			return value, nil
-		}
+	errNoLiteral := errors.New(`it must be a literal such as ["a", "b"] or { a = 1 }`)
+	if diags.HasErrors() {
+		return cty.NilVal, errNoLiteral
 	}
-	return cty.NilVal, errors.New("it must be a literal such as [\"a\", \"b\"] or { a = 1 }")
+	e.prepare(expr, []byte(text))
+	value, diags := e.meter.wrap(expr).Value(nil)
+	if diags.HasErrors() {
+		return cty.NilVal, errNoLiteral
+	}
+	return value, nil
 }
 
-// VarFile evaluates a file of attributes, without blocks, references or functions.
+// VarFile evaluates src, the content of a variable file, and returns the Text of each value that is not null.
+// The file is JSON if path ends in .json. Otherwise it is HCL attributes, without blocks, references or functions.
 func (e *Evaluator) VarFile(src []byte, path string) (map[string]string, hcl.Diagnostics) {
 	if strings.EqualFold(filepath.Ext(path), ".json") {
 		return jsonVarFile(src, path)
@@ -91,21 +94,25 @@ func (e *Evaluator) VarFile(src []byte, path string) (map[string]string, hcl.Dia
 	if diags.HasErrors() {
 		return nil, diags
 	}
-	prepare(e, file.Body.(*hclsyntax.Body), src)
+	e.prepare(file.Body.(*hclsyntax.Body), src)
 	attrs, diags := file.Body.JustAttributes()
 	values := make(map[string]string, len(attrs))
 	for name, attr := range attrs {
 		value, d := attr.Expr.Value(nil)
-		if diags = append(diags, d...); d.HasErrors() || value.IsNull() {
+		diags = append(diags, d...)
+		if d.HasErrors() || value.IsNull() {
 			continue
 		}
 		text, err := Text(value)
 		if err != nil {
-			diags = append(diags, hclfile.Invalid(attr.Expr.Range(), "Invalid value", "The value of variable "+strconv.Quote(name)+" is invalid: "+err.Error()+"."))
+			diags = append(diags, hclfile.Invalid(attr.Expr.Range(), "Invalid value",
+				"The value of variable "+strconv.Quote(name)+" is invalid: "+err.Error()+"."))
 			continue
 		}
-		if source := string(attr.Expr.Range().SliceBytes(src)); count(value) > 0 && utf8.ValidString(source) && hasTextNumbers(source) {
-			text = source // JSON would have them in quotes
+		// Text would put numbers such as 1.10 in quotes, and operators could no longer get them as numbers.
+		source := string(attr.Expr.Range().SliceBytes(src))
+		if countElements(value) > 0 && utf8.ValidString(source) && hasTextNumbers(source) {
+			text = source
 		}
 		values[name] = text
 	}
@@ -121,10 +128,12 @@ func jsonVarFile(src []byte, path string) (map[string]string, hcl.Diagnostics) {
 	}
 	var all map[string]json.RawMessage
 	var syntax *json.SyntaxError
-	if err := json.Unmarshal(src, &all); errors.As(err, &syntax) {
+	err := json.Unmarshal(src, &all)
+	if errors.As(err, &syntax) {
 		line := 1 + bytes.Count(src[:max(syntax.Offset-1, 0)], []byte("\n"))
 		return fail(fmt.Sprintf("Line %d: %v. JSON has no comments, trailing commas or NaN", line, err))
-	} else if err != nil {
+	}
+	if err != nil {
 		return fail("The file must have an object of values: " + err.Error())
 	}
 	values := make(map[string]string, len(all))
@@ -141,7 +150,8 @@ func jsonVarFile(src []byte, path string) (map[string]string, hcl.Diagnostics) {
 	return values, nil
 }
 
-// jsonText is Text for JSON, which has escapes that HCL lacks, such as "\/".
+// jsonText is like Text, for a JSON value. It encodes the value again, because JSON has escapes that HCL lacks,
+// such as "\/".
 func jsonText(raw []byte) (string, error) {
 	decoder := json.NewDecoder(bytes.NewReader(raw))
 	decoder.UseNumber()
@@ -150,8 +160,10 @@ func jsonText(raw []byte) (string, error) {
 		return "", err
 	}
 	encoded, err := json.Marshal(value)
-	const lost = string(utf8.RuneError)
-	if bytes.Count(encoded, []byte(lost)) > bytes.Count(raw, []byte(lost))+bytes.Count(bytes.ToLower(raw), []byte(`\ufffd`)) {
+	// The decoder silently turns half of a surrogate pair into U+FFFD, the replacement character.
+	replacement := []byte(string(utf8.RuneError))
+	inSource := bytes.Count(raw, replacement) + bytes.Count(bytes.ToLower(raw), []byte(`\ufffd`))
+	if bytes.Count(encoded, replacement) > inSource {
 		return "", errors.New(`it has half a character, from \ud800 to \udfff`)
 	}
 	if text, ok := value.(string); ok {

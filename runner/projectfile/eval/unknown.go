@@ -8,13 +8,17 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// DynamicFunctions returns the functions that stand for a value of another system. It is
-// unknown, and so is all that is made of it.
+// DynamicFunctions returns the functions with which files for HashiCorp Waypoint read a value from another system,
+// such as Vault. Their result is an unknown value of the given type, and so is everything that is computed from it.
 func DynamicFunctions(result cty.Type) map[string]function.Function {
 	f := function.New(&function.Spec{
-		Description: "Stands for a value from another system. Files that use it are valid, but this version cannot read it.",
-		Params:      []function.Parameter{{Name: "source", Type: cty.String}, {Name: "params", Type: cty.DynamicPseudoType}},
-		Type:        function.StaticReturnType(result),
+		Description: "Stands for a value from another system. " +
+			"Files that use it are valid, but this version cannot read it.",
+		Params: []function.Parameter{
+			{Name: "source", Type: cty.String},
+			{Name: "params", Type: cty.DynamicPseudoType},
+		},
+		Type: function.StaticReturnType(result),
 		Impl: func([]cty.Value, cty.Type) (cty.Value, error) {
 			return cty.UnknownVal(result), nil
 		},
@@ -22,12 +26,16 @@ func DynamicFunctions(result cty.Type) map[string]function.Function {
 	return map[string]function.Function{"dynamic": f, "configdynamic": f}
 }
 
-// Unknown is what may be different when a stage runs.
+// Unknown lists the values that are not known yet when a stage is checked, because they may differ when it runs.
 type Unknown struct {
-	Objects   []string // that exist only then, such as "artifact"
-	Variables []string // names
-	Files     bool     // what functions read from files
-	Git       bool     // what they say about the commit
+	// Objects are the names of objects that exist only when the stage runs, such as "artifact".
+	Objects []string
+	// Variables are the names of variables whose values may differ.
+	Variables []string
+	// Files makes the results of the functions that read files unknown.
+	Files bool
+	// Git makes the results of the functions that describe the commit unknown.
+	Git bool
 }
 
 // ScopeWithout returns a child of the scope parent in which the given objects, variables and functions have unknown
@@ -47,11 +55,13 @@ func (e *Evaluator) ScopeWithout(parent *hcl.EvalContext, unknown Unknown) (scop
 	if len(unknown.Variables) > 0 {
 		all, _ := hcl.Traversal{hcl.TraverseRoot{Name: "var"}}.TraverseAbs(parent)
 		variables["var"] = hide(all, unknown.Variables)
-		variables["labels"] = cty.UnknownVal(cty.Map(cty.String)) // they may be made of variables
+		variables["labels"] = cty.UnknownVal(cty.Map(cty.String)) // Labels may be computed from variables.
 	}
 	var functions []string
 	if unknown.Files {
-		functions = []string{"envfile", "file", "filebase64", "fileexists", "fileset", "templatedir", "templatefile", "templatestring"}
+		functions = []string{
+			"envfile", "file", "filebase64", "fileexists", "fileset", "templatedir", "templatefile", "templatestring",
+		}
 	}
 	if unknown.Git {
 		functions = append(functions, "gitrefhash", "gitrefpretty", "gitreftag", "gitremoteurl")
@@ -67,7 +77,7 @@ func (e *Evaluator) ScopeWithout(parent *hcl.EvalContext, unknown Unknown) (scop
 	return scope, restore
 }
 
-// hide returns an object in which these attributes are unknown.
+// hide returns a copy of an object in which the attributes with the given names are unknown.
 func hide(object cty.Value, names []string) cty.Value {
 	attrs := map[string]cty.Value{}
 	maps.Copy(attrs, object.AsValueMap())

@@ -31,22 +31,42 @@ var (
 	_ plugin.Configurable = Builder{}
 )
 
-// Body is the body of use "docker" in a build block. Paths are relative to the app's directory.
+// Body is the body of use "docker" in a build block. Paths in the block are relative to the app's directory.
 type Body struct {
-	Dockerfile string            `hcl:"dockerfile,optional"`  // default: Dockerfile in the context
-	Context    string            `hcl:"context,optional"`     // directory with the files that the Dockerfile can copy; default: the app's directory
-	BuildArgs  map[string]string `hcl:"build_args,optional"`  // values for ARG; they can be read from the image
-	Secrets    map[string]string `hcl:"secrets,optional"`     // values by ID, for RUN --mount=type=secret,id=ID; they are not in the image
-	Target     string            `hcl:"target,optional"`      // stage of the Dockerfile; default: the last one
-	Platform   string            `hcl:"platform,optional"`    // such as "linux/arm64", or several with commas; default: that of the engine
-	SSH        []string          `hcl:"ssh,optional"`         // for RUN --mount=type=ssh: "default" is the runner's SSH agent, "ID=PATH" a key or a socket
-	Network    string            `hcl:"network,optional"`     // of RUN: "default", "host" or "none"
-	ExtraHosts []string          `hcl:"extra_hosts,optional"` // "name:address", for /etc/hosts during RUN
-	CacheFrom  []string          `hcl:"cache_from,optional"`  // images whose layers can be reused, or caches such as "type=local,src=DIR"
-	CacheTo    []string          `hcl:"cache_to,optional"`    // "type=inline" makes the pushed image a cache; others, such as "type=registry,ref=IMAGE", need containerd's image store
-	NoCache    bool              `hcl:"no_cache,optional"`    // build all steps again
-	BuildKit   bool              `hcl:"buildkit,optional"`    // has no effect: BuildKit is always used
-	Auth       *Auth             `hcl:"auth,block"`           // for images in FROM, in addition to the logins of the Docker CLI
+	// Dockerfile is the path of the Dockerfile. The default is the file `Dockerfile` in the directory `context`.
+	Dockerfile string `hcl:"dockerfile,optional"`
+	// Context is the directory with the files that the Dockerfile can copy. The default is the app's directory.
+	Context string `hcl:"context,optional"`
+	// BuildArgs has the values for the Dockerfile's ARG instructions. Anybody who has the image can read them. There
+	// are none by default.
+	BuildArgs map[string]string `hcl:"build_args,optional"`
+	// Secrets maps IDs to the values that `RUN --mount=type=secret,id=ID` provides. These values are not stored in the
+	// image. There are none by default.
+	Secrets map[string]string `hcl:"secrets,optional"`
+	// Target is the stage of the Dockerfile to build. The default is the last stage.
+	Target string `hcl:"target,optional"`
+	// Platform is the system and architecture to build for, such as `"linux/arm64"`, or several of them with commas in
+	// between. The default is the platform of the Docker engine.
+	Platform string `hcl:"platform,optional"`
+	// SSH lists what `RUN --mount=type=ssh` may use. The item `"default"` is the runner's SSH agent, and `"ID=PATH"`
+	// is a key file or the socket of an agent. By default, the build gets no SSH access.
+	SSH []string `hcl:"ssh,optional"`
+	// Network is the network of the RUN instructions: `"default"`, `"host"` or `"none"`. The default is `"default"`.
+	Network string `hcl:"network,optional"`
+	// ExtraHosts lists further entries for `/etc/hosts` during RUN instructions, each as `"NAME:ADDRESS"`. There are
+	// none by default.
+	ExtraHosts []string `hcl:"extra_hosts,optional"`
+	// CacheFrom lists images whose layers the build may reuse, or caches such as `"type=local,src=DIR"`. By default,
+	// only the engine's own cache is used.
+	CacheFrom []string `hcl:"cache_from,optional"`
+	// CacheTo lists the caches that the build writes. With `"type=inline"`, the pushed image can serve as a cache.
+	// Other types, such as `"type=registry,ref=IMAGE"`, need containerd's image store. There are none by default.
+	CacheTo []string `hcl:"cache_to,optional"`
+	// NoCache runs all steps of the Dockerfile again, without any cache. The default is false.
+	NoCache bool `hcl:"no_cache,optional"`
+	// BuildKit has no effect, because BuildKit is always used.
+	BuildKit bool  `hcl:"buildkit,optional"`
+	Auth     *Auth `hcl:"auth,block"`
 }
 
 // NewBody implements plugin.Configurable.

@@ -18,16 +18,26 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// Auth is the login to the registry of images in FROM. Email is accepted, but not needed.
+// Auth has a login to the registry of the images in the Dockerfile's FROM instructions. It is used in addition to the
+// logins of the runner's Docker CLI.
 type Auth struct {
-	Hostname      string `hcl:"hostname,optional"`      // of the registry, such as "ghcr.io" or "docker.io"; without it the block has no effect
-	ServerAddress string `hcl:"serverAddress,optional"` // the same as hostname
-	Username      string `hcl:"username,optional"`
-	Password      string `hcl:"password,optional"`
-	Auth          string `hcl:"auth,optional"` // base64 of "username:password"
+	// Hostname is the registry that the login is for, such as `"ghcr.io"` or `"docker.io"`. The default is
+	// `serverAddress`. If neither is set, the block is ignored with a warning.
+	Hostname string `hcl:"hostname,optional"`
+	// ServerAddress is another name for `hostname`. It has no default.
+	ServerAddress string `hcl:"serverAddress,optional"`
+	// Username is the user name for the registry. It has no default.
+	Username string `hcl:"username,optional"`
+	// Password is the password or access token for the registry. It has no default.
+	Password string `hcl:"password,optional"`
+	// Auth is `USERNAME:PASSWORD` in base64, as an alternative to these two attributes. It has no default.
+	Auth string `hcl:"auth,optional"`
+	// IdentityToken is a refresh token, for which the registry gives out access tokens. It has no default.
 	IdentityToken string `hcl:"identityToken,optional"`
+	// RegistryToken is a bearer token that is sent to the registry as it is. It has no default.
 	RegistryToken string `hcl:"registryToken,optional"`
-	Email         string `hcl:"email,optional"`
+	// Email is accepted but ignored.
+	Email string `hcl:"email,optional"`
 }
 
 // registryKey returns the name that the registry has in the Docker CLI's configuration, or "" if the block names none.
