@@ -141,7 +141,8 @@ func yamlEncodeCost(args []cty.Value) int64 { return indentation(args[0], 1) }
 // indentation returns how many bytes of white space are in front of the lines of a value at some depth in YAML.
 func indentation(value cty.Value, depth int64) int64 {
 	spaces := 2 * depth * countLines(value)
-	if value.CanIterateElements() {
+	// A null or unknown list has the type of a list, but iterating over it panics.
+	if value.IsKnown() && !value.IsNull() && value.CanIterateElements() {
 		for it := value.ElementIterator(); it.Next() && spaces <= maxWork; {
 			_, element := it.Element()
 			spaces += indentation(element, depth+1)

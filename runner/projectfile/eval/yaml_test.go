@@ -21,6 +21,7 @@ func TestYAMLIsReadAndWritten(t *testing.T) {
 	dir := t.TempDir()
 	put(t, dir, map[string]string{"web.yaml": manifest, "two.yaml": "a: 1\n---\na: 2\n"})
 	for expr, want := range map[string]string{
+		`yamlencode({ zones = true ? null : ["a"] })`:                          "\"zones\": null\n",
 		`yamldecode(file("web.yaml")).copy.names[1]`:                           "b",
 		`yamldecode(file("web.yaml")).spec.replicas + 1`:                       "3",
 		`yamlencode({ kind = "Service", ports = [80] })`:                       "\"kind\": \"Service\"\n\"ports\":\n- 80\n",
