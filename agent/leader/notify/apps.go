@@ -13,20 +13,20 @@ import (
 	"waypoint/internal/amount"
 )
 
-// An app restarts again and again if that happens so often within a time, without anybody asking for it.
+// An app is restarting again and again if it has manyRestarts within restartWindow that nobody has asked for.
 const (
 	manyRestarts  = 3
 	restartWindow = 10 * time.Minute
 )
 
-// restarts are those of the app in one instance.
+// restarts tracks the restarts of the app in one instance.
 type restarts struct {
-	starts uint32      // the last value of child_starts
-	times  []time.Time // of the last ones
+	starts uint32      // the instance's child_starts at the last scan
+	times  []time.Time // when the latest restarts were noticed
 }
 
-// name returns "shop/web" or "shop/web (staging)".
-func name(ref *apppb.Ref) string {
+// appName returns "shop/web" or "shop/web (staging)".
+func appName(ref *apppb.Ref) string {
 	text := ref.GetProject()
 	if ref.GetApp() != "" {
 		text += "/" + ref.GetApp()
@@ -37,8 +37,8 @@ func name(ref *apppb.Ref) string {
 	return text
 }
 
-// command returns a command line with the flags that select an app.
-func command(words string, ref *apppb.Ref) string {
+// commandLine returns a command line with the flags that select an app.
+func commandLine(words string, ref *apppb.Ref) string {
 	text := "waypoint " + words + " -project=" + ref.GetProject()
 	if ref.GetApp() != "" {
 		text += " -app=" + ref.GetApp()
@@ -66,22 +66,25 @@ func countReady(instances []*deploymentpb.Instance) (n int) {
 	return n
 }
 
-// serving says what works of an app, or of a project.
+// serving returns a sentence about what still works of an app, or of a project.
 func (s *scan) serving(ref *apppb.Ref) string {
 	if ref.GetApp() == "" {
-		return "See what serves with: " + command("status", ref)
+		return "See what serves with: " + commandLine("status", ref)
 	}
-	switch d := s.tx.ServingDeployment(ref); {
+	d := s.tx.ServingDeployment(ref)
+	switch {
 	case d == nil:
 		return "No version is released."
 	case !d.GetEntrypoint():
 		return fmt.Sprintf("v%d is released.", d.GetSequence())
-	default:
-		return fmt.Sprintf("v%d is released, with %d of %s ready.", d.GetSequence(), countReady(s.tx.InstancesOfDeployment(d.GetId())), amount.Count(d.GetInstances(), "instance"))
 	}
+	ready := countReady(s.tx.InstancesOfDeployment(d.GetId()))
+	wanted := amount.Count(d.GetInstances(), "instance")
+	return fmt.Sprintf("v%d is released, with %d of %s ready.", d.GetSequence(), ready, wanted)
 }
 
-// checkApps looks at the versions that serve. Nothing is known of those without the entrypoint.
+// checkApps checks the deployments that serve. It skips deployments without the entrypoint, whose instances
+// are not known.
 func (s *scan) checkApps() {
 	next := map[string]restarts{}
 	for _, project := range s.tx.Projects() {
@@ -102,22 +105,28 @@ func (s *scan) checkApps() {
 }
 
 func (s *scan) checkDown(d *deploymentpb.Deployment, instances []*deploymentpb.Instance) {
-	ref, hold := d.GetApp(), grace
+	ref := d.GetApp()
 	key := appKey(notifypb.TypeApp, ref, "down")
 	switch {
 	case countReady(instances) > 0:
-		s.fine(key, name(ref)+" is up again", s.serving(ref))
+		s.reportHealthy(key, appName(ref)+" is up again", s.serving(ref))
 		return
 	case s.tx.Site(ref).Status().GetMaintenanceSince() != nil:
-		s.unknown(key)
+		s.reportUnknown(key)
 		return
 	}
-	if newest := s.tx.Deployments(ref, false, 1); newest[0].GetStatus() == deploymentpb.Status_STATUS_RUNNING {
-		hold = slowGrace // it may have been stopped for its successor
+	hold := grace
+	newest := s.tx.Deployments(ref, false, 1)[0]
+	if newest.GetStatus() == deploymentpb.Status_STATUS_RUNNING {
+		hold = slowGrace // A deployment is in progress, and may have stopped the app for its successor.
 	}
-	s.bad(hold, &notifypb.Event{
-		Key: key, App: ref, Title: name(ref) + " is down", Detail: whyNotReady(instances),
-		Impact: s.serving(ref) + " Its logs, configuration and deployments are available.", Next: command("instance list -all", ref),
+	s.reportProblem(hold, &notifypb.Event{
+		Key:    key,
+		App:    ref,
+		Title:  appName(ref) + " is down",
+		Detail: whyNotReady(instances),
+		Impact: s.serving(ref) + " Its logs, configuration and deployments are available.",
+		Next:   commandLine("instance list -all", ref),
 	})
 }
 
@@ -144,57 +153,83 @@ func whyNotReady(instances []*deploymentpb.Instance) string {
 	return which + " is " + i.GetPhase().Text()
 }
 
-// countRestarts adds those since the last scan, except for one that was granted.
+// countRestarts adds an instance's restarts since the last scan, except for a restart that was granted.
 func (s *scan) countRestarts(i *deploymentpb.Instance) restarts {
 	r, known := s.restarts[i.GetId()]
-	if before := max(r.starts, 1); known && i.GetChildStarts() > before {
-		n := i.GetChildStarts() - before
-		if granted := i.GetRestartGrant().GetStarts(); granted >= before && granted < i.GetChildStarts() {
-			n--
+	before := max(r.starts, 1) // The first start is no restart.
+	if known && i.GetChildStarts() > before {
+		added := i.GetChildStarts() - before
+		granted := i.GetRestartGrant().GetStarts()
+		if granted >= before && granted < i.GetChildStarts() {
+			added--
 		}
-		for range min(n, manyRestarts) {
+		for range min(added, manyRestarts) {
 			r.times = append(r.times, s.now)
 		}
 	}
-	r.times = slices.DeleteFunc(r.times[max(len(r.times)-manyRestarts, 0):], func(t time.Time) bool { return s.now.Sub(t) > restartWindow })
+	latest := r.times[max(len(r.times)-manyRestarts, 0):]
+	r.times = slices.DeleteFunc(latest, func(t time.Time) bool { return s.now.Sub(t) > restartWindow })
 	r.starts = i.GetChildStarts()
 	return r
 }
 
-// checkRestarts counts restarts by the entrypoint, and instances that the platform has replaced. The loss of a machine
-// replaces all of them once.
-func (s *scan) checkRestarts(d *deploymentpb.Deployment, instances []*deploymentpb.Instance, counted map[string]restarts) {
-	ref, ended, some, detail := d.GetApp(), 0, false, ""
-	key, since := appKey(notifypb.TypeApp, ref, "restarts"), s.now
-	earlier := func(t time.Time) {
-		if some = true; t.Before(since) {
-			since = t
-		}
-	}
+// checkRestarts counts the restarts by the entrypoint, and the instances that the platform has replaced.
+func (s *scan) checkRestarts(
+	d *deploymentpb.Deployment, instances []*deploymentpb.Instance, counted map[string]restarts,
+) {
+	var (
+		recent []time.Time // when each instance began to restart, or ended
+		ended  int
+		detail string // set if the restarts are a problem
+	)
 	for _, i := range instances {
-		if times := counted[i.GetId()].times; len(times) > 0 {
-			if earlier(times[0]); len(times) >= manyRestarts {
-				detail = fmt.Sprintf("an instance has started the app %d times; it last exited with code %d", i.GetChildStarts(), i.GetLastExitCode())
-			}
+		times := counted[i.GetId()].times
+		if len(times) > 0 {
+			recent = append(recent, times[0])
 		}
-		away := s.now.Sub(i.GetChangedAt().AsTime())
-		if exited := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED; !attached(i) && !i.GetAskedToEnd() && away < restartWindow && (exited || away > grace) {
+		if len(times) >= manyRestarts {
+			detail = fmt.Sprintf("an instance has started the app %d times; it last exited with code %d",
+				i.GetChildStarts(), i.GetLastExitCode())
+		}
+		if s.endedUnasked(i) {
 			ended++
-			earlier(i.GetChangedAt().AsTime())
+			recent = append(recent, i.GetChangedAt().AsTime())
 		}
 	}
+	// The loss of a machine may replace every instance once, which is not a problem of the app.
 	if ended >= int(d.GetInstances())+manyRestarts-1 {
 		detail = fmt.Sprintf("%d instances have ended within %s", ended, amount.Span(restartWindow))
 	}
-	switch down := s.open(appKey(notifypb.TypeApp, ref, "down")); {
+
+	ref := d.GetApp()
+	key := appKey(notifypb.TypeApp, ref, "restarts")
+	down := s.isOpen(appKey(notifypb.TypeApp, ref, "down"))
+	watchedLongEnough := s.now.Sub(s.began) >= restartWindow
+	switch {
 	case detail != "" && !down:
-		s.bad(0, &notifypb.Event{
-			Key: key, App: ref, Title: name(ref) + " restarts again and again", Detail: detail, Since: timestamppb.New(since),
-			Impact: s.serving(ref), Next: command("logs", ref),
+		since := slices.MinFunc(append(recent, s.now), time.Time.Compare)
+		s.reportProblem(0, &notifypb.Event{
+			Key:    key,
+			App:    ref,
+			Title:  appName(ref) + " restarts again and again",
+			Detail: detail,
+			Since:  timestamppb.New(since),
+			Impact: s.serving(ref),
+			Next:   commandLine("logs", ref),
 		})
-	case some || down || s.now.Sub(s.began) < restartWindow:
-		s.unknown(key)
+	case len(recent) > 0 || down || !watchedLongEnough:
+		s.reportUnknown(key)
 	default:
-		s.fine(key, name(ref)+" has stopped restarting", s.serving(ref))
+		s.reportHealthy(key, appName(ref)+" has stopped restarting", s.serving(ref))
 	}
+}
+
+// endedUnasked reports whether an instance has ended within restartWindow without being asked to. An instance
+// that has only lost its connection counts once it has been away for longer than grace.
+func (s *scan) endedUnasked(i *deploymentpb.Instance) bool {
+	away := s.now.Sub(i.GetChangedAt().AsTime())
+	if attached(i) || i.GetAskedToEnd() || away >= restartWindow {
+		return false
+	}
+	return i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED || away > grace
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -22,94 +21,97 @@ import (
 )
 
 const (
-	// gather is how long an event waits for others to share its message.
+	// gather is how long an event waits for other events to share its message.
 	gather = 10 * time.Second
-	// A target gets a burst of messages, and then one in each pace.
+	// A target gets up to burst messages at once, and after those one message in each pace.
 	burst = 5
 	pace  = 5 * time.Minute
 	// testPause is the least time between an attempt and a test.
 	testPause = 2 * time.Second
 
-	// sendTimeout bounds an attempt. Mail servers may scan a message before they confirm it, and an attempt that ends
-	// during that time results in a copy.
+	// sendTimeout bounds an attempt. It is long, because mail servers may scan a message before they confirm it,
+	// and an attempt that ends during the scan causes a duplicate.
 	sendTimeout = 2 * time.Minute
-	// testTimeout takes its place for a mere test, whose result somebody waits for.
+	// testTimeout replaces sendTimeout for a message that is only a test, because a user waits for its result.
 	testTimeout = notifypb.TestWait - 5*time.Second
 	// takeoverPause is how long after the start of an attempt another leader may repeat it. An attempt ends with its
 	// leader's term.
 	takeoverPause = 11 * time.Second
-	// Pauses after failures double within these bounds, unless the target asks for a longer one.
-	minRetry, maxRetry = 10 * time.Second, 15 * time.Minute
-	maxRetryAfter      = time.Hour
-	// maxRejections is the number of failures after which a message that is rejected makes way for the next.
+	// The pause after a failure doubles from minRetry to maxRetry. A target may ask for a longer pause, up to
+	// maxRetryAfter.
+	minRetry      = 10 * time.Second
+	maxRetry      = 15 * time.Minute
+	maxRetryAfter = time.Hour
+	// maxRejections is the number of failures after which a rejected message makes way for the next message.
 	maxRejections = 5
 	// maxCopies is how often a leader sends a message that the target takes but does not confirm.
 	maxCopies = 3
-	// maxDeferrals is the number of failures after which a mail no longer waits for recipients that are refused for now.
+	// maxDeferrals is the number of failures after which a mail no longer waits for recipients that are
+	// temporarily refused.
 	maxDeferrals = 3
-	// applyPause follows a command that has failed.
+	// applyPause is the pause after a command that has failed.
 	applyPause = time.Second
 )
 
-// deliver keeps a goroutine for each target that is due, so that none waits for another.
-func (n Notifier) deliver(ctx context.Context, lead leader.Term) error {
+// deliver starts a goroutine for each target that is due, so that no target waits for another.
+func (n Notifier) deliver(ctx context.Context, term leader.Term) error {
 	var attempts task.WaitGroup
 	defer attempts.Wait()
-	running, ended := map[string]chan struct{}{}, func(done chan struct{}) bool {
-		select {
-		case <-done:
-			return true
-		default:
-			return false
-		}
-	}
-	unconfirmed := map[string]*copies{} // by target
+	running := map[string]chan struct{}{} // by target ID; closed when the target's attempt has ended
+	unconfirmed := map[string]*copies{}   // by target ID
 	for ctx.Err() == nil {
-		watch, next := state.NewWatchSet(), time.Duration(math.MaxInt64)
-		for id, done := range running { // before the state is read, which then has their results
-			if ended(done) {
+		watch := state.NewWatchSet()
+		// Ended attempts are removed before the state is read, so that the state has their results.
+		for id, done := range running {
+			select {
+			case <-done:
 				delete(running, id)
-			} else {
+			default:
 				watch.Also(done)
 			}
 		}
 		tx := n.Store.Read().Watch(watch)
 		maps.DeleteFunc(unconfirmed, func(id string, _ *copies) bool { return tx.NotifyTarget(id) == nil })
-		for _, t := range tx.NotifyTargets() {
-			at, waits := due(t.GetOutbox())
-			if !waits || running[t.GetId()] != nil {
+		timeout := state.NoTimeout
+		for _, target := range tx.NotifyTargets() {
+			id := target.GetId()
+			at, waits := due(target.GetOutbox())
+			if !waits || running[id] != nil {
 				continue
 			}
 			if left := at.Sub(n.Now()); left > 0 {
-				next = min(next, left)
+				timeout = min(timeout, left)
 				continue
 			}
 			done := make(chan struct{})
-			running[t.GetId()] = done
+			running[id] = done
 			watch.Also(done)
-			sent := cmp.Or(unconfirmed[t.GetId()], &copies{})
-			unconfirmed[t.GetId()] = sent
+			sent := cmp.Or(unconfirmed[id], &copies{})
+			unconfirmed[id] = sent
 			attempts.Go(func() {
 				defer close(done)
-				n.attempt(ctx, lead, t, sent)
+				n.attempt(ctx, term, target, sent)
 			})
 		}
-		watch.WaitTimeout(ctx, next)
+		watch.WaitTimeout(ctx, timeout)
 	}
 	return ctx.Err()
 }
 
-// due returns the time of the next attempt, if anything waits.
+// due returns the time of the next attempt, and whether anything waits to be sent.
 func due(box *notifypb.Outbox) (at time.Time, waits bool) {
 	switch {
-	case box.GetInFlight(): // by an earlier leader
+	case box.GetInFlight(): // An earlier leader has begun an attempt.
 		return box.GetRetryAt().AsTime(), true
 	case box.Testing():
 		return box.GetAttemptedAt().AsTime().Add(testPause), true
 	case box.GetMessage() != nil:
 		return box.GetRetryAt().AsTime(), true
 	}
-	return later(box.GetQueuedAt().AsTime().Add(gather), box.GetPacedUntil().AsTime().Add(-(burst-1)*pace)), len(box.GetQueue()) > 0
+	gathered := box.GetQueuedAt().AsTime().Add(gather)
+	// Each message moves PacedUntil on by pace. It may be ahead of now by as much as the rest of a burst.
+	allowed := box.GetPacedUntil().AsTime().Add(-(burst - 1) * pace)
+	return later(gathered, allowed), len(box.GetQueue()) > 0
 }
 
 func later(a, b time.Time) time.Time {
@@ -119,7 +121,7 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// copies counts the attempts that a target has not confirmed, for its latest message. Each of them may have arrived.
+// copies counts the unconfirmed attempts to send a target's latest message. Each of the attempts may have arrived.
 type copies struct {
 	messageID string
 	count     int
@@ -135,47 +137,60 @@ func (c *copies) add(messageID string) int {
 }
 
 // attempt sends a target's message once. A message that has arrived is sent again only if the target has not confirmed
-// it, or if the result is not recorded.
-func (n Notifier) attempt(ctx context.Context, lead leader.Term, t *notifypb.Target, unconfirmed *copies) {
-	now, paced := n.Now(), t.GetOutbox().GetPacedUntil()
+// the message, or if the result was not recorded.
+func (n Notifier) attempt(ctx context.Context, term leader.Term, t *notifypb.Target, unconfirmed *copies) {
+	now := n.Now()
+	pacedUntil := t.GetOutbox().GetPacedUntil()
 	if !t.GetOutbox().Testing() {
-		paced = timestamppb.New(later(paced.AsTime(), now).Add(pace))
+		pacedUntil = timestamppb.New(later(pacedUntil.AsTime(), now).Add(pace))
 	}
-	if err := apply(ctx, lead, &commandpb.Command_NotifyAttempt{NotifyAttempt: &commandpb.NotifyAttempt{
-		Id: t.GetId(), MessageId: ids.New(), RetryAt: timestamppb.New(now.Add(takeoverPause)), PacedUntil: paced,
-	}}); err != nil {
+	begin := &commandpb.NotifyAttempt{
+		Id:         t.GetId(),
+		MessageId:  ids.New(),
+		RetryAt:    timestamppb.New(now.Add(takeoverPause)),
+		PacedUntil: pacedUntil,
+	}
+	if err := apply(ctx, term, &commandpb.Command_NotifyAttempt{NotifyAttempt: begin}); err != nil {
 		_ = task.Sleep(ctx, applyPause)
 		return
 	}
 	t = n.Store.Read().NotifyTarget(t.GetId())
 	if t.GetOutbox().GetMessage() == nil {
-		return // it was removed or disabled
+		return // The target was removed or disabled.
 	}
 	report := &commandpb.NotifyReport{Id: t.GetId(), MessageId: t.GetOutbox().GetMessage().GetId()}
 	err := n.send(ctx, t)
-	known, _ := errors.AsType[*send.Error](err)
+	sendErr, _ := errors.AsType[*send.Error](err)
 	switch {
 	case ctx.Err() != nil:
 		return
-	case known != nil && known.Partial:
-		report.Error, report.GiveUp = err.Error(), true // without RetryAt: it has arrived
-		n.Logger.Warn("a notification has not reached all recipients", "target", t.GetName(), "project", t.GetProject(), "error", err)
+	case sendErr != nil && sendErr.Partial:
+		// A report that gives up without RetryAt says that the message has arrived.
+		report.Error = err.Error()
+		report.GiveUp = true
+		n.Logger.Warn("a notification has not reached all recipients",
+			"target", t.GetName(), "project", t.GetProject(), "error", err)
 	case err != nil:
 		failures := t.GetStatus().GetFailures()
 		retry := min(minRetry<<min(failures, 10), maxRetry)
-		if known != nil {
-			retry = max(retry, min(known.RetryAfter, maxRetryAfter))
-			report.GiveUp = known.Rejected && failures+1 >= maxRejections
-			if known.Unconfirmed {
+		if sendErr != nil {
+			retry = max(retry, min(sendErr.RetryAfter, maxRetryAfter))
+			report.GiveUp = sendErr.Rejected && failures+1 >= maxRejections
+			if sendErr.Unconfirmed {
 				report.GiveUp = unconfirmed.add(report.GetMessageId()) >= maxCopies
 			}
 		}
-		report.Error, report.RetryAt = err.Error(), timestamppb.New(n.Now().Add(retry))
+		report.Error = err.Error()
+		report.RetryAt = timestamppb.New(n.Now().Add(retry))
 		if report.GetError() != t.GetStatus().GetError() {
 			n.Logger.Warn("cannot send a notification", "target", t.GetName(), "project", t.GetProject(), "error", err)
 		}
 	}
-	for apply(ctx, lead, &commandpb.Command_NotifyReport{NotifyReport: report}) != nil && ctx.Err() == nil {
+	for {
+		err := apply(ctx, term, &commandpb.Command_NotifyReport{NotifyReport: report})
+		if err == nil || ctx.Err() != nil {
+			return
+		}
 		_ = task.Sleep(ctx, applyPause)
 	}
 }
@@ -191,7 +206,7 @@ func (n Notifier) send(ctx context.Context, t *notifypb.Target) error {
 	}
 	to.WaitForAll = waitsForAll(t)
 	timeout := sendTimeout
-	if isMereTest(t.GetOutbox().GetMessage()) {
+	if isOnlyTest(t.GetOutbox().GetMessage()) {
 		timeout = testTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -199,13 +214,14 @@ func (n Notifier) send(ctx context.Context, t *notifypb.Target) error {
 	return n.Send(ctx, to, t.GetOutbox().GetMessage())
 }
 
-// waitsForAll reports whether a target's message is held back if a recipient is refused for now. The state does not say
-// who has a message, so it goes out once, to all who are accepted then. A mere test has no later attempt to wait for.
+// waitsForAll reports whether a target's message is held back while a recipient is temporarily refused. The state
+// does not say which recipients have a message, so the message goes out only once, to all recipients who are
+// accepted at that time. A message that is only a test has no later attempt to wait for.
 func waitsForAll(t *notifypb.Target) bool {
-	return t.GetStatus().GetFailures() < maxDeferrals && !isMereTest(t.GetOutbox().GetMessage())
+	return t.GetStatus().GetFailures() < maxDeferrals && !isOnlyTest(t.GetOutbox().GetMessage())
 }
 
-// isMereTest reports whether a message has no other events than tests.
-func isMereTest(m *notifypb.Message) bool {
+// isOnlyTest reports whether all events of a message are tests.
+func isOnlyTest(m *notifypb.Message) bool {
 	return !slices.ContainsFunc(m.GetEvents(), func(e *notifypb.Event) bool { return !e.IsTest() })
 }

@@ -1,6 +1,6 @@
-// Package notify is the leader's task that tells people about problems. It looks for them, records their beginnings
-// and ends as alerts, and delivers the targets' queues. What was told and what waits is in the state, so a new leader
-// goes on where the last one stopped. Without targets it does nothing.
+// Package notify is the leader's task that tells people about problems. It looks for problems, records their
+// beginnings and ends as alerts, and delivers the queue of each target. What was sent and what waits is in the state,
+// so a new leader goes on where the previous leader stopped. Without targets it does nothing.
 //
 // It must not know how commands reach the cluster, nor the formats of services.
 package notify
@@ -21,28 +21,28 @@ import (
 	"waypoint/internal/task"
 )
 
-// Notifier is what the task needs of its node.
+// Notifier is the task. Its fields are what it needs of its node.
 type Notifier struct {
 	Store   *state.Store
 	Now     func() time.Time // the cluster's time
 	Open    func(sealed, aad []byte) ([]byte, error)
 	Send    func(context.Context, *send.Endpoint, *notifypb.Message) error
 	Members func() []*clusterpb.Member
-	Answers func(nodeID string) bool // whether another node is in contact with this leader
+	Answers func(nodeID string) bool // reports whether another node is in contact with this leader
 	// Status asks a node, which may be this one, for its vitals.
 	Status func(ctx context.Context, nodeID string) (*nodepb.StatusResponse, error)
 	Logger hclog.Logger
 }
 
 // Run works for one term, until ctx ends.
-func (n Notifier) Run(ctx context.Context, lead leader.Term) error {
+func (n Notifier) Run(ctx context.Context, term leader.Term) error {
 	return task.Run(ctx,
-		func(ctx context.Context) error { return n.watch(ctx, lead) },
-		func(ctx context.Context) error { return n.deliver(ctx, lead) },
+		func(ctx context.Context) error { return n.watch(ctx, term) },
+		func(ctx context.Context) error { return n.deliver(ctx, term) },
 	)
 }
 
-func apply(ctx context.Context, lead leader.Term, kind commandpb.Kind) error {
-	_, err := lead.Apply(ctx, &commandpb.Command{Kind: kind})
+func apply(ctx context.Context, term leader.Term, kind commandpb.Kind) error {
+	_, err := term.Apply(ctx, &commandpb.Command{Kind: kind})
 	return err
 }

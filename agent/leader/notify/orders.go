@@ -7,8 +7,8 @@ import (
 )
 
 // checkOrders looks for hosts that wait in vain for their first certificate from the ACME server. Failed renewals
-// are left to checkExpiries.
-func checkOrders(s *scan) {
+// are left to checkURLCertificates.
+func (s *scan) checkOrders() {
 	directory := s.tx.URLSettings().GetAcmeDirectory()
 	if directory == "" {
 		return
@@ -17,22 +17,27 @@ func checkOrders(s *scan) {
 		if !needsCertificate(s.tx, c) {
 			continue
 		}
-		key, serving := keyOf(notifypb.TypeExpiry, "order", c.GetName()), s.tx.CertificateFor(c.GetName())
+		key := keyOf(notifypb.TypeExpiry, "order", c.GetName())
+		serving := s.tx.CertificateFor(c.GetName())
+		until := timeText(serving.GetNotAfter().AsTime())
 		if serving != nil && (!serving.GetOrdered() || serving.GetAcmeDirectory() == directory) {
-			s.fine(key, c.GetName()+" has its certificate", "It is valid until "+clock(serving.GetNotAfter().AsTime())+".")
+			s.reportHealthy(key, c.GetName()+" has its certificate", "It is valid until "+until+".")
 			continue
 		}
 		if c.GetFailures() == 0 {
 			continue
 		}
 		e := &notifypb.Event{
-			Key: key, Title: "No certificate was issued for " + c.GetName(), Detail: c.GetError(),
-			Impact: "HTTPS does not work without one.", Next: "waypoint operator url check",
+			Key:    key,
+			Title:  "No certificate was issued for " + c.GetName(),
+			Detail: c.GetError(),
+			Impact: "HTTPS does not work without one.",
+			Next:   "waypoint operator url check",
 		}
 		if serving != nil {
-			e.Impact = "An earlier one, which may be from another ACME server, serves until " + clock(serving.GetNotAfter().AsTime()) + "."
+			e.Impact = "An earlier one, which may be from another ACME server, serves until " + until + "."
 		}
-		s.bad(slowGrace, e)
+		s.reportProblem(slowGrace, e)
 	}
 }
 

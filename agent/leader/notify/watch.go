@@ -23,36 +23,51 @@ const (
 	day = 24 * time.Hour
 
 	scanEvery = 5 * time.Second
-	// grace is how long most problems must last to be told: restarts and elections take less.
+	// grace is how long most problems must last to be reported. Restarts and elections take less time.
 	grace = time.Minute
-	// slowGrace is that of problems which are expected for a while, or often pass.
+	// slowGrace replaces grace for problems that are expected for a while, or that often end by themselves.
 	slowGrace = 10 * time.Minute
-	// flapWindow is the time after its end in which a problem that comes back is flapping.
+	// A problem is flapping if it comes back within flapWindow after its end.
 	flapWindow = 2 * time.Hour
 	// keepResolved is how long an alert is kept after its end. It is longer than jobsBack.
 	keepResolved = day + time.Hour
 
-	maxGroupAlerts = 1000 // workspaces and tokens cost nothing, and each can have alerts
-	commandAlerts  = 200
+	// maxGroupAlerts bounds the alerts of one group, because users can create workspaces and tokens at will,
+	// and each of those can have alerts.
+	maxGroupAlerts = 1000
+	// commandAlerts bounds the alerts in one command.
+	commandAlerts = 200
 )
 
-// calm is how long a problem must be gone before its end is told.
-func calm(flaps uint32) time.Duration {
-	return []time.Duration{30 * time.Second, 10 * time.Minute, time.Hour}[min(flaps, 2)]
+// quietPeriod returns how long a problem must be gone before its end is reported. The period grows when the
+// problem flaps.
+func quietPeriod(flaps uint32) time.Duration {
+	switch flaps {
+	case 0:
+		return 30 * time.Second
+	case 1:
+		return 10 * time.Minute
+	}
+	return time.Hour
 }
 
 // watch looks for problems while there are targets.
-func (n Notifier) watch(ctx context.Context, lead leader.Term) error {
+func (n Notifier) watch(ctx context.Context, term leader.Term) error {
 	var w *watcher
 	for ctx.Err() == nil {
-		if added := state.NewWatchSet(); len(n.Store.Read().Watch(added).NotifyTargets()) == 0 {
-			w, _ = nil, added.Wait(ctx)
+		changes := state.NewWatchSet()
+		targets := n.Store.Read().Watch(changes).NotifyTargets()
+		if len(targets) == 0 {
+			// Nothing is scanned without targets, so what the watcher remembers would be outdated afterward.
+			w = nil
+			_ = changes.Wait(ctx)
 			continue
 		}
 		if w == nil {
 			w = &watcher{Notifier: n, began: n.Now()}
 		}
-		if err := w.scan(ctx).record(ctx, lead); err != nil && ctx.Err() == nil {
+		result := w.scan(ctx)
+		if err := result.record(ctx, term); err != nil && ctx.Err() == nil {
 			n.Logger.Warn("cannot record alerts, retrying", "error", err)
 		}
 		_ = task.Sleep(ctx, scanEvery)
@@ -60,47 +75,57 @@ func (n Notifier) watch(ctx context.Context, lead leader.Term) error {
 	return ctx.Err()
 }
 
-// watcher is what a leader remembers from scan to scan. Losing it only delays alerts.
+// watcher is what a leader remembers from scan to scan. Losing this memory only delays alerts.
 type watcher struct {
 	Notifier
 	began    time.Time
-	streaks  map[string]streak // by key
-	restarts map[string]restarts
+	streaks  map[string]streak   // by the key of the problem
+	restarts map[string]restarts // by instance ID
 	vitals   vitals
 }
 
-// streak is since when a problem has been there, or gone, in each scan.
+// streak says since when every scan has found a problem present, or every scan has found it absent.
 type streak struct {
-	bad   bool
-	since time.Time
+	present bool
+	since   time.Time
 }
 
-// scan is one look at everything. Its checks call bad, fine or unknown for each problem that something can have.
+// scan is one look at everything. For each problem that something can have, its checks call reportProblem,
+// reportHealthy or reportUnknown.
 type scan struct {
 	*watcher
 	tx  *state.Tx
 	now time.Time
 
-	alerts   map[string]*notifypb.Alert // by key, with the changes
-	counts   map[string]int             // of those, by group
-	seen     map[string]streak
-	unclear  []string // prefixes of keys
-	changes  []*notifypb.Alert
-	outdated []string
-	lapsed   bool // a target is to be disabled, which any command for alerts does
+	alerts      map[string]*notifypb.Alert // by key; includes the changes of this scan
+	counts      map[string]int             // the number of alerts in each group
+	seen        map[string]streak          // the streaks of the problems that this scan has looked at
+	unknownKeys []string                   // the prefixes that were passed to reportUnknown
+	changes     []*notifypb.Alert          // the alerts to record
+	outdated    []string                   // the keys of the alerts to forget
+	// lapsed is set if a target has ended and must be disabled. Any NotifyAlerts command disables such targets.
+	lapsed bool
 }
 
 func (w *watcher) scan(ctx context.Context) *scan {
 	w.askVitals(ctx)
-	s := &scan{watcher: w, tx: w.Store.Read(), now: w.Now(), alerts: map[string]*notifypb.Alert{}, counts: map[string]int{}, seen: map[string]streak{}}
+	s := &scan{
+		watcher: w,
+		tx:      w.Store.Read(),
+		now:     w.Now(),
+		alerts:  map[string]*notifypb.Alert{},
+		counts:  map[string]int{},
+		seen:    map[string]streak{},
+	}
 	for _, a := range s.tx.Alerts() {
 		s.alerts[a.GetEvent().GetKey()] = a
 		s.counts[group(a.GetEvent())]++
 	}
 	s.checkServers()
 	s.checkRunners()
-	s.checkExpiries()
-	checkOrders(s)
+	s.checkURLCertificates()
+	s.checkTokens()
+	s.checkOrders()
 	s.checkTargets()
 	s.checkDeployments()
 	s.checkApps()
@@ -110,7 +135,7 @@ func (w *watcher) scan(ctx context.Context) *scan {
 	return s
 }
 
-func (s *scan) record(ctx context.Context, lead leader.Term) error {
+func (s *scan) record(ctx context.Context, term leader.Term) error {
 	var commands []*commandpb.NotifyAlerts
 	for part := range slices.Chunk(s.changes, commandAlerts) {
 		commands = append(commands, &commandpb.NotifyAlerts{Alerts: part})
@@ -122,65 +147,80 @@ func (s *scan) record(ctx context.Context, lead leader.Term) error {
 		commands = append(commands, &commandpb.NotifyAlerts{})
 	}
 	for _, c := range commands {
-		if err := apply(ctx, lead, &commandpb.Command_NotifyAlerts{NotifyAlerts: c}); err != nil {
+		if err := apply(ctx, term, &commandpb.Command_NotifyAlerts{NotifyAlerts: c}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// open reports whether targets were told of a problem, and not of its end.
-func (s *scan) open(key string) bool {
+// isOpen reports whether targets were told of a problem, and not yet of its end.
+func (s *scan) isOpen(key string) bool {
 	return s.alerts[key] != nil && !s.alerts[key].GetEvent().GetResolved()
 }
 
-// streak notes a finding, and returns since when it has been the same.
-func (s *scan) streak(key string, bad bool) time.Time {
-	last, known := s.streaks[key]
-	if !known || last.bad != bad {
-		last = streak{bad, s.now}
+// streak notes whether a problem is present, and returns since when every scan has found the same.
+func (s *scan) streak(key string, present bool) time.Time {
+	current, known := s.streaks[key]
+	if !known || current.present != present {
+		current = streak{present: present, since: s.now}
 	}
-	s.seen[key] = last
-	return last.since
+	s.seen[key] = current
+	return current.since
 }
 
-// bad raises an alert once a problem has lasted for a time. The event needs key, texts and app; the key begins with the type.
-func (s *scan) bad(hold time.Duration, e *notifypb.Event) {
+// reportProblem raises an alert once a problem has lasted for the time hold. The event needs its key, its texts
+// and its app. The key begins with the event's type.
+func (s *scan) reportProblem(hold time.Duration, e *notifypb.Event) {
 	since := s.streak(e.GetKey(), true)
-	if s.open(e.GetKey()) || s.now.Sub(since) < hold {
+	if s.isOpen(e.GetKey()) || s.now.Sub(since) < hold {
 		return
 	}
 	var flaps uint32
-	if last := s.alerts[e.GetKey()]; last != nil && since.Sub(last.GetEvent().GetAt().AsTime()) < flapWindow {
-		flaps = last.GetFlaps() + 1
-		e.Impact += fmt.Sprintf(" It keeps coming back, so you hear of it again only after %s without it.", amount.Span(calm(flaps)))
+	previous := s.alerts[e.GetKey()]
+	if previous != nil && since.Sub(previous.GetEvent().GetAt().AsTime()) < flapWindow {
+		flaps = previous.GetFlaps() + 1
+		e.Impact += fmt.Sprintf(" It keeps coming back, so you hear of it again only after %s without it.",
+			amount.Span(quietPeriod(flaps)))
 	}
-	if e.At = timestamppb.New(s.now); e.GetSince() == nil {
+	e.At = timestamppb.New(s.now)
+	if e.GetSince() == nil {
 		e.Since = timestamppb.New(since)
 	}
 	s.put(e, flaps)
 }
 
-// fine ends the alert of a problem that has been gone for long enough.
-func (s *scan) fine(key, title, impact string) {
-	if !s.open(key) {
+// reportHealthy ends the alert of a problem once the problem has been gone for its quiet period.
+func (s *scan) reportHealthy(key, title, impact string) {
+	if !s.isOpen(key) {
 		return
 	}
-	if since := s.streak(key, false); s.now.Sub(since) >= calm(s.alerts[key].GetFlaps()) {
+	since := s.streak(key, false)
+	if s.now.Sub(since) >= quietPeriod(s.alerts[key].GetFlaps()) {
 		s.resolve(key, title, impact, since)
 	}
 }
 
-// unknown leaves the alerts as they are whose keys have a prefix.
-func (s *scan) unknown(prefix string) { s.unclear = append(s.unclear, prefix) }
+// reportUnknown leaves the alerts whose keys begin with prefix as they are.
+func (s *scan) reportUnknown(prefix string) { s.unknownKeys = append(s.unknownKeys, prefix) }
 
+// resolve ends an open alert.
 func (s *scan) resolve(key, title, impact string, at time.Time) {
 	old := s.alerts[key].GetEvent()
-	s.put(&notifypb.Event{
-		Key: key, App: old.GetApp(), Resolved: true, Title: title, Detail: old.GetDetail(), Impact: impact, Since: old.GetSince(), At: timestamppb.New(at),
-	}, s.alerts[key].GetFlaps())
+	e := &notifypb.Event{
+		Key:      key,
+		App:      old.GetApp(),
+		Resolved: true,
+		Title:    title,
+		Detail:   old.GetDetail(),
+		Impact:   impact,
+		Since:    old.GetSince(),
+		At:       timestamppb.New(at),
+	}
+	s.put(e, s.alerts[key].GetFlaps())
 }
 
+// put adds or replaces the alert of an event. It drops a new alert if the alert's group is full.
 func (s *scan) put(e *notifypb.Event, flaps uint32) {
 	old := s.alerts[e.GetKey()]
 	if old == nil {
@@ -190,38 +230,46 @@ func (s *scan) put(e *notifypb.Event, flaps uint32) {
 		s.counts[group(e)]++
 	}
 	e.Type, _, _ = strings.Cut(e.GetKey(), "/")
-	e.Title, e.Detail, e.Impact, e.Next = shorten.Line(e.GetTitle(), 200), shorten.Line(e.GetDetail(), 400), shorten.Line(e.GetImpact(), 250), shorten.Line(e.GetNext(), 350)
+	e.Title = shorten.Line(e.GetTitle(), 200)
+	e.Detail = shorten.Line(e.GetDetail(), 400)
+	e.Impact = shorten.Line(e.GetImpact(), 250)
+	e.Next = shorten.Line(e.GetNext(), 350)
 	alert := &notifypb.Alert{Event: e, Revision: old.GetRevision() + 1, Flaps: flaps}
-	s.alerts[e.GetKey()], s.changes = alert, append(s.changes, alert)
+	s.alerts[e.GetKey()] = alert
+	s.changes = append(s.changes, alert)
 }
 
-// group returns the project and the first two parts of the key. Too many alerts of one group keep back no others.
+// group returns the group of an event: the first two parts of its key, and its project. The number of alerts is
+// limited for each group, so that one group with too many alerts does not keep back the alerts of other groups.
 func group(e *notifypb.Event) string {
 	eventType, rest, _ := strings.Cut(e.GetKey(), "/")
 	kind, _, _ := strings.Cut(rest, "/")
 	return keyOf(eventType, kind, e.GetApp().GetProject())
 }
 
-// closeRest ends the alerts about things that no check has met, and forgets old ones.
+// closeRest ends the alerts about things that no check has looked at, and forgets old alerts.
 func (s *scan) closeRest() {
 	for _, key := range slices.Sorted(maps.Keys(s.alerts)) {
 		e := s.alerts[key].GetEvent()
-		_, met := s.seen[key]
+		_, checked := s.seen[key]
+		coversKey := func(prefix string) bool { return strings.HasPrefix(key, prefix) }
 		switch {
 		case e.GetResolved():
 			if s.now.Sub(e.GetAt().AsTime()) > keepResolved {
 				s.outdated = append(s.outdated, key)
 			}
-		case met || slices.ContainsFunc(s.unclear, func(prefix string) bool { return strings.HasPrefix(key, prefix) }):
-		case e.GetType() == notifypb.TypeExpiry || strings.HasPrefix(key, jobPrefix): // their end is no news
+		case checked || slices.ContainsFunc(s.unknownKeys, coversKey): // The alert stays as it is.
+		case e.GetType() == notifypb.TypeExpiry || strings.HasPrefix(key, jobPrefix):
+			// Nobody needs to hear that an expiring or failed thing is gone.
 			s.outdated = append(s.outdated, key)
 		default:
-			s.fine(key, "No longer applies: "+e.GetTitle(), "It was removed or turned off.")
+			s.reportHealthy(key, "No longer applies: "+e.GetTitle(), "It was removed or turned off.")
 		}
 	}
 }
 
-// keyOf returns the key of a problem. It ends with a slash, so that it is the prefix of no other.
+// keyOf returns the key of a problem. The key ends with a slash, so that the key for "web" is no prefix of the
+// key for "web2".
 func keyOf(eventType string, parts ...string) string {
 	return eventType + "/" + strings.Join(parts, "/") + "/"
 }

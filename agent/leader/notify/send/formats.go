@@ -18,7 +18,7 @@ const (
 
 type object = map[string]any
 
-// request returns where to post a message, and as which JSON.
+// request returns the URL to which a message is posted, and the value to post as JSON.
 func (s Sender) request(to *Endpoint, m *notifypb.Message) (url.URL, any) {
 	u := *to.url
 	title, body := s.text(m, chatText)
@@ -27,15 +27,16 @@ func (s Sender) request(to *Endpoint, m *notifypb.Message) (url.URL, any) {
 		return u, slackMessage(title, body)
 	case discord:
 		query := u.Query()
-		query.Set("wait", "true") // otherwise a message that is not saved is no error
+		query.Set("wait", "true") // Without this parameter, Discord reports no error for a message that it drops.
 		u.RawQuery = query.Encode()
 		return u, discordMessage(title, body)
 	case teams:
 		return u, teamsMessage(title, body)
 	case ntfy:
 		root, topic := to.topic()
-		u.Path, u.RawPath = root, ""
-		priority := 3 // the default
+		u.Path = root
+		u.RawPath = ""
+		priority := 3 // This is ntfy's default.
 		if urgent(m) {
 			priority = 4
 		}
@@ -53,10 +54,16 @@ func slackMessage(title, body string) object {
 	for part := range strings.SplitSeq(escape(body), "\n\n") {
 		blocks = append(blocks, object{"type": "section", "text": plain(shorten.Prefix(part, maxSection))})
 	}
-	return object{"text": escape(title), "mrkdwn": false, "unfurl_links": false, "unfurl_media": false, "blocks": blocks}
+	return object{
+		"text":         escape(title),
+		"mrkdwn":       false,
+		"unfurl_links": false,
+		"unfurl_media": false,
+		"blocks":       blocks,
+	}
 }
 
-// discordMessage has the body in a code block, which nothing in it can end.
+// discordMessage puts the body into a code block. It replaces backticks, so that the body cannot end the block.
 func discordMessage(title, body string) object {
 	const suppressEmbeds = 1 << 2
 	var escaped strings.Builder
@@ -68,14 +75,17 @@ func discordMessage(title, body string) object {
 	}
 	return object{
 		"content":          "**" + escaped.String() + "**\n```\n" + strings.ReplaceAll(body, "`", "'") + "\n```",
-		"allowed_mentions": object{"parse": []string{}}, "flags": suppressEmbeds,
+		"allowed_mentions": object{"parse": []string{}},
+		"flags":            suppressEmbeds,
 	}
 }
 
-// teamsMessage is an Adaptive Card of TextRuns. Unlike TextBlocks they have no Markdown, only functions such as {{DATE()}}.
+// teamsMessage is an Adaptive Card of TextRuns. Unlike TextBlocks, TextRuns have no Markdown. They do have functions
+// such as {{DATE()}}, which a zero-width space after each brace turns off.
 func teamsMessage(title, body string) object {
 	var blocks []object
-	weight, spacing := "Bolder", "None"
+	weight := "Bolder" // The first line is the title.
+	spacing := "None"
 	for line := range strings.SplitSeq(title+"\n\n"+body, "\n") {
 		if line == "" {
 			spacing = "Medium"
@@ -83,12 +93,17 @@ func teamsMessage(title, body string) object {
 		}
 		run := object{"type": "TextRun", "text": strings.ReplaceAll(line, "{", "{\u200b"), "weight": weight}
 		blocks = append(blocks, object{"type": "RichTextBlock", "spacing": spacing, "inlines": []object{run}})
-		weight, spacing = "Default", "None"
+		weight = "Default"
+		spacing = "None"
 	}
-	return object{"type": "message", "attachments": []object{{
-		"contentType": "application/vnd.microsoft.card.adaptive",
-		"content":     object{"$schema": "http://adaptivecards.io/schemas/adaptive-card.json", "type": "AdaptiveCard", "version": "1.2", "body": blocks},
-	}}}
+	card := object{
+		"$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
+		"type":    "AdaptiveCard",
+		"version": "1.2",
+		"body":    blocks,
+	}
+	attachment := object{"contentType": "application/vnd.microsoft.card.adaptive", "content": card}
+	return object{"type": "message", "attachments": []object{attachment}}
 }
 
 // webhookMessage is described in docs/operations/notifications.md.
@@ -100,12 +115,28 @@ func (s Sender) webhookMessage(m *notifypb.Message) object {
 			since = e.GetAt()
 		}
 		events = append(events, object{
-			"key": e.GetKey(), "type": e.GetType(), "resolved": e.GetResolved(), "repeats": e.GetRepeats(),
-			"project": e.GetApp().GetProject(), "app": e.GetApp().GetApp(), "workspace": e.GetApp().GetWorkspace(),
-			"title": e.GetTitle(), "detail": e.GetDetail(), "impact": e.GetImpact(), "next": e.GetNext(),
-			"since": since.AsTime().Format(time.RFC3339), "at": e.GetAt().AsTime().Format(time.RFC3339),
+			"key":       e.GetKey(),
+			"type":      e.GetType(),
+			"resolved":  e.GetResolved(),
+			"repeats":   e.GetRepeats(),
+			"project":   e.GetApp().GetProject(),
+			"app":       e.GetApp().GetApp(),
+			"workspace": e.GetApp().GetWorkspace(),
+			"title":     e.GetTitle(),
+			"detail":    e.GetDetail(),
+			"impact":    e.GetImpact(),
+			"next":      e.GetNext(),
+			"since":     since.AsTime().Format(time.RFC3339),
+			"at":        e.GetAt().AsTime().Format(time.RFC3339),
 		})
 	}
 	title, body := s.text(m, longText)
-	return object{"id": m.GetId(), "server": s.Server, "title": title, "body": body, "events": events, "dropped": m.GetDropped()}
+	return object{
+		"id":      m.GetId(),
+		"server":  s.Server,
+		"title":   title,
+		"body":    body,
+		"events":  events,
+		"dropped": m.GetDropped(),
+	}
 }

@@ -26,7 +26,7 @@ import (
 const (
 	maxRecipients = 10
 	maxAnswers    = 1 << 20 // bytes that a mail server may send
-	codeClosing   = 421     // answers any command when the server ends the connection
+	codeClosing   = 421     // a server that ends the connection may answer any command with this code
 )
 
 type mailOptions struct {
@@ -36,30 +36,41 @@ type mailOptions struct {
 }
 
 func parseMail(u *url.URL) (o mailOptions, err error) {
-	query, err := url.ParseQuery(strings.ReplaceAll(u.RawQuery, "+", "%2B")) // ops+waypoint@example.com
+	// A plus sign is a part of an address, as in ops+waypoint@example.com, and does not stand for a space.
+	query, err := url.ParseQuery(strings.ReplaceAll(u.RawQuery, "+", "%2B"))
 	o.plain = query.Get("tls") == "off" && u.Scheme == "smtp"
+	valid := err == nil
 	for name := range query {
-		if name != "from" && name != "to" && (name != "tls" || !o.plain) {
-			err = errors.ErrUnsupported
+		known := name == "from" || name == "to" || (name == "tls" && o.plain)
+		if !known {
+			valid = false
 		}
 	}
 	switch {
-	case err != nil:
-		return o, errs.New(errs.Invalid, "the URL of a mail server takes from=ADDRESS, to=ADDRESS and, with smtp://, tls=off")
+	case !valid:
+		return o, errs.New(errs.Invalid,
+			"the URL of a mail server takes from=ADDRESS, to=ADDRESS and, with smtp://, tls=off")
 	case o.plain && u.User != nil:
 		return o, errs.New(errs.Invalid, "a password is not sent without TLS: leave out tls=off, or the user")
 	}
-	addresses := append([]string{query.Get("from")}, strings.Split(strings.Join(query["to"], ","), ",")...)
-	for _, text := range addresses {
-		if a, err := mail.ParseAddress(text); err != nil || a.Address != text || len(text) > 254 || len(addresses) > 1+maxRecipients {
-			return o, errs.New(errs.Invalid, "the URL needs a sender and 1 to %d recipients: ?from=waypoint@example.com&to=a@example.com,b@example.com", maxRecipients)
-		}
+	from := query.Get("from")
+	to := strings.Split(strings.Join(query["to"], ","), ",")
+	if notAddress(from) || slices.ContainsFunc(to, notAddress) || len(to) > maxRecipients {
+		return o, errs.New(errs.Invalid, "the URL needs a sender and 1 to %d recipients: "+
+			"?from=waypoint@example.com&to=a@example.com,b@example.com", maxRecipients)
 	}
-	o.from, o.to = addresses[0], addresses[1:]
+	o.from = from
+	o.to = to
 	return o, nil
 }
 
-// limitedConn ends what is read at a limit.
+// notAddress reports whether a text is anything but a bare mail address.
+func notAddress(text string) bool {
+	parsed, err := mail.ParseAddress(text)
+	return err != nil || parsed.Address != text || len(text) > 254
+}
+
+// limitedConn is a connection of which only a limited number of bytes can be read.
 type limitedConn struct {
 	net.Conn
 	limited io.Reader
@@ -73,7 +84,8 @@ func (s Sender) mail(ctx context.Context, to *Endpoint, m *notifypb.Message) err
 		return err
 	}
 	defer raw.Close()
-	defer context.AfterFunc(ctx, func() { raw.Close() })()
+	stop := context.AfterFunc(ctx, func() { raw.Close() })
+	defer stop()
 	c, err := s.greet(limitedConn{raw, io.LimitReader(raw, maxAnswers)}, to)
 	if err != nil {
 		return refused("the connection", err)
@@ -94,7 +106,8 @@ func (s Sender) mail(ctx context.Context, to *Endpoint, m *notifypb.Message) err
 	if err := s.transfer(c, to.mail, m); err != nil {
 		return err
 	}
-	_ = c.Text.PrintfLine("QUIT") // it has arrived, so the answer must not delay the record of that
+	// The message has arrived. Waiting for the answer to QUIT would only delay recording the success.
+	_ = c.Text.PrintfLine("QUIT")
 	if refusal != "" {
 		return &Error{Reason: refusal + "; the other recipients got the message", Partial: true}
 	}
@@ -111,15 +124,19 @@ func (s Sender) transfer(c *smtp.Client, o mailOptions, m *notifypb.Message) err
 		return refused(content, err)
 	}
 	err = w.Close()
-	if _, answered := errors.AsType[*textproto.Error](err); err != nil && !answered {
-		return &Error{Reason: "the mail server has not confirmed the message, which may have arrived", Unconfirmed: true}
+	_, answered := errors.AsType[*textproto.Error](err)
+	if err != nil && !answered {
+		return &Error{
+			Reason:      "the mail server has not confirmed the message, which may have arrived",
+			Unconfirmed: true,
+		}
 	}
 	return refused(content, err)
 }
 
-// addRecipients returns an error if the message is not to be sent now, and otherwise says who will not get it, if
-// anybody. A refused recipient leaves the transaction open for the others (RFC 5321, 3.3). Addresses are a part of
-// the URL, so recipients are named by their positions.
+// addRecipients returns an error if the message is not to be sent now. Otherwise the refusal names the recipients
+// who will not get the message, if there are any. A refused recipient leaves the transaction open for the others
+// (RFC 5321, 3.3). Addresses are a part of the URL, which is secret, so recipients are named by their positions.
 func addRecipients(c *smtp.Client, to *Endpoint) (refusal string, err error) {
 	var refusals []string
 	temporary := false
@@ -133,14 +150,17 @@ func addRecipients(c *smtp.Client, to *Endpoint) (refusal string, err error) {
 			return "", refused("the connection", err)
 		}
 		refusals = append(refusals, fmt.Sprintf("recipient %d with code %d", i+1, answer.Code))
-		temporary = temporary || answer.Code/100 == 4
+		if answer.Code/100 == 4 {
+			temporary = true
+		}
 	}
 	if len(refusals) == 0 {
 		return "", nil
 	}
 	refusal = "the mail server refused " + strings.Join(refusals, ", ")
-	if len(refusals) == len(to.mail.to) || temporary && to.WaitForAll {
-		_ = c.Text.PrintfLine("QUIT") // which abandons the transaction
+	allRefused := len(refusals) == len(to.mail.to)
+	if allRefused || (temporary && to.WaitForAll) {
+		_ = c.Text.PrintfLine("QUIT") // QUIT abandons the transaction.
 		return "", &Error{Reason: refusal + "; nobody got the message"}
 	}
 	return refusal, nil
@@ -159,16 +179,20 @@ func (s Sender) greet(conn net.Conn, to *Endpoint) (*smtp.Client, error) {
 		return c, err
 	}
 	if offered, _ := c.Extension("STARTTLS"); !offered {
-		return nil, &Error{Reason: "the mail server does not offer STARTTLS: use smtps://, or tls=off in a network that you trust"}
+		return nil, &Error{
+			Reason: "the mail server does not offer STARTTLS: use smtps://, or tls=off in a network that you trust",
+		}
 	}
 	return c, c.StartTLS(config)
 }
 
 func (o mailOptions) domain() string { return o.from[strings.LastIndexByte(o.from, '@')+1:] }
 
+// content is what refused is told when the server refuses the message itself.
 const content = "the message"
 
-const microsoftAdvice = "Microsoft 365 is ending passwords for SMTP: use smtp://MX-HOST:25 without a user, Azure Communication Services, or a Teams webhook"
+const microsoftAdvice = "Microsoft 365 is ending passwords for SMTP: " +
+	"use smtp://MX-HOST:25 without a user, Azure Communication Services, or a Teams webhook"
 
 // refused turns an answer of the server into an Error. It returns other errors, and nil, as they are.
 func refused(what string, err error) error {
@@ -186,12 +210,20 @@ func refused(what string, err error) error {
 
 func (s Sender) writeMail(w io.Writer, o mailOptions, m *notifypb.Message) error {
 	title, body := s.text(m, longText)
-	subject := strings.ReplaceAll("[Waypoint] "+shorten.Line(title, 250), "=?", "= ?") // or readers would decode what follows
+	// Mail programs would decode what follows "=?" as an encoded word.
+	subject := strings.ReplaceAll("[Waypoint] "+shorten.Line(title, 250), "=?", "= ?")
+	// Each encoded word gets a line of its own, because the lines of a header are limited in length.
+	subject = strings.ReplaceAll(mime.QEncoding.Encode("utf-8", subject), "?= =?", "?=\r\n =?")
 	header := []string{
-		"From: Waypoint <" + o.from + ">", "To: " + strings.Join(o.to, ",\r\n "),
-		"Subject: " + strings.ReplaceAll(mime.QEncoding.Encode("utf-8", subject), "?= =?", "?=\r\n =?"),
-		"Date: " + time.Now().Format(time.RFC1123Z), "Message-ID: <" + m.GetId() + "@" + o.domain() + ">", "Auto-Submitted: auto-generated",
-		"MIME-Version: 1.0", "Content-Type: text/plain; charset=utf-8", "Content-Transfer-Encoding: quoted-printable",
+		"From: Waypoint <" + o.from + ">",
+		"To: " + strings.Join(o.to, ",\r\n "),
+		"Subject: " + subject,
+		"Date: " + time.Now().Format(time.RFC1123Z),
+		"Message-ID: <" + m.GetId() + "@" + o.domain() + ">",
+		"Auto-Submitted: auto-generated",
+		"MIME-Version: 1.0",
+		"Content-Type: text/plain; charset=utf-8",
+		"Content-Transfer-Encoding: quoted-printable",
 	}
 	if _, err := io.WriteString(w, strings.Join(header, "\r\n")+"\r\n\r\n"); err != nil {
 		return err
@@ -201,7 +233,8 @@ func (s Sender) writeMail(w io.Writer, o mailOptions, m *notifypb.Message) error
 	return errors.Join(err, encoded.Close())
 }
 
-// login is the mechanism PLAIN or, for servers such as Microsoft's that lack it, LOGIN. The connection has TLS.
+// login authenticates with the mechanism PLAIN, or with LOGIN at servers such as Microsoft's that lack PLAIN.
+// It is used only on connections with TLS.
 type login struct {
 	user, password string
 	answers        []string
@@ -213,7 +246,9 @@ func (l *login) Start(server *smtp.ServerInfo) (string, []byte, error) {
 		return "PLAIN", []byte("\x00" + l.user + "\x00" + l.password), nil
 	}
 	if slices.Contains(server.Auth, "XOAUTH2") && !slices.Contains(server.Auth, "LOGIN") {
-		return "", nil, &Error{Reason: "the mail server asks for OAuth, which Waypoint does not support; " + microsoftAdvice}
+		return "", nil, &Error{
+			Reason: "the mail server asks for OAuth, which Waypoint does not support; " + microsoftAdvice,
+		}
 	}
 	l.answers = []string{l.user, l.password}
 	return "LOGIN", nil, nil

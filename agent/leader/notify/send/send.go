@@ -24,10 +24,10 @@ import (
 // Error is why a message may not have arrived, or not for everybody.
 type Error struct {
 	Reason      string
-	RetryAfter  time.Duration // as the target asks; 0: it has not
-	Rejected    bool          // because of the message's content
-	Partial     bool          // it has arrived for some recipients, and must not be sent again
-	Unconfirmed bool          // the target has taken it without an answer, so it may have arrived
+	RetryAfter  time.Duration // the pause that the target asks for; 0 if it asks for none
+	Rejected    bool          // the target has refused the message because of its content
+	Partial     bool          // the message has arrived for some recipients, and must not be sent again
+	Unconfirmed bool          // the target has taken the message without an answer, so it may have arrived
 }
 
 // Error returns the reason.
@@ -35,8 +35,8 @@ func (e *Error) Error() string { return e.Reason }
 
 // Sender sends messages.
 type Sender struct {
-	Server string         // name of this node, for the last line
-	Roots  *x509.CertPool // nil: those of the system
+	Server string         // the name of this node, for the last line of a message
+	Roots  *x509.CertPool // nil: the system's root certificates
 }
 
 // Send makes one attempt, which ends with ctx. Its errors are *Error.
@@ -57,7 +57,8 @@ func (s Sender) Send(ctx context.Context, to *Endpoint, m *notifypb.Message) err
 	return &Error{Reason: explain(err)}
 }
 
-// explain names the kind of an error. Its own text may have the URL, or what the other side has sent.
+// explain names the kind of an error. The error's own text is not used, because it may contain the URL, or what
+// the other side has sent.
 func explain(err error) string {
 	var dns *net.DNSError
 	var certificate *tls.CertificateVerificationError
@@ -77,7 +78,7 @@ func explain(err error) string {
 	return "the connection ended without a valid answer: check the scheme and the port"
 }
 
-// post follows no redirects and reads no body.
+// post posts a message as JSON. It follows no redirects, and does not read the body of the answer.
 func (s Sender) post(ctx context.Context, to *Endpoint, m *notifypb.Message) error {
 	u, payload := s.request(to, m)
 	var body bytes.Buffer
@@ -95,7 +96,8 @@ func (s Sender) post(ctx context.Context, to *Endpoint, m *notifypb.Message) err
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "waypoint/"+version.Build().GetRelease())
 	req.Header.Set("Idempotency-Key", `"`+m.GetId()+`"`)
-	if password, _ := u.User.Password(); u.User != nil {
+	if u.User != nil {
+		password, _ := u.User.Password()
 		req.SetBasicAuth(u.User.Username(), password)
 	}
 	transport := to.reach.Transport(&tls.Config{RootCAs: s.Roots})
@@ -120,10 +122,12 @@ func statusError(resp *http.Response) error {
 	e := &Error{Reason: fmt.Sprintf("status %d", code)}
 	switch code {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
-		e.Reason, e.Rejected = e.Reason+": it may expect another format", true
+		e.Reason += ": it may expect another format"
+		e.Rejected = true
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusGone:
 		e.Reason += ": the URL or its password is wrong, or no longer valid"
-	case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther, http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
+	case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther,
+		http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
 		e.Reason += ": redirects are not followed, so use the final URL"
 	}
 	if seconds, err := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 32); err == nil {

@@ -12,11 +12,13 @@ import (
 	"waypoint/internal/shorten"
 )
 
-// latest returns the last event of each problem: tests, then problems before their ends, the cluster's before the projects'.
+// latest returns the last event of each problem. Tests come first, then the cluster's problems, then the problems
+// of projects, and then the ends of problems.
 func latest(m *notifypb.Message) []*notifypb.Event {
 	var list []*notifypb.Event
 	for _, e := range m.GetEvents() {
-		list = append(slices.DeleteFunc(list, func(old *notifypb.Event) bool { return old.GetKey() == e.GetKey() }), e)
+		list = slices.DeleteFunc(list, func(old *notifypb.Event) bool { return old.GetKey() == e.GetKey() })
+		list = append(list, e)
 	}
 	rank := func(e *notifypb.Event) int {
 		switch {
@@ -33,14 +35,14 @@ func latest(m *notifypb.Message) []*notifypb.Event {
 	return list
 }
 
-// urgent reports whether a message has a problem that lasts.
+// urgent reports whether a message has a problem that has not ended.
 func urgent(m *notifypb.Message) bool {
 	return slices.ContainsFunc(latest(m), func(e *notifypb.Event) bool { return !e.GetResolved() && !e.IsTest() })
 }
 
-// text returns the title of a message, and a body of at most so many bytes. Where not all details fit, the later events
+// text returns the title of a message, and a body of at most limit bytes. If not all details fit, the later events
 // have only their titles, or are only counted.
-func (s Sender) text(m *notifypb.Message, most int) (title, body string) {
+func (s Sender) text(m *notifypb.Message, limit int) (title, body string) {
 	events := latest(m)
 	if len(events) == 0 {
 		return "", ""
@@ -49,18 +51,22 @@ func (s Sender) text(m *notifypb.Message, most int) (title, body string) {
 	if len(events) > 1 {
 		title += fmt.Sprintf(" (and %d more)", len(events)-1)
 	}
-	const footer = 250 // bytes
+	const footer = 250 // bytes that are kept free for the last lines
 	var b strings.Builder
-	shown, brief := 0, false
+	shown := 0
+	titlesOnly := false
 	for i, e := range events {
 		part := details(e) + "\n"
 		if len(events) > 1 {
 			part = e.GetTitle() + "\n" + part
 		}
-		if brief = brief || i > 0 && b.Len()+len(part) > most*2/3; brief {
+		if i > 0 && b.Len()+len(part) > limit*2/3 {
+			titlesOnly = true
+		}
+		if titlesOnly {
 			part = e.GetTitle() + "\n"
 		}
-		if i > 0 && b.Len()+len(part) > most-footer {
+		if i > 0 && b.Len()+len(part) > limit-footer {
 			break
 		}
 		b.WriteString(part)
@@ -79,21 +85,31 @@ func details(e *notifypb.Event) string {
 	switch {
 	case e.GetSince() == nil:
 	case e.GetResolved():
-		when = fmt.Sprintf("%s, from %s", amount.Took(e.GetAt().AsTime().Sub(since).Round(time.Second)), since.Format(layout))
+		lasted := e.GetAt().AsTime().Sub(since).Round(time.Second)
+		when = fmt.Sprintf("%s, from %s", amount.Took(lasted), since.Format(layout))
 	default:
 		when = since.Format(layout)
 	}
 	if e.GetRepeats() > 0 && !e.IsTest() {
 		repeats = fmt.Sprintf("%d times since the last message", e.GetRepeats()+1)
 	}
-	why, began := "Details", "Since"
+	detailLabel := "Details"
+	whenLabel := "Since"
 	if e.GetResolved() {
-		why, began = "Before", "Lasted"
+		detailLabel = "Before"
+		whenLabel = "Lasted"
+	}
+	lines := []struct{ label, text string }{
+		{detailLabel, e.GetDetail()},
+		{whenLabel, when},
+		{"Happened", repeats},
+		{"Now", e.GetImpact()},
+		{"Next", e.GetNext()},
 	}
 	var b strings.Builder
-	for _, line := range [][2]string{{why, e.GetDetail()}, {began, when}, {"Happened", repeats}, {"Now", e.GetImpact()}, {"Next", e.GetNext()}} {
-		if line[1] != "" {
-			b.WriteString(line[0] + ": " + line[1] + "\n")
+	for _, line := range lines {
+		if line.text != "" {
+			b.WriteString(line.label + ": " + line.text + "\n")
 		}
 	}
 	return b.String()

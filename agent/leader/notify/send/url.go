@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 
 	"waypoint/errs"
@@ -23,12 +24,14 @@ const (
 	webhook = "webhook"
 )
 
-const urlForms = "use the https:// URL of a webhook or an ntfy topic, or smtp://USER:PASSWORD@HOST?from=ADDRESS&to=ADDRESS"
+const urlForms = "use the https:// URL of a webhook or an ntfy topic, " +
+	"or smtp://USER:PASSWORD@HOST?from=ADDRESS&to=ADDRESS"
 
 // Endpoint is the checked URL of a target.
 type Endpoint struct {
 	Service string
-	// WaitForAll holds a mail back if its server refuses a recipient for now. Otherwise the others get it.
+	// WaitForAll holds a mail back if its server temporarily refuses a recipient. If it is false, the other
+	// recipients get the mail.
 	WaitForAll bool
 
 	url   *url.URL
@@ -36,32 +39,36 @@ type Endpoint struct {
 	mail  mailOptions
 }
 
-// Parse checks a URL. A restricted one must use TLS, a usual port and a public address. Errors are Invalid or
+// Parse checks a URL. A restricted URL must use TLS, a usual port and a public address. Errors are Invalid or
 // PermissionDenied.
 func Parse(text string, restricted bool) (*Endpoint, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Hostname() == "" {
-		return nil, errs.New(errs.Invalid, "the URL is not valid: %s; percent-encode special characters in passwords", urlForms)
+		return nil, errs.New(errs.Invalid,
+			"the URL is not valid: %s; percent-encode special characters in passwords", urlForms)
 	}
 	e := &Endpoint{url: u, reach: outbound.Private}
 	if restricted {
 		e.reach = outbound.Public
 	}
 	if service, scheme, named := strings.Cut(u.Scheme, "+"); named {
-		e.Service, u.Scheme = service, scheme
+		e.Service = service
+		u.Scheme = scheme
 	} else {
 		e.Service = serviceOf(u)
 	}
-	switch web := u.Scheme == "https" || u.Scheme == "http"; {
+	web := u.Scheme == "https" || u.Scheme == "http"
+	switch {
 	case e.Service == email && (u.Scheme == "smtp" || u.Scheme == "smtps"):
 		e.mail, err = parseMail(u)
 	case web && e.Service == ntfy:
 		if _, topic := e.topic(); topic == "" {
 			err = errs.New(errs.Invalid, "the URL has no topic: use https://ntfy.sh/TOPIC")
 		}
-	case web && (e.Service == slack || e.Service == discord || e.Service == teams || e.Service == webhook):
+	case web && slices.Contains([]string{slack, discord, teams, webhook}, e.Service): // Any path is valid.
 	default:
-		err = errs.New(errs.Invalid, "the scheme of the URL is not known: %s; slack+, discord+, teams+, ntfy+ or webhook+ before https:// chooses the format", urlForms)
+		err = errs.New(errs.Invalid, "the scheme of the URL is not known: %s; "+
+			"slack+, discord+, teams+, ntfy+ or webhook+ before https:// chooses the format", urlForms)
 	}
 	if err == nil {
 		err = e.checkHost()
@@ -97,7 +104,8 @@ func serviceOf(u *url.URL) string {
 	return webhook
 }
 
-// checkHost refuses what can be seen without DNS. Each connection is checked too.
+// checkHost refuses the hosts and ports that can be recognized as forbidden without DNS. The address of each
+// connection is checked later too.
 func (e *Endpoint) checkHost() error {
 	if addr, err := netip.ParseAddr(e.url.Hostname()); err == nil {
 		if err := e.reach.Check(addr); err != nil {
@@ -113,7 +121,8 @@ func (e *Endpoint) checkHost() error {
 			return nil
 		}
 	}
-	return errs.New(errs.PermissionDenied, "only admins add targets without TLS, or with other ports than 443, 465 and 587")
+	return errs.New(errs.PermissionDenied,
+		"only admins add targets without TLS, or with other ports than 443, 465 and 587")
 }
 
 func (e *Endpoint) port() string {
@@ -123,12 +132,12 @@ func (e *Endpoint) port() string {
 	return map[string]string{"http": "80", "https": "443", "smtp": "587", "smtps": "465"}[e.url.Scheme]
 }
 
-// topic splits the path of ntfy.
+// topic splits the path of an ntfy URL into the server's root and the topic.
 func (e *Endpoint) topic() (root, topic string) {
 	return path.Split(strings.TrimSuffix(e.url.Path, "/"))
 }
 
-// Host returns the host for display. Some services have their secret in a subdomain.
+// Host returns the host for display. It hides subdomains, because some services have their secret there.
 func (e *Endpoint) Host() string {
 	host := strings.TrimSuffix(e.url.Hostname(), ".")
 	labels := strings.Split(host, ".")
