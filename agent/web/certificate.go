@@ -55,16 +55,16 @@ func (f Files) versions() (found [2]fileVersion) {
 // certificate is what the server presents. It follows the files, so that a renewed
 // certificate needs no restart.
 type certificate struct {
-	own    func() *tls.Certificate // without files
+	own    func() *tls.Certificate // the node's own certificate, which is used if there are no files
 	files  Files
 	logger hclog.Logger
 
 	mu       sync.Mutex
 	current  *tls.Certificate
-	versions [2]fileVersion // of the files when they were last read
+	versions [2]fileVersion // the versions of the files when they were last read
 }
 
-// openCertificate returns own unless there are files with another one.
+// openCertificate returns the certificate in the files, or own if there are no files.
 func openCertificate(own func() *tls.Certificate, files Files, logger hclog.Logger) (*certificate, error) {
 	c := &certificate{own: own, files: files, logger: logger, versions: files.versions()}
 	var err error
@@ -72,8 +72,8 @@ func openCertificate(own func() *tls.Certificate, files Files, logger hclog.Logg
 	return c, err
 }
 
-// get returns the certificate, which it reads again if the files have changed. If that
-// fails, as between the writes of the two files, it returns the one before.
+// get returns the certificate, which it reads again if the files have changed. If reading
+// fails, as between the writes of the two files, get returns the previous certificate.
 func (c *certificate) get() *tls.Certificate {
 	if c.files == (Files{}) {
 		return c.own()

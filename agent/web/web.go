@@ -1,6 +1,6 @@
 // Package web is a node's HTTPS server: its certificate, and the limits for clients
-// that can be anybody. It must not know what it serves; that is in the packages below
-// it.
+// that can be anybody. It must not know what it serves. The packages below this one
+// have the handlers.
 package web
 
 import (
@@ -18,15 +18,15 @@ import (
 	"waypoint/internal/task"
 )
 
-// Limits for each client. A new connection replaces the oldest one that connlimit.Release has not
-// been called for.
+// Limits for clients. Beyond maxConns, a new connection replaces the oldest connection for which
+// connlimit.Release has not been called.
 const (
 	maxConns      = 256
 	maxHeader     = 16 << 10 // bytes
 	headerTimeout = 5 * time.Second
 	readTimeout   = 10 * time.Second
 	writeTimeout  = 30 * time.Second // for a client that does not read
-	// idleTimeout is longer than the usual interval between two scrapes, so that they
+	// idleTimeout is longer than the usual interval between two scrapes, so that the scrapes
 	// share a connection.
 	idleTimeout = 3 * time.Minute
 	// stopTimeout is how long running requests may take when the server stops.
@@ -35,11 +35,11 @@ const (
 
 // Config configures a server.
 type Config struct {
-	// Certificate returns what is presented unless there are files with another one. It is
+	// Certificate returns the certificate that is presented unless Files names another certificate. It is
 	// called for each connection.
 	Certificate func() *tls.Certificate
 	Files       Files
-	// Choose returns what is presented to a client: the usual certificate or another one. Optional.
+	// Choose may replace the usual certificate for a client. It may be nil.
 	Choose func(hello *tls.ClientHelloInfo, usual *tls.Certificate) *tls.Certificate
 	Logger hclog.Logger
 }
@@ -65,7 +65,8 @@ func New(cfg Config) (*Server, error) {
 		return cfg.Choose(hello, certificate.get()), nil
 	}
 	var protocols http.Protocols
-	protocols.SetHTTP1(true) // one request at a time on a connection, so that maxConns bounds both
+	// HTTP/1 has one request at a time on a connection, so maxConns bounds the requests too.
+	protocols.SetHTTP1(true)
 	s.http = http.Server{
 		TLSConfig:         &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: present},
 		Protocols:         &protocols,

@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// barrierAge is how long the result of a read barrier counts. It bounds what those
-	// who ask can make the node and the leader do.
+	// barrierAge is how long the result of a read barrier counts. It bounds the work that clients
+	// can cause on the node and the leader.
 	barrierAge = time.Second
 	// barrierTimeout is well below the second that a probe of Kubernetes waits.
 	barrierTimeout = 500 * time.Millisecond
@@ -16,7 +16,7 @@ const (
 // check is one condition.
 type check struct {
 	name    string
-	failure func(context.Context) string // for everybody to read; "": it holds
+	failure func(context.Context) string // returns "" if the condition holds, or else a text that anybody may read
 }
 
 func newChecks(node Node) []check {
@@ -43,7 +43,7 @@ func unless(holds func() bool, failure string) func(context.Context) string {
 	}
 }
 
-// recentBarrier passes a read barrier at most once in barrierAge, for all that ask.
+// recentBarrier passes a read barrier at most once in barrierAge, and shares the result among all clients.
 type recentBarrier struct {
 	wait func(context.Context) error
 	sem  chan struct{} // holds a token while the fields below are in use
@@ -60,7 +60,7 @@ func (b *recentBarrier) passed(ctx context.Context) bool {
 		return false
 	}
 	if b.at.IsZero() || time.Since(b.at) >= barrierAge {
-		// The result is for others too, so it must not depend on this client.
+		// Other clients use the result too, so the end of this client's request must not cause a failure.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), barrierTimeout)
 		defer cancel()
 		b.result = b.wait(ctx)

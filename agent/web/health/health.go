@@ -1,6 +1,6 @@
 // Package health tells load balancers and service managers whether a node works and
 // whether it is ready for clients. Anybody may ask, so the answers have nothing secret
-// in them and do not cost the cluster more if somebody asks often.
+// in them, and frequent requests do not cost the cluster more.
 package health
 
 import (
@@ -15,7 +15,7 @@ type Node interface {
 	// InService reports whether the node accepts clients: it is neither leaving the
 	// cluster nor drained.
 	InService() bool
-	// IsMember reports whether the cluster lists the node and this start of it.
+	// IsMember reports whether the cluster lists the node, as of its current start.
 	IsMember() bool
 	// HasLeader reports whether the node knows of a leader.
 	HasLeader() bool
@@ -25,7 +25,7 @@ type Node interface {
 }
 
 // Live answers that the process works. It depends on nothing else: a restart would not
-// help a node that waits for others.
+// help a node that waits for other nodes.
 func Live(w http.ResponseWriter, _ *http.Request) { write(w, http.StatusOK, "ok\n") }
 
 // Ready returns a handler that answers 200 if the node is ready and 503 if it is not. The
@@ -58,5 +58,5 @@ func write(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_, _ = w.Write([]byte(text)) // the client may be gone
+	_, _ = w.Write([]byte(text)) // It fails only if the client has left.
 }

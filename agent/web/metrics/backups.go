@@ -9,36 +9,52 @@ import (
 	"waypoint/internal/backup"
 )
 
-// backedUp is something that has backups by a schedule.
+// backedUp is a volume or a database with regular backups.
 type backedUp struct {
 	project, workspace string
-	kind, name         string // "volume" or "database", and its name in the project file
+	kind               string // "volume" or "database"
+	name               string // the name in the project file
 	status             *backuppb.Status
 	alarm              backup.Alarm
 }
 
-// backedUpIn lists all that has backups by a schedule.
+// backedUpIn lists all volumes and databases with regular backups.
 func backedUpIn(tx *state.Tx, now time.Time) []backedUp {
 	var all []backedUp
-	for _, p := range tx.Projects() {
-		for _, b := range p.GetBackups() {
-			if s := b.GetSchedule(); b.On() {
-				alarm := backup.Check(b.GetStatus(), s.GetEvery().AsDuration(), now)
-				all = append(all, backedUp{p.GetName(), b.GetApp().GetWorkspace(), "volume", s.GetVolume(), b.GetStatus(), alarm})
+	for _, project := range tx.Projects() {
+		for _, b := range project.GetBackups() {
+			if !b.On() {
+				continue
 			}
+			all = append(all, backedUp{
+				project:   project.GetName(),
+				workspace: b.GetApp().GetWorkspace(),
+				kind:      "volume",
+				name:      b.GetSchedule().GetVolume(),
+				status:    b.GetStatus(),
+				alarm:     backup.Check(b.GetStatus(), b.GetSchedule().GetEvery().AsDuration(), now),
+			})
 		}
 	}
 	for _, db := range tx.Databases(nil) {
-		all = append(all, backedUp{db.GetApp().GetProject(), db.GetApp().GetWorkspace(), "database", db.Name(), db.GetBackups().GetStatus(), members.Alarm(db, now)})
+		all = append(all, backedUp{
+			project:   db.GetApp().GetProject(),
+			workspace: db.GetApp().GetWorkspace(),
+			kind:      "database",
+			name:      db.Name(),
+			status:    db.GetBackups().GetStatus(),
+			alarm:     members.Alarm(db, now),
+		})
 	}
 	return all
 }
 
-// backups is about the backups of projects' data. Only the leader shows them, so that each raises one alert.
+// backups returns the metrics of the backups of projects' data. Only the leader shows these metrics, so that a
+// late backup raises only one alert.
 func (c Config) backups() []family {
 	each := func(name, help string, value func(backedUp) float64) family {
 		return gauges(name, help, func(emit emit) {
-			if c.Cluster.Consensus.Leading() == nil {
+			if !c.leads() {
 				return
 			}
 			for _, b := range backedUpIn(c.Store.Read(), c.Now()) {

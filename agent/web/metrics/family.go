@@ -24,7 +24,8 @@ func gauge(name, help string, read func() float64) family {
 
 // counter returns a metric with one value that only grows while the node runs.
 func counter(name, help string, read func() uint64) family {
-	return family{prometheus.NewDesc(name, help, nil, nil), prometheus.CounterValue, func(emit emit) { emit(float64(read())) }}
+	emitValue := func(emit emit) { emit(float64(read())) }
+	return family{prometheus.NewDesc(name, help, nil, nil), prometheus.CounterValue, emitValue}
 }
 
 // Describe implements prometheus.Collector.

@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,19 +35,21 @@ type Config struct {
 	Instances *instance.Registry
 	Runners   *runner.Registry
 	Execs     *exec.Sessions
-	Archives  func() *clusterpb.ArchiveStatus // nil result: the node saves none by itself
-	Logs      func() *clusterpb.LogStatus     // nil result: it has neither a history nor drains
+	Archives  func() *clusterpb.ArchiveStatus // returns nil if the node saves no archives by itself
+	Logs      func() *clusterpb.LogStatus     // returns nil if the node has neither a log history nor log drains
 	Calls     prometheus.Collector            // durations of gRPC calls
 	URLs      prometheus.Collector            // requests at URLs of apps
-	// AuditDropped counts the lines that are missing in the audit log. Nil: there is none.
+	// AuditDropped counts the lines that are missing in the audit log. It is nil if the audit log is off.
 	AuditDropped func() uint64
 	// Certificate returns the certificate of the HTTPS server.
 	Certificate func() *x509.Certificate
-	// Authorize returns an error unless the authorization header of a request permits it.
-	// Nil: everybody may read the metrics.
+	// Authorize returns an error unless the authorization header of a request permits reading the metrics.
+	// If it is nil, everybody may read them.
 	Authorize func(ctx context.Context, header string) error
 	Logger    hclog.Logger
 }
+
+func (c Config) leads() bool { return c.Cluster.Consensus.Leading() != nil }
 
 // New returns the handler for Prometheus.
 func New(cfg Config) (http.Handler, error) {
@@ -56,10 +59,12 @@ func New(cfg Config) (http.Handler, error) {
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		stats.Commit, stats.Apply, stats.Snapshot, cfg.Calls, cfg.URLs,
 	}
-	for _, families := range [][]family{cfg.raft(), cfg.peers(), cfg.sessions(), usageOfApps(cfg.Instances.Usage), cfg.jobs(), cfg.node(), cfg.archives(), cfg.logs(), cfg.backups(), cfg.databases(), cfg.schedules()} {
-		for _, f := range families {
-			all = append(all, f)
-		}
+	families := slices.Concat(
+		cfg.raft(), cfg.peers(), cfg.sessions(), usageOfApps(cfg.Instances.Usage), cfg.jobs(), cfg.node(),
+		cfg.archives(), cfg.logs(), cfg.backups(), cfg.databases(), cfg.schedules(),
+	)
+	for _, f := range families {
+		all = append(all, f)
 	}
 	registry := prometheus.NewRegistry()
 	for _, c := range all {
@@ -68,7 +73,8 @@ func New(cfg Config) (http.Handler, error) {
 		}
 	}
 	handler := promhttp.HandlerFor(registry, promhttp.HandlerOpts{
-		ErrorLog: cfg.Logger.StandardLogger(nil), ErrorHandling: promhttp.ContinueOnError,
+		ErrorLog:      cfg.Logger.StandardLogger(nil),
+		ErrorHandling: promhttp.ContinueOnError,
 	})
 	handler = buffered(handler)
 	if cfg.Authorize == nil {
@@ -78,7 +84,7 @@ func New(cfg Config) (http.Handler, error) {
 }
 
 // buffered makes one answer at a time, which bounds the CPU time that clients can use. It
-// sends an answer only when that is complete, so that nobody waits for slow readers.
+// sends an answer only when the answer is complete, so that no client waits for a slow reader.
 func buffered(handler http.Handler) http.Handler {
 	var making sync.Mutex
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -89,7 +95,7 @@ func buffered(handler http.Handler) http.Handler {
 			handler.ServeHTTP(answer, r)
 		}()
 		w.WriteHeader(answer.status)
-		_, _ = w.Write(answer.body.Bytes()) // the client may be gone
+		_, _ = w.Write(answer.body.Bytes()) // It fails only if the client has left.
 	})
 }
 

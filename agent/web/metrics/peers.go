@@ -9,33 +9,38 @@ import (
 	"waypoint/cluster/consensus"
 )
 
-// peers is what only the leader knows of the other nodes. On the others these metrics have
+// peers returns the metrics of what only the leader knows of the other nodes. On followers these metrics have
 // no values.
 func (c Config) peers() []family {
 	return []family{
-		gauges("waypoint_raft_peer_last_contact_seconds", "Time since another node answered this leader.", func(emit emit) {
-			for _, p := range c.followers() {
-				emit(time.Since(p.answered).Seconds(), p.name)
-			}
-		}, "peer"),
-		gauges("waypoint_raft_peer_lag_entries", "Log entries that another node lacked when it last answered this leader.", func(emit emit) {
-			newest := c.Cluster.Consensus.Replica.Raft.LastIndex()
-			for _, p := range c.followers() {
-				if p.lastLog > 0 { // else it has not answered yet
-					emit(float64(newest-min(newest, p.lastLog)), p.name)
+		gauges("waypoint_raft_peer_last_contact_seconds", "Time since another node answered this leader.",
+			func(emit emit) {
+				for _, p := range c.followers() {
+					emit(time.Since(p.answered).Seconds(), p.name)
 				}
-			}
-		}, "peer"),
-		gauges("waypoint_raft_voters", "Nodes that vote, whether they are up or not.", func(emit emit) {
-			if voters, _ := c.voters(); voters > 0 {
-				emit(float64(voters))
-			}
-		}),
-		gauges("waypoint_raft_failure_tolerance", "How many more voters can fail before the cluster has no quorum.", func(emit emit) {
-			if voters, up := c.voters(); voters > 0 {
-				emit(float64(up - consensus.Majority(voters)))
-			}
-		}),
+			}, "peer"),
+		gauges("waypoint_raft_peer_lag_entries",
+			"Log entries that another node lacked when it last answered this leader.",
+			func(emit emit) {
+				newest := c.Cluster.Consensus.Replica.Raft.LastIndex()
+				for _, p := range c.followers() {
+					if p.lastLog > 0 { // A follower that has not answered yet has no value.
+						emit(float64(newest-min(newest, p.lastLog)), p.name)
+					}
+				}
+			}, "peer"),
+		gauges("waypoint_raft_voters", "Nodes that vote, whether they are up or not.",
+			func(emit emit) {
+				if voters, _ := c.voters(); voters > 0 {
+					emit(float64(voters))
+				}
+			}),
+		gauges("waypoint_raft_failure_tolerance", "How many more voters can fail before the cluster has no quorum.",
+			func(emit emit) {
+				if voters, up := c.voters(); voters > 0 {
+					emit(float64(up - consensus.Majority(voters)))
+				}
+			}),
 	}
 }
 
@@ -44,17 +49,19 @@ type follower struct {
 	name     string
 	votes    bool
 	up       bool
-	answered time.Time // or when this node began to lead, if that was later
-	lastLog  uint64    // newest entry that it has
+	answered time.Time // when the follower last answered, or when this node began to lead, whichever is later
+	lastLog  uint64    // the index of the follower's newest entry
 }
 
-// followers returns the other nodes of Raft's configuration; none unless this node leads.
+// followers returns the other nodes of Raft's configuration. It returns nil unless this node leads.
 func (c Config) followers() []follower {
 	term := c.Cluster.Consensus.Leading()
 	if term == nil {
 		return nil
 	}
-	replica, nodes, now := c.Cluster.Consensus.Replica, c.Store.Read(), time.Now()
+	replica := c.Cluster.Consensus.Replica
+	tx := c.Store.Read()
+	now := time.Now()
 	var all []follower
 	for _, s := range replica.Servers() {
 		id := string(s.ID)
@@ -63,8 +70,11 @@ func (c Config) followers() []follower {
 		}
 		contact, _ := replica.Transport.Contact(s.ID)
 		f := follower{
-			name:  cmp.Or(nodes.Node(id).GetName(), id),
-			votes: s.Suffrage == raft.Voter, up: replica.InContact(id, now), answered: contact.At, lastLog: contact.LastLog,
+			name:     cmp.Or(tx.Node(id).GetName(), id),
+			votes:    s.Suffrage == raft.Voter,
+			up:       replica.InContact(id, now),
+			answered: contact.At,
+			lastLog:  contact.LastLog,
 		}
 		if f.answered.Before(term.Since()) {
 			f.answered = term.Since()
@@ -74,13 +84,14 @@ func (c Config) followers() []follower {
 	return all
 }
 
-// voters counts the voters, and those of them that are up. It returns 0, 0 unless this node
-// leads.
+// voters counts all voters, and the voters that are up. It returns 0, 0 unless this node leads.
 func (c Config) voters() (all, up int) {
-	if c.Cluster.Consensus.Leading() == nil {
+	if !c.leads() {
 		return 0, 0
 	}
-	all, up = 1, 1 // this node
+	// This node votes and is up.
+	all = 1
+	up = 1
 	for _, f := range c.followers() {
 		if f.votes {
 			all++

@@ -5,21 +5,23 @@ import (
 	"waypoint/fsm/state"
 )
 
-// schedules is about the schedules of apps. Only the leader shows them, like backups.
+// schedules returns the metrics of the scheduled commands of apps. Only the leader shows these metrics, as for backups.
 func (c Config) schedules() []family {
 	each := func(name, help string, value func(*state.Tx, *schedulepb.Schedule) float64) family {
 		return gauges(name, help, func(emit emit) {
-			if c.Cluster.Consensus.Leading() == nil {
+			if !c.leads() {
 				return
 			}
 			tx := c.Store.Read()
 			for _, s := range tx.Schedules(nil) {
-				emit(value(tx, s), s.GetApp().GetProject(), s.GetApp().GetApp(), s.GetApp().GetWorkspace(), s.GetSpec().GetName())
+				app := s.GetApp()
+				emit(value(tx, s), app.GetProject(), app.GetApp(), app.GetWorkspace(), s.GetSpec().GetName())
 			}
 		}, "project", "app", "workspace", "name")
 	}
 	return []family{
-		each("waypoint_schedule_failing", "1 if the last run of a schedule failed, timed out, was lost or missed, or the next finds no instance.",
+		each("waypoint_schedule_failing",
+			"1 if the last run of a schedule failed, timed out, was lost or missed, or the next finds no instance.",
 			func(tx *state.Tx, s *schedulepb.Schedule) float64 {
 				return number(tx.ScheduleProblem(s, c.Now()) != "")
 			}),
