@@ -67,7 +67,8 @@ func listenDNS(ctx context.Context, addr string) (*zone.Port, error) {
 
 // newZone makes the node announce where visitors reach it, and probe the URL services of all nodes while it leads.
 func (a *Agent) newZone(store *state.Store) (err error) {
-	self, settings := a.cluster.Self, a.cluster.Settings()
+	self := a.cluster.Self
+	settings := a.cluster.Settings()
 	if self.PublicAddrs, err = parsePublicAddrs(settings.PublicAddrs); err != nil {
 		return err
 	}

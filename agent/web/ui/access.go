@@ -20,14 +20,14 @@ import (
 // accessPage is the page of the tokens that the user manages.
 type accessPage struct {
 	Users, Runners []credential
-	Sessions       []credential // of the web UI
-	Others         int          // tokens of entrypoints and for joining
+	Sessions       []credential // the sessions of the web UI
+	Others         int          // the number of tokens of entrypoints and for joining
 }
 
 // credential is a row of the page.
 type credential struct {
 	Token *authpb.Token
-	Own   bool // of the page's calls
+	Own   bool // this page's calls are made with this token
 }
 
 // RoleName returns the name of the role.
@@ -46,7 +46,8 @@ func (c credential) Expires(v *view) string {
 	if c.Token.GetExpiresAt() == nil {
 		return "Never"
 	}
-	switch left := c.Token.GetExpiresAt().AsTime().Sub(v.now); {
+	left := c.Token.GetExpiresAt().AsTime().Sub(v.now)
+	switch {
 	case left < 2*time.Hour:
 		return fmt.Sprintf("in %d min", max(left, 0)/time.Minute)
 	case left < 48*time.Hour:
@@ -63,7 +64,7 @@ func loadAccess(v *view) (any, error) {
 	}
 	page := &accessPage{}
 	for _, t := range answer.GetTokens() {
-		row := credential{t, t.GetId() == v.User.GetTokenId()}
+		row := credential{Token: t, Own: t.GetId() == v.User.GetTokenId()}
 		switch {
 		case t.GetSession():
 			page.Sessions = append(page.Sessions, row)
@@ -77,7 +78,10 @@ func loadAccess(v *view) (any, error) {
 	}
 	for _, list := range [][]credential{page.Users, page.Runners, page.Sessions} {
 		slices.SortStableFunc(list, func(a, b credential) int {
-			return cmp.Or(cmp.Compare(a.Token.GetSubject(), b.Token.GetSubject()), a.Token.GetCreatedAt().AsTime().Compare(b.Token.GetCreatedAt().AsTime()))
+			return cmp.Or(
+				cmp.Compare(a.Token.GetSubject(), b.Token.GetSubject()),
+				a.Token.GetCreatedAt().AsTime().Compare(b.Token.GetCreatedAt().AsTime()),
+			)
 		})
 	}
 	return page, nil
@@ -93,12 +97,12 @@ type newTokenPage struct {
 	Runner    bool
 	Roles     []choice
 	Lifetimes []choice
-	Projects  []choice // none chosen: all that the user may work on
+	Projects  []choice // if none is chosen, the token is for all projects that the user may work on
 
 	Subject, Description string
-	Host, Labels         string // of runners; a label stands in a line, such as "zone=a"
-	Text                 string // of the new token: it is shown once
-	Login                string // the command that uses it; empty: the user may not know all of it
+	Host, Labels         string // only for runners; each label, such as "zone=a", has its own line
+	Text                 string // the text of the new token, which is shown only once
+	Login                string // the command that logs in with the token; empty if the user may not know its parts
 	Error                string
 }
 
@@ -108,7 +112,7 @@ type choice struct {
 	Chosen      bool
 }
 
-// choose marks the chosen ones.
+// choose marks the options that have one of the values, and unmarks the others.
 func choose(list []choice, values ...string) []choice {
 	for i := range list {
 		list[i].Chosen = slices.Contains(values, list[i].Value)
@@ -117,10 +121,17 @@ func choose(list []choice, values ...string) []choice {
 }
 
 func lifetimes() []choice {
-	return []choice{{Value: "24h", Name: "1 day"}, {Value: "168h", Name: "7 days"}, {Value: "720h", Name: "30 days"}, {Value: "2160h", Name: "90 days"}, {Value: "8760h", Name: "1 year"}, {Value: "", Name: "Does not expire"}}
+	return []choice{
+		{Value: "24h", Name: "1 day"},
+		{Value: "168h", Name: "7 days"},
+		{Value: "720h", Name: "30 days"},
+		{Value: "2160h", Name: "90 days"},
+		{Value: "8760h", Name: "1 year"},
+		{Value: "", Name: "Does not expire"},
+	}
 }
 
-// roles returns those that the user can give.
+// roles returns the roles that the user can give to a token.
 func roles(v *view) []choice {
 	what := map[authpb.Role]string{
 		authpb.Role_ROLE_VIEWER:    "Viewer: sees everything but the values of variables",
@@ -147,7 +158,8 @@ func loadNewToken(v *view) (any, error) {
 	if !v.Developer() {
 		choose(page.Roles, "viewer")
 	}
-	names := slices.DeleteFunc(slices.Clone(v.User.GetProjects()), func(name string) bool { return slices.Contains(v.User.GetDestroyedProjects(), name) })
+	destroyed := func(name string) bool { return slices.Contains(v.User.GetDestroyedProjects(), name) }
+	names := slices.DeleteFunc(slices.Clone(v.User.GetProjects()), destroyed)
 	if len(v.User.GetProjects()) == 0 {
 		status, err := deploymentpb.NewDeploymentServiceClient(v.conn).Status(v.ctx, &deploymentpb.StatusRequest{})
 		if err != nil {
@@ -170,23 +182,28 @@ func submitNewToken(v *view) (string, any, error) {
 		return "", nil, err
 	}
 	page := loaded.(*newTokenPage)
-	request, err := page.read(v)
-	if err == nil {
-		var made *authpb.CreateTokenResponse
-		made, err = token.Create(v.ctx, authpb.NewAuthClient(v.changes()), request)
-		page.Text = made.GetText()
+	if page.Text, err = page.create(v); err != nil {
+		page.Error = message(err)
+		return "", page, err
 	}
-	if err == nil && v.Admin() {
+	if v.Admin() {
 		page.Login = loginCommand(v)
 	}
-	if err != nil {
-		page.Error = message(err)
-	}
-	return "", page, err
+	return "", page, nil
 }
 
-// loginCommand returns the command with which a new machine connects to the cluster, or "" after an error: the
-// token must be shown in any case.
+// create makes the token that the form asks for, and returns its text.
+func (p *newTokenPage) create(v *view) (string, error) {
+	request, err := p.read(v)
+	if err != nil {
+		return "", err
+	}
+	created, err := token.Create(v.ctx, authpb.NewAuthClient(v.changes()), request)
+	return created.GetText(), err
+}
+
+// loginCommand returns the command with which a new machine connects to the cluster. After an error it returns "",
+// because the token must be shown in any case.
 func loginCommand(v *view) string {
 	api := clusterpb.NewClusterClient(v.conn)
 	members, err := api.Members(v.ctx, &clusterpb.MembersRequest{})
@@ -203,7 +220,8 @@ func loginCommand(v *view) string {
 	}
 	for _, a := range authorities.GetAuthorities() {
 		if a.GetState() == clusterpb.Authority_STATE_CURRENT {
-			return fmt.Sprintf("waypoint login -addr=%s -ca=%s -token=@FILE", strings.Join(addrs, ","), a.GetFingerprint())
+			return fmt.Sprintf("waypoint login -addr=%s -ca=%s -token=@FILE",
+				strings.Join(addrs, ","), a.GetFingerprint())
 		}
 	}
 	return ""
@@ -212,13 +230,22 @@ func loginCommand(v *view) string {
 // read fills in the form as it was sent, and returns what it asks for.
 func (p *newTokenPage) read(v *view) (*authpb.CreateTokenRequest, error) {
 	entered := func(name string) string { return strings.TrimSpace(v.PostFormValue(name)) }
-	p.Subject, p.Description, p.Host, p.Labels = entered("subject"), entered("description"), entered("host"), entered("labels")
+	p.Subject = entered("subject")
+	p.Description = entered("description")
+	p.Host = entered("host")
+	p.Labels = entered("labels")
 	choose(p.Roles, v.PostFormValue("role"))
 	choose(p.Lifetimes, v.PostFormValue("lifetime"))
 	choose(p.Projects, v.PostForm["project"]...)
-	request := &authpb.CreateTokenRequest{Kind: authpb.TokenKind_TOKEN_KIND_USER, Subject: p.Subject, Description: p.Description}
+	request := &authpb.CreateTokenRequest{
+		Kind:        authpb.TokenKind_TOKEN_KIND_USER,
+		Subject:     p.Subject,
+		Description: p.Description,
+	}
 	if p.Runner {
-		request.Kind, request.Host, request.Labels = authpb.TokenKind_TOKEN_KIND_RUNNER, p.Host, map[string]string{}
+		request.Kind = authpb.TokenKind_TOKEN_KIND_RUNNER
+		request.Host = p.Host
+		request.Labels = map[string]string{}
 		for _, label := range strings.Fields(p.Labels) {
 			name, value, found := strings.Cut(label, "=")
 			if !found || name == "" {
@@ -227,7 +254,8 @@ func (p *newTokenPage) read(v *view) (*authpb.CreateTokenRequest, error) {
 			request.Labels[name] = value
 		}
 	} else {
-		request.Role, request.Projects = access.RoleNamed(v.PostFormValue("role")), v.PostForm["project"]
+		request.Role = access.RoleNamed(v.PostFormValue("role"))
+		request.Projects = v.PostForm["project"]
 	}
 	if text := v.PostFormValue("lifetime"); text != "" {
 		length, err := time.ParseDuration(text)

@@ -20,11 +20,11 @@ type appPage struct {
 	App         *apppb.Ref
 	Tab         string
 	Status      *deploymentpb.AppStatus
-	Workspaces  []*apppb.Ref // in which the app was deployed
+	Workspaces  []*apppb.Ref // the workspaces in which the app was deployed
 	Instances   []*deploymentpb.Instance
 	Usage       map[string]*instanceUsage // by instance id
 	Deployments []*deploymentpb.Deployment
-	Serving     []string // the IDs of those that serve
+	Serving     []string // the IDs of the deployments that serve
 	Releases    []*deploymentpb.Release
 	Schedules   []*schedulepb.Status
 }
@@ -48,7 +48,8 @@ func (p *appPage) Current() uint64 {
 func (p *appPage) Previous() *deploymentpb.Release {
 	current := p.Status.GetRelease()
 	for _, r := range p.Releases {
-		if r.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED && r.GetDeploymentSequence() < current.GetDeploymentSequence() {
+		older := r.GetDeploymentSequence() < current.GetDeploymentSequence()
+		if older && r.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
 			return r
 		}
 	}
@@ -56,8 +57,10 @@ func (p *appPage) Previous() *deploymentpb.Release {
 }
 
 func loadApp(v *view) (any, error) {
-	api, page := deploymentpb.NewDeploymentServiceClient(v.conn), &appPage{App: v.app()}
-	status, err := api.Status(v.ctx, &deploymentpb.StatusRequest{App: &apppb.Ref{Project: page.App.GetProject(), App: page.App.GetApp()}})
+	api := deploymentpb.NewDeploymentServiceClient(v.conn)
+	page := &appPage{App: v.app()}
+	inAllWorkspaces := &apppb.Ref{Project: page.App.GetProject(), App: page.App.GetApp()}
+	status, err := api.Status(v.ctx, &deploymentpb.StatusRequest{App: inAllWorkspaces})
 	if err != nil {
 		return nil, err
 	}
@@ -68,13 +71,18 @@ func loadApp(v *view) (any, error) {
 		page.Workspaces = append(page.Workspaces, s.GetApp())
 	}
 	if page.Status == nil {
-		return nil, errs.New(errs.NotFound, "%s was never deployed in the workspace %s", appName(page.App), page.App.GetWorkspace())
+		return nil, errs.New(errs.NotFound, "%s was never deployed in the workspace %s",
+			appName(page.App), page.App.GetWorkspace())
 	}
 	instances, err := api.ListInstances(v.ctx, &deploymentpb.ListInstancesRequest{App: page.App})
 	if err != nil {
 		return nil, err
 	}
-	deployments, err := api.ListDeployments(v.ctx, &deploymentpb.ListDeploymentsRequest{App: page.App, Destroyed: true, PageSize: recordsShown})
+	deployments, err := api.ListDeployments(v.ctx, &deploymentpb.ListDeploymentsRequest{
+		App:       page.App,
+		Destroyed: true,
+		PageSize:  recordsShown,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -85,8 +93,10 @@ func loadApp(v *view) (any, error) {
 	if page.Schedules, err = listSchedules(v); err != nil {
 		return nil, err
 	}
-	page.Instances, page.Releases = instances.GetInstances(), releases.GetReleases()
-	page.Deployments, page.Serving = deployments.GetDeployments(), deployments.GetServing()
+	page.Instances = instances.GetInstances()
+	page.Releases = releases.GetReleases()
+	page.Deployments = deployments.GetDeployments()
+	page.Serving = deployments.GetServing()
 	return page, nil
 }
 
@@ -97,7 +107,7 @@ type deploymentPage struct {
 	Deployment *deploymentpb.Deployment
 	Artifact   *deploymentpb.Artifact
 	Build      *deploymentpb.Build
-	Serving    *deploymentpb.Deployment // of the app now; may be nil
+	Serving    *deploymentpb.Deployment // the deployment that serves the app now; may be nil
 	Instances  []*deploymentpb.Instance
 }
 
@@ -119,8 +129,8 @@ func (p *deploymentPage) Connected() bool {
 	})
 }
 
-// sequence reads a version in an address, such as "v3".
-func sequence(text string) (uint64, error) {
+// parseVersion reads a version in an address, such as "v3".
+func parseVersion(text string) (uint64, error) {
 	n, err := strconv.ParseUint(strings.TrimPrefix(text, "v"), 10, 64)
 	if err != nil || n == 0 || !strings.HasPrefix(text, "v") {
 		return 0, errs.New(errs.NotFound, "there is no page %q of an app: versions are v1, v2 and so on", text)
@@ -128,13 +138,15 @@ func sequence(text string) (uint64, error) {
 	return n, nil
 }
 
-// findDeployment returns a deployment by its version, and the one that serves the app, which may be nil.
+// findDeployment returns a deployment by its version. It also returns the deployment that serves the app, which may
+// be nil. If several deployments serve, it prefers the found deployment.
 func findDeployment(v *view, text string) (found, serving *deploymentpb.Deployment, err error) {
-	number, err := sequence(text)
+	number, err := parseVersion(text)
 	if err != nil {
 		return nil, nil, err
 	}
-	list, err := deploymentpb.NewDeploymentServiceClient(v.conn).ListDeployments(v.ctx, &deploymentpb.ListDeploymentsRequest{App: v.app(), Destroyed: true})
+	api := deploymentpb.NewDeploymentServiceClient(v.conn)
+	list, err := api.ListDeployments(v.ctx, &deploymentpb.ListDeploymentsRequest{App: v.app(), Destroyed: true})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -142,14 +154,16 @@ func findDeployment(v *view, text string) (found, serving *deploymentpb.Deployme
 		if d.GetSequence() == number {
 			found = d
 		}
-		if slices.Contains(list.GetServing(), d.GetId()) && (serving == nil || d.GetSequence() == number) {
+		serves := slices.Contains(list.GetServing(), d.GetId())
+		if serves && (serving == nil || d.GetSequence() == number) {
 			serving = d
 		}
 	}
-	if found != nil {
-		return found, serving, nil
+	if found == nil {
+		return nil, nil, errs.New(errs.NotFound, "%s has no deployment %s, or its record was deleted",
+			appName(v.app()), text)
 	}
-	return nil, nil, errs.New(errs.NotFound, "%s has no deployment %s, or its record was deleted", appName(v.app()), text)
+	return found, serving, nil
 }
 
 func loadDeployment(v *view) (any, error) { return readDeployment(v, v.PathValue("version")) }
@@ -165,32 +179,40 @@ func readDeployment(v *view, version string) (*deploymentPage, error) {
 	if err != nil {
 		return nil, err
 	}
-	instances, err := api.ListInstances(v.ctx, &deploymentpb.ListInstancesRequest{App: v.app(), DeploymentId: found.GetId(), Ended: true})
+	instances, err := api.ListInstances(v.ctx, &deploymentpb.ListInstancesRequest{
+		App:          v.app(),
+		DeploymentId: found.GetId(),
+		Ended:        true,
+	})
 	if err != nil {
 		return nil, err
 	}
 	return &deploymentPage{
-		App: v.app(), Deployment: record.GetDeployment(), Artifact: record.GetArtifact(), Build: record.GetBuild(),
-		Serving: serving, Instances: instances.GetInstances(),
+		App:        v.app(),
+		Deployment: record.GetDeployment(),
+		Artifact:   record.GetArtifact(),
+		Build:      record.GetBuild(),
+		Serving:    serving,
+		Instances:  instances.GetInstances(),
 	}, nil
 }
 
-// release releases the deployment in the address. That needs no project file, as a rollback does not.
+// release releases the deployment in the address. It submits a rollback, because a rollback needs no project file.
 func release(v *view) (string, error) {
 	found, _, err := findDeployment(v, v.PathValue("version"))
 	if err != nil {
 		return "", err
 	}
-	return submit(v, about(v, jobpb.Operation_OPERATION_ROLLBACK, found))
+	return submit(v, deploymentJob(v, jobpb.Operation_OPERATION_ROLLBACK, found))
 }
 
-// destroy destroys the deployment in the address. That needs no project file either.
+// destroy destroys the deployment in the address. The job needs no project file.
 func destroy(v *view) (string, error) {
 	found, _, err := findDeployment(v, v.PathValue("version"))
 	if err != nil {
 		return "", err
 	}
-	return submit(v, about(v, jobpb.Operation_OPERATION_DESTROY, found))
+	return submit(v, deploymentJob(v, jobpb.Operation_OPERATION_DESTROY, found))
 }
 
 // restart restarts the instances of the deployment in the address, a few at a time.
@@ -199,6 +221,7 @@ func restart(v *view) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	_, err = deploymentpb.NewInstanceServiceClient(v.changes()).Restart(v.ctx, &deploymentpb.RestartRequest{DeploymentId: found.GetId()})
+	api := deploymentpb.NewInstanceServiceClient(v.changes())
+	_, err = api.Restart(v.ctx, &deploymentpb.RestartRequest{DeploymentId: found.GetId()})
 	return appPath(v.app()), err
 }

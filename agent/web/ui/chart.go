@@ -17,7 +17,7 @@ import (
 	"waypoint/internal/amount"
 )
 
-// The chart's measures in pixels. Its width is that of the page.
+// The chart's measures in pixels. The chart is as wide as the page.
 const (
 	marksHeight = 44 // two rows of names of deployments and releases
 	nameHeight  = 20 // the name of a lane
@@ -31,16 +31,18 @@ const (
 const bars = 48
 
 // chart has a lane for each server, and a line for each instance, which changes lanes when the instance connects to
-// another server. Below the lanes is how much the app has written to its log, and below that its CPU and memory.
+// another server. Below the lanes, bars show how much the app has written to its log. Below the bars, plots show
+// its CPU and memory.
 type chart struct {
-	Height, Bottom int // Bottom is where the lanes end
-	Lanes          []lane
-	Lines          []line
-	LogTop         int
-	LogHeight      int
-	Bars           []bar
-	Plots          []plot
-	Marks, Ticks   []mark
+	Height       int
+	Bottom       int // where the last lane or plot ends
+	Lanes        []lane
+	Lines        []line
+	LogTop       int
+	LogHeight    int
+	Bars         []bar
+	Plots        []plot
+	Marks, Ticks []mark
 
 	app   *apppb.Ref
 	start time.Time
@@ -51,26 +53,26 @@ type chart struct {
 type lane struct {
 	Name string
 	Y    int
-	id   string // of the server
+	id   string // the ID of the server
 }
 
 // line is an instance.
 type line struct {
 	Name, Label, Path string
-	Kind              string // of its state
+	Kind              string // the Kind of the instance's state
 	Stays             []stay // oldest first
 }
 
-// stay is the time of an instance at a server. What begins with X is a share of the width.
+// stay is the time that an instance was connected to one server.
 type stay struct {
-	X1, X2   string
+	X1, X2   string // where the stay begins and ends, as shares of the width
 	Y        int
-	Previous int // where the line comes from: Y of the stay before, or the same Y
+	Previous int // where the line comes from: the Y of the previous stay, or Y itself for the first stay
 
-	server string // id
+	server string // the ID of the server
 }
 
-// bar is how many lines the app has written in a step of time. It leads to them.
+// bar shows how many lines the app has written in a step of time. It links to those lines.
 type bar struct {
 	X, Width   string
 	Y, Height  int
@@ -80,14 +82,19 @@ type bar struct {
 // mark is a time with a name.
 type mark struct {
 	X, Name string
-	Y       int // not of ticks
+	Y       int // unused for ticks
 }
 
-func newChart(v *view, app *apppb.Ref, span time.Duration, members []*clusterpb.Member, instances []*deploymentpb.Instance, newestFirst []event) *chart {
-	step := span / 360 // so that the chart does not change all the time
+func newChart(
+	v *view, app *apppb.Ref, span time.Duration,
+	members []*clusterpb.Member, instances []*deploymentpb.Instance, newestFirst []event,
+) *chart {
+	// The end moves in steps, so that the chart does not change with every refresh.
+	step := span / 360
 	end := v.now.Truncate(step).Add(step)
 	if first := beginning(instances, newestFirst); first.After(end.Add(-span)) {
-		span = max(min(end.Sub(first)*9/8, span), time.Minute) // nothing was there before
+		// The chart would begin with an empty stretch, so it shrinks to what is known, with a margin of an eighth.
+		span = max(min(end.Sub(first)*9/8, span), time.Minute)
 	}
 	c := &chart{app: app, start: end.Add(-span), span: span, Lanes: lanesOf(members, instances)}
 	for _, i := range slices.Backward(instances) {
@@ -95,7 +102,8 @@ func newChart(v *view, app *apppb.Ref, span time.Duration, members []*clusterpb.
 			c.Lines = append(c.Lines, l)
 		}
 	}
-	c.LogTop, c.LogHeight = c.place(), nameHeight+linesHeight
+	c.LogTop = c.place()
+	c.LogHeight = nameHeight + linesHeight
 	c.Bottom = c.LogTop + c.LogHeight
 	c.Height = c.Bottom + timesHeight
 	c.mark(newestFirst)
@@ -106,7 +114,8 @@ func newChart(v *view, app *apppb.Ref, span time.Duration, members []*clusterpb.
 func beginning(instances []*deploymentpb.Instance, newestFirst []event) time.Time {
 	var first time.Time
 	earlier := func(at *timestamppb.Timestamp) {
-		if t := at.AsTime(); at != nil && (first.IsZero() || t.Before(first)) {
+		t := at.AsTime()
+		if at != nil && (first.IsZero() || t.Before(first)) {
 			first = t
 		}
 	}
@@ -121,13 +130,18 @@ func beginning(instances []*deploymentpb.Instance, newestFirst []event) time.Tim
 	return first
 }
 
-// addVolume adds a bar for each step of time in which the app has written something. Each leads to the log of the
-// deployment that has written most of it.
+// addVolume adds a bar for each step of time in which the app has written something. Each bar links to the log of
+// the deployment that has written the most lines in its step.
 func (c *chart) addVolume(v *view, deployments []*deploymentpb.Deployment) error {
 	step := c.span / bars
-	answer, err := logspb.NewLogsClient(v.conn).Volume(v.ctx, &logspb.VolumeRequest{App: c.app, Start: timestamppb.New(c.start), Step: durationpb.New(step), Steps: bars})
+	answer, err := logspb.NewLogsClient(v.conn).Volume(v.ctx, &logspb.VolumeRequest{
+		App:   c.app,
+		Start: timestamppb.New(c.start),
+		Step:  durationpb.New(step),
+		Steps: bars,
+	})
 	if errs.Is(err, errs.Unimplemented) {
-		return nil // by an older server
+		return nil // An older server has answered.
 	}
 	if err != nil {
 		return err
@@ -136,11 +150,13 @@ func (c *chart) addVolume(v *view, deployments []*deploymentpb.Deployment) error
 	if c.span > 24*time.Hour {
 		layout = "Jan 2 15:04"
 	}
-	sums, most, busiest := [bars]uint64{}, uint64(1), [bars]*logspb.Volume{}
+	var sums [bars]uint64
+	var busiest [bars]*logspb.Volume
+	highestSum := uint64(1)
 	for _, d := range answer.GetDeployments() {
 		for i, n := range d.GetLines() {
 			sums[i] += n
-			most = max(most, sums[i])
+			highestSum = max(highestSum, sums[i])
 			if busiest[i] == nil || n > busiest[i].GetLines()[i] {
 				busiest[i] = d
 			}
@@ -157,10 +173,14 @@ func (c *chart) addVolume(v *view, deployments []*deploymentpb.Deployment) error
 				path = withQuery(path, "deployment", version(d.GetSequence()))
 			}
 		}
-		height := int(2 + n*(linesHeight-2)/most)
+		height := int(2 + n*(linesHeight-2)/highestSum)
 		c.Bars = append(c.Bars, bar{
-			X: c.x(at), Width: fmt.Sprintf("%.2f%%", 90.0/bars), Y: c.LogTop + c.LogHeight - height, Height: height, Path: path,
-			Name: fmt.Sprintf("Logs from %s: %s", at.UTC().Format(layout), amount.Count(n, "line")),
+			X:      c.x(at),
+			Width:  fmt.Sprintf("%.2f%%", 90.0/bars),
+			Y:      c.LogTop + c.LogHeight - height,
+			Height: height,
+			Path:   path,
+			Name:   fmt.Sprintf("Logs from %s: %s", at.UTC().Format(layout), amount.Count(n, "line")),
 		})
 	}
 	return nil
@@ -173,13 +193,14 @@ func (c *chart) place() int {
 		c.Lanes[n].Y = y
 		y += nameHeight
 		for _, l := range c.Lines {
-			there := false
+			inLane := false
 			for s := range l.Stays {
 				if l.Stays[s].server == c.Lanes[n].id {
-					l.Stays[s].Y, there = y+lineHeight/2, true
+					l.Stays[s].Y = y + lineHeight/2
+					inLane = true
 				}
 			}
-			if there {
+			if inLane {
 				y += lineHeight
 			}
 		}
@@ -192,7 +213,7 @@ func (c *chart) place() int {
 	return y
 }
 
-// lanesOf returns a lane for each server, also for removed ones that instances were connected to.
+// lanesOf returns a lane for each server, including removed servers that instances were connected to.
 func lanesOf(members []*clusterpb.Member, instances []*deploymentpb.Instance) []lane {
 	var list []lane
 	for _, m := range members {
@@ -208,7 +229,7 @@ func lanesOf(members []*clusterpb.Member, instances []*deploymentpb.Instance) []
 	return list
 }
 
-// endOf is until when an instance was connected.
+// endOf returns until when an instance was connected.
 func endOf(i *deploymentpb.Instance, now time.Time) time.Time {
 	if i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
 		return now
@@ -226,14 +247,19 @@ func homesOf(i *deploymentpb.Instance) []*deploymentpb.Home {
 
 // line returns an instance with its stays in the time of the chart.
 func (c *chart) line(i *deploymentpb.Instance, now time.Time) line {
-	s, name := instanceState(i), version(i.GetDeploymentSequence())
+	condition := instanceState(i)
+	name := version(i.GetDeploymentSequence())
+	machine := cmp.Or(i.GetMachine(), i.GetHost())
 	l := line{
-		Name: fmt.Sprintf("Logs of the instance of %s on %s: %s", name, cmp.Or(i.GetMachine(), i.GetHost()), s.Word), Label: name, Kind: s.Kind,
-		Path: withQuery(appPath(c.app, "logs"), "instance", i.GetId()),
+		Name:  fmt.Sprintf("Logs of the instance of %s on %s: %s", name, machine, condition.Word),
+		Label: name,
+		Kind:  condition.Kind,
+		Path:  withQuery(appPath(c.app, "logs"), "instance", i.GetId()),
 	}
 	homes := homesOf(i)
 	for n, home := range homes {
-		from, to := home.GetSince().AsTime(), endOf(i, now)
+		from := home.GetSince().AsTime()
+		to := endOf(i, now)
 		if n+1 < len(homes) {
 			to = homes[n+1].GetSince().AsTime()
 		}
@@ -244,9 +270,9 @@ func (c *chart) line(i *deploymentpb.Instance, now time.Time) line {
 	return l
 }
 
-// mark adds deployments, releases and times.
+// mark adds the marks of deployments and releases, and the ticks of the time axis.
 func (c *chart) mark(newestFirst []event) {
-	named := map[int]time.Time{} // the oldest of a row that has its name
+	named := map[int]time.Time{} // by the Y of a row, the time of its oldest mark that has a name
 	for _, e := range newestFirst {
 		at := e.At.AsTime()
 		if e.mark == "" || at.Before(c.start) {
@@ -256,8 +282,9 @@ func (c *chart) mark(newestFirst []event) {
 		if e.Release {
 			m.Y = 32
 		}
-		if before, ok := named[m.Y]; ok && before.Sub(at) < c.span*markWidth/100 {
-			m.Name = ""
+		neighbor, ok := named[m.Y]
+		if ok && neighbor.Sub(at) < c.span*markWidth/100 {
+			m.Name = "" // The name would overlap the name of its newer neighbor.
 		} else {
 			named[m.Y] = at
 		}
@@ -276,7 +303,7 @@ func (c *chart) mark(newestFirst []event) {
 	}
 }
 
-// x returns where a time is.
+// x returns the position of a time, as a share of the width.
 func (c *chart) x(at time.Time) string { return fmt.Sprintf("%.2f%%", c.percent(at)) }
 
 func (c *chart) percent(at time.Time) float64 {

@@ -40,7 +40,8 @@ func (p *clusterPage) Links() []link {
 	var list []link
 	followers := p.Followers()
 	for i, s := range followers {
-		l := link{X: fmt.Sprintf("%.2f%%", (float64(i)+0.5)*100/float64(len(followers))), Kind: memberState(s.Member).Kind}
+		x := (float64(i) + 0.5) * 100 / float64(len(followers))
+		l := link{X: fmt.Sprintf("%.2f%%", x), Kind: memberState(s.Member).Kind}
 		if l.Kind == "ok" {
 			l.Kind = s.Log().Kind
 		}
@@ -52,10 +53,10 @@ func (p *clusterPage) Links() []link {
 // link is a line of the map. It ends at X, a share of the width.
 type link struct{ X, Kind string }
 
-// server is one of the cluster.
+// server is a server of the cluster.
 type server struct {
 	Member *clusterpb.Member
-	newest uint64 // index that any server has applied
+	newest uint64 // the highest index that any server has applied
 }
 
 // maxDots is how many instances of a server the map shows one by one.
@@ -64,12 +65,14 @@ const maxDots = 60
 // Dots has an element for each instance that is connected to the server.
 func (s server) Dots() []struct{} { return make([]struct{}, min(s.Member.GetInstances(), maxDots)) }
 
-// maxLag is how many log entries a server may lack and still count as up to date, as for draining another.
+// maxLag is how many log entries a server may lack and still count as up to date. The check before a server is
+// drained allows the other servers the same lag.
 const maxLag = 1024
 
 // Log says how far the server has applied the Raft log.
 func (s server) Log() state {
-	switch lag := s.newest - s.Member.GetAppliedIndex(); {
+	lag := s.newest - s.Member.GetAppliedIndex()
+	switch {
 	case s.Member.GetAppliedIndex() == 0:
 		return inactive("Not known")
 	case lag > maxLag:
@@ -98,7 +101,7 @@ func (s server) Snapshot(v *view) state {
 // runner is a row of the page.
 type runner struct {
 	Runner *runnerpb.Runner
-	Server string // that it is connected to
+	Server string // the name of the server that the runner is connected to
 }
 
 // Connected returns the state of the runner.
@@ -124,7 +127,8 @@ func loadCluster(v *view) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page, names := &clusterPage{Quorum: quorum(members.GetMembers())}, map[string]string{}
+	page := &clusterPage{Quorum: quorum(members.GetMembers())}
+	names := map[string]string{}
 	newest := uint64(0)
 	for _, m := range members.GetMembers() {
 		newest = max(newest, m.GetAppliedIndex())
@@ -147,7 +151,7 @@ func loadCluster(v *view) (any, error) {
 
 // quorum says how many more servers the cluster can lose.
 func quorum(members []*clusterpb.Member) state {
-	voters, up := 0, 0
+	var voters, up int
 	for _, m := range members {
 		if m.GetSuffrage() == "voter" {
 			voters++
@@ -156,11 +160,14 @@ func quorum(members []*clusterpb.Member) state {
 			}
 		}
 	}
-	switch spare := up - (voters/2 + 1); {
+	majority := voters/2 + 1
+	spare := up - majority
+	switch {
 	case spare < 0:
-		return failure(fmt.Sprintf("%d of %d servers respond. Changes wait until %d do.", up, voters, voters/2+1))
+		return failure(fmt.Sprintf("%d of %d servers respond. Changes wait until %d do.", up, voters, majority))
 	case up < voters && spare == 0:
-		return warning(fmt.Sprintf("%d of %d servers respond. If one more is lost, changes wait until it is back.", up, voters))
+		return warning(fmt.Sprintf("%d of %d servers respond. If one more is lost, changes wait until it is back.",
+			up, voters))
 	case up < voters:
 		return warning(fmt.Sprintf("%d of %d servers respond. The cluster can lose %d more.", up, voters, spare))
 	case spare == 0:
@@ -170,22 +177,28 @@ func quorum(members []*clusterpb.Member) state {
 	}
 }
 
-// upgradePage says whom a release would leave behind.
+// upgradePage says which components would no longer work with a release.
 type upgradePage struct {
 	*upgrade.Assessment
-	Target string // as it was entered; empty: the release of the server that answers
+	Target string // the release as it was entered; empty for the release of the server that answers
 	Error  string
 }
 
 // Kind is the kind of the answer's banner.
 func (p *upgradePage) Kind() string {
-	return map[upgrade.Result]string{upgrade.Unsafe: "failure", upgrade.Unclear: "warning"}[p.Result]
+	switch p.Result {
+	case upgrade.Unsafe:
+		return "failure"
+	case upgrade.Unclear:
+		return "warning"
+	}
+	return ""
 }
 
-// verdict is what to do about a component.
+// verdict says what to do about a component.
 func verdict(c upgrade.Component) state {
 	mark, words := c.Verdict()
-	words = strings.ToUpper(words[:1]) + words[1:]
+	words = capital(words)
 	switch {
 	case mark == "!":
 		return failure(words)
@@ -218,7 +231,8 @@ func submitUpgrade(v *view) (string, any, error) {
 // assess judges the upgrade to the target.
 func (p *upgradePage) assess(v *view) error {
 	if !v.Admin() {
-		return errs.New(errs.PermissionDenied, "this needs the role admin: the report names everything that talks to the servers")
+		return errs.New(errs.PermissionDenied,
+			"this needs the role admin: the report names everything that talks to the servers")
 	}
 	build := running.Build()
 	if p.Target != "" {
@@ -228,8 +242,9 @@ func (p *upgradePage) assess(v *view) error {
 		}
 	}
 	components, err := clusterpb.NewClusterClient(v.conn).Components(v.ctx, &clusterpb.ComponentsRequest{})
-	if err == nil {
-		p.Assessment = upgrade.Assess(build, components)
+	if err != nil {
+		return err
 	}
-	return err
+	p.Assessment = upgrade.Assess(build, components)
+	return nil
 }

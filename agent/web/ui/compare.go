@@ -18,9 +18,10 @@ type comparePage struct {
 func loadCompare(v *view) (any, error) {
 	page := &comparePage{App: v.app()}
 	var err error
-	if page.Old, err = readDeployment(v, v.PathValue("old")); err == nil {
-		page.New, err = readDeployment(v, v.PathValue("new"))
+	if page.Old, err = readDeployment(v, v.PathValue("old")); err != nil {
+		return page, err
 	}
+	page.New, err = readDeployment(v, v.PathValue("new"))
 	return page, err
 }
 
@@ -31,7 +32,8 @@ func (p *comparePage) Sides() []*deploymentPage { return []*deploymentPage{p.Old
 func (p *deploymentPage) Ready() int {
 	n := 0
 	for _, i := range p.Instances {
-		if i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED && i.GetPhase() == deploymentpb.Phase_PHASE_READY {
+		attached := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
+		if attached && i.GetPhase() == deploymentpb.Phase_PHASE_READY {
 			n++
 		}
 	}
@@ -42,7 +44,7 @@ func (p *deploymentPage) Ready() int {
 func (p *deploymentPage) Problems() []state {
 	var list []state
 	for _, i := range p.Instances {
-		if s := instanceState(i); (s.Kind == "warning" || s.Kind == "failure") && !slices.Contains(list, s) {
+		if s := instanceState(i); s.needsAttention() && !slices.Contains(list, s) {
 			list = append(list, s)
 		}
 	}
@@ -52,14 +54,14 @@ func (p *deploymentPage) Problems() []state {
 // configDiff compares the variables of two project files, as they were deployed.
 type configDiff struct {
 	Rows  []diffRow
-	Shown bool   // the values
-	Error string // why they are not known
+	Shown bool   // the page shows the values
+	Error string // why the variables are not known
 }
 
-// diffRow is a variable of one or both.
+// diffRow is a variable of one deployment or of both.
 type diffRow struct {
 	Name     string
-	Old, New *configpb.Variable // nil: it was not set
+	Old, New *configpb.Variable // nil if that deployment did not have the variable
 	Change   state
 }
 
@@ -74,9 +76,9 @@ func (p *comparePage) Configuration(v *view) *configDiff {
 		if v.Developer() {
 			get = api.Get
 		}
-		answer, err := get(v.ctx, &configpb.GetRequest{Exact: true, Scope: &configpb.Scope{
-			Project: p.App.GetProject(), App: p.App.GetApp(), Workspace: p.App.GetWorkspace(), Deployment: side.Deployment.GetId(),
-		}})
+		scope := appScope(p.App)
+		scope.Deployment = side.Deployment.GetId()
+		answer, err := get(v.ctx, &configpb.GetRequest{Exact: true, Scope: scope})
 		if err != nil {
 			diff.Error = message(err)
 			return diff
@@ -102,13 +104,13 @@ func (p *comparePage) Configuration(v *view) *configDiff {
 	return diff
 }
 
-func (r *diffRow) compare(values bool) {
+func (r *diffRow) compare(hasValues bool) {
 	switch {
 	case r.Old == nil:
 		r.Change = state{"ok", "+", "Added"}
 	case r.New == nil:
 		r.Change = state{"ok", "−", "Removed"}
-	case !values:
+	case !hasValues:
 		r.Change = inactive("In both")
 	case r.Old.GetValue() != r.New.GetValue() || r.Old.GetFile().GetPath() != r.New.GetFile().GetPath():
 		r.Change = state{"ok", "●", "Changed"}

@@ -25,18 +25,24 @@ type configPage struct {
 // variable is a row of the page.
 type variable struct {
 	Row        *configpb.Variable
-	For        string // whom it is for
-	Path       string // of its own page
-	Overridden bool   // by one for fewer apps, or by one that was set for the app
+	For        string // which apps the variable is for
+	Path       string // the path of the variable's own page
+	Overridden bool   // another variable wins: one for fewer apps, or one that was set for the app
 }
 
-// FromFile reports whether the variable is of a deployment's project file, so that it never changes.
+// FromFile reports whether the variable comes from a deployment's project file, so that it never changes.
 func (v variable) FromFile() bool { return v.Row.GetScope().GetDeployment() != "" }
 
+// appScope returns the scope of the variables of an app in a workspace.
+func appScope(ref *apppb.Ref) *configpb.Scope {
+	return &configpb.Scope{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace()}
+}
+
 func loadConfig(v *view) (any, error) {
-	ref, api := v.app(), configpb.NewConfigClient(v.conn)
+	ref := v.app()
+	api := configpb.NewConfigClient(v.conn)
 	page := &configPage{App: ref, Tab: "config"}
-	scope := &configpb.Scope{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace()}
+	scope := appScope(ref)
 	all, err := api.ListNames(v.ctx, &configpb.GetRequest{Scope: scope})
 	if err != nil {
 		return nil, err
@@ -49,7 +55,12 @@ func loadConfig(v *view) (any, error) {
 		applies := slices.ContainsFunc(used.GetVariables(), func(u *configpb.Variable) bool {
 			return u.GetName() == row.GetName() && scopeKey(u.GetScope()) == scopeKey(row.GetScope())
 		})
-		page.Variables = append(page.Variables, variable{row, scopeName(row.GetScope()), variablePath(ref, row), !applies})
+		page.Variables = append(page.Variables, variable{
+			Row:        row,
+			For:        scopeName(row.GetScope()),
+			Path:       variablePath(ref, row),
+			Overridden: !applies,
+		})
 	}
 	page.Workspaces, err = workspaces(v)
 	return page, err
@@ -68,7 +79,7 @@ func workspaces(v *view) ([]*apppb.Ref, error) {
 	return list, err
 }
 
-// scopeName says whom a variable is for.
+// scopeName says which apps a variable is for.
 func scopeName(s *configpb.Scope) string {
 	switch {
 	case s.GetProject() != "":
@@ -79,8 +90,8 @@ func scopeName(s *configpb.Scope) string {
 	return "all apps"
 }
 
-// scopeKey names a scope in addresses, as seen from an app: how wide it is, and whether it is of one
-// workspace.
+// scopeKey names a scope in addresses, as seen from an app. The key says how wide the scope is, and whether it is
+// limited to one workspace.
 func scopeKey(s *configpb.Scope) string {
 	key := "all"
 	switch {
@@ -103,9 +114,12 @@ func scopeOf(ref *apppb.Ref, key string) (*configpb.Scope, error) {
 	s := &configpb.Scope{}
 	switch width {
 	case "deployment":
-		return &configpb.Scope{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace(), Deployment: rest}, nil
+		s = appScope(ref)
+		s.Deployment = rest
+		return s, nil
 	case "app":
-		s.Project, s.App = ref.GetProject(), ref.GetApp()
+		s.Project = ref.GetProject()
+		s.App = ref.GetApp()
 	case "project":
 		s.Project = ref.GetProject()
 	case "all":
@@ -134,15 +148,15 @@ func withQuery(path string, pairs ...string) string {
 	return path + "?" + query.Encode()
 }
 
-// variablePage is the page of one variable, or of a new one. Only this page has a value.
+// variablePage is the page of an existing or a new variable. It is the only page that has a variable's value.
 type variablePage struct {
 	App     *apppb.Ref
-	Exists  bool   // it is not a new one
-	Fixed   bool   // it is of a deployment's project file
-	Version uint64 // that the user has seen; 0: none
+	Exists  bool   // the variable is not new
+	Fixed   bool   // the variable comes from a deployment's project file
+	Version uint64 // the version of the variable that the user has seen; 0 for a new variable
 	For     string // see scopeKey
 	ForName string
-	Scopes  []scopeChoice // of a new one
+	Scopes  []scopeChoice // the scopes that a new variable can have
 
 	Name, Value, File, Mode, Owner string
 	Error                          string
@@ -153,8 +167,9 @@ type scopeChoice struct{ Key, Name string }
 
 func scopeChoices(v *view) []scopeChoice {
 	var list []scopeChoice
+	managesAllProjects := v.Admin() && len(v.User.GetProjects()) == 0
 	for _, width := range []string{"app", "project", "all"} {
-		if width == "all" && (!v.Admin() || len(v.User.GetProjects()) > 0) {
+		if width == "all" && !managesAllProjects {
 			break
 		}
 		for _, key := range []string{width, width + " workspace"} {
@@ -176,7 +191,8 @@ func loadVariable(v *view) (any, error) {
 	query := v.URL.Query()
 	page := &variablePage{App: v.app(), Name: query.Get("name"), For: query.Get("for")}
 	if page.Name == "" {
-		page.For, page.Scopes = "app", scopeChoices(v)
+		page.For = "app"
+		page.Scopes = scopeChoices(v)
 		return page, nil
 	}
 	found, err := findVariable(v, page, true)
@@ -186,23 +202,29 @@ func loadVariable(v *view) (any, error) {
 	if found == nil {
 		return nil, errs.New(errs.NotFound, "the variable %s does not exist any more", page.Name)
 	}
-	page.Exists, page.Version, page.Value = true, found.GetVersion(), found.GetValue()
-	page.Fixed, page.ForName = found.GetScope().GetDeployment() != "", scopeName(found.GetScope())
+	page.Exists = true
+	page.Version = found.GetVersion()
+	page.Value = found.GetValue()
+	page.Fixed = found.GetScope().GetDeployment() != ""
+	page.ForName = scopeName(found.GetScope())
 	if file := found.GetFile(); file != nil {
-		page.File, page.Mode, page.Owner = file.GetPath(), fmt.Sprintf("%04o", file.GetMode()), file.GetOwner()
+		page.File = file.GetPath()
+		page.Mode = fmt.Sprintf("%04o", file.GetMode())
+		page.Owner = file.GetOwner()
 	}
 	return page, nil
 }
 
-// findVariable returns the variable that a page is about, or nil. Only with its value is that recorded.
-func findVariable(v *view, page *variablePage, value bool) (*configpb.Variable, error) {
+// findVariable returns the variable that a page is about, or nil. The audit log records the call only if it
+// reads the value.
+func findVariable(v *view, page *variablePage, withValue bool) (*configpb.Variable, error) {
 	scope, err := scopeOf(page.App, page.For)
 	if err != nil {
 		return nil, err
 	}
 	api := configpb.NewConfigClient(v.conn)
 	get := api.ListNames
-	if value {
+	if withValue {
 		get = api.Get
 	}
 	answer, err := get(v.ctx, &configpb.GetRequest{Scope: scope, Name: page.Name, Exact: true})
@@ -215,9 +237,14 @@ func findVariable(v *view, page *variablePage, value bool) (*configpb.Variable, 
 // submitVariable sets or deletes a variable, unless somebody else has changed it meanwhile.
 func submitVariable(v *view) (string, any, error) {
 	page := &variablePage{
-		App: v.app(), Name: strings.TrimSpace(v.PostFormValue("name")), For: v.PostFormValue("for"), Exists: v.PostFormValue("exists") != "",
-		Value: strings.ReplaceAll(v.PostFormValue("value"), "\r\n", "\n"), // browsers send CRLF
-		File:  v.PostFormValue("file"), Mode: v.PostFormValue("mode"), Owner: v.PostFormValue("owner"),
+		App:    v.app(),
+		Name:   strings.TrimSpace(v.PostFormValue("name")),
+		For:    v.PostFormValue("for"),
+		Exists: v.PostFormValue("exists") != "",
+		Value:  strings.ReplaceAll(v.PostFormValue("value"), "\r\n", "\n"), // Browsers send CRLF.
+		File:   v.PostFormValue("file"),
+		Mode:   v.PostFormValue("mode"),
+		Owner:  v.PostFormValue("owner"),
 	}
 	page.Version, _ = strconv.ParseUint(v.PostFormValue("version"), 10, 64)
 	scope, err := scopeOf(page.App, page.For)
@@ -231,7 +258,8 @@ func submitVariable(v *view) (string, any, error) {
 	if errs.Is(err, errs.Conflict) {
 		page.explainConflict(v)
 	}
-	if v.PostFormValue("delete") != "" { // the form for that has no value
+	if v.PostFormValue("delete") != "" {
+		// The form for deleting does not send the value, so the page is loaded again.
 		if fresh, _ := loadVariable(v); fresh != nil {
 			fresh.(*variablePage).Error = fmt.Sprintf("%s was not deleted: %s", page.Name, message(err))
 			return "", fresh, err
@@ -245,7 +273,12 @@ func submitVariable(v *view) (string, any, error) {
 }
 
 func (p *variablePage) save(v *view, scope *configpb.Scope) error {
-	change := &configpb.Change{Scope: scope, Name: p.Name, IfVersion: &p.Version, Delete: v.PostFormValue("delete") != ""}
+	change := &configpb.Change{
+		Scope:     scope,
+		Name:      p.Name,
+		IfVersion: &p.Version,
+		Delete:    v.PostFormValue("delete") != "",
+	}
 	if !change.Delete {
 		change.Value = p.Value
 	}
@@ -256,23 +289,28 @@ func (p *variablePage) save(v *view, scope *configpb.Scope) error {
 		}
 		change.File = &configpb.File{Path: p.File, Mode: uint32(mode), Owner: p.Owner}
 	}
-	_, err := configpb.NewConfigClient(v.changes()).Set(v.ctx, &configpb.SetRequest{Changes: []*configpb.Change{change}})
+	api := configpb.NewConfigClient(v.changes())
+	_, err := api.Set(v.ctx, &configpb.SetRequest{Changes: []*configpb.Change{change}})
 	return err
 }
 
-// explainConflict says what somebody else has done with the variable. Saving again then replaces that.
+// explainConflict says what somebody else has done with the variable. It takes the variable's current version, so
+// that saving again replaces the other person's change.
 func (p *variablePage) explainConflict(v *view) {
-	now, err := findVariable(v, p, false)
-	if err != nil || now.GetVersion() == p.Version {
+	current, err := findVariable(v, p, false)
+	if err != nil || current.GetVersion() == p.Version {
 		return
 	}
 	switch {
-	case now == nil:
-		p.Error = fmt.Sprintf("Somebody has deleted %s since you opened this page. Nothing was saved. Save again to create it with your value.", p.Name)
+	case current == nil:
+		p.Error = fmt.Sprintf("Somebody has deleted %s since you opened this page. "+
+			"Nothing was saved. Save again to create it with your value.", p.Name)
 	case p.Version == 0:
-		p.Error = fmt.Sprintf("%s exists already for %s. Nothing was saved. Save again to replace its value with yours.", p.Name, p.ForName)
+		p.Error = fmt.Sprintf("%s exists already for %s. "+
+			"Nothing was saved. Save again to replace its value with yours.", p.Name, p.ForName)
 	default:
-		p.Error = fmt.Sprintf("Somebody has changed %s since you opened this page. Nothing was saved. Save again to replace their value with yours.", p.Name)
+		p.Error = fmt.Sprintf("Somebody has changed %s since you opened this page. "+
+			"Nothing was saved. Save again to replace their value with yours.", p.Name)
 	}
-	p.Version = now.GetVersion()
+	p.Version = current.GetVersion()
 }

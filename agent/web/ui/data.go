@@ -10,7 +10,7 @@ import (
 	"waypoint/internal/amount"
 )
 
-// dataPage is the page of what projects store, and its backups.
+// dataPage is the page of the projects' databases and volumes, and of their backups.
 type dataPage struct{ Projects []*projectData }
 
 // projectData is what a project stores.
@@ -30,12 +30,12 @@ type databaseRow struct {
 type volumeRow struct {
 	*volumepb.Volume
 	State state
-	Size  string // of its newest backup
+	Size  string // the size of the newest backup
 }
 
 func loadData(v *view) (any, error) {
 	answer, err := volumepb.NewVolumeServiceClient(v.conn).List(v.ctx, &volumepb.ListRequest{})
-	if err != nil && !errs.Is(err, errs.Unimplemented) { // by a server of release 0.1
+	if err != nil && !errs.Is(err, errs.Unimplemented) { // Servers of release 0.1 lack this call.
 		return nil, err
 	}
 	databases, err := listDatabases(v)
@@ -60,7 +60,8 @@ func loadData(v *view) (any, error) {
 
 // project returns the section of a project, which it adds if necessary.
 func (d *dataPage) project(name string) *projectData {
-	at, found := slices.BinarySearchFunc(d.Projects, name, func(p *projectData, name string) int { return strings.Compare(p.Name, name) })
+	byName := func(p *projectData, name string) int { return strings.Compare(p.Name, name) }
+	at, found := slices.BinarySearchFunc(d.Projects, name, byName)
 	if !found {
 		d.Projects = slices.Insert(d.Projects, at, &projectData{Name: name})
 	}
@@ -68,7 +69,8 @@ func (d *dataPage) project(name string) *projectData {
 }
 
 func volumeState(v *volumepb.Volume) state {
-	switch b := v.GetBackups(); {
+	b := v.GetBackups()
+	switch {
 	case v.GetProblem() != "":
 		return warning(v.GetProblem())
 	case !b.On():
@@ -80,7 +82,7 @@ func volumeState(v *volumepb.Volume) state {
 
 func listDatabases(v *view) ([]*databasepb.Status, error) {
 	answer, err := databasepb.NewDatabaseServiceClient(v.conn).ListDatabases(v.ctx, &databasepb.ListDatabasesRequest{})
-	if errs.Is(err, errs.Unimplemented) { // by a server of release 0.1
+	if errs.Is(err, errs.Unimplemented) { // Servers of release 0.1 lack this call.
 		err = nil
 	}
 	return answer.GetDatabases(), err
@@ -110,8 +112,9 @@ func databaseBackups(s *databasepb.Status) state {
 func (o *overview) addDatabases(list []*databasepb.Status) {
 	for _, status := range list {
 		for _, s := range []state{databaseState(status), databaseBackups(status)} {
-			if s.Kind == "warning" || s.Kind == "failure" {
-				o.Attention = append(o.Attention, notice{s, "Database " + appName(status.GetDatabase().GetApp()), s.Word, "/data"})
+			if s.needsAttention() {
+				what := "Database " + appName(status.GetDatabase().GetApp())
+				o.Attention = append(o.Attention, notice{state: s, What: what, Why: s.Word, Path: "/data"})
 			}
 		}
 	}

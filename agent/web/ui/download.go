@@ -25,20 +25,24 @@ func downloadLogs(v *view, w http.ResponseWriter) error {
 		return err
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", v.app().GetProject()+"-"+v.app().GetApp()+".log"))
+	filename := v.app().GetProject() + "-" + v.app().GetApp() + ".log"
+	w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", filename))
 	var text []byte
-	for ; err == nil; response, err = stream.Recv() {
+	for err == nil {
 		text = text[:0]
 		for _, batch := range response.GetBatches() {
 			text = appendBatch(text, batch)
 		}
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeLimit)) // a server without deadlines needs none
+		// The deadline is moved on for each part. The call fails only on a server without deadlines.
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeLimit))
 		if _, err := w.Write(text); err != nil {
 			break
 		}
+		response, err = stream.Recv()
 	}
 	if !errors.Is(err, io.EOF) {
-		panic(http.ErrAbortHandler) // the browser must not take a part for the whole
+		// Aborting the answer keeps the browser from taking a part of the log for the whole log.
+		panic(http.ErrAbortHandler)
 	}
 	return nil
 }
@@ -49,8 +53,10 @@ func appendBatch(text []byte, batch *logspb.Batch) []byte {
 	}
 	for _, line := range batch.GetLines() {
 		text = time.Unix(0, line.GetTime()).UTC().AppendFormat(text, "2006-01-02T15:04:05.000Z ")
-		text = append(append(text, batch.GetInstanceId()...), ' ')
-		text = append(append(text, lineText(line)...), '\n')
+		text = append(text, batch.GetInstanceId()...)
+		text = append(text, ' ')
+		text = append(text, lineText(line)...)
+		text = append(text, '\n')
 	}
 	return text
 }

@@ -15,7 +15,8 @@ import (
 
 func loadExec(v *view) (any, error) {
 	if !v.Developer() {
-		return nil, errs.New(errs.PermissionDenied, "your token cannot run commands: that needs the role developer or admin")
+		return nil, errs.New(errs.PermissionDenied,
+			"your token cannot run commands: that needs the role developer or admin")
 	}
 	return loadInstances(v, "exec", false)
 }
@@ -30,13 +31,13 @@ type shellRequest struct {
 	Ack  *execpb.Ack        `json:"ack"`
 }
 
-// shellOpen starts a command or, with the ID of a session, continues it.
+// shellOpen starts a command or, with the ID of a session, continues that session.
 type shellOpen struct {
 	Session  string             `json:"session"`
-	Instance string             `json:"instance"` // "": one that serves
+	Instance string             `json:"instance"` // empty: any instance that serves
 	Command  string             `json:"command"`
 	Size     *execpb.WindowSize `json:"size"`
-	Output   uint64             `json:"output"` // bytes that the script has
+	Output   uint64             `json:"output"` // the bytes of output that the script already has
 }
 
 // shellUpdate is a message for the script. Output comes in binary messages instead.
@@ -45,11 +46,11 @@ type shellUpdate struct {
 	Instance string  `json:"instance,omitempty"`
 	Input    *uint64 `json:"input,omitempty"`   // bytes that need not be sent again
 	Exit     *int32  `json:"exit,omitempty"`    // the command's exit code
-	Failure  string  `json:"failure,omitempty"` // why the session has ended without one
+	Failure  string  `json:"failure,omitempty"` // why the session has ended without an exit code
 }
 
-// shell passes a session between a page and an instance. It holds nothing of it: the script has the offsets
-// and the input that was not acknowledged, so that it can go on at another server.
+// shell passes an exec session between a page and an instance. It keeps nothing that the session needs to go on:
+// the script has the offsets and the unacknowledged input, so the script can continue at another server.
 type shell struct {
 	conn   *socket
 	stream execpb.Exec_StartClient
@@ -65,7 +66,8 @@ func streamExec(_ *Server, v *view, conn *socket, _ page) error {
 	defer func() { running.drop() }()
 	for {
 		kind, data, err := conn.Read(v.ctx)
-		if websocket.CloseStatus(err) == websocket.StatusGoingAway { // the page was left, not the connection lost
+		// This status means that the user has left the page. After a lost connection the command goes on.
+		if websocket.CloseStatus(err) == websocket.StatusGoingAway {
 			running.end()
 		}
 		if err != nil {
@@ -90,20 +92,26 @@ func streamExec(_ *Server, v *view, conn *socket, _ page) error {
 	}
 }
 
-// openShell returns nil if the session cannot be started or continued, and the script knows why.
+// openShell starts or continues a session. If that fails for good, it tells the script why and returns a nil shell.
 func openShell(v *view, conn *socket, from *shellOpen) (*shell, error) {
 	argv, err := shlex.Split(from.Command)
 	if err != nil {
 		return nil, conn.send(v.ctx, shellUpdate{Failure: "The command ends inside a quote or after a backslash."})
 	}
 	open := &execpb.Open{
-		SessionId: from.Session, App: v.app(), InstanceId: from.Instance, Argv: argv,
-		Tty: true, Stdin: true, Size: from.Size, Term: "xterm-256color",
+		SessionId:  from.Session,
+		App:        v.app(),
+		InstanceId: from.Instance,
+		Argv:       argv,
+		Tty:        true,
+		Stdin:      true,
+		Size:       from.Size,
+		Term:       "xterm-256color",
 	}
 	if from.Session != "" {
 		open.Resume = &execpb.Resume{Stdout: from.Output}
 	}
-	// The instance has to get a close after the page's connection has ended.
+	// The stream outlives the page's connection, because the instance must still get the request to close.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(v.ctx))
 	stop := context.AfterFunc(v.ctx, cancel)
 	defer stop()
@@ -111,13 +119,15 @@ func openShell(v *view, conn *socket, from *shellOpen) (*shell, error) {
 	opened, err := s.open(ctx, execpb.NewExecClient(v.changes()), open)
 	if err != nil {
 		cancel()
-		if errs.Is(err, errs.Unauthenticated) || from.Session != "" && temporary(err) {
+		mayResumeElsewhere := from.Session != "" && temporary(err)
+		if mayResumeElsewhere || errs.Is(err, errs.Unauthenticated) {
 			return nil, err
 		}
 		return nil, conn.send(v.ctx, shellUpdate{Failure: message(err)})
 	}
 	s.input = opened.GetStdinOffset()
-	if err := conn.send(v.ctx, shellUpdate{Session: opened.GetSessionId(), Instance: opened.GetInstanceId(), Input: &s.input}); err != nil {
+	update := shellUpdate{Session: opened.GetSessionId(), Instance: opened.GetInstanceId(), Input: &s.input}
+	if err := conn.send(v.ctx, update); err != nil {
 		cancel()
 		return nil, err
 	}
@@ -130,7 +140,7 @@ func (s *shell) open(ctx context.Context, api execpb.ExecClient, open *execpb.Op
 	if s.stream, err = api.Start(ctx); err != nil {
 		return nil, err
 	}
-	_ = s.stream.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: open}}) // Recv returns the reason
+	_ = s.stream.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: open}}) // If Send fails, Recv returns the reason.
 	answer, err := s.stream.Recv()
 	if err != nil {
 		return nil, err
@@ -141,16 +151,17 @@ func (s *shell) open(ctx context.Context, api execpb.ExecClient, open *execpb.Op
 	return answer.GetOpened(), nil
 }
 
-// receive passes on what comes from the instance until nothing more does. If that was not the end of the
-// session, it ends the page's connection: the script then goes on over another one. Errors of that connection
-// are left to streamExec, which reads from it.
+// receive passes on the instance's messages until the stream ends. If the stream breaks before the session has
+// ended, receive closes the page's connection, and the script then continues over a new connection. Errors of the
+// page's connection are left to streamExec, which reads from it.
 func (s *shell) receive(ctx context.Context) {
 	defer close(s.ended)
-	for over := false; ; {
+	sessionEnded := false
+	for {
 		out, err := s.stream.Recv()
 		if err != nil {
 			switch {
-			case over:
+			case sessionEnded:
 			case temporary(err) || errs.Is(err, errs.Unauthenticated):
 				_ = s.conn.CloseNow()
 			default:
@@ -164,10 +175,10 @@ func (s *shell) receive(ctx context.Context) {
 		case *execpb.Output_StdinAck:
 			_ = s.conn.send(ctx, shellUpdate{Input: &kind.StdinAck})
 		case *execpb.Output_Exit:
-			over = true
+			sessionEnded = true
 			_ = s.conn.send(ctx, shellUpdate{Exit: &kind.Exit.Code})
 		case *execpb.Output_Refused:
-			over = true
+			sessionEnded = true
 			_ = s.conn.send(ctx, shellUpdate{Failure: message(errs.FromProto(kind.Refused))})
 		}
 	}
@@ -176,16 +187,18 @@ func (s *shell) receive(ctx context.Context) {
 // print sends the output that the script does not have yet.
 func (s *shell) print(ctx context.Context, offset uint64, data []byte) {
 	end := offset + uint64(len(data))
+	// The instance never skips a part of the output, but may repeat what the script already has.
 	if offset > s.output || end <= s.output {
-		return // a part is missing, which the instance never lets happen, or the script has it all
+		return
 	}
-	data, s.output = data[s.output-offset:], end
+	data = data[s.output-offset:]
+	s.output = end
 	ctx, cancel := context.WithTimeout(ctx, writeLimit)
 	defer cancel()
 	_ = s.conn.Write(ctx, websocket.MessageBinary, data)
 }
 
-// write sends input to the command. If the stream is broken, receive knows.
+// write sends input to the command. It ignores errors, because receive notices a broken stream.
 func (s *shell) write(data []byte) {
 	if s != nil {
 		_ = s.stream.Send(&execpb.Input{Kind: &execpb.Input_Stdin{Stdin: data}, Offset: s.input})
@@ -216,7 +229,7 @@ func (s *shell) end() {
 	s.drop()
 }
 
-// drop ends the stream. The instance keeps the session for a while, so that it can go on over another one.
+// drop ends the stream. The instance keeps the session for a while, so that it can go on over another stream.
 func (s *shell) drop() {
 	if s != nil {
 		s.cancel()

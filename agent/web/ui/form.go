@@ -6,14 +6,14 @@ import (
 	"waypoint/errs"
 )
 
-// form is a page with a form. It is not replaced while somebody fills it in. If it is refused, it is
-// shown again with what was entered.
+// form is a page with a form. The page is not updated while somebody fills the form in. If the input is
+// refused, the form is shown again with what was entered.
 type form struct {
 	path     string // pattern of http.ServeMux; the form is sent to the same address
 	template string
 	load     func(v *view) (any, error)
-	// submit returns the address of the page to show next. Without one, it returns what the form's own
-	// page then shows, and the error that it is to be shown with.
+	// submit returns the address of the page to show next. If the form itself is to be shown again, submit
+	// returns no address, but the data for the form's template, and the error that decides the HTTP status.
 	submit func(v *view) (next string, data any, err error)
 }
 
@@ -27,16 +27,18 @@ func forms() []form {
 	}
 }
 
-// page returns the page of the form for reading.
+// page returns the page that shows the form.
 func (f form) page() page {
-	return page{path: f.path, template: f.template, load: f.load, stream: func(_ *Server, v *view, conn *socket, _ page) error {
+	// A form is never updated, so its WebSocket only stays open.
+	stayOpen := func(_ *Server, v *view, conn *socket, _ page) error {
 		<-conn.CloseRead(v.ctx).Done()
 		return nil
-	}}
+	}
+	return page{path: f.path, template: f.template, load: f.load, stream: stayOpen}
 }
 
-// send answers with what a form leads to.
-func (s *Server) send(f form) http.HandlerFunc {
+// handleForm returns the handler of a submitted form.
+func (s *Server) handleForm(f form) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		v, err := s.view(r)
 		if err != nil {
@@ -63,5 +65,6 @@ func (v *view) developersOnly() error {
 	if v.Developer() {
 		return nil
 	}
-	return errs.New(errs.PermissionDenied, "your role, viewer, does not allow this: ask an administrator for a token with the role developer")
+	return errs.New(errs.PermissionDenied,
+		"your role, viewer, does not allow this: ask an administrator for a token with the role developer")
 }

@@ -34,15 +34,16 @@ type event struct {
 	state
 	Path    string
 	Release bool
-	mark    string         // in the chart
-	By      *actorpb.Actor // nil: unknown, or nobody
+	mark    string         // the event's name in the chart; empty if the chart does not show the event
+	By      *actorpb.Actor // nil if nobody has caused the event, or if the actor is not known
 }
 
 // instancesShown is how many of the newest instances the chart has.
 const instancesShown = 40
 
 func spans() []time.Duration {
-	return []time.Duration{15 * time.Minute, time.Hour, 6 * time.Hour, 24 * time.Hour, 7 * 24 * time.Hour, 30 * 24 * time.Hour}
+	const day = 24 * time.Hour
+	return []time.Duration{15 * time.Minute, time.Hour, 6 * time.Hour, day, 7 * day, 30 * day}
 }
 
 func loadHistory(v *view) (any, error) {
@@ -51,7 +52,8 @@ func loadHistory(v *view) (any, error) {
 		return nil, err
 	}
 	app := loaded.(*appPage)
-	ended, err := deploymentpb.NewDeploymentServiceClient(v.conn).ListInstances(v.ctx, &deploymentpb.ListInstancesRequest{App: app.App, Ended: true})
+	api := deploymentpb.NewDeploymentServiceClient(v.conn)
+	ended, err := api.ListInstances(v.ctx, &deploymentpb.ListInstancesRequest{App: app.App, Ended: true})
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +70,12 @@ func loadHistory(v *view) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page := &historyPage{App: app.App, Tab: "history", Workspaces: app.Workspaces, Events: append(changes, events(app, instances)...)}
+	page := &historyPage{
+		App:        app.App,
+		Tab:        "history",
+		Workspaces: app.Workspaces,
+		Events:     append(changes, events(app, instances)...),
+	}
 	slices.SortStableFunc(page.Events, func(a, b event) int { return b.At.AsTime().Compare(a.At.AsTime()) })
 	span := chosenSpan(v, page.Events)
 	for _, s := range spans() {
@@ -81,7 +88,7 @@ func loadHistory(v *view) (any, error) {
 	return page, page.Chart.addUsage(v)
 }
 
-// events lists what the records of an app say. Of each schedule it has the last run.
+// events lists what the records of an app say. It lists only the last run of each schedule.
 func events(app *appPage, instances []*deploymentpb.Instance) []event {
 	var list []event
 	for _, d := range app.Deployments {
@@ -90,24 +97,58 @@ func events(app *appPage, instances []*deploymentpb.Instance) []event {
 		if recordState(d).Kind == "failure" {
 			mark = "✕ " + name
 		}
-		list = append(list, event{d.GetCreatedAt(), "Deployed " + name, recordState(d), appPath(app.App, name), false, mark, d.GetActor()})
+		path := appPath(app.App, name)
+		list = append(list, event{
+			At:    d.GetCreatedAt(),
+			What:  "Deployed " + name,
+			state: recordState(d),
+			Path:  path,
+			mark:  mark,
+			By:    d.GetActor(),
+		})
 		if d.GetDestroyedAt() != nil {
-			list = append(list, event{d.GetDestroyedAt(), "Destroyed " + name, inactive(""), appPath(app.App, name), false, "", d.GetDestroyedBy()})
+			list = append(list, event{
+				At:    d.GetDestroyedAt(),
+				What:  "Destroyed " + name,
+				state: inactive(""),
+				Path:  path,
+				By:    d.GetDestroyedBy(),
+			})
 		}
 	}
 	for _, r := range app.Releases {
 		name := version(r.GetDeploymentSequence())
-		list = append(list, event{r.GetCreatedAt(), "Released " + name, recordState(r), appPath(app.App, name), true, name, r.GetActor()})
+		list = append(list, event{
+			At:      r.GetCreatedAt(),
+			What:    "Released " + name,
+			state:   recordState(r),
+			Path:    appPath(app.App, name),
+			Release: true,
+			mark:    name,
+			By:      r.GetActor(),
+		})
 	}
 	for _, s := range app.Schedules {
 		if run := s.GetLastRun(); run != nil {
-			list = append(list, event{At: run.GetCreatedAt(), What: "Ran " + run.GetName(), state: runState(run), Path: appPath(app.App, "schedules", run.GetName()), By: starter(run)})
+			list = append(list, event{
+				At:    run.GetCreatedAt(),
+				What:  "Ran " + run.GetName(),
+				state: runState(run),
+				Path:  appPath(app.App, "schedules", run.GetName()),
+				By:    starter(run),
+			})
 		}
 	}
 	for _, i := range instances {
-		if s := instanceState(i); s.Kind == "failure" && i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED {
+		s := instanceState(i)
+		if s.Kind == "failure" && i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED {
 			name := version(i.GetDeploymentSequence())
-			list = append(list, event{i.GetChangedAt(), "Instance of " + name + " on " + i.GetHost(), s, withQuery(appPath(app.App, "logs"), "instance", i.GetId()), false, "", nil})
+			list = append(list, event{
+				At:    i.GetChangedAt(),
+				What:  "Instance of " + name + " on " + i.GetHost(),
+				state: s,
+				Path:  withQuery(appPath(app.App, "logs"), "instance", i.GetId()),
+			})
 		}
 	}
 	return list
@@ -125,30 +166,47 @@ func starter(run *schedulepb.Run) *actorpb.Actor {
 func changesOf(v *view) ([]event, error) {
 	var list []event
 	ref := v.app()
-	jobs, err := jobpb.NewJobServiceClient(v.conn).List(v.ctx, &jobpb.ListRequest{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace(), PageSize: jobsShown})
+	jobs, err := jobpb.NewJobServiceClient(v.conn).List(v.ctx, &jobpb.ListRequest{
+		Project:   ref.GetProject(),
+		App:       ref.GetApp(),
+		Workspace: ref.GetWorkspace(),
+		PageSize:  jobsShown,
+	})
 	if err != nil {
 		return nil, err
 	}
 	for _, j := range jobs.GetJobs() {
 		if spec := j.GetSpec(); spec.GetOperation() == jobpb.Operation_OPERATION_SCALE {
-			list = append(list, event{At: j.GetCreatedAt(), What: "Scaled to " + amount.Count(spec.GetInstances(), "instance"), state: jobState(j), Path: "/jobs/" + j.GetId(), By: j.GetActor()})
+			list = append(list, event{
+				At:    j.GetCreatedAt(),
+				What:  "Scaled to " + amount.Count(spec.GetInstances(), "instance"),
+				state: jobState(j),
+				Path:  "/jobs/" + j.GetId(),
+				By:    j.GetActor(),
+			})
 		}
 	}
-	used, err := configpb.NewConfigClient(v.conn).ListNames(v.ctx, &configpb.GetRequest{
-		Scope: &configpb.Scope{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace()}, Effective: true,
-	})
+	api := configpb.NewConfigClient(v.conn)
+	used, err := api.ListNames(v.ctx, &configpb.GetRequest{Scope: appScope(ref), Effective: true})
 	for _, row := range used.GetVariables() {
 		if row.GetScope().GetDeployment() == "" {
-			list = append(list, event{At: row.GetUpdatedAt(), What: "Set " + row.GetName(), Path: appPath(ref, "config"), By: row.GetActor()})
+			list = append(list, event{
+				At:   row.GetUpdatedAt(),
+				What: "Set " + row.GetName(),
+				Path: appPath(ref, "config"),
+				By:   row.GetActor(),
+			})
 		}
 	}
 	return list, err
 }
 
-// chosenSpan returns how far back the chart goes: as in the address, or else to the newest deployment.
+// chosenSpan returns how far back the chart goes. That is the span in the address, or else the shortest span that
+// includes the newest deployment or release.
 func chosenSpan(v *view, newestFirst []event) time.Duration {
-	if span, err := time.ParseDuration(v.URL.Query().Get("span")); err == nil && slices.Contains(spans(), span) {
-		return span
+	asked, err := time.ParseDuration(v.URL.Query().Get("span"))
+	if err == nil && slices.Contains(spans(), asked) {
+		return asked
 	}
 	newest := slices.IndexFunc(newestFirst, func(e event) bool { return e.mark != "" })
 	for _, span := range spans() {

@@ -11,30 +11,35 @@ import (
 type instancesPage struct {
 	App         *apppb.Ref
 	Tab         string
-	Workspaces  []*apppb.Ref // in which the app was deployed
+	Workspaces  []*apppb.Ref // the workspaces in which the app was deployed
 	Deployments []*deploymentpb.Deployment
 	Instances   []*deploymentpb.Instance
 }
 
-// loadInstances reads the instances of an app, with those that have ended if that is set. It
-// leaves out those of destroyed deployments.
+// loadInstances reads the instances of an app. If ended is set, it includes instances that have ended. It
+// leaves out the instances of destroyed deployments.
 func loadInstances(v *view, tab string, ended bool) (*instancesPage, error) {
-	api, page := deploymentpb.NewDeploymentServiceClient(v.conn), &instancesPage{App: v.app(), Tab: tab}
+	api := deploymentpb.NewDeploymentServiceClient(v.conn)
+	page := &instancesPage{App: v.app(), Tab: tab}
 	var err error
 	if page.Workspaces, err = workspaces(v); err != nil {
 		return nil, err
 	}
-	deployments, err := api.ListDeployments(v.ctx, &deploymentpb.ListDeploymentsRequest{App: page.App, PageSize: recordsShown})
+	deployments, err := api.ListDeployments(v.ctx, &deploymentpb.ListDeploymentsRequest{
+		App:      page.App,
+		PageSize: recordsShown,
+	})
 	if err != nil {
 		return nil, err
 	}
 	instances, err := api.ListInstances(v.ctx, &deploymentpb.ListInstancesRequest{App: page.App, Ended: ended})
 	page.Deployments = deployments.GetDeployments()
 	page.Instances = slices.DeleteFunc(instances.GetInstances(), func(i *deploymentpb.Instance) bool {
-		return !slices.ContainsFunc(page.Deployments, func(d *deploymentpb.Deployment) bool { return d.GetId() == i.GetDeploymentId() })
+		isItsDeployment := func(d *deploymentpb.Deployment) bool { return d.GetId() == i.GetDeploymentId() }
+		return !slices.ContainsFunc(page.Deployments, isItsDeployment)
 	})
 	return page, err
 }
 
-// shortID returns the end of an ID, which tells instances apart. The beginning is a time.
+// shortID returns the end of an ID, which tells instances apart. The beginning of an ID is only a time.
 func shortID(id string) string { return id[max(0, len(id)-6):] }

@@ -26,7 +26,7 @@ func loadJob(v *view) (any, error) {
 	return answer.GetJob(), err
 }
 
-// jobOutput is a part of a job's output for the page's script. It names where it begins, so that the
+// jobOutput is a part of a job's output for the page's script. It says where the next part begins, so that the
 // script can go on at another server.
 type jobOutput struct {
 	Text    string `json:"text"`
@@ -40,24 +40,30 @@ func streamJob(s *Server, v *view, conn *socket, p page) error {
 	from := v.URL.Query()
 	offset, _ := strconv.ParseUint(from.Get("offset"), 10, 64)
 	attempt, _ := strconv.ParseUint(from.Get("attempt"), 10, 32)
-	watch, err := jobpb.NewJobServiceClient(v.changes()).Watch(ctx, &jobpb.WatchRequest{Id: v.PathValue("id"), OutputOffset: offset, Attempt: uint32(attempt)})
+	watch, err := jobpb.NewJobServiceClient(v.changes()).Watch(ctx, &jobpb.WatchRequest{
+		Id:           v.PathValue("id"),
+		OutputOffset: offset,
+		Attempt:      uint32(attempt),
+	})
 	var last []byte
 	for err == nil {
-		var news *jobpb.WatchResponse
-		if news, err = watch.Recv(); err != nil {
+		var response *jobpb.WatchResponse
+		if response, err = watch.Recv(); err != nil {
 			break
 		}
-		if data := news.GetOutput(); len(data) > 0 {
-			part := jobOutput{string(data), news.GetAttempt(), news.GetOutputOffset() + uint64(len(data))}
-			err = conn.send(ctx, struct {
-				Output jobOutput `json:"output"`
-			}{part})
+		if data := response.GetOutput(); len(data) > 0 {
+			part := jobOutput{
+				Text:    string(data),
+				Attempt: response.GetAttempt(),
+				Next:    response.GetOutputOffset() + uint64(len(data)),
+			}
+			err = conn.send(ctx, map[string]jobOutput{"output": part})
 		}
-		if news.GetJob() != nil && err == nil {
+		if response.GetJob() != nil && err == nil {
 			last, err = s.refresh(v, conn, p, last)
 		}
 	}
-	if errors.Is(err, io.EOF) { // the job has ended
+	if errors.Is(err, io.EOF) { // The job has ended.
 		<-ctx.Done()
 		return nil
 	}
@@ -67,12 +73,11 @@ func streamJob(s *Server, v *view, conn *socket, p page) error {
 // jobTitle says what a job does, such as "Release shop/web".
 func jobTitle(j *jobpb.Job) string {
 	spec := j.GetSpec()
-	verb := spec.Verb()
-	title := strings.ToUpper(verb[:1]) + verb[1:]
+	title := capital(spec.Verb())
 	if spec.GetProject() == "" {
 		return title
 	}
-	return title + " " + appName(&apppb.Ref{Project: spec.GetProject(), App: spec.GetApp(), Workspace: spec.GetWorkspace()})
+	return title + " " + appName(appOf(j, spec.GetApp()))
 }
 
 // appOf returns an app that a job is about, by its name.
@@ -80,7 +85,7 @@ func appOf(j *jobpb.Job, name string) *apppb.Ref {
 	return &apppb.Ref{Project: j.GetSpec().GetProject(), App: name, Workspace: j.GetSpec().GetWorkspace()}
 }
 
-// appName names an app, or all of its project, and the workspace unless that is the usual one.
+// appName names an app, or a whole project. It adds the workspace unless that is the default workspace.
 func appName(ref *apppb.Ref) string {
 	name := ref.GetProject()
 	if ref.GetApp() != "" {
@@ -105,13 +110,18 @@ func jobProgress(j *jobpb.Job) string {
 	return ""
 }
 
-// about returns the job that does something to a deployment of the page's app, on the host where its instances run. It
-// needs no project file.
-func about(v *view, operation jobpb.Operation, d *deploymentpb.Deployment) *jobpb.Spec {
+// deploymentJob returns the job that does something to a deployment of the page's app, on the host where the
+// deployment's instances run. The job needs no project file.
+func deploymentJob(v *view, operation jobpb.Operation, d *deploymentpb.Deployment) *jobpb.Spec {
 	ref := v.app()
 	return &jobpb.Spec{
-		Operation: operation, Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace(),
-		DeploymentIds: []string{d.GetId()}, Plugin: d.GetPlugin(), Target: &jobpb.Target{Host: d.GetHost()},
+		Operation:     operation,
+		Project:       ref.GetProject(),
+		App:           ref.GetApp(),
+		Workspace:     ref.GetWorkspace(),
+		DeploymentIds: []string{d.GetId()},
+		Plugin:        d.GetPlugin(),
+		Target:        &jobpb.Target{Host: d.GetHost()},
 	}
 }
 

@@ -20,13 +20,14 @@ import (
 )
 
 const (
-	// refreshEvery is how often a page is read again though nothing has changed: it says how long ago things were.
+	// refreshEvery is how often a page is read again although nothing has changed, because pages say how long ago
+	// things happened.
 	refreshEvery = 10 * time.Second
-	// gossipEvery is refreshEvery for pages that show which servers respond, which is not in the state.
+	// gossipEvery replaces refreshEvery for pages that show which servers respond, which is not in the state.
 	gossipEvery = 2 * time.Second
-	// beat is the interval of messages without content. A browser that receives none for three of
-	// them connects again, perhaps to another node.
-	beat = 500 * time.Millisecond
+	// heartbeat is the interval of empty messages. A browser that receives nothing for three intervals
+	// connects again, perhaps to another node.
+	heartbeat = 500 * time.Millisecond
 	// writeLimit ends the connection of a browser that does not read.
 	writeLimit = 10 * time.Second
 	// maxMessage is the size in bytes of the largest message that a browser may send.
@@ -47,8 +48,8 @@ func (c *socket) send(ctx context.Context, value any) error {
 	return c.Write(ctx, websocket.MessageText, data)
 }
 
-// giveUp shows the user an error, and waits until the page is left. It returns those that are gone at
-// another server or after a login: the browser then connects again.
+// giveUp shows the user an error, and waits until the page is left. If another server or a new login may cure the
+// error, giveUp returns the error instead, and the browser then connects again.
 func (c *socket) giveUp(ctx context.Context, err error) error {
 	if temporary(err) || errs.Is(err, errs.Unauthenticated) {
 		return err
@@ -62,12 +63,16 @@ func (c *socket) giveUp(ctx context.Context, err error) error {
 
 // temporary reports whether a stream with this error may work again at another server.
 func temporary(err error) bool {
-	return errors.Is(err, io.EOF) || errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Canceled) || errs.Is(err, errs.Deadline)
+	return errors.Is(err, io.EOF) ||
+		errs.Is(err, errs.Unavailable) ||
+		errs.Is(err, errs.Canceled) ||
+		errs.Is(err, errs.Deadline)
 }
 
-// beats shows the browser that the connection works.
-func (c *socket) beats(ctx context.Context) error {
-	for ticks := time.Tick(beat); ; {
+// sendHeartbeats shows the browser that the connection works.
+func (c *socket) sendHeartbeats(ctx context.Context) error {
+	ticks := time.Tick(heartbeat)
+	for {
 		select {
 		case <-ticks:
 			if err := c.send(ctx, struct{}{}); err != nil {
@@ -79,8 +84,8 @@ func (c *socket) beats(ctx context.Context) error {
 	}
 }
 
-// sameOrigin reports whether the page that opens a WebSocket is of this site. Browsers send the
-// cookie with those of other sites too.
+// sameOrigin reports whether the page that opens a WebSocket has the UI's own origin. Browsers also send the
+// cookie with WebSockets that the pages of other origins open.
 func sameOrigin(r *http.Request) bool {
 	origin, err := url.Parse(r.Header.Get("Origin"))
 	return err == nil && origin.Host != "" && origin.Host == r.Host
@@ -92,28 +97,26 @@ func (s *Server) keepOpen(w http.ResponseWriter, r *http.Request, p page) {
 		s.fail(w, r, nil, errs.New(errs.PermissionDenied, "another site has opened this connection"))
 		return
 	}
-	s.open.Add(1) // before the HTTP server gives the connection away, and no longer waits for it
+	// The connection is counted before Accept takes it from the HTTP server, which then no longer waits for it.
+	s.open.Add(1)
 	defer s.open.Done()
-	accepted, err := websocket.Accept(w, r, &websocket.AcceptOptions{InsecureSkipVerify: true}) // of the origin, which sameOrigin has checked
+	// InsecureSkipVerify only skips the library's check of the origin, which sameOrigin has made.
+	accepted, err := websocket.Accept(w, r, &websocket.AcceptOptions{InsecureSkipVerify: true})
 	if err != nil {
-		return // Accept has answered
+		return // Accept has answered the request.
 	}
 	defer accepted.CloseNow()
 	accepted.SetReadLimit(maxMessage)
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	defer context.AfterFunc(s.closing, cancel)()
+	stop := context.AfterFunc(s.closing, cancel)
+	defer stop()
 	conn := &socket{accepted}
 	group := task.NewGroup(ctx)
-	group.Go("", conn.beats)
+	group.Go("", conn.sendHeartbeats)
 	group.Go("", func(ctx context.Context) error {
 		defer group.Stop()
-		v, err := s.view(r.WithContext(ctx))
-		if err == nil && p.stream != nil {
-			err = p.stream(s, v, conn, p)
-		} else if err == nil {
-			err = s.live(v, conn, p)
-		}
+		err := s.stream(r.WithContext(ctx), conn, p)
 		if errs.Is(err, errs.Unauthenticated) {
 			return conn.send(ctx, update{Login: true})
 		}
@@ -124,10 +127,22 @@ func (s *Server) keepOpen(w http.ResponseWriter, r *http.Request, p page) {
 	}
 }
 
+// stream sends the messages of a page over its WebSocket.
+func (s *Server) stream(r *http.Request, conn *socket, p page) error {
+	v, err := s.view(r)
+	if err != nil {
+		return err
+	}
+	if p.stream != nil {
+		return p.stream(s, v, conn, p)
+	}
+	return s.live(v, conn, p)
+}
+
 // update is a message for the script of a page.
 type update struct {
-	HTML  string `json:"html,omitempty"`  // of the live region
-	Error string `json:"error,omitempty"` // what the page shows is gone
+	HTML  string `json:"html,omitempty"`  // the new content of the live region
+	Error string `json:"error,omitempty"` // set when the object that the page shows is gone
 	Login bool   `json:"login,omitempty"` // the session has ended
 }
 
@@ -148,7 +163,9 @@ func (s *Server) live(v *view, conn *socket, p page) error {
 				return nil
 			}
 			var err error
-			if last, err = s.refresh(v, conn, p, last); errs.Is(err, errs.Unauthenticated) {
+			last, err = s.refresh(v, conn, p, last)
+			// Other errors leave the page as it is, until the next refresh succeeds.
+			if errs.Is(err, errs.Unauthenticated) {
 				return err
 			}
 		}
@@ -158,19 +175,27 @@ func (s *Server) live(v *view, conn *socket, p page) error {
 
 // watch reports changes of the state that the page is about.
 func (s *Server) watch(ctx context.Context, v *view, changes chan<- struct{}) error {
-	policy := resume.Policy{MinPause: beat, MaxPause: 5 * time.Second, Retry: func(err error) bool { return !errs.Is(err, errs.Unauthenticated) }}
+	policy := resume.Policy{
+		MinPause: heartbeat,
+		MaxPause: 5 * time.Second,
+		Retry:    func(err error) bool { return !errs.Is(err, errs.Unauthenticated) },
+	}
 	err := policy.Run(ctx, func(ctx context.Context, progress func()) error {
-		watch, err := deploymentpb.NewWatchServiceClient(s.cfg.Conn).Watch(ctx, &deploymentpb.WatchRequest{App: v.app()})
-		for err == nil {
-			if _, err = watch.Recv(); err == nil {
-				progress()
-				select {
-				case changes <- struct{}{}:
-				case <-ctx.Done():
-				}
+		api := deploymentpb.NewWatchServiceClient(s.cfg.Conn)
+		watch, err := api.Watch(ctx, &deploymentpb.WatchRequest{App: v.app()})
+		if err != nil {
+			return err
+		}
+		for {
+			if _, err := watch.Recv(); err != nil {
+				return err
+			}
+			progress()
+			select {
+			case changes <- struct{}{}:
+			case <-ctx.Done():
 			}
 		}
-		return err
 	})
 	if ctx.Err() != nil {
 		return nil
@@ -178,9 +203,10 @@ func (s *Server) watch(ctx context.Context, v *view, changes chan<- struct{}) er
 	return err
 }
 
-// refresh renders the live region, sends it if it is not the last one, and returns it.
+// refresh renders the live region, sends it if it differs from last, and returns what the browser now has.
 func (s *Server) refresh(v *view, conn *socket, p page, last []byte) ([]byte, error) {
-	v.now, v.conn.stale = s.cfg.Now(), false
+	v.now = s.cfg.Now()
+	v.conn.stale = false
 	data, err := p.load(v)
 	if errs.Is(err, errs.NotFound) {
 		return last, conn.send(v.ctx, update{Error: message(err)})

@@ -20,8 +20,8 @@ import (
 const (
 	// firstLines is how many of an instance's newest lines a page begins with.
 	firstLines = 10_000
-	// before is how much of the log comes before the time that the address asks for.
-	before = time.Minute
+	// leadIn is how much of the log is shown before the time that the address asks for.
+	leadIn = time.Minute
 	// maxPositions is the size in bytes of the positions in the logs of up to 20,000 instances.
 	maxPositions = 1 << 20
 )
@@ -34,7 +34,12 @@ func logRequest(v *view) (*logspb.StreamRequest, error) {
 	request := &logspb.StreamRequest{App: v.app(), InstanceId: query.Get("instance")}
 	switch query.Get("source") {
 	case "all":
-		request.Sources = []logspb.Source{logspb.Source_SOURCE_STDOUT, logspb.Source_SOURCE_STDERR, logspb.Source_SOURCE_ENTRYPOINT, logspb.Source_SOURCE_EDGE}
+		request.Sources = []logspb.Source{
+			logspb.Source_SOURCE_STDOUT,
+			logspb.Source_SOURCE_STDERR,
+			logspb.Source_SOURCE_ENTRYPOINT,
+			logspb.Source_SOURCE_EDGE,
+		}
 	case "stderr":
 		request.Sources = []logspb.Source{logspb.Source_SOURCE_STDERR}
 	case "requests":
@@ -57,7 +62,7 @@ func logRequest(v *view) (*logspb.StreamRequest, error) {
 type logMessage struct {
 	Notice  string     `json:"notice,omitempty"`
 	Batches []logBatch `json:"batches,omitempty"`
-	History string     `json:"history,omitempty"` // "reading", or "read" after that
+	History string     `json:"history,omitempty"` // "reading" while the log history is read, and once "read" afterward
 }
 
 // logBatch has lines of one instance, or requests that one node has answered.
@@ -75,11 +80,11 @@ type logLine struct {
 }
 
 // streamLogs sends lines as they come. The script's first message has its positions in the logs, so that
-// it goes on at another server without a line lost or doubled.
+// the script goes on at another server without a line being lost or doubled.
 func streamLogs(_ *Server, v *view, conn *socket, _ page) error {
 	conn.SetReadLimit(maxPositions)
 	var from struct {
-		After map[string]uint64 `json:"after"` // instance to the last line that the script has
+		After map[string]uint64 `json:"after"` // by instance ID, the last line that the script has
 	}
 	if err := wsjson.Read(v.ctx, conn.Conn, &from); err != nil {
 		return err
@@ -89,38 +94,59 @@ func streamLogs(_ *Server, v *view, conn *socket, _ page) error {
 	if err != nil {
 		return conn.giveUp(ctx, err)
 	}
-	request.Follow, request.Tail, request.After = true, firstLines, from.After
-	if search := v.URL.Query().Get("search"); request.GetSince() != nil {
-		request.Tail, request.Text, request.IgnoreCase = 0, []byte(search), true
+	request.Follow = true
+	request.After = from.After
+	request.Tail = firstLines
+	query := v.URL.Query()
+	if request.GetSince() != nil {
+		request.Tail = 0
+		request.Text = []byte(query.Get("search"))
+		request.IgnoreCase = true
 	}
-	if at, err := time.Parse(time.RFC3339, v.URL.Query().Get("at")); err == nil {
-		request.Tail, request.Since = 0, timestamppb.New(at.Add(-before))
+	if at, err := time.Parse(time.RFC3339, query.Get("at")); err == nil {
+		request.Tail = 0
+		request.Since = timestamppb.New(at.Add(-leadIn))
 	}
-	stream, err := logspb.NewLogsClient(v.changes()).Stream(ctx, request)
-	for reading := false; err == nil; {
-		var response *logspb.StreamResponse
-		if response, err = stream.Recv(); err != nil || response.GetHeartbeat() {
-			continue
-		}
-		message := newLogMessage(response)
-		if response.GetHistory() {
-			message.History = "reading"
-		} else if reading {
-			message.History = "read"
-		}
-		reading, err = response.GetHistory(), conn.send(ctx, message)
-	}
-	if errors.Is(err, io.EOF) { // the instance has ended
+	err = forwardLogs(ctx, v, conn, request)
+	if errors.Is(err, io.EOF) { // The instance has ended.
 		<-ctx.Done()
 		return nil
 	}
 	return conn.giveUp(ctx, err)
 }
 
+// forwardLogs sends the lines that a request selects to the page, and returns the error that ends the stream.
+func forwardLogs(ctx context.Context, v *view, conn *socket, request *logspb.StreamRequest) error {
+	stream, err := logspb.NewLogsClient(v.changes()).Stream(ctx, request)
+	if err != nil {
+		return err
+	}
+	readingHistory := false
+	for {
+		response, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		if response.GetHeartbeat() {
+			continue
+		}
+		message := newLogMessage(response)
+		if response.GetHistory() {
+			message.History = "reading"
+		} else if readingHistory {
+			message.History = "read"
+		}
+		readingHistory = response.GetHistory()
+		if err := conn.send(ctx, message); err != nil {
+			return err
+		}
+	}
+}
+
 const (
 	// shownLines is how many of the newest lines of a deployment its page shows.
 	shownLines = 100
-	// shownWait bounds how long the page waits for them.
+	// shownWait bounds how long the page waits for these lines.
 	shownWait = 3 * time.Second
 )
 
@@ -131,13 +157,17 @@ type excerpt struct {
 }
 
 // Log returns the newest lines of the deployment, or why there are none. Templates call it outside of the
-// live region, so that they are read once for each look at the page.
+// live region, so that the lines are read only once for each look at the page.
 func (p *deploymentPage) Log(v *view) excerpt {
 	ctx, cancel := context.WithTimeout(v.ctx, shownWait)
 	defer cancel()
 	text := "No lines."
 	var lines []string
-	stream, err := logspb.NewLogsClient(v.conn).Stream(ctx, &logspb.StreamRequest{App: p.App, DeploymentId: p.Deployment.GetId(), Tail: shownLines})
+	stream, err := logspb.NewLogsClient(v.conn).Stream(ctx, &logspb.StreamRequest{
+		App:          p.App,
+		DeploymentId: p.Deployment.GetId(),
+		Tail:         shownLines,
+	})
 	for err == nil {
 		var response *logspb.StreamResponse
 		if response, err = stream.Recv(); err != nil {
@@ -150,7 +180,8 @@ func (p *deploymentPage) Log(v *view) excerpt {
 				lines = append(lines, at+" "+shortID(batch.GetInstanceId())+" "+lineText(line))
 			}
 		}
-		lines = lines[max(0, len(lines)-shownLines):] // there may be as many of each instance
+		// The stream may have shownLines lines of each instance.
+		lines = lines[max(0, len(lines)-shownLines):]
 	}
 	switch {
 	case len(lines) > 0:
@@ -166,7 +197,12 @@ func newLogMessage(response *logspb.StreamResponse) logMessage {
 	for _, b := range response.GetBatches() {
 		batch := logBatch{ID: b.GetInstanceId(), Gap: gapText(b.GetGap()), Lines: make([]logLine, len(b.GetLines()))}
 		for i, line := range b.GetLines() {
-			batch.Lines[i] = logLine{line.GetSeq(), line.GetTime() / int64(time.Millisecond), sourceName(line.GetSource()), lineText(line)}
+			batch.Lines[i] = logLine{
+				Seq:    line.GetSeq(),
+				Time:   line.GetTime() / int64(time.Millisecond),
+				Source: sourceName(line.GetSource()),
+				Text:   lineText(line),
+			}
 		}
 		message.Batches = append(message.Batches, batch)
 	}

@@ -6,7 +6,7 @@ import (
 	"waypoint/internal/amount"
 )
 
-// logStatus is a row of the cluster's page: the log history of a server, or one of its drains.
+// logStatus is a row of the cluster's page: the log history of a server, or one of its log drains.
 type logStatus struct {
 	Server, Kind, Amount string
 	State                state

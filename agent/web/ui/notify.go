@@ -13,19 +13,19 @@ import (
 // notifyPage lists the targets of notifications.
 type notifyPage struct {
 	Targets []target
-	Tested  *target // a moment ago
+	Tested  *target // the target that the user has just tested, if any
 }
 
 // target is a row of the page.
 type target struct {
 	*notifypb.Target
-	Managed bool // by the user
+	Managed bool // the user may test and remove the target
 }
 
 // Title names a target with its project.
 func (t target) Title() string { return strings.TrimPrefix(t.GetProject()+"/"+t.GetName(), "/") }
 
-// Types names the events that it gets.
+// Types names the types of events that the target gets.
 func (t target) Types() string {
 	if len(t.GetEvents()) == 0 {
 		return "All"
@@ -33,9 +33,10 @@ func (t target) Types() string {
 	return strings.Join(t.GetEvents(), ", ")
 }
 
-// State says how its deliveries are going.
+// State says how the deliveries to the target are going.
 func (t target) State(v *view) state {
-	switch at := t.GetStatus().GetDeliveredAt(); {
+	at := t.GetStatus().GetDeliveredAt()
+	switch {
 	case t.Problem() != "":
 		return failure("Failing: " + t.Problem())
 	case at != nil:
@@ -48,7 +49,7 @@ func loadNotify(v *view) (any, error) {
 	answer, err := notifypb.NewNotifyServiceClient(v.conn).ListTargets(v.ctx, &notifypb.ListTargetsRequest{})
 	page := &notifyPage{}
 	for _, t := range answer.GetTargets() {
-		row := target{t, v.Admin() || v.Developer() && t.GetRestricted()}
+		row := target{Target: t, Managed: v.Admin() || (v.Developer() && t.GetRestricted())}
 		page.Targets = append(page.Targets, row)
 		if t.GetId() == v.URL.Query().Get("tested") {
 			page.Tested = &row
@@ -59,12 +60,14 @@ func loadNotify(v *view) (any, error) {
 
 func testTarget(v *view) (string, error) {
 	id := v.PathValue("id")
-	_, err := notifypb.NewNotifyServiceClient(v.changes()).TestTarget(v.ctx, &notifypb.TestTargetRequest{Id: id}, client.Waits(notifypb.TestWait))
+	api := notifypb.NewNotifyServiceClient(v.changes())
+	_, err := api.TestTarget(v.ctx, &notifypb.TestTargetRequest{Id: id}, client.Waits(notifypb.TestWait))
 	return "/cluster/notifications?tested=" + url.QueryEscape(id), err
 }
 
 func removeTarget(v *view) (string, error) {
-	_, err := notifypb.NewNotifyServiceClient(v.changes()).RemoveTarget(v.ctx, &notifypb.RemoveTargetRequest{Id: v.PathValue("id")})
+	api := notifypb.NewNotifyServiceClient(v.changes())
+	_, err := api.RemoveTarget(v.ctx, &notifypb.RemoveTargetRequest{Id: v.PathValue("id")})
 	return "/cluster/notifications", err
 }
 
@@ -79,9 +82,11 @@ func loadNewTarget(v *view) (any, error) {
 		return nil, err
 	}
 	answer, err := projectpb.NewProjectServiceClient(v.conn).ListProjects(v.ctx, &projectpb.ListProjectsRequest{})
-	page, types := &newTargetPage{}, notifypb.ProjectTypes()
+	page := &newTargetPage{}
+	types := notifypb.ProjectTypes()
 	if v.Admin() {
-		page.Projects, types = []choice{{Name: "All, and the cluster"}}, notifypb.Types()
+		page.Projects = []choice{{Name: "All, and the cluster"}}
+		types = notifypb.Types()
 	}
 	for _, p := range answer.GetProjects() {
 		page.Projects = append(page.Projects, choice{Value: p.GetName(), Name: p.GetName()})
@@ -103,8 +108,14 @@ func submitNewTarget(v *view) (string, any, error) {
 	}
 	page := loaded.(*newTargetPage)
 	page.Name = strings.TrimSpace(v.PostFormValue("name"))
-	request := &notifypb.AddTargetRequest{Url: strings.TrimSpace(v.PostFormValue("url")), Name: page.Name, Project: v.PostFormValue("project"), Events: v.PostForm["event"]}
-	if _, err = notifypb.NewNotifyServiceClient(v.changes()).AddTarget(v.ctx, request); err == nil {
+	request := &notifypb.AddTargetRequest{
+		Url:     strings.TrimSpace(v.PostFormValue("url")),
+		Name:    page.Name,
+		Project: v.PostFormValue("project"),
+		Events:  v.PostForm["event"],
+	}
+	_, err = notifypb.NewNotifyServiceClient(v.changes()).AddTarget(v.ctx, request)
+	if err == nil {
 		return "/cluster/notifications", nil, nil
 	}
 	choose(page.Projects, request.GetProject())

@@ -30,7 +30,7 @@ type project struct {
 	Apps []*deploymentpb.AppStatus
 }
 
-// failedFor is how long a failed job stands on the first page, unless the app works again.
+// failedFor is how long a failed job stays on the first page, unless a newer job of its app follows.
 const failedFor = 24 * time.Hour
 
 func loadOverview(v *view) (any, error) {
@@ -57,16 +57,18 @@ func loadOverview(v *view) (any, error) {
 		}
 	}
 	for _, app := range status.GetApps() {
-		if n := len(page.Projects); n == 0 || page.Projects[n-1].Name != app.GetApp().GetProject() {
-			page.Projects = append(page.Projects, project{Name: app.GetApp().GetProject()})
+		ref := app.GetApp()
+		// The apps are sorted by project.
+		if n := len(page.Projects); n == 0 || page.Projects[n-1].Name != ref.GetProject() {
+			page.Projects = append(page.Projects, project{Name: ref.GetProject()})
 		}
 		last := &page.Projects[len(page.Projects)-1]
 		last.Apps = append(last.Apps, app)
-		if s := appState(app); s.Kind == "warning" || s.Kind == "failure" {
-			page.Attention = append(page.Attention, notice{s, appName(app.GetApp()), s.Word, appPath(app.GetApp())})
+		if s := appState(app); s.needsAttention() {
+			page.Attention = append(page.Attention, notice{s, appName(ref), s.Word, appPath(ref)})
 		}
 		for _, why := range app.GetWarnings() {
-			page.Attention = append(page.Attention, notice{warning(""), appName(app.GetApp()), why, warningPath(app.GetApp(), why)})
+			page.Attention = append(page.Attention, notice{warning(""), appName(ref), why, warningPath(ref, why)})
 		}
 	}
 	page.addDatabases(databases)
@@ -74,20 +76,26 @@ func loadOverview(v *view) (any, error) {
 	return page, nil
 }
 
-// addJobs adds the jobs that run, and those that were the last of their apps and have failed.
+// addJobs adds the jobs that are queued or running, and the failed jobs that were the last jobs of their apps.
 func (o *overview) addJobs(v *view, newestFirst []*jobpb.Job) {
 	seen := map[string]bool{}
 	for _, job := range newestFirst {
 		spec := job.GetSpec()
 		app := fmt.Sprintf("%s/%s/%s", spec.GetProject(), spec.GetApp(), spec.GetWorkspace())
 		if spec.BesideApps() && job.GetEndedAt() != nil {
-			continue // the status of its volume says whether that matters
+			continue // The status of the job's volume says whether its result matters.
 		}
+		failedRecently := job.GetState() == jobpb.State_STATE_FAILED && v.now.Sub(job.GetEndedAt().AsTime()) < failedFor
 		switch {
 		case job.GetState() == jobpb.State_STATE_QUEUED, job.GetState() == jobpb.State_STATE_RUNNING:
 			o.Running = append(o.Running, job)
-		case !seen[app] && job.GetState() == jobpb.State_STATE_FAILED && v.now.Sub(job.GetEndedAt().AsTime()) < failedFor:
-			o.Attention = append(o.Attention, notice{failure(""), jobTitle(job), "failed " + ago(v, job.GetEndedAt()) + ": " + firstLine(job.GetError()), "/jobs/" + job.GetId()})
+		case failedRecently && !seen[app]:
+			o.Attention = append(o.Attention, notice{
+				state: failure(""),
+				What:  jobTitle(job),
+				Why:   "failed " + ago(v, job.GetEndedAt()) + ": " + firstLine(job.GetError()),
+				Path:  "/jobs/" + job.GetId(),
+			})
 		}
 		seen[app] = true
 	}
@@ -108,7 +116,7 @@ func memberState(m *clusterpb.Member) state {
 	return usual("Follower")
 }
 
-// host returns the host of a URL, which is enough of it in lists.
+// host returns a URL without its scheme, which is enough in lists.
 func host(address string) string {
 	if parsed, err := url.Parse(address); err == nil && parsed.Host != "" {
 		return parsed.Host + strings.TrimSuffix(parsed.Path, "/")

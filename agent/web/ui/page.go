@@ -26,7 +26,7 @@ type page struct {
 	load func(v *view) (any, error)
 	// every is how often load is called without a change; 0: each refreshEvery.
 	every time.Duration
-	// stream sends a page's own messages over its WebSocket; nil: those of live.
+	// stream sends the page's own messages over its WebSocket. If it is nil, Server.live updates the page.
 	stream func(s *Server, v *view, conn *socket, p page) error
 	// styles is set if scripts of the page add <style> elements.
 	styles bool
@@ -73,13 +73,13 @@ func downloads() map[string]download {
 // view is a page as one user sees it.
 type view struct {
 	*http.Request
-	ctx  context.Context // of its calls, with the user's token
+	ctx  context.Context // the context for the page's calls, with the user's token
 	conn *calls
 	now  time.Time
 
 	User  *authpb.WhoAmIResponse
-	Local bool   // there is no logout
-	Nonce string // of <style> elements; "": there are none
+	Local bool   // the UI is that of "waypoint ui", which has no logout
+	Nonce string // the nonce of the page's <style> elements; empty if the page has none
 }
 
 // Stale reports whether the cluster had no leader, so that the page may be old.
@@ -96,7 +96,11 @@ func (v *view) changes() grpc.ClientConnInterface { return v.conn.ClientConnInte
 
 // app returns the app and workspace in the page's address.
 func (v *view) app() *apppb.Ref {
-	ref := &apppb.Ref{Project: v.PathValue("project"), App: v.PathValue("app"), Workspace: v.URL.Query().Get("workspace")}
+	ref := &apppb.Ref{
+		Project:   v.PathValue("project"),
+		App:       v.PathValue("app"),
+		Workspace: v.URL.Query().Get("workspace"),
+	}
 	if ref.GetApp() != "" && ref.GetWorkspace() == "" {
 		ref.Workspace = defaultWorkspace
 	}
@@ -111,16 +115,24 @@ func (s *Server) view(r *http.Request) (*view, error) {
 	if text == "" {
 		return nil, errs.New(errs.Unauthenticated, "log in first")
 	}
-	v := &view{Request: r, ctx: client.WithToken(s.from(r), text), conn: &calls{ClientConnInterface: s.cfg.Conn}, now: s.cfg.Now(), Local: s.cfg.Local != nil}
-	var err error
-	if v.User, err = authpb.NewAuthClient(v.conn).WhoAmI(v.ctx, &authpb.WhoAmIRequest{}); err == nil {
-		connlimit.Release(r.Context())
+	v := &view{
+		Request: r,
+		ctx:     client.WithToken(s.callContext(r), text),
+		conn:    &calls{ClientConnInterface: s.cfg.Conn},
+		now:     s.cfg.Now(),
+		Local:   s.cfg.Local != nil,
 	}
-	return v, err
+	var err error
+	if v.User, err = authpb.NewAuthClient(v.conn).WhoAmI(v.ctx, &authpb.WhoAmIRequest{}); err != nil {
+		return v, err
+	}
+	// The connection belongs to a user, so unauthenticated clients must not displace it.
+	connlimit.Release(r.Context())
+	return v, nil
 }
 
-// from returns the context for the calls of a request, with the browser's address for the audit log.
-func (s *Server) from(r *http.Request) context.Context {
+// callContext returns the context for the calls of a request, with the browser's address for the audit log.
+func (s *Server) callContext(r *http.Request) context.Context {
 	if s.cfg.Key == "" {
 		return r.Context()
 	}
@@ -130,7 +142,7 @@ func (s *Server) from(r *http.Request) context.Context {
 // freshWait is how long a page waits for a leader before it shows the state of one node.
 const freshWait = 2 * time.Second
 
-// calls makes the calls of a view. They return what one node knows if the cluster has no leader.
+// calls makes the reading calls of a view. If the cluster has no leader, the calls return what one node knows.
 type calls struct {
 	grpc.ClientConnInterface
 	stale bool
@@ -142,7 +154,8 @@ func (c *calls) Invoke(ctx context.Context, method string, args, reply any, opts
 		bounded, cancel := context.WithTimeout(ctx, freshWait)
 		defer cancel()
 		err := c.ClientConnInterface.Invoke(bounded, method, args, reply, opts...)
-		if ctx.Err() != nil || !errs.Is(err, errs.Unavailable) && !errs.Is(err, errs.Deadline) {
+		noLeader := errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Deadline)
+		if !noLeader || ctx.Err() != nil {
 			return err
 		}
 		c.stale = true
@@ -216,7 +229,7 @@ type content struct {
 	Page any
 }
 
-// render writes a page. Nothing is written of one that fails.
+// render writes a page. If its template fails, no part of the page is written.
 func (s *Server) render(w http.ResponseWriter, name string, v *view, data any) {
 	var out bytes.Buffer
 	if err := s.templates[name].ExecuteTemplate(&out, "layout", content{v, data}); err != nil {

@@ -14,8 +14,8 @@ import (
 type scalePage struct {
 	App        *apppb.Ref
 	Deployment *deploymentpb.Deployment
-	Instances  string // as it was entered
-	Conflict   string // why that is asked again
+	Instances  string // the number as it was entered
+	Conflict   string // why the user must confirm the number
 	Error      string
 }
 
@@ -45,14 +45,16 @@ func submitScale(v *view) (string, any, error) {
 	page.Instances = strings.TrimSpace(v.PostFormValue("instances"))
 	number, err := strconv.ParseUint(page.Instances, 10, 32)
 	if err != nil || number > deploymentpb.MaxInstances {
-		err = errs.New(errs.Invalid, "%q is not a number of instances from 0 to %d", page.Instances, deploymentpb.MaxInstances)
+		err = errs.New(errs.Invalid, "%q is not a number of instances from 0 to %d",
+			page.Instances, deploymentpb.MaxInstances)
 		page.Error = message(err)
 		return "", page, err
 	}
-	spec := about(v, jobpb.Operation_OPERATION_SCALE, page.Deployment)
+	spec := deploymentJob(v, jobpb.Operation_OPERATION_SCALE, page.Deployment)
 	spec.Instances = uint32(number)
 	spec.ShareStorage = v.PostFormValue("share") == page.Instances
-	if page.Conflict = page.Deployment.Conflict(spec.Instances); page.Conflict != "" && !spec.ShareStorage {
+	page.Conflict = page.Deployment.Conflict(spec.Instances)
+	if page.Conflict != "" && !spec.ShareStorage {
 		return "", page, nil
 	}
 	next, err := submit(v, spec)

@@ -16,10 +16,10 @@ type schedulePage struct {
 	App     *apppb.Ref
 	Tab     string
 	Name    string
-	Status  *schedulepb.Status // nil: it was removed
+	Status  *schedulepb.Status // nil if the schedule was removed
 	Runs    []*schedulepb.Run
-	Shown   *schedulepb.GetRunResponse // nil: no run has started
-	Omitted string                     // how much of its output is not kept
+	Shown   *schedulepb.GetRunResponse // the run whose output is shown; nil if no run has started
+	Omitted string                     // how much of the shown run's output is not kept
 }
 
 // Active reports whether a run waits or runs.
@@ -39,14 +39,15 @@ func (p *schedulePage) Command() string {
 
 func listSchedules(v *view) ([]*schedulepb.Status, error) {
 	answer, err := schedulepb.NewScheduleServiceClient(v.conn).List(v.ctx, &schedulepb.ListRequest{App: v.app()})
-	if errs.Is(err, errs.Unimplemented) { // by a server of release 0.1
+	if errs.Is(err, errs.Unimplemented) { // Servers of release 0.1 lack this call.
 		err = nil
 	}
 	return answer.GetSchedules(), err
 }
 
 func loadSchedule(v *view) (any, error) {
-	api, page := schedulepb.NewScheduleServiceClient(v.conn), &schedulePage{App: v.app(), Name: v.PathValue("name")}
+	api := schedulepb.NewScheduleServiceClient(v.conn)
+	page := &schedulePage{App: v.app(), Name: v.PathValue("name")}
 	runs, err := api.ListRuns(v.ctx, &schedulepb.ListRunsRequest{App: page.App, Name: page.Name})
 	if err != nil {
 		return nil, err
@@ -61,9 +62,10 @@ func loadSchedule(v *view) (any, error) {
 			page.Status = status
 		}
 	}
-	number, _ := strconv.ParseUint(v.URL.Query().Get("run"), 10, 64) // else the newest
+	number, _ := strconv.ParseUint(v.URL.Query().Get("run"), 10, 64) // The number 0 selects the newest run.
 	page.Shown, err = api.GetRun(v.ctx, &schedulepb.GetRunRequest{App: page.App, Name: page.Name, Sequence: number})
-	if err != nil && (number != 0 || !errs.Is(err, errs.NotFound)) {
+	noRunsYet := number == 0 && errs.Is(err, errs.NotFound)
+	if err != nil && !noRunsYet {
 		return nil, err
 	}
 	if omitted := page.Shown.GetOmitted(); omitted > 0 {
@@ -74,13 +76,15 @@ func loadSchedule(v *view) (any, error) {
 
 func runSchedule(v *view) (string, error) {
 	name := v.PathValue("name")
-	_, err := schedulepb.NewScheduleServiceClient(v.changes()).Start(v.ctx, &schedulepb.StartRequest{App: v.app(), Name: name})
+	api := schedulepb.NewScheduleServiceClient(v.changes())
+	_, err := api.Start(v.ctx, &schedulepb.StartRequest{App: v.app(), Name: name})
 	return appPath(v.app(), "schedules", url.PathEscape(name)), err
 }
 
 func stopSchedule(v *view) (string, error) {
 	name := v.PathValue("name")
-	_, err := schedulepb.NewScheduleServiceClient(v.changes()).Stop(v.ctx, &schedulepb.StopRequest{App: v.app(), Name: name})
+	api := schedulepb.NewScheduleServiceClient(v.changes())
+	_, err := api.Stop(v.ctx, &schedulepb.StopRequest{App: v.app(), Name: name})
 	return appPath(v.app(), "schedules", url.PathEscape(name)), err
 }
 

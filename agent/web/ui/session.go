@@ -20,7 +20,7 @@ import (
 )
 
 // lifetime is how long a login is valid.
-const lifetime = 12 * time.Hour
+const sessionLifetime = 12 * time.Hour
 
 // sessions knows the users of requests.
 type sessions interface {
@@ -31,9 +31,9 @@ type sessions interface {
 	refused(w http.ResponseWriter, r *http.Request, err error)
 }
 
-// logins are the sessions of a node's UI. The cookie has a token of the session's own, which every node
-// knows, so that browsers can go on at another node. It ends with the token that the user has logged
-// in with, and by logging out.
+// logins are the sessions of a node's UI. The cookie has a token that was made for the session. Every node
+// knows this token, so browsers can go on at another node. A session ends when the user logs out, or when the
+// token ends that the user has logged in with.
 type logins struct{ s *Server }
 
 const loginCookie = "__Host-waypoint"
@@ -64,12 +64,17 @@ type loginPage struct {
 	Error    string
 }
 
-// next returns a path of this site, never another site.
-func next(path string) string {
-	if to, err := url.Parse(path); err == nil && to.Host == "" && to.Scheme == "" && strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "//") && !strings.Contains(path, `\`) {
-		return path
+// localPath returns path if browsers would read it as a path of this origin, and "/" otherwise.
+func localPath(path string) string {
+	to, err := url.Parse(path)
+	if err != nil || to.Host != "" || to.Scheme != "" {
+		return "/"
 	}
-	return "/"
+	// Browsers read "//host" as another origin, and take a backslash for a slash.
+	if !strings.HasPrefix(path, "/") || strings.HasPrefix(path, "//") || strings.Contains(path, `\`) {
+		return "/"
+	}
+	return path
 }
 
 func (l logins) refused(w http.ResponseWriter, r *http.Request, err error) {
@@ -94,31 +99,40 @@ func (l logins) render(w http.ResponseWriter, r *http.Request, page loginPage) {
 }
 
 func (l logins) show(w http.ResponseWriter, r *http.Request) {
-	l.render(w, r, loginPage{Next: next(r.URL.Query().Get("next"))})
+	l.render(w, r, loginPage{Next: localPath(r.URL.Query().Get("next"))})
 }
 
 func (l logins) submit(w http.ResponseWriter, r *http.Request) {
-	l.begin(w, r, loginPage{Next: next(r.PostFormValue("next"))}, strings.TrimSpace(r.PostFormValue("token")))
+	l.begin(w, r, loginPage{Next: localPath(r.PostFormValue("next"))}, strings.TrimSpace(r.PostFormValue("token")))
 }
 
-// begin makes a token for the session with the user's. Logging out then leaves that one valid, and with it the user's
-// jobs and targets.
+// begin uses the user's token to make a token for the session. Logging out revokes only the session's token, so
+// the user's own token stays valid, and with it the user's jobs and notification targets.
 func (l logins) begin(w http.ResponseWriter, r *http.Request, page loginPage, text string) {
-	made, err := token.Create(client.WithToken(l.s.from(r), text), authpb.NewAuthClient(l.s.cfg.Conn), &authpb.CreateTokenRequest{
-		Kind: authpb.TokenKind_TOKEN_KIND_USER, Session: true, Description: "web UI", Lifetime: durationpb.New(lifetime),
+	ctx := client.WithToken(l.s.callContext(r), text)
+	made, err := token.Create(ctx, authpb.NewAuthClient(l.s.cfg.Conn), &authpb.CreateTokenRequest{
+		Kind:        authpb.TokenKind_TOKEN_KIND_USER,
+		Session:     true,
+		Description: "web UI",
+		Lifetime:    durationpb.New(sessionLifetime),
 	})
 	if err != nil {
 		l.failed(w, r, page, err)
 		return
 	}
-	setCookie(w, loginCookie, made.GetText(), lifetime)
+	setCookie(w, loginCookie, made.GetText(), sessionLifetime)
 	http.Redirect(w, r, page.Next, http.StatusSeeOther)
 }
 
 func setCookie(w http.ResponseWriter, name, value string, age time.Duration) {
 	http.SetCookie(w, &http.Cookie{
-		Name: name, Value: value, Path: "/", MaxAge: int(age / time.Second),
-		HttpOnly: true, Secure: true, SameSite: http.SameSiteLaxMode,
+		Name:     name,
+		Value:    value,
+		Path:     "/",
+		MaxAge:   int(age / time.Second),
+		HttpOnly: true,
+		Secure:   true,
+		SameSite: http.SameSiteLaxMode,
 	})
 }
 
@@ -126,7 +140,8 @@ func setCookie(w http.ResponseWriter, name, value string, age time.Duration) {
 func (l logins) logout(w http.ResponseWriter, r *http.Request) {
 	text := l.tokenOf(r)
 	if id, _, err := token.Parse(text); err == nil {
-		_, err := authpb.NewAuthClient(l.s.cfg.Conn).RevokeToken(client.WithToken(l.s.from(r), text), &authpb.RevokeTokenRequest{Id: id})
+		ctx := client.WithToken(l.s.callContext(r), text)
+		_, err := authpb.NewAuthClient(l.s.cfg.Conn).RevokeToken(ctx, &authpb.RevokeTokenRequest{Id: id})
 		if err != nil && !errs.Is(err, errs.Unauthenticated) {
 			l.s.fail(w, r, nil, err)
 			return
@@ -139,11 +154,11 @@ func (l logins) logout(w http.ResponseWriter, r *http.Request) {
 // Local is the session of the one user of "waypoint ui", whose browser gets it by a link that works
 // once.
 type Local struct {
-	token string // for all calls
-	key   string // in the cookie
+	token string // the token for all calls
+	key   string // the secret in the cookie
 
 	mu   sync.Mutex
-	once string // in the link; "" after it was used
+	once string // the secret in the link; "" after the link was used
 }
 
 // NewLocal returns a session that uses the token of the CLI's context.
@@ -169,7 +184,13 @@ func (l *Local) open(w http.ResponseWriter, r *http.Request) {
 		l.refused(w, r, nil)
 		return
 	}
-	http.SetCookie(w, &http.Cookie{Name: localCookie, Value: l.key, Path: "/", HttpOnly: true, SameSite: http.SameSiteStrictMode})
+	http.SetCookie(w, &http.Cookie{
+		Name:     localCookie,
+		Value:    l.key,
+		Path:     "/",
+		HttpOnly: true,
+		SameSite: http.SameSiteStrictMode,
+	})
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
 

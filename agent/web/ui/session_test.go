@@ -38,6 +38,6 @@ func TestALoginLeadsToThisSiteOnly(t *testing.T) {
 		"/p/shop/web?workspace=a": "/p/shop/web?workspace=a", "": "/", "jobs": "/",
 		"//elsewhere.example/": "/", "https://elsewhere.example/": "/", `/\elsewhere.example`: "/", "/\t/elsewhere.example": "/",
 	} {
-		equal(t, next(path), want)
+		equal(t, localPath(path), want)
 	}
 }

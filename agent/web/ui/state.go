@@ -5,8 +5,8 @@ import (
 	"waypoint/api/jobpb"
 )
 
-// state is a state as pages show it: a word, and a mark unless it is the usual one. Only what
-// somebody should look at has a color.
+// state is a state as pages show it: a word, and a mark unless the state is the usual one. Only states that
+// somebody should look at have a color.
 type state struct{ Kind, Mark, Word string }
 
 func usual(word string) state    { return state{"ok", "", word} }
@@ -14,6 +14,8 @@ func busy(word string) state     { return state{"ok", "◐", word} }
 func inactive(word string) state { return state{"off", "○", word} }
 func warning(word string) state  { return state{"warning", "▲", word} }
 func failure(word string) state  { return state{"failure", "✕", word} }
+
+func (s state) needsAttention() bool { return s.Kind == "warning" || s.Kind == "failure" }
 
 // appState is the state of an app in a workspace.
 func appState(a *deploymentpb.AppStatus) state {
@@ -37,7 +39,8 @@ type record interface {
 	GetError() string
 }
 
-// recordState is the state of a deployment or release. One that has failed is destroyed afterwards.
+// recordState is the state of a deployment or release. A deployment that has failed is destroyed afterward, so
+// its error counts before its status.
 func recordState(r record) state {
 	if r.GetError() != "" {
 		return failure("Failed")

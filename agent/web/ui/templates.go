@@ -28,7 +28,8 @@ func parseTemplates() (map[string]*template.Template, error) {
 	if err != nil {
 		return nil, err
 	}
-	shared, err := template.New("").Funcs(functions(assets)).ParseFS(files, "templates/layout.html", "templates/parts.html")
+	shared := template.New("").Funcs(functions(assets))
+	shared, err = shared.ParseFS(files, "templates/layout.html", "templates/parts.html")
 	if err != nil {
 		return nil, err
 	}
@@ -49,10 +50,32 @@ func parseTemplates() (map[string]*template.Template, error) {
 
 func functions(assets assetPaths) template.FuncMap {
 	return template.FuncMap{
-		"asset": assets.path, "tab": newTab, "version": version, "ago": ago, "took": took, "time": exact, "count": amount.Count[uint32], "host": host, "shortID": shortID,
-		"appPath": appPath, "appName": appName, "appOf": appOf, "appState": appState, "recordState": recordState, "instanceState": instanceState,
-		"scheduleState": scheduleState, "runState": runState,
-		"jobState": jobState, "jobTitle": jobTitle, "jobProgress": jobProgress, "stageState": stageState, "query": withQuery, "memberState": memberState, "verdict": verdict, "reason": reason, "labels": labels,
+		"asset":         assets.path,
+		"tab":           newTab,
+		"version":       version,
+		"ago":           ago,
+		"took":          took,
+		"time":          exact,
+		"count":         amount.Count[uint32],
+		"host":          host,
+		"shortID":       shortID,
+		"appPath":       appPath,
+		"appName":       appName,
+		"appOf":         appOf,
+		"appState":      appState,
+		"recordState":   recordState,
+		"instanceState": instanceState,
+		"scheduleState": scheduleState,
+		"runState":      runState,
+		"jobState":      jobState,
+		"jobTitle":      jobTitle,
+		"jobProgress":   jobProgress,
+		"stageState":    stageState,
+		"query":         withQuery,
+		"memberState":   memberState,
+		"verdict":       verdict,
+		"reason":        reason,
+		"labels":        labels,
 	}
 }
 
@@ -64,11 +87,15 @@ type tab struct {
 
 func newTab(v *view, to, name string) tab {
 	at := v.URL.Path
-	return tab{to, name, at == to || to != "/" && strings.HasPrefix(at, to+"/") || to == "/" && strings.HasPrefix(at, "/p/")}
+	below := to + "/"
+	if to == "/" {
+		below = "/p/" // The pages of apps belong to the first tab.
+	}
+	return tab{Path: to, Name: name, Current: at == to || strings.HasPrefix(at, below)}
 }
 
-// assetPaths has the paths of the files in static, by name. They change with the files, so that browsers
-// keep those.
+// assetPaths has the paths of the files in static, by name. A path changes when its file changes, so that
+// browsers may cache the files forever.
 type assetPaths map[string]string
 
 func (p assetPaths) path(name string) (string, error) {
@@ -113,7 +140,7 @@ func version(sequence uint64) string {
 	return fmt.Sprintf("v%d", sequence)
 }
 
-// appPath returns the path of an app's page, or of one below it.
+// appPath returns the path of an app's page, or of a page below it.
 func appPath(ref *apppb.Ref, below ...string) string {
 	parts := append([]string{"/p", url.PathEscape(ref.GetProject()), url.PathEscape(ref.GetApp())}, below...)
 	to := strings.Join(parts, "/")
@@ -151,4 +178,6 @@ func exact(at *timestamppb.Timestamp) string {
 }
 
 // took returns how long something has taken.
-func took(from, to *timestamppb.Timestamp) string { return amount.Took(to.AsTime().Sub(from.AsTime())) }
+func took(from, to *timestamppb.Timestamp) string {
+	return amount.Took(to.AsTime().Sub(from.AsTime()))
+}

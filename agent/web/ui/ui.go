@@ -23,8 +23,10 @@ type Config struct {
 	// Conn carries the calls to a cluster. It sends the token of client.WithToken.
 	Conn grpc.ClientConnInterface
 	// Local is set if the UI has one user, who needs no login. It is then served without TLS.
-	Local  *Local
-	Key    string // with which the node believes from which browser a call is; empty: it is from this machine
+	Local *Local
+	// Key makes the node believe the browser's address that the UI adds to its calls. If it is empty, the calls
+	// count as coming from this machine.
+	Key    string
 	Now    func() time.Time
 	Logger hclog.Logger
 }
@@ -49,8 +51,10 @@ func New(cfg Config) (*Server, error) {
 	}
 	s := &Server{cfg: cfg, templates: templates, routes: http.NewServeMux()}
 	s.closing, s.close = context.WithCancel(context.Background())
-	if s.sessions = s.login(); cfg.Local != nil {
+	if cfg.Local != nil {
 		s.sessions = cfg.Local
+	} else {
+		s.sessions = s.login()
 	}
 	s.sessions.register(s)
 	s.routes.Handle("GET /static/", assets())
@@ -62,7 +66,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	for _, f := range forms() {
 		s.routes.HandleFunc("GET "+f.path, s.serve(f.page()))
-		s.routes.HandleFunc("POST "+f.path, s.send(f))
+		s.routes.HandleFunc("POST "+f.path, s.handleForm(f))
 	}
 	for path, do := range actions() {
 		s.routes.HandleFunc("POST "+path, s.act(do))
@@ -79,14 +83,15 @@ func (s *Server) Close() {
 	s.open.Wait()
 }
 
-// policy allows what the UI's own files need and nothing else. Browsers refuse the rest.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self'; connect-src 'self'; " +
-	"form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
+// policy is the content security policy. It allows what the UI's own files need, and browsers refuse the rest.
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self'; " +
+	"connect-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
 
 // policyFor returns the policy of a page whose scripts add <style> elements with a nonce, and set the style
 // attribute.
 func policyFor(nonce string) string {
-	return strings.Replace(policy, "style-src 'self'", "style-src 'self' 'nonce-"+nonce+"'; style-src-attr 'unsafe-inline'", 1)
+	styles := "style-src 'self' 'nonce-" + nonce + "'; style-src-attr 'unsafe-inline'"
+	return strings.Replace(policy, "style-src 'self'", styles, 1)
 }
 
 // ServeHTTP implements http.Handler.
@@ -96,10 +101,11 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("X-Content-Type-Options", "nosniff")
 	header.Set("Referrer-Policy", "same-origin")
 	header.Set("Cache-Control", "no-store")
-	// A browser reuses connections to a node that has fallen silent for minutes.
+	// No connection is reused, because a browser would keep using one for minutes after its node has fallen silent.
 	header.Set("Connection", "close")
 	if err := new(http.CrossOriginProtection).Check(r); err != nil {
-		s.fail(w, r, nil, errs.New(errs.PermissionDenied, "another site has sent this request: open the page here and try again"))
+		s.fail(w, r, nil, errs.New(errs.PermissionDenied,
+			"another site has sent this request: open the page here and try again"))
 		return
 	}
 	s.routes.ServeHTTP(w, r)

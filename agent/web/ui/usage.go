@@ -21,36 +21,41 @@ const (
 
 // plot is a lane of the chart with a line: the CPU or the memory of the app's busiest instance.
 type plot struct {
-	Name        string // with the peak and the limit
-	Kind        string // of its state
+	Name        string // the resource's name, with the peak and the limit
+	Kind        string // the Kind of the peak's state
 	Y           int    // where the lane begins
-	Top, Height int    // of the area of the lines
-	Line, Limit string // paths, in a width and a height of 100
+	Top, Height int    // the area of the lines
+	Line, Limit string // SVG paths, for a width and a height of 100
 }
 
 // resource is CPU or memory.
 type resource struct {
-	name   string
-	read   func(*entrypointpb.Usage) (used, limit uint64)
-	format func(uint64) string
-	near   func(*entrypointpb.Usage) bool
-	least  uint64 // of the plot's scale, so that noise stays flat
+	name      string
+	read      func(*entrypointpb.Usage) (used, limit uint64)
+	format    func(uint64) string
+	nearLimit func(*entrypointpb.Usage) bool // reports whether the usage is dangerously near the limit
+	minScale  uint64                         // the smallest scale of the plot, so that noise stays flat
 }
 
 func cpuResource() resource {
 	return resource{
-		name: "CPU", least: 100, format: func(n uint64) string { return amount.CPU(uint32(n)) },
+		name:     "CPU",
+		minScale: 100,
+		format:   func(n uint64) string { return amount.CPU(uint32(n)) },
 		read: func(u *entrypointpb.Usage) (uint64, uint64) {
 			return uint64(u.GetCpuMillicores()), uint64(u.GetCpuLimitMillicores())
 		},
-		near: func(*entrypointpb.Usage) bool { return false }, // at its limit an app is only slowed down
+		nearLimit: func(*entrypointpb.Usage) bool { return false }, // At its CPU limit an app is only slowed down.
 	}
 }
 
 func memoryResource() resource {
 	return resource{
-		name: "Memory", least: 1 << 20, format: amount.Bytes, near: (*entrypointpb.Usage).NearMemoryLimit,
-		read: func(u *entrypointpb.Usage) (uint64, uint64) { return u.GetMemoryBytes(), u.GetMemoryLimitBytes() },
+		name:      "Memory",
+		minScale:  1 << 20,
+		format:    amount.Bytes,
+		nearLimit: (*entrypointpb.Usage).NearMemoryLimit,
+		read:      func(u *entrypointpb.Usage) (uint64, uint64) { return u.GetMemoryBytes(), u.GetMemoryLimitBytes() },
 	}
 }
 
@@ -61,7 +66,7 @@ func (r resource) state(u *entrypointpb.Usage) state {
 	if limit > 0 {
 		text += " of " + r.format(limit)
 	}
-	if r.near(u) {
+	if r.nearLimit(u) {
 		return warning(text + ", near the limit")
 	}
 	return usual(text)
@@ -78,7 +83,7 @@ func loadAppWithUsage(v *view) (any, error) {
 	}
 	page := loaded.(*appPage)
 	list, err := usagepb.NewUsageServiceClient(v.conn).List(v.ctx, &usagepb.ListRequest{App: page.App})
-	if err != nil && !errs.Is(err, errs.Unimplemented) { // by an older server
+	if err != nil && !errs.Is(err, errs.Unimplemented) { // Older servers lack this call.
 		return nil, err
 	}
 	page.Usage = map[string]*instanceUsage{}
@@ -92,8 +97,9 @@ func loadAppWithUsage(v *view) (any, error) {
 
 // addUsage adds the plots, if the servers have figures.
 func (c *chart) addUsage(v *view) error {
-	history, err := usagepb.NewUsageServiceClient(v.conn).History(v.ctx, &usagepb.HistoryRequest{App: c.app, Span: durationpb.New(c.span)})
-	if err != nil && !errs.Is(err, errs.Unimplemented) { // by an older server
+	api := usagepb.NewUsageServiceClient(v.conn)
+	history, err := api.History(v.ctx, &usagepb.HistoryRequest{App: c.app, Span: durationpb.New(c.span)})
+	if err != nil && !errs.Is(err, errs.Unimplemented) { // Older servers lack this call.
 		return err
 	}
 	if len(history.GetPeaks()) > 0 {
@@ -106,28 +112,39 @@ func (c *chart) addUsage(v *view) error {
 // addPlot adds a lane at the bottom of the chart.
 func (c *chart) addPlot(r resource, history *usagepb.HistoryResponse) {
 	var highest *entrypointpb.Usage
-	most, scale := uint64(0), r.least
+	var highestUsed uint64
+	scale := r.minScale
 	for _, p := range history.GetPeaks() {
 		used, limit := r.read(p.GetUsage())
-		if scale = max(scale, used, limit); used >= most {
-			highest, most = p.GetUsage(), used
+		scale = max(scale, used, limit)
+		if used >= highestUsed {
+			highest = p.GetUsage()
+			highestUsed = used
 		}
 	}
-	line, limits := &steps{chart: c, scale: scale}, &steps{chart: c, scale: scale}
+	line := &steps{chart: c, scale: scale}
+	limits := &steps{chart: c, scale: scale}
 	for _, p := range history.GetPeaks() {
 		start := p.GetStart().AsTime()
 		end := start.Add(history.GetStep().AsDuration())
 		used, limit := r.read(p.GetUsage())
-		if line.add(start, end, used); limit > 0 {
+		line.add(start, end, used)
+		if limit > 0 {
 			limits.add(start, end, limit)
 		}
 	}
 	peak := r.state(highest)
 	c.Plots = append(c.Plots, plot{
-		Name: strings.TrimSpace(fmt.Sprintf("%s %s: peak %s", peak.Mark, r.name, peak.Word)), Kind: peak.Kind,
-		Y: c.Bottom, Top: c.Bottom + nameHeight + plotMargin, Height: plotHeight - 2*plotMargin, Line: line.path.String(), Limit: limits.path.String(),
+		Name:   strings.TrimSpace(fmt.Sprintf("%s %s: peak %s", peak.Mark, r.name, peak.Word)),
+		Kind:   peak.Kind,
+		Y:      c.Bottom,
+		Top:    c.Bottom + nameHeight + plotMargin,
+		Height: plotHeight - 2*plotMargin,
+		Line:   line.path.String(),
+		Limit:  limits.path.String(),
 	})
-	c.Bottom, c.Height = c.Bottom+nameHeight+plotHeight, c.Height+nameHeight+plotHeight
+	c.Bottom += nameHeight + plotHeight
+	c.Height += nameHeight + plotHeight
 }
 
 // steps draws values that hold for some time each. Times without a value stay empty.
@@ -135,7 +152,7 @@ type steps struct {
 	chart *chart
 	scale uint64 // the value at the top
 	path  strings.Builder
-	end   time.Time // of the last value
+	end   time.Time // when the last value ends
 }
 
 func (s *steps) add(start, end time.Time, value uint64) {
