@@ -28,33 +28,33 @@ import (
 
 // Environment variables that configure an entrypoint. The child gets none of them.
 // An invalid option causes a warning and has its default, so that the application
-// runs. Only DISABLE_EXEC counts as set then, because it protects the application.
+// runs. Only an invalid DISABLE_EXEC counts as set, because it protects the application.
 const (
 	EnvAddr          = "WAYPOINT_SERVER_ADDR"       // comma-separated host:port
 	EnvCA            = "WAYPOINT_SERVER_CA"         // PEM, or sha256: and a fingerprint
-	EnvDeployment    = "WAYPOINT_DEPLOYMENT_ID"     // for the child; the token decides
-	EnvToken         = "WAYPOINT_ENTRYPOINT_TOKEN"  // or
-	EnvTokenFile     = EnvToken + "_FILE"           // a file that holds it
-	EnvDisable       = ownPrefix + "DISABLE"        // a plain init
+	EnvDeployment    = "WAYPOINT_DEPLOYMENT_ID"     // only for the child: servers go by the token
+	EnvToken         = "WAYPOINT_ENTRYPOINT_TOKEN"  // the deployment's token
+	EnvTokenFile     = EnvToken + "_FILE"           // a file that holds the token
+	EnvDisable       = ownPrefix + "DISABLE"        // work as a plain init
 	EnvRequireConfig = child.EnvRequireConfig       // no child without a configuration
 	EnvDisableExec   = exec.EnvDisable              // no exec sessions, and only the app's own port
 	EnvDisableDirect = ownPrefix + "DISABLE_DIRECT" // a tunnel also to a server on the same machine
-	EnvStopSignal    = ownPrefix + "STOP_SIGNAL"    // the image's, such as "INT"
-	EnvGrace         = ownPrefix + "GRACE"          // between that and KILL, such as "25s"
+	EnvStopSignal    = ownPrefix + "STOP_SIGNAL"    // the image's stop signal, such as "INT"
+	EnvGrace         = ownPrefix + "GRACE"          // time between the stop signal and KILL, such as "25s"
 	EnvLogBytes      = ownPrefix + "LOG_BYTES"      // size of the log ring
-	EnvRestart       = ownPrefix + "RESTART"        // when the command has exited
-	EnvRotateBytes   = ownPrefix + "ROTATE_BYTES"   // size at which a file is rotated that gets the output
+	EnvRestart       = ownPrefix + "RESTART"        // whether the command is started again after it has exited
+	EnvRotateBytes   = ownPrefix + "ROTATE_BYTES"   // size at which the file with the output is rotated
 	EnvMachine       = ownPrefix + "MACHINE"        // name of the machine, for display
 	EnvVariable      = ownPrefix + "VARIABLE_"      // with any suffix: NAME=VALUE for the child
-	EnvOtherPorts    = ownPrefix + "OTHER_PORTS"    // that count if the child ignores PORT
-	EnvForwardPort   = ownPrefix + "FORWARD_PORT"   // that leads to the child's
+	EnvOtherPorts    = ownPrefix + "OTHER_PORTS"    // ports that stand in if the child ignores PORT
+	EnvForwardPort   = ownPrefix + "FORWARD_PORT"   // a port that is forwarded to the child's port
 	EnvNoPort        = ownPrefix + "NO_PORT"        // the child gets no free port in PORT
-	EnvNetwork       = ownPrefix + "NETWORK"        // NAME,SUBNET of the project's
+	EnvNetwork       = ownPrefix + "NETWORK"        // NAME,SUBNET of the project's network
 	EnvRelay         = ownPrefix + "RELAY"          // directory with sockets that lead to the servers
-	ownPrefix        = "WAYPOINT_ENTRYPOINT_"       // of every option, including future ones
+	ownPrefix        = "WAYPOINT_ENTRYPOINT_"       // prefix of every option, including future ones
 	maxTokenFile     = 64 << 10                     // bytes
 	maxMachine       = 253                          // bytes, as a hostname
-	tokenWait        = 2 * time.Second              // for the file to be read
+	tokenWait        = 2 * time.Second              // how long reading the token's file may take
 )
 
 // Config is what an entrypoint is to do.
@@ -70,7 +70,7 @@ type Config struct {
 	Network Network
 
 	Started    time.Time     // when the process started
-	ConfigWait time.Duration // from then until the child starts without configuration
+	ConfigWait time.Duration // how long after Started the child starts without a configuration
 	Stop       child.Stop
 	Flush      time.Duration // for the last log lines at the end
 	LogBytes   int           // of the log ring
@@ -91,7 +91,7 @@ type Connection struct {
 	Addrs   []string // servers; none: no connection
 	CA      string
 	Token   string
-	Machine string // name of the one that the instance runs on; empty: unknown
+	Machine string // name of the machine that the instance runs on; empty: unknown
 	// ConnectError says why there can be no connection although Addrs is set.
 	ConnectError error
 }
@@ -132,7 +132,8 @@ func (c Config) FromEnviron(argv, environ []string) (Config, error) {
 	c.Argv = argv
 	c.Env = withoutOwn(unpacked(environ))
 	for _, addr := range strings.Split(child.Getenv(environ, EnvAddr), ",") {
-		if addr = strings.TrimSpace(addr); addr != "" {
+		addr = strings.TrimSpace(addr)
+		if addr != "" {
 			c.Addrs = append(c.Addrs, addr)
 		}
 	}
@@ -191,17 +192,17 @@ func (c *Config) bytes(environ []string, name string, option *int) {
 	}
 }
 
-// flag returns a boolean option, which is false by default; an invalid one has the
-// value invalid.
-func (c *Config) flag(environ []string, name string, invalid bool) bool {
+// flag returns a boolean option, which is false by default. If the option's text is not valid, flag returns
+// ifInvalid.
+func (c *Config) flag(environ []string, name string, ifInvalid bool) bool {
 	text := child.Getenv(environ, name)
 	if text == "" {
 		return false
 	}
 	set, err := strconv.ParseBool(text)
 	if err != nil {
-		c.warn("%s: %q is neither true nor false; using %t", name, text, invalid)
-		return invalid
+		c.warn("%s: %q is neither true nor false; using %t", name, text, ifInvalid)
+		return ifInvalid
 	}
 	return set
 }
@@ -256,12 +257,13 @@ func readTokenFile(path string) (string, error) {
 	return strings.TrimSpace(string(text)), nil
 }
 
-// unpacked replaces the variables that begin with EnvVariable by their values. A shell that starts the
-// entrypoint may drop names such as "log.level".
+// unpacked replaces each variable whose name begins with EnvVariable by its value, which is NAME=VALUE. Platforms
+// pack variables like this because a shell that starts the entrypoint may drop names such as "log.level".
 func unpacked(environ []string) []string {
 	environ = slices.Clone(environ)
 	for i, kv := range environ {
-		if name, value, _ := strings.Cut(kv, "="); strings.HasPrefix(name, EnvVariable) && strings.Contains(value, "=") {
+		name, value, _ := strings.Cut(kv, "=")
+		if strings.HasPrefix(name, EnvVariable) && strings.Contains(value, "=") {
 			environ[i] = value
 		}
 	}

@@ -50,7 +50,8 @@ cluster cannot be reached. It does not get these variables:
 
 `, Usage, EnvAddr)
 	for _, v := range variables() {
-		fmt.Fprintf(&b, "  %s\n      %s\n      default: %s; example: %s=%s\n", v.name, v.meaning, v.fallback, v.name, v.example)
+		fmt.Fprintf(&b, "  %s\n      %s\n      default: %s; example: %s=%s\n",
+			v.name, v.meaning, v.fallback, v.name, v.example)
 	}
 	b.WriteString(`
 Write 1 or true, 0 or false. An invalid value causes a warning and the default is

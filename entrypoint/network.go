@@ -23,7 +23,7 @@ const maxNetworkName = 256
 type Network struct {
 	Ports  appport.Config
 	NoPort bool         // the child gets no free port in PORT
-	Name   string       // of the network that it shares with the project's other apps; empty: none
+	Name   string       // of the network that is shared with the project's other apps; empty: none
 	Subnet netip.Prefix // of that network
 	Relay  string       // directory with the sockets that lead to the servers; empty: they are reached directly
 }
@@ -36,7 +36,8 @@ func (c *Config) readNetwork(environ []string) {
 	if text := child.Getenv(environ, EnvNetwork); text != "" {
 		name, cidr, _ := strings.Cut(text, ",")
 		if subnet, err := netip.ParsePrefix(cidr); err == nil && name != "" && len(name) <= maxNetworkName {
-			c.Network.Name, c.Network.Subnet = strings.ToValidUTF8(name, "_"), subnet
+			c.Network.Name = strings.ToValidUTF8(name, "_")
+			c.Network.Subnet = subnet
 		} else {
 			c.warn("%s: %q is not a name and a subnet, such as shop,10.0.1.0/24; using none", EnvNetwork, text)
 		}
@@ -68,7 +69,8 @@ func (n Network) forUplink() uplink.Network {
 		known.Dial = relay.Dialer(n.Relay)
 	}
 	if n.Name != "" {
-		if known.Address = hosts.Address(n.Subnet); known.Address != "" {
+		known.Address = hosts.Address(n.Subnet)
+		if known.Address != "" {
 			known.Name = n.Name
 		}
 	}
@@ -78,14 +80,21 @@ func (n Network) forUplink() uplink.Network {
 // keepNames corrects the names of the project's apps until ctx ends.
 func (n Network) keepNames(ctx context.Context, up *uplink.Uplink, warn func(string)) {
 	if n.Name != "" {
-		k := &hosts.Keeper{Path: hosts.Path, Subnet: n.Subnet, Names: up.Names, Current: up.NamesCurrent, Known: hosts.Engine(n.Name), Warn: warn}
-		k.Run(ctx)
+		updater := &hosts.Updater{
+			Path:    hosts.Path,
+			Subnet:  n.Subnet,
+			Names:   up.Names,
+			Current: up.NamesCurrent,
+			Known:   hosts.Engine(n.Name),
+			Warn:    warn,
+		}
+		updater.Run(ctx)
 	}
 }
 
-// RunHelper does what platforms need of this program beside an instance, and reports whether the arguments ask for that:
-// "--relay DIR SERVER..." (see package relay), "--own-hosts" (see hosts.Own), "--fresh-hosts" (see hosts.CheckFresh)
-// or "--copy FROM TO" (see copytree.Copy).
+// RunHelper runs the helper that the arguments name, and reports whether they name one. Platforms use these helpers
+// beside an instance: "--relay DIR SERVER..." (see package relay), "--own-hosts" (see hosts.Own), "--fresh-hosts"
+// (see hosts.CheckFresh) and "--copy FROM TO" (see copytree.Copy).
 func RunHelper(ctx context.Context, args []string) (asked bool, err error) {
 	switch {
 	case len(args) == 1 && args[0] == "--own-hosts":

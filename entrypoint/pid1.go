@@ -12,13 +12,14 @@ import (
 // yieldToInit looks whether the command is an init system that needs our place as PID 1. It cannot get a PID
 // namespace of its own: that takes CAP_SYS_ADMIN, which containers do not have.
 //
-// A plain init has nothing to offer to such a command, and replaces itself by it. Otherwise the result is a
-// warning, or "". The command is started all the same, and says itself what it makes of that.
+// An entrypoint that works as a plain init has nothing to offer to such a command, and replaces itself by the
+// command. Otherwise yieldToInit returns a warning, or "" for other commands. The command is started despite the
+// warning, and reports itself whether it can run.
 func yieldToInit(cfg Config) (warning string) {
 	if os.Getpid() != 1 {
 		return ""
 	}
-	dir, _ := os.Getwd() // then only absolute names are found
+	dir, _ := os.Getwd() // after an error, only absolute names are found
 	name := pid1.Command{Argv: cfg.Argv, Path: child.Getenv(cfg.Env, "PATH"), Dir: dir, Read: pid1.ReadLocal}.Init()
 	if name == "" {
 		return ""

@@ -55,19 +55,27 @@ func Run(ctx context.Context, cfg Config) int {
 	tasks.Go(func() { reaper.Run(ctx) })
 
 	supervised := child.Config{
-		Argv: cfg.Argv, Env: cfg.Env,
-		Stdin: cfg.Stdin, Stdout: cfg.Stdout, Stderr: cfg.Stderr,
-		Restart:       cfg.Restart,
-		RequireConfig: cfg.RequireConfig && !cfg.Disable, ConfigDeadline: cfg.Started.Add(cfg.ConfigWait), Stop: cfg.Stop,
-		Reaper: reaper, WriteFile: cfg.writeFile, Signals: signals,
-		Report: func(*entrypointpb.ChildState) {},
-		Log:    func(message string) { logger.Warn(message) },
+		Argv:           cfg.Argv,
+		Env:            cfg.Env,
+		Stdin:          cfg.Stdin,
+		Stdout:         cfg.Stdout,
+		Stderr:         cfg.Stderr,
+		Restart:        cfg.Restart,
+		RequireConfig:  cfg.RequireConfig && !cfg.Disable,
+		ConfigDeadline: cfg.Started.Add(cfg.ConfigWait),
+		Stop:           cfg.Stop,
+		Reaper:         reaper,
+		WriteFile:      cfg.writeFile,
+		Signals:        signals,
+		Report:         func(*entrypointpb.ChildState) {},
+		Log:            func(message string) { logger.Warn(message) },
 	}
 	if up := connect(cfg, logger); up != nil {
 		return runAttached(ctx, cfg, supervised, up, logger, &tasks)
 	}
 	if supervised.RequireConfig {
-		logger.Error(fmt.Sprintf("not starting the command: %s is set, but there is no connection to a cluster; set %s, %s and %s or %s",
+		logger.Error(fmt.Sprintf(
+			"not starting the command: %s is set, but there is no connection to a cluster; set %s, %s and %s or %s",
 			EnvRequireConfig, EnvAddr, EnvCA, EnvToken, EnvTokenFile))
 	}
 	return child.Run(supervised).ExitCode
@@ -82,8 +90,13 @@ func connect(cfg Config, logger hclog.Logger) *uplink.Uplink {
 	if err == nil {
 		var up *uplink.Uplink
 		up, err = uplink.New(uplink.Config{
-			Addrs: cfg.Addrs, CA: cfg.CA, Token: cfg.Token, Machine: cfg.Machine, LogBytes: cfg.LogBytes, Logger: logger,
-			Network: cfg.Network.forUplink(),
+			Addrs:    cfg.Addrs,
+			CA:       cfg.CA,
+			Token:    cfg.Token,
+			Machine:  cfg.Machine,
+			LogBytes: cfg.LogBytes,
+			Logger:   logger,
+			Network:  cfg.Network.forUplink(),
 		})
 		if err == nil {
 			return up
@@ -99,7 +112,10 @@ func connect(cfg Config, logger hclog.Logger) *uplink.Uplink {
 
 // runAttached runs the command beside the uplink. At the end it sends the remaining
 // log lines and the exit status.
-func runAttached(ctx context.Context, cfg Config, supervised child.Config, up *uplink.Uplink, logger hclog.Logger, tasks *sync.WaitGroup) int {
+func runAttached(
+	ctx context.Context, cfg Config, supervised child.Config, up *uplink.Uplink,
+	logger hclog.Logger, tasks *sync.WaitGroup,
+) int {
 	outputs, err := uplink.OpenOutputs(up.Log, cfg.Stdout, cfg.Stderr, cfg.RotateBytes)
 	if err != nil {
 		logger.Error("the output of the command is not sent to the cluster", "cause", err)
@@ -111,14 +127,18 @@ func runAttached(ctx context.Context, cfg Config, supervised child.Config, up *u
 	}
 	supervised.ChoosePort = !cfg.Network.NoPort
 	supervised.Configs, supervised.RestartGrants = up.Configs, up.RestartGrants
-	supervised.Drains, supervised.Drained = up.Drains, up.Drained
+	supervised.CanDrainRequests, supervised.RequestsDrained = up.CanDrainRequests, up.RequestsDrained
 	supervised.Log = func(message string) {
 		logger.Warn(message)
 		up.Log.Add(message)
 	}
 	sessions := exec.New(exec.Config{
-		API: up.API(), InstanceID: up.InstanceID(),
-		Reaper: supervised.Reaper, Env: cfg.Env, Disabled: cfg.DisableExec, Logger: logger,
+		API:        up.API(),
+		InstanceID: up.InstanceID(),
+		Reaper:     supervised.Reaper,
+		Env:        cfg.Env,
+		Disabled:   cfg.DisableExec,
+		Logger:     logger,
 	})
 	var tunnels *tunnel.Tunnels
 	finder := appport.New(cfg.Network.Ports, func(child *entrypointpb.ChildState) {
@@ -126,16 +146,18 @@ func runAttached(ctx context.Context, cfg Config, supervised child.Config, up *u
 		up.Report(child)
 	})
 	tunnels = tunnel.New(up.Dial, tunnel.Options{
-		OwnPort: cfg.DisableExec, NoDirect: cfg.DisableDirect || cfg.Network.Relay != "", Before: func() { finder.Look() },
+		OwnPort:  cfg.DisableExec,
+		NoDirect: cfg.DisableDirect || cfg.Network.Relay != "",
+		Before:   func() { finder.Look() },
 	}, logger)
 	supervised.Report = func(child *entrypointpb.ChildState) {
 		sessions.SetPort(child.GetPort())
 		finder.Report(child)
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	tasks.Go(func() { _ = task.Protect(func() error { finder.Run(ctx); return nil }) })
-	tasks.Go(func() { _ = task.Protect(func() error { cfg.Network.keepNames(ctx, up, supervised.Log); return nil }) })
-	tasks.Go(func() { _ = task.Protect(func() error { usage.Run(ctx, up.ReportUsage); return nil }) })
+	tasks.Go(ignoringPanic(func() { finder.Run(ctx) }))
+	tasks.Go(ignoringPanic(func() { cfg.Network.keepNames(ctx, up, supervised.Log) }))
+	tasks.Go(ignoringPanic(func() { usage.Run(ctx, up.ReportUsage) }))
 	tasks.Go(func() { up.Run(ctx, sessions, tunnels) })
 	result := child.Run(supervised)
 	if outputs != nil {
@@ -149,6 +171,13 @@ func runAttached(ctx context.Context, cfg Config, supervised child.Config, up *u
 		sessions.Wait()
 	})
 	return result.ExitCode
+}
+
+// ignoringPanic wraps a side task, so that a panic in it does not end the application.
+func ignoringPanic(fn func()) func() {
+	return func() {
+		_ = task.Protect(func() error { fn(); return nil })
+	}
 }
 
 // within waits for fn, but no longer than limit.

@@ -19,7 +19,11 @@ type nonblockingWriter struct {
 }
 
 func newNonblockingWriter(to *os.File) *nonblockingWriter {
-	w := &nonblockingWriter{queue: make(chan []byte, writerQueue), closed: make(chan struct{}), done: make(chan struct{})}
+	w := &nonblockingWriter{
+		queue:  make(chan []byte, writerQueue),
+		closed: make(chan struct{}),
+		done:   make(chan struct{}),
+	}
 	go w.run(to)
 	return w
 }

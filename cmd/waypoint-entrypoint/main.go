@@ -18,10 +18,11 @@ import (
 
 const (
 	memoryLimit = 32 << 20 // bytes; a soft limit that makes the collector work harder
-	growth      = 50       // percent; the usual 100 leaves half a MiB more resident after exec sessions
-	threads     = 2        // that run Go code at a time
+	gcPercent   = 50       // GOGC; the usual 100 leaves half a MiB more resident after exec sessions
+	maxProcs    = 2        // threads that run Go code at a time
 
-	// tuneAfter lets the command start first: with growth, the first collection would fall into the attach.
+	// tuneAfter delays the settings of the collector, so that the command starts first. With gcPercent in effect,
+	// the first collection would happen while the entrypoint attaches to a node.
 	tuneAfter = 50 * time.Millisecond
 )
 
@@ -31,9 +32,9 @@ func main() {
 	runtime.MemProfileRate = 0 // nobody reads the profile
 	time.AfterFunc(tuneAfter, func() {
 		debug.SetMemoryLimit(memoryLimit)
-		debug.SetGCPercent(growth)
+		debug.SetGCPercent(gcPercent)
 	})
-	runtime.GOMAXPROCS(min(threads, runtime.NumCPU()))
+	runtime.GOMAXPROCS(min(maxProcs, runtime.NumCPU()))
 
 	if len(os.Args) == 2 {
 		switch os.Args[1] {
@@ -45,13 +46,15 @@ func main() {
 			return
 		}
 	}
-	if asked, err := entrypoint.RunHelper(context.Background(), os.Args[1:]); err != nil {
+	isHelper, err := entrypoint.RunHelper(context.Background(), os.Args[1:])
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "waypoint-entrypoint:", err)
 		os.Exit(1)
-	} else if asked {
+	}
+	if isHelper {
 		return
 	}
-	cfg, err := cfg.FromEnviron(os.Args[1:], os.Environ())
+	cfg, err = cfg.FromEnviron(os.Args[1:], os.Environ())
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "waypoint-entrypoint:", err)
 		os.Exit(2)

@@ -1,5 +1,6 @@
-// Package appport finds out where the application listens. Many images ignore PORT: then a port of their
-// own counts instead, and any other is reported, so that the user can be told.
+// Package appport finds out where the application listens. Many images ignore PORT. If such an app opens one of the
+// ports in Config.Others, that port becomes the app's port. Any other port that it opens is reported, so that the
+// user can be told.
 //
 // It must not know how the application is started, or who connects to it.
 package appport
@@ -21,21 +22,27 @@ import (
 )
 
 const (
-	maxListening = 8           // see ChildState.listening
-	recheck      = time.Second // between looks while another port counts: the app may still open PORT
-	// finalAfter is the age of a child from which on it keeps another port, so that connections and probes cost no more looks.
+	maxListening = 8 // see ChildState.listening
+	// recheck is the time between checks while the app uses another port than PORT, which it may still open.
+	recheck = time.Second
+	// finalAfter is the age from which a child keeps the other port that it uses, so that connections and probes no
+	// longer cause checks.
 	finalAfter = 10 * time.Minute
-	// minPause is between looks that nobody asks for. It grows with the age of the child: a worker never opens a port.
+	// minPause is the shortest time between the checks that Run makes by itself. The pause grows with the age of
+	// the child, because a worker never opens a port.
 	minPause = 50 * time.Millisecond
 )
 
 // Config says which ports matter besides PORT.
 type Config struct {
-	Others  []uint32 // the first of them that the app opens counts while PORT is closed
-	Forward []uint32 // the first of them that is not the port that counts leads to it, once that is open
+	// Others are ports that may stand in for PORT while PORT is closed. The first one that the app opens does so.
+	Others []uint32
+	// Forward are ports that may lead to the app's port once it is open. The first one that differs from the
+	// app's port does so.
+	Forward []uint32
 }
 
-// Finder adds to the states of the child where it listens.
+// Finder adds the ports on which the child listens to the child's states.
 type Finder struct {
 	cfg     Config
 	report  func(*entrypointpb.ChildState)
@@ -44,9 +51,9 @@ type Finder struct {
 	mu        sync.Mutex
 	child     *entrypointpb.ChildState // as its supervisor has reported it
 	started   time.Time
-	older     []proc.Listener // before it started
-	port      uint32          // that counts
-	listening []string        // while that is closed
+	older     []proc.Listener // the listeners that existed before the child started
+	port      uint32          // the app's port: PORT, or one of Config.Others
+	listening []string        // where the child listens, while the app's port is closed
 	settled   bool            // there is nothing more to find out
 	next      time.Time       // when to look again at the earliest
 	forwarder net.Listener
@@ -74,8 +81,12 @@ func (f *Finder) restart(child *entrypointpb.ChildState) {
 	if f.forwarder != nil {
 		f.forwarder.Close() // the next child may want the port itself
 	}
-	f.port, f.listening, f.next, f.forwarder = child.GetPort(), nil, time.Time{}, nil
-	f.started, f.settled = time.Now(), child.GetPid() == 0 || child.GetPort() == 0
+	f.port = child.GetPort()
+	f.listening = nil
+	f.next = time.Time{}
+	f.forwarder = nil
+	f.started = time.Now()
+	f.settled = child.GetPid() == 0 || child.GetPort() == 0
 	if child.GetRestarting() {
 		f.older, _ = proc.Listeners()
 	}
@@ -95,8 +106,8 @@ func (f *Finder) publish() {
 	f.report(state)
 }
 
-// Look looks where the child listens, unless that is known, and reports what has changed. It is to be called before each
-// connection. It returns whether the child's port is known for good.
+// Look checks where the child listens, unless that is known, and reports any change. Call it before each connection
+// to the child. It returns whether the child's port is known for good.
 func (f *Finder) Look() (settled bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -121,13 +132,13 @@ func (f *Finder) Look() (settled bool) {
 	return f.settled
 }
 
-// find returns the port that counts and, unless that is open, where the child listens.
+// find returns the app's port and, unless that port is open, the addresses on which the child listens.
 func (f *Finder) find(all []proc.Listener) (port uint32, listening []string, open bool) {
-	told := f.child.GetPort()
-	if reachable(all, told) {
-		return told, nil, true
+	assigned := f.child.GetPort()
+	if reachable(all, assigned) {
+		return assigned, nil, true
 	}
-	own := proc.Own(all, f.older) // in the network of a machine, others have ports too
+	own := proc.Own(all, f.older) // in the network of a machine, other programs listen too
 	for _, other := range f.cfg.Others {
 		if reachable(own, other) {
 			return other, nil, true
@@ -138,14 +149,15 @@ func (f *Finder) find(all []proc.Listener) (port uint32, listening []string, ope
 	}
 	slices.Sort(listening)
 	listening = slices.Compact(listening)
-	return told, listening[:min(len(listening), maxListening)], false
+	return assigned, listening[:min(len(listening), maxListening)], false
 }
 
 // reachable reports whether loopback.Dial reaches one of the listeners at a port.
 func reachable(listeners []proc.Listener, port uint32) bool {
 	return slices.ContainsFunc(listeners, func(l proc.Listener) bool {
 		ip := l.Addr.Addr()
-		return uint32(l.Addr.Port()) == port && (ip.IsUnspecified() || ip.String() == "127.0.0.1" || ip.String() == "::1")
+		onLoopback := ip.IsUnspecified() || ip.String() == "127.0.0.1" || ip.String() == "::1"
+		return uint32(l.Addr.Port()) == port && onLoopback
 	})
 }
 
@@ -161,7 +173,8 @@ func (f *Finder) forward() {
 	}
 }
 
-// Run serves Config.Forward until ctx ends. For that it looks by itself: nobody connects to a worker.
+// Run serves Config.Forward until ctx ends. It calls Look by itself, because no connection may ever cause a call:
+// nobody connects to a worker.
 func (f *Finder) Run(ctx context.Context) {
 	if len(f.cfg.Forward) == 0 {
 		return
@@ -185,7 +198,8 @@ func (f *Finder) Run(ctx context.Context) {
 		listener, port := f.forwarder, f.port
 		f.mu.Unlock()
 		if listener != nil {
-			relay.Serve(ctx, listener, func(ctx context.Context) (splice.Conn, error) { return loopback.Dial(ctx, port) })
+			dial := func(ctx context.Context) (splice.Conn, error) { return loopback.Dial(ctx, port) }
+			relay.Serve(ctx, listener, dial)
 		}
 	}
 }

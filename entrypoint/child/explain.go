@@ -21,7 +21,8 @@ const (
 	byteOrderMark = "\xef\xbb\xbf"
 )
 
-// startError says why a file that exists cannot be run. The kernel's error speaks as if it were the file that is missing.
+// startError says why a file that exists cannot be run. The kernel's error would suggest that the file itself is
+// missing.
 type startError struct {
 	reason string
 	err    error
@@ -31,10 +32,12 @@ func (e *startError) Error() string { return e.reason }
 
 func (e *startError) Unwrap() error { return e.err }
 
-// explainStart returns err, with which the start of a file has failed, in words that say what to change.
+// explainStart takes the error with which the start of a file has failed, and returns it in words that say what to
+// change.
 func explainStart(path string, err error) error {
-	missing, format := errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOEXEC)
-	if !missing && !format {
+	missing := errors.Is(err, fs.ErrNotExist)
+	badFormat := errors.Is(err, syscall.ENOEXEC)
+	if !missing && !badFormat {
 		return err
 	}
 	head := readHead(path)
@@ -44,17 +47,19 @@ func explainStart(path string, err error) error {
 	case carriageReturn(head) != "":
 		reason = carriageReturn(head)
 	case missing && program != "":
-		if _, serr := os.Stat(program); serr == nil {
-			return err // the interpreter's own loader, or the working directory
+		if _, statErr := os.Stat(program); statErr == nil {
+			return err // what is missing is the interpreter's own loader, or the working directory
 		}
-		reason = fmt.Sprintf("its interpreter %q does not exist: install it, or change the script's first line", program)
+		reason = fmt.Sprintf("its interpreter %q does not exist: "+
+			"install it, or change the script's first line", program)
 	case missing && strings.HasPrefix(head, elfMagic):
-		reason = "its dynamic loader does not exist: build it for this system's C library (glibc or musl), or link it statically"
-	case format && strings.HasPrefix(head, elfMagic):
+		reason = "its dynamic loader does not exist: " +
+			"build it for this system's C library (glibc or musl), or link it statically"
+	case badFormat && strings.HasPrefix(head, elfMagic):
 		reason = "exec format error: build it for " + runtime.GOOS + "/" + runtime.GOARCH
-	case format && strings.HasPrefix(head, byteOrderMark):
+	case badFormat && strings.HasPrefix(head, byteOrderMark):
 		reason = `it begins with a byte order mark, not with "#!": save it as UTF-8 without one`
-	case format && head != "" && program == "":
+	case badFormat && head != "" && program == "":
 		reason = `exec format error: a script must begin with a line such as "#!/bin/sh"`
 	default:
 		return err
@@ -88,24 +93,28 @@ func interpreter(head string) string {
 	return words[0]
 }
 
-// carriageReturn says so if a script has the line endings of Windows, and otherwise returns "".
+// carriageReturn returns an explanation if a script has the line endings of Windows, and otherwise "".
 func carriageReturn(head string) string {
 	line, _, _ := strings.Cut(head, "\n")
 	if !strings.HasPrefix(line, "#!") || !strings.HasSuffix(line, "\r") {
 		return ""
 	}
-	return fmt.Sprintf(`its first line %q ends with a carriage return: save it with LF line endings, and add "*.sh text eol=lf" to .gitattributes`, line)
+	return fmt.Sprintf(`its first line %q ends with a carriage return: `+
+		`save it with LF line endings, and add "*.sh text eol=lf" to .gitattributes`, line)
 }
 
-// explainExit logs the cause if the command has exited by itself for one that its own output hardly shows.
+// explainExit is for a command that has exited by itself. It logs the likely cause if the command's own output
+// would hardly show it.
 func (s *supervisor) explainExit(code int) {
 	if code == 0 {
 		if !s.cfg.ChoosePort && s.cfg.Configs == nil {
 			return // a plain init may well run a command that starts a daemon
 		}
 		if left := s.cfg.Reaper.orphans(); len(left) > 0 {
-			s.logf(`the command has exited, but %s (pid %d) went into the background: start it in the foreground, without "&" or an option `+
-				`such as --daemon; nginx needs command = ["nginx", "-g", "daemon off;"]`, left[0].Name, left[0].PID)
+			s.logf(`the command has exited, but %s (pid %d) went into the background: `+
+				`start it in the foreground, without "&" or an option such as --daemon; `+
+				`nginx needs command = ["nginx", "-g", "daemon off;"]`,
+				left[0].Name, left[0].PID)
 		}
 		return
 	}
@@ -122,5 +131,7 @@ func (r *Reaper) orphans() []proc.Process {
 	all := proc.Descendants()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.DeleteFunc(all, func(p proc.Process) bool { return p.Parent != os.Getpid() || r.started[p.PID] != nil })
+	return slices.DeleteFunc(all, func(p proc.Process) bool {
+		return p.Parent != os.Getpid() || r.started[p.PID] != nil
+	})
 }

@@ -33,9 +33,9 @@ type fileWriter struct {
 	updates chan *fileUpdate
 	done    chan *fileUpdate // what was written
 
-	writing *fileUpdate // nil: none
-	next    *fileUpdate // nil: none
-	latest  *fileUpdate // of the two above
+	writing *fileUpdate // the update that the goroutine writes; nil: none
+	next    *fileUpdate // the update that waits for it; nil: none
+	latest  *fileUpdate // the newer of writing and next
 }
 
 // newFileWriter returns a writer. Its goroutine starts with the first update,
@@ -72,8 +72,8 @@ func (w *fileWriter) send(u *fileUpdate) {
 	w.updates <- u
 }
 
-// finished records that an update was written, and starts the next one. It
-// returns true if there is none.
+// finished records that an update was written, and starts the next one. It returns true if no other update was
+// waiting.
 func (w *fileWriter) finished() bool {
 	w.writing = nil
 	if next := w.next; next != nil {
@@ -116,7 +116,11 @@ func (w *fileWriter) run() {
 			return nil
 		})
 		if err != nil {
-			u.failures = append(u.failures, files.Failure{Path: "all", Err: fmt.Errorf("write files: %w", err), Missing: true})
+			u.failures = append(u.failures, files.Failure{
+				Path:    "all",
+				Err:     fmt.Errorf("write files: %w", err),
+				Missing: true,
+			})
 		}
 		w.done <- u
 	}

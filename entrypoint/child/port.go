@@ -10,15 +10,15 @@ import (
 // EnvPort is the environment variable with the port that the app is to listen on.
 const EnvPort = "PORT"
 
-// The ports to choose from are below those of outgoing connections, which could take one
-// before the app does.
+// The ports to choose from lie below the range of outgoing connections, because such a connection could take the
+// port before the app does.
 const (
 	firstPort = 20000
 	portCount = 12768
 )
 
-// choosePort returns the port in an environment and, if it has none, adds a free one. Each
-// start may get another one, because a process may have taken the last.
+// choosePort returns the port that an environment has. If it has none, choosePort adds a free port. Each start may
+// get another port, because a process may have taken the last one.
 func choosePort(env []string) ([]string, uint32) {
 	if text := Getenv(env, EnvPort); text != "" {
 		port, err := strconv.ParseUint(text, 10, 16)

@@ -33,7 +33,8 @@ func portFree(port int) bool {
 	var addr unix.Sockaddr = &unix.SockaddrInet6{Port: port}
 	fd, err := unix.Socket(unix.AF_INET6, kind, 0)
 	if err == nil {
-		_ = unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, 0) // the default, unless a sysctl has changed it
+		// This is the default, unless a sysctl has changed it.
+		_ = unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, 0)
 	} else {
 		addr = &unix.SockaddrInet4{Port: port}
 		if fd, err = unix.Socket(unix.AF_INET, kind, 0); err != nil {

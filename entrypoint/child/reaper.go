@@ -24,20 +24,21 @@ type Reaper struct {
 	mu       sync.Mutex
 	started  map[int]*Process
 	starting int                        // calls of startProcess in progress
-	early    map[int]syscall.WaitStatus // of unknown processes, while starting > 0
+	early    map[int]syscall.WaitStatus // statuses of unknown processes that were reaped while starting > 0
 }
 
 // StartFunc starts a process, as StartProcess does.
 type StartFunc func(path string, argv []string, attr *os.ProcAttr) (pid int, err error)
 
-// StartProcess is os.StartProcess without a handle, for which that first starts another process to test the
-// kernel. The environment is attr.Env, even if that is nil.
+// StartProcess is like os.StartProcess, but returns no handle: to make a handle, package os first starts another
+// process to test the kernel. The environment is attr.Env, even if that is nil.
 func StartProcess(path string, argv []string, attr *os.ProcAttr) (pid int, err error) {
 	files := make([]uintptr, len(attr.Files))
 	for i, f := range attr.Files {
 		files[i] = f.Fd()
 	}
-	pid, err = syscall.ForkExec(path, argv, &syscall.ProcAttr{Dir: attr.Dir, Env: attr.Env, Files: files, Sys: attr.Sys})
+	procAttr := &syscall.ProcAttr{Dir: attr.Dir, Env: attr.Env, Files: files, Sys: attr.Sys}
+	pid, err = syscall.ForkExec(path, argv, procAttr)
 	runtime.KeepAlive(attr) // the collector closes files
 	if err != nil {
 		return 0, &os.PathError{Op: "fork/exec", Path: path, Err: err}
@@ -48,7 +49,7 @@ func StartProcess(path string, argv []string, attr *os.ProcAttr) (pid int, err e
 // Process is a process that a Reaper has started. It leads a process group.
 type Process struct {
 	PID      int
-	Group    *procgroup.Group // that it leads
+	Group    *procgroup.Group // the group that the process leads
 	Exited   chan struct{}    // closed after ExitCode is set
 	ExitCode int              // 128+n for signal n
 	paused   chan struct{}    // one slot: it was stopped, as by Ctrl-Z
@@ -91,7 +92,12 @@ func (r *Reaper) Start(path string, argv []string, attr *os.ProcAttr) (*Process,
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", argv[0], err)
 	}
-	p := &Process{PID: pid, Group: &procgroup.Group{ID: pid}, Exited: make(chan struct{}), paused: make(chan struct{}, 1)}
+	p := &Process{
+		PID:    pid,
+		Group:  &procgroup.Group{ID: pid},
+		Exited: make(chan struct{}),
+		paused: make(chan struct{}, 1),
+	}
 	r.started[p.PID] = p
 	r.recordEarly(p)
 	return p, nil

@@ -16,7 +16,7 @@ const (
 // debounce delays the reaction to changes until no more of them come.
 type debounce struct {
 	timer *time.Timer // stopped while there is no change
-	first time.Time   // change that was not handled; zero: none
+	first time.Time   // time of the first change that is not handled yet; zero: none
 }
 
 // trigger starts the delay, or extends it up to its maximum.
@@ -37,7 +37,8 @@ func (d *debounce) stop() {
 // a running child is updated when no more changes come.
 func (s *supervisor) handleConfig(config *entrypointpb.Config) {
 	for _, name := range s.configs.receive(config) {
-		s.logOnce("variable "+name, "skipping configuration variable %q: no environment can hold its name or value", name)
+		s.logOnce("variable "+name,
+			"skipping configuration variable %q: no environment can hold its name or value", name)
 	}
 	switch s.phase {
 	case waitingForConfig, writingFiles:

@@ -17,7 +17,7 @@ type settings struct {
 	reload entrypointpb.Reload
 	signal syscall.Signal
 
-	restarts uint64 // that users have requested
+	restarts uint64 // how many restarts users have requested
 }
 
 // equal reports whether two settings give a child the same environment and
@@ -30,14 +30,21 @@ func (s *settings) equal(other *settings) bool {
 // configTracker knows which configuration is wanted and which one the child
 // has. It only decides; the supervisor acts.
 type configTracker struct {
-	base     *settings // the container's environment without a configuration
-	latest   *settings // received last; base before that
-	current  *settings // the child was started with it, but may have got newer files since; nil before the first start
-	notified *settings // the child was last started with it or signaled for it
-	failed   *settings // latest, if no child can be started with it
-	restarts uint64    // latest's when the child was last started
+	// base is the container's environment without a configuration.
+	base *settings
+	// latest is the configuration that was received last, or base before the first.
+	latest *settings
+	// current is what the child was started with, and any newer files that it has got since. It is nil before the
+	// first start.
+	current *settings
+	// notified is what the child was last started with or signaled for.
+	notified *settings
+	// failed is set while no child can be started with latest.
+	failed *settings
+	// restarts is the value that latest.restarts had when the child was last started.
+	restarts uint64
 
-	reported *entrypointpb.ChildState // last
+	reported *entrypointpb.ChildState // the state that was reported last
 }
 
 func newConfigTracker(env []string) *configTracker {
@@ -49,8 +56,10 @@ func newConfigTracker(env []string) *configTracker {
 // variables that no environment can hold.
 func (c *configTracker) receive(config *entrypointpb.Config) (invalid []string) {
 	next := &settings{
-		hash: config.GetHash(), files: config.GetFiles(),
-		reload: config.GetReload(), signal: syscall.Signal(config.GetSignal()),
+		hash:     config.GetHash(),
+		files:    config.GetFiles(),
+		reload:   config.GetReload(),
+		signal:   syscall.Signal(config.GetSignal()),
 		restarts: config.GetRestarts(),
 	}
 	if !c.received() {
@@ -78,7 +87,9 @@ func (c *configTracker) received() bool { return c.latest != c.base }
 
 // childStarted records what a child was started with.
 func (c *configTracker) childStarted(with *settings) {
-	c.current, c.notified, c.restarts = with, with, c.latest.restarts
+	c.current = with
+	c.notified = with
+	c.restarts = c.latest.restarts
 }
 
 // childSignaled records that the child has the files of some settings and was
@@ -89,7 +100,8 @@ func (c *configTracker) childSignaled(with *settings) {
 	if current.equal(with) && !c.restartRequested() {
 		current.hash = with.hash
 	}
-	c.current, c.notified = &current, with
+	c.current = &current
+	c.notified = with
 }
 
 // needsRestart reports whether the child has to be restarted for the latest

@@ -26,7 +26,7 @@ var onSignalAddr uintptr // of onSignal; its value is in the assembly
 //lint:ignore U1000 the assembly reads it
 var wake int32
 
-// catchDirectly forwards directSignals to a channel with a handler of our own, and returns them.
+// catchDirectly forwards directSignals to a channel with a handler of our own, and returns those signals.
 func catchDirectly(to chan<- os.Signal) ([]syscall.Signal, error) {
 	reader, writer, err := nonblockingPipe()
 	if err != nil {
@@ -50,10 +50,11 @@ func catchDirectly(to chan<- os.Signal) ([]syscall.Signal, error) {
 	return direct, nil
 }
 
-// directSignals returns the signals for onSignal. The Go runtime does not deliver SIGPROF and 34, which is
-// glibc's SIGRTMIN: they would be lost, or kill us and leave the child behind. It does deliver the other
-// real-time signals, but signal.Notify switches threads twice for each, and the child waits for that. Those
-// that were blocked when we started are still left to it, because it unblocks them.
+// directSignals returns the signals that onSignal handles. The Go runtime does not deliver SIGPROF and signal 34,
+// which is glibc's SIGRTMIN: they would be lost, or kill the entrypoint and leave the child behind. The runtime
+// does deliver the other real-time signals, but signal.Notify switches threads twice for each of them, which delays
+// the child's start. Real-time signals that were blocked when the entrypoint started are still left to
+// signal.Notify, because it unblocks them.
 func directSignals() []syscall.Signal {
 	direct := []syscall.Signal{syscall.SIGPROF, 34}
 	var blocked unix.Sigset_t

@@ -7,5 +7,5 @@ import (
 	"syscall"
 )
 
-// catchDirectly is for the systems that the entrypoint is built for.
+// catchDirectly catches nothing on systems that the entrypoint is not built for.
 func catchDirectly(chan<- os.Signal) ([]syscall.Signal, error) { return nil, nil }

@@ -20,7 +20,7 @@ const (
 // use inside a process, and signals that were ignored when we started.
 func CatchSignals() <-chan os.Signal {
 	caught := make(chan os.Signal, signalQueue)
-	direct, _ := catchDirectly(caught) // package signal then catches what it can
+	direct, _ := catchDirectly(caught) // after an error, package signal catches what it can
 	for sig := syscall.Signal(1); sig <= lastSignal; sig++ {
 		switch sig {
 		case syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGCHLD, syscall.SIGURG, syscall.SIGPIPE:
@@ -38,7 +38,7 @@ func CatchSignals() <-chan os.Signal {
 // Stop says how the child is stopped.
 type Stop struct {
 	Signal syscall.Signal // asks the child to end when it is restarted
-	Grace  time.Duration  // between that and SIGKILL
+	Grace  time.Duration  // time between Signal and SIGKILL
 }
 
 // Ends reports whether a signal asks the entrypoint to end: an engine sends the image's stop signal.

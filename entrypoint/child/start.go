@@ -20,7 +20,7 @@ const (
 const (
 	filesRetryPause  = 10 * time.Second       // after a start that lacked required files
 	filesWaitRestart = 2 * time.Second        // for files to be written before a restart or signal
-	filesWaitMin     = 250 * time.Millisecond // the same before the first start, however late that is
+	filesWaitMin     = 250 * time.Millisecond // least wait for files before the first start, however late it is
 
 	// Starts that fail for lack of memory and the like are repeated. Before the
 	// command has run for the first time, only a few times.
@@ -37,7 +37,7 @@ var errFilesMissing = errors.New("some configuration files could not be written"
 type pendingStart struct {
 	settings *settings
 	final    bool // there are no other settings to fall back to
-	retries  int  // since the last child
+	retries  int  // failed attempts since a child was last started
 }
 
 // start starts the child with the latest configuration. If that fails, it falls
@@ -52,7 +52,9 @@ func (s *supervisor) start() {
 // starts it when the files take too long.
 func (s *supervisor) startWith(settings *settings, final bool) {
 	alreadyWaiting := s.phase == writingFiles && !final
-	s.phase, s.pending.settings, s.pending.final = writingFiles, settings, final
+	s.phase = writingFiles
+	s.pending.settings = settings
+	s.pending.final = final
 	switch {
 	case !s.files.update(&fileUpdate{settings: settings, rewrite: true}):
 		s.launch()
@@ -90,7 +92,8 @@ func (s *supervisor) handleFilesLate() {
 	case s.phase == running:
 		s.logOnce("files", late+"the command is signaled as soon as they are")
 	case s.cfg.RequireConfig:
-		s.logOnce("files", late+"waiting for them before starting the command, because %s is set", EnvRequireConfig)
+		s.logOnce("files", late+"waiting for them before starting the command, because %s is set",
+			EnvRequireConfig)
 	default:
 		s.logOnce("files", late+"starting the command without them")
 		s.launch()
@@ -105,7 +108,10 @@ func (s *supervisor) launch() {
 		s.fallBack(err)
 		return
 	}
-	s.phase, s.child, s.paused, s.group = running, child, false, processGroup{Group: child.Group}
+	s.phase = running
+	s.child = child
+	s.paused = false
+	s.group = processGroup{Group: child.Group}
 	s.starts++
 	s.startedAt = time.Now()
 	s.pending.retries = 0
@@ -131,19 +137,25 @@ func (s *supervisor) startProcess(settings *settings) (*Process, error) {
 	})
 }
 
-// fallBack handles a failed start: it retries if the cause may pass, tries older
+// fallBack handles a failed start: it retries if the cause is temporary, tries older
 // settings, or gives up.
 func (s *supervisor) fallBack(err error) {
-	tried, previous, base := s.pending.settings, s.configs.current, s.configs.base
+	if s.retry(err) {
+		return
+	}
+	tried := s.pending.settings
+	previous := s.configs.current
+	base := s.configs.base
+	// A command that is not found can only be the fault of a configuration that changes PATH.
+	configMayBeCause := !errors.Is(err, fs.ErrNotExist) || s.changesPath(tried)
 	switch {
-	case s.retry(err):
 	case s.pending.final:
 		s.giveUp(err)
 	case previous != nil && !tried.equal(previous):
 		s.configs.failed = tried
 		s.logOnce("settings", "cannot start the command with the new configuration, using the previous one: %v", err)
 		s.startWith(previous, true)
-	case !tried.equal(base) && !s.cfg.RequireConfig && (!errors.Is(err, fs.ErrNotExist) || s.changesPath(tried)):
+	case !tried.equal(base) && !s.cfg.RequireConfig && configMayBeCause:
 		s.configs.failed = tried
 		s.logOnce("settings", "cannot start the command with its configuration, starting it without: %v", err)
 		s.startWith(base, true)
@@ -152,8 +164,8 @@ func (s *supervisor) fallBack(err error) {
 	}
 }
 
-// retry schedules another attempt if the cause of a failure may pass. A command
-// that has run before is retried until it starts.
+// retry schedules another attempt if the cause of a failure is temporary. A command that has run before is retried
+// until it starts.
 func (s *supervisor) retry(err error) bool {
 	temporary := errors.Is(err, syscall.EAGAIN) || errors.Is(err, syscall.ENOMEM) || errors.Is(err, syscall.ETXTBSY)
 	first := s.starts == 0
@@ -183,12 +195,13 @@ func (s *supervisor) changesPath(settings *settings) bool {
 func (s *supervisor) giveUp(err error) {
 	if errors.Is(err, errFilesMissing) {
 		s.phase = waitingForConfig
-		s.logOnce("start", "not starting the command without its configuration files, because %s is set; retrying", EnvRequireConfig)
+		s.logOnce("start",
+			"not starting the command without its configuration files, because %s is set; retrying", EnvRequireConfig)
 		s.setTimer(filesRetryPause)
 		return
 	}
 	if s.starts > 0 && s.cfg.Restart != RestartNever {
-		s.phase = waitingForConfig // its file may just be replaced
+		s.phase = waitingForConfig // somebody may be replacing the command's file right now
 		s.logOnce("start", "cannot start the command, retrying: %v", err)
 		s.setTimer(filesRetryPause)
 		return

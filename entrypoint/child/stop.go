@@ -11,20 +11,20 @@ import (
 const (
 	shortGrace    = 2 * time.Second        // after a second signal that asks for the end
 	groupPoll     = 100 * time.Millisecond // while a process group is ending
-	restInterval  = time.Second            // between looks at what the child has left, if nothing is reaped
+	restInterval  = time.Second            // between checks of what the child has left, if nothing is reaped
 	unkillableMax = 2 * time.Second        // after SIGKILL, for processes that the child left
-	// maxDrain bounds the wait for requests to end. It is a part of the grace period: whoever
+	// maxRequestDrain bounds the wait for requests to end. It is a part of the grace period: whoever
 	// has signaled the entrypoint may kill it soon. "docker stop" does so after 10 s.
-	maxDrain = 5 * time.Second
+	maxRequestDrain = 5 * time.Second
 )
 
 // processGroup is the child's process group, which must end with it.
 type processGroup struct {
 	*procgroup.Group           // nil: there is none, or it has ended
-	previous         int       // ID of that of the child before
+	previous         int       // ID of the previous child's group
 	killed           bool      // SIGKILL was sent
 	deadline         time.Time // for SIGKILL; zero: the grace period has not begun
-	restStopped      time.Time // last
+	restStopped      time.Time // when StopRest was last called
 }
 
 // beginGrace begins the grace period, unless it has begun.
@@ -40,28 +40,30 @@ func (g *processGroup) shortenGrace() {
 	}
 }
 
-// drain stops the child with a signal when it has no more requests. Nodes must learn that it
-// takes no new ones before it closes its port.
-func (s *supervisor) drain(sig syscall.Signal) {
-	s.phase, s.signal, s.result.Signaled = draining, sig, true
+// drainRequests stops the child with a signal once the child has no more requests. Nodes must learn that the child
+// takes no new requests before it closes its port.
+func (s *supervisor) drainRequests(sig syscall.Signal) {
+	s.phase = drainingRequests
+	s.signal = sig
+	s.result.Signaled = true
 	s.group.beginGrace(s.cfg.Grace)
-	if s.cfg.Drains == nil || !s.cfg.Drains() {
-		s.handleDrained()
+	if s.cfg.CanDrainRequests == nil || !s.cfg.CanDrainRequests() {
+		s.handleRequestsDrained()
 		return
 	}
 	s.report(&entrypointpb.ChildState{})
-	s.setTimer(min(maxDrain, s.cfg.Grace/2))
+	s.setTimer(min(maxRequestDrain, s.cfg.Grace/2))
 }
 
-// handleDrained goes on when the child has no more requests, or when they take too long.
-func (s *supervisor) handleDrained() {
-	if s.phase == draining {
+// handleRequestsDrained stops the child when it has no more requests, or when they take too long.
+func (s *supervisor) handleRequestsDrained() {
+	if s.phase == drainingRequests {
 		s.phase = ending
 		s.stop(s.signal)
 	}
 }
 
-// stop asks the child to end. A stopped one, as by Ctrl-Z, is continued, or it could not handle the signal.
+// stop asks the child to end. A child that is paused, as by Ctrl-Z, is continued, so that it can handle the signal.
 func (s *supervisor) stop(sig syscall.Signal) {
 	s.group.beginGrace(s.cfg.Grace)
 	s.cfg.Reaper.Stop(s.child, sig)

@@ -32,7 +32,7 @@ type Config struct {
 	Stdin, Stdout, Stderr *os.File // of the child
 
 	RequireConfig  bool      // do not start the child without a configuration
-	ConfigDeadline time.Time // otherwise the child starts without one then
+	ConfigDeadline time.Time // without RequireConfig, the child starts without one at this time
 	Stop
 	Restart    Restart // after the child has exited by itself
 	ChoosePort bool    // the child gets a free port in PORT if it has none
@@ -42,8 +42,11 @@ type Config struct {
 	Signals       <-chan os.Signal            // see CatchSignals
 	Configs       <-chan *entrypointpb.Config // one slot that holds the newest; nil: none will come
 	RestartGrants <-chan uint32               // see entrypointpb.Restart
-	Drains        func() bool                 // whether Drained will tell when a child that is stopping has no more requests
-	Drained       <-chan struct{}
+
+	// CanDrainRequests reports whether a node will announce on RequestsDrained that a stopping child has no more
+	// requests.
+	CanDrainRequests func() bool
+	RequestsDrained  <-chan struct{}
 
 	Report func(*entrypointpb.ChildState) // must not block
 	Log    func(message string)           // must not block
@@ -62,9 +65,9 @@ const (
 	waitingForConfig phase = iota // or until the child is to be started again
 	writingFiles                  // before the child starts
 	running
-	restarting // waits for the process group to end, then starts the child again
-	draining   // the child runs until it has no more requests
-	ending     // waits for the process group to end
+	restarting       // waits for the process group to end, then starts the child again
+	drainingRequests // the child runs until it has no more requests
+	ending           // waits for the process group to end
 	ended
 )
 
@@ -79,16 +82,16 @@ type supervisor struct {
 	paused  bool              // the child was last seen stopped, as by Ctrl-Z
 	group   processGroup
 	pending pendingStart
-	starts  uint32 // of the child so far
+	starts  uint32 // how often a child has been started
 	port    uint32 // of the newest child; 0: none
 	result  Result
-	signal  syscall.Signal // that the child gets after draining
+	signal  syscall.Signal // the signal that the child gets once its requests are drained
 
 	startedAt    time.Time     // of the newest child
 	restartPause time.Duration // before the last restart
 	notBefore    time.Time     // when the child may be started again
 
-	timer    *time.Timer // of the phase
+	timer    *time.Timer // for the timeout of the current phase
 	debounce debounce    // of configuration changes
 }
 
@@ -122,8 +125,8 @@ func (s *supervisor) run() Result {
 			s.handleConfig(config)
 		case starts := <-s.cfg.RestartGrants:
 			s.handleRestartGrant(starts)
-		case <-s.cfg.Drained:
-			s.handleDrained()
+		case <-s.cfg.RequestsDrained:
+			s.handleRequestsDrained()
 		case update := <-s.files.done:
 			s.handleFilesWritten(update)
 		case <-s.debounce.timer.C:
@@ -166,7 +169,9 @@ func (s *supervisor) report(state *entrypointpb.ChildState) {
 	if s.child != nil {
 		state.Pid = uint32(s.child.PID)
 	}
-	state.Starts, state.Port, state.ExitCode = s.starts, s.port, int32(s.result.ExitCode)
+	state.Starts = s.starts
+	state.Port = s.port
+	state.ExitCode = int32(s.result.ExitCode)
 	state.Stopping = s.result.Signaled
 	s.cfg.Report(s.configs.addTo(state))
 }
@@ -175,14 +180,15 @@ func (s *supervisor) report(state *entrypointpb.ChildState) {
 // group.
 func (s *supervisor) handleExit() {
 	code := s.child.ExitCode
-	s.child, s.result.ExitCode = nil, code
+	s.child = nil
+	s.result.ExitCode = code
 	if s.phase == running {
 		s.explainExit(code)
 	}
 	switch {
 	case s.phase == running && s.restartAfter(code):
 		s.phase = restarting
-	case s.phase == running || s.phase == draining:
+	case s.phase == running || s.phase == drainingRequests:
 		s.phase = ending
 	}
 	s.group.beginGrace(s.cfg.Grace)
@@ -194,8 +200,8 @@ func (s *supervisor) handleTimeout() {
 	switch {
 	case s.phase == restarting || s.phase == ending:
 		s.checkGroup()
-	case s.phase == draining:
-		s.handleDrained()
+	case s.phase == drainingRequests:
+		s.handleRequestsDrained()
 	case s.phase == writingFiles || s.phase == running:
 		s.handleFilesLate()
 	case s.phase != waitingForConfig:
@@ -209,8 +215,8 @@ func (s *supervisor) handleTimeout() {
 	}
 }
 
-// handleSignal forwards a signal to the child. Those that ask for the end also end the entrypoint: the child
-// then has its grace period, which a second one shortens.
+// handleSignal forwards a signal to the child. A signal that asks for the end also ends the entrypoint: the child
+// then has its grace period, which a second such signal shortens.
 func (s *supervisor) handleSignal(sig syscall.Signal) {
 	if sig == syscall.SIGCONT {
 		s.handleContinue()
@@ -227,11 +233,12 @@ func (s *supervisor) handleSignal(sig syscall.Signal) {
 	case !ends:
 		s.forward(sig)
 	case s.phase == running:
-		s.drain(sig)
-	case s.phase == draining:
-		s.handleDrained()
+		s.drainRequests(sig)
+	case s.phase == drainingRequests:
+		s.handleRequestsDrained()
 	case s.phase == restarting: // the child was asked already
-		s.phase, s.result.Signaled = ending, true
+		s.phase = ending
+		s.result.Signaled = true
 	case s.phase == ending:
 		if s.child != nil {
 			s.cfg.Reaper.Stop(s.child, sig)
@@ -240,7 +247,8 @@ func (s *supervisor) handleSignal(sig syscall.Signal) {
 	}
 }
 
-// forward forwards a signal that does not ask for the end. The process group gets what terminals send to one.
+// forward forwards a signal that does not ask for the end. The signals that a terminal sends to a whole process
+// group go to the child's group.
 func (s *supervisor) forward(sig syscall.Signal) {
 	switch sig {
 	case syscall.SIGQUIT, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU, syscall.SIGCONT:

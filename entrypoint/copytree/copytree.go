@@ -1,5 +1,6 @@
-// Package copytree copies the files of a volume, as "cp --archive --sparse=always" of GNU does. The cp of BusyBox, which is
-// all that restic's image has, fills the holes of sparse files and drops extended attributes. It must not know Docker.
+// Package copytree copies the files of a volume, as "cp --archive --sparse=always" of GNU does. Restic's image has
+// only the cp of BusyBox, which fills the holes of sparse files and drops extended attributes. The package must not
+// know Docker.
 package copytree
 
 import (
@@ -13,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Copy copies all that is in the directory from into the directory to, which must exist and be empty. It keeps owners, modes,
-// times, hard links and extended attributes, also those of the directory itself. Blocks of zeros become holes.
-// Nothing may change the source meanwhile.
+// Copy copies all that is in the directory from into the directory to, which must exist and be empty. It keeps
+// owners, modes, times, hard links and extended attributes, also those of the directory itself. Blocks of zeros
+// become holes. Nothing may change the source meanwhile.
 func Copy(from, to string) error {
 	var stat unix.Stat_t
 	if err := unix.Stat(from, &stat); err != nil {
@@ -104,8 +105,8 @@ func copyAttributes(from, to string, stat *unix.Stat_t) error {
 	return pathError("set the times of", to, unix.UtimesNanoAt(unix.AT_FDCWD, to, times, unix.AT_SYMLINK_NOFOLLOW))
 }
 
-// copyExtendedAttributes leaves out those that the target's file system lacks or that a container may not set, and the label of
-// SELinux, which belongs to the volume.
+// copyExtendedAttributes leaves out attributes that the target's file system does not support or that a container
+// may not set. It also leaves out the label of SELinux, which belongs to the volume.
 func copyExtendedAttributes(from, to string) error {
 	size, err := unix.Listxattr(from, nil)
 	if errors.Is(err, unix.ENOTSUP) {

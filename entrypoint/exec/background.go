@@ -25,7 +25,9 @@ func (s *session) awaitBackground(ctx context.Context) bool {
 		select {
 		case <-time.After(pause):
 		case <-note:
-			s.addNote(fmt.Sprintf("the command has exited with code %d; waiting for the processes that it has left in the background", s.command.process.ExitCode))
+			s.addNote(fmt.Sprintf(
+				"the command has exited with code %d; waiting for the processes that it has left in the background",
+				s.command.process.ExitCode))
 		case <-s.command.closing:
 			return false
 		case <-ctx.Done():
@@ -53,8 +55,8 @@ func (c *command) hasBackground() bool {
 	return c.process.Group.Alive() || len(procgroup.Session(c.process.PID)) > 0
 }
 
-// endBackground ends all that the exited command has left in its Unix session, also in other process groups, such
-// as the program "timeout" makes.
+// endBackground ends all processes that the exited command has left in its Unix session. That includes other
+// process groups, such as the one that the program "timeout" makes.
 func (c *command) endBackground() {
 	deadline := time.Now().Add(StopWait)
 	c.signalOtherGroups(syscall.SIGTERM)

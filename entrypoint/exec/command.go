@@ -32,7 +32,7 @@ const (
 type command struct {
 	reaper    *child.Reaper
 	process   *child.Process
-	terminal  *os.File // our side of it; nil: the command has none
+	terminal  *os.File // our side of the command's terminal; nil: the command has none
 	stdin     *os.File // nil: it gets no input
 	outputs   []*output
 	closeOnce sync.Once
@@ -42,7 +42,7 @@ type command struct {
 // output is standard output, standard error, or a terminal.
 type output struct {
 	file     *os.File
-	deadline atomic.Pointer[time.Time] // for its end; nil while the command runs
+	deadline atomic.Pointer[time.Time] // when the output ends at the latest; nil while the command runs
 }
 
 // openFiles opens the command's standard streams and keeps our ends.

@@ -24,7 +24,8 @@ func (s *session) handleInput(offset uint64, data []byte) error {
 		return errs.New(errs.Invalid, "input is missing: received byte %d after byte %d", offset, s.input.Received())
 	}
 	if s.input.Waiting() > window.Size {
-		return errs.New(errs.Exhausted, "more than %d bytes of input wait for the command: wait for acknowledgments", window.Size)
+		return errs.New(errs.Exhausted, "more than %d bytes of input wait for the command: wait for acknowledgments",
+			window.Size)
 	}
 	s.stdin.Write(fresh)
 	s.changed.Broadcast()
@@ -34,7 +35,8 @@ func (s *session) handleInput(offset uint64, data []byte) error {
 // copyInput writes input to the command. After an error, as when the command has
 // closed its standard input, it drops the rest.
 func (s *session) copyInput() {
-	c, broken := s.command, s.command.stdin == nil
+	c := s.command
+	broken := s.command.stdin == nil
 	for {
 		data, ok := s.nextInput()
 		switch {
@@ -56,8 +58,7 @@ func (s *session) copyInput() {
 	}
 }
 
-// nextInput waits for input; nil is its end. It returns false if the command takes
-// no more.
+// nextInput waits for input. It returns nil data at the end of the input, and false if the command takes no more.
 func (s *session) nextInput() (data []byte, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -73,8 +74,8 @@ func (s *session) nextInput() (data []byte, ok bool) {
 	return nil, false
 }
 
-// consumed records that the command has read input. Much of it is acknowledged at
-// once, a little after ackDelay.
+// consumed records that the command has read input. A large amount of input is acknowledged at once, and a small
+// amount after ackDelay.
 func (s *session) consumed(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,9 +8,9 @@ import (
 	"waypoint/entrypoint/child"
 )
 
-// withLauncher returns a command that runs argv with the variables that buildpacks have given the app, such
-// as the PATH of its interpreter. Only their launcher sets those. Root is "/" except in tests. In other
-// images, and for the launcher itself and its process types, it returns argv.
+// withLauncher returns a command that runs argv with the variables that buildpacks have given the app, such as the
+// PATH of its interpreter. Only the launcher of buildpacks sets those variables. In other images, and for the
+// launcher itself and its process types, withLauncher returns argv. root is "/" except in tests.
 func withLauncher(root string, env, argv []string) []string {
 	exists := func(path string) bool {
 		_, err := os.Stat(filepath.Join(root, path))
@@ -20,7 +20,10 @@ func withLauncher(root string, env, argv []string) []string {
 	if child.Getenv(env, "CNB_LAYERS_DIR") == "" || !exists(launcher) {
 		return argv
 	}
-	if name := argv[0]; name == "launcher" || strings.HasPrefix(name, "/cnb/") || filepath.Base(name) == name && exists("/cnb/process/"+name) {
+	name := argv[0]
+	isLauncher := name == "launcher" || strings.HasPrefix(name, "/cnb/")
+	isProcessType := filepath.Base(name) == name && exists("/cnb/process/"+name)
+	if isLauncher || isProcessType {
 		return argv
 	}
 	if !exists("/bin/bash") {

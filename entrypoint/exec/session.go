@@ -27,7 +27,7 @@ type session struct {
 	tokenID      string // of the client that opened it
 	argv         []string
 	command      *command
-	end          context.CancelCauseFunc // ends it with its command
+	end          context.CancelCauseFunc // ends the session and its command
 
 	waitsForBackground bool // see execpb.Open
 
@@ -40,25 +40,36 @@ type session struct {
 	inputEOF bool
 	exited   bool // the command has exited and all its output was read
 	failure  error
-	closed   bool        // by the client
-	done     bool        // nobody waits for anything from it any more
+	closed   bool        // the client has closed the session
+	done     bool        // nobody waits for anything from the session any more
 	expiry   *time.Timer // ends a session that is not resumed or acknowledged
 	ackTimer *time.Timer // for a small amount of consumed input
 }
 
 func newSession(id, instance string, open *execpb.Open, c *command, end context.CancelCauseFunc) *session {
-	s := &session{id: id, instance: instance, tokenID: open.GetTokenId(), argv: open.GetArgv(), command: c, end: end, waitsForBackground: open.GetWaitForBackground()}
+	s := &session{
+		id:                 id,
+		instance:           instance,
+		tokenID:            open.GetTokenId(),
+		argv:               open.GetArgv(),
+		command:            c,
+		end:                end,
+		waitsForBackground: open.GetWaitForBackground(),
+	}
 	s.changed.L = &s.mu
 	return s
 }
 
-// resume continues the session over another stream. A nil session does not exist.
+// resume continues the session over another stream. s is nil if no session has the ID.
 func (s *session) resume(id string, open *execpb.Open, st *stream) error {
 	switch {
 	case s == nil:
-		return errs.New(errs.NotFound, "exec session %s cannot be resumed: it has ended or never existed in this instance", id)
+		return errs.New(errs.NotFound,
+			"exec session %s cannot be resumed: it has ended or never existed in this instance",
+			id)
 	case s.tokenID != open.GetTokenId():
-		return errs.New(errs.PermissionDenied, "exec session %s cannot be resumed: it was opened with another token", id)
+		return errs.New(errs.PermissionDenied, "exec session %s cannot be resumed: it was opened with another token",
+			id)
 	case !slices.Equal(s.argv, open.GetArgv()):
 		return errs.New(errs.Conflict, "exec session %s cannot be resumed: it runs another command", id)
 	}
@@ -81,7 +92,8 @@ func (s *session) attach(st *stream, from *execpb.Resume) error {
 		}
 		if !s.outputs[i].CanResume(offsets[i]) {
 			first, last := s.outputs[i].Range()
-			return errs.New(errs.Conflict, "exec session %s cannot be resumed: byte %d of its output is not available, only %d to %d",
+			return errs.New(errs.Conflict,
+				"exec session %s cannot be resumed: byte %d of its output is not available, only %d to %d",
 				s.id, offsets[i], first, last)
 		}
 	}
@@ -95,9 +107,13 @@ func (s *session) attach(st *stream, from *execpb.Resume) error {
 	if s.expiry != nil {
 		s.expiry.Stop()
 	}
-	s.stream, st.ackDue = st, s.input.Consumed() > 0
+	s.stream = st
+	st.ackDue = s.input.Consumed() > 0
 	st.opened = &execpb.Output{Kind: &execpb.Output_Opened{Opened: &execpb.Opened{
-		SessionId: s.id, InstanceId: s.instance, Pid: uint32(s.command.process.PID), StdinOffset: s.input.Received(),
+		SessionId:   s.id,
+		InstanceId:  s.instance,
+		Pid:         uint32(s.command.process.PID),
+		StdinOffset: s.input.Received(),
 	}}}
 	s.changed.Broadcast()
 	return nil
@@ -234,7 +250,9 @@ func (s *session) wake() {
 
 // copyOutput reads one output of the command until its end.
 func (s *session) copyOutput(i int) {
-	out, buffer, late := s.command.outputs[i], make([]byte, window.MaxBlock), 0
+	out := s.command.outputs[i]
+	buffer := make([]byte, window.MaxBlock)
+	late := 0 // bytes that were read after the output's deadline
 	for late < maxLateOutput {
 		room := s.awaitRoom(i)
 		if room == 0 {
@@ -242,7 +260,7 @@ func (s *session) copyOutput(i int) {
 		}
 		n, err := out.file.Read(buffer[:min(room, len(buffer))])
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			// It may have passed while we could not read.
+			// The deadline may have passed while there was no room to read.
 			n, err = terminal.ReadAvailable(out.file, buffer[:min(room, len(buffer))])
 		}
 		if n > 0 {

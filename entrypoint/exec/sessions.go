@@ -35,8 +35,8 @@ const EnvDisable = "WAYPOINT_ENTRYPOINT_DISABLE_EXEC"
 const MaxSessions = 32
 
 const (
-	slotWait    = time.Second // for another session to end
-	freeMemory  = time.Second // without a session
+	slotWait    = time.Second // how long a new session waits for another one to end
+	freeMemory  = time.Second // how long after the last session its memory is returned
 	maxStarting = MaxSessions // streams whose session is not known yet
 )
 
@@ -70,8 +70,9 @@ type Sessions struct {
 func New(cfg Config) *Sessions {
 	s := &Sessions{
 		cfg:      cfg,
-		starting: make(chan struct{}, maxStarting), running: make(chan struct{}, MaxSessions),
-		byID: make(map[string]*session),
+		starting: make(chan struct{}, maxStarting),
+		running:  make(chan struct{}, MaxSessions),
+		byID:     make(map[string]*session),
 	}
 	s.env.Store(&cfg.Env)
 	return s
@@ -126,14 +127,19 @@ func (s *Sessions) serve(ctx context.Context, id string) error {
 
 // openStream opens a stream and receives the first message, which says what to run
 // or resume.
-func (s *Sessions) openStream(ctx context.Context, cancel context.CancelCauseFunc, id string) (*stream, *execpb.Open, error) {
-	timeout := time.AfterFunc(protocol.ExecOpenTimeout, func() { cancel(errs.New(errs.Deadline, "no first message in time")) })
+func (s *Sessions) openStream(
+	ctx context.Context, cancel context.CancelCauseFunc, id string,
+) (*stream, *execpb.Open, error) {
+	timeout := time.AfterFunc(protocol.ExecOpenTimeout, func() {
+		cancel(errs.New(errs.Deadline, "no first message in time"))
+	})
 	defer timeout.Stop()
 	raw, err := s.cfg.API.Exec(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := raw.Send(&entrypointpb.ExecUp{SessionId: id, InstanceId: s.cfg.InstanceID}); err != nil && !errors.Is(err, io.EOF) {
+	err = raw.Send(&entrypointpb.ExecUp{SessionId: id, InstanceId: s.cfg.InstanceID})
+	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, nil, err
 	}
 	first, err := raw.Recv()
@@ -263,7 +269,8 @@ func (s *Sessions) startCommand(ctx context.Context, open *execpb.Open) (*comman
 	defer closeAll(files...)
 	if err == nil {
 		c.process, err = s.cfg.Reaper.Start(path, argv, &os.ProcAttr{
-			Env: env, Files: files,
+			Env:   env,
+			Files: files,
 			// A session of its own, with standard input as its terminal if there is one.
 			Sys: &syscall.SysProcAttr{Setsid: true, Setctty: open.GetTty(), Ctty: 0},
 		})

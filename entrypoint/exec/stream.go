@@ -35,8 +35,7 @@ func (st *stream) send(out *execpb.Output) error {
 	return st.raw.Send(&entrypointpb.ExecUp{Output: out})
 }
 
-// closeSend ends our side. The node then ends the stream, or we do if it takes too
-// long.
+// closeSend ends our side of the stream. The node then ends the stream; if the node takes too long, we cancel it.
 func (st *stream) closeSend() {
 	_ = st.raw.CloseSend()
 	time.AfterFunc(protocol.ExecOpenTimeout, func() { st.cancel(errStreamEnded) })
@@ -193,7 +192,8 @@ func (s *session) handleAck(ack *execpb.Ack) error {
 	defer s.mu.Unlock()
 	for i, to := range []uint64{ack.GetStdout(), ack.GetStderr()} {
 		if !s.outputs[i].Ack(to) {
-			return errs.New(errs.Invalid, "%d bytes of output were acknowledged, but there are only %d", to, s.outputs[i].End())
+			return errs.New(errs.Invalid, "%d bytes of output were acknowledged, but there are only %d",
+				to, s.outputs[i].End())
 		}
 	}
 	if ack.GetExit() && s.exited {

@@ -20,7 +20,8 @@ const (
 )
 
 // errLink says why a symbolic link was not followed.
-var errLink = errors.New("root does not follow this symbolic link, because other users can change it: use a path without it")
+var errLink = errors.New(
+	"root does not follow this symbolic link, because other users can change it: use a path without it")
 
 // dir is an open directory. Files are reached through it, because others may put
 // something else at its path at any time.
@@ -113,7 +114,7 @@ func (d *dir) mkdir(name string) error {
 	}
 	defer created.Close()
 	if _, err := created.Readdirnames(1); err != io.EOF {
-		return nil // somebody has put another one in its place, which must keep its permissions
+		return nil // somebody has put another directory in its place, which must keep its permissions
 	}
 	return created.Chmod(dirMode)
 }
@@ -128,10 +129,12 @@ func (d *dir) open(name string, flags int, mode uint32) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// replace replaces a file atomically. If its owner cannot be set, as without root
-// or in a user namespace that does not know the user, the file is written all the
-// same, because the application needs its content, and ownerErr says why.
-func (d *dir) replace(name string, data []byte, mode fs.FileMode, uid, gid int, write WriteFunc) (ownerErr, err error) {
+// replace replaces a file atomically. Its owner cannot be set without root, or in a user namespace that does not
+// know the user. The file is then written all the same, because the application needs its content, and ownerErr
+// says why the owner is not set.
+func (d *dir) replace(
+	name string, data []byte, mode fs.FileMode, uid, gid int, write WriteFunc,
+) (ownerErr, err error) {
 	temp := "." + name + "." + strconv.FormatUint(rand.Uint64(), 36) + ".tmp"
 	file, err := d.open(temp, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL, 0o600)
 	if err != nil {

@@ -59,7 +59,11 @@ func (s *Set) Update(want []*entrypointpb.ConfigFile, rewrite bool) []Failure {
 			continue
 		}
 		if err := s.replace(path, file); err != nil {
-			failures = append(failures, Failure{Path: path, Err: fmt.Errorf("write %s: %w", path, err), Missing: !hasContent(path, file.GetContent())})
+			failures = append(failures, Failure{
+				Path:    path,
+				Err:     fmt.Errorf("write %s: %w", path, err),
+				Missing: !hasContent(path, file.GetContent()),
+			})
 		}
 	}
 	return failures

@@ -36,8 +36,8 @@ func validName(name string) bool {
 	return name != "" && !strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || r == '#' })
 }
 
-// write replaces our lines in a file. Engines mount it, so it can only be changed in place: with one write, and before it is
-// cut, so that readers never find it empty.
+// write replaces our lines in a file. Engines mount the file, so it can only be changed in place. The new text goes
+// in with one write, and only then is the file truncated, so that readers never find it empty.
 func write(path string, lines []string) error {
 	old, err := os.ReadFile(path)
 	if err != nil && len(lines) > 0 {

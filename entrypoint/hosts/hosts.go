@@ -1,10 +1,11 @@
 // Package hosts corrects where the names of a project's apps lead in a container, by lines in /etc/hosts.
 //
-// The engine answers with every container of an app that runs, also those of a version that is not released or ready,
-// and swarms of Docker 29 can lose a name for good after a machine was cut off. Otherwise its answer is the better one: it
-// is fresh at each lookup, and needs no server. So there are lines only while the engine is wrong.
+// The DNS of the container engine answers with every running container of an app, including those of a version that
+// is not released or not ready. Swarms of Docker 29 can also lose a name for good after a machine was cut off. In
+// all other cases the engine's answer is the better one: it is fresh at each lookup, and needs no server. So the
+// file has our lines only while the engine is wrong.
 //
-// It must not know how the cluster decides that.
+// The package must not know how the cluster decides where names should lead.
 package hosts
 
 import (
@@ -24,7 +25,7 @@ import (
 )
 
 const (
-	lookupEvery   = 10 * time.Second // whether the engine still knows the names
+	lookupEvery   = 10 * time.Second // between checks whether the engine still knows the names
 	lookupTimeout = 3 * time.Second
 	shuffleEvery  = 2 * time.Second  // most programs take the first of several addresses
 	staleAfter    = 30 * time.Second // without a node, the engine's answers are the better guess
@@ -33,15 +34,16 @@ const (
 	warnAfter = 5 * time.Second
 )
 
-// unreachable is for a name that must lead nowhere: the file cannot say that one does not exist. TCP refuses it at once.
+// unreachable is the address for a name that must lead nowhere, because the file cannot say that a name does not
+// exist. A TCP connection to this address fails at once.
 const unreachable = "255.255.255.255"
 
-// Keeper keeps the lines of one container.
-type Keeper struct {
+// Updater keeps our lines in the hosts file of one container up to date.
+type Updater struct {
 	Path    string
 	Subnet  netip.Prefix                               // of the project's network; other addresses are ignored
 	Names   <-chan *entrypointpb.Names                 // each replaces the last
-	Current func() bool                                // whether a node would send newer ones
+	Current func() bool                                // whether the last Names are up to date
 	Known   func(ctx context.Context, app string) bool // whether the engine has an address for an app
 	Warn    func(message string)                       // must not block
 	Every   time.Duration                              // between calls of Known; 0: 10 s
@@ -53,9 +55,10 @@ type Keeper struct {
 	warned  bool
 }
 
-// Address returns that of this container in a subnet, or "". It asks the kernel for the route, and sends nothing.
+// Address returns this container's address in a subnet, or "". It asks the kernel for the route, and sends nothing.
 func Address(subnet netip.Prefix) string {
-	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(subnet.Masked().Addr().Next(), 9)))
+	firstHost := netip.AddrPortFrom(subnet.Masked().Addr().Next(), 9)
+	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(firstHost))
 	if err != nil {
 		return ""
 	}
@@ -66,7 +69,8 @@ func Address(subnet netip.Prefix) string {
 	return ""
 }
 
-// Engine returns a Keeper.Known that asks the engine. With the name of the network, our own lines do not answer.
+// Engine returns an Updater.Known that asks the engine. It appends the network's name to the app's, so that our own
+// lines do not answer.
 func Engine(network string) func(ctx context.Context, app string) bool {
 	return func(ctx context.Context, app string) bool {
 		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
@@ -77,47 +81,48 @@ func Engine(network string) func(ctx context.Context, app string) bool {
 }
 
 // Run keeps the lines until ctx ends.
-func (k *Keeper) Run(ctx context.Context) {
+func (u *Updater) Run(ctx context.Context) {
 	var looking task.WaitGroup
 	defer looking.Wait()
 	lost := make(chan []string)
 	var again <-chan time.Time
 	for started := false; ; {
 		select {
-		case names := <-k.Names:
-			k.latest.Store(names)
+		case names := <-u.Names:
+			u.latest.Store(names)
 			if !started && len(names.GetNames()) > 0 {
 				started = true
-				looking.Go(func() { k.findLost(ctx, lost) })
+				looking.Go(func() { u.findLost(ctx, lost) })
 			}
-		case k.lost = <-lost:
+		case u.lost = <-lost:
 		case <-again:
 		case <-ctx.Done():
 			return
 		}
 		again = nil
-		if pause := k.update(time.Now()); pause > 0 {
+		if pause := u.update(time.Now()); pause > 0 {
 			again = time.After(pause)
 		}
 	}
 }
 
-// findLost sends the names that the engine does not know, whenever they are others. Lookups of those can be slow.
-func (k *Keeper) findLost(ctx context.Context, lost chan<- []string) {
-	ticker := time.NewTicker(cmp.Or(k.Every, lookupEvery))
+// findLost sends the names that the engine does not know, whenever that list changes. It has a goroutine of its own
+// because lookups of unknown names can be slow.
+func (u *Updater) findLost(ctx context.Context, lost chan<- []string) {
+	ticker := time.NewTicker(cmp.Or(u.Every, lookupEvery))
 	defer ticker.Stop()
 	var last []string
 	for {
-		var now []string
-		for _, name := range k.latest.Load().GetNames() {
-			if !k.Known(ctx, name.GetName()) {
-				now = append(now, name.GetName())
+		var unknown []string
+		for _, name := range u.latest.Load().GetNames() {
+			if !u.Known(ctx, name.GetName()) {
+				unknown = append(unknown, name.GetName())
 			}
 		}
-		if !slices.Equal(now, last) {
+		if !slices.Equal(unknown, last) {
 			select {
-			case lost <- now:
-				last = now
+			case lost <- unknown:
+				last = unknown
 			case <-ctx.Done():
 			}
 		}
@@ -130,36 +135,38 @@ func (k *Keeper) findLost(ctx context.Context, lost chan<- []string) {
 }
 
 // update writes the lines, and returns when to do so again without a change; 0: never.
-func (k *Keeper) update(now time.Time) time.Duration {
-	if k.Current() || k.seen.IsZero() {
-		k.seen = now
+func (u *Updater) update(now time.Time) time.Duration {
+	if u.Current() || u.seen.IsZero() {
+		u.seen = now
 	}
-	lines, pause := k.lines(now.Sub(k.seen) > staleAfter)
-	err := write(k.Path, lines)
+	lines, pause := u.lines(now.Sub(u.seen) > staleAfter)
+	err := write(u.Path, lines)
 	if err == nil {
-		k.failing = time.Time{}
+		u.failing = time.Time{}
 		return pause
 	}
-	if k.failing.IsZero() {
-		k.failing = now
+	if u.failing.IsZero() {
+		u.failing = now
 	}
-	if !k.warned && (!errors.Is(err, fs.ErrPermission) || now.Sub(k.failing) > warnAfter) {
-		k.warned = true
-		k.Warn("the names of other apps may lead to versions that are not released or ready: " + err.Error())
+	if !u.warned && (!errors.Is(err, fs.ErrPermission) || now.Sub(u.failing) > warnAfter) {
+		u.warned = true
+		u.Warn("the names of other apps may lead to versions that are not released or ready: " + err.Error())
 	}
-	return min(firstRetry+now.Sub(k.failing)/2, lookupEvery)
+	return min(firstRetry+now.Sub(u.failing)/2, lookupEvery)
 }
 
 // lines returns the lines, and for how long they hold; 0: until the names change.
-func (k *Keeper) lines(stale bool) (lines []string, pause time.Duration) {
+func (u *Updater) lines(stale bool) (lines []string, pause time.Duration) {
 	pause = lookupEvery
-	for _, name := range k.latest.Load().GetNames() {
-		if !validName(name.GetName()) || !slices.Contains(k.lost, name.GetName()) && (!name.GetOverride() || stale) {
+	for _, name := range u.latest.Load().GetNames() {
+		lost := slices.Contains(u.lost, name.GetName())
+		overridden := name.GetOverride() && !stale
+		if !validName(name.GetName()) || !lost && !overridden {
 			continue
 		}
 		addresses := slices.DeleteFunc(slices.Clone(name.GetAddresses()), func(text string) bool {
 			addr, err := netip.ParseAddr(text)
-			return err != nil || !k.Subnet.Contains(addr)
+			return err != nil || !u.Subnet.Contains(addr)
 		})
 		rand.Shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] })
 		if len(addresses) > 1 {

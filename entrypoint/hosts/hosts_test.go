@@ -19,18 +19,18 @@ import (
 
 const original = "127.0.0.1\tlocalhost\n10.0.1.9\tshop-1\n"
 
-func newKeeper(t *testing.T) *Keeper {
-	k := &Keeper{
+func newUpdater(t *testing.T) *Updater {
+	u := &Updater{
 		Path: filepath.Join(t.TempDir(), "hosts"), Subnet: netip.MustParsePrefix("10.0.1.0/24"),
 		Current: func() bool { return true }, Warn: func(message string) { t.Error(message) }, Every: time.Millisecond,
 	}
-	must.NoError(t, os.WriteFile(k.Path, []byte(original), 0o600))
-	return k
+	must.NoError(t, os.WriteFile(u.Path, []byte(original), 0o600))
+	return u
 }
 
 // added returns the lines after the original ones, sorted, as "ADDRESS NAME,...".
-func added(t *testing.T, k *Keeper) string {
-	text, err := os.ReadFile(k.Path)
+func added(t *testing.T, u *Updater) string {
+	text, err := os.ReadFile(u.Path)
 	must.NoError(t, err)
 	rest, ok := strings.CutPrefix(string(text), original)
 	if !ok {
@@ -43,17 +43,17 @@ func added(t *testing.T, k *Keeper) string {
 
 // A function stands in for the engine. It loses a name as swarms of Docker 29 do after a machine was cut off.
 func TestThereAreLinesOnlyWhileTheEngineIsWrong(t *testing.T) {
-	k, names := newKeeper(t), make(chan *entrypointpb.Names)
+	u, names := newUpdater(t), make(chan *entrypointpb.Names)
 	var lost atomic.Bool
-	k.Names, k.Known = names, func(context.Context, string) bool { return !lost.Load() }
+	u.Names, u.Known = names, func(context.Context, string) bool { return !lost.Load() }
 	var running sync.WaitGroup
 	ctx, cancel := context.WithCancel(t.Context())
-	running.Go(func() { k.Run(ctx) })
+	running.Go(func() { u.Run(ctx) })
 	defer running.Wait()
 	defer cancel()
 	await := func(want string) {
 		t.Helper()
-		wait.For(t, time.Minute, "the lines "+want, func() bool { return added(t, k) == want })
+		wait.For(t, time.Minute, "the lines "+want, func() bool { return added(t, u) == want })
 	}
 
 	names <- &entrypointpb.Names{Names: []*entrypointpb.Name{
@@ -71,14 +71,14 @@ func TestThereAreLinesOnlyWhileTheEngineIsWrong(t *testing.T) {
 }
 
 func TestLinesExpireWithoutANode(t *testing.T) {
-	k, now := newKeeper(t), time.Now()
-	k.latest.Store(&entrypointpb.Names{Names: []*entrypointpb.Name{{Name: "api", Addresses: []string{"10.0.1.2"}, Override: true}}})
-	k.update(now)
-	k.Current = func() bool { return false }
-	if pause := k.update(now.Add(staleAfter)); pause == 0 || added(t, k) == "" {
+	u, now := newUpdater(t), time.Now()
+	u.latest.Store(&entrypointpb.Names{Names: []*entrypointpb.Name{{Name: "api", Addresses: []string{"10.0.1.2"}, Override: true}}})
+	u.update(now)
+	u.Current = func() bool { return false }
+	if pause := u.update(now.Add(staleAfter)); pause == 0 || added(t, u) == "" {
 		t.Errorf("the lines are gone early, or stay for good: %s", pause)
 	}
-	if k.update(now.Add(staleAfter + time.Second)); added(t, k) != "" {
-		t.Errorf("the lines are %q", added(t, k))
+	if u.update(now.Add(staleAfter + time.Second)); added(t, u) != "" {
+		t.Errorf("the lines are %q", added(t, u))
 	}
 }

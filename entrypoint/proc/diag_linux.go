@@ -26,7 +26,8 @@ func diagListeners() ([]Listener, error) {
 	var all []Listener
 	buffer := make([]byte, 8192) // the kernel's parts are no larger unless the reader's buffer is
 	for _, family := range []byte{syscall.AF_INET, syscall.AF_INET6} {
-		if err := syscall.Sendto(fd, diagRequest(family), 0, &syscall.SockaddrNetlink{Family: syscall.AF_NETLINK}); err != nil {
+		kernel := &syscall.SockaddrNetlink{Family: syscall.AF_NETLINK}
+		if err := syscall.Sendto(fd, diagRequest(family), 0, kernel); err != nil {
 			return nil, err
 		}
 		if all, err = readDiag(fd, buffer, all); err != nil {
@@ -47,7 +48,8 @@ func diagRequest(family byte) []byte {
 	return message
 }
 
-// readDiag appends the listeners of one answer. It never waits: the kernel writes each part while it is asked for the one before.
+// readDiag appends the listeners of one answer. It never has to wait: the kernel writes each part of the answer
+// while the part before it is read.
 func readDiag(fd int, buffer []byte, all []Listener) ([]Listener, error) {
 	for {
 		n, _, err := syscall.Recvfrom(fd, buffer, syscall.MSG_DONTWAIT)
@@ -76,6 +78,8 @@ func diagListener(answer []byte) Listener {
 	if answer[0] == syscall.AF_INET {
 		addr = netip.AddrFrom4([4]byte(answer[8:]))
 	}
-	user, inode := binary.NativeEndian.Uint32(answer[64:]), binary.NativeEndian.Uint32(answer[68:])
-	return Listener{netip.AddrPortFrom(addr, binary.BigEndian.Uint16(answer[4:])), int(user), strconv.FormatUint(uint64(inode), 10)}
+	port := binary.BigEndian.Uint16(answer[4:])
+	user := binary.NativeEndian.Uint32(answer[64:])
+	inode := binary.NativeEndian.Uint32(answer[68:])
+	return Listener{Addr: netip.AddrPortFrom(addr, port), user: int(user), inode: strconv.FormatUint(uint64(inode), 10)}
 }

@@ -20,7 +20,7 @@ func MayRunGo() bool {
 
 func mayBeGo(pid int) bool {
 	dir := "/proc/" + strconv.Itoa(pid)
-	// Go always has several threads. This can be read also of a process that has changed its user.
+	// A Go program always has several threads. They can be counted even if the process has changed its user.
 	if threads, _ := os.ReadDir(dir + "/task"); len(threads) < 2 {
 		return false
 	}
@@ -33,8 +33,8 @@ func mayBeGo(pid int) bool {
 	return names == nil || bytes.Contains(names, []byte(".go.buildinfo")) || bytes.Contains(names, []byte(".gopclntab"))
 }
 
-// sectionNames returns the table with the names of the sections of a 64-bit ELF file, or nil; see elf(5). Package debug/elf
-// is too large for the entrypoint.
+// sectionNames returns the table with the names of the sections of a 64-bit ELF file, or nil; see elf(5). Package
+// debug/elf is too large for the entrypoint.
 func sectionNames(file *os.File) []byte {
 	const headerSize, maxNames = 64, 64 << 10
 	read := func(offset, size uint64) []byte {
@@ -49,7 +49,9 @@ func sectionNames(file *os.File) []byte {
 	if !bytes.HasPrefix(header, []byte("\x7fELF\x02\x01")) || order.Uint16(header[62:]) == 0 {
 		return nil
 	}
-	section := read(order.Uint64(header[40:])+headerSize*uint64(order.Uint16(header[62:])), headerSize) // e_shoff, e_shstrndx
+	tableOffset := order.Uint64(header[40:])        // e_shoff
+	namesIndex := uint64(order.Uint16(header[62:])) // e_shstrndx
+	section := read(tableOffset+headerSize*namesIndex, headerSize)
 	if section == nil {
 		return nil
 	}

@@ -19,7 +19,7 @@ type Listener struct {
 	inode string
 }
 
-// Listeners returns those of all processes in this network namespace.
+// Listeners returns the listeners of all processes in this network namespace.
 func Listeners() ([]Listener, error) {
 	if all, err := diagListeners(); err == nil {
 		return all, nil
@@ -42,7 +42,8 @@ func tableListeners() ([]Listener, error) {
 	return all, nil
 }
 
-// parseListeners reads a table of sockets. It stops at the first connection: the kernel lists those last, and they can be many.
+// parseListeners reads a table of sockets. It stops at the first connection: the kernel lists connections last, and
+// there can be many.
 func parseListeners(table io.Reader) []Listener {
 	const listening = "0A"
 	var all []Listener
@@ -59,19 +60,21 @@ func parseListeners(table io.Reader) []Listener {
 			binary.NativeEndian.PutUint32(word, binary.BigEndian.Uint32(word))
 		}
 		addr, ok := netip.AddrFromSlice(ip)
-		port, perr := strconv.ParseUint(portText, 16, 16)
-		user, uerr := strconv.Atoi(fields[7])
-		if ok && perr == nil && uerr == nil {
+		port, portErr := strconv.ParseUint(portText, 16, 16)
+		user, userErr := strconv.Atoi(fields[7])
+		if ok && portErr == nil && userErr == nil {
 			all = append(all, Listener{netip.AddrPortFrom(addr.Unmap(), uint16(port)), user, fields[9]})
 		}
 	}
 	return all
 }
 
-// Own returns those of the listeners that descendants of this process have. Even root in a container may not look at the
-// sockets of a process that has changed its user. Then all of its old and new user count, unless they are in older.
+// Own returns the listeners that belong to descendants of this process. Even root in a container may not look at
+// the sockets of a process that has changed its user. For such a process, all listeners of its old and its new user
+// count, unless they are in older.
 func Own(listeners, older []Listener) []Listener {
-	sockets, hidden := map[string]bool{}, map[int]bool{}
+	sockets := map[string]bool{}
+	hidden := map[int]bool{} // users whose sockets cannot be seen
 	for _, p := range Descendants() {
 		dir := "/proc/" + strconv.Itoa(p.PID) + "/fd/"
 		entries, err := os.ReadDir(dir)

@@ -28,7 +28,8 @@ func Descendants() []Process {
 		// "PID (NAME) STATE PARENT ...", and the name may contain anything; see proc_pid_stat(5).
 		stat, _ := os.ReadFile("/proc/" + entry.Name() + "/stat")
 		text := string(stat)
-		from, to := strings.IndexByte(text, '('), strings.LastIndexByte(text, ')')
+		from := strings.IndexByte(text, '(')
+		to := strings.LastIndexByte(text, ')')
 		fields := strings.Fields(text[to+1:])
 		if from < 0 || to < from || len(fields) < 2 || fields[0] == "Z" {
 			continue

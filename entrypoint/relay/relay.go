@@ -27,7 +27,7 @@ func Run(ctx context.Context, dir string, servers []string) error {
 	defer cancel()
 	for _, addr := range servers {
 		path := filepath.Join(dir, addr)
-		_ = os.Remove(path) // that of the last run
+		_ = os.Remove(path) // the socket of the last run
 		listener, err := net.Listen("unix", path)
 		if err != nil {
 			return fmt.Errorf("relay to %s: %w", addr, err)
@@ -78,7 +78,10 @@ func Serve(ctx context.Context, listener net.Listener, dial func(context.Context
 			if err != nil {
 				return
 			}
-			defer context.AfterFunc(ctx, func() { conn.Close(); other.Close() })()
+			defer context.AfterFunc(ctx, func() {
+				conn.Close()
+				other.Close()
+			})()
 			splice.Join(conn.(splice.Conn), other)
 		})
 	}

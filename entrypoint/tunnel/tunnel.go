@@ -29,7 +29,7 @@ const (
 	// maxConnections bounds the connections at a time.
 	maxConnections = 4096
 	nodeTimeout    = 6 * time.Second // to connect to a node
-	// relayDelay is how long that may take before the home node is asked to relay.
+	// relayDelay is how long connecting to a node may take before the home node is asked to relay.
 	relayDelay = 500 * time.Millisecond
 )
 
@@ -62,9 +62,8 @@ func New(dial Dial, options Options, logger hclog.Logger) *Tunnels {
 // SetPort sets the port that the application was told to listen on.
 func (t *Tunnels) SetPort(port uint32) { t.port.Store(port) }
 
-// Open connects a port with a node in the background. Home is the address of the node that
-// asked for it, which relays if the other one cannot be reached. The connection ends with
-// ctx.
+// Open connects a port with a node in the background. home is the address of the node that sent the order, which
+// relays if the node in the order cannot be reached. The connection ends with ctx.
 func (t *Tunnels) Open(ctx context.Context, order *entrypointpb.Connect, home string) {
 	select {
 	case t.slots <- struct{}{}:
@@ -109,7 +108,10 @@ func (t *Tunnels) connect(ctx context.Context, order *entrypointpb.Connect, home
 	if err := protocol.WriteDataHello(node, hello); err != nil || app == nil {
 		return err
 	}
-	defer context.AfterFunc(ctx, func() { app.Close(); node.Close() })()
+	defer context.AfterFunc(ctx, func() {
+		app.Close()
+		node.Close()
+	})()
 	splice.Join(app, node)
 	return nil
 }
@@ -120,7 +122,7 @@ func (t *Tunnels) answerDirect(ctx context.Context, order *entrypointpb.Connect)
 	if t.options.NoDirect || order.GetDirectSocket() == "" || order.GetPort() != 0 || port == 0 {
 		return false
 	}
-	// Where the node is not, anybody could have a socket of that name, and would learn the ticket.
+	// In a namespace without the node, anybody could have a socket of that name, and would learn the ticket.
 	if !loopback.Reaches(ctx, order.GetServerAddr()) {
 		return false
 	}
@@ -141,7 +143,9 @@ func (t *Tunnels) dialApp(ctx context.Context, port uint32) (*net.TCPConn, error
 	case port == 0:
 		port = own
 	case port != own && t.options.OwnPort:
-		return nil, fmt.Errorf("port %d is closed by WAYPOINT_ENTRYPOINT_DISABLE_EXEC, which leaves only the app's own one open", port)
+		return nil, fmt.Errorf(
+			"port %d is closed by WAYPOINT_ENTRYPOINT_DISABLE_EXEC, which leaves only the app's own one open",
+			port)
 	}
 	return loopback.Dial(ctx, port)
 }
@@ -167,7 +171,8 @@ func (t *Tunnels) dialNode(ctx context.Context, addr, home string) (splice.Conn,
 	defer timer.Stop()
 	results := make(chan dialed, 2)
 	go t.dialOne(ctx, addr, results)
-	pending, relaying := 1, addr == home
+	pending := 1
+	relaying := addr == home
 	for {
 		select {
 		case <-timer.C:

@@ -31,9 +31,14 @@ type (
 
 func (u *Uplink) newAttachClient(logger hclog.Logger) *attachClient {
 	return &attachClient{
-		Cluster: u.client, Open: u.api.Attach, WelcomeTimeout: welcomeTimeout, Stable: 5 * time.Second, Overlap: true,
-		OnGoodbye: sync.OnceFunc(func() { close(u.goodbyeTaken) }),
-		Ping:      &entrypointpb.Up{Kind: &entrypointpb.Up_Ping{Ping: true}}, PingInterval: protocol.EntrypointPing,
+		Cluster:        u.client,
+		Open:           u.api.Attach,
+		WelcomeTimeout: welcomeTimeout,
+		Stable:         5 * time.Second,
+		Overlap:        true,
+		OnGoodbye:      sync.OnceFunc(func() { close(u.goodbyeTaken) }),
+		Ping:           &entrypointpb.Up{Kind: &entrypointpb.Up_Ping{Ping: true}},
+		PingInterval:   protocol.EntrypointPing,
 		NewHandler: func(s *attachStream) attach.Handler[entrypointpb.Up, entrypointpb.Down] {
 			return &attachment{uplink: u, stream: s}
 		},
@@ -70,7 +75,8 @@ func (a *attachment) Welcome(down *entrypointpb.Down) (servers []string, ok bool
 	a.logsAfter = welcome.GetSendLogsAfter()
 	a.uplink.mu.Lock()
 	defer a.uplink.mu.Unlock()
-	a.uplink.state.attached, a.uplink.state.drains = true, welcome.GetDrains()
+	a.uplink.state.attached = true
+	a.uplink.state.drainsRequests = welcome.GetDrains()
 	a.uplink.state.welcomed = a.stream.Generation
 	return welcome.GetServerAddrs(), true
 }
@@ -87,7 +93,7 @@ func (a *attachment) Receive(down *entrypointpb.Down) {
 	case *entrypointpb.Down_Exec:
 		a.uplink.sessions.Open(a.stream.Sticky, kind.Exec.GetSessionId())
 	case *entrypointpb.Down_Drained:
-		replace(a.uplink.Drained, struct{}{})
+		replace(a.uplink.RequestsDrained, struct{}{})
 	case *entrypointpb.Down_Connect:
 		a.uplink.tunnels.Open(a.uplink.running, kind.Connect, a.stream.Node)
 	case *entrypointpb.Down_Move:

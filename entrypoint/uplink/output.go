@@ -88,8 +88,8 @@ func (o *Outputs) copy(p *pipe) {
 		n, err := p.from.Read(buffer)
 		logSafely(func() { lines.write(buffer[:n]) })
 		if n > 0 {
-			// An error must end neither the child nor its log, and the next write
-			// may succeed: a pipe may get another reader, a full disk space.
+			// An error must end neither the child nor its log, and the next write may succeed: a pipe may get
+			// another reader, and a full disk may get free space.
 			o.blocked.Add(1)
 			_, _ = p.passThrough.Write(buffer[:n])
 			if o.rotate > 0 {
@@ -107,10 +107,9 @@ func (o *Outputs) copy(p *pipe) {
 	}
 }
 
-// Finish copies what is still in the pipes after the last child. It gives up when
-// nothing was copied for idle, because a process outside of the child's group may
-// keep a pipe open; when our own streams have not taken the rest within limit; and
-// when a signal satisfies interrupts.
+// Finish copies what is still in the pipes after the last child. It gives up in three cases: nothing was copied for
+// the time idle, since a process outside of the child's group may keep a pipe open; our own streams have not taken
+// the rest within limit; or interrupts returns true for a signal.
 func (o *Outputs) Finish(idle, limit time.Duration, signals <-chan os.Signal, interrupts func(os.Signal) bool) {
 	for _, p := range o.pipes {
 		p.child.Close()

@@ -28,7 +28,7 @@ type Config struct {
 	Addrs    []string
 	CA       string
 	Token    string
-	Machine  string // name of the one that the instance runs on; empty: unknown
+	Machine  string // name of the machine that the instance runs on; empty: unknown
 	LogBytes int    // of log lines that are kept until they are sent
 	Logger   hclog.Logger
 	Network  Network
@@ -52,18 +52,18 @@ type ExecSessions interface {
 
 // Tunnels are the connections that nodes ask for to ports of the application.
 type Tunnels interface {
-	// Open opens one in the background. It uses ctx and may reach the node at home if it
-	// cannot reach the one that is named.
+	// Open opens a connection in the background, which ends with ctx. If the node in the order cannot be reached,
+	// the connection may go through the node at the address home.
 	Open(ctx context.Context, order *entrypointpb.Connect, home string)
 }
 
 // Uplink is the connection of an instance to the cluster.
 type Uplink struct {
-	Log           *LogBuffer                // lines to send
-	Configs       chan *entrypointpb.Config // one slot that holds the newest
-	RestartGrants chan uint32               // one slot that holds the newest
-	Drained       chan struct{}             // one slot: a child that is stopping has no more requests
-	Names         chan *entrypointpb.Names  // one slot that holds the newest
+	Log             *LogBuffer                // lines to send
+	Configs         chan *entrypointpb.Config // one slot that holds the newest
+	RestartGrants   chan uint32               // one slot that holds the newest
+	RequestsDrained chan struct{}             // one slot: a child that is stopping has no more requests
+	Names           chan *entrypointpb.Names  // one slot that holds the newest
 
 	client     *client.Client
 	api        entrypointpb.EntrypointClient
@@ -85,20 +85,27 @@ type Uplink struct {
 
 // state is what the hello of the next attach says.
 type state struct {
-	attached        bool // at least once
-	drains          bool // the last home node answers on Uplink.Drained
+	attached        bool // the instance has been attached at least once
+	drainsRequests  bool // the last home node answers on Uplink.RequestsDrained
 	have            *entrypointpb.HaveConfig
-	haveGeneration  uint64 // of the attach that brought it
+	haveGeneration  uint64 // generation of the attach that brought the configuration in have
 	welcomed        uint64 // generation of the newest attach
-	namesGeneration uint64 // of the attach that brought the newest names
+	namesGeneration uint64 // generation of the attach that brought the newest names
 	child           *entrypointpb.ChildState
 	usage           *entrypointpb.Usage // nil: none yet
-	childChanged    chan struct{}       // closed at the next report of either
+	childChanged    chan struct{}       // closed when child or usage changes
 }
 
 // New checks the configuration and returns an uplink that is not attached yet.
 func New(cfg Config) (*Uplink, error) {
-	c, err := client.New(client.Config{Addrs: cfg.Addrs, CA: cfg.CA, Token: cfg.Token, Spread: true, Logger: cfg.Logger, Dial: cfg.Network.Dial})
+	c, err := client.New(client.Config{
+		Addrs:  cfg.Addrs,
+		CA:     cfg.CA,
+		Token:  cfg.Token,
+		Spread: true,
+		Logger: cfg.Logger,
+		Dial:   cfg.Network.Dial,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -107,20 +114,20 @@ func New(cfg Config) (*Uplink, error) {
 		hostname = "unknown"
 	}
 	u := &Uplink{
-		Log:           NewLogBuffer(cfg.LogBytes),
-		Configs:       make(chan *entrypointpb.Config, 1),
-		RestartGrants: make(chan uint32, 1),
-		Drained:       make(chan struct{}, 1),
-		Names:         make(chan *entrypointpb.Names, 1),
-		client:        c,
-		api:           entrypointpb.NewEntrypointClient(c.Conn()),
-		instanceID:    ids.New(),
-		hostname:      hostname,
-		network:       cfg.Network,
-		machine:       cfg.Machine,
-		state:         state{child: &entrypointpb.ChildState{}, childChanged: make(chan struct{})},
-		goodbye:       make(chan *entrypointpb.Goodbye, 1),
-		goodbyeTaken:  make(chan struct{}),
+		Log:             NewLogBuffer(cfg.LogBytes),
+		Configs:         make(chan *entrypointpb.Config, 1),
+		RestartGrants:   make(chan uint32, 1),
+		RequestsDrained: make(chan struct{}, 1),
+		Names:           make(chan *entrypointpb.Names, 1),
+		client:          c,
+		api:             entrypointpb.NewEntrypointClient(c.Conn()),
+		instanceID:      ids.New(),
+		hostname:        hostname,
+		network:         cfg.Network,
+		machine:         cfg.Machine,
+		state:           state{child: &entrypointpb.ChildState{}, childChanged: make(chan struct{})},
+		goodbye:         make(chan *entrypointpb.Goodbye, 1),
+		goodbyeTaken:    make(chan struct{}),
 	}
 	u.home = u.newAttachClient(cfg.Logger)
 	return u, nil
@@ -140,7 +147,9 @@ func (u *Uplink) InstanceID() string { return u.instanceID }
 // Run stays attached until ctx ends or a node has received the goodbye. A panic
 // costs the connection, not the application.
 func (u *Uplink) Run(ctx context.Context, sessions ExecSessions, tunnels Tunnels) {
-	u.sessions, u.tunnels, u.running = sessions, tunnels, ctx
+	u.sessions = sessions
+	u.tunnels = tunnels
+	u.running = ctx
 	_ = u.home.Run(ctx) // no error is permanent
 }
 
@@ -167,12 +176,12 @@ func (u *Uplink) notify() {
 	u.state.childChanged = make(chan struct{})
 }
 
-// Drains reports whether the home node answers a child's state that says "stopping" on
-// Drained.
-func (u *Uplink) Drains() bool {
+// CanDrainRequests reports whether the home node will announce on RequestsDrained that a stopping child has no more
+// requests.
+func (u *Uplink) CanDrainRequests() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.state.drains && u.home.Attached()
+	return u.state.drainsRequests && u.home.Attached()
 }
 
 // childState returns the newest reports and a channel that is closed when there is a
@@ -203,10 +212,9 @@ func (u *Uplink) hello(generation uint64) *entrypointpb.Hello {
 	}
 }
 
-// handleConfig passes on a configuration. While two streams are open, that of a
-// node that lags behind may bring an older one, which is dropped. Exec sessions
-// have the new variables before the next message is handled, so no session starts
-// with a configuration older than its order.
+// handleConfig passes on a configuration. While two streams are open, the stream of a node that lags behind may
+// bring an older configuration, which is dropped. Exec sessions have the new variables before the next message is
+// handled, so no session starts with a configuration older than its order.
 func (u *Uplink) handleConfig(config *entrypointpb.Config, generation uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -232,7 +240,7 @@ func (u *Uplink) handleNames(names *entrypointpb.Names, generation uint64) {
 	}
 }
 
-// NamesCurrent reports whether the newest names are from the home node. Those of release 0.1 send none.
+// NamesCurrent reports whether the newest names are from the home node. Nodes of release 0.1 send no names.
 func (u *Uplink) NamesCurrent() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()

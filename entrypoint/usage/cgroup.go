@@ -16,8 +16,9 @@ type cgroup interface {
 	read() reading
 }
 
-// startsContainer reports whether all other processes in its PID namespace are there for the sake of this one: it is the
-// first, or the child of the init that "docker run --init" adds. A runner with the platform "local" can be PID 1 too.
+// startsContainer reports whether this process is the one for which its PID namespace was made: it is PID 1, or the
+// child of the init that "docker run --init" adds. The parent's name is checked because a runner with the platform
+// "local" can be PID 1 too.
 func startsContainer(root string, self process) bool {
 	if self.parent != 1 {
 		return self.pid == 1
@@ -26,17 +27,19 @@ func startsContainer(root string, self process) bool {
 	return slices.Contains([]string{"docker-init", "podman-init", "catatonit", "tini", "dumb-init"}, name)
 }
 
-// ownCgroup returns the cgroup of the container that this process has started. It is nil if that is shared with
-// processes outside, or cannot be read.
+// ownCgroup returns the cgroup of the container that this process has started. It returns nil if the cgroup is
+// shared with processes outside of the container, or cannot be read.
 func ownCgroup(root string) cgroup {
 	h := hierarchies{root, readFile(root, "proc/self/cgroup"), readFile(root, "proc/self/mountinfo")}
 	var group cgroup
-	if v1 := (cgroupV1{h.ownV1("memory"), h.ownV1("cpuacct"), h.ownV1("cpu")}); v1.memory != "" && v1.cpuacct != "" {
+	v1 := cgroupV1{memory: h.ownV1("memory"), cpuacct: h.ownV1("cpuacct"), cpu: h.ownV1("cpu")}
+	if v1.memory != "" && v1.cpuacct != "" {
 		group = v1
 	} else if dir := h.ownV2(); dir != "" {
 		group = cgroupV2(dir)
 	}
-	if group == nil || group.read().usage == nil { // as without the memory controller, and in the root of version 2
+	// A cgroup has no figures without the memory controller, or if it is the root of version 2.
+	if group == nil || group.read().usage == nil {
 		return nil
 	}
 	return group
@@ -70,8 +73,8 @@ func (h hierarchies) ownV2() string {
 	return dir
 }
 
-// find returns the directory of this process's cgroup, or "", and whether that is the top of a mount. In a cgroup
-// namespace, both its path and the roots of mounts are relative to the root of that.
+// find returns the directory of this process's cgroup, or "", and whether that directory is the top of a mount. In
+// a cgroup namespace, both the cgroup's path and the roots of mounts are relative to the root of the namespace.
 func (h hierarchies) find(fsType, controller string) (dir string, top bool) {
 	has := func(list string) bool { return slices.Contains(strings.Split(list, ","), controller) }
 	own := ""
@@ -86,12 +89,18 @@ func (h hierarchies) find(fsType, controller string) (dir string, top bool) {
 	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\134`, `\`).Replace
 	for line := range strings.Lines(h.mounts) { // ID PARENT DEVICE ROOT POINT ... - TYPE SOURCE OPTIONS
 		before, after, _ := strings.Cut(line, " - ")
-		mount, system := strings.Fields(before), strings.Fields(after)
-		if len(mount) < 5 || len(system) < 2 || system[0] != fsType || controller != "" && !has(system[len(system)-1]) {
+		mount := strings.Fields(before)
+		system := strings.Fields(after)
+		if len(mount) < 5 || len(system) < 2 || system[0] != fsType {
+			continue
+		}
+		if options := system[len(system)-1]; controller != "" && !has(options) {
 			continue
 		}
 		if below, ok := strings.CutPrefix(own+"/", strings.TrimSuffix(unescape(mount[3]), "/")+"/"); ok {
-			dir, top = path.Join(h.root, unescape(mount[4]), below), below == "" || below == "/" // a later mount hides an earlier one
+			// The loop goes on, because a later mount hides an earlier one.
+			dir = path.Join(h.root, unescape(mount[4]), below)
+			top = below == "" || below == "/"
 		}
 	}
 	return dir, top
@@ -107,7 +116,9 @@ func (c cgroupV1) read() reading {
 		return reading{}
 	}
 	return reading{time.Duration(nanoseconds), &entrypointpb.Usage{
-		Cgroup: true, MemoryBytes: memory, MemoryLimitBytes: limit(readFile(c.memory, "memory.limit_in_bytes")),
+		Cgroup:             true,
+		MemoryBytes:        memory,
+		MemoryLimitBytes:   limit(readFile(c.memory, "memory.limit_in_bytes")),
 		CpuLimitMillicores: cpuLimit(readFile(c.cpu, "cpu.cfs_quota_us"), readFile(c.cpu, "cpu.cfs_period_us")),
 	}}
 }
@@ -124,7 +135,10 @@ func (c cgroupV2) read() reading {
 	}
 	quota, period, _ := strings.Cut(readFile(dir, "cpu.max"), " ")
 	return reading{time.Duration(microseconds) * time.Microsecond, &entrypointpb.Usage{
-		Cgroup: true, MemoryBytes: memory, MemoryLimitBytes: limit(readFile(dir, "memory.max")), CpuLimitMillicores: cpuLimit(quota, period),
+		Cgroup:             true,
+		MemoryBytes:        memory,
+		MemoryLimitBytes:   limit(readFile(dir, "memory.max")),
+		CpuLimitMillicores: cpuLimit(quota, period),
 	}}
 }
 
@@ -141,7 +155,8 @@ func cpuLimit(quota, period string) uint32 {
 	return millicores(float64(limit(quota)), float64(limit(period)))
 }
 
-// limit returns 0 for what stands for none: "max", -1, and nearly the highest number.
+// limit parses a limit. It returns 0 for the texts that stand for no limit: "max", -1, and numbers near the
+// highest.
 func limit(text string) uint64 {
 	if n, ok := number(text); ok && n < 1<<62 {
 		return n

@@ -12,7 +12,8 @@ import (
 
 const (
 	clockTick = time.Second / 100 // USER_HZ
-	// rescanEvery is after how many readings all processes are looked at again: the ID of one may have been reused.
+	// rescanEvery is the number of readings after which all processes are read again, because the ID of another
+	// process may have been reused.
 	rescanEvery = 20
 )
 
@@ -53,13 +54,17 @@ func (p *processes) read(root string, self process) reading {
 			}
 		}
 	}
-	ticks, pages := self.reaped, uint64(0)
+	ticks := self.reaped
+	var pages uint64
 	for parents := []uint64{self.pid}; len(parents) > 0; parents = parents[1:] {
 		candidates = slices.DeleteFunc(candidates, func(c process) bool {
-			if c.parent == parents[0] {
-				ticks, pages, parents = ticks+c.own+c.reaped, pages+c.pages, append(parents, c.pid)
+			if c.parent != parents[0] {
+				return false
 			}
-			return c.parent == parents[0]
+			ticks += c.own + c.reaped
+			pages += c.pages
+			parents = append(parents, c.pid)
+			return true
 		})
 	}
 	for _, c := range candidates {
@@ -105,11 +110,19 @@ func parseProcess(stat []byte) (process, bool) {
 	fields[1] = digits(pid)
 	n := 2
 	for field := range bytes.FieldsSeq(stat[bytes.LastIndexByte(stat, ')')+1:]) {
-		if n++; n < len(fields) {
+		n++
+		if n < len(fields) {
 			fields[n] = digits(field)
 		}
 	}
-	return process{pid: fields[1], parent: fields[4], own: fields[14] + fields[15], reaped: fields[16] + fields[17], pages: fields[24]}, n >= 24
+	parsed := process{
+		pid:    fields[1],
+		parent: fields[4],
+		own:    fields[14] + fields[15],
+		reaped: fields[16] + fields[17],
+		pages:  fields[24],
+	}
+	return parsed, n >= 24
 }
 
 // digits returns 0 for anything but a number without a sign.

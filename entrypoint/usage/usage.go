@@ -1,6 +1,6 @@
-// Package usage measures the CPU and memory of the instance that this process is the entrypoint of: those of its cgroup
-// if that is the instance's own, as in a container, and otherwise those of the processes below this one. Without /proc, as
-// on macOS, it reports nothing.
+// Package usage measures the CPU and memory of the instance that this process is the entrypoint of. It reads the
+// instance's cgroup if the instance has one of its own, as in a container, and otherwise adds up the processes
+// below this one. Without /proc, as on macOS, it reports nothing.
 //
 // It must not know where the figures go.
 package usage
@@ -55,13 +55,15 @@ type meter struct {
 
 // sample returns the figures since the sample before, or nil if there are none.
 func (m *meter) sample(now time.Time) *entrypointpb.Usage {
-	before, passed := m.last, now.Sub(m.lastAt)
-	m.last, m.lastAt = m.read(), now
+	before := m.last
+	passed := now.Sub(m.lastAt)
+	m.last = m.read()
+	m.lastAt = now
 	u := m.last.usage
 	if u == nil || before.usage == nil || u.GetCgroup() != before.usage.GetCgroup() {
 		return nil
 	}
-	// The total of processes falls when one ends that nobody waits for.
+	// The total CPU time of processes falls when a process ends that nobody waits for.
 	u.CpuMillicores = millicores(float64(max(m.last.cpu-before.cpu, 0)), float64(passed))
 	return u
 }
