@@ -115,8 +115,8 @@ func ToProto(err error) *errpb.Error {
 	return p
 }
 
-// FromProto returns the *Error that ToProto made p of, and nil for nil. A kind
-// that this build does not know becomes Internal.
+// FromProto is the inverse of ToProto, and returns nil for nil. A kind that this build does not know becomes
+// Internal.
 func FromProto(p *errpb.Error) error {
 	if p == nil {
 		return nil

@@ -19,7 +19,9 @@ func linkedReleases() []ReleaseRow {
 	for text := range strings.SplitSeq(linked, ";") {
 		row := ReleaseRow{Changes: "Set by the linker."}
 		_, err := fmt.Sscanf(text, "%s %d-%d %d-%d %d-%d", &row.Name,
-			&row.API.Min, &row.API.Current, &row.Entrypoint.Min, &row.Entrypoint.Current, &row.Node.Min, &row.Node.Current)
+			&row.API.Min, &row.API.Current,
+			&row.Entrypoint.Min, &row.Entrypoint.Current,
+			&row.Node.Min, &row.Node.Current)
 		if err != nil {
 			panic(fmt.Sprintf("the linker has set the release %q: %v", text, err))
 		}

@@ -11,21 +11,27 @@ func Releases() []ReleaseRow {
 			API:        Span{1, 1},
 			Entrypoint: Span{1, 1},
 			Node:       Span{1, 2},
-			Changes:    "The first version of each protocol. With node version 2, a deleted variable's version numbers are not reused, jobs and projects have size limits, old builds, deployments and releases are forgotten, and snapshots can be restored into a running cluster.",
+			Changes: "The first version of each protocol. With node version 2, a deleted variable's " +
+				"version numbers are not reused, jobs and projects have size limits, old builds, deployments and " +
+				"releases are forgotten, and snapshots can be restored into a running cluster.",
 		},
 		{
 			Name:       "0.2",
 			API:        Span{1, 1},
 			Entrypoint: Span{1, 1},
 			Node:       Span{1, 4},
-			Changes:    "With node version 3, Docker volumes belong to a project, and a deployment is undone if its runner is lost. With version 4, projects have databases, backups of volumes and schedules, servers answer DNS and send notifications, records name who made them, and URLs have redirects, paths, rules and maintenance.",
+			Changes: "With node version 3, Docker volumes belong to a project, and a deployment is undone " +
+				"if its runner is lost. With version 4, projects have databases, backups of volumes and schedules, " +
+				"servers answer DNS and send notifications, records name who made them, " +
+				"and URLs have redirects, paths, rules and maintenance.",
 		},
 		{
 			Name:       "0.3",
 			API:        Span{1, 1},
 			Entrypoint: Span{1, 1},
 			Node:       Span{1, 5},
-			Changes:    "With node version 5, a restored database can take the place of another, volumes carry an identity, and a new project inherits nothing from a destroyed one of its name.",
+			Changes: "With node version 5, a restored database can take the place of another, " +
+				"volumes carry an identity, and a new project inherits nothing from a destroyed one of its name.",
 		},
 	}, linkedReleases()...)
 }

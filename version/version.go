@@ -16,7 +16,13 @@ var (
 // Build describes this build.
 func Build() *versionpb.Build {
 	table := Releases()
-	return &versionpb.Build{Release: Release, Commit: Commit, Ranges: Ranges(), Previous: previous(table), Oldest: table[0].Name}
+	return &versionpb.Build{
+		Release:  Release,
+		Commit:   Commit,
+		Ranges:   Ranges(),
+		Previous: previous(table),
+		Oldest:   table[0].Name,
+	}
 }
 
 // previous returns the name of the release before the last one of the table.
