@@ -9,13 +9,18 @@ const documentHead = `# Protocol versions
 
 <!-- Generated from version/releases.go by "make generate". -->
 
-Waypoint's programs talk through three protocols. Command lines and runners use **api** with servers, instances use
-**entrypoint**, and servers use **node** with each other.
+This page says which releases of Waypoint's programs can work together. The programs talk through three protocols:
 
-Each release speaks a range of versions of each protocol, and two programs use the highest version that they share.
-For example, servers of 0.1 and 0.2 use node version 2, so what version 3 adds is available once all run 0.2. If two
-programs share no version, the error says which one is too old. Consecutive releases always share one, so everything
-can be [upgraded](../operations/upgrade.md) step by step.
+- Command lines and runners talk to servers with the **api** protocol.
+- Instances talk to servers with the **entrypoint** protocol.
+- Servers talk to each other with the **node** protocol.
+
+Each release speaks a range of versions of each protocol, and two programs use the highest version that both of them
+speak. For example, a cluster with servers of 0.1 and of 0.2 uses version 2 of the node protocol. The features of
+version 3 become available once all servers run 0.2.
+
+If two programs have no version in common, the error says which program is too old. Two consecutive releases always
+have a version in common, so you can [upgrade](../operations/upgrade.md) everything one release at a time.
 
 | release | api | entrypoint | node | what is new |
 |---|---|---|---|---|
