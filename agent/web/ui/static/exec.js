@@ -19,23 +19,35 @@ const start = document.getElementById("start");
 const button = start.querySelector("button");
 const note = document.getElementById("session");
 const place = document.getElementById("terminal");
-const terminal = new Terminal({ fontFamily: '"Geist Mono", monospace', fontSize: 13, minimumContrastRatio: 4.5, scrollback: 10000, screenReaderMode: true });
+const terminal = new Terminal({
+	fontFamily: '"Geist Mono", monospace',
+	fontSize: 13,
+	minimumContrastRatio: 4.5,
+	scrollback: 10000,
+	screenReaderMode: true,
+});
 const fit = new FitAddon.FitAddon();
-let session = null; // of the command that runs
+let session = null; // the session of the command that runs
 
 const connection = new Connection({
 	open() {
 		if (!session) return;
 		session.ready = false;
-		if (!session.id) end("The connection was lost while the command was started. Check whether it ran before you start it again.");
-		else if (Date.now() - session.seen > patience) end("The session was lost with its connection.");
-		else connection.send({ open: { session: session.id, instance: session.instance, command: session.command, size: size(), output: session.output } });
+		if (!session.id) {
+			end("The connection was lost while the command was started. " +
+				"Check whether it ran before you start it again.");
+		} else if (Date.now() - session.seen > patience) {
+			end("The session was lost with its connection.");
+		} else {
+			const { id, instance, command, output } = session;
+			connection.send({ open: { session: id, instance, command, size: size(), output } });
+		}
 	},
 	message(message) {
 		if (!session) return;
 		if (message.session) opened(message);
 		if (message.failure) return end(message.failure);
-		if (!session.ready) return; // this is of the command before
+		if (!session.ready) return; // The message belongs to the previous command.
 		session.seen = Date.now();
 		if (message instanceof ArrayBuffer) return print(session, message);
 		if (message.input !== undefined) acknowledged(message.input);
@@ -47,12 +59,19 @@ const connection = new Connection({
 });
 
 function opened(message) {
-	Object.assign(session, { id: message.session, instance: message.instance, sent: message.input, acked: 0, ready: true, seen: Date.now() });
+	Object.assign(session, {
+		id: message.session,
+		instance: message.instance,
+		sent: message.input,
+		acked: 0,
+		ready: true,
+		seen: Date.now(),
+	});
 	connection.send({ size: size() });
 	note.textContent = `Runs in ${message.instance.slice(-6)}. Leaving the page ends it; F6 leaves the terminal.`;
 }
 
-// print acknowledges output once it is shown, so that no more comes than the page can show.
+// print acknowledges output only once it is shown, so that output comes no faster than the page can show it.
 function print(from, data) {
 	from.output += data.byteLength;
 	terminal.write(new Uint8Array(data), () => {
@@ -79,8 +98,9 @@ function type(data) {
 }
 
 function sendInput() {
-	while (session.ready && session.sent < session.start + session.input.length && session.sent - session.start < unacknowledged) {
-		const from = session.sent - session.start;
+	while (session.ready) {
+		const from = session.sent - session.start; // This many bytes have been sent but not acknowledged.
+		if (from >= session.input.length || from >= unacknowledged) return;
 		const data = session.input.subarray(from, from + block);
 		connection.send(data);
 		session.sent += data.length;
@@ -98,8 +118,12 @@ const size = () => ({ rows: terminal.rows, columns: terminal.cols });
 
 start.addEventListener("submit", (event) => {
 	event.preventDefault();
-	if (!connection.socket || connection.socket.readyState !== WebSocket.OPEN) return void (note.textContent = "There is no connection yet. Try again.");
-	const [instance, command] = [start.elements.instance.value, start.elements.command.value];
+	if (!connection.socket || connection.socket.readyState !== WebSocket.OPEN) {
+		note.textContent = "There is no connection yet. Try again.";
+		return;
+	}
+	const instance = start.elements.instance.value;
+	const command = start.elements.command.value;
 	session = { instance, command, output: 0, shown: 0, acked: 0, input: new Uint8Array(), start: 0, sent: 0 };
 	terminal.reset();
 	terminal.options.disableStdin = false;
@@ -109,14 +133,19 @@ start.addEventListener("submit", (event) => {
 	button.textContent = "Start again";
 });
 
-// A shell's keys, such as Ctrl-W, are easily pressed outside of the terminal.
+// The browser asks before it leaves a running session, because a shell's keys, such as Ctrl-W, can close the tab.
 addEventListener("beforeunload", (event) => { if (session) event.preventDefault(); });
 
 const dark = matchMedia("(prefers-color-scheme: dark)");
 function colors() {
 	const style = getComputedStyle(document.documentElement);
 	const color = (name) => style.getPropertyValue(name).trim();
-	terminal.options.theme = { background: color("--surface"), foreground: color("--text"), cursor: color("--accent"), selectionBackground: color("--control") };
+	terminal.options.theme = {
+		background: color("--surface"),
+		foreground: color("--text"),
+		cursor: color("--accent"),
+		selectionBackground: color("--control"),
+	};
 }
 dark.addEventListener("change", colors);
 colors();

@@ -1,7 +1,7 @@
 // Sends forms without leaving their page, so that what was entered stays if no server answers.
 "use strict";
 
-const patience = 15000; // ms until a silent server is given up
+const patience = 15000; // ms after which the page gives a silent server up
 const main = document.getElementById("main");
 
 // refuse says why a form was not sent. Its fields stay as they are.
@@ -22,9 +22,15 @@ document.addEventListener("submit", async (event) => {
 	if (event.defaultPrevented || form.method !== "post" || !main.contains(form)) return;
 	event.preventDefault();
 	try {
-		const answer = await fetch(location.href, { method: "POST", body: new URLSearchParams(new FormData(form)), signal: AbortSignal.timeout(patience) });
+		const answer = await fetch(location.href, {
+			method: "POST",
+			body: new URLSearchParams(new FormData(form)),
+			signal: AbortSignal.timeout(patience),
+		});
 		if (answer.redirected) return location.assign(answer.url);
-		if (answer.status === 401) return refuse(form, "Your session has ended. Log in in another tab, and then try again here.");
+		if (answer.status === 401) {
+			return refuse(form, "Your session has ended. Log in in another tab, and then try again here.");
+		}
 		const page = new DOMParser().parseFromString(await answer.text(), "text/html");
 		main.replaceChildren(...page.getElementById("main").childNodes);
 		(main.querySelector("[role=alert], [data-focus]") || main).focus();
@@ -33,7 +39,7 @@ document.addEventListener("submit", async (event) => {
 	}
 });
 
-// Copies the text of another element.
+// A button with data-copy copies the text of the element that it names.
 document.addEventListener("click", async (event) => {
 	const button = event.target.closest("[data-copy]");
 	if (!button) return;

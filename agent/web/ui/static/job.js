@@ -1,4 +1,4 @@
-// Shows the output of a job as it comes. After a lost connection it goes on where it was.
+// Shows the output of a job as it comes. After a lost connection, the page goes on at the offset that it has reached.
 "use strict";
 
 const output = document.querySelector("[data-stream=job]");

@@ -1,12 +1,12 @@
-// Shows the merged log of an app's instances. Only the lines in view are elements. After a lost connection
-// it goes on behind the last line of each instance. With a time chosen it begins in the servers' history, which
-// they search.
+// Shows the merged log of an app's instances. Only the lines in view are elements. After a lost connection, the
+// page goes on after the last line of each instance. If the user chooses a time, the page begins in the servers'
+// log history, and the servers do the searching.
 "use strict";
 
 const limit = 100000; // lines that are kept
-const height = 18; // of a line, in px
+const height = 18; // the height of a line, in px
 const margin = 20; // lines above and below the view that are elements too
-const context = 1000; // lines before a linked one
+const context = 1000; // lines that are loaded before a linked line
 
 const log = document.getElementById("log");
 const list = log.firstElementChild;
@@ -17,21 +17,21 @@ const count = document.getElementById("count");
 const details = document.getElementById("line");
 
 let lines = []; // oldest first
-let shown = []; // those that the search finds
-let after = {}; // instance to the number of its last line
-let lost = {}; // instance to its last gap, which comes again after each lost connection
+let shown = []; // the lines that match the search
+let after = {}; // by instance, the number of its last line
+let lost = {}; // by instance, its last gap, which the server sends again after each lost connection
 let dropped = 0;
 let notice = "";
-let following = !filters.elements.since.value; // else the page begins with the oldest lines
-let reading = false; // the history
-let searchLater = 0; // timer: the servers search when the user has stopped typing
-let selected = null; // line
-let anchor = null; // other end of the selection
-let linked = null; // line or time in the address, until it has come
-let elements = new Map(); // line to its element
+let following = !filters.elements.since.value; // With a time chosen, the page begins at the oldest lines instead.
+let reading = false; // the servers are reading their log history
+let searchLater = 0; // a timer: the servers search when the user has stopped typing
+let selected = null; // the selected line
+let anchor = null; // the line at the other end of the selection
+let linked = null; // the line or time in the address, until that line has arrived
+let elements = new Map(); // by line, its element
 let drawing = false;
-let drawLater = 0; // timer: a busy log is drawn ten times a second
-let placed = 0; // where drawNow has scrolled to
+let drawLater = 0; // a timer: a busy log is drawn ten times a second
+let placed = 0; // the position that drawNow has scrolled to
 let reveal = false; // the selected line is to be scrolled into view
 
 const [, id, seq] = /^#(\w+)-(\d+)$/.exec(location.hash) || [];
@@ -39,7 +39,8 @@ if (id) {
 	linked = { id, seq: Number(seq) };
 	after[id] = Math.max(0, linked.seq - context);
 	const instance = filters.querySelector(`option[value="${id}"]`);
-	if (instance && !new URLSearchParams(location.search).has("instance")) filters.elements.deployment.value = instance.dataset.deployment;
+	const addressNamesInstance = new URLSearchParams(location.search).has("instance");
+	if (instance && !addressNamesInstance) filters.elements.deployment.value = instance.dataset.deployment;
 }
 const from = Date.parse(new URLSearchParams(location.search).get("at"));
 if (!linked && from) linked = { from };
@@ -61,7 +62,10 @@ function newLines({ id, gap, lines: sent = [] }) {
 	const fresh = sent.filter((line) => line.seq > last);
 	for (const line of fresh) Object.assign(line, { id, text: plain(line.text) });
 	if (fresh.length) after[id] = fresh.at(-1).seq;
-	if (gap && (fresh.length || lost[id] !== gap)) fresh.unshift({ id, time: fresh.length ? fresh[0].time : lines.findLast((line) => line.id === id)?.time, source: "gap", text: gap });
+	if (gap && (fresh.length || lost[id] !== gap)) {
+		const neighbor = fresh.length ? fresh[0] : lines.findLast((line) => line.id === id);
+		fresh.unshift({ id, time: neighbor?.time, source: "gap", text: gap });
+	}
 	if (gap) lost[id] = gap;
 	return fresh;
 }
@@ -70,15 +74,25 @@ function add(fresh) {
 	for (const line of fresh) lines.push(line);
 	const excess = lines.length - limit;
 	if (excess > 0 && following) drop(excess);
-	if (excess > 0 && !following) connection.close(); // until the user continues: nothing moves that is being read
+	// A full page that is paused takes no more lines until the user continues, so that the text does not move.
+	if (excess > 0 && !following) connection.close();
 	for (const line of fresh) if (matches(line)) shown.push(line);
-	const found = linked && fresh.find((line) => linked.from ? line.time >= linked.from : line.id === linked.id && line.seq >= linked.seq);
+	const found = linked && fresh.find(reachesLink);
 	if (found) {
 		if (linked.from || found.seq === linked.seq) select(found);
 		else notice = "The line in the address is no longer kept.";
 		linked = null;
 	}
-	drawLater ||= setTimeout(() => { drawLater = 0; draw(); }, 100);
+	drawLater ||= setTimeout(() => {
+		drawLater = 0;
+		draw();
+	}, 100);
+}
+
+// reachesLink reports whether a line is at or after the line or time in the address.
+function reachesLink(line) {
+	if (linked.from) return line.time >= linked.from;
+	return line.id === linked.id && line.seq >= linked.seq;
 }
 
 function drop(excess) {
@@ -88,7 +102,13 @@ function drop(excess) {
 	shown.splice(0, first < 0 ? shown.length : first);
 }
 
-const matches = (line) => !search.value || line.source === "gap" && filters.elements.since.value || line.text.toLowerCase().includes(search.value.toLowerCase());
+// matches reports whether the search shows a line.
+function matches(line) {
+	if (!search.value) return true;
+	// In the log history a gap is always shown, because the lost lines might have matched.
+	if (line.source === "gap" && filters.elements.since.value) return true;
+	return line.text.toLowerCase().includes(search.value.toLowerCase());
+}
 
 function draw() {
 	if (!drawing) requestAnimationFrame(drawNow);
@@ -97,7 +117,7 @@ function draw() {
 
 function drawNow() {
 	drawing = false;
-	list.style.paddingTop = 0; // it would keep the old height
+	list.style.paddingTop = 0; // The old padding would keep the list from shrinking.
 	list.style.height = shown.length * height + "px";
 	if (following) log.scrollTop = shown.length * height;
 	if (reveal) scrollToSelected();
@@ -113,7 +133,8 @@ function drawNow() {
 		view.set(line, element);
 	});
 	for (const [line, element] of elements) if (!view.has(line)) element.remove();
-	let next = list.firstChild; // elements that stay are not moved, so that text selected in them stays selected
+	// Elements that stay are not moved, so that text selected in them stays selected.
+	let next = list.firstChild;
 	for (const element of view.values()) {
 		if (element === next) next = next.nextSibling;
 		else list.insertBefore(element, next);
@@ -127,7 +148,8 @@ function drawNow() {
 
 function scrollToSelected() {
 	const top = shown.indexOf(selected) * height;
-	if (top < log.scrollTop || top + 2 * height > log.scrollTop + log.clientHeight) log.scrollTop = top - log.clientHeight / 2;
+	const outOfView = top < log.scrollTop || top + 2 * height > log.scrollTop + log.clientHeight;
+	if (outOfView) log.scrollTop = top - log.clientHeight / 2;
 }
 
 function row(line) {
@@ -136,7 +158,13 @@ function row(line) {
 	element.setAttribute("role", "option");
 	element.id = name(line);
 	element.className = line.source || "";
-	element.append(part("from clock", time(line).slice(11, 19)), part("from ms", time(line).slice(19, 23)), part("from id", line.id.slice(-6)), part("mark", mark), highlighted(line.text));
+	element.append(
+		part("from clock", time(line).slice(11, 19)),
+		part("from ms", time(line).slice(19, 23)),
+		part("from id", line.id.slice(-6)),
+		part("mark", mark),
+		highlighted(line.text),
+	);
 	if (mark) element.querySelector(".mark").title = line.source;
 	element.line = line;
 	return element;
@@ -153,31 +181,38 @@ function highlighted(text) {
 	const element = part("text", "");
 	const wanted = search.value.toLowerCase();
 	let at = 0;
-	for (let i; wanted && (i = text.toLowerCase().indexOf(wanted, at)) >= 0; at = i + wanted.length) {
+	while (wanted) {
+		const i = text.toLowerCase().indexOf(wanted, at);
+		if (i < 0) break;
 		const mark = document.createElement("mark");
 		mark.textContent = text.slice(i, i + wanted.length);
 		element.append(text.slice(at, i), mark);
+		at = i + wanted.length;
 	}
 	element.append(text.slice(at));
 	return element;
 }
 
 const name = (line) => line.id + "-" + (line.seq || "gap" + line.time);
-const time = (line) => line.time ? new Date(line.time).toISOString() : ""; // when the first lines were lost is not known
+// A gap before the first line of an instance has no time.
+const time = (line) => line.time ? new Date(line.time).toISOString() : "";
 const written = (line) => `${time(line)} ${line.id.slice(-6)} ${line.text}`;
 
-// describe shows the number of lines, and the selected line whole.
+// describe shows the number of lines, and the whole text of the selected line.
 function describe() {
-	const numbers = [shown.length.toLocaleString("en") + (search.value && !filters.elements.since.value ? ` of ${lines.length.toLocaleString("en")} lines` : " lines")];
+	const format = (number) => number.toLocaleString("en");
+	const filteredHere = search.value && !filters.elements.since.value;
+	const numbers = [format(shown.length) + (filteredHere ? ` of ${format(lines.length)} lines` : " lines")];
 	if (reading && connection.socket) numbers.push("reading the history…");
-	if (dropped) numbers.push(`${dropped.toLocaleString("en")} older ones were dropped: the page keeps ${limit.toLocaleString("en")}`);
+	if (dropped) numbers.push(`${format(dropped)} older ones were dropped: the page keeps ${format(limit)}`);
 	if (!connection.socket && lines.length > limit) numbers.push("the page is full: press Continue for newer lines");
 	if (notice) numbers.push(notice);
 	count.textContent = numbers.join(" · ");
 	followButton.textContent = following ? "Pause" : "Continue";
 	details.hidden = !selected;
 	if (!selected) return;
-	details.firstElementChild.textContent = `${time(selected)} · instance ${selected.id}${selected.source ? " · " + selected.source : ""}`;
+	const source = selected.source ? " · " + selected.source : "";
+	details.firstElementChild.textContent = `${time(selected)} · instance ${selected.id}${source}`;
 	details.lastElementChild.textContent = selected.text;
 }
 
@@ -187,7 +222,7 @@ function follow(on) {
 	draw();
 }
 
-// range returns the places of the first and last selected line in shown.
+// range returns the indexes in shown of the first and the last selected line.
 function range() {
 	if (!selected) return [-1, -2];
 	const ends = [shown.indexOf(selected), shown.indexOf(anchor)];
@@ -207,8 +242,10 @@ function select(line, extend = false) {
 
 log.addEventListener("scroll", () => {
 	if (log.scrollTop === placed) return;
-	const end = log.scrollTop + log.clientHeight > log.scrollHeight - height;
-	if (following ? !end && log.scrollTop < placed : end && !selected) follow(!following);
+	const atEnd = log.scrollTop + log.clientHeight > log.scrollHeight - height;
+	const scrolledUp = !atEnd && log.scrollTop < placed;
+	if (following && scrolledUp) follow(false);
+	else if (!following && atEnd && !selected) follow(true);
 	draw();
 });
 log.addEventListener("click", (event) => {
@@ -259,7 +296,7 @@ search.addEventListener("input", () => {
 	if (filters.elements.since.value) searchLater = setTimeout(() => restart(selected || linked), 400);
 });
 
-// The address has the other choices, so that it can be passed on.
+// choose writes the user's choices into the address, so that the address can be passed on.
 function choose() {
 	const query = new URLSearchParams(location.search);
 	for (const [key, value] of new FormData(filters)) {
@@ -271,7 +308,7 @@ function choose() {
 	if (past && search.value) query.set("search", search.value);
 	else query.delete("search");
 	if (linked?.time) query.set("at", time(linked));
-	if (!linked || query.has("search")) query.delete("at"); // another choice begins with the newest lines
+	if (!linked || query.has("search")) query.delete("at"); // Any other choice begins with the newest lines.
 	const raw = document.getElementById("raw");
 	raw.search = query;
 	history.replaceState(null, "", location.pathname + (query.size ? "?" + query : "") + location.hash);
@@ -281,15 +318,21 @@ filters.addEventListener("change", (event) => {
 	if (event.target !== search) restart(null);
 });
 
-// restart asks for the lines that the choices select. A line that is given stays selected, and without a search the
-// page begins shortly before it.
+// restart asks for the lines that the choices select. If a line is given, it stays selected, and without a search
+// the page begins shortly before that line.
 function restart(line) {
 	clearTimeout(searchLater);
 	linked = line?.seq && line.time && matches(line) ? line : null;
 	choose();
-	[lines, shown, after, dropped, notice, reading] = [[], [], {}, 0, "", false];
+	lines = [];
+	shown = [];
+	after = {};
+	dropped = 0;
+	notice = "";
+	reading = false;
 	select(null);
-	log.scrollTop = placed = 0;
+	placed = 0;
+	log.scrollTop = 0;
 	follow(!filters.elements.since.value);
 	connection.connect();
 }

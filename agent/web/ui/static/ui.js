@@ -1,11 +1,11 @@
 // Keeps the live region of a page up to date through a WebSocket at the page's own address.
 "use strict";
 
-const silence = 1500; // ms without a message after which the server is given up
+const silence = 1500; // ms without a message after which the page gives the server up
 const banner = document.getElementById("connection");
 
 // Connection opens a WebSocket again whenever it is lost or silent. Browsers then use another
-// address of the name, so it may lead to another server.
+// address of the host's name, so the new WebSocket may lead to another server.
 class Connection {
 	constructor({ query = () => "", open = () => {}, message }) {
 		Object.assign(this, { query, open, message, attempts: 0 });
@@ -27,7 +27,8 @@ class Connection {
 		address.protocol = address.protocol === "https:" ? "wss:" : "ws:";
 		address.hash = "";
 		for (const [name, value] of new URLSearchParams(this.query())) address.searchParams.set(name, value);
-		const socket = this.socket = new WebSocket(address);
+		const socket = new WebSocket(address);
+		this.socket = socket;
 		socket.binaryType = "arraybuffer";
 		const lost = () => {
 			if (this.socket !== socket) return;
@@ -48,8 +49,11 @@ class Connection {
 			wait();
 			this.attempts = 0;
 			const message = typeof event.data === "string" ? JSON.parse(event.data) : event.data;
-			if (message.login) location.assign("/login?next=" + encodeURIComponent(location.pathname + location.search));
-			if (event.data !== "{}") this.error = message.error; // the others only show that the connection works
+			if (message.login) {
+				location.assign("/login?next=" + encodeURIComponent(location.pathname + location.search));
+			}
+			// An empty message is a heartbeat, which must not clear the error.
+			if (event.data !== "{}") this.error = message.error;
 			this.tell(this.error || "");
 			this.message(message);
 		};
@@ -60,8 +64,9 @@ class Connection {
 		this.socket.send(message instanceof Uint8Array ? message : JSON.stringify(message));
 	}
 
+	// tell shows a text in the banner, unless an error page already shows the same text.
 	tell(text) {
-		if (live.querySelector("[role=alert]")?.textContent.includes(text)) text = ""; // an error page says it already
+		if (live.querySelector("[role=alert]")?.textContent.includes(text)) text = "";
 		if (banner.textContent !== text) banner.textContent = text;
 		banner.hidden = !text;
 	}
@@ -70,8 +75,12 @@ class Connection {
 // plain removes colors and other control sequences, and shows the control characters that are left.
 function plain(text) {
 	if (!/[\x00-\x08\x0b-\x1f\x7f-\x9f]/.test(text)) return text;
-	return text.replace(/\r$/gm, "").replace(/\x1b(\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(\x07|\x1b\\)|[()][0-9A-Z]|[=>])/g, "")
-		.replace(/[\x00-\x08\x0b-\x1f\x7f-\x9f]/g, (character) => "\\x" + character.charCodeAt(0).toString(16).padStart(2, "0"));
+	const escapeSequence = /\x1b(\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(\x07|\x1b\\)|[()][0-9A-Z]|[=>])/g;
+	const asHex = (character) => "\\x" + character.charCodeAt(0).toString(16).padStart(2, "0");
+	return text
+		.replace(/\r$/gm, "")
+		.replace(escapeSequence, "")
+		.replace(/[\x00-\x08\x0b-\x1f\x7f-\x9f]/g, asHex);
 }
 document.querySelectorAll("pre.plain").forEach((log) => {
 	log.textContent = plain(log.textContent);
@@ -87,10 +96,12 @@ if (!document.querySelector("[data-stream]")) {
 	});
 }
 
-// A second click on a button must not do it twice.
+// The buttons of a submitted form are disabled, so that a second click does not submit the form twice.
 document.addEventListener("submit", (event) => {
 	if (event.defaultPrevented) return;
 	if (event.target.dataset.confirm && !confirm(event.target.dataset.confirm)) return event.preventDefault();
 	setTimeout(() => event.target.querySelectorAll("button").forEach((button) => { button.disabled = true; }));
 });
-addEventListener("pageshow", () => document.querySelectorAll("form button:disabled").forEach((button) => { button.disabled = false; }));
+addEventListener("pageshow", () => {
+	document.querySelectorAll("form button:disabled").forEach((button) => { button.disabled = false; });
+});
