@@ -160,7 +160,7 @@ func (e *Edge) dispatch(w http.ResponseWriter, r *http.Request, handler http.Han
 	}
 	switch {
 	case r.URL.Path == protocol.ServerPath:
-		identify(w, e.cfg.NodeID, e.leaving.Load())
+		e.identify(w)
 	case e.cfg.Webhooks != nil && strings.HasPrefix(r.URL.Path, WebhookPath):
 		e.cfg.Webhooks.ServeHTTP(w, r)
 	case !e.awaitRoute(r):

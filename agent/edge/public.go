@@ -19,13 +19,13 @@ func (e *Edge) URL(host string) string {
 
 // identify tells other nodes and "operator url check" which node they have reached. A stopping node answers with
 // status 503.
-func identify(w http.ResponseWriter, nodeID string, leaving bool) {
+func (e *Edge) identify(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", "text/plain")
 	w.Header().Set("Cache-Control", "no-store")
-	if leaving {
+	if e.leaving.Load() {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
-	_, _ = io.WriteString(w, nodeID) // If the write fails, the client asks again.
+	_, _ = io.WriteString(w, e.cfg.NodeID) // If the write fails, the client asks again.
 }
 
 // recentVisit is how long a request counts as recent.

@@ -189,6 +189,8 @@ func manyFields() map[string]string {
 func manyMethods() map[string]string {
 	return map[string]string{
 		"agent.Agent":                 "a method that makes each part of a server, and those by which the parts call each other",
+		"agent/edge.Edge":             "the steps of a request share its routes and settings; few of the methods are exported",
+		"agent/leader/notify.scan":    "a method for each thing that can have a problem, in a file for each kind",
 		"cluster/consensus.Consensus": "all that a node asks of the cluster, whichever node leads",
 		"cluster/datadir.Dir":         "a method to read or write each file of the data directory",
 		"fsm/state.Tx":                "one place to read all tables; each table's queries are in its own file",
