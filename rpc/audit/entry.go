@@ -140,7 +140,7 @@ func (e *entry) add(outcome string) {
 	for _, o := range list {
 		maps.Copy(o.fields, e.info.Notes())
 		l.Object = o.fields
-		if text, err := json.Marshal(l); err == nil { // it cannot fail for these types
+		if text, err := json.Marshal(l); err == nil { // Marshal cannot fail for these types.
 			e.recorder.cfg.Add(text)
 		}
 	}
@@ -150,7 +150,7 @@ func (e *entry) add(outcome string) {
 func (e *entry) matters(outcome string) bool {
 	switch e.info.Caller {
 	case policypb.Caller_CALLER_UNSPECIFIED:
-		return false // the credentials are invalid
+		return false // The credentials are invalid.
 	case policypb.Caller_CALLER_ANONYMOUS:
 		// Strangers must not be able to fill the log with failures. Services add notes only for callers whom they know.
 		return outcome == ok || e.info.Notes() != nil

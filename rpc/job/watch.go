@@ -234,7 +234,7 @@ func (w *watcher) outputStored(v view) error {
 				return err
 			}
 			part.Data = part.Data[n:]
-			part.Offset = part.Offset + uint64(n)
+			part.Offset += uint64(n)
 		}
 	}
 	return nil

@@ -59,7 +59,7 @@ func (c *Checker) plan(message protoreflect.MessageDescriptor) *plan {
 	p := &plan{safeSize: math.MaxInt}
 	for i := range message.Fields().Len() {
 		f := c.field(message.Fields().Get(i))
-		if hasLimit := f.safeSize < math.MaxInt; hasLimit {
+		if f.safeSize < math.MaxInt { // The field has a limit.
 			p.fields = append(p.fields, f)
 			p.safeSize = min(p.safeSize, f.safeSize)
 		}

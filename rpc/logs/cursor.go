@@ -114,7 +114,7 @@ func (h *historyReader) merge(ctx context.Context, cursors []*cursor) error {
 		due := false
 		if !c.opened {
 			c.opened = true
-			opened = opened + 1
+			opened++
 		}
 		switch {
 		case len(c.lines) > 0:
@@ -179,7 +179,7 @@ func (h *historyReader) fetch(ctx context.Context, c *cursor, size int) error {
 	c.time = response.GetTime()
 	instance := h.req.GetInstanceId()
 	c.lines = slices.DeleteFunc(response.GetLines(), func(l *logspb.Line) bool {
-		if isRequests := c.sequence.GetNode() != ""; isRequests {
+		if c.sequence.GetNode() != "" { // Only a sequence of requests has a node.
 			return instance != "" && l.GetRequest().GetInstanceId() != instance
 		}
 		return len(h.req.GetSources()) > 0 && !wants(h.req, l.GetSource())
@@ -191,7 +191,7 @@ func (h *historyReader) fetch(ctx context.Context, c *cursor, size int) error {
 func (h *historyReader) take(c *cursor) {
 	b := h.batch(c)
 	b.Lines = append(b.Lines, c.lines[0])
-	h.size = h.size + logs.Cost(c.lines[0])
+	h.size += logs.Cost(c.lines[0])
 	c.lines = c.lines[1:]
 	if len(c.lines) == 0 {
 		c.lines = nil
@@ -215,7 +215,7 @@ func (h *historyReader) batch(c *cursor) *logspb.Batch {
 		c.gap = 0
 	}
 	h.response.Batches = append(batches, b)
-	h.size = h.size + len(b.GetInstanceId())
+	h.size += len(b.GetInstanceId())
 	return b
 }
 

@@ -42,7 +42,7 @@ func (c *chain) measuredStream(
 
 func (c *chain) observe(method string, err error, begun time.Time) {
 	if c.policies.Lookup(method) == nil {
-		method = "unknown" // callers can make up any number of names
+		method = "unknown" // Callers could make up any number of names.
 	}
 	histogram := c.durations.WithLabelValues(strings.TrimPrefix(method, "/"), status.Code(err).String())
 	histogram.Observe(time.Since(begun).Seconds())

@@ -79,8 +79,8 @@ func (c *chain) catchUp(ctx context.Context, info *call.Info, required policypb.
 	epoch, index, err := protocol.DecodeIndex(text)
 	if err != nil {
 		return errs.New(errs.Invalid,
-			"the header %s of the call of %s cannot be read: send back what the last answer carried, or leave it out: "+
-				"%w",
+			"the header %s of the call of %s cannot be read: "+
+				"send back what the last answer carried, or leave it out: %w",
 			protocol.HeaderIndex, info.Method, err)
 	}
 	bounded, cancel := context.WithTimeout(ctx, catchUpWait)

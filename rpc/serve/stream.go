@@ -69,7 +69,7 @@ func (s *serverStream) end(cause error) {
 		s.chain.Logger.Error("a stream cannot be ended from within: gRPC has changed", "method", s.method)
 		return
 	}
-	_ = transport.WriteStatus(status.Convert(s.endStatus)) // fails if the connection has ended
+	_ = transport.WriteStatus(status.Convert(s.endStatus)) // It fails only if the connection has ended.
 }
 
 // ended returns the status that the stream was ended with, nil if it was not.

@@ -153,7 +153,7 @@ func (s *Sessions) add(id string, cmd *commandpb.Command, done func(error)) {
 func truncateArgv(argv []string) (short []string, cut bool) {
 	left := maxArgv
 	for _, arg := range argv {
-		if len(arg)+1 > left { // one for the space between arguments
+		if len(arg)+1 > left { // The extra byte is for the space between arguments.
 			return append(short, shorten.Prefix(arg, left)), true
 		}
 		left -= len(arg) + 1

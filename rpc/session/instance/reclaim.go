@@ -28,7 +28,7 @@ func (r *Registry) reclaim() {
 		deployments[inst.deployment] = append(deployments[inst.deployment], inst)
 	}
 	tx := r.cfg.Node.Store.Read()
-	for _, id := range slices.Sorted(maps.Keys(deployments)) { // the oldest first
+	for _, id := range slices.Sorted(maps.Keys(deployments)) { // ULIDs sort the oldest first.
 		if d := tx.Deployment(id); d == nil || d.GetStatus() == deploymentpb.Status_STATUS_DESTROYED {
 			excess = r.dropLeft(deployments[id], excess)
 		}

@@ -69,8 +69,8 @@ func (r *Registry) requeueRenewals(batch map[*attachment]*runnerpb.Renew) {
 func (r *Registry) knownAttempts(fences []*deploymentpb.Fence) []*deploymentpb.Fence {
 	tx := r.cfg.Node.Store.Read()
 	return slices.DeleteFunc(fences, func(fence *deploymentpb.Fence) bool {
-		jobID := tx.Job(fence.GetJobId())
-		return jobID == nil || jobID.GetAttempt() < fence.GetAttempt()
+		job := tx.Job(fence.GetJobId())
+		return job == nil || job.GetAttempt() < fence.GetAttempt()
 	})
 }
 
