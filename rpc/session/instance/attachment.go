@@ -107,7 +107,7 @@ func (a *attachment) handle(up *entrypointpb.Up) error {
 	case *entrypointpb.Up_Child:
 		a.registry.childChanged(a, kind.Child)
 	case *entrypointpb.Up_Usage:
-		a.addUsage(kind.Usage)
+		a.registry.addUsage(a, kind.Usage)
 	case *entrypointpb.Up_Ping:
 		a.out.setPong()
 	case *entrypointpb.Up_Goodbye:
@@ -193,7 +193,7 @@ func (r *Registry) admit(a *attachment, hello *entrypointpb.Hello, d *deployment
 	a.network = hello.GetNetwork()
 	a.checks.service = d.GetService()
 	a.checks.listening = hello.GetChild().GetListening()
-	r.checker.follow(a)
+	r.restartChecks(a)
 	a.out.push(&entrypointpb.Down{Kind: &entrypointpb.Down_Welcome{Welcome: &entrypointpb.Welcome{
 		NodeId:        r.cfg.Node.ID,
 		SendLogsAfter: inst.ring.Last(),
@@ -229,10 +229,9 @@ func (r *Registry) leave(a *attachment, cause error) {
 	}
 }
 
-// addUsage keeps the figures of an instance, unless a newer stream has replaced this attachment. The newer
+// addUsage keeps the figures of an instance, unless a newer stream has replaced the attachment. The newer
 // stream may have left already, and then nothing would remove the figures.
-func (a *attachment) addUsage(u *entrypointpb.Usage) {
-	r := a.registry
+func (r *Registry) addUsage(a *attachment, u *entrypointpb.Usage) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.streams.Get(a.inst.id) == a {
@@ -248,7 +247,7 @@ func (r *Registry) childChanged(a *attachment, child *entrypointpb.ChildState) {
 	started := child.GetPid() != a.row.GetChildPid() || child.GetStarts() != a.row.GetChildStarts()
 	r.updateRow(a, func(row *deploymentpb.Instance) { setChild(row, child, a.row) })
 	if started {
-		r.checker.follow(a)
+		r.restartChecks(a)
 	}
 	if !bytes.Equal(before, a.row.GetRestartWanted()) {
 		a.resendGrant()

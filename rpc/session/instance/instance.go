@@ -102,7 +102,8 @@ type Registry struct {
 	logBytes atomic.Int64  // an upper bound of the size of all rings together
 	received atomic.Uint64 // see LogLines
 	dropped  atomic.Uint64 // see LogLines
-	checker  *checker
+
+	checkSlots chan struct{} // holds a token for each check that is running
 
 	mu     sync.Mutex
 	byID   map[string]*instance
@@ -136,18 +137,17 @@ func (i *instance) endMoved() {
 func New(cfg Config) *Registry {
 	cfg = cfg.withDefaults()
 	life := attach.NewLifetime(cfg.Node.Logger)
-	r := &Registry{
-		Usage:    usage.NewStore(cfg.Node.Now),
-		cfg:      cfg,
-		life:     life,
-		streams:  attach.NewStreams[*attachment](),
-		recorder: attach.NewRecorder(cfg.Node, life),
-		byID:     map[string]*instance{},
-		groups:   map[string]*group{},
-		quotas:   map[string]*quota{},
+	return &Registry{
+		Usage:      usage.NewStore(cfg.Node.Now),
+		cfg:        cfg,
+		life:       life,
+		streams:    attach.NewStreams[*attachment](),
+		recorder:   attach.NewRecorder(cfg.Node, life),
+		byID:       map[string]*instance{},
+		groups:     map[string]*group{},
+		quotas:     map[string]*quota{},
+		checkSlots: make(chan struct{}, maxChecks),
 	}
-	r.checker = &checker{registry: r, slots: make(chan struct{}, maxChecks)}
-	return r
 }
 
 // Run does the registry's housekeeping until ctx ends. Then it ends every stream

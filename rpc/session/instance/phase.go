@@ -36,12 +36,6 @@ type checks struct {
 	listening []string  // see ChildState.listening
 }
 
-// checker checks the instances of a registry.
-type checker struct {
-	registry *Registry
-	slots    chan struct{} // a token for each check that is being made
-}
-
 // phaseOf returns the phase that follows from the state of a child. before is the last
 // known row of the instance: while a child runs, only checks change its phase.
 func phaseOf(child *entrypointpb.ChildState, before *deploymentpb.Instance) (deploymentpb.Phase, string) {
@@ -58,14 +52,14 @@ func phaseOf(child *entrypointpb.ChildState, before *deploymentpb.Instance) (dep
 	return deploymentpb.Phase_PHASE_STARTING, ""
 }
 
-// follow begins to check a child that has been started, and ends the checks of a child
-// that has exited. The caller holds Registry.mu.
-func (c *checker) follow(a *attachment) {
+// restartChecks begins to check a child that has been started, and ends the checks of a child
+// that has exited. The caller holds mu.
+func (r *Registry) restartChecks(a *attachment) {
 	a.checks.stop()
 	a.checks.since = time.Now()
 	a.checks.failures = 0
 	if a.row.GetChildPid() != 0 {
-		c.scheduleNext(a)
+		r.scheduleCheck(a)
 	}
 }
 
@@ -76,66 +70,64 @@ func (c *checks) stop() {
 	}
 }
 
-// scheduleNext sets the timer for the next check, if one is needed. The caller holds Registry.mu.
-func (c *checker) scheduleNext(a *attachment) {
+// scheduleCheck sets the timer for the next check, if one is needed. The caller holds mu.
+func (r *Registry) scheduleCheck(a *attachment) {
 	service := a.checks.service
 	phase := a.row.GetPhase()
 	ready := phase == deploymentpb.Phase_PHASE_READY
 	starting := phase == deploymentpb.Phase_PHASE_STARTING
 	hasHealthCheck := service.GetHealth() != nil
-	canProbe := !service.GetWorker() && c.registry.cfg.Probe != nil
+	canProbe := !service.GetWorker() && r.cfg.Probe != nil
 	var pause time.Duration
 	switch {
 	case ready && !hasHealthCheck && !canProbe:
 		return
 	case ready && a.checks.failures == 0:
-		every := c.registry.cfg.ProbeEvery
+		every := r.cfg.ProbeEvery
 		if hasHealthCheck {
 			every = service.GetHealth().Every()
 		}
 		pause = every - rand.N(every/10+1)
 	case starting && service.GetWorker() && !hasHealthCheck:
-		pause = c.registry.cfg.WorkerDelay
+		pause = r.cfg.WorkerDelay
 	case starting:
 		pause = min(firstCheck+time.Since(a.checks.since)/2, checkPause)
 	default:
 		pause = checkPause
 	}
-	c.after(pause, a)
+	r.checkAfter(pause, a)
 }
 
-// after sets the timer for a check after the pause. The caller holds Registry.mu.
-func (c *checker) after(pause time.Duration, a *attachment) {
+// checkAfter sets the timer for a check after the pause. The caller holds mu.
+func (r *Registry) checkAfter(pause time.Duration, a *attachment) {
 	starts := a.row.GetChildStarts()
 	a.checks.stop()
 	a.checks.timer = time.AfterFunc(pause, func() {
-		c.registry.life.Go(func() { c.check(a, starts) })
+		r.life.Go(func() { r.check(a, starts) })
 	})
 }
 
 // check checks a child and sets the phase of its instance. starts identifies the child: it is the
 // number of starts that the instance had reported when the check was scheduled.
-func (c *checker) check(a *attachment, starts uint32) {
-	r := c.registry
+func (r *Registry) check(a *attachment, starts uint32) {
 	r.mu.Lock()
 	row := a.row
-	isCurrent := c.isCurrent(a, starts)
-	if !isCurrent {
+	if !r.isCurrentChild(a, starts) {
 		r.mu.Unlock()
 		return
 	}
 	hasHealthCheck := a.checks.service.GetHealth() != nil
 	if row.GetPhase() == deploymentpb.Phase_PHASE_READY && !hasHealthCheck && a.checks.failures == 0 {
-		c.scheduleNext(a)
+		r.scheduleCheck(a)
 		r.mu.Unlock()
-		c.probe(a, starts)
+		r.probe(a, starts)
 		return
 	}
 	select {
-	case c.slots <- struct{}{}:
-		defer func() { <-c.slots }()
+	case r.checkSlots <- struct{}{}:
+		defer func() { <-r.checkSlots }()
 	default: // Too many checks are running.
-		c.after(checkPause+rand.N(checkPause), a)
+		r.checkAfter(checkPause+rand.N(checkPause), a)
 		r.mu.Unlock()
 		return
 	}
@@ -145,45 +137,45 @@ func (c *checker) check(a *attachment, starts uint32) {
 	if r.cfg.Check != nil && (hasHealthCheck || !service.GetWorker()) {
 		err = r.cfg.Check(r.life.Context(), row, service)
 	}
-	c.finish(a, starts, err)
+	r.finishCheck(a, starts, err)
 }
 
-// finish handles the result of a check and schedules the next one.
-func (c *checker) finish(a *attachment, starts uint32, err error) {
-	c.registry.mu.Lock()
-	defer c.registry.mu.Unlock()
-	if c.isCurrent(a, starts) {
-		c.checked(a, err)
-		c.scheduleNext(a)
+// finishCheck handles the result of a check and schedules the next one.
+func (r *Registry) finishCheck(a *attachment, starts uint32, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.isCurrentChild(a, starts) {
+		r.applyCheckResult(a, err)
+		r.scheduleCheck(a)
 	}
 }
 
 // probe asks a ready instance without a health check to report a port that refuses
 // connections. A refusal counts as a failed check, so a real check follows soon.
-func (c *checker) probe(a *attachment, starts uint32) {
-	err := c.registry.cfg.Probe(a.inst.id, func(reason string) { c.finish(a, starts, &NotReadyError{reason}) })
+func (r *Registry) probe(a *attachment, starts uint32) {
+	err := r.cfg.Probe(a.inst.id, func(reason string) { r.finishCheck(a, starts, &NotReadyError{reason}) })
 	if err != nil {
-		c.registry.cfg.Node.Logger.Debug("an instance could not be probed", "instance", a.inst.id, "error", err)
+		r.cfg.Node.Logger.Debug("an instance could not be probed", "instance", a.inst.id, "error", err)
 	}
 }
 
-// isCurrent reports whether the attachment is still the instance's stream, and the child that starts
-// identifies still runs. The caller holds Registry.mu.
-func (c *checker) isCurrent(a *attachment, starts uint32) bool {
-	return c.registry.streams.Get(a.inst.id) == a && a.row.GetChildPid() != 0 && a.row.GetChildStarts() == starts
+// isCurrentChild reports whether the attachment is still the instance's stream, and the child that starts
+// identifies still runs. The caller holds mu.
+func (r *Registry) isCurrentChild(a *attachment, starts uint32) bool {
+	return r.streams.Get(a.inst.id) == a && a.row.GetChildPid() != 0 && a.row.GetChildStarts() == starts
 }
 
-// checked handles the result of a check. A check that could not be made changes nothing. The
-// caller holds Registry.mu.
-func (c *checker) checked(a *attachment, err error) {
+// applyCheckResult handles the result of a check. A check that could not be made changes nothing. The
+// caller holds mu.
+func (r *Registry) applyCheckResult(a *attachment, err error) {
 	var failed *NotReadyError
 	switch {
 	case err == nil:
 		a.checks.failures = 0
-		c.setPhase(a, deploymentpb.Phase_PHASE_READY, "")
+		r.setPhase(a, deploymentpb.Phase_PHASE_READY, "")
 		return
 	case !errors.As(err, &failed):
-		c.registry.cfg.Node.Logger.Debug("an instance could not be checked", "instance", a.inst.id, "error", err)
+		r.cfg.Node.Logger.Debug("an instance could not be checked", "instance", a.inst.id, "error", err)
 		return
 	}
 	a.checks.failures++
@@ -192,16 +184,16 @@ func (c *checker) checked(a *attachment, err error) {
 	switch {
 	case phase == deploymentpb.Phase_PHASE_STARTING && time.Since(a.checks.since) >= limit:
 		reason := lateText(a.checks.service, a.row.GetPort(), a.checks.listening, failed)
-		c.setPhase(a, deploymentpb.Phase_PHASE_UNREADY, reason)
+		r.setPhase(a, deploymentpb.Phase_PHASE_UNREADY, reason)
 	case phase == deploymentpb.Phase_PHASE_READY && a.checks.failures >= maxFailures:
-		c.setPhase(a, deploymentpb.Phase_PHASE_UNREADY, failed.Reason)
+		r.setPhase(a, deploymentpb.Phase_PHASE_UNREADY, failed.Reason)
 	}
 }
 
-// setPhase records a new phase. The caller holds Registry.mu.
-func (c *checker) setPhase(a *attachment, phase deploymentpb.Phase, reason string) {
+// setPhase records a new phase. The caller holds mu.
+func (r *Registry) setPhase(a *attachment, phase deploymentpb.Phase, reason string) {
 	if a.row.GetPhase() != phase {
-		c.registry.updateRow(a, func(row *deploymentpb.Instance) {
+		r.updateRow(a, func(row *deploymentpb.Instance) {
 			row.Phase = phase
 			row.PhaseReason = shorten.Prefix(reason, attach.MaxName)
 		})
