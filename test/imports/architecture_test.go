@@ -2,8 +2,11 @@ package imports
 
 import (
 	"go/ast"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -32,6 +35,27 @@ func architectureNames(t *testing.T, all []source) {
 			isFile := slices.Contains([]string{"go", "mod", "proto", "sh", "txt"}, m[2])
 			if name := m[1] + "." + m[2]; !declared[name] && !isFile {
 				t.Errorf("%s names %s, which does not exist", page, name)
+			}
+		}
+	}
+}
+
+// codePath matches a path in a document, such as `rpc/job` or `command/job*.go`.
+var codePath = regexp.MustCompile("`([a-z]+/[a-z0-9_/*]*(?:\\.go|\\.proto)?)`")
+
+func TestDocumentsNamePathsThatExist(t *testing.T) {
+	for _, page := range []string{"docs/contributing/architecture.md", "CONTRIBUTING.md"} {
+		found := codePath.FindAllStringSubmatch(readPage(t, filepath.Join(root, page)), -1)
+		if len(found) == 0 {
+			t.Fatalf("found no paths in %s", page)
+		}
+		for _, m := range found {
+			top, _, _ := strings.Cut(m[1], "/")
+			if _, err := os.Stat(filepath.Join(root, top)); err != nil || top == "bin" {
+				continue // The path is relative to another folder, or it is made by a build.
+			}
+			if files, _ := filepath.Glob(filepath.Join(root, m[1])); len(files) == 0 {
+				t.Errorf("%s names %s, which does not exist", page, m[1])
 			}
 		}
 	}
