@@ -16,7 +16,8 @@ const completedRecords = 50
 
 // deploymentVersions completes versions of deployments that still exist.
 func deploymentVersions(ctx context.Context, cc cli.Conn, ref *apppb.Ref) []string {
-	reply, err := deploymentpb.NewDeploymentServiceClient(cc).ListDeployments(ctx, &deploymentpb.ListDeploymentsRequest{App: ref, PageSize: completedRecords})
+	request := &deploymentpb.ListDeploymentsRequest{App: ref, PageSize: completedRecords}
+	reply, err := deploymentpb.NewDeploymentServiceClient(cc).ListDeployments(ctx, request)
 	if err != nil {
 		return nil
 	}
@@ -31,7 +32,8 @@ func deploymentVersions(ctx context.Context, cc cli.Conn, ref *apppb.Ref) []stri
 
 // instanceIDs completes the ends of instance IDs that tables and logs show.
 func instanceIDs(ctx context.Context, cc cli.Conn, ref *apppb.Ref) []string {
-	reply, err := deploymentpb.NewDeploymentServiceClient(cc).ListInstances(ctx, &deploymentpb.ListInstancesRequest{App: ref})
+	request := &deploymentpb.ListInstancesRequest{App: ref}
+	reply, err := deploymentpb.NewDeploymentServiceClient(cc).ListInstances(ctx, request)
 	if err != nil {
 		return nil
 	}

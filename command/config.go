@@ -31,7 +31,10 @@ func configScopeFlags(f *cli.Flags) *configScope {
 	return c
 }
 
-const scopeHelp = `Scopes, from wide to narrow: -global (all apps of all projects), -project (all apps of one project) and -app (one app). The default is the project of this directory, or its app if it has only one. -workspace limits each scope to one workspace. If a variable is set in several scopes, the narrowest one wins. A value set for an app overrides the config block of the project file.`
+const scopeHelp = `Scopes, from wide to narrow: -global (all apps of all projects), -project (all apps of one
+project) and -app (one app). The default is the project of this directory, or its app if it has only one.
+-workspace limits each scope to one workspace. If a variable is set in several scopes, the narrowest one wins. A
+value set for an app overrides the config block of the project file.`
 
 func (c *configScope) resolve(env *cli.Env) (*configpb.Scope, error) {
 	if c.global {
@@ -79,9 +82,12 @@ func configSetCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Set configuration variables",
 		Args:     "[NAME=VALUE...]",
-		Help: `Running instances receive the change immediately; the app's policy ("waypoint config policy") decides when it takes effect. All variables of one command change together or not at all.
+		Help: `Running instances receive the change immediately; the app's policy ("waypoint config policy")
+decides when it takes effect. All variables of one command change together or not at all.
 
-NAME=@FILE reads the value from a file and NAME=@- from standard input, without a byte order mark, the line ends of Windows and one trailing newline. NAME=@@x sets the text "@x". With -file, the instances write the unmodified value to a file instead of setting an environment variable. To undo that, set the variable again without -file.
+NAME=@FILE reads the value from a file and NAME=@- from standard input, without a byte order mark, the line ends
+of Windows and one trailing newline. NAME=@@x sets the text "@x". With -file, the instances write the unmodified
+value to a file instead of setting an environment variable. To undo that, set the variable again without -file.
 
 ` + envFileHelp + "\n\n" + scopeHelp,
 		Examples: `waypoint config set GREETING=hello DEBUG=1
@@ -140,7 +146,9 @@ func readChange(env *cli.Env, arg string, file *configpb.File) (*configpb.Change
 		return nil, fmt.Errorf("set %s: %w", name, err)
 	}
 	if !utf8.ValidString(value) {
-		return nil, errs.New(errs.Invalid, "set %s: the value is not valid UTF-8, but perhaps UTF-16 or Windows-1252: save it as UTF-8, or encode it with base64", name)
+		return nil, errs.New(errs.Invalid,
+			"set %s: the value is not valid UTF-8, but perhaps UTF-16 or Windows-1252: "+
+				"save it as UTF-8, or encode it with base64", name)
 	}
 	if file == nil && cli.NamesFile(text) {
 		warnInvisible(env, name, value)
@@ -156,7 +164,8 @@ func warnInvisible(env *cli.Env, name, value string) {
 	case value == "":
 		fmt.Fprintf(output.Escaping(env.Stderr), "Warning: the value of %s is empty.\n", name)
 	case trimmed != value && !strings.Contains(trimmed, "\n"):
-		fmt.Fprintf(output.Escaping(env.Stderr), "Warning: the value of %s begins or ends with spaces or empty lines, which the app gets too.\n", name)
+		fmt.Fprintf(output.Escaping(env.Stderr),
+			"Warning: the value of %s begins or ends with spaces or empty lines, which the app gets too.\n", name)
 	}
 }
 
@@ -204,35 +213,40 @@ func changeConfig(ctx context.Context, env *cli.Env, conn *cli.Connection, reque
 		}
 		defer warnOverridden(ctx, env, cc, reply.GetVariables())
 		return conn.Show(env, reply, func(w io.Writer) error {
-			for _, v := range reply.GetVariables() {
-				where := ""
-				if v.GetFile() != nil {
-					where = " as file " + v.GetFile().GetPath()
-				}
-				if _, err := fmt.Fprintf(w, "Set %s for %s%s (version %d).\n", v.GetName(), output.ConfigScope(v.GetScope()), where, v.GetVersion()); err != nil {
-					return err
-				}
-			}
-			for _, change := range request.GetChanges() {
-				if !change.GetDelete() {
-					continue
-				}
-				text := "Deleted %s for %s.\n"
-				if !existed[change.GetName()] {
-					text = "%s was not set for %s.\n"
-				}
-				if _, err := fmt.Fprintf(w, text, change.GetName(), output.ConfigScope(change.GetScope())); err != nil {
-					return err
-				}
-			}
-			return nil
+			_, err := io.WriteString(w, describeChanges(request, reply, existed))
+			return err
 		})
 	})
 }
 
+// describeChanges returns a line for each variable that was set, and for each variable that the request deletes.
+func describeChanges(request *configpb.SetRequest, reply *configpb.SetResponse, existed map[string]bool) string {
+	var text strings.Builder
+	for _, v := range reply.GetVariables() {
+		where := output.ConfigScope(v.GetScope())
+		if v.GetFile() != nil {
+			where += " as file " + v.GetFile().GetPath()
+		}
+		fmt.Fprintf(&text, "Set %s for %s (version %d).\n", v.GetName(), where, v.GetVersion())
+	}
+	for _, change := range request.GetChanges() {
+		if !change.GetDelete() {
+			continue
+		}
+		format := "Deleted %s for %s.\n"
+		if !existed[change.GetName()] {
+			format = "%s was not set for %s.\n"
+		}
+		fmt.Fprintf(&text, format, change.GetName(), output.ConfigScope(change.GetScope()))
+	}
+	return text.String()
+}
+
 // existingDeletions reports, by name, which of the variables that a request deletes exist, so that a mistyped name
 // does not look deleted.
-func existingDeletions(ctx context.Context, api configpb.ConfigClient, request *configpb.SetRequest) (map[string]bool, error) {
+func existingDeletions(
+	ctx context.Context, api configpb.ConfigClient, request *configpb.SetRequest,
+) (map[string]bool, error) {
 	existed := map[string]bool{}
 	for _, change := range request.GetChanges() {
 		if !change.GetDelete() {
@@ -266,7 +280,10 @@ func configGetCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "List configuration variables",
 		Args:     "[NAME]",
-		Help: `It lists the variables of all apps and workspaces in the scope, and those that apply to them. Values can be passwords, so they are hidden without -show, also with -json. -show prints a value of several lines below its row. For a file that does not fit on a line it shows the size, and with NAME or -json the content.
+		Help: `It lists the variables of all apps and workspaces in the scope, and those that apply to them.
+Values can be passwords, so they are hidden without -show, also with -json. -show prints a value of several
+lines below its row. For a file that does not fit on a line it shows the size, and with NAME or -json the
+content.
 
 ` + scopeHelp,
 		Examples: `waypoint config get
@@ -282,7 +299,12 @@ func configGetCommand() *cli.Command {
 					return err
 				}
 			}
-			request := &configpb.GetRequest{Name: name, Effective: effective, Exact: exact, IncludeNarrower: !effective && !exact}
+			request := &configpb.GetRequest{
+				Name:            name,
+				Effective:       effective,
+				Exact:           exact,
+				IncludeNarrower: !effective && !exact,
+			}
 			var err error
 			if request.Scope, err = scope.read(env, effective); err != nil {
 				return err
@@ -296,7 +318,8 @@ func configGetCommand() *cli.Command {
 					return output.Message(env.Stdout, reply, "waypoint.config.Variable.value")
 				}
 				table := variableTable(env, reply.GetVariables(), show, name != "")
-				hint := "No variables for " + output.ConfigScope(request.GetScope()) + `. Set one with "waypoint config set NAME=VALUE".`
+				hint := "No variables for " + output.ConfigScope(request.GetScope()) +
+					`. Set one with "waypoint config set NAME=VALUE".`
 				return conn.Show(env, reply, output.TableOrHint(table, hint))
 			})
 		},
@@ -335,7 +358,15 @@ func variableTable(env *cli.Env, variables []*configpb.Variable, show, withFiles
 		if show {
 			value, fits = formatValue(v)
 		}
-		table.Row(v.GetName(), output.ConfigScope(v.GetScope()), formatDestination(v.GetFile()), from, fmt.Sprint(v.GetVersion()), output.Ago(env.Now(), v.GetUpdatedAt()), value)
+		table.Row(
+			v.GetName(),
+			output.ConfigScope(v.GetScope()),
+			formatDestination(v.GetFile()),
+			from,
+			fmt.Sprint(v.GetVersion()),
+			output.Ago(env.Now(), v.GetUpdatedAt()),
+			value,
+		)
 		if !fits && (v.GetFile() == nil || withFiles) {
 			table.Below(v.GetValue())
 		}

@@ -19,7 +19,10 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-const envFileHelp = `-env-file reads a .env file as Docker Compose does: with quotes, "export", comments and values of several lines. $NAME, ${NAME:-default} and a name without a value stand for a variable of this shell, or else of an earlier line; single quotes keep a "$". Later files override earlier ones, and arguments all of them. Variables that are not in the file stay.`
+const envFileHelp = `-env-file reads a .env file as Docker Compose does: with quotes, "export", comments and
+values of several lines. $NAME, ${NAME:-default} and a name without a value stand for a variable of this shell,
+or else of an earlier line; single quotes keep a "$". Later files override earlier ones, and arguments all of
+them. Variables that are not in the file stay.`
 
 // envFiles holds the flags that import .env files.
 type envFiles struct {
@@ -30,7 +33,8 @@ type envFiles struct {
 
 func envFileFlags(f *cli.Flags) *envFiles {
 	e := &envFiles{flags: f}
-	f.List(&e.paths, "env-file", complete.PredictFiles("*"), "set the variables in this .env `file`, or - for standard input; may be repeated")
+	f.List(&e.paths, "env-file", complete.PredictFiles("*"),
+		"set the variables in this .env `file`, or - for standard input; may be repeated")
 	f.Bool(&e.dryRun, "dry-run", "only show what -env-file would change")
 	return e
 }
@@ -45,10 +49,10 @@ func (e *envFiles) check() error {
 	return nil
 }
 
-// envImport is the result of importing .env files, and the output with -json. Only Variables has the values of
+// envImport is the result of importing .env files, and the output with -json. It does not have the values of
 // variables.
 type envImport struct {
-	Variables []output.JSON `json:"variables"` // those that were set, as "config set -json" prints them
+	Variables []output.JSON `json:"variables"` // the variables that were set, as "config set -json" prints them
 	Added     []string      `json:"added"`
 	Changed   []string      `json:"changed"`
 	Unchanged []string      `json:"unchanged"`
@@ -64,7 +68,9 @@ type envNote struct {
 }
 
 // run sets the variables of the files and of the arguments, except for variables that already have their value.
-func (e *envFiles) run(ctx context.Context, env *cli.Env, conn *cli.Connection, scope *configpb.Scope, args []*configpb.Change) error {
+func (e *envFiles) run(
+	ctx context.Context, env *cli.Env, conn *cli.Connection, scope *configpb.Scope, args []*configpb.Change,
+) error {
 	// JSON has empty lists, not null.
 	result := &envImport{
 		Variables: []output.JSON{},
@@ -93,7 +99,8 @@ func (e *envFiles) run(ctx context.Context, env *cli.Env, conn *cli.Connection, 
 		if len(request.GetChanges()) > 0 && !e.dryRun {
 			reply, err := api.Set(ctx, request)
 			if err != nil {
-				return fmt.Errorf("change %s of %s: %w", amount.Count(len(request.GetChanges()), "variable"), output.ConfigScope(scope), err)
+				return fmt.Errorf("change %s of %s: %w",
+					amount.Count(len(request.GetChanges()), "variable"), output.ConfigScope(scope), err)
 			}
 			defer warnOverridden(ctx, env, cc, reply.GetVariables())
 			for _, v := range reply.GetVariables() {
@@ -130,10 +137,12 @@ func (r *envImport) read(env *cli.Env, path string, values map[string]string) er
 			note(&r.Skipped, earlier, "%s is set again in line %d", entry.Name, entry.Line)
 		}
 		if entry.Blank {
-			note(&r.Warnings, entry.Line, `%s lacks a part: its "$" refers to a variable that is not set. Single quotes keep a "$"`, entry.Name)
+			note(&r.Warnings, entry.Line,
+				`%s lacks a part: its "$" refers to a variable that is not set. Single quotes keep a "$"`, entry.Name)
 		}
 		if len(entry.Inherited) > 0 {
-			note(&r.Warnings, entry.Line, "%s has the value of $%s in this shell", entry.Name, strings.Join(entry.Inherited, " and $"))
+			note(&r.Warnings, entry.Line, "%s has the value of $%s in this shell",
+				entry.Name, strings.Join(entry.Inherited, " and $"))
 		}
 		values[entry.Name] = entry.Value
 		lines[entry.Name] = entry.Line
@@ -146,7 +155,8 @@ func isConnectionVariable(name string) bool { return strings.HasPrefix(name, "WA
 
 func skipReason(entry envfile.Entry) string {
 	switch {
-	case entry.NoValue && entry.Name != strings.ToUpper(entry.Name): // The message does not repeat the line, which may be the rest of a password.
+	case entry.NoValue && entry.Name != strings.ToUpper(entry.Name):
+		// The message does not repeat the line, which may be the rest of a password.
 		return `the line has no "="`
 	case entry.NoValue:
 		return entry.Name + ` has no "=" and is not set in this shell`
@@ -160,7 +170,9 @@ func skipReason(entry envfile.Entry) string {
 
 // compare records which variables are added, changed and unchanged, and returns the request that sets the added and
 // changed ones.
-func (r *envImport) compare(scope *configpb.Scope, values map[string]string, current []*configpb.Variable) *configpb.SetRequest {
+func (r *envImport) compare(
+	scope *configpb.Scope, values map[string]string, current []*configpb.Variable,
+) *configpb.SetRequest {
 	byName := map[string]*configpb.Variable{}
 	for _, v := range current {
 		byName[v.GetName()] = v
@@ -196,7 +208,8 @@ func (r *envImport) write(env *cli.Env, scope *configpb.Scope, dryRun bool) erro
 	for _, name := range r.Changed {
 		b.WriteString("~ " + name + "\n")
 	}
-	fmt.Fprintf(&b, "For %s: %d added, %d changed, %d unchanged, %d skipped.\n", output.ConfigScope(scope), len(r.Added), len(r.Changed), len(r.Unchanged), len(r.Skipped))
+	fmt.Fprintf(&b, "For %s: %d added, %d changed, %d unchanged, %d skipped.\n",
+		output.ConfigScope(scope), len(r.Added), len(r.Changed), len(r.Unchanged), len(r.Skipped))
 	if dryRun {
 		b.WriteString("Nothing was set, because of -dry-run.\n")
 	}

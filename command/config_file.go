@@ -24,9 +24,12 @@ type configFile struct {
 
 func configFileFlags(f *cli.Flags) *configFile {
 	c := &configFile{flags: f}
-	f.String(&c.path, "file", "", complete.PredictAnything, "write the variable to a file with this absolute `path` in each instance instead of its environment")
-	f.String(&c.mode, "mode", "", complete.PredictSet("0400", "0440", "0444", "0600", "0640", "0644"), "octal `mode` of that file; default: 0600")
-	f.String(&c.owner, "owner", "", complete.PredictAnything, "`owner` of that file: user, user:group or :group; default: the user that runs the entrypoint")
+	f.String(&c.path, "file", "", complete.PredictAnything,
+		"write the variable to a file with this absolute `path` in each instance instead of its environment")
+	f.String(&c.mode, "mode", "", complete.PredictSet("0400", "0440", "0444", "0600", "0640", "0644"),
+		"octal `mode` of that file; default: 0600")
+	f.String(&c.owner, "owner", "", complete.PredictAnything,
+		"`owner` of that file: user, user:group or :group; default: the user that runs the entrypoint")
 	return c
 }
 

@@ -43,7 +43,8 @@ func warnOverridden(ctx context.Context, env *cli.Env, cc cli.Conn, set []*confi
 		for _, v := range used.GetVariables() {
 			fromProjectFile := v.GetScope().GetDeployment() != ""
 			if names[v.GetName()] && fromProjectFile {
-				fmt.Fprintf(env.Stderr, "%s keeps its own %s, from its %s. To replace that too, add -app=%s.\n", output.AppPath(app), v.GetName(), projectfile.FileName, app.GetApp())
+				fmt.Fprintf(env.Stderr, "%s keeps its own %s, from its %s. To replace that too, add -app=%s.\n",
+					output.AppPath(app), v.GetName(), projectfile.FileName, app.GetApp())
 			}
 		}
 	}

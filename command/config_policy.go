@@ -26,9 +26,12 @@ type policyFlags struct {
 
 func newPolicyFlags(f *cli.Flags) *policyFlags {
 	p := &policyFlags{flags: f}
-	f.String(&p.reload, "reload", "", complete.PredictSet(projectfile.ReloadNames()...), "the `action` when the configuration changes: restart, signal or next-start")
-	f.String(&p.signal, "signal", "", complete.PredictSet("HUP", "USR1", "USR2"), "with -reload=signal: the `signal`, a name or number, that makes the app reload its files")
-	f.String(&p.maxUnavailable, "max-unavailable", "", complete.PredictAnything, "the `number` of instances of a deployment that may restart at a time: 2, or 25% (rounded down, at least 1)")
+	f.String(&p.reload, "reload", "", complete.PredictSet(projectfile.ReloadNames()...),
+		"the `action` when the configuration changes: restart, signal or next-start")
+	f.String(&p.signal, "signal", "", complete.PredictSet("HUP", "USR1", "USR2"),
+		"with -reload=signal: the `signal`, a name or number, that makes the app reload its files")
+	f.String(&p.maxUnavailable, "max-unavailable", "", complete.PredictAnything,
+		"the `number` of instances of a deployment that may restart at a time: 2, or 25% (rounded down, at least 1)")
 	return p
 }
 
@@ -66,11 +69,15 @@ func configPolicyCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show or change how an app applies configuration changes",
-		Help: `Without flags it shows the policy. -reload, -signal and -max-unavailable change it; what you omit stays the same. An app has the same policy in all workspaces.
+		Help: `Without flags it shows the policy. -reload, -signal and -max-unavailable change it; what you omit
+stays the same. An app has the same policy in all workspaces.
 
--reload=restart, the default, restarts the app in at most -max-unavailable instances of a deployment at a time. -reload=signal updates the app's files and sends the app -signal; environment variables change at the app's next start. -reload=next-start applies everything at the app's next start.
+-reload=restart, the default, restarts the app in at most -max-unavailable instances of a deployment at a time.
+-reload=signal updates the app's files and sends the app -signal; environment variables change at the app's next
+start. -reload=next-start applies everything at the app's next start.
 
-If the config block of the project file sets any part of the policy, each "waypoint up" replaces the whole policy with the one in the file.`,
+If the config block of the project file sets any part of the policy, each "waypoint up" replaces the whole
+policy with the one in the file.`,
 		Examples: `waypoint config policy
 			waypoint config policy -app=web -reload=signal -signal=HUP
 			waypoint config policy -app=web -reload=restart -max-unavailable=1`,
@@ -99,7 +106,14 @@ If the config block of the project file sets any part of the policy, each "waypo
 
 // runPolicy changes the policy if there are flags, and shows it. It leaves fields
 // unset that nobody has set, so that they keep following the default.
-func runPolicy(ctx context.Context, env *cli.Env, api configpb.ConfigClient, conn *cli.Connection, ref *apppb.Ref, change *policyFlags) error {
+func runPolicy(
+	ctx context.Context,
+	env *cli.Env,
+	api configpb.ConfigClient,
+	conn *cli.Connection,
+	ref *apppb.Ref,
+	change *policyFlags,
+) error {
 	current, err := api.GetPolicy(ctx, &configpb.GetPolicyRequest{Project: ref.GetProject(), App: ref.GetApp()})
 	if err != nil {
 		return fmt.Errorf("get the policy of %s/%s: %w", ref.GetProject(), ref.GetApp(), err)

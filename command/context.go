@@ -32,7 +32,14 @@ func readContext(store *contexts.Store, name string) (*contextOutput, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &contextOutput{Name: name, Default: name == selected, Addrs: c.Addrs, CA: c.CA, Token: c.Token != "", File: store.Path(name)}, nil
+	return &contextOutput{
+		Name:    name,
+		Default: name == selected,
+		Addrs:   c.Addrs,
+		CA:      c.CA,
+		Token:   c.Token != "",
+		File:    store.Path(name),
+	}, nil
 }
 
 func contextListCommand() *cli.Command {
@@ -124,14 +131,17 @@ func contextCreateCommand() *cli.Command {
 	var addr, ca, token string
 	var replace, use bool
 	f.String(&addr, "addr", "", complete.PredictAnything, "comma-separated `addresses` (host:port) of servers")
-	f.String(&ca, "ca", "", complete.PredictFiles("*"), "the cluster's certificate authority: sha256:`fingerprint`, or @file to read PEM")
-	f.String(&token, "token", "", complete.PredictAnything, "user `token`; @file reads it from a file, @- from standard input")
+	f.String(&ca, "ca", "", complete.PredictFiles("*"),
+		"the cluster's certificate authority: sha256:`fingerprint`, or @file to read PEM")
+	f.String(&token, "token", "", complete.PredictAnything,
+		"user `token`; @file reads it from a file, @- from standard input")
 	f.Bool(&replace, "replace", "replace an existing context with that name")
 	f.Bool(&use, "use", "make it the default")
 	return &cli.Command{
 		Synopsis: "Create a context without connecting",
 		Args:     "NAME",
-		Help:     `Use it in scripts that provision a machine. "waypoint login" also checks the token. The first context becomes the default.`,
+		Help: `Use it in scripts that provision a machine. "waypoint login" also checks the token. The first
+context becomes the default.`,
 		Examples: `waypoint context create ci -addr=10.0.0.1:9701 -ca=sha256:4f6c... -token=@token.txt`,
 		Flags:    f,
 		Run: func(_ context.Context, env *cli.Env, args []string) error {
@@ -199,7 +209,8 @@ func contextInspectCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Show a context",
 		Args:     "[NAME]",
-		Help:     `It shows the default context unless you pass a NAME. The token is not shown; it is in the listed file.`,
+		Help: `It shows the default context unless you pass a NAME. The token is not shown; it is in the
+listed file.`,
 		Examples: `waypoint context inspect staging -json`,
 		Flags:    f,
 		Predict:  cli.PredictContexts(),

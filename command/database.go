@@ -44,7 +44,9 @@ func listDatabases(ctx context.Context, cc cli.Conn, ref *apppb.Ref) ([]*databas
 type databaseFunc func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error
 
 // withDatabase connects and runs fn with the database that the arguments name, or with the project's only database.
-func withDatabase(ctx context.Context, env *cli.Env, conn *cli.Connection, scope *cli.Scope, args []string, fn databaseFunc) error {
+func withDatabase(
+	ctx context.Context, env *cli.Env, conn *cli.Connection, scope *cli.Scope, args []string, fn databaseFunc,
+) error {
 	if len(args) > 1 {
 		return cli.Usagef("name one database, not %d", len(args))
 	}
@@ -71,7 +73,9 @@ func chooseDatabase(list []*databasepb.Status, sel *cli.Selection, name string) 
 	names := strings.Join(namesOfDatabases(list), ", ")
 	switch {
 	case len(list) == 0:
-		return nil, errs.New(errs.NotFound, "project %s has no database in workspace %s: add a database block to its file and run \"waypoint up\"", sel.Project, sel.Workspace)
+		return nil, errs.New(errs.NotFound,
+			`project %s has no database in workspace %s: add a database block to its file and run "waypoint up"`,
+			sel.Project, sel.Workspace)
 	case name != "":
 		// The user has chosen.
 	case len(list) == 1:
@@ -86,7 +90,8 @@ func chooseDatabase(list []*databasepb.Status, sel *cli.Selection, name string) 
 			return s, nil
 		}
 	}
-	return nil, errs.New(errs.NotFound, "project %s has no database %q in workspace %s; its databases: %s", sel.Project, name, sel.Workspace, names)
+	return nil, errs.New(errs.NotFound, "project %s has no database %q in workspace %s; its databases: %s",
+		sel.Project, name, sel.Workspace, names)
 }
 
 func databaseStatusCommand() *cli.Command {
@@ -136,7 +141,8 @@ func showDatabases(w io.Writer, env *cli.Env, list []*databasepb.Status) error {
 			fmt.Fprintln(w)
 		}
 		db := s.GetDatabase()
-		fmt.Fprintf(w, "%s %s in workspace %s: %s\n", databaseMark(s), output.AppPath(db.GetApp()), db.GetApp().GetWorkspace(), s.GetSummary())
+		fmt.Fprintf(w, "%s %s in workspace %s: %s\n",
+			databaseMark(s), output.AppPath(db.GetApp()), db.GetApp().GetWorkspace(), s.GetSummary())
 		if err := databaseFields(env, s).Write(w, "  "); err != nil {
 			return err
 		}
@@ -148,7 +154,14 @@ func showDatabases(w io.Writer, env *cli.Env, list []*databasepb.Status) error {
 			if isReplica || m.GetLagBytes() > 0 {
 				lag = amount.Bytes(m.GetLagBytes())
 			}
-			table.Row(m.GetMember().GetName(), m.GetMember().GetHost(), m.GetRole().Text(), m.GetState(), lag, output.ShortID(m.GetInstanceId()))
+			table.Row(
+				m.GetMember().GetName(),
+				m.GetMember().GetHost(),
+				m.GetRole().Text(),
+				m.GetState(),
+				lag,
+				output.ShortID(m.GetInstanceId()),
+			)
 		}
 		if err := table.Write(w); err != nil {
 			return err
@@ -217,7 +230,8 @@ func showDatabaseLines(w io.Writer, list []*databasepb.Status) {
 			fmt.Fprintln(w)
 		}
 		db := s.GetDatabase()
-		fmt.Fprintf(w, "%s database %s in workspace %s: %s\n", databaseMark(s), output.AppPath(db.GetApp()), db.GetApp().GetWorkspace(), s.GetSummary())
+		fmt.Fprintf(w, "%s database %s in workspace %s: %s\n",
+			databaseMark(s), output.AppPath(db.GetApp()), db.GetApp().GetWorkspace(), s.GetSummary())
 		if s.GetBackupAlarm() != "" {
 			fmt.Fprintf(w, "  %s\n", s.GetBackupAlarm())
 		}

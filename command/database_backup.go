@@ -29,7 +29,8 @@ func databaseBackupCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Back up a database now, or test its backups",
 		Args:     "[NAME]",
-		Help: `Backups follow a schedule, and each week a restore is tested; PostgreSQL also archives changes all the time. This does one now and waits for it. The servers do the work, so it goes on after Ctrl-C.
+		Help: `Backups follow a schedule, and each week a restore is tested; PostgreSQL also archives changes
+all the time. This does one now and waits for it. The servers do the work, so it goes on after Ctrl-C.
 
 ` + databaseHelp,
 		Examples: `waypoint database backup
@@ -37,7 +38,7 @@ func databaseBackupCommand() *cli.Command {
 		Flags:    f,
 		Complete: f.FromCluster(databaseNames),
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			return withDatabase(ctx, env, conn, scope, args, func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
+			run := func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
 				began := env.Now()
 				status, err := requestBackup(ctx, env, cc, status, test)
 				if err != nil {
@@ -46,16 +47,22 @@ func databaseBackupCommand() *cli.Command {
 				db := status.GetDatabase()
 				took := amount.Took(env.Now().Sub(began))
 				if test {
-					return conn.Show(env, status, output.Linef("Restored and checked the backups of %s in %s.", db.Name(), took))
+					message := output.Linef("Restored and checked the backups of %s in %s.", db.Name(), took)
+					return conn.Show(env, status, message)
 				}
-				return conn.Show(env, status, output.Linef("Backed up %s in %s. Its backups are %s.", db.Name(), took, db.GetSpec().Whereabouts()))
-			})
+				location := db.GetSpec().Whereabouts()
+				message := output.Linef("Backed up %s in %s. Its backups are %s.", db.Name(), took, location)
+				return conn.Show(env, status, message)
+			}
+			return withDatabase(ctx, env, conn, scope, args, run)
 		},
 	}
 }
 
 // requestBackup asks for a backup or a restore test, and waits for its end.
-func requestBackup(ctx context.Context, env *cli.Env, cc cli.Conn, status *databasepb.Status, test bool) (*databasepb.Status, error) {
+func requestBackup(
+	ctx context.Context, env *cli.Env, cc cli.Conn, status *databasepb.Status, test bool,
+) (*databasepb.Status, error) {
 	db := status.GetDatabase()
 	what := "back up "
 	if test {
@@ -65,7 +72,8 @@ func requestBackup(ctx context.Context, env *cli.Env, cc cli.Conn, status *datab
 	if _, err := primaryOf(status); err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
-	asked, err := databasepb.NewDatabaseServiceClient(cc).RequestBackup(ctx, &databasepb.RequestBackupRequest{Id: db.GetId(), Test: test})
+	request := &databasepb.RequestBackupRequest{Id: db.GetId(), Test: test}
+	asked, err := databasepb.NewDatabaseServiceClient(cc).RequestBackup(ctx, request)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
@@ -94,7 +102,14 @@ func requestBackup(ctx context.Context, env *cli.Env, cc cli.Conn, status *datab
 
 // awaitDatabase polls the status of a database until done returns true. Messages begin with what, the work that is
 // waited for.
-func awaitDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, db *databasepb.Database, what string, done func(*databasepb.Status) bool) (*databasepb.Status, error) {
+func awaitDatabase(
+	ctx context.Context,
+	env *cli.Env,
+	cc cli.Conn,
+	db *databasepb.Database,
+	what string,
+	done func(*databasepb.Status) bool,
+) (*databasepb.Status, error) {
 	tick := time.NewTicker(databasePoll)
 	defer tick.Stop()
 	began := env.Now()

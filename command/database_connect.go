@@ -26,13 +26,15 @@ func databaseConnectCommand() *cli.Command {
 	var admin bool
 	var port uint
 	f.Bool(&admin, "admin", "connect as the superuser, not as the apps do")
-	f.Uint(&port, "port", 0, "start no client: forward this local `port` and print its URL, with the password, until Ctrl-C")
+	f.Uint(&port, "port", 0,
+		"start no client: forward this local `port` and print its URL, with the password, until Ctrl-C")
 	scope := cli.ProjectScopeFlags(f)
 	conn := cli.ConnectionFlags(f)
 	return &cli.Command{
 		Synopsis: "Open a client on a database, or forward a port to it",
 		Args:     "[NAME] [-- ARG...]",
-		Help: `It starts this machine's client, psql or redis-cli, and connects it to the primary through the cluster. If there is none, the client runs in the primary. The exit code is the client's.
+		Help: `It starts this machine's client, psql or redis-cli, and connects it to the primary through the
+cluster. If there is none, the client runs in the primary. The exit code is the client's.
 
 ` + databaseHelp,
 		Examples: `waypoint database connect
@@ -50,16 +52,19 @@ func databaseConnectCommand() *cli.Command {
 				return cli.Usagef("-port must be at most 65535, and takes no arguments for a client")
 			}
 			args = args[:len(args)-len(clientArgs)]
-			return withDatabase(ctx, env, conn, scope, args, func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
+			run := func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
 				return connectDatabase(ctx, env, cc, status, admin, int(port), clientArgs)
-			})
+			}
+			return withDatabase(ctx, env, conn, scope, args, run)
 		},
 	}
 }
 
 // connectDatabase forwards a local port to the primary. If port is 0, it starts this machine's client on a free port;
 // if this machine has no client, it runs the client in the primary instead.
-func connectDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, status *databasepb.Status, admin bool, port int, args []string) error {
+func connectDatabase(
+	ctx context.Context, env *cli.Env, cc cli.Conn, status *databasepb.Status, admin bool, port int, args []string,
+) error {
 	db := status.GetDatabase()
 	user := "app"
 	if admin {
@@ -91,7 +96,11 @@ func connectDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, status *dat
 	defer forwarding.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	to := &execpb.ForwardOpen{App: db.GetApp(), InstanceId: open.GetInstanceId(), Port: uint32(database.Port(engine, db.GetSpec()))}
+	to := &execpb.ForwardOpen{
+		App:        db.GetApp(),
+		InstanceId: open.GetInstanceId(),
+		Port:       uint32(database.Port(engine, db.GetSpec())),
+	}
 	forwarding.Go(func() { forwardFrom(ctx, env, execpb.NewExecClient(cc), to, listener) })
 	address := engine.URL(reply.GetSecrets(), listener.Addr().String(), admin)
 	if port == 0 {
@@ -105,7 +114,9 @@ func connectDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, status *dat
 }
 
 // runClient runs a database's client. The password is in its environment, since other users see its arguments.
-func runClient(ctx context.Context, env *cli.Env, program string, traits database.Traits, address string, args []string) error {
+func runClient(
+	ctx context.Context, env *cli.Env, program string, traits database.Traits, address string, args []string,
+) error {
 	u, err := url.Parse(address)
 	if err != nil {
 		return err

@@ -25,9 +25,11 @@ func primaryOf(status *databasepb.Status) (*databasepb.MemberStatus, error) {
 	primary := status.With(databasepb.Role_ROLE_PRIMARY)
 	switch {
 	case primary == nil:
-		return nil, errs.New(errs.Unavailable, "%s; see \"waypoint logs -app=%s\"", status.GetSummary(), status.GetDatabase().Name())
+		return nil, errs.New(errs.Unavailable, `%s; see "waypoint logs -app=%s"`,
+			status.GetSummary(), status.GetDatabase().Name())
 	case primary.GetInstanceId() == "":
-		return nil, errs.New(errs.Unavailable, "its primary, %s, is not connected to a server now", primary.GetMember().GetName())
+		return nil, errs.New(errs.Unavailable, "its primary, %s, is not connected to a server now",
+			primary.GetMember().GetName())
 	}
 	return primary, nil
 }
@@ -38,7 +40,12 @@ func onPrimary(status *databasepb.Status, action string, args ...string) (*execp
 	if err != nil {
 		return nil, fmt.Errorf("database %s: %w", status.GetDatabase().Name(), err)
 	}
-	return &execpb.Open{SessionId: ids.New(), App: status.GetDatabase().GetApp(), InstanceId: primary.GetInstanceId(), Argv: database.Command(action, args...)}, nil
+	return &execpb.Open{
+		SessionId:  ids.New(),
+		App:        status.GetDatabase().GetApp(),
+		InstanceId: primary.GetInstanceId(),
+		Argv:       database.Command(action, args...),
+	}, nil
 }
 
 func databaseSwitchoverCommand() *cli.Command {
@@ -48,7 +55,8 @@ func databaseSwitchoverCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Make a replica the primary of a database",
 		Args:     "[NAME]",
-		Help: `Use it before you switch off the primary's machine. A replica that has all writes takes over within seconds. Connections are cut, and new ones wait.
+		Help: `Use it before you switch off the primary's machine. A replica that has all writes takes over
+within seconds. Connections are cut, and new ones wait.
 
 ` + databaseHelp,
 		Examples: `waypoint database switchover`,
@@ -56,14 +64,17 @@ func databaseSwitchoverCommand() *cli.Command {
 		Signals:  true,
 		Complete: f.FromCluster(databaseNames),
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			return withDatabase(ctx, env, conn, scope, args, func(ctx context.Context, cc cli.Conn, _ *cli.Selection, before *databasepb.Status) error {
+			run := func(ctx context.Context, cc cli.Conn, _ *cli.Selection, before *databasepb.Status) error {
 				after, err := switchOver(ctx, env, cc, before)
 				if err != nil {
 					return err
 				}
 				primary := after.With(databasepb.Role_ROLE_PRIMARY).GetMember()
-				return conn.Show(env, after, output.Linef("%s on %s is the primary of %s.", primary.GetName(), primary.GetHost(), after.GetDatabase().Name()))
-			})
+				message := output.Linef("%s on %s is the primary of %s.",
+					primary.GetName(), primary.GetHost(), after.GetDatabase().Name())
+				return conn.Show(env, after, message)
+			}
+			return withDatabase(ctx, env, conn, scope, args, run)
 		},
 	}
 }
@@ -78,7 +89,8 @@ func switchOver(ctx context.Context, env *cli.Env, cc cli.Conn, before *database
 	}
 	standby := engines.TraitsOf(db).Standby()
 	if before.With(standby) == nil {
-		return nil, errs.New(errs.Conflict, "database %s has no replica that could take over: %s", db.Name(), before.GetSummary())
+		return nil, errs.New(errs.Conflict, "database %s has no replica that could take over: %s",
+			db.Name(), before.GetSummary())
 	}
 	if err := runExec(ctx, env, cc, open); err != nil {
 		return nil, err
@@ -94,18 +106,24 @@ func switchOver(ctx context.Context, env *cli.Env, cc cli.Conn, before *database
 func databaseImportCommand() *cli.Command {
 	f := cli.NewFlags()
 	var replace, allowEmpty bool
-	f.Bool(&replace, "replace", "drop what the database has; without it, nothing is dropped, and the database must have no tables or keys")
+	f.Bool(&replace, "replace",
+		"drop what the database has; without it, nothing is dropped, and the database must have no tables or keys")
 	f.Bool(&allowEmpty, "allow-empty", "with -replace: go on although the source has no objects or keys")
 	scope := cli.ProjectScopeFlags(f)
 	conn := cli.ConnectionFlags(f)
 	return &cli.Command{
 		Synopsis: "Copy another database or a dump into a database",
 		Args:     "[NAME] [URL]",
-		Help: `With a URL, the primary reads the other database, which must not have a newer major version. @FILE reads the URL from a file. Without one, standard input is a dump of pg_dump: plain SQL, -Fc or -Ft, also compressed with gzip.
+		Help: `With a URL, the primary reads the other database, which must not have a newer major version.
+@FILE reads the URL from a file. Without one, standard input is a dump of pg_dump: plain SQL, -Fc or -Ft, also
+compressed with gzip.
 
-It is one transaction: after an error, nothing has changed. All that is imported belongs to the apps' role. Settings such as search_path come along, except from plain SQL without --create; those that are left out are named.
+It is one transaction: after an error, nothing has changed. All that is imported belongs to the apps' role.
+Settings such as search_path come along, except from plain SQL without --create; those that are left out are
+named.
 
-For Redis, the URL is redis:// or rediss://, and a dump is an RDB file. It is checked first, and then copied key by key.
+For Redis, the URL is redis:// or rediss://, and a dump is an RDB file. It is checked first, and then copied key
+by key.
 
 ` + databaseHelp,
 		Examples: `waypoint database import postgres://shop:secret@old.example.com/shop
@@ -139,7 +157,7 @@ For Redis, the URL is redis:// or rediss://, and a dump is an RDB file. It is ch
 			if allowEmpty {
 				actionArgs = append(actionArgs, "allow-empty")
 			}
-			return withDatabase(ctx, env, conn, scope, args, func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
+			run := func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
 				open, err := onPrimary(status, database.ActionImport, actionArgs...)
 				if err != nil {
 					return err
@@ -151,7 +169,8 @@ For Redis, the URL is redis:// or rediss://, and a dump is an RDB file. It is ch
 				}
 				took := amount.Took(env.Now().Sub(began))
 				return output.Linef("Imported into %s in %s.", status.GetDatabase().Name(), took)(env.Stdout)
-			})
+			}
+			return withDatabase(ctx, env, conn, scope, args, run)
 		},
 	}
 }

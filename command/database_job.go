@@ -22,7 +22,8 @@ func newDatabaseJobFlags(f *cli.Flags) *jobFlags {
 	opts := &jobFlags{scope: cli.ProjectScopeFlags(f)}
 	f.Bool(&opts.remote, "remote", "run the job on a runner of the cluster")
 	f.Bool(&opts.detach, "detach", "with -remote: print the job's ID and do not wait")
-	f.String(&opts.entrypoint, "entrypoint", "", complete.PredictFiles("*"), "`path` of waypoint-entrypoint; default: next to this program, then in PATH")
+	f.String(&opts.entrypoint, "entrypoint", "", complete.PredictFiles("*"),
+		"`path` of waypoint-entrypoint; default: next to this program, then in PATH")
 	opts.log = cli.LogFlags(f, "error")
 	opts.conn = cli.CallFlags(f)
 	return opts
@@ -38,7 +39,15 @@ func hostOfRunning(status *databasepb.Status) string {
 }
 
 // submitForDatabase runs a job about a database on this host, or on any host if host is empty.
-func (opts *jobFlags) submitForDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, host string, op jobpb.Operation, work *jobpb.DatabaseWork) error {
+func (opts *jobFlags) submitForDatabase(
+	ctx context.Context,
+	env *cli.Env,
+	cc cli.Conn,
+	sel *cli.Selection,
+	host string,
+	op jobpb.Operation,
+	work *jobpb.DatabaseWork,
+) error {
 	withoutFile := *sel
 	withoutFile.File = nil // The job does not evaluate the project file, so its variables need no values.
 	onHost := opts.onHost(env, host)
@@ -55,13 +64,17 @@ func databaseRestoreCommand() *cli.Command {
 	var at, as, from, image string
 	f.String(&as, "as", "", complete.PredictAnything, "`name` of the new database; required")
 	atFlag(f, &at, "the `time` to go back to")
-	f.String(&image, "image", "", complete.PredictAnything, "base `image` of the new database, such as \"redis:8.0\"; default: that of the old one")
-	f.String(&from, "from", "", complete.PredictAnything, "use the backups of a lost or destroyed database at this `location` in the same store, such as s3://acme/shop/default/db-01JC...")
+	f.String(&image, "image", "", complete.PredictAnything,
+		"base `image` of the new database, such as \"redis:8.0\"; default: that of the old one")
+	f.String(&from, "from", "", complete.PredictAnything,
+		"use the backups of a lost or destroyed database at this `location` in the same store, "+
+			"such as s3://acme/shop/default/db-01JC...")
 	opts := newDatabaseJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Restore a database's backups into a new one",
 		Args:     "[NAME]",
-		Help: `It never replaces a database. The new one has the settings of the old one, and passwords and backups of its own. For the apps to use it, run "waypoint database replace".
+		Help: `It never replaces a database. The new one has the settings of the old one, and passwords and
+backups of its own. For the apps to use it, run "waypoint database replace".
 
 Redis has only snapshots: -at goes to the newest backup before that time.
 
@@ -86,7 +99,7 @@ Redis has only snapshots: -at goes to the newest backup before that time.
 					fmt.Fprintf(env.Stderr, "Restoring to %s.\n", t.Format(restoreTimeLayout))
 				}
 			}
-			return withDatabase(ctx, env, opts.conn, opts.scope, args, func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
+			run := func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
 				work.Name = status.GetDatabase().Name()
 				const operation = jobpb.Operation_OPERATION_DATABASE_RESTORE
 				err := opts.submitForDatabase(ctx, env, cc, sel, hostOfRunning(status), operation, work)
@@ -94,9 +107,11 @@ Redis has only snapshots: -at goes to the newest backup before that time.
 					return err
 				}
 
-				return output.Linef("Look at it with \"waypoint database connect %s%s\". For the apps to use it, run \"waypoint database replace %s -with=%[1]s%[2]s\".",
+				return output.Linef(`Look at it with "waypoint database connect %s%s". `+
+					`For the apps to use it, run "waypoint database replace %s -with=%[1]s%[2]s".`,
 					as, scopeArguments(sel), work.GetName())(env.Stdout)
-			})
+			}
+			return withDatabase(ctx, env, opts.conn, opts.scope, args, run)
 		},
 	}
 }
@@ -106,21 +121,24 @@ func databaseDestroyCommand() *cli.Command {
 	var confirmed string
 	var force bool
 	f.Bool(&force, "force", "destroy it although apps use it")
-	f.String(&confirmed, "confirm", "", complete.PredictNothing, "the database's `name` again, instead of the question; required without a terminal")
+	f.String(&confirmed, "confirm", "", complete.PredictNothing,
+		"the database's `name` again, instead of the question; required without a terminal")
 	opts := newDatabaseJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Destroy a database and its data",
 		Args:     "[NAME]",
-		Help: `It asks for the database's name, then deletes its data and the backups on its machines. Backups in a bucket stay. A machine that is off deletes its part when it returns.
+		Help: `It asks for the database's name, then deletes its data and the backups on its machines. Backups
+in a bucket stay. A machine that is off deletes its part when it returns.
 
-It refuses while an app that serves or runs uses the database. "waypoint destroy" keeps databases. While the project file has its block, "waypoint up" creates an empty one again. ` + databaseHelp,
+It refuses while an app that serves or runs uses the database. "waypoint destroy" keeps databases. While the
+project file has its block, "waypoint up" creates an empty one again. ` + databaseHelp,
 		Examples: `waypoint database destroy db2
 			waypoint database destroy db2 -confirm=db2`,
 		Flags:    f,
 		Signals:  true,
 		Complete: f.FromCluster(databaseNames),
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			return withDatabase(ctx, env, opts.conn, opts.scope, args, func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
+			run := func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
 				db := status.GetDatabase()
 				if err := confirmDatabase(env, db, confirmed); err != nil {
 					return err
@@ -128,7 +146,8 @@ It refuses while an app that serves or runs uses the database. "waypoint destroy
 				work := &jobpb.DatabaseWork{Name: db.Name(), Force: force}
 				const operation = jobpb.Operation_OPERATION_DATABASE_DESTROY
 				return opts.submitForDatabase(ctx, env, cc, sel, hostOfRunning(status), operation, work)
-			})
+			}
+			return withDatabase(ctx, env, opts.conn, opts.scope, args, run)
 		},
 	}
 }
@@ -140,7 +159,8 @@ func confirmDatabase(env *cli.Env, db *databasepb.Database, given string) error 
 	if db.GetSpec().Location() != "" {
 		backups = "; its backups stay in the bucket."
 	}
-	warning := fmt.Sprintf("This deletes all data of %s in workspace %s%s", output.AppPath(db.GetApp()), db.GetApp().GetWorkspace(), backups)
+	warning := fmt.Sprintf("This deletes all data of %s in workspace %s%s",
+		output.AppPath(db.GetApp()), db.GetApp().GetWorkspace(), backups)
 	if given == "" {
 		if !env.Terminal.Is(env.Stdin) {
 			return cli.Usagef("%s There is no terminal to confirm on: pass -confirm=%s", warning, db.Name())

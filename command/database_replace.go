@@ -15,22 +15,28 @@ import (
 )
 
 func switchDatabaseFlag(f *cli.Flags, p *bool) {
-	f.Bool(p, "switch-database", "let apps leave their data for an empty database, or for the one that an older deployment uses")
+	f.Bool(p, "switch-database",
+		"let apps leave their data for an empty database, or for the one that an older deployment uses")
 }
 
 func databaseReplaceCommand() *cli.Command {
 	f := cli.NewFlags()
 	work := &jobpb.DatabaseWork{}
-	f.String(&work.With, "with", "", f.FromCluster(databaseNames), "`name` of the database that takes its place, such as a restored copy; required")
-	f.String(&work.As, "keep-as", "", complete.PredictAnything, "new `name` of the former database; default: NAME-old, or NAME-old2 and so on")
+	f.String(&work.With, "with", "", f.FromCluster(databaseNames),
+		"`name` of the database that takes its place, such as a restored copy; required")
+	f.String(&work.As, "keep-as", "", complete.PredictAnything,
+		"new `name` of the former database; default: NAME-old, or NAME-old2 and so on")
 	f.Bool(&work.Force, "force", "go on although the other database has no primary, or apps use it under its own name")
 	opts := newDatabaseJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Put a restored copy in a database's place",
 		Args:     "[NAME]",
-		Help: `The copy gets the database's name and URL, in this workspace only. All versions of the apps use it without a deployment, and the project file stays as it is. Connections are cut, and apps have no database while its members restart.
+		Help: `The copy gets the database's name and URL, in this workspace only. All versions of the apps use
+it without a deployment, and the project file stays as it is. Connections are cut, and apps have no database
+while its members restart.
 
-The former database runs on under another name, with its data and backups. What apps wrote to it after the restore is not in the copy. To go back, replace the database with the former one.
+The former database runs on under another name, with its data and backups. What apps wrote to it after the
+restore is not in the copy. To go back, replace the database with the former one.
 
 If the command is interrupted, repeat it: that never undoes it. ` + databaseHelp,
 		Examples: `waypoint database replace db -with=db2
@@ -40,22 +46,31 @@ If the command is interrupted, repeat it: that never undoes it. ` + databaseHelp
 		Complete: f.FromCluster(databaseNames),
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if work.GetWith() == "" {
-				return cli.Usagef("-with names the database that takes the place: make one with \"waypoint database restore\"")
+				return cli.Usagef(
+					`-with names the database that takes the place: make one with "waypoint database restore"`)
 			}
 			if work.GetAs() != "" && !projectfile.ValidDatabaseName(work.GetAs()) {
 				return cli.Usagef("the name in -keep-as %s", projectfile.DatabaseNameRule)
 			}
-			return withDatabase(ctx, env, opts.conn, opts.scope, args, func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
+			run := func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
 				work.Name = status.GetDatabase().Name()
 				return opts.replaceDatabase(ctx, env, cc, sel, status, work)
-			})
+			}
+			return withDatabase(ctx, env, opts.conn, opts.scope, args, run)
 		},
 	}
 }
 
 // replaceDatabase runs the job on the host of the database that takes the place, because the host of the former
 // database may be lost.
-func (opts *jobFlags) replaceDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, status *databasepb.Status, work *jobpb.DatabaseWork) error {
+func (opts *jobFlags) replaceDatabase(
+	ctx context.Context,
+	env *cli.Env,
+	cc cli.Conn,
+	sel *cli.Selection,
+	status *databasepb.Status,
+	work *jobpb.DatabaseWork,
+) error {
 	workspace := &apppb.Ref{Project: sel.Project, Workspace: sel.Workspace}
 	list, err := listDatabases(ctx, cc, workspace)
 	if err != nil {
@@ -92,8 +107,9 @@ func showFormerDatabase(w io.Writer, list []*databasepb.Status, name, scopeArgs 
 	}
 	for _, s := range list {
 		if former := s.GetDatabase(); former.GetId() == formerID {
-			return output.Linef("The former database is %s. Go back with \"waypoint database replace %s -with=%[1]s%[3]s\", or destroy it when you no longer need it.",
-				former.Name(), name, scopeArgs)(w)
+			return output.Linef(`The former database is %s. `+
+				`Go back with "waypoint database replace %s -with=%[1]s%[3]s", `+
+				`or destroy it when you no longer need it.`, former.Name(), name, scopeArgs)(w)
 		}
 	}
 	return nil

@@ -18,12 +18,14 @@ import (
 func destroyCommand() *cli.Command {
 	f := cli.NewFlags()
 	var chosen []string
-	f.List(&chosen, "deployment", f.FromCluster(deploymentVersions), "only this `deployment`: a version like v3, or an ID; may be repeated")
+	f.List(&chosen, "deployment", f.FromCluster(deploymentVersions),
+		"only this `deployment`: a version like v3, or an ID; may be repeated")
 	approve := cli.AutoApproveFlag(f)
 	opts := newJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Destroy deployments and their instances",
-		Help: `Without -deployment it destroys all deployments of the project (or -app) in the workspace. It keeps records, artifacts and configuration.
+		Help: `Without -deployment it destroys all deployments of the project (or -app) in the workspace. It
+keeps records, artifacts and configuration.
 
 A deployment on another machine is destroyed by a runner on that machine.` + "\n\n" + operationHelp,
 		Examples: `waypoint destroy
@@ -51,7 +53,8 @@ A deployment on another machine is destroyed by a runner on that machine.` + "\n
 					if opts.conn.JSON {
 						to = env.Stderr
 					}
-					_, err := fmt.Fprintf(to, "%s has no deployments in workspace %s.\n", output.AppPath(sel.Ref()), sel.Workspace)
+					_, err := fmt.Fprintf(to, "%s has no deployments in workspace %s.\n",
+						output.AppPath(sel.Ref()), sel.Workspace)
 					return err
 				}
 				if err := approve.Confirm(env, destroyQuestion(sel, targets)); err != nil {
@@ -63,7 +66,9 @@ A deployment on another machine is destroyed by a runner on that machine.` + "\n
 	}
 }
 
-func deploymentsToDestroy(ctx context.Context, cc cli.Conn, ref *apppb.Ref, chosen []string) ([]*deploymentpb.Deployment, error) {
+func deploymentsToDestroy(
+	ctx context.Context, cc cli.Conn, ref *apppb.Ref, chosen []string,
+) ([]*deploymentpb.Deployment, error) {
 	api := deploymentpb.NewDeploymentServiceClient(cc)
 	reply, err := api.ListDeployments(ctx, &deploymentpb.ListDeploymentsRequest{App: ref})
 	if err != nil {
@@ -96,7 +101,8 @@ func destroyQuestion(sel *cli.Selection, targets []*deploymentpb.Deployment) str
 	for i, d := range targets {
 		names[i] = d.GetApp().GetApp() + " " + output.Version(d.GetSequence())
 	}
-	return fmt.Sprintf("Destroy %s of project %s in workspace %s (%s)?", amount.Count(len(targets), "deployment"), sel.Project, sel.Workspace, strings.Join(names, ", "))
+	return fmt.Sprintf("Destroy %s of project %s in workspace %s (%s)?",
+		amount.Count(len(targets), "deployment"), sel.Project, sel.Workspace, strings.Join(names, ", "))
 }
 
 // destroyGroup identifies the deployments that one job can destroy.
@@ -104,7 +110,9 @@ type destroyGroup struct{ host, plugin string }
 
 // destroy submits one job for each host and platform. The project file, which names
 // the platform, may no longer exist.
-func (opts *jobFlags) destroy(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, targets []*deploymentpb.Deployment) error {
+func (opts *jobFlags) destroy(
+	ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, targets []*deploymentpb.Deployment,
+) error {
 	var order []destroyGroup
 	idsByGroup := map[destroyGroup][]string{}
 	for _, d := range targets {

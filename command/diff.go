@@ -24,9 +24,12 @@ func deploymentDiffCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Show what changed between two deployments",
 		Args:     "OLD NEW",
-		Help: `OLD and NEW are versions like v3, or IDs. It compares the Git commits, the builds, the number of instances and the config blocks of the project files. The config blocks of destroyed deployments are kept for the latest ten.
+		Help: `OLD and NEW are versions like v3, or IDs. It compares the Git commits, the builds, the number of
+instances and the config blocks of the project files. The config blocks of destroyed deployments are kept for
+the latest ten.
 
-Variables from "waypoint config set" are not compared: they reach all deployments. Values are hidden unless -show is given.`,
+Variables from "waypoint config set" are not compared: they reach all deployments. Values are hidden unless
+-show is given.`,
 		Examples: `waypoint deployment diff v11 v12
 			waypoint deployment diff -show v11 v12`,
 		Flags: f,
@@ -97,7 +100,12 @@ func readFacts(ctx context.Context, cc cli.Conn, ref *apppb.Ref, text string) (*
 	d := reply.GetDeployment()
 	build := reply.GetBuild()
 	app := d.GetApp()
-	scope := &configpb.Scope{Project: app.GetProject(), App: app.GetApp(), Workspace: app.GetWorkspace(), Deployment: id}
+	scope := &configpb.Scope{
+		Project:    app.GetProject(),
+		App:        app.GetApp(),
+		Workspace:  app.GetWorkspace(),
+		Deployment: id,
+	}
 	config, err := configpb.NewConfigClient(cc).Get(ctx, &configpb.GetRequest{Exact: true, Scope: scope})
 	if err != nil {
 		return nil, fmt.Errorf("get the configuration of deployment %s: %w", text, err)

@@ -39,8 +39,10 @@ func newExecFlags(f *cli.Flags, defaultDeployment string) *execFlags {
 	f.Bool(&e.stdin, "i", "forward standard input")
 	f.Bool(&e.tty, "t", "allocate a terminal")
 	f.Bool(&e.both, "it", "same as -i -t")
-	f.String(&e.deployment, "deployment", "", f.FromCluster(deploymentVersions), "in an instance of this `deployment`: a version like v3, or an ID; default: the "+defaultDeployment)
-	f.String(&e.instance, "instance", "", f.FromCluster(instanceIDs), "in the `instance` with this ID, or the end of an ID")
+	f.String(&e.deployment, "deployment", "", f.FromCluster(deploymentVersions),
+		"in an instance of this `deployment`: a version like v3, or an ID; default: the "+defaultDeployment)
+	f.String(&e.instance, "instance", "", f.FromCluster(instanceIDs),
+		"in the `instance` with this ID, or the end of an ID")
 	e.scope = cli.ScopeFlags(f, "the `app`; required if the project has several", cli.DefaultWorkspaceUsage)
 	e.conn = cli.ConnectionFlags(f)
 	return e
@@ -89,9 +91,12 @@ func execCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Run a command inside an instance",
 		Args:     "-- COMMAND [ARG...]",
-		Help: `The command runs with the app's environment and PATH. The exit code is that of the command, 128 plus the signal number if a signal killed it, or 1 if it could not run.
+		Help: `The command runs with the app's environment and PATH. The exit code is that of the command, 128
+plus the signal number if a signal killed it, or 1 if it could not run.
 
-Signals are forwarded. Without a terminal, a third Ctrl-C closes the session. If a server fails, the session continues through another one within 10s. To run a command named "list", put "--" before it: "waypoint exec list" lists past sessions.`,
+Signals are forwarded. Without a terminal, a third Ctrl-C closes the session. If a server fails, the session
+continues through another one within 10s. To run a command named "list", put "--" before it: "waypoint exec
+list" lists past sessions.`,
 		Examples: `waypoint exec -it -- sh
 			waypoint exec -app=web -- ps aux
 			waypoint exec -i -- sh -c 'cat >/tmp/in' <file`,
@@ -108,7 +113,8 @@ func runCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Run a task in an instance of the newest version",
 		Args:     "-- COMMAND [ARG...]",
-		Help: `It does by hand what before_release does in the project file: for example, it migrates the database between "waypoint deploy" and "waypoint release". The exit code is that of the command.
+		Help: `It does by hand what before_release does in the project file: for example, it migrates the
+database between "waypoint deploy" and "waypoint release". The exit code is that of the command.
 
 "waypoint exec" is the same for the version that serves.`,
 		Examples: `waypoint run -- rake db:migrate`,
@@ -132,14 +138,17 @@ func newestDeployment(ctx context.Context, api deploymentpb.DeploymentServiceCli
 			return d.GetId(), nil
 		}
 	}
-	return "", errs.New(errs.NotFound, "%s has no deployment in workspace %s; create one with \"waypoint deploy\"", output.AppPath(ref), ref.GetWorkspace())
+	return "", errs.New(errs.NotFound, `%s has no deployment in workspace %s; create one with "waypoint deploy"`,
+		output.AppPath(ref), ref.GetWorkspace())
 }
 
 // runExec runs a command in an instance. A nonzero exit code is returned as an
 // error.
 func runExec(ctx context.Context, env *cli.Env, cc cli.Conn, open *execpb.Open) error {
 	cfg := exec.Config{Open: open, Stdin: env.Stdin, Stdout: env.Stdout, Stderr: env.Stderr}
-	sigs := []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2}
+	sigs := []os.Signal{
+		syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2,
+	}
 	if open.GetTty() {
 		cfg.Size = func() *execpb.WindowSize { return windowSize(env) }
 		open.Term = env.Getenv("TERM")
@@ -179,12 +188,14 @@ func execListCommand() *cli.Command {
 	f, list := newListFlags()
 	var instance string
 	var running bool
-	f.String(&instance, "instance", "", f.FromCluster(instanceIDs), "only in the `instance` with this ID, or the end of an ID")
+	f.String(&instance, "instance", "", f.FromCluster(instanceIDs),
+		"only in the `instance` with this ID, or the end of an ID")
 	f.Bool(&running, "running", "only running sessions")
 	list.limited(f)
 	return &cli.Command{
 		Synopsis: "List exec sessions, newest first",
-		Help: filterHelp + ` WHO is the subject of the user's token. To run a program named "list", use "waypoint exec -- list".
+		Help: filterHelp + ` WHO is the subject of the user's token. To run a program named "list", use
+"waypoint exec -- list".
 
 EXIT is empty while the command runs, and "?" if its exit code is unknown; -json shows the reason.`,
 		Examples: `waypoint exec list -app=web -running`,
@@ -193,7 +204,8 @@ EXIT is empty while the command runs, and "?" if its exit code is unknown; -json
 			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
 				req := &execpb.ListSessionsRequest{App: ref, Running: running, PageSize: uint32(list.limit)}
 				var err error
-				if req.InstanceId, err = instanceID(ctx, deploymentpb.NewDeploymentServiceClient(cc), ref, instance); err != nil {
+				req.InstanceId, err = instanceID(ctx, deploymentpb.NewDeploymentServiceClient(cc), ref, instance)
+				if err != nil {
 					return err
 				}
 				reply, err := execpb.NewExecClient(cc).ListSessions(ctx, req)
@@ -201,7 +213,8 @@ EXIT is empty while the command runs, and "?" if its exit code is unknown; -json
 					return fmt.Errorf("list exec sessions: %w", err)
 				}
 				table := execTable(env, reply.GetSessions())
-				return list.conn.Show(env, reply, output.TableOrHint(table, "No exec sessions. Run \"waypoint exec\" to open one."))
+				const hint = `No exec sessions. Run "waypoint exec" to open one.`
+				return list.conn.Show(env, reply, output.TableOrHint(table, hint))
 			})
 		},
 	}
@@ -222,7 +235,15 @@ func execTable(env *cli.Env, sessions []*execpb.Session) *output.Table {
 		who := cmp.Or(s.GetSubject(), s.GetTokenId())
 		started := output.Ago(env.Now(), s.GetStartedAt())
 		duration := end.Sub(s.GetStartedAt().AsTime()).Round(time.Second)
-		table.Row(output.AppPath(s.GetApp()), output.ShortID(s.GetInstanceId()), who, started, duration.String(), exit, commandLine(s))
+		table.Row(
+			output.AppPath(s.GetApp()),
+			output.ShortID(s.GetInstanceId()),
+			who,
+			started,
+			duration.String(),
+			exit,
+			commandLine(s),
+		)
 	}
 	return table
 }

@@ -26,7 +26,8 @@ func commandNames(typed complete.Args) []string {
 func helpCommand() *cli.Command {
 	f := cli.NewFlags()
 	var manual string
-	f.String(&manual, "man", "", complete.PredictDirs("*"), "write the help of all commands to this directory (`dir`) as man pages")
+	f.String(&manual, "man", "", complete.PredictDirs("*"),
+		"write the help of all commands to this directory (`dir`) as man pages")
 	return &cli.Command{
 		Synopsis: "Show the help of a command",
 		Args:     "[COMMAND]",

@@ -17,15 +17,18 @@ import (
 func hostnameAddCommand() *cli.Command {
 	f := cli.NewFlags()
 	var redirect string
-	f.String(&redirect, "redirect", "", complete.PredictAnything, "send visitors on to the same path at this `domain`, with status 308")
+	f.String(&redirect, "redirect", "", complete.PredictAnything,
+		"send visitors on to the same path at this `domain`, with status 308")
 	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", cli.DefaultWorkspaceUsage)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Serve an app under your own domain",
 		Args:     "DOMAIN[/PATH]",
-		Help: `Point the domain to the servers with a DNS record: "waypoint operator url check" says which. Every server serves the domain.
+		Help: `Point the domain to the servers with a DNS record: "waypoint operator url check" says which.
+Every server serves the domain.
 
-With a path, the app gets the requests for that path and all below it, unchanged. The host must belong to an app of the same project and workspace, which keeps the rest.
+With a path, the app gets the requests for that path and all below it, unchanged. The host must belong to an app
+of the same project and workspace, which keeps the rest.
 
 Run it again to change a redirect, or the app of a path.`,
 		Examples: `waypoint hostname add shop.example.com
@@ -47,13 +50,15 @@ Run it again to change a redirect, or the app of a path.`,
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				reply, err := hostnamepb.NewHostnameServiceClient(cc).AddHostname(ctx, &hostnamepb.AddHostnameRequest{Name: name, App: ref, Redirect: redirect})
+				request := &hostnamepb.AddHostnameRequest{Name: name, App: ref, Redirect: redirect}
+				reply, err := hostnamepb.NewHostnameServiceClient(cc).AddHostname(ctx, request)
 				if err != nil {
 					return fmt.Errorf("add hostname %s: %w", name, err)
 				}
 				added := reply.GetHostname()
 				if redirect != "" && added.GetRedirect() == "" {
-					return errs.New(errs.Unimplemented, "%s was added and serves the app: redirects need release 0.2 on all servers", name)
+					return errs.New(errs.Unimplemented,
+						"%s was added and serves the app: redirects need release 0.2 on all servers", name)
 				}
 				return conn.Show(env, reply, output.Linef("%s", describeAdded(added, ref, redirect != "")))
 			})
@@ -68,7 +73,9 @@ func describeAdded(h *hostnamepb.Hostname, ref *apppb.Ref, redirects bool) strin
 	case redirects:
 		return fmt.Sprintf("Added %s for %s: it redirects to %s.", h.GetName(), app, h.GetRedirect())
 	case h.GetUrl() == "":
-		return fmt.Sprintf("Added %s for %s, but nothing serves it now: see \"waypoint operator url\" and \"waypoint status\".", h.GetName()+h.GetPath(), app)
+		return fmt.Sprintf(
+			`Added %s for %s, but nothing serves it now: see "waypoint operator url" and "waypoint status".`,
+			h.GetName()+h.GetPath(), app)
 	}
 	return fmt.Sprintf("Added %s for %s: %s", h.GetName()+h.GetPath(), app, h.GetUrl())
 }
@@ -88,7 +95,8 @@ func hostnameDeleteCommand() *cli.Command {
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				reply, err := hostnamepb.NewHostnameServiceClient(cc).DeleteHostname(ctx, &hostnamepb.DeleteHostnameRequest{Name: name})
+				request := &hostnamepb.DeleteHostnameRequest{Name: name}
+				reply, err := hostnamepb.NewHostnameServiceClient(cc).DeleteHostname(ctx, request)
 				if err != nil {
 					return fmt.Errorf("delete hostname %s: %w", name, err)
 				}
@@ -108,12 +116,14 @@ func hostnameListCommand() *cli.Command {
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
-				reply, err := hostnamepb.NewHostnameServiceClient(cc).ListHostnames(ctx, &hostnamepb.ListHostnamesRequest{App: ref})
+				request := &hostnamepb.ListHostnamesRequest{App: ref}
+				reply, err := hostnamepb.NewHostnameServiceClient(cc).ListHostnames(ctx, request)
 				if err != nil {
 					return fmt.Errorf("list hostnames: %w", err)
 				}
 				table := hostnameTable(env, reply.GetHostnames())
-				return list.conn.Show(env, reply, output.TableOrHint(table, "No hostnames. An app gets one with its first deployment: run \"waypoint up\"."))
+				const hint = `No hostnames. An app gets one with its first deployment: run "waypoint up".`
+				return list.conn.Show(env, reply, output.TableOrHint(table, hint))
 			})
 		},
 	}
@@ -135,7 +145,14 @@ func hostnameTable(env *cli.Env, list []*hostnamepb.Hostname) *output.Table {
 	for _, h := range list {
 		app := h.GetApp()
 		added := output.Ago(env.Now(), h.GetCreatedAt())
-		cells := []string{h.GetName() + h.GetPath(), output.AppPath(app), app.GetWorkspace(), added, h.GetUrl(), note(h)}
+		cells := []string{
+			h.GetName() + h.GetPath(),
+			output.AppPath(app),
+			app.GetWorkspace(),
+			added,
+			h.GetUrl(),
+			note(h),
+		}
 		table.Row(cells[:len(columns)]...)
 	}
 	return table

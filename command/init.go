@@ -25,13 +25,18 @@ import (
 func initCommand() *cli.Command {
 	f := cli.NewFlags()
 	var name, workspace string
-	f.String(&name, "name", "", complete.PredictAnything, "`name` of the project in a new file; default: the directory's name")
-	f.String(&workspace, "workspace", "", complete.PredictAnything, "check the file for this `workspace`; default: \"default\"")
+	f.String(&name, "name", "", complete.PredictAnything,
+		"`name` of the project in a new file; default: the directory's name")
+	f.String(&workspace, "workspace", "", complete.PredictAnything,
+		"check the file for this `workspace`; default: \"default\"")
 	f.Alias("w", "workspace")
 	conn := cli.ConnectionFlags(f)
 	return &cli.Command{
 		Synopsis: "Create or check a project file, register the project",
-		Help: `If there is no waypoint.hcl in this directory or its parents, this command writes one: for the Compose files or the Dockerfile that are here, or else with an example app. It reports what "waypoint up" would refuse in the file, with line and column, and exits with 1 if the file has a mistake or none of its apps can run.
+		Help: `If there is no waypoint.hcl in this directory or its parents, this command writes one: for the
+Compose files or the Dockerfile that are here, or else with an example app. It reports what "waypoint up" would
+refuse in the file, with line and column, and exits with 1 if the file has a mistake or none of its apps can
+run.
 
 Unless the file has a mistake, it then registers the project and its apps with the cluster, if one is configured.`,
 		Examples: `waypoint init
@@ -57,7 +62,8 @@ Unless the file has a mistake, it then registers the project and its apps with t
 			if blocked == nil {
 				found.print(env.Stdout)
 			}
-			// The project is registered even if no app can run: the remedy may be "waypoint config set", which needs it.
+			// The project is registered even if no app can run, because the remedy may be "waypoint config set",
+			// which needs a registered project.
 			return errors.Join(blocked, register(ctx, env, conn, found, workspace))
 		},
 	}
@@ -87,7 +93,8 @@ func projectFile(env *cli.Env, name, workspace string) (*projectfile.Outline, er
 func projectTemplate(dir, name string) (text, about string) {
 	for _, dockerfile := range []string{"Dockerfile", "dockerfile", "Containerfile"} {
 		if info, err := os.Stat(filepath.Join(dir, dockerfile)); err == nil && !info.IsDir() {
-			return projectfile.DockerTemplate(name, name, dockerfile), "with an app that is built from the " + dockerfile + "."
+			about = "with an app that is built from the " + dockerfile + "."
+			return projectfile.DockerTemplate(name, name, dockerfile), about
 		}
 	}
 	return projectfile.Template(name, name), "with a working example app. Edit it for your own."
@@ -132,17 +139,21 @@ func projectName(dir string) string {
 func register(ctx context.Context, env *cli.Env, conn *cli.Connection, found *findings, workspace string) error {
 	if _, err := conn.Target(env); errs.Is(err, errs.Invalid) {
 		unset := showMissing(env, found.missing, nil)
-		_, err := fmt.Fprintf(env.Stdout, "Project not registered: no cluster configured. Next: waypoint login, then %s\n", found.next(workspace, unset))
+		_, err := fmt.Fprintf(env.Stdout,
+			"Project not registered: no cluster configured. Next: waypoint login, then %s\n",
+			found.next(workspace, unset))
 		return err
 	}
 	return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-		reply, err := projectpb.NewProjectServiceClient(cc).ApplyProject(ctx, &projectpb.ApplyProjectRequest{Name: found.file.Name, Apps: found.file.Apps})
+		request := &projectpb.ApplyProjectRequest{Name: found.file.Name, Apps: found.file.Apps}
+		reply, err := projectpb.NewProjectServiceClient(cc).ApplyProject(ctx, request)
 		if err != nil {
 			return fmt.Errorf("register project %s: %w", found.file.Name, err)
 		}
 		project := reply.GetProject()
 		unset := showMissing(env, found.missing, project)
-		_, err = fmt.Fprintf(env.Stdout, "Registered project %s with %s. Next: %s\n", project.GetName(), describeApps(project), found.next(workspace, unset))
+		_, err = fmt.Fprintf(env.Stdout, "Registered project %s with %s. Next: %s\n",
+			project.GetName(), describeApps(project), found.next(workspace, unset))
 		return err
 	})
 }

@@ -63,7 +63,8 @@ func (f *findings) blocked() error {
 	if len(f.lacking) == 0 || len(f.runnable) > 0 {
 		return nil
 	}
-	return errs.New(errs.Unimplemented, "%s cannot run with this version (see %s):\n%w", f.file.Path, originalPage, errors.Join(f.lacking...))
+	return errs.New(errs.Unimplemented, "%s cannot run with this version (see %s):\n%w",
+		f.file.Path, originalPage, errors.Join(f.lacking...))
 }
 
 // check returns the mistakes of the project as an error, and records all other problems in f.

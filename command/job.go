@@ -19,9 +19,11 @@ import (
 func jobListCommand() *cli.Command {
 	f, list := newListFlags()
 	var states []string
-	f.List(&states, "state", complete.PredictSet("queued", "running", "succeeded", "failed", "canceled"), "only jobs in this `state`: queued, running, succeeded, failed or canceled; may be repeated")
+	f.List(&states, "state", complete.PredictSet("queued", "running", "succeeded", "failed", "canceled"),
+		"only jobs in this `state`: queued, running, succeeded, failed or canceled; may be repeated")
 	var all bool
-	f.Bool(&all, "all", "include the jobs of all projects and those of the cluster itself, also in a project's directory")
+	f.Bool(&all, "all",
+		"include the jobs of all projects and those of the cluster itself, also in a project's directory")
 	list.limited(f)
 	return &cli.Command{
 		Synopsis: "List jobs, newest first",
@@ -37,7 +39,12 @@ func jobListCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			request := &jobpb.ListRequest{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace(), PageSize: uint32(list.limit)}
+			request := &jobpb.ListRequest{
+				Project:   ref.GetProject(),
+				App:       ref.GetApp(),
+				Workspace: ref.GetWorkspace(),
+				PageSize:  uint32(list.limit),
+			}
 			for _, name := range states {
 				state, ok := jobpb.State_value["STATE_"+strings.ToUpper(name)]
 				if !ok || state == 0 {
@@ -54,7 +61,9 @@ func jobListCommand() *cli.Command {
 				err = list.show(env, reply, output.TableOrHint(table, "No jobs. Run \"waypoint up\" to start one."))
 				filteredByDirectory := ref.GetProject() != "" && list.scope.Project == ""
 				if err == nil && !list.conn.JSON && filteredByDirectory {
-					fmt.Fprintf(env.Stderr, "Only jobs of project %s are listed. Add -all for other projects and the swarm.\n", output.Escape(ref.GetProject()))
+					fmt.Fprintf(env.Stderr,
+						"Only jobs of project %s are listed. Add -all for other projects and the swarm.\n",
+						output.Escape(ref.GetProject()))
 				}
 				return err
 			})
@@ -150,7 +159,13 @@ func showJob(w io.Writer, env *cli.Env, j *jobpb.Job) error {
 	}
 	table := output.NewTable("STAGE", "APP", "STATE", "TOOK", "MESSAGE")
 	for _, s := range j.GetStages() {
-		table.Row(s.GetName(), s.GetApp(), output.Enum(s.GetState(), "STAGE_STATE_"), took(s.GetStartedAt(), s.GetEndedAt()), s.GetMessage())
+		table.Row(
+			s.GetName(),
+			s.GetApp(),
+			output.Enum(s.GetState(), "STAGE_STATE_"),
+			took(s.GetStartedAt(), s.GetEndedAt()),
+			s.GetMessage(),
+		)
 	}
 	if _, err := fmt.Fprintln(w); err != nil {
 		return err
@@ -164,7 +179,8 @@ func jobCancelCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Cancel a job",
 		Args:     "ID",
-		Help:     `A queued job is canceled immediately. A running job needs time to stop; follow it with "waypoint job watch".`,
+		Help: `A queued job is canceled immediately. A running job needs time to stop; follow it with
+"waypoint job watch".`,
 		Examples: `waypoint job cancel 01J9ZQ6V8N0000000000000000`,
 		Flags:    f,
 		Complete: f.FromCluster(jobIDs(jobpb.State_STATE_QUEUED, jobpb.State_STATE_RUNNING)),

@@ -40,7 +40,9 @@ func (opts *jobFlags) chooseSource(ctx context.Context, cc cli.Conn, sel *cli.Se
 	}
 	source := reply.GetProject().GetSource()
 	if source == nil && opts.ref != "" {
-		return errs.New(errs.NotFound, "project %s has no Git repository: name it with \"waypoint project apply %s -git=URL\"", sel.Project, sel.Project)
+		return errs.New(errs.NotFound,
+			`project %s has no Git repository: name it with "waypoint project apply %s -git=URL"`,
+			sel.Project, sel.Project)
 	}
 	if source == nil {
 		return nil
@@ -61,20 +63,24 @@ func (opts *jobFlags) chooseSource(ctx context.Context, cc cli.Conn, sel *cli.Se
 }
 
 // sendFolder sends the project's folder to the cluster, for a job on another machine.
-func (opts *jobFlags) sendFolder(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
+func (opts *jobFlags) sendFolder(
+	ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec,
+) error {
 	from, err := folder.Read(ctx, sel.File.Dir, opts.neededFiles...)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
 	if len(from.Needed) > 0 && !opts.conn.JSON {
-		fmt.Fprintf(env.Stderr, "Sending ignored files too, because the project reads them: %s\n", output.Escape(strings.Join(from.Needed, ", ")))
+		fmt.Fprintf(env.Stderr, "Sending ignored files too, because the project reads them: %s\n",
+			output.Escape(strings.Join(from.Needed, ", ")))
 	}
 	spec.Source = runner.FindSource(ctx, sel.File.Dir)
 	send := upload.Folder{Files: from.Files, Open: from.Open}
 	if !opts.conn.JSON {
 		send.Sending = func(files int, bytes int64) {
-			fmt.Fprintf(env.Stderr, "Sending %s (%s) to the cluster.\n", amount.Count(files, "file"), amount.Bytes(uint64(bytes)))
+			fmt.Fprintf(env.Stderr, "Sending %s (%s) to the cluster.\n",
+				amount.Count(files, "file"), amount.Bytes(uint64(bytes)))
 		}
 	}
 	tries := 0
@@ -100,12 +106,16 @@ func checkSendable(project *projectfile.Project) error {
 	}
 	for _, app := range project.Apps {
 		if !inFolder(app.Dir) {
-			return errs.New(errs.Invalid, "the path of app %s, %s, is outside of the project's folder, which -remote sends: move waypoint.hcl to a common folder, or use -folder", app.Name, app.Dir)
+			return errs.New(errs.Invalid,
+				"the path of app %s, %s, is outside of the project's folder, which -remote sends: "+
+					"move waypoint.hcl to a common folder, or use -folder", app.Name, app.Dir)
 		}
 	}
 	for _, path := range project.Needs {
 		if !inFolder(path) {
-			return errs.New(errs.Invalid, "the project needs %s, which is outside of the folder that -remote sends: run the command in a common folder with COMPOSE_FILE, or use -folder", path)
+			return errs.New(errs.Invalid,
+				"the project needs %s, which is outside of the folder that -remote sends: "+
+					"run the command in a common folder with COMPOSE_FILE, or use -folder", path)
 		}
 	}
 	return nil

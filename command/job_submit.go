@@ -38,19 +38,27 @@ type jobFlags struct {
 	// The following fields are not flags. They are set while the job is prepared.
 	sendsFolder bool            // the project's directory is sent to the cluster for the job
 	neededFiles []string        // files that are sent with the directory even if they are ignored
-	project     *runner.Project // the evaluated project file for the local runner; if it is nil, the job evaluates the file
+	project     *runner.Project // evaluated for the local runner; if it is nil, the job evaluates the project file
 }
 
-const operationHelp = `By default the job runs on this machine, in the project's directory, on a runner inside this command. Ctrl-C cancels the job; a second Ctrl-C exits immediately. The end of the terminal or SSH connection cancels it too, unless the command was started with nohup. While another job works on the same app in the same workspace, it waits.
+const operationHelp = `By default the job runs on this machine, in the project's directory, on a runner inside
+this command. Ctrl-C cancels the job; a second Ctrl-C exits immediately. The end of the terminal or SSH
+connection cancels it too, unless the command was started with nohup. While another job works on the same app in
+the same workspace, it waits.
 
-With -remote the job runs on one of the cluster's runners ("waypoint runner agent"). The project's directory is sent to it, without .git and what .dockerignore and Git leave out; files that have not changed are not sent again. With -project=NAME or -ref, the runner takes the project from its Git repository instead (see "waypoint project apply"), and with -folder from a directory on its host. Ctrl-C leaves the job running.`
+With -remote the job runs on one of the cluster's runners ("waypoint runner agent"). The project's directory is
+sent to it, without .git and what .dockerignore and Git leave out; files that have not changed are not sent
+again. With -project=NAME or -ref, the runner takes the project from its Git repository instead (see "waypoint
+project apply"), and with -folder from a directory on its host. Ctrl-C leaves the job running.`
 
 // newProjectJobFlags is like newJobFlags, for commands whose job reads the project's files. It also adds -supersede
 // and -ref.
 func newProjectJobFlags(f *cli.Flags) *jobFlags {
 	opts := newJobFlags(f)
 	f.Bool(&opts.supersede, "supersede", "cancel queued jobs whose work this one includes")
-	f.String(&opts.ref, "ref", "", complete.PredictAnything, "with -remote: use this `branch`, tag or commit of the project's Git repository; default: the branch that the workspace follows")
+	f.String(&opts.ref, "ref", "", complete.PredictAnything,
+		"with -remote: use this `branch`, tag or commit of the project's Git repository; "+
+			"default: the branch that the workspace follows")
 	return opts
 }
 
@@ -58,14 +66,18 @@ func newProjectJobFlags(f *cli.Flags) *jobFlags {
 func newJobFlags(f *cli.Flags) *jobFlags {
 	opts := &jobFlags{}
 	opts.scope = cli.ScopeFlags(f, "only this `app`; default: all apps of the project", cli.DefaultWorkspaceUsage)
-	f.List(&opts.scope.Vars, "var", complete.PredictAnything, "`name=value` for a variable of the project file; may be repeated")
-	f.List(&opts.scope.VarFiles, "var-file", complete.PredictFiles("*"), "`file` with name = value lines; may be repeated")
+	f.List(&opts.scope.Vars, "var", complete.PredictAnything,
+		"`name=value` for a variable of the project file; may be repeated")
+	f.List(&opts.scope.VarFiles, "var-file", complete.PredictFiles("*"),
+		"`file` with name = value lines; may be repeated")
 	f.Bool(&opts.remote, "remote", "run the job on a runner of the cluster")
 	f.Bool(&opts.detach, "detach", "with -remote: print the job's ID and do not wait")
 	f.String(&opts.host, "host", "", complete.PredictAnything, "with -remote: use a runner on this `host`")
 	f.Map(&opts.labels, "runner-label", "with -remote: use a runner with the label `key=value`; may be repeated")
-	f.String(&opts.folder, "folder", "", complete.PredictDirs("*"), "with -remote: use this directory (`dir`) on the runner's host, and send nothing")
-	f.String(&opts.entrypoint, "entrypoint", "", complete.PredictFiles("*"), "`path` of waypoint-entrypoint; default: next to this program, then in PATH")
+	f.String(&opts.folder, "folder", "", complete.PredictDirs("*"),
+		"with -remote: use this directory (`dir`) on the runner's host, and send nothing")
+	f.String(&opts.entrypoint, "entrypoint", "", complete.PredictFiles("*"),
+		"`path` of waypoint-entrypoint; default: next to this program, then in PATH")
 	opts.log = cli.LogFlags(f, "error")
 	opts.conn = cli.CallFlags(f)
 	return opts
@@ -73,7 +85,9 @@ func newJobFlags(f *cli.Flags) *jobFlags {
 
 // withShareDataFlag adds -share-data, for commands that start instances. It returns its receiver.
 func (opts *jobFlags) withShareDataFlag(f *cli.Flags) *jobFlags {
-	f.Bool(&opts.shareData, "share-data", "start apps although another app or container is writing to their volumes or directories; most databases do not survive that")
+	f.Bool(&opts.shareData, "share-data",
+		"start apps although another app or container is writing to their volumes or directories; "+
+			"most databases do not survive that")
 	return opts
 }
 
@@ -82,7 +96,14 @@ func (opts *jobFlags) spec(env *cli.Env, op jobpb.Operation, sel *cli.Selection)
 	if err := opts.check(); err != nil {
 		return nil, err
 	}
-	spec := &jobpb.Spec{Operation: op, Project: sel.Project, App: sel.App, Workspace: sel.Workspace, Target: &jobpb.Target{}, ShareData: opts.shareData}
+	spec := &jobpb.Spec{
+		Operation: op,
+		Project:   sel.Project,
+		App:       sel.App,
+		Workspace: sel.Workspace,
+		Target:    &jobpb.Target{},
+		ShareData: opts.shareData,
+	}
 	if opts.remote {
 		spec.Target.Host = opts.host
 		spec.Target.Labels = opts.labels
@@ -123,14 +144,24 @@ func (opts *jobFlags) check() error {
 // checkFile evaluates the project file, so that a mistake is reported before the job is submitted, and keeps the
 // result for a local runner. It does nothing if the file is on another host or in a repository. It returns the
 // variables for which only the cluster may have a value.
-func (opts *jobFlags) checkFile(ctx context.Context, env *cli.Env, sel *cli.Selection, spec *jobpb.Spec) (missing []string, err error) {
+func (opts *jobFlags) checkFile(
+	ctx context.Context, env *cli.Env, sel *cli.Selection, spec *jobpb.Spec,
+) (missing []string, err error) {
 	if opts.folder != "" || spec.GetSource() != nil {
 		return nil, nil
 	}
 	if sel.File == nil {
-		return nil, cli.Usagef("the file of project %s is not in this directory or its parents: pass its path with -p, or use -remote and name its Git repository with \"waypoint project apply %s -git=URL\"", spec.GetProject(), spec.GetProject())
+		return nil, cli.Usagef(`the file of project %s is not in this directory or its parents: `+
+			`pass its path with -p, or use -remote and name its Git repository with `+
+			`"waypoint project apply %s -git=URL"`, spec.GetProject(), spec.GetProject())
 	}
-	options := projectfile.Options{Workspace: spec.GetWorkspace(), Given: spec.GetVariables(), Environ: env.Environ, Name: sel.Project, Temporary: opts.remote}
+	options := projectfile.Options{
+		Workspace: spec.GetWorkspace(),
+		Given:     spec.GetVariables(),
+		Environ:   env.Environ,
+		Name:      sel.Project,
+		Temporary: opts.remote,
+	}
 	if missing, err = projectfile.MissingVariables(sel.File.Path, options); err != nil {
 		return nil, err
 	}
@@ -157,7 +188,9 @@ func (opts *jobFlags) checkFile(ctx context.Context, env *cli.Env, sel *cli.Sele
 
 // submit registers the project, starts a local runner unless the job is remote,
 // submits the job and waits until it has ended.
-func (opts *jobFlags) submit(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
+func (opts *jobFlags) submit(
+	ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec,
+) error {
 	submitCtx, stop := env.Interruptible(ctx, jobSignals()...)
 	stopOnce := sync.OnceFunc(stop)
 	defer stopOnce()
@@ -190,7 +223,14 @@ func (opts *jobFlags) submit(ctx context.Context, env *cli.Env, cc cli.Conn, sel
 	if opts.detach {
 		return opts.detached(env, reply)
 	}
-	view := &jobView{env: env, cc: cc, id: id, json: opts.conn.JSON, runner: local.done, interrupt: detachOnInterrupt(id)}
+	view := &jobView{
+		env:       env,
+		cc:        cc,
+		id:        id,
+		json:      opts.conn.JSON,
+		runner:    local.done,
+		interrupt: detachOnInterrupt(id),
+	}
 	if !opts.remote {
 		view.interrupt = cancelOnInterrupt(ctx, env, api, id)
 	}

@@ -98,9 +98,9 @@ func (w *jobWatcher) dropSeen(u *jobpb.WatchResponse) {
 	w.offset = u.GetOutputOffset() + uint64(len(u.GetOutput()))
 }
 
-// interruptHandler is called for each interrupt while a job is shown, with the number of interrupts so far. It is also
-// called, with count 1, when the user is gone. It prints messages with notify. If it returns an error, the command stops
-// showing the job.
+// interruptHandler is called for each interrupt while a job is shown, with the number of interrupts so far. It is
+// also called, with count 1, when the user is gone. It prints messages with notify. If it returns an error, the
+// command stops showing the job.
 type interruptHandler func(count int, notify func(text string)) error
 
 // jobView shows a job until it has ended.
@@ -145,7 +145,9 @@ func (v *jobView) run(ctx context.Context) (*jobpb.Job, error) {
 
 // loop shows updates until the watcher sends its result or something fails. watcherDone reports whether loop has
 // received that result.
-func (v *jobView) loop(updates <-chan *jobpb.WatchResponse, result <-chan error, signals <-chan os.Signal, live bool) (watcherDone bool, err error) {
+func (v *jobView) loop(
+	updates <-chan *jobpb.WatchResponse, result <-chan error, signals <-chan os.Signal, live bool,
+) (watcherDone bool, err error) {
 	var ticks <-chan time.Time
 	if live {
 		ticker := time.NewTicker(120 * time.Millisecond)
@@ -166,7 +168,8 @@ func (v *jobView) loop(updates <-chan *jobpb.WatchResponse, result <-chan error,
 			v.screen.Tick()
 		case s := <-signals:
 			switch s {
-			case syscall.SIGPIPE: // Connections to the cluster raise this signal too, so it does not mean that the user is gone.
+			case syscall.SIGPIPE:
+				// Connections to the cluster raise this signal too, so it does not mean that the user is gone.
 			case syscall.SIGHUP:
 				v.out.markGone()
 			default:
@@ -254,7 +257,8 @@ func jobWatchCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Follow a job and its output",
 		Args:     "ID",
-		Help:     `For a job that has ended, it shows the stored output. The exit code is 0 if the job succeeds, otherwise 1. Ctrl-C leaves the job running.`,
+		Help: `For a job that has ended, it shows the stored output. The exit code is 0 if the job succeeds,
+otherwise 1. Ctrl-C leaves the job running.`,
 		Examples: `waypoint job watch 01J9ZQ6V8N0000000000000000`,
 		Flags:    f,
 		Complete: f.FromCluster(jobIDs()),
@@ -279,7 +283,9 @@ func jobWatchCommand() *cli.Command {
 // detachOnInterrupt handles interrupts of a command that only watches the job.
 func detachOnInterrupt(id string) interruptHandler {
 	return func(int, func(string)) error {
-		return errs.New(errs.Canceled, "interrupted; the job is still running: follow it with \"waypoint job watch %s\", stop it with \"waypoint job cancel %s\"", id, id)
+		return errs.New(errs.Canceled,
+			`interrupted; the job is still running: follow it with "waypoint job watch %s", `+
+				`stop it with "waypoint job cancel %s"`, id, id)
 	}
 }
 

@@ -22,19 +22,29 @@ const defaultContext = "default"
 func loginCommand() *cli.Command {
 	f := cli.NewFlags()
 	var addr, ca, token, name string
-	f.String(&addr, "addr", "", complete.PredictAnything, "comma-separated `addresses` (host:port) of servers; pass several to survive the failure of one")
-	f.String(&ca, "ca", "", complete.PredictFiles("*"), "the cluster's certificate authority: sha256:`fingerprint`, or @file to read PEM")
-	f.String(&token, "token", "", complete.PredictAnything, "user `token`; @file reads it from a file; default: single sign-on or a prompt, or standard input without a terminal")
-	f.String(&name, "context", "", cli.PredictContexts(), "`name` of the context to create or replace; default: \"default\", or the selected one unless you pass both -addr and -ca")
+	f.String(&addr, "addr", "", complete.PredictAnything,
+		"comma-separated `addresses` (host:port) of servers; pass several to survive the failure of one")
+	f.String(&ca, "ca", "", complete.PredictFiles("*"),
+		"the cluster's certificate authority: sha256:`fingerprint`, or @file to read PEM")
+	f.String(&token, "token", "", complete.PredictAnything,
+		"user `token`; @file reads it from a file; default: single sign-on or a prompt, "+
+			"or standard input without a terminal")
+	f.String(&name, "context", "", cli.PredictContexts(),
+		"`name` of the context to create or replace; "+
+			"default: \"default\", or the selected one unless you pass both -addr and -ca")
 	var ssoFlags ssoLoginFlags
 	ssoFlags.define(f)
 	return &cli.Command{
 		Synopsis: "Log in to a cluster and save it as a context",
-		Help: `The first node of a cluster prints this command with its flags when it starts. Login checks the token, saves it with the server addresses in a file that only you can read, and makes the context the default.
+		Help: `The first node of a cluster prints this command with its flags when it starts. Login checks the
+token, saves it with the server addresses in a file that only you can read, and makes the context the default.
 
-If the cluster has single sign-on and you have no valid token, it opens your browser. Where there is none, it names a page that gives you a code to type.
+If the cluster has single sign-on and you have no valid token, it opens your browser. Where there is none, it
+names a page that gives you a code to type.
 
-It also saves the addresses of the cluster's other servers. After adding nodes, run "waypoint login" without flags to update them. To replace the token of the selected context, pass only -token, for its addresses only -addr, and for its certificate authority only -ca.`,
+It also saves the addresses of the cluster's other servers. After adding nodes, run "waypoint login" without
+flags to update them. To replace the token of the selected context, pass only -token, for its addresses only
+-addr, and for its certificate authority only -ca.`,
 		Examples: `waypoint login
 			waypoint login -no-browser
 			waypoint login -addr=10.1.0.1:9701
@@ -62,7 +72,9 @@ It also saves the addresses of the cluster's other servers. After adding nodes, 
 			tokenGiven := token != "" || env.Getenv("WAYPOINT_SERVER_TOKEN") != ""
 			err = loginWithAnyToken(ctx, env, t, name, tokenGiven, &ssoFlags)
 			if err != nil && saved != "" && addr != "" {
-				return fmt.Errorf("%w (the certificate authority is from context %q; for another cluster, pass -ca and -context)", err, saved)
+				return fmt.Errorf(
+					"%w (the certificate authority is from context %q; for another cluster, pass -ca and -context)",
+					err, saved)
 			}
 			return err
 		},
@@ -99,7 +111,9 @@ func resolveLogin(env *cli.Env, addr, ca, token, name string) (t cli.Target, sav
 
 // loginWithAnyToken logs in with the target's token. It gets a new token, by single sign-on or from the user, if the
 // target has none or if the cluster rejects a saved token. If the user has given the token, its rejection is an error.
-func loginWithAnyToken(ctx context.Context, env *cli.Env, t cli.Target, name string, tokenGiven bool, ssoFlags *ssoLoginFlags) error {
+func loginWithAnyToken(
+	ctx context.Context, env *cli.Env, t cli.Target, name string, tokenGiven bool, ssoFlags *ssoLoginFlags,
+) error {
 	var savedErr error // why the cluster has rejected the saved token
 	if t.Token != "" && !ssoFlags.forced() {
 		err := login(ctx, env, t, name)
@@ -144,7 +158,8 @@ func readToken(env *cli.Env) (string, error) {
 	}
 	text = strings.TrimSpace(text)
 	if text == "" {
-		return "", cli.Usagef("the token is missing: pass -token or -sso, or enter it at the prompt or on standard input")
+		return "", cli.Usagef(
+			"the token is missing: pass -token or -sso, or enter it at the prompt or on standard input")
 	}
 	return text, nil
 }
@@ -175,7 +190,8 @@ func login(ctx context.Context, env *cli.Env, t cli.Target, name string) error {
 	if err := store.Use(name); err != nil {
 		return err
 	}
-	fmt.Fprintf(env.Stdout, "Logged in as %s. Selected context %q: %s\n", output.Escape(describeCaller(who)), name, strings.Join(t.Addrs, ", "))
+	fmt.Fprintf(env.Stdout, "Logged in as %s. Selected context %q: %s\n",
+		output.Escape(describeCaller(who)), name, strings.Join(t.Addrs, ", "))
 	return nil
 }
 

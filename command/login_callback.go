@@ -29,7 +29,8 @@ func (c *callback) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	hasState := subtle.ConstantTimeCompare([]byte(query.Get("state")), []byte(c.state)) == 1
 	if r.URL.Path != sso.CallbackPath || !hasState {
-		http.Error(w, "This is not the login that \"waypoint login\" waits for. Open the link that it has printed.", http.StatusBadRequest)
+		http.Error(w, `This is not the login that "waypoint login" waits for. Open the link that it has printed.`,
+			http.StatusBadRequest)
 		return
 	}
 	c.once.Do(func() {

@@ -40,9 +40,12 @@ type ssoLoginFlags struct {
 
 func (s *ssoLoginFlags) define(f *cli.Flags) {
 	s.flags = f
-	f.Bool(&s.on, "sso", "log in through the cluster's provider even with a valid token or without a terminal; -sso=false asks for a token")
+	f.Bool(&s.on, "sso",
+		"log in through the cluster's provider even with a valid token or without a terminal; "+
+			"-sso=false asks for a token")
 	f.Bool(&s.noBrowser, "no-browser", "like -sso, but open no browser: get a code on another device, and type it here")
-	f.Uint(&s.port, "callback-port", sso.LoopbackPort, "`port` on localhost to which the provider sends the browser; 0 chooses a free one")
+	f.Uint(&s.port, "callback-port", sso.LoopbackPort,
+		"`port` on localhost to which the provider sends the browser; 0 chooses a free one")
 }
 
 // forced reports whether the user has asked for single sign-on.
@@ -66,7 +69,9 @@ func (s *ssoLoginFlags) login(ctx context.Context, env *cli.Env, t cli.Target) (
 	l.provider = provider
 	if provider.GetName() == "" {
 		if s.forced() {
-			return "", errs.New(errs.NotFound, "log in: this cluster has no single sign-on: pass -token, or ask an admin to run \"waypoint operator sso\"")
+			return "", errs.New(errs.NotFound,
+				`log in: this cluster has no single sign-on: `+
+					`pass -token, or ask an admin to run "waypoint operator sso"`)
 		}
 		return "", nil
 	}
@@ -111,7 +116,8 @@ func (l ssoLogin) run(ctx context.Context, port uint, browser bool) (*authpb.Tok
 		fmt.Fprintf(l.env.Stderr, "Warning: cannot wait for the browser: %v\n", err)
 		return l.byCode(ctx)
 	case err != nil:
-		return nil, fmt.Errorf("wait for the browser: %w: end the program that has the port, such as another \"waypoint login\"", err)
+		return nil, fmt.Errorf(
+			`wait for the browser: %w: end the program that has the port, such as another "waypoint login"`, err)
 	}
 	defer listener.Close()
 	return l.byLoopback(ctx, listener, browser)
@@ -119,7 +125,8 @@ func (l ssoLogin) run(ctx context.Context, port uint, browser bool) (*authpb.Tok
 
 // byCode asks for the code that the web UI shows after a login on any device.
 func (l ssoLogin) byCode(ctx context.Context) (*authpb.Token, error) {
-	fmt.Fprintf(l.env.Stderr, "To log in with %s, open this page on any device:\n\n  %s\n\n", output.Escape(l.provider.GetName()), output.Escape(l.provider.GetUrl()+sso.CodePath))
+	fmt.Fprintf(l.env.Stderr, "To log in with %s, open this page on any device:\n\n  %s\n\n",
+		output.Escape(l.provider.GetName()), output.Escape(l.provider.GetUrl()+sso.CodePath))
 	lines := bufio.NewReader(io.LimitReader(l.env.Stdin, 1<<10))
 	for typos := 0; ; typos++ {
 		fmt.Fprint(l.env.Stderr, "Code from that page: ")
@@ -159,7 +166,8 @@ func readCode(ctx context.Context, lines *bufio.Reader) (string, error) {
 // byLoopback sends a browser to the provider, and waits until it comes back to the listener.
 func (l ssoLogin) byLoopback(ctx context.Context, listener net.Listener, browser bool) (*authpb.Token, error) {
 	port := listener.Addr().(*net.TCPAddr).Port
-	started, err := callSSO(ctx, l, ssopb.SSOServiceClient.StartLogin, &ssopb.StartLoginRequest{Flow: ssopb.Flow_FLOW_LOOPBACK, Port: uint32(port)})
+	request := &ssopb.StartLoginRequest{Flow: ssopb.Flow_FLOW_LOOPBACK, Port: uint32(port)}
+	started, err := callSSO(ctx, l, ssopb.SSOServiceClient.StartLogin, request)
 	if err != nil {
 		return nil, err
 	}
@@ -169,13 +177,15 @@ func (l ssoLogin) byLoopback(ctx context.Context, listener net.Listener, browser
 	}
 	how := "If your browser does not open, go to"
 	if !browser {
-		how = fmt.Sprintf("Forward port %d of your own machine to this one (ssh -L %[1]d:localhost:%[1]d), and open", port)
+		how = fmt.Sprintf("Forward port %d of your own machine to this one (ssh -L %[1]d:localhost:%[1]d), and open",
+			port)
 	}
-	fmt.Fprintf(l.env.Stderr, "Log in with %s. %s:\n\n  %s\n\n", output.Escape(l.provider.GetName()), how, output.Escape(started.GetUrl()))
+	fmt.Fprintf(l.env.Stderr, "Log in with %s. %s:\n\n  %s\n\n",
+		output.Escape(l.provider.GetName()), how, output.Escape(started.GetUrl()))
 
 	var running task.WaitGroup
 	defer running.Wait()
-	// The time limit is a timer below and not a deadline of the context, because calls are retried until their deadline.
+	// The context gets no deadline, because calls would be retried until then. A timer limits the wait below.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	back := &callback{
@@ -194,13 +204,17 @@ func (l ssoLogin) byLoopback(ctx context.Context, listener net.Listener, browser
 	case <-back.done:
 		return back.token, back.err
 	case <-time.After(sso.LoginTimeout):
-		return nil, errs.New(errs.Deadline, "the browser has not come back within %.0f minutes: try again, or pass -no-browser", sso.LoginTimeout.Minutes())
+		return nil, errs.New(errs.Deadline,
+			"the browser has not come back within %.0f minutes: try again, or pass -no-browser",
+			sso.LoginTimeout.Minutes())
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
 }
 
-func (l ssoLogin) finish(ctx context.Context, started *ssopb.StartLoginResponse, query url.Values) (*authpb.Token, error) {
+func (l ssoLogin) finish(
+	ctx context.Context, started *ssopb.StartLoginResponse, query url.Values,
+) (*authpb.Token, error) {
 	code, err := sso.AuthorizationCode(query)
 	if err != nil {
 		return nil, err

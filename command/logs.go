@@ -35,24 +35,34 @@ func logsCommand() *cli.Command {
 	f.Uint(&tail, "tail", 0, "start with the last `number` of lines of each instance; default: all stored lines")
 	f.Alias("n", "tail")
 	f.Duration(&since, "since", 0, "only lines of this last `duration`, like 10m or 2d; includes the history")
-	f.String(&filter.text, "grep", "", complete.PredictAnything, "only lines that contain this `text`, also if colors interrupt it")
-	f.List(&sources, "source", complete.PredictSet(logSources()...), "only lines of this `source`: app, stdout, stderr or edge (requests at the app's URLs); default: app and edge; may be repeated")
+	f.String(&filter.text, "grep", "", complete.PredictAnything,
+		"only lines that contain this `text`, also if colors interrupt it")
+	f.List(&sources, "source", complete.PredictSet(logSources()...),
+		"only lines of this `source`: app, stdout, stderr or edge (requests at the app's URLs); "+
+			"default: app and edge; may be repeated")
 	f.Bool(&options.Times, "timestamps", "show the time of each line")
 	f.Alias("t", "timestamps")
 	f.Bool(&options.Raw, "raw", "print control characters in lines as they are, such as colors")
 	deploymentFlag(f, &deployment)
-	f.String(&instance, "instance", "", f.FromCluster(instanceIDs), "only the `instance` with this ID, or the end of an ID, as in the prefix of the lines")
+	f.String(&instance, "instance", "", f.FromCluster(instanceIDs),
+		"only the `instance` with this ID, or the end of an ID, as in the prefix of the lines")
 	scope := cli.ScopeFlags(f, "only this `app`; default: all apps of the project", cli.DefaultWorkspaceUsage)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show the logs of an app",
-		Help: `Lines of all instances are merged by time. The prefix is the app and the end of the instance's ID; "*" marks messages of the entrypoint itself, and ">" requests at the app's URLs: method, path, status, duration, size and client. -source=app hides them. Control characters in lines are shown like \x1b, unless you pass -raw. Lost lines are reported on standard error with their number and size. If the server fails, the command continues with another one and repeats no line.
+		Help: `Lines of all instances are merged by time. The prefix is the app and the end of the instance's
+ID; "*" marks messages of the entrypoint itself, and ">" requests at the app's URLs: method, path, status,
+duration, size and client. -source=app hides them. Control characters in lines are shown like \x1b, unless you
+pass -raw. Lost lines are reported on standard error with their number and size. If the server fails, the
+command continues with another one and repeats no line.
 
-If the servers keep a history (log_history), -since reads it, with the lines of former deployments. So does naming a deployment or instance that has ended.
+If the servers keep a history (log_history), -since reads it, with the lines of former deployments. So does
+naming a deployment or instance that has ended.
 
 -tail counts lines before -grep selects some of them, and requests for each server.
 
-With -json it prints one object for each line, with its whole "text"; "partial" marks a line whose end is lost or not yet written. Objects with "gap" and "notice" report lost lines and other messages.`,
+With -json it prints one object for each line, with its whole "text"; "partial" marks a line whose end is lost
+or not yet written. Objects with "gap" and "notice" report lost lines and other messages.`,
 		Examples: `waypoint logs -f
 			waypoint logs -since=2d -grep=error
 			waypoint logs -source=edge -json
@@ -105,7 +115,9 @@ With -json it prints one object for each line, with its whole "text"; "partial" 
 const fullID = 26
 
 // instanceID resolves the value of -instance: an ID, or the end of one.
-func instanceID(ctx context.Context, api deploymentpb.DeploymentServiceClient, ref *apppb.Ref, text string) (string, error) {
+func instanceID(
+	ctx context.Context, api deploymentpb.DeploymentServiceClient, ref *apppb.Ref, text string,
+) (string, error) {
 	text = strings.ToUpper(text)
 	if text == "" || len(text) == fullID {
 		return text, nil
@@ -125,7 +137,9 @@ func instanceID(ctx context.Context, api deploymentpb.DeploymentServiceClient, r
 		found = i.GetId()
 	}
 	if found == "" {
-		return "", errs.New(errs.NotFound, "no instance of %s has an ID that ends with %s; list instances with \"waypoint instance list -all\"", output.AppPath(ref), text)
+		return "", errs.New(errs.NotFound,
+			`no instance of %s has an ID that ends with %s; list instances with "waypoint instance list -all"`,
+			output.AppPath(ref), text)
 	}
 	return found, nil
 }

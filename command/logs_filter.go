@@ -20,7 +20,8 @@ func parseSources(names []string) ([]logspb.Source, error) {
 	for _, name := range names {
 		switch name {
 		case "app":
-			list = append(list, logspb.Source_SOURCE_STDOUT, logspb.Source_SOURCE_STDERR, logspb.Source_SOURCE_ENTRYPOINT)
+			list = append(list, logspb.Source_SOURCE_STDOUT, logspb.Source_SOURCE_STDERR,
+				logspb.Source_SOURCE_ENTRYPOINT)
 		case "stdout":
 			list = append(list, logspb.Source_SOURCE_STDOUT)
 		case "stderr":

@@ -24,13 +24,18 @@ func notifyAddCommand() *cli.Command {
 	var to string
 	var events []string
 	f.String(&to, "to", "", complete.PredictAnything, "the `URL`, or @FILE with it; @- is standard input")
-	f.String(&request.Name, "name", "", complete.PredictAnything, "a `name` for the target; default: that of its service")
-	f.String(&request.Project, "project", "", cli.CompleteProjects(f), "only events of this `project`; default: those of all, and of the cluster")
-	f.List(&events, "event", complete.PredictSet(notifypb.Types()...), "only this `type` of events: "+strings.Join(notifypb.Types(), ", ")+"; may be repeated")
+	f.String(&request.Name, "name", "", complete.PredictAnything,
+		"a `name` for the target; default: that of its service")
+	f.String(&request.Project, "project", "", cli.CompleteProjects(f),
+		"only events of this `project`; default: those of all, and of the cluster")
+	f.List(&events, "event", complete.PredictSet(notifypb.Types()...),
+		"only this `type` of events: "+strings.Join(notifypb.Types(), ", ")+"; may be repeated")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Send notifications to a chat, by email or to a webhook",
-		Help: `The URL is that of a webhook of Slack, Discord or Teams, of a topic at ntfy.sh, or of a mail server. Any other gets JSON, unless slack+, discord+, teams+ or ntfy+ stands before it. The URL is stored encrypted and never shown again.
+		Help: `The URL is that of a webhook of Slack, Discord or Teams, of a topic at ntfy.sh, or of a mail
+server. Any other gets JSON, unless slack+, discord+, teams+ or ntfy+ stands before it. The URL is stored
+encrypted and never shown again.
 
 Developers add targets for their projects, with TLS and on the public internet. Admins add any.`,
 		Examples: `waypoint notify add -to=@slack-url.txt
@@ -51,7 +56,9 @@ Developers add targets for their projects, with TLS and on the public internet. 
 					return notifyError("add the target", err)
 				}
 				t := reply.GetTarget()
-				return conn.Show(env, reply, output.Linef("Added target %s (%s at %s). Try it with \"waypoint notify test %[1]s\".", targetName(t), t.GetService(), t.GetHost()))
+				message := output.Linef(`Added target %s (%s at %s). Try it with "waypoint notify test %[1]s".`,
+					targetName(t), t.GetService(), t.GetHost())
+				return conn.Show(env, reply, message)
 			})
 		},
 	}
@@ -59,7 +66,8 @@ Developers add targets for their projects, with TLS and on the public internet. 
 
 func notifyError(action string, err error) error {
 	if errs.Is(err, errs.Unimplemented) {
-		return errs.New(errs.Unimplemented, "notifications need release 0.2 on all servers: see \"waypoint operator upgrade check\"")
+		return errs.New(errs.Unimplemented,
+			`notifications need release 0.2 on all servers: see "waypoint operator upgrade check"`)
 	}
 	return fmt.Errorf("%s: %w", action, err)
 }
@@ -164,24 +172,26 @@ func notifyRemoveCommand() *cli.Command {
 		Flags:    cli.NewFlags(),
 	}
 	conn := cli.CallFlags(c.Flags)
-	return targetCommand(c, conn, func(ctx context.Context, env *cli.Env, api notifypb.NotifyServiceClient, t *notifypb.Target) error {
+	run := func(ctx context.Context, env *cli.Env, api notifypb.NotifyServiceClient, t *notifypb.Target) error {
 		reply, err := api.RemoveTarget(ctx, &notifypb.RemoveTargetRequest{Id: t.GetId()})
 		if err != nil {
 			return notifyError("remove target "+targetName(t), err)
 		}
 		return conn.Show(env, reply, output.Linef("Removed target %s.", targetName(t)))
-	})
+	}
+	return targetCommand(c, conn, run)
 }
 
 func notifyTestCommand() *cli.Command {
 	c := &cli.Command{
 		Synopsis: "Send a test message to a target",
-		Help:     "The leader sends it, together with what waits for the target. The exit code is 1 if it is not accepted.",
+		Help: `The leader sends it, together with what waits for the target. The exit code is 1 if it is not
+accepted.`,
 		Examples: `waypoint notify test slack`,
 		Flags:    cli.NewFlags(),
 	}
 	conn := cli.CallFlags(c.Flags)
-	return targetCommand(c, conn, func(ctx context.Context, env *cli.Env, api notifypb.NotifyServiceClient, t *notifypb.Target) error {
+	run := func(ctx context.Context, env *cli.Env, api notifypb.NotifyServiceClient, t *notifypb.Target) error {
 		reply, err := api.TestTarget(ctx, &notifypb.TestTargetRequest{Id: t.GetId()}, client.Waits(notifypb.TestWait))
 		if problem := reply.GetTarget().Problem(); problem != "" {
 			err = errs.New(errs.Unavailable, "%s", problem)
@@ -190,5 +200,6 @@ func notifyTestCommand() *cli.Command {
 			return notifyError("test target "+targetName(t), err)
 		}
 		return conn.Show(env, reply, output.Linef("Target %s has accepted the test message.", targetName(t)))
-	})
+	}
+	return targetCommand(c, conn, run)
 }

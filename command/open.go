@@ -42,7 +42,8 @@ func openCommand() *cli.Command {
 				if err != nil {
 					return err
 				}
-				reply, err := hostnamepb.NewHostnameServiceClient(cc).GetURL(ctx, &hostnamepb.GetURLRequest{App: ref, DeploymentId: id})
+				request := &hostnamepb.GetURLRequest{App: ref, DeploymentId: id}
+				reply, err := hostnamepb.NewHostnameServiceClient(cc).GetURL(ctx, request)
 				if err != nil {
 					return fmt.Errorf("open %s: %w", output.AppPath(ref), err)
 				}
@@ -66,6 +67,6 @@ func localhostHint(text string) string {
 	if err != nil || to.Scheme != "http" || to.RequestURI() != "/" || !strings.HasSuffix(to.Hostname(), ".localhost") {
 		return ""
 	}
-	return fmt.Sprintf("Browsers and curl resolve *.localhost. Other programs need the header: curl -H 'Host: %s' http://127.0.0.1:%s/\n",
-		to.Hostname(), cmp.Or(to.Port(), "80"))
+	return fmt.Sprintf("Browsers and curl resolve *.localhost. Other programs need the header: "+
+		"curl -H 'Host: %s' http://127.0.0.1:%s/\n", to.Hostname(), cmp.Or(to.Port(), "80"))
 }

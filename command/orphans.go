@@ -11,15 +11,20 @@ import (
 
 // An orphan is an app or a database that the cluster has although the project file no longer has it.
 
-const orphansHelp = `Apps and databases that were renamed or removed in the project file keep running, with their schedules, and the command names them. With -remove-orphans it destroys the deployments of such apps in this workspace, after all builds and before the first new deployment. Their volumes, variables and hostnames stay. Databases are only named: see "waypoint database destroy".`
+const orphansHelp = `Apps and databases that were renamed or removed in the project file keep running, with
+their schedules, and the command names them. With -remove-orphans it destroys the deployments of such apps in
+this workspace, after all builds and before the first new deployment. Their volumes, variables and hostnames
+stay. Databases are only named: see "waypoint database destroy".`
 
 // removeOrphansFlag adds -remove-orphans. The function that it returns adds the flag's value to a job.
 func removeOrphansFlag(f *cli.Flags) func(*jobpb.Spec) error {
 	var remove bool
-	f.Bool(&remove, "remove-orphans", "first destroy the deployments of apps that the project file no longer has; their data stays")
+	f.Bool(&remove, "remove-orphans",
+		"first destroy the deployments of apps that the project file no longer has; their data stays")
 	return func(spec *jobpb.Spec) error {
 		if remove && spec.GetApp() != "" {
-			return cli.Usagef(`-remove-orphans is for the whole project: leave out -app and -artifact, or end one app with "waypoint destroy -app=NAME"`)
+			return cli.Usagef(`-remove-orphans is for the whole project: leave out -app and -artifact, ` +
+				`or end one app with "waypoint destroy -app=NAME"`)
 		}
 		spec.RemoveOrphans = remove
 		return nil
@@ -31,7 +36,9 @@ func checkOrphansRemoved(job *jobpb.Job) error {
 	isOrphansStage := func(s *jobpb.Stage) bool { return s.GetName() == runner.OrphansStage }
 	removed := slices.ContainsFunc(job.GetStages(), isOrphansStage)
 	if job.GetSpec().GetRemoveOrphans() && !removed {
-		return errs.New(errs.Unimplemented, `the apps are deployed, but their runner is too old for -remove-orphans: upgrade it, or use "waypoint destroy -app=NAME"`)
+		return errs.New(errs.Unimplemented,
+			`the apps are deployed, but their runner is too old for -remove-orphans: `+
+				`upgrade it, or use "waypoint destroy -app=NAME"`)
 	}
 	return nil
 }

@@ -20,14 +20,16 @@ import (
 func portForwardCommand() *cli.Command {
 	f := cli.NewFlags()
 	var instance, address string
-	f.String(&instance, "instance", "", f.FromCluster(instanceIDs), "the `instance` with this ID, or the end of an ID; default: one of the serving deployment, for each connection")
+	f.String(&instance, "instance", "", f.FromCluster(instanceIDs),
+		"the `instance` with this ID, or the end of an ID; default: one of the serving deployment, for each connection")
 	f.String(&address, "address", "127.0.0.1", complete.PredictAnything, "local `address` to listen on")
 	scope := cli.ProjectScopeFlags(f)
 	conn := cli.ConnectionFlags(f)
 	return &cli.Command{
 		Synopsis: "Forward local ports to an instance",
 		Args:     "APP [LOCAL:]PORT...",
-		Help: `It listens on each local port and connects to PORT inside an instance of the app, through the cluster: the instance needs no port that is open to the network. LOCAL defaults to PORT; 0 chooses a free port.
+		Help: `It listens on each local port and connects to PORT inside an instance of the app, through the
+cluster: the instance needs no port that is open to the network. LOCAL defaults to PORT; 0 chooses a free port.
 
 Ctrl-C ends it. If a server fails, open connections end and new ones use another server.`,
 		Examples: `waypoint port-forward web 5432
@@ -81,7 +83,14 @@ func parsePorts(args []string) ([]portPair, error) {
 }
 
 // forwardPorts listens on all local ports and forwards connections until ctx ends.
-func forwardPorts(ctx context.Context, env *cli.Env, api execpb.ExecClient, open *execpb.ForwardOpen, address string, ports []portPair) error {
+func forwardPorts(
+	ctx context.Context,
+	env *cli.Env,
+	api execpb.ExecClient,
+	open *execpb.ForwardOpen,
+	address string,
+	ports []portPair,
+) error {
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -92,7 +101,8 @@ func forwardPorts(ctx context.Context, env *cli.Env, api execpb.ExecClient, open
 			return fmt.Errorf("forward port %d: %w", pair.remote, err)
 		}
 		defer listener.Close()
-		fmt.Fprintf(env.Stdout, "Forwarding %s to port %d of %s\n", listener.Addr(), pair.remote, open.GetApp().GetApp())
+		fmt.Fprintf(env.Stdout, "Forwarding %s to port %d of %s\n",
+			listener.Addr(), pair.remote, open.GetApp().GetApp())
 		to := &execpb.ForwardOpen{App: open.GetApp(), InstanceId: open.GetInstanceId(), Port: uint32(pair.remote)}
 		serving.Go(func() { forwardFrom(ctx, env, api, to, listener) })
 	}
@@ -102,7 +112,9 @@ func forwardPorts(ctx context.Context, env *cli.Env, api execpb.ExecClient, open
 
 // forwardFrom forwards the connections of one listener until the listener is closed. It closes the listener when ctx
 // ends.
-func forwardFrom(ctx context.Context, env *cli.Env, api execpb.ExecClient, open *execpb.ForwardOpen, listener net.Listener) {
+func forwardFrom(
+	ctx context.Context, env *cli.Env, api execpb.ExecClient, open *execpb.ForwardOpen, listener net.Listener,
+) {
 	stop := context.AfterFunc(ctx, func() { listener.Close() })
 	defer stop()
 	var connections sync.WaitGroup

@@ -39,7 +39,8 @@ func projectListCommand() *cli.Command {
 					changed := output.Ago(env.Now(), p.GetUpdatedAt())
 					table.Row(p.GetName(), strings.Join(cli.AppNames(p), ", "), created, changed, from)
 				}
-				return conn.Show(env, reply, output.TableOrHint(table, "No projects. Run \"waypoint init\" in a project's directory to create one."))
+				const hint = `No projects. Run "waypoint init" in a project's directory to create one.`
+				return conn.Show(env, reply, output.TableOrHint(table, hint))
 			})
 		},
 	}
@@ -61,11 +62,14 @@ func projectInspectCommand() *cli.Command {
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				reply, err := projectpb.NewProjectServiceClient(cc).GetProject(ctx, &projectpb.GetProjectRequest{Name: name})
+				request := &projectpb.GetProjectRequest{Name: name}
+				reply, err := projectpb.NewProjectServiceClient(cc).GetProject(ctx, request)
 				if err != nil {
 					return fmt.Errorf("inspect project %s: %w", name, err)
 				}
-				return conn.Show(env, reply, func(w io.Writer) error { return showProject(w, env, reply.GetProject(), reply.GetPredecessor()) })
+				return conn.Show(env, reply, func(w io.Writer) error {
+					return showProject(w, env, reply.GetProject(), reply.GetPredecessor())
+				})
 			})
 		},
 	}
@@ -118,11 +122,15 @@ func projectDestroyCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Delete a project, or one of its apps",
 		Args:     "NAME",
-		Help: `This also deletes the project's records, its configuration variables and the passwords of its backups. It fails while the project has deployments: run "waypoint destroy" first.
+		Help: `This also deletes the project's records, its configuration variables and the passwords of its
+backups. It fails while the project has deployments: run "waypoint destroy" first.
 
-Its volumes stay. Tokens and rules of single sign-on that are limited to it are suspended, except for your own token until somebody else takes the name. A new project of this name gets none of these without "waypoint project apply -inherit".
+Its volumes stay. Tokens and rules of single sign-on that are limited to it are suspended, except for your own
+token until somebody else takes the name. A new project of this name gets none of these without "waypoint
+project apply -inherit".
 
-With -app, only that app is deleted, with its records, variables and hostnames; volumes stay. Remove it from the project file too, or the next "waypoint up" registers it again.`,
+With -app, only that app is deleted, with its records, variables and hostnames; volumes stay. Remove it from the
+project file too, or the next "waypoint up" registers it again.`,
 		Examples: `waypoint project destroy hello
 			waypoint project destroy shop -app=example`,
 		Flags:    f,
@@ -142,17 +150,27 @@ With -app, only that app is deleted, with its records, variables and hostnames; 
 				if err := approve.Confirm(env, question); err != nil {
 					return err
 				}
-				reply, err := projectpb.NewProjectServiceClient(cc).DestroyProject(ctx, &projectpb.DestroyProjectRequest{Name: name})
+				req := &projectpb.DestroyProjectRequest{Name: name}
+				reply, err := projectpb.NewProjectServiceClient(cc).DestroyProject(ctx, req)
 				if err != nil {
 					return fmt.Errorf("delete project %s: %w", name, err)
 				}
-				return conn.Show(env, reply, func(w io.Writer) error { return showDestroyed(w, name, reply.GetPredecessor()) })
+				return conn.Show(env, reply, func(w io.Writer) error {
+					return showDestroyed(w, name, reply.GetPredecessor())
+				})
 			})
 		},
 	}
 }
 
-func destroyApp(ctx context.Context, env *cli.Env, cc cli.Conn, conn *cli.Connection, approve *cli.Approval, request *projectpb.DestroyAppRequest) error {
+func destroyApp(
+	ctx context.Context,
+	env *cli.Env,
+	cc cli.Conn,
+	conn *cli.Connection,
+	approve *cli.Approval,
+	request *projectpb.DestroyAppRequest,
+) error {
 	if request.GetApp() == "" {
 		return cli.Usagef("-app is empty: name an app, or leave it out to delete the whole project")
 	}
@@ -198,7 +216,8 @@ func workspaceListCommand() *cli.Command {
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				reply, err := projectpb.NewProjectServiceClient(cc).ListWorkspaces(ctx, &projectpb.ListWorkspacesRequest{Project: project})
+				request := &projectpb.ListWorkspacesRequest{Project: project}
+				reply, err := projectpb.NewProjectServiceClient(cc).ListWorkspaces(ctx, request)
 				if err != nil {
 					return fmt.Errorf("list workspaces: %w", err)
 				}
@@ -206,7 +225,8 @@ func workspaceListCommand() *cli.Command {
 				for _, w := range reply.GetWorkspaces() {
 					table.Row(w.GetName(), strings.Join(w.GetProjects(), ", "), output.Ago(env.Now(), w.GetActiveAt()))
 				}
-				return conn.Show(env, reply, output.TableOrHint(table, "No workspaces. Run \"waypoint up\" to create the workspace \"default\"."))
+				const hint = `No workspaces. Run "waypoint up" to create the workspace "default".`
+				return conn.Show(env, reply, output.TableOrHint(table, hint))
 			})
 		},
 	}

@@ -18,20 +18,26 @@ func projectApplyCommand() *cli.Command {
 	f := cli.NewFlags()
 	var apps, vars, varFiles, deleted, inherit []string
 	f.List(&apps, "app", complete.PredictAnything, "`app` to register; may be repeated")
-	f.List(&vars, "var", complete.PredictAnything, "`name=value` for a variable of the project file, to store in the cluster; may be repeated")
-	f.List(&varFiles, "var-file", complete.PredictFiles("*"), "`file` with name = value lines to store; may be repeated")
-	f.List(&deleted, "delete-var", complete.PredictAnything, "delete the stored value of the variable with this `name`; may be repeated")
-	f.List(&inherit, "inherit", complete.PredictSet("tokens", "volumes"), "`what` to take over from the destroyed project of this name: tokens, volumes, or both")
+	f.List(&vars, "var", complete.PredictAnything,
+		"`name=value` for a variable of the project file, to store in the cluster; may be repeated")
+	f.List(&varFiles, "var-file", complete.PredictFiles("*"),
+		"`file` with name = value lines to store; may be repeated")
+	f.List(&deleted, "delete-var", complete.PredictAnything,
+		"delete the stored value of the variable with this `name`; may be repeated")
+	f.List(&inherit, "inherit", complete.PredictSet("tokens", "volumes"),
+		"`what` to take over from the destroyed project of this name: tokens, volumes, or both")
 	source := newSourceFlags(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Register a project and store its variables",
 		Args:     "[NAME]",
-		Help: `Without a name, it registers the project and apps of the project file. It removes no apps: "waypoint project destroy -app" does.
+		Help: `Without a name, it registers the project and apps of the project file. It removes no apps:
+"waypoint project destroy -app" does.
 
 "waypoint init" and "waypoint up" do this too.
 
-The cluster keeps the values of -var and -var-file encrypted. Only runners get them, with each job of the project, and hide them in its output. All other sources of a variable override them, except its default.
+The cluster keeps the values of -var and -var-file encrypted. Only runners get them, with each job of the
+project, and hide them in its output. All other sources of a variable override them, except its default.
 
 ` + inheritHelp + "\n\n" + sourceHelp,
 		Examples: `waypoint project apply
@@ -88,7 +94,14 @@ The cluster keeps the values of -var and -var-file encrypted. Only runners get t
 
 // showApplied shows a project that has been registered. If secret is not empty, it is the new secret of the project's
 // webhook, and is shown too.
-func showApplied(ctx context.Context, env *cli.Env, cc cli.Conn, conn *cli.Connection, reply *projectpb.ApplyProjectResponse, secret string) error {
+func showApplied(
+	ctx context.Context,
+	env *cli.Env,
+	cc cli.Conn,
+	conn *cli.Connection,
+	reply *projectpb.ApplyProjectResponse,
+	secret string,
+) error {
 	project := reply.GetProject()
 	if secret != "" {
 		// The cluster never returns the secret, so this is the only chance to print it with -json.

@@ -41,27 +41,40 @@ type sourceFlags struct {
 // gitGroup is the heading of the flags about the repository in the help.
 const gitGroup = "Git flags"
 
-const sourceHelp = `With -git, or a runner block in the project file, runners can build the project from its Git repository: "waypoint up -remote -project=NAME" needs no directory then. With -poll, the cluster looks for new commits and deploys them; so it does when a webhook tells it to. Flags that are not given leave their settings as they are.`
+const sourceHelp = `With -git, or a runner block in the project file, runners can build the project from its Git
+repository: "waypoint up -remote -project=NAME" needs no directory then. With -poll, the cluster looks for new
+commits and deploys them; so it does when a webhook tells it to. Flags that are not given leave their settings
+as they are.`
 
 func newSourceFlags(f *cli.Flags) *sourceFlags {
 	s := &sourceFlags{Flags: f}
-	own := f.Group
+	previousGroup := f.Group
 	f.Group = gitGroup
-	f.String(&s.url, "git", "", complete.PredictAnything, "`url` of the repository: https://HOST/PATH or git@HOST:PATH; \"off\": none")
-	f.String(&s.branch, "branch", "", complete.PredictAnything, "`branch` or tag that the workspace follows; default: the repository's default branch")
-	f.String(&s.workspace, "workspace", "", f.FromCluster(cli.WorkspaceNames), "the `workspace` that follows the branch; default: \"default\"")
+	f.String(&s.url, "git", "", complete.PredictAnything,
+		"`url` of the repository: https://HOST/PATH or git@HOST:PATH; \"off\": none")
+	f.String(&s.branch, "branch", "", complete.PredictAnything,
+		"`branch` or tag that the workspace follows; default: the repository's default branch")
+	f.String(&s.workspace, "workspace", "", f.FromCluster(cli.WorkspaceNames),
+		"the `workspace` that follows the branch; default: \"default\"")
 	f.Alias("w", "workspace")
-	f.String(&s.path, "path", "", complete.PredictAnything, "`directory` of the project in the repository; default: its root")
-	f.Duration(&s.poll, "poll", 0, "deploy new commits, and look for them after each `interval`, like 1m; 0: do not look")
+	f.String(&s.path, "path", "", complete.PredictAnything,
+		"`directory` of the project in the repository; default: its root")
+	f.Duration(&s.poll, "poll", 0,
+		"deploy new commits, and look for them after each `interval`, like 1m; 0: do not look")
 	f.Bool(&s.submodules, "submodules", "get the submodules too")
 	f.Bool(&s.onlyPath, "only-path", "do not deploy commits that change nothing in -path")
 	f.String(&s.username, "git-username", "", complete.PredictAnything, "`user` for HTTPS")
-	f.String(&s.password, "git-password", "", complete.PredictAnything, "`password` or token for HTTPS; @file reads it from a file")
+	f.String(&s.password, "git-password", "", complete.PredictAnything,
+		"`password` or token for HTTPS; @file reads it from a file")
 	f.String(&s.key, "ssh-key", "", complete.PredictFiles("*"), "private `key` for SSH; @file reads it from a file")
-	f.String(&s.passphrase, "ssh-passphrase", "", complete.PredictAnything, "`passphrase` of the key; @file reads it from a file")
-	f.List(&s.hostKeys, "ssh-host-key", complete.PredictAnything, "public `key` of the SSH server, like \"ssh-ed25519 AAAA...\"; may be repeated; default: the one that it has now")
-	f.String(&s.webhook, "webhook-secret", "", complete.PredictAnything, "`secret` that webhooks must know; @file reads it from a file; \"new\": make one and print it")
-	f.Group = own
+	f.String(&s.passphrase, "ssh-passphrase", "", complete.PredictAnything,
+		"`passphrase` of the key; @file reads it from a file")
+	f.List(&s.hostKeys, "ssh-host-key", complete.PredictAnything,
+		"public `key` of the SSH server, like \"ssh-ed25519 AAAA...\"; may be repeated; "+
+			"default: the one that it has now")
+	f.String(&s.webhook, "webhook-secret", "", complete.PredictAnything,
+		"`secret` that webhooks must know; @file reads it from a file; \"new\": make one and print it")
+	f.Group = previousGroup
 	return s
 }
 
@@ -78,7 +91,9 @@ func (s *sourceFlags) given() bool {
 
 // add adds the repository to a request. It begins with the settings that the cluster has, applies the project file
 // unless file is nil, and then applies the flags.
-func (s *sourceFlags) add(ctx context.Context, env *cli.Env, cc cli.Conn, request *projectpb.ApplyProjectRequest, file *projectfile.Outline) error {
+func (s *sourceFlags) add(
+	ctx context.Context, env *cli.Env, cc cli.Conn, request *projectpb.ApplyProjectRequest, file *projectfile.Outline,
+) error {
 	if s.url == "off" {
 		request.DeleteSource = true
 		return nil
@@ -94,7 +109,8 @@ func (s *sourceFlags) add(ctx context.Context, env *cli.Env, cc cli.Conn, reques
 	if from == nil && !s.given() {
 		return nil
 	}
-	reply, err := projectpb.NewProjectServiceClient(cc).GetProject(ctx, &projectpb.GetProjectRequest{Name: request.GetName()})
+	req := &projectpb.GetProjectRequest{Name: request.GetName()}
+	reply, err := projectpb.NewProjectServiceClient(cc).GetProject(ctx, req)
 	if err != nil && !errs.Is(err, errs.NotFound) {
 		return fmt.Errorf("get project %s: %w", request.GetName(), err)
 	}
@@ -218,7 +234,9 @@ func pinHostKey(ctx context.Context, env *cli.Env, source *gitpb.Source) error {
 		return fmt.Errorf("get the key of the SSH server: %w; pass it with -ssh-host-key", err)
 	}
 	source.HostKeys = []string{key}
-	fmt.Fprintf(env.Stderr, "%s has the key %s. Runners and servers will accept no other one: compare it with the one that the server's operators publish.\n", url.Host, fingerprint)
+	fmt.Fprintf(env.Stderr,
+		"%s has the key %s. Runners and servers will accept no other one: "+
+			"compare it with the one that the server's operators publish.\n", url.Host, fingerprint)
 	return nil
 }
 
@@ -226,7 +244,8 @@ func pinHostKey(ctx context.Context, env *cli.Env, source *gitpb.Source) error {
 func showWebhook(ctx context.Context, w io.Writer, cc cli.Conn, project, secret string) error {
 	const placeholder = "https://HOST/"
 	base := placeholder
-	status, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: &apppb.Ref{Project: project}})
+	request := &deploymentpb.StatusRequest{App: &apppb.Ref{Project: project}}
+	status, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, request)
 	for _, app := range status.GetApps() {
 		if err == nil && len(app.GetUrls()) > 0 {
 			// Keep the scheme and the host of the app's URL, and drop its path.

@@ -59,7 +59,9 @@ type pagedReply interface {
 }
 
 // filtered connects and runs fn with the filter from the flags.
-func (l *listFlags) filtered(ctx context.Context, env *cli.Env, args []string, fn func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error) error {
+func (l *listFlags) filtered(
+	ctx context.Context, env *cli.Env, args []string, fn func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error,
+) error {
 	if err := cli.NoArgs(args); err != nil {
 		return err
 	}
@@ -82,16 +84,29 @@ func buildListCommand() *cli.Command {
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
-				reply, err := deploymentpb.NewDeploymentServiceClient(cc).ListBuilds(ctx, &deploymentpb.ListBuildsRequest{App: ref, PageSize: uint32(list.limit)})
+				request := &deploymentpb.ListBuildsRequest{App: ref, PageSize: uint32(list.limit)}
+				reply, err := deploymentpb.NewDeploymentServiceClient(cc).ListBuilds(ctx, request)
 				if err != nil {
 					return fmt.Errorf("list builds: %w", err)
 				}
-				table := output.NewTable("BUILD", "APP", "WORKSPACE", "PLUGIN", "STATUS", "STARTED", "BY", "COMMIT", "ARTIFACT", "ERROR")
+				table := output.NewTable("BUILD", "APP", "WORKSPACE", "PLUGIN", "STATUS", "STARTED", "BY", "COMMIT",
+					"ARTIFACT", "ERROR")
 				for _, b := range reply.GetBuilds() {
-					table.Row(fmt.Sprintf("#%d", b.GetSequence()), output.AppPath(b.GetApp()), b.GetApp().GetWorkspace(), b.GetPlugin(), formatStatus(b.GetStatus()),
-						output.Ago(env.Now(), b.GetCreatedAt()), b.GetActor().Text(), formatSource(b.GetSource()), b.GetArtifactId(), b.GetError())
+					table.Row(
+						fmt.Sprintf("#%d", b.GetSequence()),
+						output.AppPath(b.GetApp()),
+						b.GetApp().GetWorkspace(),
+						b.GetPlugin(),
+						formatStatus(b.GetStatus()),
+						output.Ago(env.Now(), b.GetCreatedAt()),
+						b.GetActor().Text(),
+						formatSource(b.GetSource()),
+						b.GetArtifactId(),
+						b.GetError(),
+					)
 				}
-				return list.show(env, reply, output.TableOrHint(table.Optional("BY"), "No builds. Run \"waypoint build\" to create one."))
+				const hint = `No builds. Run "waypoint build" to create one.`
+				return list.show(env, reply, output.TableOrHint(table.Optional("BY"), hint))
 			})
 		},
 	}
@@ -109,20 +124,34 @@ func deploymentListCommand() *cli.Command {
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
-				reply, err := deploymentpb.NewDeploymentServiceClient(cc).ListDeployments(ctx, &deploymentpb.ListDeploymentsRequest{App: ref, Destroyed: all, PageSize: uint32(list.limit)})
+				request := &deploymentpb.ListDeploymentsRequest{App: ref, Destroyed: all, PageSize: uint32(list.limit)}
+				reply, err := deploymentpb.NewDeploymentServiceClient(cc).ListDeployments(ctx, request)
 				if err != nil {
 					return fmt.Errorf("list deployments: %w", err)
 				}
-				table := output.NewTable("VERSION", "APP", "WORKSPACE", "PLATFORM", "STATUS", "STARTED", "BY", "INSTANCES", "ID", "URL", "ERROR")
+				table := output.NewTable("VERSION", "APP", "WORKSPACE", "PLATFORM", "STATUS", "STARTED", "BY",
+					"INSTANCES", "ID", "URL", "ERROR")
 				for _, d := range reply.GetDeployments() {
 					status := formatStatus(d.GetStatus())
 					if slices.Contains(reply.GetServing(), d.GetId()) {
 						status = "serving"
 					}
-					table.Row(output.Version(d.GetSequence()), output.AppPath(d.GetApp()), d.GetApp().GetWorkspace(), d.GetPlugin(), status,
-						output.Ago(env.Now(), d.GetCreatedAt()), d.GetActor().Text(), fmt.Sprint(d.GetInstances()), output.ShortID(d.GetId()), d.GetUrl(), d.GetError())
+					table.Row(
+						output.Version(d.GetSequence()),
+						output.AppPath(d.GetApp()),
+						d.GetApp().GetWorkspace(),
+						d.GetPlugin(),
+						status,
+						output.Ago(env.Now(), d.GetCreatedAt()),
+						d.GetActor().Text(),
+						fmt.Sprint(d.GetInstances()),
+						output.ShortID(d.GetId()),
+						d.GetUrl(),
+						d.GetError(),
+					)
 				}
-				return list.show(env, reply, output.TableOrHint(table.Optional("BY"), "No deployments. Run \"waypoint up\" to create one."))
+				const hint = `No deployments. Run "waypoint up" to create one.`
+				return list.show(env, reply, output.TableOrHint(table.Optional("BY"), hint))
 			})
 		},
 	}
@@ -138,16 +167,27 @@ func releaseListCommand() *cli.Command {
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
-				reply, err := deploymentpb.NewDeploymentServiceClient(cc).ListReleases(ctx, &deploymentpb.ListReleasesRequest{App: ref, PageSize: uint32(list.limit)})
+				request := &deploymentpb.ListReleasesRequest{App: ref, PageSize: uint32(list.limit)}
+				reply, err := deploymentpb.NewDeploymentServiceClient(cc).ListReleases(ctx, request)
 				if err != nil {
 					return fmt.Errorf("list releases: %w", err)
 				}
 				table := output.NewTable("RELEASE", "APP", "WORKSPACE", "OF", "STATUS", "STARTED", "BY", "URL", "ERROR")
 				for _, r := range reply.GetReleases() {
-					table.Row(fmt.Sprintf("#%d", r.GetSequence()), output.AppPath(r.GetApp()), r.GetApp().GetWorkspace(), output.Version(r.GetDeploymentSequence()),
-						formatStatus(r.GetStatus()), output.Ago(env.Now(), r.GetCreatedAt()), r.GetActor().Text(), r.GetUrl(), r.GetError())
+					table.Row(
+						fmt.Sprintf("#%d", r.GetSequence()),
+						output.AppPath(r.GetApp()),
+						r.GetApp().GetWorkspace(),
+						output.Version(r.GetDeploymentSequence()),
+						formatStatus(r.GetStatus()),
+						output.Ago(env.Now(), r.GetCreatedAt()),
+						r.GetActor().Text(),
+						r.GetUrl(),
+						r.GetError(),
+					)
 				}
-				return list.show(env, reply, output.TableOrHint(table.Optional("BY"), "No releases. Run \"waypoint release\" to release the latest deployment."))
+				const hint = `No releases. Run "waypoint release" to release the latest deployment.`
+				return list.show(env, reply, output.TableOrHint(table.Optional("BY"), hint))
 			})
 		},
 	}
@@ -162,7 +202,10 @@ func instanceListCommand() *cli.Command {
 	list.conn = cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List the running instances of apps",
-		Help:     filterHelp + ` An instance that is connected to a server is starting, ready, unready or restarting; REASON says why. CPU and MEMORY are those of "waypoint top". MACHINE is where it runs, NODE the server that it is connected to, and HOST its own hostname. STARTS is how often its entrypoint has started the app. CONFIG is "restart queued" while the instance waits to restart with a new configuration.`,
+		Help: filterHelp + ` An instance that is connected to a server is starting, ready, unready or
+restarting; REASON says why. CPU and MEMORY are those of "waypoint top". MACHINE is where it runs, NODE the
+server that it is connected to, and HOST its own hostname. STARTS is how often its entrypoint has started the
+app. CONFIG is "restart queued" while the instance waits to restart with a new configuration.`,
 		Examples: `waypoint instance list -deployment=v3`,
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
@@ -172,7 +215,8 @@ func instanceListCommand() *cli.Command {
 				if err != nil {
 					return err
 				}
-				reply, err := api.ListInstances(ctx, &deploymentpb.ListInstancesRequest{App: ref, DeploymentId: id, Ended: all})
+				request := &deploymentpb.ListInstancesRequest{App: ref, DeploymentId: id, Ended: all}
+				reply, err := api.ListInstances(ctx, request)
 				if err != nil {
 					return fmt.Errorf("list instances: %w", err)
 				}
@@ -181,14 +225,21 @@ func instanceListCommand() *cli.Command {
 				}
 				usage := usageByInstance(ctx, cc, &usagepb.ListRequest{App: ref, DeploymentId: id})
 				table := instanceTable(env, reply.GetInstances(), usage, nodeNames(ctx, cc))
-				return list.conn.Show(env, reply, output.TableOrHint(table, "No running instances. Run \"waypoint up\" to start some, or use -all to list exited ones."))
+				const hint = `No running instances. Run "waypoint up" to start some, or use -all to list exited ones.`
+				return list.conn.Show(env, reply, output.TableOrHint(table, hint))
 			})
 		},
 	}
 }
 
-func instanceTable(env *cli.Env, instances []*deploymentpb.Instance, usage map[string]*entrypointpb.Usage, nodeName func(string) string) *output.Table {
-	table := output.NewTable("ID", "APP", "WORKSPACE", "VERSION", "STATE", "CPU", "MEMORY", "MACHINE", "NODE", "HOST", "STARTS", "CONFIG", "STARTED", "VOLUMES", "REASON")
+func instanceTable(
+	env *cli.Env,
+	instances []*deploymentpb.Instance,
+	usage map[string]*entrypointpb.Usage,
+	nodeName func(string) string,
+) *output.Table {
+	table := output.NewTable("ID", "APP", "WORKSPACE", "VERSION", "STATE", "CPU", "MEMORY", "MACHINE", "NODE", "HOST",
+		"STARTS", "CONFIG", "STARTED", "VOLUMES", "REASON")
 	for _, i := range instances {
 		state := output.Enum(i.GetState(), "INSTANCE_STATE_")
 		attached := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
@@ -199,9 +250,23 @@ func instanceTable(env *cli.Env, instances []*deploymentpb.Instance, usage map[s
 			state = i.GetPhase().Text()
 		}
 		cpu, memory := formatUsage(usage[i.GetId()])
-		table.Row(output.ShortID(i.GetId()), output.AppPath(i.GetApp()), i.GetApp().GetWorkspace(), output.Version(i.GetDeploymentSequence()), state, cpu, memory,
-			i.GetMachine(), nodeName(i.GetNodeId()), i.GetHost(), fmt.Sprint(i.GetChildStarts()), formatConfigState(i),
-			output.Ago(env.Now(), i.GetStartedAt()), formatVolumes(i.GetVolumes()), i.GetPhaseReason())
+		table.Row(
+			output.ShortID(i.GetId()),
+			output.AppPath(i.GetApp()),
+			i.GetApp().GetWorkspace(),
+			output.Version(i.GetDeploymentSequence()),
+			state,
+			cpu,
+			memory,
+			i.GetMachine(),
+			nodeName(i.GetNodeId()),
+			i.GetHost(),
+			fmt.Sprint(i.GetChildStarts()),
+			formatConfigState(i),
+			output.Ago(env.Now(), i.GetStartedAt()),
+			formatVolumes(i.GetVolumes()),
+			i.GetPhaseReason(),
+		)
 	}
 	return table
 }
@@ -228,7 +293,9 @@ var errManyDeployments = errors.New("several deployments match")
 
 // deploymentID resolves the value of -deployment: an ID, the end of one, or a version
 // like v3.
-func deploymentID(ctx context.Context, api deploymentpb.DeploymentServiceClient, ref *apppb.Ref, text string) (string, error) {
+func deploymentID(
+	ctx context.Context, api deploymentpb.DeploymentServiceClient, ref *apppb.Ref, text string,
+) (string, error) {
 	if text == "" || len(text) == fullID {
 		return text, nil
 	}
@@ -244,12 +311,14 @@ func deploymentID(ctx context.Context, api deploymentpb.DeploymentServiceClient,
 			continue
 		}
 		if found != "" {
-			return "", fmt.Errorf("find deployment %s: %w: select project, app and workspace, or use its ID", text, errManyDeployments)
+			return "", fmt.Errorf("find deployment %s: %w: select project, app and workspace, or use its ID",
+				text, errManyDeployments)
 		}
 		found = d.GetId()
 	}
 	if found == "" {
-		return "", errs.New(errs.NotFound, "no deployment %s of %s; list deployments with \"waypoint deployment list -all\"", text, output.AppPath(ref))
+		return "", errs.New(errs.NotFound,
+			`no deployment %s of %s; list deployments with "waypoint deployment list -all"`, text, output.AppPath(ref))
 	}
 	return found, nil
 }

@@ -33,7 +33,9 @@ func restartCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Do a rolling restart of apps",
-		Help: `It restarts the apps' processes as a change of their configuration does: at most "max_unavailable" instances at a time ("waypoint config policy"), and no more of them if the first ones do not come back. Without -deployment it restarts the deployments that serve.
+		Help: `It restarts the apps' processes as a change of their configuration does: at most
+"max_unavailable" instances at a time ("waypoint config policy"), and no more of them if the first ones do not
+come back. Without -deployment it restarts the deployments that serve.
 
 It waits until all instances that are connected have restarted, and names the others, such as those of a lost machine.
 
@@ -57,7 +59,12 @@ Ctrl-C ends the command; the restart continues.`,
 				}
 				reply := &deploymentpb.ListDeploymentsResponse{}
 				for _, d := range targets {
-					r := &restart{env: env, api: api, instanceAPI: deploymentpb.NewInstanceServiceClient(cc), quiet: conn.JSON}
+					r := &restart{
+						env:         env,
+						api:         api,
+						instanceAPI: deploymentpb.NewInstanceServiceClient(cc),
+						quiet:       conn.JSON,
+					}
 					if d, err = r.start(ctx, d); err != nil {
 						return err
 					}
@@ -79,7 +86,9 @@ Ctrl-C ends the command; the restart continues.`,
 
 // deploymentsToRestart returns the deployment that text names. If text is empty, it returns the serving deployment of
 // each app that runs under the entrypoint.
-func deploymentsToRestart(ctx context.Context, api deploymentpb.DeploymentServiceClient, ref *apppb.Ref, text string) ([]*deploymentpb.Deployment, error) {
+func deploymentsToRestart(
+	ctx context.Context, api deploymentpb.DeploymentServiceClient, ref *apppb.Ref, text string,
+) ([]*deploymentpb.Deployment, error) {
 	if text != "" {
 		id, err := deploymentID(ctx, api, ref, text)
 		if err != nil {
@@ -99,7 +108,8 @@ func deploymentsToRestart(ctx context.Context, api deploymentpb.DeploymentServic
 		}
 	}
 	if len(list) == 0 {
-		return nil, errs.New(errs.NotFound, "%s has no deployment with the entrypoint in workspace %s", output.AppPath(ref), ref.GetWorkspace())
+		return nil, errs.New(errs.NotFound, "%s has no deployment with the entrypoint in workspace %s",
+			output.AppPath(ref), ref.GetWorkspace())
 	}
 	return list, nil
 }
@@ -117,7 +127,8 @@ type restart struct {
 func (r *restart) instances(ctx context.Context, d *deploymentpb.Deployment) ([]*deploymentpb.Instance, error) {
 	reply, err := r.api.ListInstances(ctx, &deploymentpb.ListInstancesRequest{DeploymentId: d.GetId()})
 	if err != nil {
-		return nil, fmt.Errorf("list the instances of %s %s: %w", output.AppPath(d.GetApp()), output.Version(d.GetSequence()), err)
+		return nil, fmt.Errorf("list the instances of %s %s: %w",
+			output.AppPath(d.GetApp()), output.Version(d.GetSequence()), err)
 	}
 	return reply.GetInstances(), nil
 }
@@ -160,7 +171,8 @@ func (r *restart) wait(ctx context.Context, d *deploymentpb.Deployment) error {
 				done++
 			}
 		}
-		text := fmt.Sprintf("%s %s: %d of %s restarted", output.AppPath(d.GetApp()), output.Version(d.GetSequence()), done, amount.Count(expected, "instance"))
+		text := fmt.Sprintf("%s %s: %d of %s restarted",
+			output.AppPath(d.GetApp()), output.Version(d.GetSequence()), done, amount.Count(expected, "instance"))
 		if text != shown {
 			shown = text
 			stall.Reset(restartStall)
@@ -173,7 +185,8 @@ func (r *restart) wait(ctx context.Context, d *deploymentpb.Deployment) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-stall.C:
-			return errs.New(errs.Deadline, "%s, and no other within %s: see \"waypoint instance list\" and \"waypoint logs\"", text, restartStall)
+			return errs.New(errs.Deadline,
+				`%s, and no other within %s: see "waypoint instance list" and "waypoint logs"`, text, restartStall)
 		case <-ticker.C:
 		}
 	}
@@ -209,7 +222,8 @@ func (r *restart) end(d *deploymentpb.Deployment, done int, left []*deploymentpb
 		return nil
 	}
 	if done == 0 {
-		return errs.New(errs.Unavailable, "no instance of %s %s is connected, so none has restarted: see \"waypoint instance list\"",
+		return errs.New(errs.Unavailable,
+			`no instance of %s %s is connected, so none has restarted: see "waypoint instance list"`,
 			output.AppPath(d.GetApp()), output.Version(d.GetSequence()))
 	}
 	for _, i := range left {

@@ -16,8 +16,9 @@ const restoreTimeLayout = "2006-01-02 15:04:05 MST"
 
 // atFlag adds -at. Its help begins with usage, which says what the command does with the `time`.
 func atFlag(f *cli.Flags, p *string, usage string) {
-	f.String(p, "at", "", complete.PredictAnything, usage+`: "10:30" (the last one), "2026-03-01 10:30:15" or "2026-03-01" (its end) `+
-		`in this machine's time zone, RFC 3339, or "15m" ago; default: the newest`)
+	f.String(p, "at", "", complete.PredictAnything,
+		usage+`: "10:30" (the last one), "2026-03-01 10:30:15" or "2026-03-01" (its end) `+
+			`in this machine's time zone, RFC 3339, or "15m" ago; default: the newest`)
 }
 
 // precision is the smallest unit in a time that a user has typed.
@@ -70,7 +71,9 @@ func parseAt(text string, now time.Time) (time.Time, precision, error) {
 			return t, unit, nil
 		}
 	}
-	return time.Time{}, toSecond, cli.Usagef(`-at: %q is not a time like "10:30", "2026-03-01", "2026-03-01 10:30:15", "2026-03-01T10:30:15Z" or "15m"`, text)
+	return time.Time{}, toSecond, cli.Usagef(
+		`-at: %q is not a time like "10:30", "2026-03-01", "2026-03-01 10:30:15", "2026-03-01T10:30:15Z" or "15m"`,
+		text)
 }
 
 // parseRestoreTime returns the moment to which a database goes back. It returns the zero time, which means the newest

@@ -14,7 +14,10 @@ func rollbackCommand() *cli.Command {
 	opts := newJobFlags(f).withShareDataFlag(f)
 	return &cli.Command{
 		Synopsis: "Go back to the deployment released before",
-		Help: `It releases, for each app of the project (or -app), the newest deployment that was released before and is older than the serving one. That deployment still runs, or its containers are started again, with the configuration from its own project file, so this takes seconds. It refuses if that deployment uses another database than the serving one.
+		Help: `It releases, for each app of the project (or -app), the newest deployment that was released
+before and is older than the serving one. That deployment still runs, or its containers are started again, with
+the configuration from its own project file, so this takes seconds. It refuses if that deployment uses another
+database than the serving one.
 
 It does not need the project's directory: select another project with -p.
 

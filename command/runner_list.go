@@ -30,9 +30,11 @@ func runnerListCommand() *cli.Command {
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List runners",
-		Help: `KIND is "local" for a runner inside a command such as "waypoint up", which only runs the job of that command.
+		Help: `KIND is "local" for a runner inside a command such as "waypoint up", which only runs the job of
+that command.
 
-SWARM is what the runner's Docker engine is in the cluster's swarm. Only runners with a manager, and those without -swarm, take jobs that are not for a certain host.`,
+SWARM is what the runner's Docker engine is in the cluster's swarm. Only runners with a manager, and those
+without -swarm, take jobs that are not for a certain host.`,
 		Examples: `waypoint runner list`,
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
@@ -48,15 +50,28 @@ SWARM is what the runner's Docker engine is in the cluster's swarm. Only runners
 					return output.Message(env.Stdout, reply)
 				}
 				nodeName := nodeNames(ctx, cc)
-				table := output.NewTable("NAME", "KIND", "STATE", "HOST", "LABELS", "SLOTS", "SWARM", "NODE", "ATTACHED", "ID")
+				table := output.NewTable("NAME", "KIND", "STATE", "HOST", "LABELS", "SLOTS", "SWARM", "NODE",
+					"ATTACHED", "ID")
 				for _, r := range reply.GetRunners() {
 					kind := "remote"
 					if r.GetLocal() {
 						kind = "local"
 					}
-					table.Row(r.GetName(), kind, output.Enum(r.GetState(), "STATE_"), r.GetHost(), output.Labels(r.GetLabels()), fmt.Sprint(r.GetSlots()), swarmRole(r), nodeName(r.GetNodeId()), output.Ago(env.Now(), r.GetAttachedAt()), output.ShortID(r.GetId()))
+					table.Row(
+						r.GetName(),
+						kind,
+						output.Enum(r.GetState(), "STATE_"),
+						r.GetHost(),
+						output.Labels(r.GetLabels()),
+						fmt.Sprint(r.GetSlots()),
+						swarmRole(r),
+						nodeName(r.GetNodeId()),
+						output.Ago(env.Now(), r.GetAttachedAt()),
+						output.ShortID(r.GetId()),
+					)
 				}
-				return conn.Show(env, reply, output.TableOrHint(table, "No runners. Start one with \"waypoint runner agent\"; \"waypoint up\" does not need one."))
+				const hint = `No runners. Start one with "waypoint runner agent"; "waypoint up" does not need one.`
+				return conn.Show(env, reply, output.TableOrHint(table, hint))
 			})
 		},
 	}

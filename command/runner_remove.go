@@ -21,9 +21,13 @@ func runnerRemoveCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Remove a lost machine from the Docker swarm",
 		Args:     "HOST",
-		Help: `For a machine with "waypoint runner agent -swarm" that does not come back. A runner whose Docker engine manages the swarm removes it, whether it was a manager or a worker, and names the volumes and database members that are lost with it. Get its volumes back with "waypoint volume restore -host=HOST", or give them up with "waypoint up -volumes-here".
+		Help: `For a machine with "waypoint runner agent -swarm" that does not come back. A runner whose Docker
+engine manages the swarm removes it, whether it was a manager or a worker, and names the volumes and database
+members that are lost with it. Get its volumes back with "waypoint volume restore -host=HOST", or give them up
+with "waypoint up -volumes-here".
 
-A machine that was removed and comes back after all needs "docker swarm leave --force". Its runner then joins the swarm again.`,
+A machine that was removed and comes back after all needs "docker swarm leave --force". Its runner then joins
+the swarm again.`,
 		Examples: `waypoint runner remove n3`,
 		Flags:    f,
 		Signals:  true,
@@ -71,5 +75,7 @@ func swarmManager(ctx context.Context, cc cli.Conn, lost string) (*runnerpb.Runn
 			return r, nil
 		}
 	}
-	return nil, errs.New(errs.Unavailable, "no other runner of release %s or newer is connected whose Docker engine manages the swarm: see \"waypoint runner list\"", removesMachines)
+	return nil, errs.New(errs.Unavailable,
+		`no other runner of release %s or newer is connected whose Docker engine manages the swarm: `+
+			`see "waypoint runner list"`, removesMachines)
 }

@@ -21,9 +21,11 @@ func scaleCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Change the number of instances of apps",
 		Args:     "APP=NUMBER...",
-		Help: `It starts or stops instances of the deployment that serves, and waits until all of them are ready. The next deployment has as many instances as the project file says.
+		Help: `It starts or stops instances of the deployment that serves, and waits until all of them are
+ready. The next deployment has as many instances as the project file says.
 
-It asks before more instances write to the same volume or directory than the project file says: most databases lose their data by that.
+It asks before more instances write to the same volume or directory than the project file says: most databases
+lose their data by that.
 
 The platform must support it, as "local" does.
 
@@ -79,7 +81,9 @@ func parseScale(args []string) ([]scaleTarget, error) {
 }
 
 // scale submits a job for the app's deployment, on the host on which its instances run.
-func (opts *jobFlags) scale(ctx context.Context, env *cli.Env, cc cli.Conn, sel cli.Selection, target scaleTarget, approve *cli.Approval) error {
+func (opts *jobFlags) scale(
+	ctx context.Context, env *cli.Env, cc cli.Conn, sel cli.Selection, target scaleTarget, approve *cli.Approval,
+) error {
 	sel.App = target.app
 	sel.File = nil // The job needs no project file.
 	reply, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: sel.Ref()})
@@ -91,7 +95,8 @@ func (opts *jobFlags) scale(ctx context.Context, env *cli.Env, cc cli.Conn, sel 
 		d = a.GetDeployment()
 	}
 	if d == nil {
-		return errs.New(errs.NotFound, "%s has no deployment in workspace %s; create one with \"waypoint up\"", output.AppPath(sel.Ref()), sel.Workspace)
+		return errs.New(errs.NotFound, `%s has no deployment in workspace %s; create one with "waypoint up"`,
+			output.AppPath(sel.Ref()), sel.Workspace)
 	}
 	conflict := d.Conflict(target.instances)
 	if conflict != "" {

@@ -21,7 +21,8 @@ func scheduleListCommand() *cli.Command {
 	list.conn = cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List schedules and their last runs",
-		Help:     filterHelp + ` These are the schedule blocks of the versions that serve. Those that need attention are marked with "!" and explained below the table.`,
+		Help: filterHelp + ` These are the schedule blocks of the versions that serve. Those that need
+attention are marked with "!" and explained below the table.`,
 		Examples: `waypoint schedule list
 			waypoint schedule list -workspace=staging -json`,
 		Flags: f,
@@ -31,7 +32,9 @@ func scheduleListCommand() *cli.Command {
 				if err != nil {
 					return err
 				}
-				return list.conn.Show(env, reply, func(w io.Writer) error { return showSchedules(w, env, reply.GetSchedules()) })
+				return list.conn.Show(env, reply, func(w io.Writer) error {
+					return showSchedules(w, env, reply.GetSchedules())
+				})
 			})
 		},
 	}
@@ -40,7 +43,8 @@ func scheduleListCommand() *cli.Command {
 func listSchedules(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (*schedulepb.ListResponse, error) {
 	reply, err := schedulepb.NewScheduleServiceClient(cc).List(ctx, &schedulepb.ListRequest{App: ref})
 	if errs.Is(err, errs.Unimplemented) {
-		return nil, errs.New(errs.Unimplemented, "schedules need release 0.2 on all servers: see \"waypoint operator upgrade check\"")
+		return nil, errs.New(errs.Unimplemented,
+			`schedules need release 0.2 on all servers: see "waypoint operator upgrade check"`)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list schedules: %w", err)
@@ -67,7 +71,8 @@ func showSchedules(w io.Writer, env *cli.Env, schedules []*schedulepb.Status) er
 		table.Row(mark, output.AppPath(app), app.GetWorkspace(), spec.GetName(), spec.GetCron(), spec.GetTimeZone(),
 			output.Ago(env.Now(), s.GetNextAt()), output.Ago(env.Now(), s.GetLastRun().GetDueAt()), result)
 	}
-	if err := output.TableOrHint(table, `No schedules. Add a schedule block to an app, and run "waypoint up".`)(w); err != nil {
+	const hint = `No schedules. Add a schedule block to an app, and run "waypoint up".`
+	if err := output.TableOrHint(table, hint)(w); err != nil {
 		return err
 	}
 	return showWarnings(w, warnings)
@@ -132,13 +137,15 @@ func appOfSchedule(ctx context.Context, cc cli.Conn, sel *cli.Selection, name st
 	only, err := sel.OneApp()
 	switch {
 	case len(apps) > 1:
-		return nil, cli.Usagef("several apps have a schedule %q: select one with -app (%s)", name, strings.Join(apps, ", "))
+		return nil, cli.Usagef("several apps have a schedule %q: select one with -app (%s)",
+			name, strings.Join(apps, ", "))
 	case len(apps) == 1:
 		return &apppb.Ref{Project: sel.Project, App: apps[0], Workspace: sel.Workspace}, nil
 	case err == nil:
 		return only, nil
 	}
-	return nil, errs.New(errs.NotFound, "project %s has no schedule %q in workspace %s: see \"waypoint schedule list\"", sel.Project, name, sel.Workspace)
+	return nil, errs.New(errs.NotFound, `project %s has no schedule %q in workspace %s: see "waypoint schedule list"`,
+		sel.Project, name, sel.Workspace)
 }
 
 func scheduleHistoryCommand() *cli.Command {
@@ -150,12 +157,14 @@ func scheduleHistoryCommand() *cli.Command {
 			return fmt.Errorf("list runs: %w", err)
 		}
 		table := runTable(env, reply.GetRuns())
-		return conn.Show(env, reply, output.TableOrHint(table, "No runs yet. Start one with \"waypoint schedule run\"."))
+		const hint = `No runs yet. Start one with "waypoint schedule run".`
+		return conn.Show(env, reply, output.TableOrHint(table, hint))
 	})
 	return &cli.Command{
 		Synopsis: "List the last 20 runs of a schedule",
 		Args:     "NAME",
-		Help:     `BY is the subject of the token that started a run by hand. "waypoint schedule logs" prints the output of a run.`,
+		Help: `BY is the subject of the token that started a run by hand. "waypoint schedule logs" prints
+the output of a run.`,
 		Examples: `waypoint schedule history report`,
 		Flags:    f,
 		Complete: f.FromCluster(scheduleNames),
@@ -179,8 +188,16 @@ func runTable(env *cli.Env, runs []*schedulepb.Run) *output.Table {
 			missed := amount.Count(r.GetMissed(), "earlier time") + " passed without a leader"
 			details = strings.TrimPrefix(details+"; "+missed, "; ")
 		}
-		table.Row(fmt.Sprint(r.GetSequence()), output.Ago(env.Now(), r.GetDueAt()), cmp.Or(r.GetStartedBy(), "cron"), r.GetState().Text(), took,
-			output.Version(r.GetDeploymentSequence()), output.ShortID(r.GetInstanceId()), details)
+		table.Row(
+			fmt.Sprint(r.GetSequence()),
+			output.Ago(env.Now(), r.GetDueAt()),
+			cmp.Or(r.GetStartedBy(), "cron"),
+			r.GetState().Text(),
+			took,
+			output.Version(r.GetDeploymentSequence()),
+			output.ShortID(r.GetInstanceId()),
+			details,
+		)
 	}
 	return table
 }

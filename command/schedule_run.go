@@ -33,12 +33,15 @@ func scheduleRunCommand() *cli.Command {
 		}
 		sequence := started.GetRun().GetSequence()
 		if detach {
-			return conn.Show(env, started, output.Linef("Queued run %d of %s. Follow it with \"waypoint schedule logs -follow -run=%[1]d %s\".", sequence, s.name))
+			message := output.Linef(
+				`Queued run %d of %s. Follow it with "waypoint schedule logs -follow -run=%[1]d %s".`, sequence, s.name)
+			return conn.Show(env, started, message)
 		}
 		ended, err := s.print(ctx, env, sequence, true, conn.JSON)
 		if err != nil {
 			if !conn.JSON && !errs.Is(err, errs.NotFound) {
-				fmt.Fprintf(env.Stderr, "Run %d goes on. End it with \"waypoint schedule stop %s\".\n", sequence, s.name)
+				fmt.Fprintf(env.Stderr, "Run %d goes on. End it with \"waypoint schedule stop %s\".\n",
+					sequence, s.name)
 			}
 			return err
 		}
@@ -54,9 +57,11 @@ func scheduleRunCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Run the command of a schedule now",
 		Args:     "NAME",
-		Help: `The run is like one that is due: it has the schedule's timeout and overlap policy, and its result counts in "waypoint status". The servers do the work, so it goes on after Ctrl-C.
+		Help: `The run is like one that is due: it has the schedule's timeout and overlap policy, and its result
+counts in "waypoint status". The servers do the work, so it goes on after Ctrl-C.
 
-Standard output and standard error are printed together. The exit code is that of the command, or 1 if it could not run.`,
+Standard output and standard error are printed together. The exit code is that of the command, or 1 if it could
+not run.`,
 		Examples: `waypoint schedule run report
 			waypoint schedule run -detach -json report`,
 		Flags:    f,
@@ -83,7 +88,8 @@ func scheduleLogsCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Print the output of a schedule's run",
 		Args:     "NAME",
-		Help:     `The last 32 KiB of standard output and standard error are kept. The state of the run is printed to standard error.`,
+		Help: `The last 32 KiB of standard output and standard error are kept. The state of the run is
+printed to standard error.`,
 		Examples: `waypoint schedule logs report
 			waypoint schedule logs -run=12 -json report`,
 		Flags:    f,
@@ -94,7 +100,9 @@ func scheduleLogsCommand() *cli.Command {
 
 // print prints the output of a run, and returns the run's last state. With follow, it keeps printing until the run
 // ends. With asJSON, it prints only the last reply.
-func (s namedSchedule) print(ctx context.Context, env *cli.Env, sequence uint64, follow, asJSON bool) (*schedulepb.Run, error) {
+func (s namedSchedule) print(
+	ctx context.Context, env *cli.Env, sequence uint64, follow, asJSON bool,
+) (*schedulepb.Run, error) {
 	req := &schedulepb.GetRunRequest{App: s.app, Name: s.name, Sequence: sequence}
 	shownReason := ""
 	for {
@@ -151,7 +159,8 @@ func scheduleStopCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "End the runs of a schedule that wait or run",
 		Args:     "NAME",
-		Help:     `A command gets SIGTERM, and SIGKILL after 5s. To turn a schedule off, remove its block and run "waypoint up".`,
+		Help: `A command gets SIGTERM, and SIGKILL after 5s. To turn a schedule off, remove its block and
+run "waypoint up".`,
 		Examples: `waypoint schedule stop report`,
 		Flags:    f,
 		Complete: f.FromCluster(scheduleNames),

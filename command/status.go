@@ -20,13 +20,15 @@ func statusCommand() *cli.Command {
 	list.conn = cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "Show the status of the apps and databases",
-		Help:     filterHelp + ` MACHINES are those that an app's connected instances run on. For a deployment that runs without the entrypoint, the status comes from its platform.`,
+		Help: filterHelp + ` MACHINES are those that an app's connected instances run on. For a deployment
+that runs without the entrypoint, the status comes from its platform.`,
 		Examples: `waypoint status
 			waypoint status -app=web -json`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
-				reply, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: ref})
+				request := &deploymentpb.StatusRequest{App: ref}
+				reply, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, request)
 				if err != nil {
 					return fmt.Errorf("get status: %w", err)
 				}
@@ -45,7 +47,8 @@ func statusCommand() *cli.Command {
 }
 
 func showStatus(w io.Writer, env *cli.Env, apps []*deploymentpb.AppStatus) error {
-	table := output.NewTable("", "APP", "WORKSPACE", "DEPLOYMENT", "RELEASED", "INSTANCES", "CHANGED", "STATUS", "MACHINES", "VOLUMES")
+	table := output.NewTable("", "APP", "WORKSPACE", "DEPLOYMENT", "RELEASED", "INSTANCES", "CHANGED", "STATUS",
+		"MACHINES", "VOLUMES")
 	var warnings []string
 	for _, a := range apps {
 		name := output.AppPath(a.GetApp())
@@ -68,8 +71,18 @@ func showStatus(w io.Writer, env *cli.Env, apps []*deploymentpb.AppStatus) error
 		if changed == nil {
 			changed = a.GetBuild().GetCreatedAt()
 		}
-		table.Row(mark, name, workspace, deployment, released(a),
-			formatInstances(a), output.Ago(env.Now(), changed), a.GetSummary(), strings.Join(a.GetMachines(), ", "), formatVolumes(a.GetVolumes()))
+		table.Row(
+			mark,
+			name,
+			workspace,
+			deployment,
+			released(a),
+			formatInstances(a),
+			output.Ago(env.Now(), changed),
+			a.GetSummary(),
+			strings.Join(a.GetMachines(), ", "),
+			formatVolumes(a.GetVolumes()),
+		)
 	}
 	if table.Len() == 0 {
 		_, err := fmt.Fprintln(w, "No apps yet. Run \"waypoint up\" to build, deploy and release.")

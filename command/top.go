@@ -28,12 +28,15 @@ func topCommand() *cli.Command {
 	var deployment, order string
 	var once bool
 	deploymentFlag(f, &deployment)
-	f.String(&order, "sort", "cpu", complete.PredictSet("cpu", "memory", "app"), "the `column` to sort by: cpu, memory or app")
+	f.String(&order, "sort", "cpu", complete.PredictSet("cpu", "memory", "app"),
+		"the `column` to sort by: cpu, memory or app")
 	f.Bool(&once, "once", "print the table once, also on a terminal")
 	list.conn = cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "Show the CPU and memory of instances",
-		Help:     filterHelp + ` On a terminal, the table stays current until Ctrl-C. Instances measure every 15 s. CPU is the average over that time, and 100% is one core. In a container, MEMORY is what "docker stats" shows; elsewhere it is the resident memory of the app's processes. "!" marks memory above 90% of its limit.`,
+		Help: filterHelp + ` On a terminal, the table stays current until Ctrl-C. Instances measure every
+15 s. CPU is the average over that time, and 100% is one core. In a container, MEMORY is what "docker stats" shows;
+elsewhere it is the resident memory of the app's processes. "!" marks memory above 90% of its limit.`,
 		Examples: `waypoint top
 			waypoint top -app=web -sort=memory
 			waypoint top -json`,
@@ -137,7 +140,8 @@ func (t *top) follow(ctx context.Context, reply *usagepb.ListResponse) error {
 			reply = newer
 			problem = ""
 			readAt = t.env.Now()
-		case cli.StreamBroken(err) || errs.Is(err, errs.Deadline) || errs.Is(err, errs.Unimplemented): // Unimplemented is temporary too: during an upgrade, the call may have reached an old server.
+		case cli.StreamBroken(err) || errs.Is(err, errs.Deadline) || errs.Is(err, errs.Unimplemented):
+			// Unimplemented is temporary too: during an upgrade, the call may have reached an old server.
 			problem = fmt.Sprintf("Not current, retrying: %v\n", err)
 		default:
 			return err
@@ -160,7 +164,16 @@ func writeTop(w io.Writer, reply *usagepb.ListResponse) error {
 		if u.NearMemoryLimit() {
 			mark = "!"
 		}
-		table.Row(mark, output.ShortID(i.GetId()), output.AppPath(i.GetApp()), i.GetApp().GetWorkspace(), output.Version(i.GetDeploymentSequence()), cpu, memory, i.GetMachine())
+		table.Row(
+			mark,
+			output.ShortID(i.GetId()),
+			output.AppPath(i.GetApp()),
+			i.GetApp().GetWorkspace(),
+			output.Version(i.GetDeploymentSequence()),
+			cpu,
+			memory,
+			i.GetMachine(),
+		)
 	}
 	return output.TableOrHint(table, "No running instances. Run \"waypoint up\" to start some.")(w)
 }

@@ -19,14 +19,17 @@ func uiCommand() *cli.Command {
 	f := cli.NewFlags()
 	var address string
 	var noOpen bool
-	f.String(&address, "address", "127.0.0.1:0", complete.PredictAnything, "local `address` to listen on; port 0 chooses a free one")
+	f.String(&address, "address", "127.0.0.1:0", complete.PredictAnything,
+		"local `address` to listen on; port 0 chooses a free one")
 	f.Bool(&noOpen, "no-open", "only print the link, and open no browser")
 	conn := cli.ConnectionFlags(f)
 	return &cli.Command{
 		Synopsis: "Open the web UI",
-		Help: `It serves the web UI on this machine, with the rights of the selected context, and opens it in your browser. The link works once. Ctrl-C ends it.
+		Help: `It serves the web UI on this machine, with the rights of the selected context, and opens it in
+your browser. The link works once. Ctrl-C ends it.
 
-Each server also has the UI at its HTTPS port, 9702 unless configured otherwise. There you log in with a token or by single sign-on.`,
+Each server also has the UI at its HTTPS port, 9702 unless configured otherwise. There you log in with a token
+or by single sign-on.`,
 		Examples: `waypoint ui
 			waypoint ui -no-open -address=127.0.0.1:8080`,
 		Flags: f,

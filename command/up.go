@@ -14,16 +14,21 @@ import (
 const defaultRetain = 2
 
 func retainFlag(f *cli.Flags, p *uint) {
-	f.Uint(p, "prune-retain", defaultRetain, "keep this `number` of released deployments and destroy older ones; 0 keeps all")
+	f.Uint(p, "prune-retain", defaultRetain,
+		"keep this `number` of released deployments and destroy older ones; 0 keeps all")
 }
 
 // deployFlags adds the flags that "up" and "deploy" share. It returns a function that adds their values to a job.
 func deployFlags(f *cli.Flags) func(*jobpb.Spec) error {
 	var keepFailed, volumesHere, force, skipStoreCheck, switchDatabase bool
-	f.Bool(&keepFailed, "keep-failed", "do not destroy the new deployment if its instances do not become ready or before_release fails")
-	f.Bool(&volumesHere, "volumes-here", "use the volumes of the machine that deploys, and new, empty ones, although those of the project are missing or on another machine")
+	f.Bool(&keepFailed, "keep-failed",
+		"do not destroy the new deployment if its instances do not become ready or before_release fails")
+	f.Bool(&volumesHere, "volumes-here",
+		"use the volumes of the machine that deploys, and new, empty ones, although those of the project are missing "+
+			"or on another machine")
 	f.Bool(&force, "force", "deploy also apps that have not changed and have to stop for a new version")
-	f.Bool(&skipStoreCheck, "skip-store-check", "keep new keys and settings of backups without trying their bucket, as when the runner cannot reach it")
+	f.Bool(&skipStoreCheck, "skip-store-check",
+		"keep new keys and settings of backups without trying their bucket, as when the runner cannot reach it")
 	switchDatabaseFlag(f, &switchDatabase)
 	removeOrphans := removeOrphansFlag(f)
 	return func(spec *jobpb.Spec) error {
@@ -88,6 +93,10 @@ func upCommand() *cli.Command {
 	retainFlag(f, &retain)
 	addDeployFlags := deployFlags(f)
 	opts := newProjectJobFlags(f).withShareDataFlag(f)
+	completeSpec := func(_ context.Context, _ cli.Conn, _ *cli.Selection, spec *jobpb.Spec) error {
+		spec.PruneRetain = uint32(retain)
+		return addDeployFlags(spec)
+	}
 	return &cli.Command{
 		Synopsis: "Build, deploy and release the project's apps",
 		Help:     readyHelp + "\n\n" + orphansHelp + "\n\n" + operationHelp,
@@ -98,28 +107,32 @@ func upCommand() *cli.Command {
 			waypoint up -remote -project=shop -ref=v1.2`,
 		Flags:   f,
 		Signals: true,
-		Run: opts.run(jobpb.Operation_OPERATION_UP, func(_ context.Context, _ cli.Conn, _ *cli.Selection, spec *jobpb.Spec) error {
-			spec.PruneRetain = uint32(retain)
-			return addDeployFlags(spec)
-		}),
+		Run:     opts.run(jobpb.Operation_OPERATION_UP, completeSpec),
 	}
 }
 
 // readyHelp describes when a deployment succeeds.
-const readyHelp = `A new version gets traffic only when all of its instances are ready. Otherwise the command prints why, destroys the new version, and exits with 1; the old one continues to serve.
+const readyHelp = `A new version gets traffic only when all of its instances are ready. Otherwise the command
+prints why, destroys the new version, and exits with 1; the old one continues to serve.
 
-An app that must stop before its new version can start, because both use a volume or a fixed port, is left alone if its image, configuration and settings have not changed. With -force it is deployed anyway.`
+An app that must stop before its new version can start, because both use a volume or a fixed port, is left alone
+if its image, configuration and settings have not changed. With -force it is deployed anyway.`
 
 func buildCommand() *cli.Command {
 	f := cli.NewFlags()
 	opts := newProjectJobFlags(f)
+	completeSpec := func(context.Context, cli.Conn, *cli.Selection, *jobpb.Spec) error {
+		return nil // A build has no fields of its own.
+	}
 	return &cli.Command{
 		Synopsis: "Build the project's apps",
-		Help:     "It builds and pushes artifacts, which \"waypoint deploy\" can deploy.\n\n" + operationHelp,
+		Help: `It builds and pushes artifacts, which "waypoint deploy" can deploy.
+
+` + operationHelp,
 		Examples: `waypoint build -app=web`,
 		Flags:    f,
 		Signals:  true,
-		Run:      opts.run(jobpb.Operation_OPERATION_BUILD, func(context.Context, cli.Conn, *cli.Selection, *jobpb.Spec) error { return nil }),
+		Run:      opts.run(jobpb.Operation_OPERATION_BUILD, completeSpec),
 	}
 }
 
@@ -127,25 +140,30 @@ func deployCommand() *cli.Command {
 	f := cli.NewFlags()
 	var artifact string
 	addDeployFlags := deployFlags(f)
-	f.String(&artifact, "artifact", "", complete.PredictAnything, "the artifact with this `ID` from \"waypoint build list\"; default: the latest")
+	f.String(&artifact, "artifact", "", complete.PredictAnything,
+		"the artifact with this `ID` from \"waypoint build list\"; default: the latest")
 	opts := newProjectJobFlags(f).withShareDataFlag(f)
+	completeSpec := func(_ context.Context, _ cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
+		if artifact != "" {
+			ref, err := sel.OneApp()
+			if err != nil {
+				return err
+			}
+			spec.App = ref.GetApp()
+			spec.ArtifactId = artifact
+		}
+		return addDeployFlags(spec)
+	}
 	return &cli.Command{
 		Synopsis: "Deploy the latest build",
-		Help:     "The new deployment runs next to existing ones. It gets traffic after \"waypoint release\". The command fails if the instances do not become ready, and destroys them.\n\n" + operationHelp,
+		Help: `The new deployment runs next to existing ones. It gets traffic after "waypoint release". The
+command fails if the instances do not become ready, and destroys them.
+
+` + operationHelp,
 		Examples: `waypoint deploy -app=web`,
 		Flags:    f,
 		Signals:  true,
-		Run: opts.run(jobpb.Operation_OPERATION_DEPLOY, func(_ context.Context, _ cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
-			if artifact != "" {
-				ref, err := sel.OneApp()
-				if err != nil {
-					return err
-				}
-				spec.App = ref.GetApp()
-				spec.ArtifactId = artifact
-			}
-			return addDeployFlags(spec)
-		}),
+		Run:      opts.run(jobpb.Operation_OPERATION_DEPLOY, completeSpec),
 	}
 }
 
@@ -162,30 +180,33 @@ func releaseCommand() *cli.Command {
 	retainFlag(f, &retain)
 	switchDatabaseFlag(f, &switchDatabase)
 	opts := newProjectJobFlags(f).withShareDataFlag(f)
+	completeSpec := func(ctx context.Context, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
+		spec.PruneRetain = uint32(retain)
+		spec.SwitchDatabase = switchDatabase
+		if deployment == "" {
+			return nil
+		}
+		ref, err := sel.OneApp()
+		if err != nil {
+			return err
+		}
+		id, err := deploymentID(ctx, deploymentpb.NewDeploymentServiceClient(cc), ref, deployment)
+		if err != nil {
+			return err
+		}
+		spec.App = ref.GetApp()
+		spec.DeploymentIds = []string{id}
+		return nil
+	}
 	return &cli.Command{
 		Synopsis: "Release the latest deployment",
-		Help:     "A release directs the app's traffic to a deployment. To roll back, release an older one.\n\n" + operationHelp,
+		Help: `A release directs the app's traffic to a deployment. To roll back, release an older one.
+
+` + operationHelp,
 		Examples: `waypoint release
 			waypoint release -app=web -deployment=v3`,
 		Flags:   f,
 		Signals: true,
-		Run: opts.run(jobpb.Operation_OPERATION_RELEASE, func(ctx context.Context, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
-			spec.PruneRetain = uint32(retain)
-			spec.SwitchDatabase = switchDatabase
-			if deployment == "" {
-				return nil
-			}
-			ref, err := sel.OneApp()
-			if err != nil {
-				return err
-			}
-			id, err := deploymentID(ctx, deploymentpb.NewDeploymentServiceClient(cc), ref, deployment)
-			if err != nil {
-				return err
-			}
-			spec.App = ref.GetApp()
-			spec.DeploymentIds = []string{id}
-			return nil
-		}),
+		Run:     opts.run(jobpb.Operation_OPERATION_RELEASE, completeSpec),
 	}
 }

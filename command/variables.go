@@ -16,8 +16,10 @@ import (
 func withoutValue(missing []string, project *projectpb.Project) []string {
 	var messages []string
 	for _, name := range missing {
-		if !slices.ContainsFunc(project.GetVariables(), func(v *projectpb.Variable) bool { return v.GetName() == name }) {
-			messages = append(messages, fmt.Sprintf("variable %s has no value: set it with -var %s=..., -var-file, %s%s or \"waypoint project apply -var\"",
+		hasName := func(v *projectpb.Variable) bool { return v.GetName() == name }
+		if !slices.ContainsFunc(project.GetVariables(), hasName) {
+			messages = append(messages, fmt.Sprintf(
+				`variable %s has no value: set it with -var %s=..., -var-file, %s%s or "waypoint project apply -var"`,
 				name, name, projectfile.EnvPrefix, name))
 		}
 	}
@@ -40,26 +42,30 @@ func checkEnviron(env *cli.Env, file *projectfile.Outline, given map[string]stri
 	spelling := func(name string) string { return strings.ToUpper(strings.ReplaceAll(name, "-", "_")) }
 	for _, entry := range slices.Sorted(slices.Values(env.Environ)) {
 		full, _, _ := strings.Cut(entry, "=")
-		if len(full) < len(projectfile.EnvPrefix) || !strings.EqualFold(full[:len(projectfile.EnvPrefix)], projectfile.EnvPrefix) {
+		split := min(len(full), len(projectfile.EnvPrefix))
+		prefix, name := full[:split], full[split:]
+		if !strings.EqualFold(prefix, projectfile.EnvPrefix) {
 			continue
 		}
-		name := full[len(projectfile.EnvPrefix):]
 		if file == nil {
-			fmt.Fprintf(env.Stderr, "Warning: %s is ignored, because the project file is not here: use -var\n", output.Escape(full))
+			fmt.Fprintf(env.Stderr, "Warning: %s is ignored, because the project file is not here: use -var\n",
+				output.Escape(full))
 			continue
 		}
-		setsVariable := full == projectfile.EnvPrefix+name && slices.Contains(file.Variables, name)
+		setsVariable := prefix == projectfile.EnvPrefix && slices.Contains(file.Variables, name)
 		readByFile := slices.Contains(file.Environ, full)
 		if setsVariable || readByFile {
 			continue
 		}
 		for _, declared := range file.Variables {
 			if _, has := given[declared]; !has && spelling(declared) == spelling(name) {
-				return errs.New(errs.Invalid, "%s sets no variable of %s: write %s%s, or unset it", full, projectfile.FileName, projectfile.EnvPrefix, declared)
+				return errs.New(errs.Invalid, "%s sets no variable of %s: write %s%s, or unset it",
+					full, projectfile.FileName, projectfile.EnvPrefix, declared)
 			}
 		}
 		advice := cli.DidYouMean(projectfile.EnvPrefix+"%s", cli.Nearest(name, file.Variables))
-		fmt.Fprintf(env.Stderr, "Warning: %s is ignored: %s has no such variable%s\n", output.Escape(full), projectfile.FileName, output.Escape(advice))
+		fmt.Fprintf(env.Stderr, "Warning: %s is ignored: %s has no such variable%s\n",
+			output.Escape(full), projectfile.FileName, output.Escape(advice))
 	}
 	return nil
 }

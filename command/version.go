@@ -24,7 +24,9 @@ func versionCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show the versions of this program and the server",
-		Help:     `It also shows the protocol versions that each side supports: both work together if the ranges overlap. -json prints this program's version, with that of the server as "server", or in "serverError" why it is unknown.`,
+		Help: `It also shows the protocol versions that each side supports: both work together if the ranges
+overlap. -json prints this program's version, with that of the server as "server", or in "serverError" why it is
+unknown.`,
 		Examples: `waypoint version
 			waypoint version -client -json`,
 		Flags: f,

@@ -17,7 +17,9 @@ func volumeListCommand() *cli.Command {
 	list.conn = cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List volumes and their backups",
-		Help:     filterHelp + ` BACKUP is the age of the newest backup, TESTED that of the last restore test, and SIZE that of the files in the newest backup. Volumes that are missing and backups that need attention are marked with "!" and explained below the table.`,
+		Help: filterHelp + ` BACKUP is the age of the newest backup, TESTED that of the last restore test,
+and SIZE that of the files in the newest backup. Volumes that are missing and backups that need attention are
+marked with "!" and explained below the table.`,
 		Examples: `waypoint volume list
 			waypoint volume list -workspace=staging -json`,
 		Flags: f,
@@ -27,7 +29,9 @@ func volumeListCommand() *cli.Command {
 				if err != nil {
 					return fmt.Errorf("list volumes: %w", err)
 				}
-				return list.conn.Show(env, reply, func(w io.Writer) error { return showVolumes(w, env, reply.GetVolumes()) })
+				return list.conn.Show(env, reply, func(w io.Writer) error {
+					return showVolumes(w, env, reply.GetVolumes())
+				})
 			})
 		},
 	}
@@ -66,7 +70,8 @@ func showVolumes(w io.Writer, env *cli.Env, volumes []*volumepb.Volume) error {
 		tested := output.Ago(env.Now(), backups.GetStatus().GetTestedAt())
 		table.Row(mark, name, workspace, host, every, backedUp, tested, size, kept, location)
 	}
-	if err := output.TableOrHint(table, `No volumes. Apps get them with "volumes" in their use "docker" block.`)(w); err != nil {
+	const hint = `No volumes. Apps get them with "volumes" in their use "docker" block.`
+	if err := output.TableOrHint(table, hint)(w); err != nil {
 		return err
 	}
 	return showWarnings(w, warnings)
@@ -112,7 +117,9 @@ func volumePasswordCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Print the password of a volume's backups",
 		Args:     "VOLUME",
-		Help:     `Backups are encrypted with it, and cannot be read without it. Keep it outside of the cluster: if the cluster or the project is gone, set it as "password" in the backup block, or give it to restic. The repository is printed to standard error.`,
+		Help: `Backups are encrypted with it, and cannot be read without it. Keep it outside of the cluster:
+if the cluster or the project is gone, set it as "password" in the backup block, or give it to restic. The
+repository is printed to standard error.`,
 		Examples: `waypoint volume password uploads >uploads.password`,
 		Flags:    f,
 		Complete: f.FromCluster(volumeNames),
@@ -126,7 +133,8 @@ func volumePasswordCommand() *cli.Command {
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				reply, err := volumepb.NewVolumeServiceClient(cc).GetPassword(ctx, &volumepb.GetPasswordRequest{Project: sel.Project, Workspace: sel.Workspace, Name: name})
+				request := &volumepb.GetPasswordRequest{Project: sel.Project, Workspace: sel.Workspace, Name: name}
+				reply, err := volumepb.NewVolumeServiceClient(cc).GetPassword(ctx, request)
 				if err != nil {
 					return fmt.Errorf("get the password: %w", err)
 				}

@@ -24,7 +24,8 @@ import (
 // backsUpVolumes is the first release whose runners back up volumes.
 const backsUpVolumes = "0.2.0"
 
-const volumeJobHelp = `The job runs on "waypoint runner agent" on the volume's machine, where Ctrl-C leaves it running. Without such a runner, run this command on that machine.`
+const volumeJobHelp = `The job runs on "waypoint runner agent" on the volume's machine, where Ctrl-C leaves it
+running. Without such a runner, run this command on that machine.`
 
 // newVolumeJobFlags adds the flags of commands that submit jobs about volumes.
 func newVolumeJobFlags(f *cli.Flags) *jobFlags {
@@ -39,7 +40,8 @@ func volumeBackupCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Back up volumes now",
 		Args:     "[VOLUME...]",
-		Help: `A volume needs a backup block in the project file, which says where its backups go. The default is all that have one. Their apps keep running.
+		Help: `A volume needs a backup block in the project file, which says where its backups go. The default
+is all that have one. Their apps keep running.
 
 ` + volumeJobHelp,
 		Examples: `waypoint volume backup
@@ -52,10 +54,12 @@ func volumeBackupCommand() *cli.Command {
 			if test {
 				operations = append(operations, jobpb.Operation_OPERATION_VOLUME_TEST)
 			}
-			return withVolumes(ctx, env, opts, args, func(ctx context.Context, jobs *volumeJobs, v *volumepb.Volume) error {
+			run := func(ctx context.Context, jobs *volumeJobs, v *volumepb.Volume) error {
 				host := v.GetVolume().Agent()
 				if !jobs.reaches(host) {
-					return errs.New(errs.Conflict, "volume %s is on %s, where no runner is connected: start \"waypoint runner agent\" there, or run this command there", v.GetVolume().GetName(), host)
+					return errs.New(errs.Conflict,
+						`volume %s is on %s, where no runner is connected: start "waypoint runner agent" there, `+
+							`or run this command there`, v.GetVolume().GetName(), host)
 				}
 				for _, operation := range operations {
 					spec := &jobpb.Spec{Operation: operation, App: v.GetBackups().GetApp().GetApp()}
@@ -64,7 +68,8 @@ func volumeBackupCommand() *cli.Command {
 					}
 				}
 				return nil
-			})
+			}
+			return withVolumes(ctx, env, opts, args, run)
 		},
 	}
 }
@@ -73,15 +78,19 @@ func volumeRestoreCommand() *cli.Command {
 	f := cli.NewFlags()
 	var at, host string
 	atFlag(f, &at, "use the last backup until this `time`")
-	f.String(&host, "host", "", f.FromCluster(agentHostNames), "move the volume to this `host`, as when its machine is lost")
+	f.String(&host, "host", "", f.FromCluster(agentHostNames),
+		"move the volume to this `host`, as when its machine is lost")
 	approve := cli.AutoApproveFlag(f)
 	opts := newVolumeJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Restore volumes from their backups",
 		Args:     "VOLUME...",
-		Help: `The backup is downloaded and verified first. Then the apps with the volume stop, its files are copied to a new Docker volume and replaced, and the apps start again. Remove that copy with "docker volume rm" when you no longer need it.
+		Help: `The backup is downloaded and verified first. Then the apps with the volume stop, its files are
+copied to a new Docker volume and replaced, and the apps start again. Remove that copy with "docker volume rm"
+when you no longer need it.
 
-With -host, apps in a swarm follow the volume to that machine once all of their volumes are there; others need "waypoint up". The old machine keeps its files.
+With -host, apps in a swarm follow the volume to that machine once all of their volumes are there; others need
+"waypoint up". The old machine keeps its files.
 
 ` + volumeJobHelp,
 		Examples: `waypoint volume restore uploads
@@ -98,7 +107,7 @@ With -host, apps in a swarm follow the volume to that machine once all of their 
 			if err != nil {
 				return err
 			}
-			return withVolumes(ctx, env, opts, args, func(ctx context.Context, jobs *volumeJobs, v *volumepb.Volume) error {
+			run := func(ctx context.Context, jobs *volumeJobs, v *volumepb.Volume) error {
 				target := cmp.Or(host, v.GetVolume().Agent())
 				if !jobs.reaches(target) {
 					return jobs.unreachable(v, target)
@@ -110,7 +119,8 @@ With -host, apps in a swarm follow the volume to that machine once all of their 
 				backupAt := cmp.Or(until, v.GetBackups().GetStatus().GetBackedUpAt())
 				spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_VOLUME_RESTORE, BackupAt: backupAt}
 				return jobs.run(ctx, v, target, spec)
-			})
+			}
+			return withVolumes(ctx, env, opts, args, run)
 		},
 	}
 }
@@ -127,11 +137,14 @@ func restoreQuestion(v *volumepb.Volume, host string, until *timestamppb.Timesta
 	var effect string
 	switch {
 	case v.GetVolume().Missing():
-		effect = fmt.Sprintf("Volume %s is missing on %s. It comes back on %s, with the files of %s.", name, oldHost, host, from)
+		effect = fmt.Sprintf("Volume %s is missing on %s. It comes back on %s, with the files of %s.",
+			name, oldHost, host, from)
 	case host != oldHost:
-		effect = fmt.Sprintf("Volume %s moves to %s, with the files of %s. Newer ones stay on %s.", name, host, from, oldHost)
+		effect = fmt.Sprintf("Volume %s moves to %s, with the files of %s. Newer ones stay on %s.",
+			name, host, from, oldHost)
 	default:
-		effect = fmt.Sprintf("Volume %s on %s gets the files of %s. Its apps stop meanwhile, and its present files are kept in another volume.", name, host, from)
+		effect = fmt.Sprintf("Volume %s on %s gets the files of %s. "+
+			"Its apps stop meanwhile, and its present files are kept in another volume.", name, host, from)
 	}
 	return output.Escape(effect + " Restore it?")
 }
@@ -180,7 +193,9 @@ func chooseVolumes(all []*volumepb.Volume, names []string, sel *cli.Selection) (
 	for _, name := range names {
 		at := slices.IndexFunc(all, func(v *volumepb.Volume) bool { return v.GetVolume().GetName() == name })
 		if at < 0 {
-			return nil, errs.New(errs.NotFound, "project %s has no volume %q in workspace %s: see \"waypoint volume list\"", sel.Project, name, sel.Workspace)
+			return nil, errs.New(errs.NotFound,
+				`project %s has no volume %q in workspace %s: see "waypoint volume list"`,
+				sel.Project, name, sel.Workspace)
 		}
 		if all[at].GetBackups() == nil {
 			return nil, errs.New(errs.NotFound, "volume %s has no backups: "+remedy, name, name)
@@ -191,7 +206,8 @@ func chooseVolumes(all []*volumepb.Volume, names []string, sel *cli.Selection) (
 		chosen = slices.DeleteFunc(all, func(v *volumepb.Volume) bool { return !v.GetBackups().On() })
 	}
 	if len(chosen) == 0 {
-		return nil, errs.New(errs.NotFound, "no volume of project %s has backups in workspace %s: "+remedy, sel.Project, sel.Workspace, "NAME")
+		return nil, errs.New(errs.NotFound, "no volume of project %s has backups in workspace %s: "+remedy,
+			sel.Project, sel.Workspace, "NAME")
 	}
 	return chosen, nil
 }
@@ -231,9 +247,12 @@ func (j *volumeJobs) unreachable(v *volumepb.Volume, host string) error {
 		others = []string{j.env.Host}
 	}
 	if host != v.GetVolume().Agent() {
-		return errs.New(errs.NotFound, "no runner is connected on %s: set -host to %s", host, strings.Join(others, " or "))
+		return errs.New(errs.NotFound, "no runner is connected on %s: set -host to %s",
+			host, strings.Join(others, " or "))
 	}
-	return errs.New(errs.Conflict, "volume %s is on %s, where no runner is connected. If that machine is lost, restore the volume on another one with -host=%s",
+	return errs.New(errs.Conflict,
+		"volume %s is on %s, where no runner is connected. "+
+			"If that machine is lost, restore the volume on another one with -host=%s",
 		v.GetVolume().GetName(), host, strings.Join(others, " or -host="))
 }
 

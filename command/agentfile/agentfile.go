@@ -248,7 +248,9 @@ func checkConstant(attr *hcl.Attribute) hcl.Diagnostics {
 		}
 		exponent := literal.Val.AsBigFloat().MantExp(nil)
 		if exponent > maxExponent || exponent < -maxExponent {
-			return hcl.Diagnostics{hclfile.Invalid(literal.Range(), "Invalid number", "The number is too large or too small.")}
+			return hcl.Diagnostics{
+				hclfile.Invalid(literal.Range(), "Invalid number", "The number is too large or too small."),
+			}
 		}
 		return nil
 	})

@@ -66,7 +66,8 @@ func CompleteProjects(f *Flags) Completer {
 
 // WorkspaceNames lists the names of workspaces, for Flags.FromCluster.
 func WorkspaceNames(ctx context.Context, cc Conn, ref *apppb.Ref) []string {
-	reply, err := projectpb.NewProjectServiceClient(cc).ListWorkspaces(ctx, &projectpb.ListWorkspacesRequest{Project: ref.GetProject()})
+	request := &projectpb.ListWorkspacesRequest{Project: ref.GetProject()}
+	reply, err := projectpb.NewProjectServiceClient(cc).ListWorkspaces(ctx, request)
 	if err != nil {
 		return nil
 	}
@@ -81,7 +82,8 @@ func WorkspaceNames(ctx context.Context, cc Conn, ref *apppb.Ref) []string {
 // no longer has them. Without a project file it offers all apps that the cluster knows.
 func CompleteApps(f *Flags) Completer {
 	registered := f.FromCluster(func(ctx context.Context, cc Conn, ref *apppb.Ref) []string {
-		reply, err := projectpb.NewProjectServiceClient(cc).GetProject(ctx, &projectpb.GetProjectRequest{Name: ref.GetProject()})
+		request := &projectpb.GetProjectRequest{Name: ref.GetProject()}
+		reply, err := projectpb.NewProjectServiceClient(cc).GetProject(ctx, request)
 		if err != nil {
 			return nil
 		}

@@ -63,10 +63,15 @@ func shellConfigs(env *Env, program string) ([]shellConfig, error) {
 		config = filepath.Join(home, ".config")
 	}
 	if fish := filepath.Join(config, "fish"); exists(fish) {
-		found = append(found, shellConfig{path: filepath.Join(fish, "completions", "waypoint.fish"), text: fmt.Sprintf(fishCompletion, program), own: true})
+		found = append(found, shellConfig{
+			path: filepath.Join(fish, "completions", "waypoint.fish"),
+			text: fmt.Sprintf(fishCompletion, program),
+			own:  true,
+		})
 	}
 	if len(found) == 0 {
-		return nil, errs.New(errs.NotFound, "no configuration of bash, zsh or fish in %s: create one, for example %s", home, filepath.Join(home, ".bashrc"))
+		return nil, errs.New(errs.NotFound, "no configuration of bash, zsh or fish in %s: create one, for example %s",
+			home, filepath.Join(home, ".bashrc"))
 	}
 	return found, nil
 }

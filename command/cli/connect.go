@@ -49,11 +49,14 @@ func ConnectionFlags(f *Flags) *Connection {
 	f.conn = c
 	previousGroup := f.Group
 	f.Group = ConnectionGroup
-	f.String(&c.context, "context", "", PredictContexts(), "use the context with this `name` and ignore the WAYPOINT_SERVER_ variables")
+	f.String(&c.context, "context", "", PredictContexts(),
+		"use the context with this `name` and ignore the WAYPOINT_SERVER_ variables")
 	f.String(&c.addr, "addr", "", complete.PredictAnything, "comma-separated `addresses` (host:port) of servers")
-	f.String(&c.ca, "ca", "", complete.PredictFiles("*"), "the cluster's certificate authority: sha256:`fingerprint`, or @file to read PEM")
+	f.String(&c.ca, "ca", "", complete.PredictFiles("*"),
+		"the cluster's certificate authority: sha256:`fingerprint`, or @file to read PEM")
 	f.String(&c.token, "token", "", complete.PredictAnything, "user `token`; @file reads it from a file")
-	f.Duration(&c.Timeout, "timeout", 0, "maximum `duration`, like 10s; default: 15s for a call, unlimited for a stream")
+	f.Duration(&c.Timeout, "timeout", 0,
+		"maximum `duration`, like 10s; default: 15s for a call, unlimited for a stream")
 	f.Group = previousGroup
 	return c
 }
@@ -97,7 +100,8 @@ func (c *Connection) Target(env *Env) (Target, error) {
 			return Target{}, err
 		}
 		if t.Token == "" {
-			c.tokenSource = fmt.Sprintf("the token is from context %q; replace it with \"waypoint login -token=...\" or \"waypoint login -sso\"", name)
+			c.tokenSource = fmt.Sprintf(`the token is from context %q; `+
+				`replace it with "waypoint login -token=..." or "waypoint login -sso"`, name)
 		}
 		t.FillFrom(saved)
 	}
@@ -113,9 +117,13 @@ func (c *Connection) Target(env *Env) (Target, error) {
 	}
 	switch {
 	case len(t.Addrs) == 0:
-		return Target{}, errs.New(errs.Invalid, "no cluster configured: run \"waypoint login -addr=HOST:9701 -ca=sha256:...\", or set WAYPOINT_SERVER_ADDR, WAYPOINT_SERVER_CA and WAYPOINT_SERVER_TOKEN")
+		return Target{}, errs.New(errs.Invalid,
+			`no cluster configured: run "waypoint login -addr=HOST:9701 -ca=sha256:...", `+
+				`or set WAYPOINT_SERVER_ADDR, WAYPOINT_SERVER_CA and WAYPOINT_SERVER_TOKEN`)
 	case t.CA == "":
-		return Target{}, errs.New(errs.Invalid, "no certificate authority configured: pass -ca=sha256:... or set WAYPOINT_SERVER_CA; the first node prints the fingerprint when it starts")
+		return Target{}, errs.New(errs.Invalid,
+			"no certificate authority configured: pass -ca=sha256:... or set WAYPOINT_SERVER_CA; "+
+				"the first node prints the fingerprint when it starts")
 	}
 	return t, nil
 }

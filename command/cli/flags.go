@@ -44,7 +44,13 @@ func NewFlags() *Flags {
 	set := flag.NewFlagSet("", flag.ContinueOnError)
 	set.SetOutput(io.Discard)
 	set.Usage = func() {}
-	return &Flags{FlagSet: set, predict: map[string]complete.Predictor{}, groups: map[string]string{}, alias: map[string]string{}, Group: commandGroup}
+	return &Flags{
+		FlagSet: set,
+		predict: map[string]complete.Predictor{},
+		groups:  map[string]string{},
+		alias:   map[string]string{},
+		Group:   commandGroup,
+	}
 }
 
 // register records how a flag that was just added is completed, and where the help lists it.

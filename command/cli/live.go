@@ -52,7 +52,8 @@ func dialAsNode(dataDir string) (Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	cc, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(credentials.NewTLS(config)), grpc.WithNoProxy())
+	withTLS := grpc.WithTransportCredentials(credentials.NewTLS(config))
+	cc, err := grpc.NewClient("passthrough:///"+addr, withTLS, grpc.WithNoProxy())
 	if err != nil {
 		return nil, fmt.Errorf("connect to the node at %s: %w", addr, err)
 	}
@@ -64,7 +65,8 @@ func (n nodeConn) Invoke(ctx context.Context, method string, args, reply any, op
 	ctx = metadata.AppendToOutgoingContext(ctx, protocol.HeaderRanges, protocol.EncodeRanges(protocol.Current()))
 	err := n.ClientConn.Invoke(ctx, method, args, reply, opts...)
 	if !errs.Answered(err) && errs.Is(err, errs.Unavailable) {
-		return errs.New(errs.Unavailable, "the node at %s is not responding; start it and try again: %w", n.addr, errs.FromStatus(err))
+		return errs.New(errs.Unavailable, "the node at %s is not responding; start it and try again: %w",
+			n.addr, errs.FromStatus(err))
 	}
 	return errs.FromStatus(err)
 }

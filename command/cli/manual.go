@@ -36,7 +36,8 @@ type manPage struct{ strings.Builder }
 // newManPage begins a page. The page has no date, so that builds of packages are reproducible.
 func newManPage(name, synopsis, usage string) *manPage {
 	p := &manPage{}
-	fmt.Fprintf(p, ".TH %s 1 \"\" \"Waypoint %s\" \"Waypoint Manual\"\n.nh\n.ad l\n", strings.ToUpper(name), version.Release)
+	fmt.Fprintf(p, ".TH %s 1 \"\" \"Waypoint %s\" \"Waypoint Manual\"\n.nh\n.ad l\n",
+		strings.ToUpper(name), version.Release)
 	fmt.Fprintf(p, ".SH NAME\n%s \\- %s\n.SH SYNOPSIS\n%s\n", name, roff(synopsis), roff(usage))
 	return p
 }
@@ -130,7 +131,8 @@ func (t Table) overviewPage() string {
 	p.section("Environment")
 	p.text(overviewEnvironment)
 	p.section("Exit status")
-	p.text(fmt.Sprintf("%d for success, %d for failure and %d for wrong usage. Servers and runners exit with 78 if their settings are invalid.", ExitSuccess, ExitFailure, ExitUsage))
+	p.text(fmt.Sprintf("%d for success, %d for failure and %d for wrong usage. "+
+		"Servers and runners exit with 78 if their settings are invalid.", ExitSuccess, ExitFailure, ExitUsage))
 	p.section("See also")
 	p.WriteString(".BR waypoint-entrypoint (1)\n")
 	return p.String()

@@ -34,7 +34,9 @@ func (c pinningConn) Invoke(ctx context.Context, method string, args, reply any,
 }
 
 // NewStream implements grpc.ClientConnInterface.
-func (c pinningConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c pinningConn) NewStream(
+	ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	ctx = metadata.AppendToOutgoingContext(ctx, protocol.HeaderCA, c.pin)
 	return c.ClientConnInterface.NewStream(ctx, desc, method, opts...)
 }

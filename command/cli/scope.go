@@ -76,7 +76,9 @@ func AppScopeFlags(f *Flags) *Scope {
 }
 
 func projectFlag(f *Flags, p *string) {
-	f.String(p, "project", "", namesOrDirs{CompleteProjects(f)}, "the `project`: a name, or a path (with a slash) to its directory or file; default: the nearest waypoint.hcl in this directory or its parents, or else Compose file")
+	f.String(p, "project", "", namesOrDirs{CompleteProjects(f)},
+		"the `project`: a name, or a path (with a slash) to its directory or file; "+
+			"default: the nearest waypoint.hcl in this directory or its parents, or else Compose file")
 	f.Alias("p", "project")
 }
 
@@ -115,7 +117,8 @@ func (s *Scope) Filter(env *Env) (*apppb.Ref, error) {
 			return nil, err
 		}
 		// Compose files are in many directories that have nothing to do with a cluster.
-		fmt.Fprintf(output.Escaping(env.Stderr), "Warning: listing all projects, because the Compose files cannot be read: %v\n", err)
+		fmt.Fprintf(output.Escaping(env.Stderr),
+			"Warning: listing all projects, because the Compose files cannot be read: %v\n", err)
 	}
 	return &apppb.Ref{Workspace: s.Workspace}, nil
 }
@@ -163,7 +166,8 @@ func (s *Scope) outline(env *Env, from string) (*projectfile.Outline, error) {
 	}
 	if !info.IsDir() {
 		if ext := filepath.Ext(from); ext == ".yml" || ext == ".yaml" {
-			return nil, Usagef("%s is no project file: pass its directory, and select Compose files with COMPOSE_FILE", from)
+			return nil, Usagef("%s is no project file: pass its directory, and select Compose files with COMPOSE_FILE",
+				from)
 		}
 		return projectfile.LoadOutline(from, s.Workspace)
 	}
@@ -223,7 +227,8 @@ func (s *Selection) OneApp() (*apppb.Ref, error) {
 		return nil, Usagef("select an app with -app")
 	}
 	if len(s.File.Apps) != 1 {
-		return nil, Usagef("project %s has several apps: select one with -app (%s)", s.Project, strings.Join(s.File.Apps, ", "))
+		return nil, Usagef("project %s has several apps: select one with -app (%s)",
+			s.Project, strings.Join(s.File.Apps, ", "))
 	}
 	ref.App = s.File.Apps[0]
 	return ref, nil

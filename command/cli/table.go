@@ -60,7 +60,8 @@ func (t Table) checkUsage(c *mcli.CLI, env *Env, args []string) (code int, done 
 			}
 			return ExitSuccess, true
 		}
-		fmt.Fprintf(env.Stderr, "Error: flags go after the command: waypoint COMMAND %s\n\nSee \"waypoint -h\".\n", first)
+		fmt.Fprintf(env.Stderr, "Error: flags go after the command: waypoint COMMAND %s\n\nSee \"waypoint -h\".\n",
+			first)
 		return ExitUsage, true
 	}
 	if _, ok := c.Commands[c.Subcommand()]; !ok {

@@ -37,7 +37,9 @@ func New(getenv func(string) string) (*Store, error) {
 	if base == "" {
 		home := getenv("HOME")
 		if home == "" {
-			return nil, errs.New(errs.Invalid, "no directory for contexts: set HOME or XDG_CONFIG_HOME, or use WAYPOINT_SERVER_ADDR, WAYPOINT_SERVER_CA and WAYPOINT_SERVER_TOKEN instead")
+			return nil, errs.New(errs.Invalid,
+				"no directory for contexts: set HOME or XDG_CONFIG_HOME, or use WAYPOINT_SERVER_ADDR, "+
+					"WAYPOINT_SERVER_CA and WAYPOINT_SERVER_TOKEN instead")
 		}
 		base = filepath.Join(home, ".config")
 	}
@@ -54,7 +56,9 @@ func CheckName(name string) error {
 	if regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`).MatchString(name) {
 		return nil
 	}
-	return errs.New(errs.Invalid, "invalid context name %q: use up to 63 letters, digits, dots, dashes and underscores, starting with a letter or digit", name)
+	return errs.New(errs.Invalid,
+		"invalid context name %q: use up to 63 letters, digits, dots, dashes and underscores, "+
+			"starting with a letter or digit", name)
 }
 
 // Path returns the file of a context.
@@ -74,7 +78,8 @@ func (s *Store) Get(name string) (*Context, error) {
 	}
 	c := &Context{}
 	if err := json.Unmarshal(textfile.NormalizeIfText(raw), c); err != nil {
-		return nil, errs.New(errs.Invalid, "context file %s is corrupt: %w; fix it, or delete the context and log in again", s.Path(name), err)
+		return nil, errs.New(errs.Invalid,
+			"context file %s is corrupt: %w; fix it, or delete the context and log in again", s.Path(name), err)
 	}
 	return c, nil
 }

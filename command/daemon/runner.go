@@ -40,13 +40,21 @@ type runnerSettings struct {
 func newRunnerSettings() *runnerSettings {
 	s := &runnerSettings{settings: newSettings()}
 	s.String(&s.runner.Name, "name", "", complete.PredictAnything, "`name` of the runner; default: the host name")
-	s.String(&s.runner.Host, "host", "", complete.PredictAnything, "`name` of the machine, which the runner's token is for; default: the host name")
+	s.String(&s.runner.Host, "host", "", complete.PredictAnything,
+		"`name` of the machine, which the runner's token is for; default: the host name")
 	s.Map(&s.runner.Labels, "label", "with a user token: label (`key=value`) that jobs can select; may be repeated")
 	s.Uint(&s.slots, "slots", 2, "`number` of jobs to run at a time")
-	s.String(&s.entrypoint, "entrypoint", "", complete.PredictFiles("*"), "`path` of waypoint-entrypoint; default: next to this program, then in PATH")
-	s.Bool(&s.swarm, "swarm", "put the Docker engine of this machine into the cluster's swarm, so that apps of \"use docker\" run on several machines")
-	s.String(&s.swarmAddr, "swarm-addr", "", complete.PredictAnything, "IP `address` at which the other engines reach this one; default: the local address of the route to the servers")
-	s.Bool(&s.swarmNew, "swarm-new", "make another swarm if no manager of the cluster's one can be reached: for one start on one machine, after all of them are lost")
+	s.String(&s.entrypoint, "entrypoint", "", complete.PredictFiles("*"),
+		"`path` of waypoint-entrypoint; default: next to this program, then in PATH")
+	s.Bool(&s.swarm, "swarm",
+		`put the Docker engine of this machine into the cluster's swarm, so that apps of "use docker" run on `+
+			`several machines`)
+	s.String(&s.swarmAddr, "swarm-addr", "", complete.PredictAnything,
+		"IP `address` at which the other engines reach this one; "+
+			"default: the local address of the route to the servers")
+	s.Bool(&s.swarmNew, "swarm-new",
+		"make another swarm if no manager of the cluster's one can be reached: for one start on one machine, "+
+			"after all of them are lost")
 	s.log = cli.LogFlags(s.Flags, "info")
 	s.conn = cli.ConnectionFlags(s.Flags)
 	s.check = s.mistakes
@@ -67,11 +75,16 @@ func RunnerAgentCommand() *cli.Command {
 	given := newRunnerSettings()
 	return &cli.Command{
 		Synopsis: "Run a runner, which executes jobs",
-		Help: `It runs jobs that were submitted with -remote until SIGTERM or Ctrl-C. Projects are sent to it; they need not exist on this host.
+		Help: `It runs jobs that were submitted with -remote until SIGTERM or Ctrl-C. Projects are sent to it;
+they need not exist on this host.
 
-With -swarm, the machine's Docker engine joins those of the other runners that have this flag: they become one Docker swarm, on which apps with "use docker" run as services. The first one makes the swarm. As many engines manage it as the cluster has servers. "waypoint runner list" shows who does, and "waypoint job list -all" what was done. The machines must reach each other at the ports 2377/tcp, 7946/tcp, 7946/udp and 4789/udp.
+With -swarm, the machine's Docker engine joins those of the other runners that have this flag: they become one
+Docker swarm, on which apps with "use docker" run as services. The first one makes the swarm. As many engines
+manage it as the cluster has servers. "waypoint runner list" shows who does, and "waypoint job list -all" what
+was done. The machines must reach each other at the ports 2377/tcp, 7946/tcp, 7946/udp and 4789/udp.
 
-Use a runner token ("waypoint token create -kind=runner"). Its host and its labels decide which jobs the runner gets. With a user token, the runner creates its own token and revokes it when it stops.
+Use a runner token ("waypoint token create -kind=runner"). Its host and its labels decide which jobs the runner
+gets. With a user token, the runner creates its own token and revokes it when it stops.
 
 ` + settingsHelp,
 		Examples: `waypoint runner agent -name=build-1 -label=zone=a -slots=4
@@ -97,7 +110,11 @@ func (s *runnerSettings) mistakes() []*agent.SettingError {
 		mistakes = append(mistakes, &agent.SettingError{Flag: "slots", Value: "0", Problem: "use at least 1"})
 	}
 	if _, err := netip.ParseAddr(s.swarmAddr); s.swarmAddr != "" && err != nil {
-		mistakes = append(mistakes, &agent.SettingError{Flag: "swarm-addr", Value: s.swarmAddr, Problem: "use an IP address"})
+		mistakes = append(mistakes, &agent.SettingError{
+			Flag:    "swarm-addr",
+			Value:   s.swarmAddr,
+			Problem: "use an IP address",
+		})
 	}
 	return mistakes
 }
@@ -134,7 +151,9 @@ func (s *runnerSettings) run(ctx context.Context, env *cli.Env) error {
 // runnerTarget returns the target with which the runner connects. If t has a user token, it creates a runner token,
 // because with a user token a runner gets only the jobs of its own command. The caller must call revoke when the
 // runner has stopped. runnerTarget waits until a server responds.
-func runnerTarget(ctx context.Context, env *cli.Env, t cli.Target, cfg runner.Config) (own cli.Target, revoke func(), err error) {
+func runnerTarget(
+	ctx context.Context, env *cli.Env, t cli.Target, cfg runner.Config,
+) (own cli.Target, revoke func(), err error) {
 	cc, err := env.Dial(t)
 	if err != nil {
 		return t, nil, err
@@ -160,7 +179,9 @@ func runnerTarget(ctx context.Context, env *cli.Env, t cli.Target, cfg runner.Co
 
 // createRunnerToken does the work of runnerTarget once the cluster has said whose token t has. It takes over cc, and
 // closes it as soon as there is no token to revoke.
-func createRunnerToken(ctx context.Context, cc cli.Conn, t cli.Target, cfg runner.Config, who *authpb.WhoAmIResponse) (cli.Target, func(), error) {
+func createRunnerToken(
+	ctx context.Context, cc cli.Conn, t cli.Target, cfg runner.Config, who *authpb.WhoAmIResponse,
+) (cli.Target, func(), error) {
 	if who.GetKind() != "user" {
 		if len(cfg.Labels) > 0 {
 			cfg.Logger.Warn("the labels of this runner are those of its token; -label has no effect")
@@ -185,7 +206,8 @@ func createRunnerToken(ctx context.Context, cc cli.Conn, t cli.Target, cfg runne
 		defer cancel()
 		defer cc.Close()
 		if _, err := api.RevokeToken(ctx, &authpb.RevokeTokenRequest{Id: tokenID}); err != nil {
-			cfg.Logger.Warn("failed to revoke the runner's token; revoke it with \"waypoint token revoke\"", "token", tokenID, "error", err)
+			cfg.Logger.Warn(`failed to revoke the runner's token; revoke it with "waypoint token revoke"`,
+				"token", tokenID, "error", err)
 		}
 	}
 	return t, revoke, nil

@@ -9,13 +9,19 @@ import (
 	"waypoint/internal/sdnotify"
 )
 
-const serverRunHelp = `Start the first node of a cluster with -bootstrap. It writes the first user token to a file in its data directory, and prints the commands to log in and to add nodes. Start each further node with a token from "waypoint server join-token". To restart a node, -data-dir is enough. If root runs it in the data directory of another user, new files belong to that user.
+const serverRunHelp = `Start the first node of a cluster with -bootstrap. It writes the first user token to a
+file in its data directory, and prints the commands to log in and to add nodes. Start each further node with a
+token from "waypoint server join-token". To restart a node, -data-dir is enough. If root runs it in the data
+directory of another user, new files belong to that user.
 
-The node listens on -addr (TLS: API and Raft), -gossip-addr (encrypted), -http-addr (HTTPS: the web UI, /healthz, /readyz and /metrics) and -url-addr (HTTP and HTTPS: the URLs of apps). If other machines reach it at different addresses, set -advertise and -gossip-advertise.
+The node listens on -addr (TLS: API and Raft), -gossip-addr (encrypted), -http-addr (HTTPS: the web UI,
+/healthz, /readyz and /metrics) and -url-addr (HTTP and HTTPS: the URLs of apps). If other machines reach it at
+different addresses, set -advertise and -gossip-advertise.
 
 ` + settingsHelp + ` There, bootstrap, join_token, restore and keyring only apply to the first start.
 
-SIGTERM or Ctrl-C stops the node gracefully: it transfers leadership and finishes open requests. A second signal exits immediately.`
+SIGTERM or Ctrl-C stops the node gracefully: it transfers leadership and finishes open requests. A second signal
+exits immediately.`
 
 // serverSettings are the settings of a server node.
 type serverSettings struct {

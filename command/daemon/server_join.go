@@ -22,7 +22,8 @@ func ServerJoinTokenCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Create a token for a new server node",
-		Help:     `The token works once. It contains the addresses of the servers, the fingerprint of the cluster's certificate authority and a secret. Standard output has only the token.`,
+		Help: `The token works once. It contains the addresses of the servers, the fingerprint of the
+cluster's certificate authority and a secret. Standard output has only the token.`,
 		Examples: `waypoint server join-token -lifetime=10m >join.txt`,
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
@@ -42,7 +43,9 @@ func ServerJoinTokenCommand() *cli.Command {
 					return fmt.Errorf("create join token: %w", err)
 				}
 				return conn.Show(env, reply, func(w io.Writer) error {
-					fmt.Fprintf(env.Stderr, "This token adds one node and expires %s. On the new node, run:\n\n  waypoint server run -join-token=TOKEN -data-dir=DIR -name=NAME\n\n", output.Ago(env.Now(), reply.GetExpiresAt()))
+					expires := output.Ago(env.Now(), reply.GetExpiresAt())
+					fmt.Fprintf(env.Stderr, "This token adds one node and expires %s. On the new node, run:\n\n"+
+						"  waypoint server run -join-token=TOKEN -data-dir=DIR -name=NAME\n\n", expires)
 					_, err := fmt.Fprintln(w, reply.GetText())
 					return err
 				})

@@ -15,9 +15,12 @@ import (
 	"waypoint/command/output"
 )
 
-const serverMigrateLogHelp = `A node stores its Raft log in "wal" (append-only files, the default) or in "bolt" (one file). This command copies the log of a stopped node to the other store and verifies the copy before it deletes the old log. The node's identity, term, vote and snapshots do not change.
+const serverMigrateLogHelp = `A node stores its Raft log in "wal" (append-only files, the default) or in "bolt"
+(one file). This command copies the log of a stopped node to the other store and verifies the copy before it
+deletes the old log. The node's identity, term, vote and snapshots do not change.
 
-You can interrupt the command at any time; a crash is safe too. The node then starts with the old log or the new one, and you can run the command again. Migrate one node at a time, so that the cluster keeps its quorum.`
+You can interrupt the command at any time; a crash is safe too. The node then starts with the old log or the new
+one, and you can run the command again. Migrate one node at a time, so that the cluster keeps its quorum.`
 
 // migrateOutput is the output of "server migrate-log -json".
 type migrateOutput struct {
@@ -33,8 +36,10 @@ func ServerMigrateLogCommand() *cli.Command {
 	f := cli.NewFlags()
 	var dataDir, to string
 	var asJSON bool
-	f.String(&dataDir, "data-dir", "", complete.PredictDirs("*"), "data directory (`dir`) of the node, which must be stopped")
-	f.String(&to, "to", "", complete.PredictSet(agent.LogStores()...), "the new log `store`: "+strings.Join(agent.LogStores(), " or "))
+	f.String(&dataDir, "data-dir", "", complete.PredictDirs("*"),
+		"data directory (`dir`) of the node, which must be stopped")
+	f.String(&to, "to", "", complete.PredictSet(agent.LogStores()...),
+		"the new log `store`: "+strings.Join(agent.LogStores(), " or "))
 	cli.JSONFlag(f, &asJSON)
 	log := cli.LogFlags(f, "warn")
 	return &cli.Command{
@@ -76,7 +81,8 @@ func ServerMigrateLogCommand() *cli.Command {
 			if m.From == m.To {
 				_, err = fmt.Fprintf(env.Stdout, "%s already stores its log in %s.\n", path, m.To)
 			} else {
-				_, err = fmt.Fprintf(env.Stdout, "Migrated the log of %s from %s to %s (entries: %d).\n", path, m.From, m.To, m.Entries)
+				_, err = fmt.Fprintf(env.Stdout, "Migrated the log of %s from %s to %s (entries: %d).\n",
+					path, m.From, m.To, m.Entries)
 			}
 			return err
 		},

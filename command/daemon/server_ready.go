@@ -25,7 +25,8 @@ func saveUserToken(token, dataDir string) (path string, err error) {
 	}
 	path = filepath.Join(dataDir, userTokenFile)
 	if err := atomicfile.Write(path, []byte(token+"\n"), 0o600); err != nil {
-		return "", fmt.Errorf("save the first user token: %w; start the node again, then run \"waypoint operator token recover -data-dir=%s\"", err, dataDir)
+		return "", fmt.Errorf(`save the first user token: %w; `+
+			`start the node again, then run "waypoint operator token recover -data-dir=%s"`, err, dataDir)
 	}
 	return path, nil
 }
@@ -102,9 +103,11 @@ func showNode(env *cli.Env, info agent.Info, dataDir, tokenFile string, asJSON b
 
 // logNode is used instead of showNode under systemd, where the output goes to a log.
 func logNode(logger hclog.Logger, info agent.Info, tokenFile string) {
-	logger.Info("the node is ready", "name", info.Name, "node", info.NodeID, "addr", info.Addr, "cluster", info.ClusterID, "ca", info.CAFingerprint)
+	logger.Info("the node is ready",
+		"name", info.Name, "node", info.NodeID, "addr", info.Addr, "cluster", info.ClusterID, "ca", info.CAFingerprint)
 	if tokenFile != "" {
-		logger.Info("this is a new cluster: log in on this host, then delete the file with the token", "command", loginCommandFor(info, tokenFile))
+		logger.Info("this is a new cluster: log in on this host, then delete the file with the token",
+			"command", loginCommandFor(info, tokenFile))
 	}
 }
 

@@ -17,11 +17,17 @@ import (
 	"waypoint/command/output"
 )
 
-const serverRecoverHelp = `Use it if most servers are lost for good: the others then cannot elect a leader, and refuse all writes. The command shows what the stopped node in -data-dir has, asks, and makes a new cluster of this one node with all of it. The cluster keeps its id, certificate authority, tokens and secrets, so applications, runners and saved contexts reconnect.
+const serverRecoverHelp = `Use it if most servers are lost for good: the others then cannot elect a leader, and
+refuse all writes. The command shows what the stopped node in -data-dir has, asks, and makes a new cluster of
+this one node with all of it. The cluster keeps its id, certificate authority, tokens and secrets, so
+applications, runners and saved contexts reconnect.
 
-Changes that only the lost servers have are lost. The newest changes that this node has may never have been confirmed to a client: the command lists them, and they take effect.
+Changes that only the lost servers have are lost. The newest changes that this node has may never have been
+confirmed to a client: the command lists them, and they take effect.
 
-If several nodes are left, stop all of them, compare their newest entries (answer "n"), and recover the one with the highest term, or of the same term with the highest entry. All other nodes must join again with an empty data directory. If lost servers come back with their old data, they are refused, and exit.`
+If several nodes are left, stop all of them, compare their newest entries (answer "n"), and recover the one with
+the highest term, or of the same term with the highest entry. All other nodes must join again with an empty data
+directory. If lost servers come back with their old data, they are refused, and exit.`
 
 // recoverOutput is the output of "server recover -json".
 type recoverOutput struct {
@@ -46,7 +52,8 @@ func ServerRecoverCommand() *cli.Command {
 	f := cli.NewFlags()
 	var dataDir string
 	var asJSON bool
-	f.String(&dataDir, "data-dir", "", complete.PredictDirs("*"), "data directory (`dir`) of the node, which must be stopped")
+	f.String(&dataDir, "data-dir", "", complete.PredictDirs("*"),
+		"data directory (`dir`) of the node, which must be stopped")
 	approval := cli.ApprovalFlag(f, "yes")
 	cli.JSONFlag(f, &asJSON)
 	log := cli.LogFlags(f, "warn")

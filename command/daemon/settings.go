@@ -16,7 +16,9 @@ import (
 	"waypoint/internal/hclfile"
 )
 
-const settingsHelp = `Flags such as -log-level=debug can also be set in the environment (WAYPOINT_LOG_LEVEL=debug) and in configuration files (log_level = "debug"). Flags override the environment, which overrides files. SIGHUP reloads the files.`
+const settingsHelp = `Flags such as -log-level=debug can also be set in the environment
+(WAYPOINT_LOG_LEVEL=debug) and in configuration files (log_level = "debug"). Flags override the environment,
+which overrides files. SIGHUP reloads the files.`
 
 // settings are the flags of a server or a runner. Each flag is also an argument of the configuration file
 // ("log_level" for -log-level) and an environment variable (WAYPOINT_LOG_LEVEL), except for those in flagsOnly.
@@ -32,7 +34,8 @@ type settings struct {
 
 func newSettings() *settings {
 	s := &settings{Flags: cli.NewFlags()}
-	s.List(&s.files, "config", complete.PredictFiles("*"), "configuration `file`, or a directory of .hcl files; may be repeated")
+	s.List(&s.files, "config", complete.PredictFiles("*"),
+		"configuration `file`, or a directory of .hcl files; may be repeated")
 	return s
 }
 
@@ -116,7 +119,11 @@ func (s *settings) readFiles(env *cli.Env, files []string) (err error) {
 	var arguments []agentfile.Setting
 	s.each(func(fl *flag.Flag) {
 
-		arguments = append(arguments, agentfile.Setting{Name: argumentName(fl.Name), Value: fl.Value.(flag.Getter), IsSize: cli.IsSizeFlag(fl)})
+		arguments = append(arguments, agentfile.Setting{
+			Name:   argumentName(fl.Name),
+			Value:  fl.Value.(flag.Getter),
+			IsSize: cli.IsSizeFlag(fl),
+		})
 	})
 	s.isStored = len(files) > 0
 	paths := make([]string, len(files))

@@ -30,9 +30,11 @@ func validateConfigCommand(daemon string, create func() *settings) *cli.Command 
 	return &cli.Command{
 		Synopsis: "Check configuration files of a " + daemon,
 		Args:     "FILE...",
-		Help: `It prints each mistake with its line and column, and exits with code 1 if there are any. A directory stands for its .hcl files. Settings from several files are combined, as when the ` + daemon + ` starts.
+		Help: `It prints each mistake with its line and column, and exits with code 1 if there are any. A
+directory stands for its .hcl files. Settings from several files are combined, as when the ` + daemon + ` starts.
 
-It also fails if a required setting is neither in the files nor in the environment. With -json those are in "missing", and change neither "valid" nor the exit code, since flags may supply them.`,
+It also fails if a required setting is neither in the files nor in the environment. With -json those are in
+"missing", and change neither "valid" nor the exit code, since flags may supply them.`,
 		Examples: "waypoint " + daemon + " validate-config /etc/waypoint/" + daemon + ".hcl",
 		Flags:    f,
 		Predict:  complete.PredictFiles("*"),
@@ -66,7 +68,8 @@ func validateConfig(env *cli.Env, s *settings, files []string, asJSON bool) erro
 			return err
 		}
 		for _, m := range s.check() {
-			message := fmt.Sprintf("Missing setting: %s; set %s, or %s", m.Problem, argumentName(m.Flag), s.variableName(m.Flag))
+			message := fmt.Sprintf("Missing setting: %s; set %s, or %s",
+				m.Problem, argumentName(m.Flag), s.variableName(m.Flag))
 			missing = append(missing, hclfile.Mistake{Position: hclfile.Position{File: files[0]}, Message: message})
 		}
 	}

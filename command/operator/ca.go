@@ -11,7 +11,9 @@ import (
 	"waypoint/command/output"
 )
 
-const authorityListHelp = `Clients pin a certificate authority (CA): they only connect to servers that it vouches for. After it was replaced, those that pin an old one keep working. This command lists them: deployments and runners that are running, and users who have called in the last day, or since the servers were started.
+const authorityListHelp = `Clients pin a certificate authority (CA): they only connect to servers that it
+vouches for. After it was replaced, those that pin an old one keep working. This command lists them: deployments
+and runners that are running, and users who have called in the last day, or since the servers were started.
 
 Up to 3 old ones are kept.`
 
@@ -39,9 +41,12 @@ func CAListCommand() *cli.Command {
 	}
 }
 
-const authorityRotateHelp = `The leader makes a new certificate authority (CA) and gives it to all nodes, which must be up. Everything continues to run, and clients that pin the old CA keep working: "waypoint operator ca list" shows them.
+const authorityRotateHelp = `The leader makes a new certificate authority (CA) and gives it to all nodes, which
+must be up. Everything continues to run, and clients that pin the old CA keep working: "waypoint operator ca
+list" shows them.
 
-If somebody may have copied the data directory of a node, use "waypoint operator raft remove-peer -compromised" instead. It replaces all other keys first.`
+If somebody may have copied the data directory of a node, use "waypoint operator raft remove-peer -compromised"
+instead. It replaces all other keys first.`
 
 // CARotateCommand returns the command "operator ca rotate".
 func CARotateCommand() *cli.Command {
@@ -60,14 +65,17 @@ func CARotateCommand() *cli.Command {
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				client := clusterpb.NewClusterClient(cc)
-				if err := confirmNewAuthority(ctx, env, conn, client, approval, "Replace the certificate authority?"); err != nil {
+				const question = "Replace the certificate authority?"
+				if err := confirmNewAuthority(ctx, env, conn, client, approval, question); err != nil {
 					return err
 				}
 				reply, err := client.ReplaceAuthority(ctx, &clusterpb.ReplaceAuthorityRequest{})
 				if err != nil {
 					return fmt.Errorf("replace the certificate authority: %w", err)
 				}
-				return conn.Show(env, reply, output.Linef(`The leader is replacing the certificate authority. "waypoint operator ca list" shows when it is done, and what to do then.`))
+				message := output.Linef(`The leader is replacing the certificate authority. ` +
+					`"waypoint operator ca list" shows when it is done, and what to do then.`)
+				return conn.Show(env, reply, message)
 			})
 		},
 	}
@@ -75,7 +83,14 @@ func CARotateCommand() *cli.Command {
 
 // confirmNewAuthority shows which clients pin the present certificate authority or an older one, and asks the
 // question.
-func confirmNewAuthority(ctx context.Context, env *cli.Env, conn *cli.Connection, client clusterpb.ClusterClient, approval *cli.Approval, question string) error {
+func confirmNewAuthority(
+	ctx context.Context,
+	env *cli.Env,
+	conn *cli.Connection,
+	client clusterpb.ClusterClient,
+	approval *cli.Approval,
+	question string,
+) error {
 	reply, err := client.ListAuthorities(ctx, &clusterpb.ListAuthoritiesRequest{})
 	if err != nil {
 		return fmt.Errorf("list who pins the certificate authority: %w", err)
@@ -92,7 +107,8 @@ func confirmNewAuthority(ctx context.Context, env *cli.Env, conn *cli.Connection
 		for _, a := range reply.GetAuthorities() {
 			isPinned := pinTable(env, []*clusterpb.Authority{a}).Len() > 0
 			if a.GetEnds() && isPinned {
-				fmt.Fprintf(w, "Except for those that pin %s: it is the oldest one, and ends now. Move them first.\n\n", output.ShortCA(a.GetFingerprint()))
+				fmt.Fprintf(w, "Except for those that pin %s: it is the oldest one, and ends now. Move them first.\n\n",
+					output.ShortCA(a.GetFingerprint()))
 			}
 		}
 	}
@@ -149,7 +165,8 @@ func describeReplacement(nodes []*clusterpb.NodeAuthority) string {
 		}
 	}
 	if len(missing) > 0 {
-		return "The leader is replacing it, and waits for these nodes. Start them, or remove them: " + strings.Join(missing, ", ")
+		return "The leader is replacing it, and waits for these nodes. Start them, or remove them: " +
+			strings.Join(missing, ", ")
 	}
 	return "The leader is replacing it."
 }

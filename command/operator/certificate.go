@@ -24,9 +24,12 @@ func CertificateAddCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Serve URLs over HTTPS with your certificate",
-		Help: `The certificate is used for all hosts that it names, by all servers, at once. A wildcard certificate for the domain of "waypoint operator url" covers all apps and deployments. To renew it, add the new one.
+		Help: `The certificate is used for all hosts that it names, by all servers, at once. A wildcard
+certificate for the domain of "waypoint operator url" covers all apps and deployments. To renew it, add the new
+one.
 
-The file has your certificate first, then the intermediate ones. The key has no passphrase. A chain that some clients would refuse is added with a warning.`,
+The file has your certificate first, then the intermediate ones. The key has no passphrase. A chain that some
+clients would refuse is added with a warning.`,
 		Examples: `waypoint operator certificate add -cert=fullchain.pem -key=privkey.pem`,
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
@@ -58,7 +61,8 @@ The file has your certificate first, then the intermediate ones. The key has no 
 				added := reply.GetCertificate()
 				names := strings.Join(added.GetNames(), ", ")
 				expires := added.GetNotAfter().AsTime().Format(time.DateOnly)
-				return conn.Show(env, reply, output.Linef("Added the certificate for %s, valid until %s.", names, expires))
+				message := output.Linef("Added the certificate for %s, valid until %s.", names, expires)
+				return conn.Show(env, reply, message)
 			})
 		},
 	}
@@ -79,7 +83,8 @@ func CertificateDeleteCommand() *cli.Command {
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				reply, err := hostnamepb.NewHostnameServiceClient(cc).DeleteCertificate(ctx, &hostnamepb.DeleteCertificateRequest{Name: name})
+				request := &hostnamepb.DeleteCertificateRequest{Name: name}
+				reply, err := hostnamepb.NewHostnameServiceClient(cc).DeleteCertificate(ctx, request)
 				if err != nil {
 					return fmt.Errorf("delete certificate %s: %w", name, err)
 				}
@@ -102,7 +107,8 @@ func CertificateListCommand() *cli.Command {
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				reply, err := hostnamepb.NewHostnameServiceClient(cc).ListCertificates(ctx, &hostnamepb.ListCertificatesRequest{})
+				request := &hostnamepb.ListCertificatesRequest{}
+				reply, err := hostnamepb.NewHostnameServiceClient(cc).ListCertificates(ctx, request)
 				if err != nil {
 					return fmt.Errorf("list certificates: %w", err)
 				}
@@ -115,7 +121,9 @@ func CertificateListCommand() *cli.Command {
 					otherNames := strings.Join(c.GetNames()[1:], " ")
 					table.Row(c.GetName(), otherNames, certificateOrigin(c), expires, c.GetError())
 				}
-				return conn.Show(env, reply, output.TableOrHint(table, "No certificates. Add one with \"waypoint operator certificate add\", or order them with \"waypoint operator url -acme\"."))
+				const hint = `No certificates. Add one with "waypoint operator certificate add", ` +
+					`or order them with "waypoint operator url -acme".`
+				return conn.Show(env, reply, output.TableOrHint(table, hint))
 			})
 		},
 	}

@@ -12,7 +12,9 @@ import (
 	"waypoint/command/cli"
 )
 
-const clockAcceptHelp = `Cluster time follows the clocks of most servers, but not if they are more than a day ahead: that is more likely a mistake, and cluster time never goes backwards. The leader then logs a warning. Use this command if the clocks are right. If they are wrong, set them instead.
+const clockAcceptHelp = `Cluster time follows the clocks of most servers, but not if they are more than a day
+ahead: that is more likely a mistake, and cluster time never goes backwards. The leader then logs a warning. Use
+this command if the clocks are right. If they are wrong, set them instead.
 
 It is not needed after all servers were stopped.`
 
@@ -49,9 +51,12 @@ func showClock(w io.Writer, reply *clusterpb.AcceptClockResponse, checkOnly bool
 	var err error
 	switch {
 	case !reply.GetHeld():
-		_, err = fmt.Fprintf(w, "Cluster time is %s and follows the clocks of the servers. There is nothing to accept.\n", clusterTime)
+		_, err = fmt.Fprintf(w,
+			"Cluster time is %s and follows the clocks of the servers. There is nothing to accept.\n", clusterTime)
 	case checkOnly:
-		_, err = fmt.Fprintf(w, "Cluster time is %s, but the clocks of most servers say %s. If they are right, run \"waypoint operator clock accept\".\n", clusterTime, clocks)
+		_, err = fmt.Fprintf(w,
+			"Cluster time is %s, but the clocks of most servers say %s. "+
+				"If they are right, run \"waypoint operator clock accept\".\n", clusterTime, clocks)
 	default:
 		_, err = fmt.Fprintf(w, "Cluster time was %s. It is %s now.\n", clusterTime, clocks)
 	}

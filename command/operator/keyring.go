@@ -24,7 +24,8 @@ type keyringFlags struct {
 
 func newKeyringFlags() *keyringFlags {
 	f := &keyringFlags{Flags: cli.NewFlags()}
-	f.String(&f.dataDir, "data-dir", "", complete.PredictDirs("*"), "data directory (`dir`) of a running node on this host")
+	f.String(&f.dataDir, "data-dir", "", complete.PredictDirs("*"),
+		"data directory (`dir`) of a running node on this host")
 	return f
 }
 
@@ -36,7 +37,9 @@ func (f *keyringFlags) dir(env *cli.Env) (string, error) {
 }
 
 // call sends a request to the local node, which carries it out on all nodes.
-func (f *keyringFlags) call(ctx context.Context, env *cli.Env, request *nodepb.RootKeysRequest) (*nodepb.RootKeysResponse, error) {
+func (f *keyringFlags) call(
+	ctx context.Context, env *cli.Env, request *nodepb.RootKeysRequest,
+) (*nodepb.RootKeysResponse, error) {
 	dir, err := f.dir(env)
 	if err != nil {
 		return nil, err
@@ -68,9 +71,11 @@ func (f *keyringFlags) show(env *cli.Env, reply *nodepb.RootKeysResponse) error 
 	if err := table.Write(env.Stdout); err != nil || !reply.GetReplacing() {
 		return err
 	}
-	status := "The leader is replacing the key in use. \"waypoint operator keyring list\" shows when all nodes use the new one."
+	status := `The leader is replacing the key in use. ` +
+		`"waypoint operator keyring list" shows when all nodes use the new one.`
 	if len(missing) > 0 {
-		status = "The key in use is replaced when all nodes have the new one. Start these nodes, or remove them: " + strings.Join(missing, ", ")
+		status = "The key in use is replaced when all nodes have the new one. Start these nodes, or remove them: " +
+			strings.Join(missing, ", ")
 	}
 	_, err := fmt.Fprintln(env.Stdout, "\n"+status)
 	return err
@@ -83,7 +88,8 @@ func KeyringListCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "List the root keys that the nodes have",
 		Args:     "[FILE]",
-		Help:     `With the name of a file, it lists the keys in that file instead: a snapshot can only be restored with a keyring that has the key it needs.`,
+		Help: `With the name of a file, it lists the keys in that file instead: a snapshot can only be
+restored with a keyring that has the key it needs.`,
 		Examples: `waypoint operator keyring list -data-dir=/var/lib/waypoint
 			waypoint operator keyring list root.keyring`,
 		Flags:   f.Flags,
@@ -110,9 +116,14 @@ func KeyringListCommand() *cli.Command {
 	}
 }
 
-const keyringRotateHelp = `Use it if somebody may have copied a root keyring, for example from a backup. The leader gives a new key to all nodes, which must be up, seals all secrets in the cluster's state again, and replaces the key that encrypts gossip and the one that signs cookies: people log in to private URLs again. The old keys stay in the keyring, because older snapshots need them.
+const keyringRotateHelp = `Use it if somebody may have copied a root keyring, for example from a backup. The
+leader gives a new key to all nodes, which must be up, seals all secrets in the cluster's state again, and
+replaces the key that encrypts gossip and the one that signs cookies: people log in to private URLs again. The
+old keys stay in the keyring, because older snapshots need them.
 
-It does not replace the certificate authority. Whoever had a keyring and a snapshot has that too: run "waypoint operator ca rotate" afterwards. If they had a whole data directory, use "waypoint operator raft remove-peer -compromised" instead.
+It does not replace the certificate authority. Whoever had a keyring and a snapshot has that too: run "waypoint
+operator ca rotate" afterwards. If they had a whole data directory, use "waypoint operator raft remove-peer
+-compromised" instead.
 
 Afterwards, save the new keyring with "waypoint operator keyring export".`
 
@@ -144,7 +155,8 @@ func KeyringExportCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Save the root keyring of a node to a file",
 		Args:     "FILE",
-		Help:     `A snapshot can only be restored with the root keyring. Keep the file in another place than the snapshots: together they are the whole cluster.`,
+		Help: `A snapshot can only be restored with the root keyring. Keep the file in another place than
+the snapshots: together they are the whole cluster.`,
 		Examples: `waypoint operator keyring export -data-dir=/var/lib/waypoint root.keyring`,
 		Flags:    f.Flags,
 		Predict:  complete.PredictFiles("*"),
@@ -160,7 +172,8 @@ func KeyringExportCommand() *cli.Command {
 			if err := cluster.ExportKeyring(dir, env.Path(path)); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(env.Stdout, "Saved the root keyring to %s. Keep it secret, and in another place than the snapshots.\n", path)
+			_, err = fmt.Fprintf(env.Stdout,
+				"Saved the root keyring to %s. Keep it secret, and in another place than the snapshots.\n", path)
 			return err
 		},
 	}
@@ -173,7 +186,8 @@ func KeyringImportCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Add the root keys in a file to the keyrings of all nodes",
 		Args:     "FILE",
-		Help:     `Use it before "waypoint operator snapshot restore" if the snapshot needs a key that the nodes do not have. The key in use stays.`,
+		Help: `Use it before "waypoint operator snapshot restore" if the snapshot needs a key that the nodes
+do not have. The key in use stays.`,
 		Examples: `waypoint operator keyring import -data-dir=/var/lib/waypoint root.keyring`,
 		Flags:    f.Flags,
 		Predict:  complete.PredictFiles("*"),

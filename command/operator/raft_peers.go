@@ -16,7 +16,8 @@ func RaftListPeersCommand() *cli.Command {
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List the Raft configuration",
-		Help:     `If this list differs from "waypoint operator members", this one is right. CONTACT is the time since the leader last heard from a follower; only the leader reports it.`,
+		Help: `If this list differs from "waypoint operator members", this one is right. CONTACT is the time
+since the leader last heard from a follower; only the leader reports it.`,
 		Examples: `waypoint operator raft list-peers`,
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
@@ -46,6 +47,7 @@ func showPeers(w io.Writer, reply *clusterpb.RaftPeersResponse) error {
 	if err := table.Write(w); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "\nterm %d, committed %d, applied %d\n", reply.GetTerm(), reply.GetCommitIndex(), reply.GetAppliedIndex())
+	_, err := fmt.Fprintf(w, "\nterm %d, committed %d, applied %d\n",
+		reply.GetTerm(), reply.GetCommitIndex(), reply.GetAppliedIndex())
 	return err
 }

@@ -10,11 +10,18 @@ import (
 	"waypoint/command/cli"
 )
 
-const removePeerHelp = `Use it for a node that will not come back. The node loses its vote, its access to the cluster and its name, which a new node can then use (see "waypoint server join-token"). Its instances and runners reconnect to other nodes. If the node is still running, it exits; do not reuse its data directory.
+const removePeerHelp = `Use it for a node that will not come back. The node loses its vote, its access to the
+cluster and its name, which a new node can then use (see "waypoint server join-token"). Its instances and
+runners reconnect to other nodes. If the node is still running, it exits; do not reuse its data directory.
 
-The command fails if the remaining voters would have no quorum. -force removes the node anyway; the cluster may then be unavailable until enough voters are back. If the node is the leader, it transfers leadership first.
+The command fails if the remaining voters would have no quorum. -force removes the node anyway; the cluster may
+then be unavailable until enough voters are back. If the node is the leader, it transfers leadership first.
 
-Use -compromised if somebody else may have the node's data directory, or was root on its machine: only this shuts them out. It lists who pins the certificate authority, and asks for confirmation. After the removal, the leader replaces the root key, the keys that it encrypts, and the certificate authority, while everything runs. All other nodes must be up for that. Then follow docs/operations/security.md: whoever had the data directory has read the configuration too.`
+Use -compromised if somebody else may have the node's data directory, or was root on its machine: only this
+shuts them out. It lists who pins the certificate authority, and asks for confirmation. After the removal, the
+leader replaces the root key, the keys that it encrypts, and the certificate authority, while everything runs.
+All other nodes must be up for that. Then follow docs/operations/security.md: whoever had the data directory has
+read the configuration too.`
 
 const compromisedNext = `
 The leader is replacing all keys. "waypoint operator ca list" shows when it is done. Until then the node's keys
@@ -26,9 +33,11 @@ func RaftRemovePeerCommand() *cli.Command {
 	f := cli.NewFlags()
 	request := &clusterpb.RemoveNodeRequest{}
 	f.Bool(&request.Force, "force", "remove the node even if the remaining voters have no quorum")
-	f.Bool(&request.Compromised, "compromised", "somebody else may control the node: also replace the root key and the certificate authority")
+	f.Bool(&request.Compromised, "compromised",
+		"somebody else may control the node: also replace the root key and the certificate authority")
 	approval := &cli.Approval{Flag: "yes"}
-	f.Bool(&approval.Given, approval.Flag, "do not ask for confirmation, which -compromised needs; required without a terminal")
+	f.Bool(&approval.Given, approval.Flag,
+		"do not ask for confirmation, which -compromised needs; required without a terminal")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Remove a server node permanently",
@@ -48,7 +57,8 @@ func RaftRemovePeerCommand() *cli.Command {
 				request.Node = id
 				client := clusterpb.NewClusterClient(cc)
 				if request.GetCompromised() {
-					question := fmt.Sprintf("Remove node %s, and replace the root key and the certificate authority?", name)
+					question := fmt.Sprintf("Remove node %s, and replace the root key and the certificate authority?",
+						name)
 					if err := confirmNewAuthority(ctx, env, conn, client, approval, question); err != nil {
 						return err
 					}
@@ -61,7 +71,8 @@ func RaftRemovePeerCommand() *cli.Command {
 					if reply.GetNode().GetName() != "" {
 						name = reply.GetNode().GetName()
 					}
-					_, err := fmt.Fprintf(w, "Removed node %s (%s). A new node can use its name.\n", name, reply.GetNode().GetId())
+					_, err := fmt.Fprintf(w, "Removed node %s (%s). A new node can use its name.\n",
+						name, reply.GetNode().GetId())
 					if request.GetCompromised() {
 						_, err = io.WriteString(w, compromisedNext)
 					}

@@ -22,9 +22,13 @@ import (
 	"waypoint/version"
 )
 
-const snapshotSaveHelp = `The archive is one file with everything that the cluster stores: projects, configuration, deployments, jobs, tokens and the list of nodes. Any node can send it. The command checks it before it replaces FILE.
+const snapshotSaveHelp = `The archive is one file with everything that the cluster stores: projects,
+configuration, deployments, jobs, tokens and the list of nodes. Any node can send it. The command checks it
+before it replaces FILE.
 
-Configuration values and the keys of the cluster are encrypted. To restore them you also need the root keyring: save it once with "waypoint operator keyring export", and keep it in another place than the archives. Log lines and directories sent with "up -remote" are not included.`
+Configuration values and the keys of the cluster are encrypted. To restore them you also need the root keyring:
+save it once with "waypoint operator keyring export", and keep it in another place than the archives. Log lines
+and directories sent with "up -remote" are not included.`
 
 // SnapshotSaveCommand returns the command "operator snapshot save".
 func SnapshotSaveCommand() *cli.Command {
@@ -109,7 +113,8 @@ func SnapshotInspectCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Show what a snapshot contains",
 		Args:     "FILE",
-		Help:     `The command checks that the file is complete and undamaged, but does not load its state: see "waypoint operator snapshot verify". It needs no connection to a cluster.`,
+		Help: `The command checks that the file is complete and undamaged, but does not load its state: see
+"waypoint operator snapshot verify". It needs no connection to a cluster.`,
 		Examples: `waypoint operator snapshot inspect waypoint.snapshot`,
 		Flags:    f,
 		Predict:  complete.PredictFiles("*"),
@@ -151,7 +156,9 @@ func showArchive(w io.Writer, saved savedArchive) error {
 	return fields.Write(w, "")
 }
 
-const snapshotVerifyHelp = `The command loads the whole state as a restored node would, and checks that this release can use it. With -keyring, it also checks that the root keyring opens its secrets. It needs no connection to a cluster, but as much memory as a server.`
+const snapshotVerifyHelp = `The command loads the whole state as a restored node would, and checks that this
+release can use it. With -keyring, it also checks that the root keyring opens its secrets. It needs no
+connection to a cluster, but as much memory as a server.`
 
 // verifyOutput is the output of "operator snapshot verify -json".
 type verifyOutput struct {
@@ -198,9 +205,11 @@ func SnapshotVerifyCommand() *cli.Command {
 			if asJSON {
 				return output.Value(env.Stdout, out)
 			}
-			fmt.Fprintf(env.Stdout, "%s can be restored: %s, %s.\n", path, amount.Count(out.Projects, "project"), amount.Count(out.Tokens, "token"))
+			fmt.Fprintf(env.Stdout, "%s can be restored: %s, %s.\n",
+				path, amount.Count(out.Projects, "project"), amount.Count(out.Tokens, "token"))
 			if keyring == "" {
-				_, err = fmt.Fprintln(env.Stdout, "Use -keyring to check that you have the root keyring for its secrets.")
+				_, err = fmt.Fprintln(env.Stdout,
+					"Use -keyring to check that you have the root keyring for its secrets.")
 			} else {
 				_, err = fmt.Fprintln(env.Stdout, "The keyring opens its secrets.")
 			}

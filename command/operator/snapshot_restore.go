@@ -19,9 +19,13 @@ import (
 	"waypoint/internal/amount"
 )
 
-const snapshotRestoreHelp = `The command sets what users have configured back to what it was when the snapshot was saved: projects, configuration variables, domains, and the settings of the URL service. Deleted projects come back with their builds; deploy them again. The command shows the changes and asks first.
+const snapshotRestoreHelp = `The command sets what users have configured back to what it was when the snapshot
+was saved: projects, configuration variables, domains, and the settings of the URL service. Deleted projects
+come back with their builds; deploy them again. The command shows the changes and asks first.
 
-Everything else stays: servers, tokens, jobs, deployments and releases. Revoked tokens stay revoked. Applications keep running and stay connected; they get changed variables as after "waypoint config set". Projects, apps and workspaces that are newer than the snapshot keep their configuration.
+Everything else stays: servers, tokens, jobs, deployments and releases. Revoked tokens stay revoked.
+Applications keep running and stay connected; they get changed variables as after "waypoint config set".
+Projects, apps and workspaces that are newer than the snapshot keep their configuration.
 
 If all servers are lost, start a new one with "waypoint server run -restore" instead.`
 
@@ -57,13 +61,21 @@ func SnapshotRestoreCommand() *cli.Command {
 	}
 }
 
-func restoreSnapshot(ctx context.Context, env *cli.Env, conn *cli.Connection, client clusterpb.ClusterClient, file *os.File, approval *cli.Approval) error {
+func restoreSnapshot(
+	ctx context.Context,
+	env *cli.Env,
+	conn *cli.Connection,
+	client clusterpb.ClusterClient,
+	file *os.File,
+	approval *cli.Approval,
+) error {
 	plan, err := sendSnapshot(ctx, client, file, true)
 	if err != nil {
 		return fmt.Errorf("check snapshot: %w", err)
 	}
 	if len(plan.GetChanges()) == 0 {
-		return conn.Show(env, plan, output.Linef("The configuration is the same as in the snapshot. There is nothing to restore."))
+		message := output.Linef("The configuration is the same as in the snapshot. There is nothing to restore.")
+		return conn.Show(env, plan, message)
 	}
 	if !conn.JSON {
 		if err := showRestore(output.Escaping(env.Stdout), plan); err != nil {
@@ -77,12 +89,15 @@ func restoreSnapshot(ctx context.Context, env *cli.Env, conn *cli.Connection, cl
 	if err != nil {
 		return fmt.Errorf("restore snapshot: %w", err)
 	}
-	return conn.Show(env, done, output.Linef("\nRestored the configuration (%s).", amount.Count(len(done.GetChanges()), "change")))
+	changes := amount.Count(len(done.GetChanges()), "change")
+	return conn.Show(env, done, output.Linef("\nRestored the configuration (%s).", changes))
 }
 
 // sendSnapshot sends the archive and returns how the cluster differs from it. Unless check is set, the cluster also
 // restores the objects that differ.
-func sendSnapshot(ctx context.Context, client clusterpb.ClusterClient, file *os.File, check bool) (*clusterpb.RestoreSnapshotResponse, error) {
+func sendSnapshot(
+	ctx context.Context, client clusterpb.ClusterClient, file *os.File, check bool,
+) (*clusterpb.RestoreSnapshotResponse, error) {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return nil, err
 	}
@@ -119,12 +134,18 @@ func showRestore(w io.Writer, plan *clusterpb.RestoreSnapshotResponse) error {
 	if err := fields.Write(w, ""); err != nil {
 		return err
 	}
-	fmt.Fprint(w, "\nThese objects go back to what they were in the snapshot. Everything else stays, and what runs keeps running.\n\n")
+	fmt.Fprint(w,
+		"\nThese objects go back to what they were in the snapshot. "+
+			"Everything else stays, and what runs keeps running.\n\n")
 	table := output.NewTable("ACTION", "KIND", "NAME", "SCOPE", "DETAIL")
 	for _, c := range plan.GetChanges() {
 		where := ""
 		if app := c.GetApp(); app != nil {
-			where = output.ConfigScope(&configpb.Scope{Project: app.GetProject(), App: app.GetApp(), Workspace: app.GetWorkspace()})
+			where = output.ConfigScope(&configpb.Scope{
+				Project:   app.GetProject(),
+				App:       app.GetApp(),
+				Workspace: app.GetWorkspace(),
+			})
 		}
 		table.Row(c.GetAction(), c.GetKind(), c.GetName(), where, c.GetDetail())
 	}

@@ -29,15 +29,23 @@ type ssoFlags struct {
 }
 
 func (s *ssoFlags) define(f *cli.Flags) {
-	f.String(&s.issuer, "issuer", "", complete.PredictAnything, "`URL` of the OpenID Connect provider, without /.well-known/openid-configuration")
-	f.String(&s.issuerCA, "issuer-ca", "", complete.PredictFiles("*"), "`@file` with the provider's certificate authority in PEM; default: those of the system")
+	f.String(&s.issuer, "issuer", "", complete.PredictAnything,
+		"`URL` of the OpenID Connect provider, without /.well-known/openid-configuration")
+	f.String(&s.issuerCA, "issuer-ca", "", complete.PredictFiles("*"),
+		"`@file` with the provider's certificate authority in PEM; default: those of the system")
 	f.String(&s.clientID, "client-id", "", complete.PredictAnything, "`ID` of Waypoint at the provider")
-	f.String(&s.clientSecret, "client-secret", "", complete.PredictFiles("*"), "its `secret`; @file reads it from a file, @- from standard input")
-	f.String(&s.url, "url", "", complete.PredictAnything, "`URL` of the web UI, like https://waypoint.example.com:9702; its button and login codes need it")
-	f.List(&s.allow, "allow", complete.PredictSet("group:", "email:", "domain:"), "`rule` that gives people a role; may be repeated, and replaces all rules")
-	f.String(&s.name, "name", "", complete.PredictAnything, "`name` of the provider on the button; default: the issuer's host")
-	f.String(&s.groupsClaim, "groups-claim", "", complete.PredictSet("groups", "roles"), "`claim` that lists a person's groups; default: groups")
-	f.List(&s.scopes, "scope", complete.PredictSet("email", "profile", "groups"), "`scope` to ask for; may be repeated; default: email, profile, and groups if the provider has it")
+	f.String(&s.clientSecret, "client-secret", "", complete.PredictFiles("*"),
+		"its `secret`; @file reads it from a file, @- from standard input")
+	f.String(&s.url, "url", "", complete.PredictAnything,
+		"`URL` of the web UI, like https://waypoint.example.com:9702; its button and login codes need it")
+	f.List(&s.allow, "allow", complete.PredictSet("group:", "email:", "domain:"),
+		"`rule` that gives people a role; may be repeated, and replaces all rules")
+	f.String(&s.name, "name", "", complete.PredictAnything,
+		"`name` of the provider on the button; default: the issuer's host")
+	f.String(&s.groupsClaim, "groups-claim", "", complete.PredictSet("groups", "roles"),
+		"`claim` that lists a person's groups; default: groups")
+	f.List(&s.scopes, "scope", complete.PredictSet("email", "profile", "groups"),
+		"`scope` to ask for; may be repeated; default: email, profile, and groups if the provider has it")
 	f.Duration(&s.lifetime, "lifetime", 0, "`duration` for which people get tokens, at most 30d; default: 12h")
 }
 
@@ -100,9 +108,13 @@ func SSOCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show or change the settings of single sign-on",
-		Help: `People log in through an OpenID Connect provider, such as Entra ID, Google, Okta, Keycloak or Dex, and get a token that expires. Without flags this shows the settings, and the redirect URIs to register at the provider. Settings without a flag stay as they are.
+		Help: `People log in through an OpenID Connect provider, such as Entra ID, Google, Okta, Keycloak or
+Dex, and get a token that expires. Without flags this shows the settings, and the redirect URIs to register at
+the provider. Settings without a flag stay as they are.
 
-Only those whom a rule matches get in. A rule is group:NAME, email:ADDRESS or domain:DOMAIN, then "=" and viewer, developer or admin, then optionally ":" and projects. The highest role of a person counts. Changes do not affect tokens that people have: see "waypoint token revoke".`,
+Only those whom a rule matches get in. A rule is group:NAME, email:ADDRESS or domain:DOMAIN, then "=" and
+viewer, developer or admin, then optionally ":" and projects. The highest role of a person counts. Changes do
+not affect tokens that people have: see "waypoint token revoke".`,
 		Examples: `waypoint operator sso
 			waypoint operator sso -issuer=https://id.example.com -client-id=wp -client-secret=@secret -allow=group:ops=admin
 			waypoint operator sso -url=https://waypoint.example.com:9702 -name=Okta
@@ -141,7 +153,9 @@ Only those whom a rule matches get in. A rule is group:NAME, email:ADDRESS or do
 					return fmt.Errorf("change the settings of single sign-on: %w", err)
 				}
 				if off || mayLockOut(before, reply.GetSettings()) {
-					fmt.Fprintln(env.Stderr, `Warning: people who have logged in keep their roles until their tokens expire: see "waypoint token list" and "waypoint token revoke".`)
+					fmt.Fprintln(env.Stderr,
+						`Warning: people who have logged in keep their roles until their tokens expire: `+
+							`see "waypoint token list" and "waypoint token revoke".`)
 				}
 				return conn.Show(env, reply, describeSSO(reply))
 			})
@@ -198,7 +212,9 @@ func describeSSO(reply ssoReply) func(io.Writer) error {
 		fields.Add("Allow", sso.FormatRule(rule))
 	}
 	for _, rule := range reply.GetSuspended() {
-		fields.Add("Suspended", sso.FormatRule(rule)+` was for a destroyed project: remove it and add it again, or run "waypoint project apply NAME -inherit=tokens"`)
+		fields.Add("Suspended",
+			sso.FormatRule(rule)+` was for a destroyed project: remove it and add it again, `+
+				`or run "waypoint project apply NAME -inherit=tokens"`)
 	}
 	return func(w io.Writer) error { return fields.Write(w, "") }
 }

@@ -31,7 +31,10 @@ type tokenFlags struct {
 }
 
 func (spec *tokenFlags) request() (*authpb.CreateTokenRequest, error) {
-	kinds := map[string]authpb.TokenKind{"user": authpb.TokenKind_TOKEN_KIND_USER, "runner": authpb.TokenKind_TOKEN_KIND_RUNNER}
+	kinds := map[string]authpb.TokenKind{
+		"user":   authpb.TokenKind_TOKEN_KIND_USER,
+		"runner": authpb.TokenKind_TOKEN_KIND_RUNNER,
+	}
 	kind, ok := kinds[spec.kind]
 	if !ok {
 		return nil, cli.Usagef("-kind=%s: use user or runner", spec.kind)
@@ -49,7 +52,15 @@ func (spec *tokenFlags) request() (*authpb.CreateTokenRequest, error) {
 	if spec.role != "" && role == authpb.Role_ROLE_UNSPECIFIED {
 		return nil, cli.Usagef("-role=%s: use viewer, developer or admin", spec.role)
 	}
-	request := &authpb.CreateTokenRequest{Kind: kind, Subject: spec.subject, Description: spec.description, Role: role, Projects: spec.projects, Host: spec.host, Labels: spec.labels}
+	request := &authpb.CreateTokenRequest{
+		Kind:        kind,
+		Subject:     spec.subject,
+		Description: spec.description,
+		Role:        role,
+		Projects:    spec.projects,
+		Host:        spec.host,
+		Labels:      spec.labels,
+	}
 	if spec.lifetime > 0 {
 		request.Lifetime = durationpb.New(spec.lifetime)
 	}
@@ -57,7 +68,8 @@ func (spec *tokenFlags) request() (*authpb.CreateTokenRequest, error) {
 }
 
 func (spec *tokenFlags) lifetimeFlag(f *cli.Flags) {
-	f.Duration(&spec.lifetime, "lifetime", 0, "the `duration` until the token expires, like 24h; default: it does not expire")
+	f.Duration(&spec.lifetime, "lifetime", 0,
+		"the `duration` until the token expires, like 24h; default: it does not expire")
 }
 
 // TokenCreateCommand returns the command "token create".
@@ -67,20 +79,29 @@ func TokenCreateCommand() *cli.Command {
 	f.String(&spec.kind, "kind", "user", complete.PredictSet("user", "runner"), "`kind` of token: user or runner")
 	f.String(&spec.subject, "subject", "", complete.PredictAnything, "`name` of the user or runner")
 	f.String(&spec.description, "description", "", complete.PredictAnything, "a `text` for \"waypoint token list\"")
-	f.String(&spec.host, "host", "", complete.PredictAnything, "`name` of the machine that a runner token is for; default: that of the first runner with the token")
-	f.Map(&spec.labels, "label", "label (`key=value`) of the runners with the token, which jobs can select; may be repeated")
-	f.String(&spec.role, "role", "", complete.PredictSet("viewer", "developer", "admin"), "`role` of the user: viewer, developer or admin; default: developer")
-	f.List(&spec.projects, "project", cli.CompleteProjects(f), "`name` of a project that the user may work on; may be repeated; default: all that you may")
+	f.String(&spec.host, "host", "", complete.PredictAnything,
+		"`name` of the machine that a runner token is for; default: that of the first runner with the token")
+	f.Map(&spec.labels, "label",
+		"label (`key=value`) of the runners with the token, which jobs can select; may be repeated")
+	f.String(&spec.role, "role", "", complete.PredictSet("viewer", "developer", "admin"),
+		"`role` of the user: viewer, developer or admin; default: developer")
+	f.List(&spec.projects, "project", cli.CompleteProjects(f),
+		"`name` of a project that the user may work on; may be repeated; default: all that you may")
 	spec.lifetimeFlag(f)
 	var format string
 	formats := []string{formatToken, formatCommand, formatEnv}
-	f.String(&format, "format", formatToken, complete.PredictSet(formats...), "`what` to print: token; command, which logs in or starts a runner with it; or env, the WAYPOINT_SERVER_ variables")
+	f.String(&format, "format", formatToken, complete.PredictSet(formats...),
+		"`what` to print: token; command, which logs in or starts a runner with it; "+
+			"or env, the WAYPOINT_SERVER_ variables")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Create a token for a user or a runner",
-		Help: `A viewer sees everything but the values of variables. A developer also deploys, configures and destroys apps, reads the values, and runs commands in instances. An admin also manages the cluster, its runners, all tokens, and the configuration of all projects.
+		Help: `A viewer sees everything but the values of variables. A developer also deploys, configures and
+destroys apps, reads the values, and runs commands in instances. An admin also manages the cluster, its runners,
+all tokens, and the configuration of all projects.
 
-You cannot create a token that allows more than yours. It is printed only once. A terminal also shows the whole command with which a colleague logs in; in a pipe or file, there is only what -format selects.
+You cannot create a token that allows more than yours. It is printed only once. A terminal also shows the whole
+command with which a colleague logs in; in a pipe or file, there is only what -format selects.
 
 Runners with a runner token get the jobs for its host and its labels. Create one for each machine.`,
 		Examples: `waypoint token create -subject=alice -project=shop -project=blog
@@ -106,7 +127,9 @@ Runners with a runner token get the jobs for its host and its labels. Create one
 				if err != nil {
 					return fmt.Errorf("create token: %w", err)
 				}
-				return conn.Show(env, reply, func(w io.Writer) error { return newInvitation(ctx, cc, conn.Dialed, reply).show(w, env, format) })
+				return conn.Show(env, reply, func(w io.Writer) error {
+					return newInvitation(ctx, cc, conn.Dialed, reply).show(w, env, format)
+				})
 			})
 		},
 	}
@@ -147,9 +170,18 @@ func TokenListCommand() *cli.Command {
 				table := output.NewTable("ID", "ROLE", "SUBJECT", "PROJECTS", "STATE", "CREATED", "DESCRIPTION")
 				for _, t := range reply.GetTokens() {
 					role, projects := tokenRights(t)
-					table.Row(t.GetId(), role, t.GetSubject(), projects, tokenState(env.Now(), t), output.Ago(env.Now(), t.GetCreatedAt()), t.GetDescription())
+					table.Row(
+						t.GetId(),
+						role,
+						t.GetSubject(),
+						projects,
+						tokenState(env.Now(), t),
+						output.Ago(env.Now(), t.GetCreatedAt()),
+						t.GetDescription(),
+					)
 				}
-				return conn.Show(env, reply, output.TableOrHint(table, "No valid tokens. Use -all to list revoked and expired ones."))
+				const hint = "No valid tokens. Use -all to list revoked and expired ones."
+				return conn.Show(env, reply, output.TableOrHint(table, hint))
 			})
 		},
 	}

@@ -46,7 +46,12 @@ func newInvitation(ctx context.Context, cc cli.Conn, t cli.Target, created *auth
 	if len(remote) > 0 {
 		all = remote
 	}
-	return invitation{addrs: strings.Join(all, ","), ca: cli.CAFingerprint(t.CA), local: len(remote) == 0, created: created}
+	return invitation{
+		addrs:   strings.Join(all, ","),
+		ca:      cli.CAFingerprint(t.CA),
+		local:   len(remote) == 0,
+		created: created,
+	}
 }
 
 // command returns the command line that logs in or starts a runner, with token as the value of -token.
@@ -66,14 +71,16 @@ func (i invitation) command(token string) string {
 // standard error in their logs.
 func (i invitation) show(w io.Writer, env *cli.Env, format string) error {
 	if i.local {
-		fmt.Fprintln(env.Stderr, "Warning: the servers have only loopback addresses, which other machines cannot reach.")
+		fmt.Fprintln(env.Stderr,
+			"Warning: the servers have only loopback addresses, which other machines cannot reach.")
 	}
 	token := i.created.GetText()
 	switch {
 	case format == formatCommand:
 		return showNewToken(w, env, i.created, i.command(token))
 	case format == formatEnv:
-		variables := fmt.Sprintf("WAYPOINT_SERVER_ADDR=%s\nWAYPOINT_SERVER_CA=%s\nWAYPOINT_SERVER_TOKEN=%s", i.addrs, i.ca, token)
+		variables := fmt.Sprintf("WAYPOINT_SERVER_ADDR=%s\nWAYPOINT_SERVER_CA=%s\nWAYPOINT_SERVER_TOKEN=%s",
+			i.addrs, i.ca, token)
 		return showNewToken(w, env, i.created, variables)
 	case !env.Terminal.Is(env.Stdout):
 		fmt.Fprintf(env.Stderr, "To use the token from a file:\n\n  %s\n\n", i.command("@FILE"))

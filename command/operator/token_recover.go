@@ -18,13 +18,15 @@ func TokenRecoverCommand() *cli.Command {
 	spec := tokenFlags{kind: "user", role: "admin"}
 	var dataDir string
 	var asJSON bool
-	f.String(&dataDir, "data-dir", "", complete.PredictDirs("*"), "data directory (`dir`) of a running node on this host")
+	f.String(&dataDir, "data-dir", "", complete.PredictDirs("*"),
+		"data directory (`dir`) of a running node on this host")
 	f.String(&spec.subject, "subject", "admin", complete.PredictAnything, "`name` of the user")
 	spec.lifetimeFlag(f)
 	cli.JSONFlag(f, &asJSON)
 	return &cli.Command{
 		Synopsis: "Create an admin token if you have lost yours",
-		Help:     `It authenticates with the node's certificate, so you need read access to the node's data directory, but no token. Revoke the lost token afterwards.`,
+		Help: `It authenticates with the node's certificate, so you need read access to the node's data
+directory, but no token. Revoke the lost token afterwards.`,
 		Examples: `waypoint operator token recover -data-dir=/var/lib/waypoint`,
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {

@@ -21,7 +21,8 @@ const exitUnclear = 3
 // reportWidth is the width, in columns, of the reports that checks print.
 const reportWidth = 100
 
-const targetUsage = "`waypoint` binary to upgrade to, or a file with the output of its \"version -client -json\"; default: this program"
+const targetUsage = "`waypoint` binary to upgrade to, or a file with the output of its \"version -client -json\"; " +
+	"default: this program"
 
 // UpgradeCheckCommand returns the command "operator upgrade check".
 func UpgradeCheckCommand() *cli.Command {
@@ -31,9 +32,14 @@ func UpgradeCheckCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Check whether the servers can be upgraded",
-		Help: `It compares the protocol versions of the target with those of all servers, runners, entrypoints and command lines, and checks that the servers can be upgraded one at a time, which skips no release. A single server can skip releases, and so can servers that are all stopped. What has to be upgraded before the servers is marked with "!" and comes first. What has the verdict "upgrade after" keeps working, and should be upgraded after the servers. Command lines are those that have called in the last day, or since a server was started.
+		Help: `It compares the protocol versions of the target with those of all servers, runners, entrypoints
+and command lines, and checks that the servers can be upgraded one at a time, which skips no release. A single
+server can skip releases, and so can servers that are all stopped. What has to be upgraded before the servers is
+marked with "!" and comes first. What has the verdict "upgrade after" keeps working, and should be upgraded
+after the servers. Command lines are those that have called in the last day, or since a server was started.
 
-Exit code 0: the servers can be upgraded. 1: something has to be upgraded before. 3: it cannot tell, for example because a server does not respond.`,
+Exit code 0: the servers can be upgraded. 1: something has to be upgraded before. 3: it cannot tell, for example
+because a server does not respond.`,
 		Examples: `waypoint operator upgrade check -target=./waypoint-new
 			waypoint operator upgrade check -target=version.json -json`,
 		Flags: f,
@@ -59,7 +65,9 @@ Exit code 0: the servers can be upgraded. 1: something has to be upgraded before
 }
 
 // assess asks the cluster for its components, and judges an upgrade to the build that -target names.
-func assess(ctx context.Context, env *cli.Env, conn *cli.Connection, target string) (a *upgrade.Assessment, reply *clusterpb.ComponentsResponse, err error) {
+func assess(
+	ctx context.Context, env *cli.Env, conn *cli.Connection, target string,
+) (a *upgrade.Assessment, reply *clusterpb.ComponentsResponse, err error) {
 	build, err := readTarget(ctx, env, target)
 	if err != nil {
 		return nil, nil, err
@@ -74,7 +82,8 @@ func assess(ctx context.Context, env *cli.Env, conn *cli.Connection, target stri
 	return upgrade.Assess(build, reply), reply, nil
 }
 
-// asUnclear marks the error of a check that could not be made. ExitFailure would say that the check has found a problem.
+// asUnclear marks the error of a check that could not be made. ExitFailure would say that the check has found a
+// problem.
 func asUnclear(err error) error { return cli.WithExitCode(err, exitUnclear) }
 
 // exitCodeOf returns the exit code for the result of an assessment.
@@ -91,7 +100,11 @@ func exitCodeOf(r upgrade.Result) int {
 // showAssessment prints the answer, what is not known, the table, and the rule for servers.
 func showAssessment(w io.Writer, env *cli.Env, a *upgrade.Assessment, reply *clusterpb.ComponentsResponse) error {
 	style := env.Style(w)
-	paint := map[upgrade.Result]func(string) string{upgrade.Safe: style.Good, upgrade.Unsafe: style.Bad, upgrade.Unclear: style.Warn}
+	paint := map[upgrade.Result]func(string) string{
+		upgrade.Safe:    style.Good,
+		upgrade.Unsafe:  style.Bad,
+		upgrade.Unclear: style.Warn,
+	}
 	answer := reportParagraph(output.Escape(a.Answer))
 	text := paint[a.Result](strings.TrimSuffix(answer, "\n")) + "\n"
 	if a.Result == upgrade.Unsafe && len(a.Missing) > 0 {

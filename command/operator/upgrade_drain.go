@@ -28,11 +28,16 @@ const (
 	maxSilence = 10 * time.Second
 )
 
-const nodeDrainHelp = `It asks the node's instances and runners to move to other nodes, transfers leadership, and waits until the node can be stopped: the other voters have a quorum, and nobody depends on the node. Exec sessions and log readers move too. If the servers answer DNS, the node leaves the zone first: the command waits 12 s for resolvers to forget it, and up to a minute more while visitors still come.
+const nodeDrainHelp = `It asks the node's instances and runners to move to other nodes, transfers leadership,
+and waits until the node can be stopped: the other voters have a quorum, and nobody depends on the node. Exec
+sessions and log readers move too. If the servers answer DNS, the node leaves the zone first: the command waits
+12 s for resolvers to forget it, and up to a minute more while visitors still come.
 
-The node stays drained until it restarts, or until -cancel. Meanwhile it takes no new clients, except for those that can reach no other node: it never disconnects them. Only one node can be drained at a time.
+The node stays drained until it restarts, or until -cancel. Meanwhile it takes no new clients, except for those
+that can reach no other node: it never disconnects them. Only one node can be drained at a time.
 
-Without -timeout, the command waits up to 5 minutes. If it is interrupted, the node stays drained; run the command again to continue.`
+Without -timeout, the command waits up to 5 minutes. If it is interrupted, the node stays drained; run the
+command again to continue.`
 
 // UpgradeDrainCommand returns the command "operator upgrade drain".
 func UpgradeDrainCommand() *cli.Command {
@@ -131,15 +136,20 @@ func (d *nodeDrainWatcher) check(s *clusterpb.DrainStatusResponse) (done bool, e
 	quorumNeedsNode := s.GetNeeded() >= s.GetVoters()
 	switch {
 	case s.GetNode().GetDrainedAt() == nil:
-		return true, errs.New(errs.Conflict, "node %s is no longer drained: it was restarted, or the drain was canceled", name)
+		return true, errs.New(errs.Conflict,
+			"node %s is no longer drained: it was restarted, or the drain was canceled", name)
 	case time.Since(d.lastResponse) > maxSilence:
-		return true, errs.New(errs.Unavailable, "node %s does not respond, so it has no clients to move: start it, or remove it with "+
-			"\"waypoint operator raft remove-peer %[1]s\"", name)
+		return true, errs.New(errs.Unavailable,
+			"node %s does not respond, so it has no clients to move: start it, or remove it with "+
+				"\"waypoint operator raft remove-peer %[1]s\"",
+			name)
 	case s.GetSafeToStop() && streamsSettled:
 		return true, d.finish(s)
 	case quorumNeedsNode && !inUse(s) && !s.GetStopped():
-		return true, errs.New(errs.Conflict, "node %s is drained, but without it the cluster has no quorum (%d of %d voters, %d needed): "+
-			"if you stop it, writes and new jobs wait until it is back", name, s.GetReady(), s.GetVoters(), s.GetNeeded())
+		return true, errs.New(errs.Conflict,
+			"node %s is drained, but without it the cluster has no quorum (%d of %d voters, %d needed): "+
+				"if you stop it, writes and new jobs wait until it is back",
+			name, s.GetReady(), s.GetVoters(), s.GetNeeded())
 	}
 	if text := describeRemaining(s); text != d.printed && !d.json {
 		d.printed = text

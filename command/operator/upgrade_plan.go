@@ -21,7 +21,9 @@ func UpgradePlanCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Print the steps to upgrade the servers",
-		Help: `It lists the servers in the order in which to upgrade them, with the commands for each: first those without a vote, then the followers, and the leader last. Run it again at any time: it leaves out servers that are upgraded already.
+		Help: `It lists the servers in the order in which to upgrade them, with the commands for each: first
+those without a vote, then the followers, and the leader last. Run it again at any time: it leaves out servers
+that are upgraded already.
 
 It refuses what "waypoint operator upgrade check" does not find safe, with the same exit codes.`,
 		Examples: `waypoint operator upgrade plan -target=./waypoint-new`,
@@ -36,7 +38,9 @@ It refuses what "waypoint operator upgrade check" does not find safe, with the s
 			}
 			if a.Result != upgrade.Safe {
 
-				refusal := errs.New(errs.Conflict, "no plan for an upgrade to %s\n%sSee \"waypoint operator upgrade check\".", a.Release, reportParagraph(a.Answer))
+				refusal := errs.New(errs.Conflict,
+					"no plan for an upgrade to %s\n%sSee \"waypoint operator upgrade check\".",
+					a.Release, reportParagraph(a.Answer))
 				return cli.WithExitCode(refusal, exitCodeOf(a.Result))
 			}
 			plan := upgrade.NewPlan(a, reply)
@@ -52,7 +56,8 @@ func showPlan(w io.Writer, a *upgrade.Assessment, plan *upgrade.Plan) error {
 	p := printer{w: w}
 	p.print("%s", reportParagraph(a.Answer))
 	if len(plan.Steps) > 0 && plan.Interrupts {
-		const warning = "With fewer than three voters there is no quorum while one restarts: writes and new jobs wait meanwhile."
+		const warning = "With fewer than three voters there is no quorum while one restarts: " +
+			"writes and new jobs wait meanwhile."
 		p.print("%s", reportParagraph(warning))
 	}
 	for i, step := range plan.Steps {

@@ -39,7 +39,8 @@ func readTarget(ctx context.Context, env *cli.Env, path string) (*versionpb.Buil
 	}
 	build, err := upgrade.ParseTarget(text)
 	if err != nil {
-		return nil, errs.New(errs.Invalid, "-target=%s is not what \"waypoint version -client -json\" prints: %w", path, err)
+		return nil, errs.New(errs.Invalid, `-target=%s is not what "waypoint version -client -json" prints: %w`,
+			path, err)
 	}
 	return build, nil
 }
@@ -80,9 +81,11 @@ func askBinary(ctx context.Context, env *cli.Env, path string) ([]byte, error) {
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("it did not print its version within %s: is it a waypoint binary?", targetTimeout)
 	case errors.As(err, &exit):
-		return nil, fmt.Errorf("\"version -client -json\" failed with exit code %d: is it a waypoint binary?", exit.ExitCode())
+		return nil, fmt.Errorf(`"version -client -json" failed with exit code %d: is it a waypoint binary?`,
+			exit.ExitCode())
 	case err != nil:
-		return nil, fmt.Errorf("%w; if it is for another system, run \"waypoint version -client -json\" there and pass the output as a file", err)
+		return nil, fmt.Errorf(`%w; if it is for another system, run "waypoint version -client -json" there and pass `+
+			`the output as a file`, err)
 	}
 	return out.Bytes(), nil
 }

@@ -21,20 +21,26 @@ func URLCommand() *cli.Command {
 	f := cli.NewFlags()
 	var domain, acme, email string
 	var off bool
-	f.String(&domain, "domain", "", complete.PredictAnything, "serve each app at APP.`DOMAIN`, which needs the DNS records that \"waypoint operator url check\" lists; \"localhost\" needs none")
+	f.String(&domain, "domain", "", complete.PredictAnything,
+		"serve each app at APP.`DOMAIN`, which needs the DNS records that \"waypoint operator url check\" lists; "+
+			"\"localhost\" needs none")
 	var public publicFlags
 	public.define(f)
 	f.Bool(&off, "off", "give no app a URL")
-	f.String(&acme, "acme", "", complete.PredictSet("letsencrypt", "off"), "order certificates for HTTPS from this ACME `server`: letsencrypt, to whose terms of service you agree, the URL of another one's directory, or off")
+	f.String(&acme, "acme", "", complete.PredictSet("letsencrypt", "off"),
+		"order certificates for HTTPS from this ACME `server`: letsencrypt, to whose terms of service you agree, "+
+			"the URL of another one's directory, or off")
 	f.String(&email, "acme-email", "", complete.PredictAnything, "`address` for messages of the ACME server")
 	var binding bindingFlags
 	binding.define(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show or change the settings of the apps' URLs",
-		Help: `Without flags it shows the settings. They are the same on all servers. The address that a server listens on for URLs is -url-addr of "waypoint server run".
+		Help: `Without flags it shows the settings. They are the same on all servers. The address that a server
+listens on for URLs is -url-addr of "waypoint server run".
 
-With -acme, servers that answer DNS for the domain get one wildcard certificate. For other hosts the ACME server connects to port 80 or 443: see -url-http-addr of "waypoint server run".
+With -acme, servers that answer DNS for the domain get one wildcard certificate. For other hosts the ACME server
+connects to port 80 or 443: see -url-http-addr of "waypoint server run".
 
 When -acme changes, all certificates are ordered again. Each old one serves until its successor is there.`,
 		Examples: `waypoint operator url
@@ -75,7 +81,9 @@ When -acme changes, all certificates are ordered again. Each old one serves unti
 				publicIgnored := change.GetPublic() != "" && settings.GetPublic() == ""
 				caaIgnored := change.GetCaa() != "" && settings.GetCaa() == ""
 				if publicIgnored || caaIgnored {
-					return errs.New(errs.Unimplemented, "the server has ignored -public and -caa, which need release 0.2: see \"waypoint operator upgrade check\"")
+					return errs.New(errs.Unimplemented,
+						`the server has ignored -public and -caa, which need release 0.2: `+
+							`see "waypoint operator upgrade check"`)
 				}
 				return conn.Show(env, settings, output.Linef("%s", describeURLSettings(settings)))
 			})
@@ -108,7 +116,9 @@ func describeURLSettings(settings *hostnamepb.Settings) string {
 }
 
 // urlSettings changes the settings that the request sets, if it sets any, and returns all settings.
-func urlSettings(ctx context.Context, api hostnamepb.HostnameServiceClient, req *hostnamepb.SetSettingsRequest) (*hostnamepb.Settings, error) {
+func urlSettings(
+	ctx context.Context, api hostnamepb.HostnameServiceClient, req *hostnamepb.SetSettingsRequest,
+) (*hostnamepb.Settings, error) {
 	if proto.Size(req.GetSettings()) == 0 && req.GetAcmeEabId() == "" {
 		reply, err := api.GetSettings(ctx, &hostnamepb.GetSettingsRequest{})
 		if err != nil {
@@ -121,7 +131,9 @@ func urlSettings(ctx context.Context, api hostnamepb.HostnameServiceClient, req 
 		return nil, fmt.Errorf("change the settings of URLs: %w", err)
 	}
 	if req.GetAcmeEabId() != "" && reply.GetSettings().GetAcmeEabId() == "" {
-		return nil, errs.New(errs.Unimplemented, "the server has ignored the External Account Binding, which needs release 0.2: see \"waypoint operator upgrade check\"")
+		return nil, errs.New(errs.Unimplemented,
+			`the server has ignored the External Account Binding, which needs release 0.2: `+
+				`see "waypoint operator upgrade check"`)
 	}
 	return reply.GetSettings(), nil
 }

@@ -12,8 +12,10 @@ import (
 type bindingFlags struct{ id, key string }
 
 func (b *bindingFlags) define(f *cli.Flags) {
-	f.String(&b.id, "acme-eab-id", "", complete.PredictAnything, "key `ID` of the External Account Binding that the ACME server requires")
-	f.String(&b.key, "acme-eab-key", "", complete.PredictFiles("*"), "its HMAC `key`; @file reads it from a file, @- from standard input")
+	f.String(&b.id, "acme-eab-id", "", complete.PredictAnything,
+		"key `ID` of the External Account Binding that the ACME server requires")
+	f.String(&b.key, "acme-eab-key", "", complete.PredictFiles("*"),
+		"its HMAC `key`; @file reads it from a file, @- from standard input")
 }
 
 // request returns the request for a change of the settings, with the binding if the flags give one.

@@ -24,11 +24,13 @@ import (
 func URLCheckCommand() *cli.Command {
 	f := cli.NewFlags()
 	var resolver string
-	f.String(&resolver, "resolver", "", complete.PredictAnything, "IP `address` of the DNS resolver to ask, with a port unless it is 53; default: those in /etc/resolv.conf")
+	f.String(&resolver, "resolver", "", complete.PredictAnything,
+		"IP `address` of the DNS resolver to ask, with a port unless it is 53; default: those in /etc/resolv.conf")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Check that visitors reach the apps",
-		Help: `It lists the DNS records that the cluster needs, and says whether each one is there, missing or wrong. It then connects to the ports of all servers at their public addresses, and to the hostnames of all apps.
+		Help: `It lists the DNS records that the cluster needs, and says whether each one is there, missing or
+wrong. It then connects to the ports of all servers at their public addresses, and to the hostnames of all apps.
 
 All of that happens on this machine: run it outside of the servers' network to see what visitors see.
 
@@ -51,7 +53,8 @@ Exit code 0: everything works. 1: something does not. 3: the cluster could not b
 				return asUnclear(err)
 			}
 			if checker.Settings.GetOff() {
-				return errs.New(errs.Conflict, "URLs are off: turn them on with \"waypoint operator url -domain=DOMAIN\"")
+				return errs.New(errs.Conflict,
+					`URLs are off: turn them on with "waypoint operator url -domain=DOMAIN"`)
 			}
 			report := checker.Run(ctx)
 			if ctx.Err() != nil {
@@ -142,7 +145,8 @@ func showURLReport(w io.Writer, style output.Style, r *check.Report) error {
 	case r.Domain == "localhost":
 		paragraph("APP.localhost is not in DNS. Set a domain with \"waypoint operator url -domain=DOMAIN\".")
 	default:
-		paragraph("No server has -dns-addr, so visitors may wait for a machine that is off. Without it, your DNS host needs these records:")
+		paragraph("No server has -dns-addr, so visitors may wait for a machine that is off. " +
+			"Without it, your DNS host needs these records:")
 	}
 	records := output.NewTable("NAME", "TYPE", "VALUE", "STATE", "DETAIL")
 	for _, record := range r.Records {

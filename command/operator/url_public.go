@@ -18,9 +18,11 @@ type publicFlags struct {
 
 func (p *publicFlags) define(f *cli.Flags) {
 	f.String(&p.public, "public", "", complete.PredictSet("https://:443", "http://:80", "off"),
-		"`scheme://:port` that visitors use, if a load balancer or NAT is in front of the servers; only :port, for HTTPS where there is a certificate; or off")
+		"`scheme://:port` that visitors use, if a load balancer or NAT is in front of the servers; "+
+			"only :port, for HTTPS where there is a certificate; or off")
 	f.List(&p.caa, "caa", complete.PredictSet("letsencrypt.org", "off"),
-		"CAA `record` of the zone: the domain of a certificate authority that may issue certificates, or a tag and a value; or off. Replaces all earlier ones")
+		"CAA `record` of the zone: the domain of a certificate authority that may issue certificates, "+
+			"or a tag and a value; or off. Replaces all earlier ones")
 }
 
 // apply adds the flags that were given to a change.

@@ -60,8 +60,18 @@ type lineKey struct {
 
 // NewLogs returns a Logs that prints lines to out, and gaps and notices to errOut.
 func NewLogs(out, errOut io.Writer, style, errStyle Style, options LogOptions) *Logs {
-	return &Logs{out: out, err: errOut, style: style, errStyle: errStyle, options: options, after: map[string]uint64{}, apps: map[string]*apppb.Ref{},
-		cut: map[lineKey][]byte{}, parts: map[lineKey]*jsonLine{}, prefixes: map[prefixKey]string{}}
+	return &Logs{
+		out:      out,
+		err:      errOut,
+		style:    style,
+		errStyle: errStyle,
+		options:  options,
+		after:    map[string]uint64{},
+		apps:     map[string]*apppb.Ref{},
+		cut:      map[lineKey][]byte{},
+		parts:    map[lineKey]*jsonLine{},
+		prefixes: map[prefixKey]string{},
+	}
 }
 
 // After returns the position at which to resume a stream: the sequence number of the last line, by instance ID.

@@ -40,7 +40,10 @@ func (s Style) Warn(text string) string { return s.paint(yellow, text) }
 
 // Named colors a text; the color depends on name only.
 func (s Style) Named(name, text string) string {
-	palette := [...]string{"\x1b[36m", "\x1b[35m", "\x1b[34m", "\x1b[33m", "\x1b[32m", "\x1b[96m", "\x1b[95m", "\x1b[94m"}
+	palette := [...]string{
+		"\x1b[36m", "\x1b[35m", "\x1b[34m", "\x1b[33m", "\x1b[32m", // cyan, magenta, blue, yellow, green
+		"\x1b[96m", "\x1b[95m", "\x1b[94m", // bright cyan, magenta and blue
+	}
 	h := fnv.New32a()
 	h.Write([]byte(name))
 	return s.paint(palette[h.Sum32()%uint32(len(palette))], text)
