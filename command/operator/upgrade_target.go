@@ -73,7 +73,7 @@ func askBinary(ctx context.Context, env *cli.Env, path string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, path, "version", "-client", "-json")
 	cmd.Env = []string{"PATH=" + env.Getenv("PATH")}
 	cmd.WaitDelay = time.Second
-	out := &limitedBuffer{left: maxTarget}
+	out := &limitedBuffer{limit: maxTarget}
 	cmd.Stdout = out
 	err := cmd.Run()
 	var exit *exec.ExitError
@@ -87,18 +87,18 @@ func askBinary(ctx context.Context, env *cli.Env, path string) ([]byte, error) {
 		return nil, fmt.Errorf(`%w; if it is for another system, run "waypoint version -client -json" there and pass `+
 			`the output as a file`, err)
 	}
-	return out.Bytes(), nil
+	return out.kept, nil
 }
 
-// limitedBuffer keeps the beginning of what is written to it.
+// limitedBuffer keeps the beginning of what is written to it. It must not embed bytes.Buffer, because io.Copy would
+// then call the buffer's ReadFrom, which knows no limit.
 type limitedBuffer struct {
-	bytes.Buffer
-	left int
+	kept  []byte
+	limit int // bytes
 }
 
 func (b *limitedBuffer) Write(p []byte) (int, error) {
-	kept := p[:min(len(p), b.left)]
-	b.left -= len(kept)
-	b.Buffer.Write(kept)
+	room := b.limit - len(b.kept)
+	b.kept = append(b.kept, p[:min(len(p), room)]...)
 	return len(p), nil
 }

@@ -56,3 +56,14 @@ func TestUpgradeTargets(t *testing.T) {
 		}
 	}
 }
+
+func TestOutputOfATargetIsLimited(t *testing.T) {
+	w := clitest.New(t, nil)
+	w.Environ = append(w.Environ, "PATH="+os.Getenv("PATH"))
+	path := w.WriteFile("chatty", "#!/bin/sh\nyes | head -c 1000000")
+	must.NoError(t, os.Chmod(path, 0o700))
+	text, err := askBinary(t.Context(), w.Env, path)
+	if err != nil || len(text) != maxTarget {
+		t.Errorf("kept %d bytes, want %d: %v", len(text), maxTarget, err)
+	}
+}
