@@ -21,6 +21,20 @@ import (
 	"waypoint/internal/resume"
 )
 
+const logsHelp = `Lines of all instances are merged by time. The prefix is the app and the end of the instance's
+ID; "*" marks messages of the entrypoint itself, and ">" requests at the app's URLs: method, path, status,
+duration, size and client. -source=app hides them. Control characters in lines are shown like \x1b, unless you
+pass -raw. Lost lines are reported on standard error with their number and size. If the server fails, the
+command continues with another one and repeats no line.
+
+If the servers keep a history (log_history), -since reads it, with the lines of former deployments. So does
+naming a deployment or instance that has ended.
+
+-tail counts lines before -grep selects some of them, and requests for each server.
+
+With -json it prints one object for each line, with its whole "text"; "partial" marks a line whose end is lost
+or not yet written. Objects with "gap" and "notice" report lost lines and other messages.`
+
 func logsCommand() *cli.Command {
 	f := cli.NewFlags()
 	var deployment, instance string
@@ -50,19 +64,7 @@ func logsCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show the logs of an app",
-		Help: `Lines of all instances are merged by time. The prefix is the app and the end of the instance's
-ID; "*" marks messages of the entrypoint itself, and ">" requests at the app's URLs: method, path, status,
-duration, size and client. -source=app hides them. Control characters in lines are shown like \x1b, unless you
-pass -raw. Lost lines are reported on standard error with their number and size. If the server fails, the
-command continues with another one and repeats no line.
-
-If the servers keep a history (log_history), -since reads it, with the lines of former deployments. So does
-naming a deployment or instance that has ended.
-
--tail counts lines before -grep selects some of them, and requests for each server.
-
-With -json it prints one object for each line, with its whole "text"; "partial" marks a line whose end is lost
-or not yet written. Objects with "gap" and "notice" report lost lines and other messages.`,
+		Help:     logsHelp,
 		Examples: `waypoint logs -f
 			waypoint logs -since=2d -grep=error
 			waypoint logs -source=edge -json
