@@ -85,14 +85,14 @@ PASSWORD  shop/web  environment  set   1        -        (hidden)
 	if got := w.Cluster.Request(configGet); !proto.Equal(got, want) {
 		t.Errorf("asked for %v, want %v", got, want)
 	}
-	if _, stdout, _ := w.Run("config", "get", "-json"); !strings.Contains(stdout, `"name": "PASSWORD"`) || strings.Contains(stdout, `"value"`) {
+	if stdout, _ := w.Succeeds("config", "get", "-json"); !strings.Contains(stdout, `"name": "PASSWORD"`) || strings.Contains(stdout, `"value"`) {
 		t.Error(stdout)
 	}
-	if _, stdout, _ := w.Run("config", "get", "-json", "-show"); !strings.Contains(stdout, `"value": "s3cret"`) {
+	if stdout, _ := w.Succeeds("config", "get", "-json", "-show"); !strings.Contains(stdout, `"value": "s3cret"`) {
 		t.Error(stdout)
 	}
 	for _, args := range []string{"-exact", "-effective -app=web"} {
-		w.Run(append([]string{"config", "get"}, strings.Fields(args)...)...)
+		w.Succeeds(append([]string{"config", "get"}, strings.Fields(args)...)...)
 		if got := w.Cluster.Request(configGet).(*configpb.GetRequest); got.GetIncludeNarrower() {
 			t.Errorf("%s: asked for %v", args, got)
 		}
@@ -165,7 +165,7 @@ func TestConfigPolicyChangesOnlyGivenFields(t *testing.T) {
 		}
 	}
 	w.Cluster.Answer(getPolicy, &configpb.GetPolicyResponse{Policy: &configpb.Policy{Reload: signal, Signal: "HUP", MaxUnavailable: "25%"}})
-	_, stdout, _ := w.Run("config", "policy", "-signal=USR1", "-json")
+	stdout, _ := w.Succeeds("config", "policy", "-signal=USR1", "-json")
 	if !strings.Contains(stdout, `"signal": "USR1"`) {
 		t.Error(stdout)
 	}
@@ -187,7 +187,7 @@ func TestConfigSetNamesAppsThatKeepTheirOwnValue(t *testing.T) {
 	w.Cluster.Answer(configSet, &configpb.SetResponse{Variables: []*configpb.Variable{{Name: "NAME", Scope: project, Version: 1}}})
 	w.Cluster.Answer("waypoint.deployment.DeploymentService/Status", &deploymentpb.StatusResponse{Apps: []*deploymentpb.AppStatus{{App: &apppb.Ref{Project: "shop", App: "web", Workspace: "default"}}}})
 	w.Cluster.Answer("waypoint.config.Config/ListNames", &configpb.GetResponse{Variables: []*configpb.Variable{{Name: "NAME", Scope: &configpb.Scope{Project: "shop", App: "web", Deployment: "x"}}}})
-	_, _, stderr := w.Run("config", "set", "NAME=x")
+	_, stderr := w.Succeeds("config", "set", "NAME=x")
 	if want := "shop/web keeps its own NAME, from its waypoint.hcl. To replace that too, add -app=web.\n"; stderr != want {
 		t.Errorf("got %q, want %q", stderr, want)
 	}

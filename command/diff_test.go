@@ -67,7 +67,7 @@ For the commits, run "git log aaaaaaaaaa..bbbbbbbbbb".
 `, "deployment", "diff", "v11", "v12")
 	w.Prints("v11 and v11 do not differ.\n", "deployment", "diff", "v11", idA)
 
-	_, stdout, _ := w.Run("deployment", "diff", "-show", "-json", "v11", "v12")
+	stdout, _ := w.Succeeds("deployment", "diff", "-show", "-json", "v11", "v12")
 	var got comparison
 	if err := json.Unmarshal([]byte(stdout), &got); err != nil || len(got.Properties) != 3 || len(got.Variables) != 3 ||
 		got.Variables[1].From != nil || !strings.HasSuffix(*got.Variables[1].To, variables[idB][1].GetValue()) {

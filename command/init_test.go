@@ -33,7 +33,7 @@ app "api" {
 `
 	path := w.WriteFile("waypoint.hcl", lacking)
 	w.Fails(cli.ExitFailure, "waypoint.hcl cannot run with this version (see docs/guides/from-waypoint.md):\nwaypoint.hcl:5,24: Values from other systems", "init")
-	if _, stdout, _ := w.Run("init"); stdout != "Registered project shop with app web. Next: replace the parts that cannot run\n" {
+	if stdout, _ := w.Exits(cli.ExitFailure, "init"); stdout != "Registered project shop with app web. Next: replace the parts that cannot run\n" {
 		t.Errorf("the project is not registered as by release 0.1: %s", stdout)
 	}
 	w.WriteFile("waypoint.hcl", lacking+`app "web" {}`)
@@ -140,7 +140,7 @@ func TestEnvironmentForNoVariableIsNamed(t *testing.T) {
 	if code, _, stderr := w.Run("init"); code != 0 || stderr != want {
 		t.Errorf("exit code %d\n%s", code, stderr)
 	}
-	if _, _, stderr := w.Run("up", "-project=other"); !strings.Contains(stderr, "Warning: WP_VAR_imag is ignored, because the project file is not here") {
+	if _, stderr := w.Exits(cli.ExitUsage, "up", "-project=other"); !strings.Contains(stderr, "Warning: WP_VAR_imag is ignored, because the project file is not here") {
 		t.Errorf("for a project that is elsewhere:\n%s", stderr)
 	}
 	w.WriteFile("waypoint.hcl", "project = \"shop\"\nvariable \"tag\" { env = [\"WP_VAR_TAG\"] }\napp \"web\" {}\n")

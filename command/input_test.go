@@ -35,7 +35,7 @@ func TestValuesAsEditorsSaveThem(t *testing.T) {
 		if w.Prints("", "config", "set", "-global", "K=@a"); lastSet(w) != "K=für\nalle" {
 			t.Errorf("%s: set %q", form, lastSet(w))
 		}
-		w.Run("operator", "certificate", "add", "-cert=a", "-key=a")
+		w.Succeeds("operator", "certificate", "add", "-cert=a", "-key=a")
 		if req := w.Cluster.Request(addCertificate).(*hostnamepb.AddCertificateRequest); string(req.GetChain())+string(req.GetKey()) != "für\nalle\nfür\nalle\n" {
 			t.Errorf("%s: added %v", form, req)
 		}
@@ -118,7 +118,7 @@ Warning: .env:5: URL has the value of $REGION in this shell.
 		t.Errorf("standard error:\n%s", w.Err)
 	}
 	w.Stdin = strings.NewReader("SAME=1")
-	_, stdout, _ := w.Run("config", "set", "-env-file=-", "-json")
+	stdout, _ := w.Succeeds("config", "set", "-env-file=-", "-json")
 	if got := strings.Join(strings.Fields(stdout), ""); got != `{"variables":[],"added":[],"changed":[],"unchanged":["SAME"],"skipped":[],"warnings":[]}` {
 		t.Error(got)
 	}
@@ -156,7 +156,7 @@ func TestLogsJSONHasWholeLines(t *testing.T) {
 		[]any{batch(idA, part(1, "a\xc3"), part(2, "\xbcb"), line(3, "c"), part(4, "cut")),
 			&logspb.StreamResponse{Batches: []*logspb.Batch{{InstanceId: idA, Gap: &logspb.Gap{Lines: 1}, Lines: []*logspb.Line{line(6, "next"), part(7, "open")}}}}},
 	)
-	_, stdout, _ := w.Run("logs", "-json")
+	stdout, _ := w.Succeeds("logs", "-json")
 	var got []string
 	for text := range strings.Lines(stdout) {
 		var object struct {

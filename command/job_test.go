@@ -131,7 +131,7 @@ func TestJobWatchJSONHasOutputAsText(t *testing.T) {
 		&jobpb.WatchResponse{Output: []byte(euro[2:] + "\n"), OutputOffset: 4, Attempt: 1},
 		&jobpb.WatchResponse{Job: upJob(jobpb.State_STATE_SUCCEEDED)},
 	})
-	_, stdout, _ := w.Run("job", "watch", idA, "-json")
+	stdout, _ := w.Succeeds("job", "watch", idA, "-json")
 	want := `{"output":"5 ","outputOffset":0,"attempt":1,"heartbeat":false}` + "\n" + `{"output":"€\n","outputOffset":2,"attempt":1,"heartbeat":false}` + "\n"
 	if !strings.HasPrefix(stdout, want) {
 		t.Errorf("got:\n%s\nwant:\n%s", stdout, want)
@@ -254,7 +254,7 @@ func TestRemoteJobTargetsClusterRunner(t *testing.T) {
 	if got := submittedSpec(w); got.GetFolder() != "" || got.GetUploadId() != folderID || got.GetPruneRetain() != 0 {
 		t.Errorf("submitted %v", got)
 	}
-	w.Run("up", "-remote", "-detach", "-supersede")
+	w.Succeeds("up", "-remote", "-detach", "-supersede")
 	if got := w.Cluster.Request(jobs + "Submit").(*jobpb.SubmitRequest); !got.GetSupersede() {
 		t.Errorf("submitted %v", got)
 	}
@@ -266,7 +266,7 @@ func TestJobCarriesVariablesOfProjectFile(t *testing.T) {
 	w, _ := ready(t)
 	w.WriteFile("waypoint.hcl", "project = \"shop\"\nvariable \"tag\" {\n  default = \"\"\n}\nvariable \"size\" {\n  default = \"s\"\n}\napp \"web\" {\n  deploy {\n    use \"noop\" {}\n  }\n}\n")
 	w.WriteFile("vars.hcl", "size = \"m\"\ntag = \"file\"\n")
-	w.Run("up", "-remote", "-detach", "-var=tag=v2", "-var-file=vars.hcl")
+	w.Succeeds("up", "-remote", "-detach", "-var=tag=v2", "-var-file=vars.hcl")
 	got := submittedSpec(w).GetVariables()
 	if len(got) != 2 || got["tag"] != "v2" || got["size"] != "m" {
 		t.Errorf("variables %v", got)
@@ -358,11 +358,11 @@ func TestOperationsRequireProjectFile(t *testing.T) {
 func TestDeployAndReleaseSelectArtifactAndDeployment(t *testing.T) {
 	w, _ := ready(t)
 	w.Cluster.Answer(deployments+"ListDeployments", &deploymentpb.ListDeploymentsResponse{Deployments: []*deploymentpb.Deployment{{Id: idB, App: web(), Sequence: 3}}})
-	w.Run("deploy", "-remote", "-detach", "-app=web", "-artifact="+idA)
+	w.Succeeds("deploy", "-remote", "-detach", "-app=web", "-artifact="+idA)
 	if got := submittedSpec(w); got.GetArtifactId() != idA || got.GetApp() != "web" {
 		t.Errorf("submitted %v", got)
 	}
-	w.Run("release", "-remote", "-detach", "-app=web", "-deployment=v3")
+	w.Succeeds("release", "-remote", "-detach", "-app=web", "-deployment=v3")
 	if got := submittedSpec(w); len(got.GetDeploymentIds()) != 1 || got.GetDeploymentIds()[0] != idB || got.GetPruneRetain() != 2 {
 		t.Errorf("submitted %v", got)
 	}
@@ -432,7 +432,7 @@ func TestDestroySubmitsOneJobPerHost(t *testing.T) {
 		}
 	}
 	specs = nil
-	w.Run("destroy", "-auto-approve", "-deployment=v2")
+	w.Succeeds("destroy", "-auto-approve", "-deployment=v2")
 	if len(specs) != 1 || specs[0].GetDeploymentIds()[0] != idA {
 		t.Errorf("of v2: %v", specs)
 	}

@@ -26,7 +26,7 @@ const ssoService = "waypoint.sso.SSOService/"
 // withSSO is a terminal whose context has a token that has expired, at a cluster with single sign-on.
 func withSSO(t *testing.T, typed string) *clitest.Fixture {
 	w, _ := stranger(t)
-	w.Run("context", "create", "prod", "-addr=a:1", "-ca=sha256:aa", "-token=old")
+	w.Succeeds("context", "create", "prod", "-addr=a:1", "-ca=sha256:aa", "-token=old")
 	w.Stdin = strings.NewReader(typed)
 	w.TTY.Streams[w.Stdin] = true
 	w.Cluster.Answers["waypoint.auth.Auth/WhoAmI"] = func(context.Context, proto.Message) (proto.Message, error) {
@@ -42,7 +42,7 @@ func withSSO(t *testing.T, typed string) *clitest.Fixture {
 // savedToken checks that the next command has the token T1 with this hash.
 func savedToken(w *clitest.Fixture, hash []byte) {
 	w.T.Helper()
-	w.Run("token", "list")
+	w.Succeeds("token", "list")
 	if id, got, err := token.Parse(w.Targets[len(w.Targets)-1].Token); id != "T1" || !bytes.Equal(got, hash) {
 		w.T.Errorf("the next command has token %q: %v", id, err)
 	}

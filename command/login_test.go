@@ -40,7 +40,7 @@ func TestLoginCreatesAndSelectsContext(t *testing.T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("the context is %v, want %v", got, want)
 	}
-	w.Run("token", "list")
+	w.Succeeds("token", "list")
 	if got := w.Targets[len(w.Targets)-1]; !reflect.DeepEqual(got, cli.Target{Addrs: []string{"a:9701", "b:9701", "c:9701"}, CA: "sha256:aa", Token: "wp1_x"}) {
 		t.Errorf("the next command talks to %+v", got)
 	}
@@ -49,18 +49,18 @@ func TestLoginCreatesAndSelectsContext(t *testing.T) {
 func TestLoginReadsTokenWithoutEcho(t *testing.T) {
 	w, _ := stranger(t)
 	w.Stdin = strings.NewReader("wp1_piped\n")
-	w.Run("login", "-addr=a:9701", "-ca=sha256:aa")
+	w.Succeeds("login", "-addr=a:9701", "-ca=sha256:aa")
 	if got := w.Targets[0].Token; got != "wp1_piped" {
 		t.Errorf("from standard input: %q", got)
 	}
 	w.WriteFile("admin.token", "wp1_saved\n")
-	w.Run("login", "-addr=a:9701", "-ca=sha256:aa", "-token=@admin.token")
+	w.Succeeds("login", "-addr=a:9701", "-ca=sha256:aa", "-token=@admin.token")
 	if got := w.Targets[len(w.Targets)-1].Token; got != "wp1_saved" {
 		t.Errorf("from a file: %q", got)
 	}
 	in := strings.NewReader("")
 	w.Stdin, w.TTY.Streams, w.TTY.Secret = in, map[any]bool{in: true}, "wp1_typed"
-	_, _, stderr := w.Run("login", "-addr=a:9701", "-ca=sha256:aa")
+	_, stderr := w.Succeeds("login", "-addr=a:9701", "-ca=sha256:aa")
 	if got := w.Targets[len(w.Targets)-1].Token; got != "wp1_typed" || !strings.HasPrefix(stderr, "Token: \n") {
 		t.Errorf("from the terminal: %q\n%s", got, stderr)
 	}
@@ -73,12 +73,12 @@ func TestLoginReadsTokenWithoutEcho(t *testing.T) {
 func TestLoginWithoutFlagsUpdatesSelectedContext(t *testing.T) {
 	w, _ := stranger(t)
 	w.Fails(cli.ExitUsage, "-addr is missing", "login")
-	w.Run("context", "create", "prod", "-addr=a:1", "-ca=sha256:aa", "-token=t1")
-	w.Run("context", "create", "test", "-addr=x:1", "-ca=sha256:ff", "-token=t2")
+	w.Succeeds("context", "create", "prod", "-addr=a:1", "-ca=sha256:aa", "-token=t1")
+	w.Succeeds("context", "create", "test", "-addr=x:1", "-ca=sha256:ff", "-token=t2")
 	w.Prints("Logged in as user admin. Selected context \"prod\": a:1, b:9701, c:9701\n", "login")
 	w.Prints("Logged in as user admin. Selected context \"test\": x:1, b:9701, c:9701\n", "login", "-context=test", "-token=t3")
 	w.Prints("Logged in as user admin. Selected context \"test\": x:1, b:9701, c:9701\n", "login", "-ca=sha256:ee")
-	w.Run("token", "list")
+	w.Succeeds("token", "list")
 	want := cli.Target{Addrs: []string{"x:1", "b:9701", "c:9701"}, CA: "sha256:ee", Token: "t3"}
 	if got := w.Targets[len(w.Targets)-1]; !reflect.DeepEqual(got, want) {
 		t.Errorf("the next command talks to %+v, want %+v", got, want)
@@ -87,9 +87,9 @@ func TestLoginWithoutFlagsUpdatesSelectedContext(t *testing.T) {
 
 func TestLoginAtNewAddressKeepsAuthorityAndToken(t *testing.T) {
 	w, _ := stranger(t)
-	w.Run("context", "create", "prod", "-addr=old:1", "-ca=sha256:aa", "-token=t1")
+	w.Succeeds("context", "create", "prod", "-addr=old:1", "-ca=sha256:aa", "-token=t1")
 	w.Prints("Logged in as user admin. Selected context \"prod\": new:1, b:9701, c:9701\n", "login", "-addr=new:1")
-	w.Run("token", "list")
+	w.Succeeds("token", "list")
 	if got := w.Targets[len(w.Targets)-1]; got.CA != "sha256:aa" || got.Token != "t1" || got.Addrs[0] != "new:1" {
 		t.Errorf("the next command talks to %+v", got)
 	}
@@ -102,7 +102,7 @@ func TestLoginAtNewAddressKeepsAuthorityAndToken(t *testing.T) {
 func TestRejectedTokenErrorNamesItsSource(t *testing.T) {
 	w, _ := stranger(t)
 	w.Cluster.Refuse("waypoint.auth.Auth/ListTokens", errs.Unauthenticated, "the token is revoked")
-	w.Run("context", "create", "prod", "-addr=a:1", "-ca=sha256:aa", "-token=t1")
+	w.Succeeds("context", "create", "prod", "-addr=a:1", "-ca=sha256:aa", "-token=t1")
 	w.Fails(cli.ExitFailure, `list tokens: the token is revoked (the token is from context "prod"; replace it with "waypoint login -token=..." or "waypoint login -sso")`, "token", "list")
 	w.Fails(cli.ExitFailure, "(the token is from -token)", "token", "list", "-token=t2")
 	w.Environ = append(w.Environ, "WAYPOINT_SERVER_TOKEN=t3")
@@ -136,8 +136,8 @@ func TestRejectedLoginCreatesNoContext(t *testing.T) {
 
 func TestFlagsOverrideEnvironmentOverridesContext(t *testing.T) {
 	w, _ := stranger(t)
-	w.Run("context", "create", "one", "-addr=one:1", "-ca=sha256:11", "-token=t1")
-	w.Run("context", "create", "two", "-addr=two:1,two:2", "-ca=sha256:22", "-token=t2")
+	w.Succeeds("context", "create", "one", "-addr=one:1", "-ca=sha256:11", "-token=t1")
+	w.Succeeds("context", "create", "two", "-addr=two:1,two:2", "-ca=sha256:22", "-token=t2")
 	one := cli.Target{Addrs: []string{"one:1"}, CA: "sha256:11", Token: "t1"}
 	two := cli.Target{Addrs: []string{"two:1", "two:2"}, CA: "sha256:22", Token: "t2"}
 	for _, c := range []struct {
@@ -190,7 +190,7 @@ func TestContextCommands(t *testing.T) {
 	w.Prints("Name       two\nDefault    yes\nAddresses  b:1\nCA         -----BEGIN\nToken      no\nFile       "+dir+"/two.json\n", "context", "inspect")
 	w.Prints("Deleted context \"two\".\n", "context", "delete", "two")
 	w.Fails(cli.ExitFailure, `no context "two"`, "context", "use", "two")
-	_, stdout, _ := w.Run("context", "list", "-json")
+	stdout, _ := w.Succeeds("context", "list", "-json")
 	if !strings.HasPrefix(stdout, "{\n  \"contexts\": [") || !json.Valid([]byte(stdout)) || strings.Contains(stdout, "t1") {
 		t.Errorf("context list -json: %s", stdout)
 	}

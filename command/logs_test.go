@@ -100,7 +100,7 @@ func TestLogsJSONHasEachLineOnce(t *testing.T) {
 		[]any{batch(idA, line(1, "one")), &logspb.StreamResponse{Heartbeat: true}, errs.New(errs.Unavailable, "node lost")},
 		[]any{batch(idA, line(1, "one"), line(2, "two"))},
 	)
-	_, stdout, _ := w.Run("logs", "-json")
+	stdout, _ := w.Succeeds("logs", "-json")
 	lines := strings.Split(strings.TrimSpace(stdout), "\n")
 	if len(lines) != 2 {
 		t.Fatalf("%d objects: %s", len(lines), stdout)
@@ -121,7 +121,7 @@ func TestLogsNameTheApp(t *testing.T) {
 	first.GetBatches()[0].App = web()
 	tells(w.Cluster, asked, []any{first, second})
 	w.Prints("web 00000A | one\nweb 00000A | two\n", "logs")
-	if _, stdout, _ := w.Run("logs", "-json"); strings.Count(stdout, `"app":{"project":"shop","app":"web","workspace":"default"}`) != 2 {
+	if stdout, _ := w.Succeeds("logs", "-json"); strings.Count(stdout, `"app":{"project":"shop","app":"web","workspace":"default"}`) != 2 {
 		t.Error(stdout)
 	}
 }
@@ -148,7 +148,7 @@ func TestLogsShowRequests(t *testing.T) {
 		t.Errorf("asked for %v", got)
 	}
 	w.Prints("web 00000B > GET /slow canceled 1µs 0 B 192.0.2.7\n", "logs", "-grep=slow")
-	_, stdout, _ := w.Run("logs", "-json")
+	stdout, _ := w.Succeeds("logs", "-json")
 	want := `{"node":"n1","app":{"project":"shop","app":"web","workspace":"default"},"seq":1,"time":"1970-01-01T00:00:01Z","source":"SOURCE_EDGE","partial":false,` +
 		`"text":"GET /cart 200 3.1ms 1.2 KiB 192.0.2.7","request":{"method":"GET","host":"","path":"/cart","status":200,"bytes":1229,` +
 		`"durationNs":3141592,"client":"192.0.2.7","instanceId":"` + idA + `","failure":""}}`
@@ -199,7 +199,7 @@ func TestLogsSelectInstanceByEndOfID(t *testing.T) {
 	w, asked := logsWorld(t)
 	w.Cluster.Answer(deployments+"ListInstances", &deploymentpb.ListInstancesResponse{Instances: []*deploymentpb.Instance{{Id: idA}, {Id: idB}}})
 	tells(w.Cluster, asked, []any{batch(idA, line(1, "one"))})
-	w.Run("logs", "-instance=00000a")
+	w.Succeeds("logs", "-instance=00000a")
 	if got := <-asked; got.GetInstanceId() != idA {
 		t.Errorf("asked for %v", got)
 	}

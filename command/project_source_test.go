@@ -137,7 +137,7 @@ Created   1h ago
 Changed   1h ago
 `, "project", "inspect", "shop")
 	w.Cluster.Answer(projects+"ListProjects", &projectpb.ListProjectsResponse{Projects: []*projectpb.Project{shop(source)}})
-	if _, stdout, _ := w.Run("project", "list"); !strings.Contains(stdout, "cannot poll https://example.com/a") {
+	if stdout, _ := w.Succeeds("project", "list"); !strings.Contains(stdout, "cannot poll https://example.com/a") {
 		t.Error(stdout)
 	}
 }
@@ -161,7 +161,7 @@ func TestRemoteJobIsBuiltFromTheRepository(t *testing.T) {
 		}
 	}
 	w.Cluster.Answer(projects+"GetProject", &projectpb.GetProjectResponse{Project: shop(nil)})
-	w.Run("up", "-remote", "-detach", "-p=shop")
+	w.Succeeds("up", "-remote", "-detach", "-p=shop")
 	if got := submittedSpec(w); got.GetUploadId() != folderID {
 		t.Errorf("without a repository: submitted %v", got)
 	}

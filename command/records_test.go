@@ -259,14 +259,14 @@ func TestListsFilterByProjectOfDirectory(t *testing.T) {
 		{[]string{"-p=other", "-app=api"}, &apppb.Ref{Project: "other", App: "api"}},
 		{[]string{"-w", "staging"}, &apppb.Ref{Workspace: "staging"}},
 	} {
-		w.Run(append([]string{"build", "list"}, c.args...)...)
+		w.Succeeds(append([]string{"build", "list"}, c.args...)...)
 		if !proto.Equal(filter(), c.want) {
 			t.Errorf("build list %v asks for %v, want %v", c.args, filter(), c.want)
 		}
 	}
 	w.WriteProject("shop", "web", "worker")
 	for _, args := range [][]string{{"build", "list"}, {"build", "list", "-p=" + w.Dir}, {"build", "list", "-p=./"}} {
-		w.Run(args...)
+		w.Succeeds(args...)
 		if want := (&apppb.Ref{Project: "shop"}); !proto.Equal(filter(), want) {
 			t.Errorf("waypoint %v asks for %v, want %v", args, filter(), want)
 		}
@@ -281,7 +281,7 @@ func TestDeploymentFlagTakesVersionOrID(t *testing.T) {
 	}})
 	w.Cluster.Answer(deployments+"ListInstances", &deploymentpb.ListInstancesResponse{})
 	for text, want := range map[string]string{"v2": idA, "V3": idB, idA: idA, "00000b": idB} {
-		w.Run("instance", "list", "-deployment="+text)
+		w.Succeeds("instance", "list", "-deployment="+text)
 		if got := w.Cluster.Request(deployments + "ListInstances").(*deploymentpb.ListInstancesRequest).GetDeploymentId(); got != want {
 			t.Errorf("%s is taken for %s, want %s", text, got, want)
 		}

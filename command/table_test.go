@@ -167,7 +167,7 @@ func TestErrorsAreJSONWithJSONFlag(t *testing.T) {
 func TestHelpCommandIsTheSameAsTheFlag(t *testing.T) {
 	w := newTestEnv(t)
 	for _, name := range []string{"", "config", "config set", "operator raft"} {
-		_, want, _ := w.Run(append(strings.Fields(name), "-h")...)
+		want, _ := w.Succeeds(append(strings.Fields(name), "-h")...)
 		w.Prints(want, append([]string{"help"}, strings.Fields(name)...)...)
 	}
 	w.Fails(cli.ExitUsage, `unknown command "none"`, "help", "none")

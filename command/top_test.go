@@ -44,10 +44,10 @@ func TestTopPrintsOnceWithoutATerminal(t *testing.T) {
 		t.Errorf("standard error: %q", w.Err)
 	}
 	w.TTY.Streams[w.Out] = true
-	if _, out, _ := w.Run("top", "-once", "-sort=memory"); !strings.Contains(out, "MACHINE\n!") {
+	if out, _ := w.Succeeds("top", "-once", "-sort=memory"); !strings.Contains(out, "MACHINE\n!") {
 		t.Errorf("by memory:\n%s", out)
 	}
-	if _, out, _ := w.Run("top", "-json"); !strings.Contains(out, `"memoryLimitBytes": 268435456`) {
+	if out, _ := w.Succeeds("top", "-json"); !strings.Contains(out, `"memoryLimitBytes": 268435456`) {
 		t.Errorf("JSON:\n%s", out)
 	}
 }

@@ -66,7 +66,7 @@ func TestConfigScopes(t *testing.T) {
 		}
 	}
 	w.WriteProject("shop", "web", "worker")
-	w.Run("config", "set", "A=1")
+	w.Succeeds("config", "set", "A=1")
 	if got := w.Cluster.Request(configSet).(*configpb.SetRequest).GetChanges()[0].GetScope(); !proto.Equal(got, &configpb.Scope{Project: "shop"}) {
 		t.Errorf("in a project of two apps it is for %v", got)
 	}
@@ -83,7 +83,7 @@ func TestConfigChangeWithIfVersion(t *testing.T) {
 		name := map[string]string{"set": "A=1", "delete": "A"}[verb]
 		for _, version := range []uint64{0, 3} {
 			flag := map[uint64]string{0: "-if-version=0", 3: "-if-version=3"}[version]
-			w.Run("config", verb, "-global", flag, name)
+			w.Succeeds("config", verb, "-global", flag, name)
 			change := w.Cluster.Request(configSet).(*configpb.SetRequest).GetChanges()[0]
 			if change.IfVersion == nil || change.GetIfVersion() != version || change.GetDelete() != (verb == "delete") {
 				t.Errorf("config %s %s: %v", verb, flag, change)
@@ -102,7 +102,7 @@ func TestEffectiveConfigRequiresOneApp(t *testing.T) {
 	w.WriteProject("shop", "web", "worker")
 	w.Cluster.Answer("waypoint.config.Config/Get", &configpb.GetResponse{})
 	w.Fails(cli.ExitUsage, "several apps: select one with -app (web, worker)", "config", "get", "-effective")
-	w.Run("config", "get", "-effective", "-app=web", "A")
+	w.Succeeds("config", "get", "-effective", "-app=web", "A")
 	want := &configpb.GetRequest{Scope: &configpb.Scope{Project: "shop", App: "web", Workspace: "default"}, Name: "A", Effective: true}
 	if got := w.Cluster.Request("waypoint.config.Config/Get"); !proto.Equal(got, want) {
 		t.Errorf("asked for %v, want %v", got, want)
@@ -123,7 +123,7 @@ func TestProjectCommands(t *testing.T) {
 	w.Prints("Name     shop\nVersion  2\nApps     web\nCreated  1h ago\nChanged  1m ago\n", "project", "inspect", "shop")
 	w.Fails(cli.ExitFailure, "select a project with -p", "project", "inspect")
 	w.WriteProject("shop", "web", "worker")
-	w.Run("project", "apply")
+	w.Succeeds("project", "apply")
 	want = &projectpb.ApplyProjectRequest{Name: "shop", Apps: []string{"web", "worker"}}
 	if got := w.Cluster.Request(projects + "ApplyProject"); !proto.Equal(got, want) {
 		t.Errorf("applied %v, want %v", got, want)
@@ -166,11 +166,11 @@ func TestJobListSaysWhatItLeavesOut(t *testing.T) {
 	w.WriteProject("shop", "web")
 	w.Cluster.Answer(list, &jobpb.ListResponse{Jobs: []*jobpb.Job{{Id: idA}}, NextPageToken: "more"})
 	want := "These are the newest 1. List all with -limit=0.\nOnly jobs of project shop are listed. Add -all for other projects and the swarm.\n"
-	if _, _, stderr := w.Run("job", "list", "-limit=1"); stderr != want {
+	if _, stderr := w.Succeeds("job", "list", "-limit=1"); stderr != want {
 		t.Errorf("standard error: %s", stderr)
 	}
 	w.Cluster.Answer(list, &jobpb.ListResponse{})
-	if _, _, stderr := w.Run("job", "list", "-all"); stderr != "" || w.Cluster.Request(list).(*jobpb.ListRequest).GetProject() != "" {
+	if _, stderr := w.Succeeds("job", "list", "-all"); stderr != "" || w.Cluster.Request(list).(*jobpb.ListRequest).GetProject() != "" {
 		t.Errorf("-all asked for %v\n%s", w.Cluster.Request(list), stderr)
 	}
 	w.Fails(cli.ExitUsage, "leave out -project and -app", "job", "list", "-all", "-app=web")
@@ -239,17 +239,17 @@ func TestVersionWorksWithoutServer(t *testing.T) {
 	}
 	w.Cluster.Answer("waypoint.version.Version/Get", &versionpb.GetResponse{NodeId: idA, Build: &versionpb.Build{
 		Release: "9.9.9", Commit: "abc", Ranges: &versionpb.Ranges{Api: &versionpb.Range{Min: 1, Current: 2}}}})
-	_, stdout, _ = w.Run("version")
+	stdout, _ = w.Succeeds("version")
 	if !strings.Contains(stdout, "server    9.9.9 (abc), protocols api=1-2, node "+idA+"\n") {
 		t.Error(stdout)
 	}
-	if _, stdout, _ = w.Run("version", "-json"); !strings.Contains(stdout, "  \"server\": {\n    \"build\": {\n      \"release\": \"9.9.9\"") {
+	if stdout, _ = w.Succeeds("version", "-json"); !strings.Contains(stdout, "  \"server\": {\n    \"build\": {\n      \"release\": \"9.9.9\"") {
 		t.Error(stdout)
 	}
 }
 
 func TestVersionOfTheProgramIsABuild(t *testing.T) {
-	_, stdout, _ := newTestEnv(t).Run("version", "-client", "-json")
+	stdout, _ := newTestEnv(t).Succeeds("version", "-client", "-json")
 	var build versionpb.Build
 	if err := protojson.Unmarshal([]byte(stdout), &build); err != nil || !proto.Equal(&build, version.Build()) {
 		t.Errorf("%v\n%s", err, stdout)
@@ -287,7 +287,7 @@ func TestProjectApplyStoresVariables(t *testing.T) {
 	}
 	w.Fails(cli.ExitFailure, `use name=value`, "project", "apply", "-var=port")
 	w.Cluster.Answer(projects+"GetProject", &projectpb.GetProjectResponse{Project: project})
-	if _, stdout, _ := w.Run("project", "inspect"); !strings.Contains(stdout, "\nVariables  password, port\n") {
+	if stdout, _ := w.Succeeds("project", "inspect"); !strings.Contains(stdout, "\nVariables  password, port\n") {
 		t.Error(stdout)
 	}
 }

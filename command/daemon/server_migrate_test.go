@@ -21,7 +21,7 @@ func TestMigrateLogOfStoppedNode(t *testing.T) {
 	}
 	w.Prints("Migrated the log of "+data+" from wal to bolt (entries: 2).\n", "server", "migrate-log", "-data-dir=n1", "-to=bolt")
 	w.Prints(data+" already stores its log in bolt.\n", "server", "migrate-log", "-data-dir=n1", "-to=bolt")
-	_, stdout, stderr := w.Run("server", "migrate-log", "-data-dir=n1", "-to=wal", "-json")
+	stdout, stderr := w.Succeeds("server", "migrate-log", "-data-dir=n1", "-to=wal", "-json")
 	var got map[string]any
 	if err := json.Unmarshal([]byte(stdout), &got); err != nil || got["from"] != "bolt" || got["to"] != "wal" || got["entries"] != 2.0 || got["moved"] != true {
 		t.Errorf("with -json (%v): %s%s", err, stdout, stderr)

@@ -27,7 +27,7 @@ func TestRecoverShowsWhatItDoesAndAsks(t *testing.T) {
 	if code != 0 || !strings.Contains(stdout, `"entry": 2,`) || !strings.Contains(stdout, `"removed": []`) {
 		t.Fatalf("exit code %d\n%s%s", code, stdout, stderr)
 	}
-	_, stdout, _ = w.Run("server", "recover", "-data-dir=n1", "-yes")
+	stdout, _ = w.Succeeds("server", "recover", "-data-dir=n1", "-yes")
 	if !strings.Contains(stdout, "4 of term 2") || !strings.Contains(stdout, "waypoint server run -data-dir="+data) {
 		t.Errorf("recovered again:\n%s", stdout)
 	}

@@ -77,7 +77,7 @@ Press Ctrl-C to stop this node.
 	if !reflect.DeepEqual(*cfg, want) {
 		t.Errorf("the node is %+v, want %+v", *cfg, want)
 	}
-	_, stdout, _ := w.Run("server", "run", "-bootstrap", "-data-dir=n1", "-json")
+	stdout, _ := w.Succeeds("server", "run", "-bootstrap", "-data-dir=n1", "-json")
 	var got map[string]string
 	if err := json.Unmarshal([]byte(stdout), &got); err != nil || got["userTokenFile"] != data+"/admin.token" || got["httpAddr"] != "10.0.0.1:9702" || got["caFingerprint"] != "sha256:aa" {
 		t.Errorf("with -json (%v): %s", err, stdout)
@@ -114,7 +114,7 @@ func TestJoinTokenFromFlagFileOrEnvironment(t *testing.T) {
 	// A node that has already joined ignores the environment.
 	must.NoError(t, os.Mkdir(filepath.Join(w.Dir, "n2"), 0o700))
 	w.WriteFile("n2/node.json", "{}")
-	if w.Run("server", "run", "-data-dir=n2"); cfg.JoinToken != "" {
+	if w.Succeeds("server", "run", "-data-dir=n2"); cfg.JoinToken != "" {
 		t.Errorf("a node with data joins with %q", cfg.JoinToken)
 	}
 }

@@ -58,7 +58,7 @@ func TestSnapshotIsSavedInspectedAndVerified(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the file is %v, %v", info, err)
 	}
-	_, stdout, _ = w.Run("operator", "snapshot", "inspect", "s")
+	stdout, _ = w.Succeeds("operator", "snapshot", "inspect", "s")
 	for _, want := range []string{"01CLUSTER", "2026-03-01T11:00:00Z", "42 of term 3, epoch 01EPOCH", "n1 (10.0.0.1:9701)", version.Release} {
 		if !strings.Contains(stdout, want) {
 			t.Errorf("inspect lacks %q:\n%s", want, stdout)
@@ -139,7 +139,7 @@ delete  variable  DEBUG      blog/web in prod  -
 	if !slices.Equal(*checks, []bool{true, true, false}) {
 		t.Errorf("the calls are %v", *checks)
 	}
-	_, stdout, _ = w.Run("operator", "snapshot", "restore", "-yes", "-json", "s")
+	stdout, _ = w.Succeeds("operator", "snapshot", "restore", "-yes", "-json", "s")
 	if !strings.HasPrefix(stdout, "{") || !strings.Contains(stdout, `"action": "delete"`) {
 		t.Errorf("as JSON:\n%s", stdout)
 	}

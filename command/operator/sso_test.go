@@ -32,7 +32,7 @@ Lifetime       12h0m0s
 Allow          group:shop=developer:shop,blog
 Allow          domain:example.com=viewer
 `, "operator", "sso", "-url=https://ui.example/", "-allow=group:shop=developer:shop,blog", "-allow=domain:example.com=viewer")
-	w.Run("operator", "sso", "-client-secret=@"+w.WriteFile("secret.txt", "\ufeffhunter2\r\n"))
+	w.Succeeds("operator", "sso", "-client-secret=@"+w.WriteFile("secret.txt", "\ufeffhunter2\r\n"))
 	if got := w.Cluster.Request(ssoService + "SetSettings").(*ssopb.SetSettingsRequest); got.GetSettings().GetClientSecret() != "hunter2" || got.GetKeepClientSecret() {
 		t.Errorf("the request is %v", got)
 	}

@@ -17,7 +17,7 @@ func TestNewTokenComesWithAllThatItsHolderNeeds(t *testing.T) {
 	secret := regexp.MustCompile(`wp1_[\w-]+`)
 	check := func(want string, flags ...string) (stderr string) {
 		t.Helper()
-		_, stdout, stderr := w.Run(append([]string{"token", "create", "-subject=bob", "-addr=127.0.0.1:9701"}, flags...)...)
+		stdout, stderr := w.Succeeds(append([]string{"token", "create", "-subject=bob", "-addr=127.0.0.1:9701"}, flags...)...)
 		if got := secret.ReplaceAllString(stdout, "TOKEN"); got != want || secret.MatchString(stderr) {
 			t.Errorf("%q printed:\n%s%s\nwant:\n%s", flags, stdout, stderr, want)
 		}

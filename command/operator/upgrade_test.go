@@ -84,7 +84,7 @@ func TestUpgradeCheckFitsIntoTheScreen(t *testing.T) {
 	reply.CommandLines[0].Build.Ranges.Api = nil
 	reply.CallRecords[0].Error = "it does not respond"
 	w.Cluster.Answer(clusterAPI+"Components", reply)
-	_, stdout, _ := w.Run("operator", "upgrade", "check", "-target="+w.WriteFile("version.json", newRelease))
+	stdout, _ := w.Exits(cli.ExitFailure, "operator", "upgrade", "check", "-target="+w.WriteFile("version.json", newRelease))
 	for _, line := range strings.Split(stdout, "\n") {
 		if n := len([]rune(line)); n > reportWidth && strings.Contains(line, " ") {
 			t.Errorf("a line of %d characters: %s", n, line)

@@ -155,13 +155,30 @@ func New(t *testing.T, main Main) *Fixture {
 	return w
 }
 
-// Run runs a command line and returns its exit code and output.
+// Run runs a command line and returns its exit code and output. A test that looks at the output must check the code
+// too, as Succeeds, Exits, Prints and Fails do.
 func (w *Fixture) Run(args ...string) (code int, stdout, stderr string) {
 	w.T.Helper()
 	w.Out.b.Reset()
 	w.Err.b.Reset()
 	code = w.main(w.T.Context(), w.Env, args)
 	return code, w.Out.String(), w.Err.String()
+}
+
+// Exits runs a command line that must exit with this code, and returns its output.
+func (w *Fixture) Exits(code int, args ...string) (stdout, stderr string) {
+	w.T.Helper()
+	got, stdout, stderr := w.Run(args...)
+	if got != code {
+		w.T.Errorf("waypoint %s: exit code %d, want %d\n%s%s", strings.Join(args, " "), got, code, stdout, stderr)
+	}
+	return stdout, stderr
+}
+
+// Succeeds runs a command line that must succeed, and returns its output.
+func (w *Fixture) Succeeds(args ...string) (stdout, stderr string) {
+	w.T.Helper()
+	return w.Exits(cli.ExitSuccess, args...)
 }
 
 // Prints runs a command line that must succeed and print exactly want.
@@ -181,7 +198,8 @@ func (w *Fixture) Fails(code int, says string, args ...string) {
 	w.T.Helper()
 	got, stdout, stderr := w.Run(args...)
 	if got != code || !strings.HasPrefix(stderr, "Error: ") || !strings.Contains(stderr, says) {
-		w.T.Errorf("waypoint %s: exit code %d, want %d and %q\n%s%s", strings.Join(args, " "), got, code, says, stdout, stderr)
+		w.T.Errorf("waypoint %s: exit code %d, want %d and %q\n%s%s",
+			strings.Join(args, " "), got, code, says, stdout, stderr)
 	}
 }
 

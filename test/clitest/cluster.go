@@ -87,7 +87,9 @@ func newFakeCluster(t *testing.T) *Cluster {
 		_ = server.Serve(listener)
 	}()
 	conn, err := grpc.NewClient("passthrough:///fake",
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			return listener.DialContext(ctx)
+		}),
 		grpc.WithTransportCredentials(insecure.NewCredentials()))
 	must.NoError(t, err)
 	f.conn = conn
@@ -106,10 +108,14 @@ func (f *Cluster) Answer(method string, reply proto.Message) {
 
 // Refuse makes a method fail.
 func (f *Cluster) Refuse(method string, kind errs.Kind, text string) {
-	f.Answers[method] = func(context.Context, proto.Message) (proto.Message, error) { return nil, errs.New(kind, "%s", text) }
+	f.Answers[method] = func(context.Context, proto.Message) (proto.Message, error) {
+		return nil, errs.New(kind, "%s", text)
+	}
 }
 
-func (f *Cluster) unary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+func (f *Cluster) unary(
+	ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
+) (any, error) {
 	method := strings.TrimPrefix(info.FullMethod, "/")
 	f.mu.Lock()
 	f.Calls = append(f.Calls, method)
@@ -126,7 +132,9 @@ func (f *Cluster) unary(ctx context.Context, request any, info *grpc.UnaryServer
 	return reply, nil
 }
 
-func (f *Cluster) stream(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+func (f *Cluster) stream(
+	server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler,
+) error {
 	serve, ok := f.Streams[strings.TrimPrefix(info.FullMethod, "/")]
 	if !ok {
 		return handler(server, stream)
@@ -172,7 +180,9 @@ func (c fakeConn) Invoke(ctx context.Context, method string, args, reply any, op
 	return errs.FromStatus(c.f.conn.Invoke(ctx, method, args, reply, opts...))
 }
 
-func (c fakeConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c fakeConn) NewStream(
+	ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	stream, err := c.f.conn.NewStream(ctx, desc, method, opts...)
 	if err != nil {
 		return nil, errs.FromStatus(err)
