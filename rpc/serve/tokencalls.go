@@ -98,9 +98,10 @@ func (t *tokenCalls) add(id string) *tokenUse {
 // sweep forgets the tokens that have no open call and a full bucket: a new entry would be no different.
 // The caller holds mu.
 func (t *tokenCalls) sweep() {
+	now := time.Now() // Both maps must lose the same entries, or an owner could get a second bucket.
 	for _, all := range []map[string]*tokenUse{t.byID, t.byOwner} {
 		for key, use := range all {
-			full := use.bucket.Tokens() >= float64(use.bucket.Burst())
+			full := use.bucket.TokensAt(now) >= float64(use.bucket.Burst())
 			if use.open == 0 && full {
 				delete(all, key)
 			}
