@@ -40,7 +40,8 @@ func libraries() []library {
 		{"github.com/hashicorp/raft-wal", "the Raft log in files of its own"},
 		{"github.com/hashicorp/raft", "replication"},
 		{"pgregory.net/rapid", "property tests"},
-		{"github.com/google/shlex", "commands as people type them in the web UI"},
+		{"github.com/google/shlex", "commands as people type them in the web UI; the settings of members of databases"},
+		{"github.com/gomodule/redigo", "calls of Redis and Sentinel in waypoint-member; it is small and needs no other module"},
 		{"golang.org/x/sys", "system calls that package syscall lacks"},
 		{"golang.org/x/term", "raw terminals"},
 		{"github.com/oklog/ulid/v2", "identifiers that know their birth time"},
@@ -104,6 +105,11 @@ func bans() []ban {
 		},
 
 		{"database", "client cluster fsm -fsm/state rpc runner", "engines only configure their tools, and servers run the rest" + declare},
+		{
+			"cmd/waypoint-member database/supervisor",
+			"* -database/supervisor -internal/diskspace -internal/task google.golang.org",
+			"each member of a database runs this program, and the API would double its size",
+		},
 		{"client", aboveBase + "-client", "a client knows only the API"},
 		{"runner/projectfile", aboveBase + "-runner/projectfile google.golang.org/grpc", "project files know neither the cluster nor plugins"},
 		{

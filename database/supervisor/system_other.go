@@ -1,0 +1,25 @@
+//go:build !linux
+
+package supervisor
+
+import (
+	"errors"
+	"os"
+	"syscall"
+	"time"
+)
+
+// Members run only on Linux. This file lets the package compile elsewhere, for the tests of its pure functions.
+
+type killTimer struct{}
+
+func newKillTimer() (*killTimer, error) { return nil, errors.ErrUnsupported }
+
+func (*killTimer) reset(time.Duration) {}
+
+func (*killTimer) stop() {}
+
+func dependentProcess() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
+
+// SyncFileSystem waits until a file is on the disk.
+func SyncFileSystem(file *os.File) error { return file.Sync() }
