@@ -55,10 +55,13 @@ func BuildRelease(dir, program string, r Release, tags ...string) error {
 // stripped leaves out what only debuggers need, as in a release. The linker is faster, too.
 const stripped = "-ldflags=-s -w"
 
-// Build builds both binaries into dir, the entrypoint as a release has it, with
+// Build builds all programs into dir, the entrypoint as a release has it, with
 // more build tags than usual. It must be called within the module.
 func Build(dir string, tags ...string) error {
 	if err := BuildServer(dir, tags...); err != nil {
+		return err
+	}
+	if err := build(dir, "waypoint-member", nil, stripped); err != nil {
 		return err
 	}
 	return BuildEntrypoint(dir, tags...)

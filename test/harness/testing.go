@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Main is for TestMain: it builds both binaries in a temporary folder, stores its path in bin,
+// Main is for TestMain: it builds all programs in a temporary folder, stores its path in bin,
 // and returns the exit code of run.
 func Main(bin *string, run func() int, tags ...string) int {
 	var err error

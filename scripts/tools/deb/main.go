@@ -20,7 +20,8 @@ const description = `build, deploy and release applications on a small cluster
 Waypoint serves the URLs of apps, streams their logs, opens shells in them
 and runs their databases, on servers of which any one may fail.
 
-This package has the command line, the server, the runner and the entrypoint.
+This package has the command line, the server, the runner, the entrypoint
+and the supervisor of database members.
 Its services stay off until they are configured and enabled.`
 
 func main() {
