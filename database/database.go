@@ -3,7 +3,8 @@
 //
 // A member is a container under the entrypoint, so it has logs, exec and port-forward like any instance.
 // Its servers send it the files that its engine returns. One of them is a bash script, Script, which starts
-// the member and does all that runners, servers and users ask of it: see the actions.
+// the member and does all that runners, servers and users ask of it: see the actions. The script leaves
+// supervision and fencing to the program waypoint-member in the image: see package supervisor.
 //
 // The package must not know the state, Docker or project files.
 package database
@@ -13,16 +14,23 @@ import (
 	"strings"
 
 	"waypoint/api/databasepb"
+	"waypoint/database/supervisor"
 )
 
 // Paths in a member.
 const (
-	ConfigDir  = "/waypoint/config"  // in memory, with the files from the servers
-	DataDir    = "/waypoint/data"    // a volume
-	BackupsDir = "/waypoint/backups" // a volume, for backups without a bucket
-	OriginDir  = "/waypoint/origin"  // while it is restored: that volume of another database
-	Script     = ConfigDir + "/member"
+	ConfigDir  = supervisor.ConfigDir
+	DataDir    = supervisor.DataDir
+	BackupsDir = supervisor.BackupsDir
+	Script     = supervisor.Script
+	OriginDir  = "/waypoint/origin" // while a database is restored: the BackupsDir of the database that it comes from
+	// SupervisorPath is where the scripts look for the program waypoint-member.
+	SupervisorPath = "/.waypoint/waypoint-member"
 )
+
+// SupervisorRevision rises with each release whose waypoint-member all members must get. The next job then adds the program to
+// the images that have an older one, and restarts the members.
+const SupervisorRevision = 1
 
 // The actions of Script. One that fails exits with a code other than 0, and says why on standard error.
 const (
@@ -101,8 +109,11 @@ func (t Traits) Standby() databasepb.Role {
 
 // Lock says how members reach the servers' lock.
 type Lock struct {
-	Addrs []string // host:port
+	Addrs []string // IP:port
 	CA    string   // PEM
+	// ServerName is what members name in the TLS handshake, to be shown the cluster's certificate for the IP address. It is empty
+	// while a server may not know the name.
+	ServerName string
 }
 
 // Key is a key of a database in the lock.

@@ -10,6 +10,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/runner/databases"
+	"waypoint/runner/databases/containers"
 	"waypoint/runner/projectfile"
 )
 
@@ -25,7 +26,7 @@ func (s databaseStage) job() *databases.Job {
 		Hide:           s.hide,
 		Host:           s.config.Host,
 		Servers:        s.attempt.runner.serverAddrs(),
-		Entrypoint:     s.config.findEntrypoint,
+		Programs:       containers.Programs{Entrypoint: s.config.findEntrypoint, Supervisor: s.config.findSupervisor},
 		Output:         s.attempt,
 		SkipStoreCheck: s.spec.GetSkipStoreCheck(),
 	}

@@ -38,6 +38,7 @@ install_extension() {
 		[[ -v updated ]] || apt-get update --option=APT::Update::Error-Mode=any
 		updated=yes
 		packages=$(package_of "$1")
+		# shellcheck disable=SC2086 # there may be several
 		[[ -z $packages ]] || DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $packages
 	fi
 	[[ -e $control ]] || return 0

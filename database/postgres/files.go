@@ -4,6 +4,7 @@ import (
 	"cmp"
 	_ "embed"
 	"fmt"
+	"maps"
 	"net/url"
 	"strconv"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"waypoint/api/backuppb"
 	"waypoint/api/databasepb"
 	"waypoint/database"
+	"waypoint/database/legacy"
 )
 
 // The script of the members, and the parts that it includes.
@@ -32,24 +34,39 @@ var (
 	sqlScanner string
 	//go:embed replica.sh
 	replicaScript string
-	//go:embed watch.sh
-	watchScript string
 )
+
+// pythonHook has the placeholder @SERVER_NAME@.
+//
+//go:embed sitecustomize.py
+var pythonHook string
+
+// pythonDir is the directory in database.ConfigDir from which Patroni's Python loads pythonHook.
+const pythonDir = "python"
 
 // Files implements database.Engine.
 func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock database.Lock) map[string]string {
 	spec := db.GetSpec()
 	files := map[string]string{
-		"member": memberScript, "backup.sh": backupScript, "import.sh": importScript,
-		"import.sql": importFunctions, "dump_filter.py": dumpFilter, "sql_scanner.py": sqlScanner,
-		"replica.sh": replicaScript, "watch.sh": watchScript,
+		"member":          memberScript,
+		"sessions.sh":     sessionsScript,
+		"backup.sh":       backupScript,
+		"replica.sh":      replicaScript,
+		"import.sh":       importScript,
+		"import.sql":      importFunctions,
+		"dump_filter.py":  dumpFilter,
+		"sql_scanner.py":  sqlScanner,
 		"settings":        e.scriptSettings(db, secrets),
 		"patroni/all.yml": patroniConfig(db, secrets, lock),
-		"sync.json":       e.Settings(spec, true), "async.json": e.Settings(spec, false),
-		"sessions.sh":     sessionsScript,
+		"sync.json":       e.Settings(spec, true),
+		"async.json":      e.Settings(spec, false),
 		"lock-ca.pem":     lock.CA,
 		"pgbackrest.conf": pgBackRestConfig(spec, spec.GetStore(), secrets.GetStore(), database.BackupsDir),
 		"store-ca.pem":    spec.GetStore().GetCa(),
+	}
+	maps.Copy(files, legacy.PostgresFiles())
+	if lock.ServerName != "" {
+		files[pythonDir+"/sitecustomize.py"] = strings.Replace(pythonHook, "@SERVER_NAME@", lock.ServerName, 1)
 	}
 	if origin := spec.GetOrigin(); origin != nil && db.GetState() == databasepb.State_STATE_CREATING {
 		files["origin.conf"] = pgBackRestConfig(spec, origin.GetStore(), secrets.GetStore(), database.OriginDir)

@@ -60,7 +60,7 @@ read_url() (
 read_dump() {
 	local start
 	start=$(dd bs=1 count=8 status=none | od -An -v -tx1 | sed 's/ /\\x/g')
-	{ printf "$start" && cat; } | case $start in
+	{ printf %b "$start" && cat; } | case $start in
 	'') fail "the dump is empty" ;;
 	'\x1f\x8b'*) gzip --decompress | read_dump ;;
 	'\x50\x47\x44\x4d\x50'*) read_archive custom ;; # "PGDMP"

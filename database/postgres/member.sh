@@ -1,18 +1,23 @@
 # Runs a member of a PostgreSQL database: member ACTION [ARG...]. Package database describes the actions; Patroni
-# calls create-app, create-slots, restore and refuse, and PostgreSQL calls pgbackrest-push.
+# calls create-app, create-slots, restore and refuse, PostgreSQL calls pgbackrest-push, and the supervisor calls maintain.
 set -euo pipefail
 
 config=/waypoint/config
 volume=/waypoint/data
 data=$volume/postgres
+renewals=$config/renewals
+supervisor=/.waypoint/waypoint-member
+# The servers set these variables: see scriptSettings in files.go.
+declare listen port api_port members creates bucket restore_target app_password admin_password replication_password
+# shellcheck source=/dev/null
 source $config/settings
 source $config/sessions.sh
 source $config/backup.sh
 source $config/import.sh
 source $config/replica.sh
-source $config/watch.sh
 
 export PGHOST=/tmp PGPORT=$port PGUSER=postgres PGDATABASE=postgres PGCONNECT_TIMEOUT=5
+export PYTHONPATH=$config/python${PYTHONPATH:+:$PYTHONPATH} # see sitecustomize.py
 
 fail() {
 	echo "$*" >&2
@@ -20,8 +25,6 @@ fail() {
 }
 
 sql() { maintenance psql --no-psqlrc --quiet --no-align --tuples-only --set=ON_ERROR_STOP=1 "$@"; }
-
-is_primary() { [[ -e $data/postmaster.pid && ! -e $data/standby.signal && ! -e $data/recovery.signal ]]; }
 
 # wal_limit prints how many MiB of WAL may wait for a replica, and for the archive: a tenth of the disk, up to 16 GiB.
 wal_limit() { df --block-size=1M --output=size $volume | awk 'NR == 2 { n = int($1 / 10); print (n < 32 ? 32 : n > 16384 ? 16384 : n) }'; }
@@ -51,16 +54,26 @@ start() {
 	export PGBACKREST_ARCHIVE_PUSH_QUEUE_MAX=${limit}MiB
 	await_own_record "$address/$api_port"
 	update_settings
+	# Outside a swarm there is no other member, and so nothing to fence.
 	if [[ -n ${TASK:-} ]]; then
 		serve_backups
 		record_renewals
-		watch_patroni &
-		watch_lock &
-		watch_disk &
-		while sleep 15; do bash $config/member maintain || true; done &
+		if [[ -x $supervisor ]]; then
+			unset PGHOST PGPORT PGUSER PGDATABASE
+			exec $supervisor postgres "$(session_options)"
+		fi
+		source $config/watch.sh
+		start_watchers
 	fi
 	unset PGHOST PGPORT PGUSER PGDATABASE
 	exec patroni $config/patroni
+}
+
+# record_renewals gives Patroni a file as its watchdog device. It writes a byte after each renewal of its lock, and after each
+# round that its failsafe mode allows. Only the driver "testing" accepts a regular file.
+record_renewals() {
+	: >$renewals
+	echo "watchdog: {mode: automatic, driver: testing, device: $renewals}" >>$config/patroni/member.yml
 }
 
 # remove_unfinished removes what was interrupted: a test, a copy of the primary, or the first member's bootstrap. Patroni would

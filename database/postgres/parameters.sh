@@ -1,6 +1,8 @@
 # Checks and applies parameters, for the steps of a job: see setup.go. Patroni drops a parameter that it does not accept, and
 # says so only in its log.
 
+declare config data # setup.go sets them before this script
+
 sql() { maintenance psql --no-psqlrc --quiet --no-align --tuples-only --set=ON_ERROR_STOP=1 "$@"; }
 
 # check_parameters [NAME VALUE MINIMUM]... lets PostgreSQL parse each value. That needs no data, and starts no server.
@@ -47,8 +49,8 @@ lower_limits() {
 	# The restart would fail a backup, and one follows each change of the primary. A long one is repeated later.
 	exec 6>>/tmp/backup.lock
 	flock --timeout 60 6 || true
-	scope=$(grep -oP '"scope": "\K\w+' $config/patroni/all.yml)
-	answer=$(patronictl --config-file=$config/patroni restart --force --timeout=300 "$scope" "$MEMBER" 2>&1) || true
+	scope=$(grep -oP '"scope": "\K\w+' "$config/patroni/all.yml")
+	answer=$(patronictl --config-file="$config/patroni" restart --force --timeout=300 "$scope" "$MEMBER" 2>&1) || true
 	[[ $answer == *Success* ]] || { tail -1 <<<"$answer" && exit 1; } # patronictl exits with 0 after a refusal
 	echo "restarted PostgreSQL to lower ${lowered[*]}"
 }

@@ -93,7 +93,7 @@ func patroniConfig(db *databasepb.Database, secrets *databasepb.Secrets, lock da
 			"username": db.Name(), "password": secrets.GetLockToken(),
 		},
 		"restapi":   object{"authentication": login("patroni", secrets.GetAdminPassword()), "thread_pool_size": apiWorkers},
-		"watchdog":  object{"mode": "off"}, // containers have no such device; see record_renewals in watch.sh
+		"watchdog":  object{"mode": "off"}, // containers have no such device; see record_renewals in member.sh
 		"bootstrap": bootstrap(db),
 		"postgresql": object{
 			"data_dir": dataDir, "pgpass": database.ConfigDir + "/pgpass", "use_unix_socket": true,

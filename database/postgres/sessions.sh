@@ -10,14 +10,16 @@ session_settings() {
 	((major < 17)) || echo transaction_timeout=0
 }
 
-# maintenance COMMAND... runs a client of PostgreSQL with these settings. What a client asks for takes precedence over all else.
-maintenance() {
-	local setting options=
+# session_options prints these settings as a value for PGOPTIONS. What a client asks for takes precedence over all else.
+session_options() {
+	local setting
 	while read -r setting; do
-		options+=" -c ${setting// /\\ }"
+		printf ' -c %s' "${setting// /\\ }"
 	done < <(session_settings)
-	PGOPTIONS=$options "$@"
 }
+
+# maintenance COMMAND... runs a client of PostgreSQL with these settings.
+maintenance() { PGOPTIONS=$(session_options) "$@"; }
 
 # exempt_patroni gives the same settings to Patroni, which passes options of its own and so ignores PGOPTIONS. On a replica,
 # for example, all its queries would fail with serializable transactions. It runs on the primary.

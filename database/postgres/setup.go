@@ -35,6 +35,7 @@ func (e Engine) Setup(step database.Step, spec *databasepb.Spec) string {
 		}
 		header := fmt.Sprintf("set -euo pipefail\nconfig=%s data=%s\nexport PGHOST=%s PGPORT=%d PGUSER=%s PGDATABASE=postgres PGCONNECT_TIMEOUT=10\n",
 			database.ConfigDir, dataDir, socketDir, database.Port(e, spec), adminUser)
+		header += "export PYTHONPATH=$config/" + pythonDir + "${PYTHONPATH:+:$PYTHONPATH}\n" // for patronictl
 		return header + sessionsScript + script + function + "\n"
 	}
 	switch step {

@@ -5,6 +5,7 @@ backups=/waypoint/backups
 
 # restic REPOSITORY ARG... keeps the store's keys from other programs. With $limit, it ends after so many seconds.
 restic() (
+	# shellcheck source=/dev/null
 	source $config/store
 	exec ${limit:+timeout --foreground --kill-after=10 "$limit"} restic --repo="$1" --no-cache --quiet "${@:2}"
 )
@@ -104,7 +105,6 @@ moment() { date --date="@${1::-9}" '+%F %T UTC'; }
 # file, but takes a snapshot as the beginning of that.
 restore() {
 	local all chosen at snapshot repo
-	report restoring
 	all=$(snapshots "$origin_repository" /waypoint/origin)
 	[[ -n $all ]] || fail "$origin has no backups"
 	chosen=$(while read -r at snapshot; do [[ -n $restore_target ]] && ((at > restore_target)) || echo "$at $snapshot"; done <<<"$all" | tail -1)
@@ -134,24 +134,6 @@ test_backups() {
 	download "$snapshot" "$repo" $volume/test
 }
 
-# serve_files lets the other members read this one's backups and state.
-serve_files() {
-	echo "member:$replication_password" >$config/rsyncd.secrets
-	cat >$config/rsyncd.conf <<-EOS
-		port = $((rsync_ports + number))
-		use chroot = no
-		reverse lookup = no
-		log file = /dev/null
-		auth users = member
-		secrets file = $config/rsyncd.secrets
-		[backups]
-		path = $backups
-		[state]
-		path = $state
-	EOS
-	launch rsync rsync --daemon --no-detach --config=$config/rsyncd.conf
-}
-
 # fetch NUMBER PATH ARG... copies files of another member. Code 24: one has expired meanwhile.
 fetch() {
 	RSYNC_PASSWORD=$replication_password rsync --archive --contimeout=5 --timeout="${patience:-5}" \
@@ -163,17 +145,18 @@ fetch() {
 maintain() (
 	[[ -z $repository ]] && inspect "$port" && [[ ${info[master_link_status]:-} == up ]] || exit 0
 	flock 7
-	patience=60 from=$((${info[master_port]} - redis_ports))
+	from=${info[master_port]}
+	from=$((from - redis_ports))
 	rm -rf /tmp/listing
-	fetch $from backups/ /tmp/listing/ --exclude='/*/*'
+	patience=60 fetch $from backups/ /tmp/listing/ --exclude='/*/*'
 	for repo in /tmp/listing/repo-*; do
 		[[ -e $repo ]] || continue
 		repo=${repo##*/}
 		if [[ ! -e $backups/$repo ]]; then
-			fetch $from "backups/$repo/" $backups/partial/ --delete --exclude='/locks/*'
+			patience=60 fetch $from "backups/$repo/" $backups/partial/ --delete --exclude='/locks/*'
 			mv $backups/partial "$backups/$repo"
 		elif grep -qsxF "$repo" /tmp/listing/own; then
-			fetch $from "backups/$repo/" "$backups/$repo/" --delay-updates --delete-after --exclude='/locks/*'
+			patience=60 fetch $from "backups/$repo/" "$backups/$repo/" --delay-updates --delete-after --exclude='/locks/*'
 		fi
 	done
 	expire_repositories

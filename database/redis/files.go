@@ -14,16 +14,13 @@ import (
 	"waypoint/api/backuppb"
 	"waypoint/api/databasepb"
 	"waypoint/database"
+	"waypoint/database/legacy"
 )
 
 // The script of the members, and the parts that it includes.
 var (
 	//go:embed member.sh
 	memberScript string
-	//go:embed sentinel.sh
-	sentinelScript string
-	//go:embed publish.sh
-	publishScript string
 	//go:embed backup.sh
 	backupScript string
 	//go:embed import.sh
@@ -33,7 +30,8 @@ var (
 // noPassword opens the backups of a store without a password, since restic insists on one. Never change it.
 const noPassword = "waypoint"
 
-// forwarderConfig begins the configuration of the HAProxy through which a member reaches the others; see sentinel.sh.
+// forwarderConfig begins the configuration of the HAProxy through which a member reaches the others.
+// The supervisor adds the rest.
 // Like the apps' proxy, it keeps the last address of a name that vanishes.
 const forwarderConfig = `global
   nbthread 1
@@ -61,8 +59,10 @@ defaults
 
 // Files implements database.Engine.
 func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock database.Lock) map[string]string {
-	return map[string]string{
-		"member": memberScript, "sentinel.sh": sentinelScript, "publish.sh": publishScript, "backup.sh": backupScript, "import.sh": importScript,
+	files := map[string]string{
+		"member":        memberScript,
+		"backup.sh":     backupScript,
+		"import.sh":     importScript,
 		"settings":      e.scriptSettings(db, secrets, lock),
 		"redis.conf":    e.redisConfig(db, secrets),
 		"sentinel.conf": sentinelConfig(secrets),
@@ -72,6 +72,8 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 		"store":         storeSettings(db.GetSpec().GetStore(), secrets.GetStore()),
 		"store-ca.pem":  db.GetSpec().GetStore().GetCa(),
 	}
+	maps.Copy(files, legacy.RedisFiles())
+	return files
 }
 
 // assignments returns lines for a shell.
@@ -83,7 +85,7 @@ func assignments(prefix string, values map[string]string) string {
 	return text.String()
 }
 
-// scriptSettings returns the variables that the script reads.
+// scriptSettings returns the variables that the script and the supervisor read.
 func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secrets, lock database.Lock) string {
 	spec, origin := db.GetSpec(), db.GetSpec().GetOrigin()
 	creating, target := "", ""
@@ -95,7 +97,7 @@ func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secr
 	}
 	return assignments("", map[string]string{
 		"id": db.GetId(), "port": strconv.Itoa(database.Port(e, spec)), "members": strconv.Itoa(len(spec.GetPlacement().GetMembers())),
-		"creating": creating, "proxy_user": proxyUser(db), "lock_addrs": strings.Join(lock.Addrs, " "),
+		"creating": creating, "proxy_user": proxyUser(db), "lock_addrs": strings.Join(lock.Addrs, " "), "lock_name": lock.ServerName,
 		"app_password": secrets.GetPassword(), "admin_password": secrets.GetAdminPassword(), "replication_password": secrets.GetReplicationPassword(),
 		"repository": repository(spec.GetStore()), "keep_hours": fmt.Sprint(int64(max(1, (spec.GetBackupKeep().AsDuration()+time.Hour-1)/time.Hour))),
 		"origin": origin.GetName(), "origin_repository": repository(origin.GetStore()), "restore_target": target,
@@ -127,7 +129,7 @@ func user(name, password, rights string) string {
 	return fmt.Sprintf("user %s on #%x %s", name, sha256.Sum256([]byte(password)), rights)
 }
 
-// redisConfig returns what is the same for all members. The script adds the rest.
+// redisConfig returns what is the same for all members. The supervisor adds the rest.
 func (e Engine) redisConfig(db *databasepb.Database, secrets *databasepb.Secrets) string {
 	spec, listen := db.GetSpec(), "0.0.0.0"
 	if spec.GetPlacement().GetHostPort() != 0 {
@@ -140,7 +142,7 @@ func (e Engine) redisConfig(db *databasepb.Database, secrets *databasepb.Secrets
 	}
 	return strings.Join(append(lines,
 		"bind "+listen, fmt.Sprint("port ", database.Port(e, spec)), "dir "+database.DataDir+"/redis", "appendonly yes", `save ""`,
-		// A primary that is cut off refuses writes before Sentinel replaces it. Only the script makes a replica eligible.
+		// A primary that is cut off refuses writes before Sentinel replaces it. Only the supervisor makes a replica eligible.
 		"min-replicas-max-lag 3", "replica-priority 0", "replica-announce-ip 127.0.0.1",
 		"masteruser member", "masterauth "+secrets.GetReplicationPassword(),
 		user(appUser, secrets.GetPassword(), "~* &* +@all -@admin +client|list +slowlog|get"),

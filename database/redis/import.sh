@@ -61,6 +61,7 @@ read_url() {
 	[[ -z $tls ]] || options+=(--sni "${address%:*}")
 	said=$(
 		unset REDISCLI_AUTH
+		# shellcheck disable=SC2030,SC2155 # only this redis-cli is to get the password, and unescape cannot fail
 		[[ -z $password ]] || export REDISCLI_AUTH=$(unescape "$password")
 		redis-cli -u "redis$tls://$address" "${options[@]}" --rdb "$1" 2>&1
 	) || fail "nothing was imported: $(grep -m1 -E 'AUTH failed|Could not connect' <<<"$said" || tail -1 <<<"$said"); if that Redis forbids SYNC, import an RDB file"

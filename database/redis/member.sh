@@ -1,21 +1,23 @@
-# Runs a member of a Redis database: member ACTION [ARG...]. Package database describes the actions.
+# Runs a member of a Redis database: member ACTION [ARG...]. Package database describes the actions; the supervisor
+# calls maintain and restore.
 set -euo pipefail
 umask 077
 
 config=/waypoint/config
 volume=/waypoint/data
 data=$volume/redis
-# Other members can read this directory. It has two empty files:
-#   synced      the member has data, which was current at the file's time
-#   replicated  the data has been on another member too, so this one is never the primary by itself again
-state=$volume/state
-number=${MEMBER##*-}
+supervisor=/.waypoint/waypoint-member
+# On 127.0.0.1, these ports plus N lead to member N: see redisPorts in database/supervisor/redis.
+redis_ports=7000 rsync_ports=7020
+# The servers set these variables: see scriptSettings in files.go.
+declare id port members creating proxy_user lock_addrs app_password admin_password replication_password
+declare repository keep_hours origin origin_repository restore_target
+# shellcheck source=/dev/null
 source $config/settings
-source $config/sentinel.sh
-source $config/publish.sh
 source $config/backup.sh
 source $config/import.sh
 
+# shellcheck disable=SC2031 # read_url changes it only for itself
 export REDISCLI_AUTH=$replication_password TZ=UTC
 
 fail() {
@@ -45,95 +47,17 @@ pause() {
 	read -r -t "$1" -u "$silence" || true
 }
 
-# launch NAME COMMAND... starts a program without which the member ends. Only stop signals it.
-declare -A programs
-launch() {
-	setsid "${@:2}" </dev/null &
-	programs[$1]=$!
-}
-
-check_programs() {
-	local name
-	for name in "${!programs[@]}"; do
-		kill -0 "${programs[$name]}" 2>/dev/null || fail "$name has ended: stopping this member"
-	done
-}
-
-# stop ends Redis first, which waits until its replicas have all writes. The rest ends with the container.
-stop() {
-	if [[ -v programs[Redis] ]] && kill "${programs[Redis]}" 2>/dev/null; then
-		wait "${programs[Redis]}" || true
-	fi
-	withdraw
-}
-
-start() {
-	trap '' HUP # the loops read their settings again anyway
-	# A swarm may start the next container while it stops the last one.
-	exec 9>>$volume/lock
-	flock 9
-	rm -rf $volume/test $volume/import "$data"/temp-* # what was interrupted
-	mkdir -p $data $state
-	[[ -e $data/appendonlydir/appendonly.aof.manifest ]] || rm -f $state/synced
-	report starting
-	publish &
-	publisher=$!
-	trap stop EXIT
-	trap 'exit 0' TERM INT
-
-	if [[ ! -e $state/synced && -n $creating && $number == 1 ]]; then
-		rm -rf "${data:?}"/*
-		[[ -z $origin ]] || restore
-		start_redis
-	elif [[ -e $state/synced && ! -e $state/replicated ]]; then
-		start_redis
-	elif ((members == 1)); then
-		fail "this member has lost its data, and will not begin empty: use \"waypoint database restore\""
+# supervised start|switchover leaves an action to the supervisor, or to the scripts that precede it if the image lacks it.
+supervised() {
+	if [[ ! -x $supervisor ]]; then
+		source $config/supervise.sh
+		"$1"
+	elif [[ $1 == start ]]; then
+		trap '' HUP # until the supervisor ignores it
+		exec $supervisor redis
 	else
-		mark replicated
-		start_sentinel
-		rejoin
+		exec $supervisor redis switchover
 	fi
-	supervise
-}
-
-# mark NAME sets the time of a file in the state. A new one is on the disk before anything relies on it.
-mark() {
-	local new=
-	[[ -e $state/$1 ]] || new=yes
-	: >"$state/$1"
-	[[ -z $new ]] || sync --file-system $state
-}
-
-# start_redis [PRIMARY] starts a primary, or a replica of the member with that number. Sentinel rewrites the file.
-start_redis() {
-	{
-		cat $config/redis.conf
-		echo "replica-announce-port $((redis_ports + number))"
-		[[ ! -e $state/replicated ]] || echo "min-replicas-to-write 1"
-		[[ -z ${1:-} ]] || echo "replicaof 127.0.0.1 $((redis_ports + $1))"
-	} >$config/running.conf
-	launch Redis redis-server $config/running.conf
-}
-
-supervise() {
-	local answered=$SECONDS
-	while true; do
-		check_programs
-		source $config/settings
-		((members == 1)) || start_sentinel
-		end_switchover
-		if ! inspect "$port"; then
-			((SECONDS - answered < 10)) || report "not answering"
-		elif answered=$SECONDS && [[ ${info[loading]} == 1 ]]; then
-			report "loading its data"
-		elif [[ ${info[role]} == master ]]; then
-			as_primary || true # Redis has not answered: the next round repeats it
-		else
-			as_replica || true
-		fi
-		if [[ $reported == primary || $reported == replica ]]; then pause 1; else pause 0.25; fi
-	done
 }
 
 is_empty() {
@@ -150,7 +74,8 @@ shell() {
 }
 
 case $1 in
-start | maintain | switchover | shell | backup | restored | import) "$@" ;;
+start | switchover) supervised "$1" ;;
+maintain | shell | backup | restore | restored | import) "$@" ;;
 flush) backup ;;
 test) test_backups ;;
 empty) is_empty ;;

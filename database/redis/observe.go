@@ -10,7 +10,7 @@ import (
 	"waypoint/database"
 )
 
-// published is the value of a member's key, see report in publish.sh. Members are known by the numbers that end their names.
+// published is the value of a member's key, see the type report of the supervisor. Members are known by the numbers that end their names.
 type published struct {
 	State   string         // "primary", "replica", or for display
 	Epoch   int64          // of Sentinel's configuration, which each failover raises

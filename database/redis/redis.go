@@ -1,7 +1,7 @@
 // Package redis is the database engine "redis". Redis replicates, Sentinel decides who is the primary, and restic
 // keeps snapshots.
 //
-// Replication is asynchronous: a failover can lose the last confirmed writes. The members' script keeps that loss small.
+// Replication is asynchronous: a failover can lose the last confirmed writes. The members' supervisor keeps that loss small.
 // A primary without a replica refuses writes, only a replica with current data can be promoted, and apps reach a primary
 // only while most Sentinels name it. The servers' lock decides nothing; members only publish their state in it.
 package redis
@@ -86,7 +86,8 @@ func (Engine) Describe(decoded any, spec *databasepb.Spec) error {
 // Traits implements database.Engine.
 func (Engine) Traits() database.Traits {
 	return database.Traits{
-		Port: defaultPort, Variable: "REDIS_URL", User: "redis",
+		Port: defaultPort, Variable: "REDIS_URL", User: "redis", Revision: 1,
+		// Only the scripts in package legacy need curl.
 		Packages: map[string]string{"restic": "restic ca-certificates", "rsync": "rsync", "curl": "curl", "jq": "jq"},
 		// Minor versions change the format of snapshots, which an older member could not copy from a newer primary.
 		Format:   `redis-server --version | sed -E 's/.* v=([0-9]+\.[0-9]+).*/Redis \1/'`,

@@ -131,7 +131,8 @@ func setStore(ctx context.Context, t *target, block projectfile.Backup, old *dat
 	return chooseKey(ctx, t, block, old)
 }
 
-// provideImage makes sure that the spec has an image which the members' machines can get, and which can use their data.
+// provideImage makes sure that the spec has an image which the members' machines can get, and which can use their data. With
+// build it makes a new image. Otherwise it keeps the image of the spec, and only adds the supervisor if that is missing.
 func (t *target) provideImage(ctx context.Context, build bool) (err error) {
 	spec := t.db.GetSpec()
 	if build {
@@ -144,8 +145,27 @@ func (t *target) provideImage(ctx context.Context, build bool) (err error) {
 		}
 		spec.Image, spec.Format = image, format
 	}
-	if t.site.Swarm != "" && !strings.Contains(spec.GetImage(), "@") {
-		spec.Image, err = t.docker().Share(ctx, spec.GetImage(), t.Entrypoint)
+	spec.Image, err = t.shared(ctx, spec.GetImage())
+	if err != nil || build {
+		return err
 	}
-	return err
+	// The members work without the supervisor, so a failure must not stop a deployment or a restore.
+	supervised, err := t.docker().AddSupervisor(ctx, spec.GetImage(), t.Programs)
+	if err == nil {
+		supervised, err = t.shared(ctx, supervised)
+	}
+	if err == nil {
+		spec.Image = supervised
+	} else if ctx.Err() == nil {
+		t.docker().WarnOfScripts(err)
+	}
+	return ctx.Err()
+}
+
+// shared returns a name by which the machines of all members can get an image.
+func (t *target) shared(ctx context.Context, image string) (string, error) {
+	if t.site.Swarm == "" || strings.Contains(image, "@") {
+		return image, nil
+	}
+	return t.docker().Share(ctx, image, t.Programs.Entrypoint)
 }

@@ -32,7 +32,7 @@ type Job struct {
 	Host               string                  // of the runner
 	Servers            []string                // their addresses for entrypoints
 	Hide               func(secrets ...string) // keeps them out of Output and of errors
-	Entrypoint         plugin.Binary
+	Programs           containers.Programs
 	Output             io.Writer
 	SkipStoreCheck     bool // keep a new key or new settings of a bucket without trying them
 }

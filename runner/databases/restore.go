@@ -97,8 +97,11 @@ func inherit(ctx context.Context, t *target, source *target, work *jobpb.Databas
 func inheritImage(ctx context.Context, t *target, source *target, work *jobpb.DatabaseWork) (err error) {
 	spec, from := t.db.GetSpec(), source.db.GetSpec()
 	if work.GetImage() == "" && source.isHere() {
-		spec.Image, err = t.docker().Share(ctx, from.GetImage(), t.Entrypoint)
-		if err == nil || ctx.Err() != nil {
+		spec.Image, err = t.docker().Share(ctx, from.GetImage(), t.Programs.Entrypoint)
+		if err == nil {
+			return t.provideImage(ctx, false)
+		}
+		if ctx.Err() != nil {
 			return err
 		}
 		t.printf("cannot use the image of %s, making a new one: %v", source.db.Name(), err)

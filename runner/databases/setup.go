@@ -52,7 +52,7 @@ func (s setup) prepare(ctx context.Context, old *databasepb.Spec, rebuild bool) 
 func (s setup) recipe() *containers.Recipe {
 	spec, traits := s.target.db.GetSpec(), s.target.engine.Traits()
 	recipe := &containers.Recipe{
-		Base: spec.GetBaseImage(), Packages: traits.Packages, User: traits.User, Format: traits.Format, Entrypoint: s.target.Entrypoint,
+		Base: spec.GetBaseImage(), Packages: traits.Packages, User: traits.User, Format: traits.Format, Programs: s.target.Programs,
 		Dirs:    []string{database.ConfigDir, database.DataDir, database.BackupsDir},
 		Install: s.target.engine.Setup(database.StepInstall, spec),
 		Check:   s.target.engine.Setup(database.StepCheckImage, spec) + s.target.engine.Setup(database.StepCheckParameters, s.target.requested),

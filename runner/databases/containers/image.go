@@ -26,15 +26,15 @@ import (
 
 // Recipe says how the image of a database is made.
 type Recipe struct {
-	Base       string            // an image with Debian or Ubuntu
-	Packages   map[string]string // by their programs; those that the base lacks are installed
-	User       string
-	Dirs       []string // that the user can write to
-	Entrypoint plugin.Binary
-	Install    string // a bash script that runs as root, after the packages were installed; optional
-	Check      string // a bash script that fails if the result is of no use, and prints why; optional
-	Proxy      string // a configuration that its HAProxy must accept; optional
-	Format     string // a shell command that describes the result
+	Base     string            // an image with Debian or Ubuntu
+	Packages map[string]string // by their programs; those that the base lacks are installed
+	User     string
+	Dirs     []string // that the user can write to
+	Programs Programs
+	Install  string // a bash script that runs as root, after the packages were installed; optional
+	Check    string // a bash script that fails if the result is of no use, and prints why; optional
+	Proxy    string // a configuration that its HAProxy must accept; optional
+	Format   string // a shell command that describes the result
 }
 
 // packages has those for the proxy too, so that one image serves all.
@@ -45,7 +45,7 @@ func (r *Recipe) packages() map[string]string {
 }
 
 // dockerfile goes on without apt-get, so that check can say what is wrong.
-func (r *Recipe) dockerfile() string {
+func (r *Recipe) dockerfile(copyPrograms string) string {
 	packages := r.packages()
 	install := ""
 	if r.Install != "" {
@@ -61,13 +61,13 @@ USER root
 RUN missing=$(%s) && if [ -n "$missing" ] && command -v apt-get >/dev/null; then \
       apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $missing && rm -rf /var/lib/apt/lists/*; \
     fi && install -d -m 1777 -o %s %s
-%sCOPY entrypoint %s
+%s%s
 USER %[2]s
 WORKDIR /tmp
 STOPSIGNAL SIGTERM
 HEALTHCHECK NONE
-ENTRYPOINT ["%[5]s"]
-`, missing.String(), r.User, strings.Join(r.Dirs, " "), install, image.EntrypointPath)
+ENTRYPOINT ["%[6]s"]
+`, missing.String(), r.User, strings.Join(r.Dirs, " "), install, copyPrograms, image.EntrypointPath)
 }
 
 // Build builds an image in the engine, and checks it. It returns its name, and what the recipe's Format prints.
@@ -77,18 +77,19 @@ func (d *Database) Build(ctx context.Context, r *Recipe) (name, format string, e
 		return "", "", err
 	}
 	defer e.Close()
-	temp, err := statedir.NewTemp("database")
+	programs, err := r.Programs.read(ctx, e)
 	if err != nil {
 		return "", "", err
 	}
-	defer temp.Remove()
-	if err := r.writeContext(ctx, e, temp.Path); err != nil {
-		return "", "", err
+	if programs.noSupervisor != nil {
+		d.WarnOfScripts(programs.noSupervisor)
 	}
-	req := &plugin.BuildRequest{App: d.App, Output: d.Output}
-	req.App.Dir, name = temp.Path, d.newImageName()
-	if err := (&dockerfile.Body{BuildArgs: map[string]string{"BASE": r.Base}}).Run(ctx, req, e, name); err != nil {
-		return "", "", fmt.Errorf("make the image from %s: %w", r.Base, err)
+	files := programs.files
+	files["install.sh"] = []byte(r.Install)
+	files["Dockerfile"] = []byte(r.dockerfile(programs.instructions))
+	name, err = d.build(ctx, e, r.Base, files)
+	if err != nil {
+		return "", "", err
 	}
 	if err := r.check(ctx, e, name); err != nil {
 		_, _ = e.ImageRemove(context.WithoutCancel(ctx), name, client.ImageRemoveOptions{}) // no record names it
@@ -125,21 +126,30 @@ func (d *Database) newImageName() string {
 	return image.Repository(d.firstApp()) + ":" + d.ID + "-" + ids.New()
 }
 
-func (r *Recipe) writeContext(ctx context.Context, e *engine.Engine, dir string) error {
-	program, err := e.ReadEntrypoint(ctx, r.Entrypoint)
+// build makes an image from a base image and the files of a context, and returns its name.
+func (d *Database) build(ctx context.Context, e *engine.Engine, base string, files map[string][]byte) (string, error) {
+	temp, err := statedir.NewTemp("database")
 	if err != nil {
-		return err
+		return "", err
 	}
-	if err := os.WriteFile(filepath.Join(dir, "entrypoint"), program, 0o755); err != nil {
-		return err
+	defer temp.Remove()
+	for name, content := range files {
+		path := filepath.Join(temp.Path, name)
+		if err := os.WriteFile(path, content, 0o755); err != nil {
+			return "", err
+		}
+		if err := os.Chmod(path, 0o755); err != nil { // whatever the umask is, the image's user must be able to run the programs
+			return "", err
+		}
 	}
-	if err := os.Chmod(filepath.Join(dir, "entrypoint"), 0o755); err != nil { // whatever the umask is
-		return err
+	req := &plugin.BuildRequest{App: d.App, Output: d.Output}
+	req.App.Dir = temp.Path
+	name := d.newImageName()
+	body := &dockerfile.Body{BuildArgs: map[string]string{"BASE": base}}
+	if err := body.Run(ctx, req, e, name); err != nil {
+		return "", fmt.Errorf("make the image from %s: %w", base, err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "install.sh"), []byte(r.Install), 0o644); err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte(r.dockerfile()), 0o644)
+	return name, nil
 }
 
 // runInImage runs a command in a new container without a network, and returns what it prints. If it fails, that is the error.
@@ -176,9 +186,8 @@ func (d *Database) Share(ctx context.Context, name string, entrypoint plugin.Bin
 		own := d.newImageName()
 		return own, engine.Images{}.Tag(ctx, name, own)
 	}
-	_, digest, pushed := strings.Cut(name, "@")
 	shared, err := registry.Push{Engine: engine.Images{}}.Share(ctx, &plugin.PushRequest{
-		App: d.App, Artifact: &plugin.Artifact{Description: name, Image: &plugin.Image{Name: name, Digest: digest, Pushed: pushed}},
+		App: d.App, Artifact: artifactOf(name),
 		Entrypoint: entrypoint, Output: d.Output,
 	}, d.ID)
 	if err != nil {

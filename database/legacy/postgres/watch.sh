@@ -1,18 +1,12 @@
-# The loops that stop or replace a primary where Patroni would not, or too late.
+# The loops that stop or replace a primary where Patroni would not, or too late. Frozen: see ../legacy.go.
 
-renewals=$config/renewals
+is_primary() { [[ -e $data/postmaster.pid && ! -e $data/standby.signal && ! -e $data/recovery.signal ]]; }
 
 # ask_patroni PATH prints the response of this member's Patroni. The limit covers connecting, which hangs too as soon as the
 # proxies' checks have filled the backlog.
 ask_patroni() {
+	# shellcheck disable=SC2016 # the inner shell expands them
 	timeout 3 bash -c 'exec 3<>"/dev/tcp/127.0.0.1/$0" && printf "GET $1 HTTP/1.0\r\n\r\n" >&3 && exec cat <&3' "$api_port" "$1" 2>/dev/null
-}
-
-# record_renewals gives Patroni a file as its watchdog device. It writes a byte after each renewal of its lock, and after each
-# round that its failsafe mode allows. Only the driver "testing" accepts a regular file.
-record_renewals() {
-	: >$renewals
-	echo "watchdog: {mode: automatic, driver: testing, device: $renewals}" >>$config/patroni/member.yml
 }
 
 # has_renewed reports whether Patroni has renewed its lock since the last call.
@@ -60,4 +54,11 @@ watch_disk() {
 			bash $config/member switchover || true
 		fi
 	done
+}
+
+start_watchers() {
+	watch_patroni &
+	watch_lock &
+	watch_disk &
+	while sleep 15; do bash $config/member maintain || true; done &
 }

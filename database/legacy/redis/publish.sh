@@ -1,4 +1,5 @@
 # Tells the servers how the member is, in a key of the lock that has a lease. It is for display and backups: failover works without.
+# Frozen: see ../legacy.go.
 
 reported=
 
@@ -23,6 +24,7 @@ publish() {
 	local key lease= renewed=0 sent= value answer
 	key=$(printf %s "members/$MEMBER" | base64 --wrap=0)
 	for (( ; ; )); do
+		# shellcheck source=/dev/null
 		source $config/settings
 		if [[ -n $lease ]] && ((SECONDS - renewed >= 5)) && call lease/keepalive "{\"ID\":\"$lease\"}"; then
 			renewed=$SECONDS

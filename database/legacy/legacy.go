@@ -1,0 +1,30 @@
+// Package legacy has the shell scripts that supervise a member whose image lacks the program waypoint-member. Such an image was
+// made by release 0.2, or by a runner that did not find the program. The servers send these scripts to all members, because they
+// do not know what an image has. The next "waypoint up" adds the program to the image, and restarts the members.
+//
+// The scripts are frozen: improve package supervisor instead. Release 0.5 may remove them, if release 0.4 has made a missing
+// program an error, and "waypoint operator upgrade check" names the members that still depend on the scripts.
+package legacy
+
+import _ "embed"
+
+// The parts of the script of a Redis member.
+var (
+	//go:embed redis/supervise.sh
+	redisSupervise string
+	//go:embed redis/sentinel.sh
+	redisSentinel string
+	//go:embed redis/publish.sh
+	redisPublish string
+)
+
+//go:embed postgres/watch.sh
+var postgresWatch string
+
+// RedisFiles returns the scripts for a member of Redis, by their paths in its directory for configuration.
+func RedisFiles() map[string]string {
+	return map[string]string{"supervise.sh": redisSupervise, "sentinel.sh": redisSentinel, "publish.sh": redisPublish}
+}
+
+// PostgresFiles returns the script for a member of PostgreSQL, by its path in its directory for configuration.
+func PostgresFiles() map[string]string { return map[string]string{"watch.sh": postgresWatch} }

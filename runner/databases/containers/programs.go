@@ -1,0 +1,111 @@
+package containers
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"waypoint/database"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/plugin/image"
+)
+
+// revisionVariable is set in each image that has the supervisor, to its database.SupervisorRevision.
+const revisionVariable = "MEMBER_SUPERVISOR_REVISION"
+
+// inspectTimeout limits how long a job waits for an image that the engine lacks, only to see which supervisor it has.
+const inspectTimeout = 2 * time.Minute
+
+// Programs finds the programs of Waypoint that run in members.
+type Programs struct {
+	Entrypoint plugin.Binary
+	Supervisor plugin.Binary // waypoint-member
+}
+
+// programFiles is the part of a build that adds the programs to an image.
+type programFiles struct {
+	files        map[string][]byte // of the build's context
+	instructions string            // of its Dockerfile
+	noSupervisor error             // why the supervisor is left out
+}
+
+// read reads the programs for the engine's platform. A missing supervisor is no error, because users who have upgraded by
+// copying the two programs of release 0.2 lack it.
+func (p Programs) read(ctx context.Context, e *engine.Engine) (programFiles, error) {
+	entrypoint, err := e.ReadEntrypoint(ctx, p.Entrypoint)
+	if err != nil {
+		return programFiles{}, err
+	}
+	result := programFiles{
+		files:        map[string][]byte{"entrypoint": entrypoint},
+		instructions: "COPY entrypoint " + image.EntrypointPath,
+	}
+	supervisor, err := e.ReadEntrypoint(ctx, p.Supervisor)
+	if err != nil {
+		result.noSupervisor = err
+		return result, nil
+	}
+	result.files["supervisor"] = supervisor
+	result.instructions += fmt.Sprintf("\nCOPY supervisor %s\nENV %s=%d",
+		database.SupervisorPath, revisionVariable, database.SupervisorRevision)
+	return result, nil
+}
+
+// WarnOfScripts tells the user why the database's image does not get the supervisor.
+func (d *Database) WarnOfScripts(reason error) {
+	fmt.Fprintf(d.Output, "Warning: the image does not get waypoint-member, so scripts supervise the members as in release 0.2: %v\n", reason)
+}
+
+// AddSupervisor returns the name of an image that has the current supervisor and is otherwise like the named one. That is the same
+// name if the image has the supervisor already. Otherwise it is a new image in the engine, with the current entrypoint too.
+//
+// The new image only adds layers. Making it from the base image again would need a network, and the tag of the base image may have
+// moved to a version that cannot use the data.
+func (d *Database) AddSupervisor(ctx context.Context, name string, p Programs) (string, error) {
+	e, err := engine.Connect(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer e.Close()
+	revision, err := supervisorRevision(ctx, e, name)
+	if err != nil || revision >= database.SupervisorRevision {
+		return name, err
+	}
+	programs, err := p.read(ctx, e)
+	if err != nil {
+		return "", err
+	}
+	if programs.noSupervisor != nil {
+		return "", programs.noSupervisor
+	}
+	fmt.Fprintln(d.Output, "add waypoint-member to the image")
+	programs.files["Dockerfile"] = []byte("ARG BASE\nFROM ${BASE}\n" + programs.instructions + "\n")
+	return d.build(ctx, e, name, programs.files)
+}
+
+// supervisorRevision returns 0 for an image without a supervisor. The engine nearly always has the image, because a member or a
+// proxy runs it on every machine.
+func supervisorRevision(ctx context.Context, e *engine.Engine, name string) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	found, err := engine.ImageStore{Client: e.Client}.Provide(ctx, artifactOf(name), io.Discard)
+	if err != nil || found.Config == nil {
+		return 0, err
+	}
+	for _, variable := range found.Config.Env {
+		if value, isRevision := strings.CutPrefix(variable, revisionVariable+"="); isRevision {
+			return strconv.Atoi(value)
+		}
+	}
+	return 0, nil
+}
+
+// artifactOf describes an image that Build or Share has returned. Only a shared image has a digest in its name.
+func artifactOf(name string) *plugin.Artifact {
+	_, digest, pushed := strings.Cut(name, "@")
+	return &plugin.Artifact{Description: name, Image: &plugin.Image{Name: name, Digest: digest, Pushed: pushed}}
+}
