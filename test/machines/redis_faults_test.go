@@ -29,15 +29,7 @@ func TestRedisFailsOver(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	t.Cleanup(cancel)
 	r := &redisTest{t, ctx, start(t, ctx)}
-	must.NoError(t, r.Load(ctx, dockerd.Redis))
-	must.NoError(t, harness.WriteRedisProject(r.Cluster, 3, ""))
-	t.Cleanup(func() {
-		if t.Failed() {
-			out, err := r.Cluster.Run(context.Background(), "logs", "-app=cache")
-			t.Log(out, err)
-		}
-	})
-	r.sees("3 of 3 members", "up")
+	r.deploy()
 	r.sees("asynchronous: the last writes before a failure can be lost", "database", "status")
 
 	r.measure("switchover", 0, func(int) { r.sees("is the primary of cache", "database", "switchover") }, func(int) {})
@@ -71,6 +63,20 @@ type redisTest struct {
 	t   *testing.T
 	ctx context.Context
 	*machines.Swarm
+}
+
+// deploy creates the database, and an app on each machine.
+func (r *redisTest) deploy() {
+	r.t.Helper()
+	must.NoError(r.t, r.Load(r.ctx, dockerd.Redis))
+	must.NoError(r.t, harness.WriteRedisProject(r.Cluster, 3, ""))
+	r.t.Cleanup(func() {
+		if r.t.Failed() {
+			out, err := r.Cluster.Run(context.Background(), "logs", "-app=cache")
+			r.t.Log(out, err)
+		}
+	})
+	r.sees("3 of 3 members", "up")
 }
 
 func (r *redisTest) sees(want string, args ...string) string {

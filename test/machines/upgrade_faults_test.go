@@ -65,12 +65,14 @@ func TestUpgradeKeepsData(t *testing.T) {
 
 	site.upgradeMachines()
 	site.keepsAll("the upgrade", "newer")
+	site.restartsWithOldImage()
 	site.restoresDatabase("before-up", backedUp)
 	site.restoresVolume(backedUp)
 
 	site.inVolume("echo newest >index.html")
 	site.sees("3 of 3 members", "up", "-force")
 	site.keepsAll(`the first "up"`, "newest")
+	expectSupervisors(t, ctx, site.swarm, 3)
 	site.sees("Restored and checked", "database", "backup", "-test")
 	site.restoresDatabase("after-up", backedUp)
 	site.restoresVolume(backedUp)
@@ -79,14 +81,20 @@ func TestUpgradeKeepsData(t *testing.T) {
 	site.keepsAll("the script of the release", "precious")
 }
 
-// startLastRelease deploys the site with the programs of the last release. The database's backups go to a bucket.
-func startLastRelease(t *testing.T, ctx context.Context) *upgradedSite {
+// buildLastRelease returns the directory with the programs of the last release.
+func buildLastRelease(t *testing.T, ctx context.Context) string {
 	t.Helper()
 	build := exec.CommandContext(ctx, "../../scripts/build-released", lastRelease)
 	build.Stderr = os.Stderr
 	released, err := build.Output()
 	must.NoError(t, err)
-	s := startServersOf(t, ctx, strings.TrimSpace(string(released)))
+	return strings.TrimSpace(string(released))
+}
+
+// startLastRelease deploys the site with the programs of the last release. The database's backups go to a bucket.
+func startLastRelease(t *testing.T, ctx context.Context) *upgradedSite {
+	t.Helper()
+	s := startServersOf(t, ctx, buildLastRelease(t, ctx))
 	s.OwnState = true
 	must.NoError(t, s.User.Load(ctx, dockerd.Patroni()))
 	must.NoError(t, s.Load(ctx, dockerd.Restic))
@@ -156,6 +164,24 @@ func (u *upgradedSite) upgradeMachines() {
 		must.NoError(u.t, u.swarm.RestartRunner(u.ctx, m))
 	}
 	u.sees("Nothing to upgrade", "operator", "upgrade", "check")
+}
+
+// restartsWithOldImage kills a member whose image lacks the supervisor. It must come back with the scripts that the new servers send.
+func (u *upgradedSite) restartsWithOldImage() {
+	u.t.Helper()
+	machine := u.swarm.Machines[len(u.swarm.Machines)-1]
+	killed, err := machine.Container(u.ctx, "volume=/waypoint/data")
+	must.NoError(u.t, err)
+	must.NoError(u.t, killed.Kill(u.ctx))
+	within(u.t, u.ctx, 3*time.Minute, func() error {
+		next, err := machine.Container(u.ctx, "volume=/waypoint/data")
+		if err == nil {
+			_, err = machine.Docker(u.ctx, "exec", next.ID, "pg_isready", "--host=/tmp")
+		}
+		return err
+	})
+	u.keepsAll("a restart with the old image", "newer")
+	expectSupervisors(u.t, u.ctx, u.swarm, 0)
 }
 
 // keepsAll checks that the site is healthy, and has every confirmed entry and the expected file.
