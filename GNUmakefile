@@ -140,6 +140,10 @@ lint: ## gofmt, go mod tidy, go vet, staticcheck
 	go build -C scripts/tools -o ../../bin/tools/ honnef.co/go/tools/cmd/staticcheck
 	bin/tools/staticcheck -tags=$(lint_tags) ./...
 
+.PHONY: shellcheck
+shellcheck: ## check all shell scripts; needs the program shellcheck, and does not install it
+	scripts/lint-shell
+
 .PHONY: alerts
 alerts: setup-test ## check and test the alert rules in docs/alerts.yml
 	promtool check rules docs/alerts.yml
@@ -158,7 +162,7 @@ generated:
 	scripts/check-generated
 
 .PHONY: build
-build: ## build bin/waypoint and bin/waypoint-entrypoint
+build: ## build bin/waypoint and, on Linux, bin/waypoint-entrypoint and bin/waypoint-member
 	scripts/build bin
 
 .PHONY: release

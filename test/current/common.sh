@@ -1,6 +1,7 @@
 # What the scripts of "make test-current" have in common.
 
 PATH+=:/usr/sbin:/sbin
+# shellcheck disable=SC2034 # the scripts that include this file use it
 cache=${WAYPOINT_TEST_CACHE:-/var/cache/waypoint-test}
 
 fail() {

@@ -32,6 +32,7 @@ programs() {
 # libraries copies what the programs and modules in the image are linked with.
 libraries() {
 	find "$root/usr" -type f \( -path '*bin/*' -o -name '*.so' \) -exec ldd {} + >"$work/linked" 2>/dev/null || true # scripts are among them
+	# shellcheck disable=SC2046 # each path is an argument
 	add $(grep -oP '^\t(.* => )?\K/\S+' "$work/linked" | sort -u)
 }
 
@@ -47,6 +48,7 @@ debian() {
 	chown 999:999 "$root$2"
 	add /usr/lib/locale/C.utf8 /usr/lib/os-release /etc/os-release
 	programs sh bash find xargs grep sed awk cmp tar gzip hostname getent locale setpriv flock setsid
+	# shellcheck disable=SC2046 # each path is an argument
 	add $(dpkg --listfiles coreutils | grep -E '^(/usr)?/s?bin/')
 }
 
@@ -146,7 +148,7 @@ archive() {
 	work=$(mktemp -d) root=$work/root path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 	trap 'rm -r "$work"' EXIT
 	case $image in
-	postgres:latest) postgres "$(ls -v /usr/lib/postgresql | tail -1)" ;;
+	postgres:latest) postgres "$(find /usr/lib/postgresql -mindepth 1 -maxdepth 1 -printf '%f\n' | sort -V | tail -1)" ;;
 	postgres:*) postgres "${image#*:}" ;;
 	restic/*) restic ;;
 	redis:*) redis ;;

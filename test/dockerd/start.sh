@@ -12,7 +12,10 @@ if [[ -n $1 ]] && ! answers; then
 		>"$1/log" 2>&1 </dev/null &
 	for ((i = 0; ; i++)); do
 		! answers || break
-		((i < 600)) && kill -0 $! || { tail -20 "$1/log"; exit 1; }
+		if ((i >= 600)) || ! kill -0 $!; then
+			tail -20 "$1/log"
+			exit 1
+		fi
 		sleep 0.1
 	done
 	# Images get their packages at the address of the engine's bridge: see test/current/setup.

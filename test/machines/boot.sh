@@ -13,4 +13,5 @@ mount -t tmpfs tmpfs /run
 mkdir -p "$3"
 rm -rf "$3/pid" "$3/run" # of the previous boot
 # The shell collects the processes whose parents have ended.
+# shellcheck disable=SC2016 # the inner shell expands them
 exec unshare --pid --fork --kill-child --mount-proc bash -c 'bash -c "$2" bash "$1" && echo ready && read -r' bash "$3" "$4"

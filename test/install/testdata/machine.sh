@@ -29,6 +29,7 @@ main_job() {
 	printf '%s\n' 'addr = "127.0.0.1:9701"' 'gossip_addr = "127.0.0.1:9703"' 'bootstrap = true' >>/etc/waypoint/server.hcl
 	waypoint server validate-config /etc/waypoint/server.hcl
 	systemctl enable --now waypoint-server
+	# shellcheck disable=SC2091 # it runs the command that the log suggests
 	$(grep -om1 'waypoint login .*admin.token' /run/units/waypoint-server.log)
 	waypoint token create -kind=runner -subject=n1 -format=env | install -m 600 /dev/stdin /etc/waypoint/runner.env
 	systemctl enable --now waypoint-runner
@@ -46,4 +47,5 @@ main_job() {
 }
 
 set -x
+# shellcheck source=/dev/null
 source "testdata/$script"

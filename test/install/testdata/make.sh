@@ -43,6 +43,7 @@ for file in $data/{lock,node.json,root.keyring,addresses.json,raft/raft.db,raft/
 	(cd / && refute setpriv --reuid=waypoint --regid=waypoint --init-groups timeout 60 waypoint server run -data-dir=$data) 2>&1 | grep '^Error' >refusal
 	[[ $(grep -o 'permission denied' refusal | wc -l) -eq 1 ]]
 	refute grep -E 'damaged|empty' refusal
+	# shellcheck disable=SC2091 # it runs the command that the message suggests
 	$(grep -o 'chown -R .*' refusal)
 done
 starts_again

@@ -2,6 +2,7 @@
 # the current directory, and prints for each situation whether the replica would copy the primary's data again.
 set -euo pipefail
 export PGHOST=127.0.0.1 PGUSER=postgres PGDATABASE=postgres
+# shellcheck disable=SC2034 # those functions use them
 config= data=replica MEMBER=replica admin_password= replication_password=
 
 sql() { maintenance psql --no-psqlrc --quiet --no-align --tuples-only --set=ON_ERROR_STOP=1 "$@"; }
@@ -17,7 +18,9 @@ report() {
 
 start() { pg_ctl start --silent --pgdata="$1" --log="$1.log" --options="-h $2 -k '' -c fsync=off -c wal_keep_size=1GB"; }
 
-trap 'for dir in primary replica; do pg_ctl stop --silent --mode=immediate --pgdata=$dir || true; done' EXIT
+stop() { pg_ctl stop --silent --mode=immediate --pgdata="$1" || true; }
+
+trap 'stop primary; stop replica' EXIT
 initdb --no-sync --no-locale --auth=trust --username=postgres --wal-segsize=1 primary >/dev/null
 start primary 127.0.0.2
 on_primary 'CREATE ROLE replicator LOGIN REPLICATION'
