@@ -28,24 +28,33 @@ const (
 	SupervisorPath = "/.waypoint/waypoint-member"
 )
 
-// SupervisorRevision rises with each release whose waypoint-member all members must get. The next job then adds the program to
-// the images that have an older one, and restarts the members.
+// SupervisorRevision rises with each release whose waypoint-member all members must get. The next job then adds the
+// program to the images that have an older one, and restarts the members.
 const SupervisorRevision = 1
 
-// The actions of Script. One that fails exits with a code other than 0, and says why on standard error.
+// The actions of Script. An action that fails exits with a code other than 0, and says why on standard error.
 const (
-	ActionStart      = "start"      // the container's command; the variables MEMBER and, in a swarm, TASK name it, and MEMBER_HOSTS has the host names of members 1 to 3
-	ActionConfigure  = "configure"  // on the primary: apply Engine.Settings, which are its input
-	ActionBackup     = "backup"     // on the primary; its argument is "full", or "diff" if that is enough
-	ActionArchiving  = "archiving"  // on the primary: fail if changes do not reach the backups
-	ActionFlush      = "flush"      // on the primary: wait until the backups have all changes
-	ActionTest       = "test"       // on any member: restore the backups beside the data and check them
-	ActionSwitchover = "switchover" // on the primary: hand its role to a replica
-	ActionImport     = "import"     // on the primary; its arguments are "url" or "dump", the kind of its input, then perhaps "replace", then perhaps "allow-empty"
-	ActionPassword   = "password"   // on the primary of a renamed database: give the apps the password that is its input
-	ActionEmpty      = "empty"      // on the primary: print "yes" if apps have stored nothing, else "no"
-	ActionShell      = "shell"      // on the primary: the engine's client; its first argument is "app" or "admin"
-	ActionRestored   = "restored"   // on the primary of a restored database, with Traits.Snapshots: print which backup it has
+	// ActionStart is the container's command. The variables MEMBER and, in a swarm, TASK name the member. MEMBER_HOSTS
+	// has the host names of members 1 to 3.
+	ActionStart = "start"
+	// ActionTest restores the backups beside the data and checks them. It runs on any member.
+	ActionTest = "test"
+)
+
+// These actions of Script run on the primary.
+const (
+	ActionConfigure  = "configure"  // applies Engine.Settings, which are its input
+	ActionBackup     = "backup"     // makes a backup; its argument is "full", or "diff" if the changes are enough
+	ActionArchiving  = "archiving"  // fails if changes do not reach the backups
+	ActionFlush      = "flush"      // waits until the backups have all changes
+	ActionSwitchover = "switchover" // hands the primary's role to a replica
+	ActionPassword   = "password"   // gives the apps of a renamed database the password that is its input
+	ActionEmpty      = "empty"      // prints "yes" if apps have stored nothing, else "no"
+	ActionShell      = "shell"      // runs the engine's client; its first argument is "app" or "admin"
+	ActionRestored   = "restored"   // prints which backup a restored database has; only with Traits.Snapshots
+	// ActionImport copies its input into the database. Its first argument, "url" or "dump", is the kind of the input.
+	// "replace" may follow, and after that "allow-empty".
+	ActionImport = "import"
 )
 
 // Command returns the command line for an action.
@@ -55,16 +64,17 @@ func Command(action string, args ...string) []string {
 
 // Engine is a kind of database.
 type Engine interface {
-	// NewBody returns a pointer to a new struct for the body of its use block.
+	// NewBody returns a pointer to a new struct for the body of the engine's use block.
 	NewBody() any
-	// Describe sets the base image, the parameters and the extensions of a spec from a decoded body. It refuses what else
-	// the spec has and the engine cannot do.
+	// Describe sets the base image, the parameters and the extensions of a spec from a decoded body. It refuses a spec
+	// whose other fields ask for something that the engine cannot do.
 	Describe(body any, spec *databasepb.Spec) error
-	// Traits returns what is the same for all its databases.
+	// Traits returns what is the same for all databases of the engine.
 	Traits() Traits
 	// Files returns the configuration of all members, by paths in ConfigDir. Members get SIGHUP after a change.
 	Files(db *databasepb.Database, secrets *databasepb.Secrets, lock Lock) map[string]string
-	// Settings returns what the members must agree on, see ActionConfigure. A database becomes synchronous when it has a replica.
+	// Settings returns what the members must agree on, see ActionConfigure. A database becomes synchronous when it has
+	// a replica.
 	Settings(spec *databasepb.Spec, synchronous bool) string
 	// Setup returns a bash script for a step of a job, or "" if there is nothing to do.
 	Setup(step Step, spec *databasepb.Spec) string
@@ -73,28 +83,32 @@ type Engine interface {
 	Proxy(db *databasepb.Database, hosts []string) string
 	// URL returns how apps, or an administrator, connect through host:port.
 	URL(secrets *databasepb.Secrets, addr string, admin bool) string
-	// Observe returns what the members have published in the lock, by their names, and whether their settings are synchronous.
+	// Observe returns what the members have published in the lock, by their names. It also reports whether the members
+	// are set to synchronous replication.
 	Observe(keys []Key) (members map[string]Observed, synchronous bool)
 }
 
 // Traits are the constants of an engine.
 type Traits struct {
 	Port     int
-	Variable string // in which apps expect the URL: "DATABASE_URL"
-	User     string // of the base image, who runs the member
-	// Revision rises with each release whose Files take effect only when a member starts. The next job restarts the members.
+	Variable string // the variable in which apps expect the URL, such as "DATABASE_URL"
+	User     string // the user of the base image who runs the member
+	// Revision rises with each release whose Files take effect only when a member starts. The next job restarts the
+	// members.
 	Revision uint32
-	Packages map[string]string // Debian packages by their programs, which are installed if the base image lacks them
+	// Packages has Debian packages by their programs. A package is installed if the base image lacks its program.
+	Packages map[string]string
 	// Format is a shell command that prints what an image must share with another one to use its data.
 	Format string
-	// Restores reports whether an image with the second format can restore the backups of one with the first.
+	// Restores reports whether an image with the second format can restore backups that were made with the first
+	// format.
 	Restores func(backups, image string) bool
 	// Client is the program for users. It is given the URL without the password, which is in PasswordVariable.
 	Client           []string
 	PasswordVariable string
-	ClientArgs       func(*url.URL) []string // what it is given instead of the URL; optional
+	ClientArgs       func(*url.URL) []string // returns what Client is given instead of the URL; optional
 
-	Asynchronous  bool // no write waits for a replica, so any replica can take over, and lose the last ones
+	Asynchronous  bool // no write waits for a replica, so any replica can take over, and the last writes may be lost
 	Snapshots     bool // changes are not archived, so a restore goes to a backup, not to a time
 	CreatesBucket bool // the first backup creates a missing bucket
 }
@@ -111,8 +125,8 @@ func (t Traits) Standby() databasepb.Role {
 type Lock struct {
 	Addrs []string // IP:port
 	CA    string   // PEM
-	// ServerName is what members name in the TLS handshake, to be shown the cluster's certificate for the IP address. It is empty
-	// while a server may not know the name.
+	// ServerName is what members name in the TLS handshake, to be shown the cluster's certificate for the IP address.
+	// It is empty while a server may not know the name.
 	ServerName string
 }
 
@@ -125,9 +139,9 @@ type Key struct {
 
 // Observed is what a member says about itself.
 type Observed struct {
-	Status *databasepb.MemberStatus // without member and instance
-	Task   string                   // the variable TASK of its container
-	Lease  int64                    // that its keys have, and its lock if it is the primary
+	Status *databasepb.MemberStatus // without the fields Member and InstanceId
+	Task   string                   // the variable TASK of the member's container
+	Lease  int64                    // the lease of the member's keys, and of the lock if the member is the primary
 }
 
 // Quote returns a text as one word for a shell.

@@ -1,5 +1,5 @@
-// Command waypoint-member supervises a member of a database, inside its container. Runners add it to the images of databases,
-// and the members' scripts start it. See package database/supervisor.
+// Command waypoint-member supervises a member of a database, inside its container. Runners add it to the images of
+// databases, and the members' scripts start it. See package database/supervisor.
 package main
 
 import (

@@ -18,7 +18,7 @@ func All() map[string]database.Engine {
 	return map[string]database.Engine{"postgres": postgres.Engine{}, "redis": redis.Engine{}}
 }
 
-// TraitsOf returns those of a database's engine, or none if this version lacks that.
+// TraitsOf returns the traits of a database's engine, or empty traits if this release lacks that engine.
 func TraitsOf(db *databasepb.Database) database.Traits {
 	if e, ok := All()[db.GetSpec().GetEngine()]; ok {
 		return e.Traits()
@@ -32,5 +32,6 @@ func Find(name string) (database.Engine, error) {
 	if e, ok := all[name]; ok {
 		return e, nil
 	}
-	return nil, errs.New(errs.Unimplemented, "there is no database engine %q; this version has: %s", name, strings.Join(slices.Sorted(maps.Keys(all)), ", "))
+	known := strings.Join(slices.Sorted(maps.Keys(all)), ", ")
+	return nil, errs.New(errs.Unimplemented, "there is no database engine %q; this version has: %s", name, known)
 }

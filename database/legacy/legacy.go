@@ -1,9 +1,10 @@
-// Package legacy has the shell scripts that supervise a member whose image lacks the program waypoint-member. Such an image was
-// made by release 0.2, or by a runner that did not find the program. The servers send these scripts to all members, because they
-// do not know what an image has. The next "waypoint up" adds the program to the image, and restarts the members.
+// Package legacy has the shell scripts that supervise a member whose image lacks the program waypoint-member. Such an
+// image was made by release 0.2, or by a runner that did not find the program. The servers send these scripts to all
+// members, because they do not know what an image has. The next "waypoint up" adds the program to the image, and
+// restarts the members.
 //
-// The scripts are frozen: improve package supervisor instead. Release 0.5 may remove them, if release 0.4 has made a missing
-// program an error, and "waypoint operator upgrade check" names the members that still depend on the scripts.
+// The scripts are frozen: improve package supervisor instead. Release 0.5 may remove them, if release 0.4 has made a
+// missing program an error, and "waypoint operator upgrade check" names the members that still depend on the scripts.
 package legacy
 
 import _ "embed"

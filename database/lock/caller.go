@@ -19,8 +19,8 @@ type caller struct {
 	namespace string
 }
 
-// callerOf checks the text of a token. Patroni exits if its token is refused at its start, so only a current
-// state refuses one.
+// callerOf checks the text of a token. Patroni exits if its token is refused at its start, so a token is refused
+// only after this node has caught up with the leader.
 func (s *Server) callerOf(ctx context.Context, text string) (caller, error) {
 	if text == "" {
 		return caller{}, errNoToken

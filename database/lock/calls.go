@@ -39,12 +39,16 @@ func (s *Server) readRange(ctx context.Context, from caller, req *lockpb.RangeRe
 }
 
 func (s *Server) put(ctx context.Context, from caller, req *lockpb.PutRequest) (*lockpb.PutResponse, error) {
-	answer, err := s.single(ctx, from, &lockpb.RequestOp{Request: &lockpb.RequestOp_RequestPut{RequestPut: req}})
+	op := &lockpb.RequestOp{Request: &lockpb.RequestOp_RequestPut{RequestPut: req}}
+	answer, err := s.single(ctx, from, op)
 	return answer.GetResponsePut(), err
 }
 
-func (s *Server) deleteRange(ctx context.Context, from caller, req *lockpb.DeleteRangeRequest) (*lockpb.DeleteRangeResponse, error) {
-	answer, err := s.single(ctx, from, &lockpb.RequestOp{Request: &lockpb.RequestOp_RequestDeleteRange{RequestDeleteRange: req}})
+func (s *Server) deleteRange(
+	ctx context.Context, from caller, req *lockpb.DeleteRangeRequest,
+) (*lockpb.DeleteRangeResponse, error) {
+	op := &lockpb.RequestOp{Request: &lockpb.RequestOp_RequestDeleteRange{RequestDeleteRange: req}}
+	answer, err := s.single(ctx, from, op)
 	return answer.GetResponseDeleteRange(), err
 }
 
@@ -68,7 +72,7 @@ func (s *Server) grant(ctx context.Context, from caller, req *lockpb.GrantReques
 	if req.GetTTL() > maxTTL {
 		return nil, errLargeTTL
 	}
-	// Not a counter: after a restore from an archive, it would repeat IDs that members still renew.
+	// The ID is random. After a restore from an archive, a counter would repeat IDs that members still renew.
 	lease := &commandpb.LockGrant{Id: 1 + rand.Int64N(math.MaxInt64), Ttl: max(req.GetTTL(), minTTL)}
 	answer, err := s.apply(ctx, from, &commandpb.Command_LockGrant{LockGrant: lease})
 	return &lockpb.LeaseResponse{Header: answer.GetHeader(), ID: lease.GetId(), TTL: lease.GetTtl()}, err
@@ -79,8 +83,8 @@ func (s *Server) revoke(ctx context.Context, from caller, req *lockpb.LeaseReque
 	return &lockpb.LeaseResponse{Header: answer.GetHeader()}, err
 }
 
-// keepAlive answers only if this node's own state is current too. So a member leaves a node that lags, and takes
-// its watch along.
+// keepAlive answers only if this node's own state is current too. So a member leaves a node that lags, and moves its
+// watch to the next node too.
 func (s *Server) keepAlive(ctx context.Context, w http.ResponseWriter, from caller, req *lockpb.LeaseRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, holdLimit)
 	defer cancel()
@@ -101,8 +105,10 @@ func (s *Server) keepAlive(ctx context.Context, w http.ResponseWriter, from call
 
 // apply applies a command with the caller's token, from which the state machine takes the namespace.
 func (s *Server) apply(ctx context.Context, from caller, kind commandpb.Kind) (*lockpb.TxnResponse, error) {
-	result, err := s.cfg.Consensus.Apply(ctx, &commandpb.Command{RequestId: ids.At(s.cfg.Now()), TokenId: from.tokenID, Kind: kind})
-	// Errors of these kinds without a result are about the cluster, such as a full queue.
+	cmd := &commandpb.Command{RequestId: ids.At(s.cfg.Now()), TokenId: from.tokenID, Kind: kind}
+	result, err := s.cfg.Consensus.Apply(ctx, cmd)
+	// Only the state machine refuses a call. An error of the same kind that comes without a result is about the
+	// cluster, such as a full queue, and is temporary.
 	switch result.GetError().GetKind() {
 	case errs.NotFound:
 		return nil, errNoLease

@@ -5,10 +5,10 @@
 // Keys, leases and the newest changes are in the replicated state. When a lease expires is only in the
 // leader's memory ([Leases]). Each answer is linearizable.
 //
-// While there is no leader, a call is held instead of refused. It is answered as soon as there is one, and
+// While there is no leader, a call is held instead of refused. The call is answered as soon as there is a leader, and
 // otherwise Patroni's own timeout moves it to the next server: Patroni 3 would repeat a refused call at the
-// same one, even if that is cut off from the others. Patroni demotes a primary after an error that it does
-// not know, so each failure that may pass has code 14, Unavailable.
+// same server, even if that server is cut off from the others. Patroni demotes a primary after an error that it does
+// not know, so each temporary failure has code 14, Unavailable.
 //
 // The package must not know what the keys mean, nor how commands reach the leader.
 package lock

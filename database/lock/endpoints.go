@@ -10,12 +10,12 @@ import (
 
 // Endpoints returns what the members of a database need to reach the lock: the sorted IP:port of each
 // server that offers it, and the certificate authorities, in PEM, that verify these servers. Members
-// learn of later servers from these ones. The authorities stay good while the cluster's is replaced, up to
+// learn of later servers from these servers. The authorities stay good while the cluster's authority is replaced, up to
 // three times.
 func Endpoints(tx *state.Tx) (hosts []string, caPEM []byte) {
 	authority := tx.Authority()
 	cas := []*commandpb.CA{authority.GetCurrent()}
-	if pinned := state.Pinned(authority); pinned != authority.GetCurrent() { // some nodes may still use it
+	if pinned := state.Pinned(authority); pinned != authority.GetCurrent() { // some nodes may still use the previous authority
 		cas = append(cas, pinned)
 	}
 	for _, ca := range cas {

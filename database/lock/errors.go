@@ -16,11 +16,11 @@ type refusal struct {
 
 func (r *refusal) Error() string { return r.text }
 
-// Patroni knows these by their texts, which are etcd's.
+// Patroni recognizes these errors by their texts, which are those of etcd.
 var (
 	errNoToken      error = &refusal{codes.InvalidArgument, "etcdserver: user name is empty"}
 	errBadToken     error = &refusal{codes.Unauthenticated, "etcdserver: invalid auth token"}
-	errBadPassword  error = &refusal{codes.InvalidArgument, "etcdserver: authentication failed, invalid user ID or password"}
+	errBadPassword  error = invalid("etcdserver: authentication failed, invalid user ID or password")
 	errNoLease      error = &refusal{codes.NotFound, "etcdserver: requested lease not found"}
 	errNoKey        error = &refusal{codes.InvalidArgument, "etcdserver: key is not provided"}
 	errLargeRequest error = &refusal{codes.InvalidArgument, "etcdserver: request is too large"}
@@ -31,11 +31,13 @@ func invalid(format string, args ...any) error {
 	return &refusal{codes.InvalidArgument, fmt.Sprintf(format, args...)}
 }
 
-// writeError answers in the form of etcd. Whatever is no refusal has the code Unavailable.
+// writeError answers in the form of etcd. Every error that is no refusal gets the code Unavailable.
 func writeError(w http.ResponseWriter, err error) {
-	code, status := codes.Unavailable, http.StatusServiceUnavailable
+	code := codes.Unavailable
+	status := http.StatusServiceUnavailable
 	if r, ok := errors.AsType[*refusal](err); ok {
-		code, status = r.code, httpStatus(r.code)
+		code = r.code
+		status = httpStatus(r.code)
 	}
 	writeJSON(w, status, map[string]any{"error": err.Error(), "message": err.Error(), "code": uint32(code)})
 }

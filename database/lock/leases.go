@@ -85,7 +85,8 @@ func (l *Leases) Run(ctx context.Context, leader Leader) error {
 func (l *Leases) setLeader(leader Leader) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.leader, l.timers = leader, map[leaseID]leaseTimer{}
+	l.leader = leader
+	l.timers = map[leaseID]leaseTimer{}
 }
 
 // sync keeps a timer for each lease in the state. It returns the leases that have expired, and the next
@@ -94,14 +95,16 @@ func (l *Leases) sync(changes *state.WatchSet) (expired []*lockpb.Lease, next ti
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	leases := l.store.Read().Watch(changes).AllLockLeases()
-	timers, now := make(map[leaseID]leaseTimer, len(leases)), time.Now()
+	timers := make(map[leaseID]leaseTimer, len(leases))
+	now := time.Now()
 	for _, lease := range leases {
 		id := leaseID{lease.GetNamespace(), lease.GetId()}
 		timer, known := l.timers[id]
 		if !known {
 			timer = timerFrom(now, lease)
 		}
-		if timer.expired = !now.Before(timer.deadline); timer.expired {
+		timer.expired = !now.Before(timer.deadline)
+		if timer.expired {
 			expired = append(expired, lease)
 		} else if next.IsZero() || timer.deadline.Before(next) {
 			next = timer.deadline
@@ -114,13 +117,15 @@ func (l *Leases) sync(changes *state.WatchSet) (expired []*lockpb.Lease, next ti
 
 // expire deletes leases, and reports whether it did.
 func (l *Leases) expire(ctx context.Context, leader Leader, leases []*lockpb.Lease) bool {
-	_, err := leader.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_LockExpire{LockExpire: &commandpb.LockExpire{Leases: leases}}})
+	expire := &commandpb.Command_LockExpire{LockExpire: &commandpb.LockExpire{Leases: leases}}
+	_, err := leader.Apply(ctx, &commandpb.Command{Kind: expire})
 	if err != nil {
 		l.logger.Debug("cannot delete expired leases yet", "error", err)
 		return false
 	}
 	for _, lease := range leases {
-		l.logger.Info("the lease of a database's member has expired", "database", lease.GetNamespace(), "lease", lease.GetId(), "ttl", lease.GetTtl())
+		l.logger.Info("the lease of a database's member has expired",
+			"database", lease.GetNamespace(), "lease", lease.GetId(), "ttl", lease.GetTtl())
 	}
 	return true
 }

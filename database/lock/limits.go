@@ -11,19 +11,19 @@ import (
 	"waypoint/api/lockpb"
 )
 
-// Limits of a request. Package fsm has those of a namespace's content.
+// Limits of a request. Package fsm has the limits of a namespace's content.
 const (
 	maxRequest = 128 << 10 // bytes of JSON
-	maxLogin   = 4 << 10   // the same, to authenticate
+	maxLogin   = 4 << 10   // bytes of JSON in a request to authenticate
 	maxKey     = 512       // bytes
 	maxValue   = 64 << 10  // bytes
-	maxDepth   = 3         // of transactions in each other
+	maxDepth   = 3         // levels of nested transactions
 
-	minTTL = 2 // seconds; less is raised to it, as in etcd
+	minTTL = 2 // seconds; a shorter TTL is raised to this value, as in etcd
 	maxTTL = 3600
 )
 
-// class is a kind of call. Each has its own limits, so that a member that reads or writes too much does not
+// class is a kind of call. Each class has its own limits, so that a member that reads or writes too much does not
 // keep the primary from renewing its lease.
 type class int
 
@@ -35,14 +35,14 @@ const (
 
 // Limits of a namespace on one node, for each class.
 const (
-	maxRunning  = 32 // at a time
+	maxRunning  = 32 // calls at a time
 	defaultRate = 20 // calls a second; a member makes less than one
 	burst       = 10 // seconds for which the rate can be saved up
-	// callBytes is how many bytes of a request count as one more call: they fill Raft's log.
+	// callBytes is how many bytes of a request count as one more call, because large requests fill Raft's log.
 	callBytes = 2 << 10
 )
 
-// limiter holds the limits of calls. Its errors pass, so they are no refusals.
+// limiter holds the limits of calls. Its errors are temporary, so Patroni gets Unavailable and retries.
 type limiter struct {
 	rate float64
 
@@ -65,7 +65,7 @@ func (u *usage) idle(now time.Time) bool {
 	return u.running == 0 && u.calls.TokensAt(now) >= float64(u.calls.Burst())
 }
 
-// begin admits a call of that many bytes. The caller calls end when it is over.
+// begin admits a call whose request has that many bytes. The caller calls end when the call is over.
 func (l *limiter) begin(id usageID, bytes int64, now time.Time) (end func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -102,7 +102,7 @@ func checkKey(key, rangeEnd, value []byte) error {
 	return nil
 }
 
-// checkTxn checks both branches of a transaction, which is at that depth, from 1 up.
+// checkTxn checks both branches of a transaction. The outermost transaction has the depth 1.
 func checkTxn(txn *lockpb.TxnRequest, depth int) error {
 	if depth > maxDepth || len(txn.GetCompare()) > 1 || len(txn.GetSuccess()) > 1 || len(txn.GetFailure()) > 1 {
 		return invalid("a transaction has at most one comparison, one operation in each branch, and %d levels", maxDepth)

@@ -38,7 +38,7 @@ type Consensus interface {
 type Config struct {
 	Store     *state.Store
 	Consensus Consensus
-	// Renew makes one attempt to call Leases.Renew on the leader. It ends when that stops leading.
+	// Renew makes one attempt to call Leases.Renew on the leader. The attempt ends when that node stops leading.
 	Renew func(ctx context.Context, namespace string, lease int64) (ttl int64, err error)
 	Now   func() time.Time // the cluster's time
 	Rate  int              // calls a second that a database may make; default: 20
@@ -56,8 +56,9 @@ type Server struct {
 // New returns a server.
 func New(cfg Config) *Server {
 	return &Server{
-		cfg: cfg, watchesEnd: make(chan struct{}),
-		limiter: limiter{rate: float64(cmp.Or(cfg.Rate, defaultRate)), usage: map[usageID]*usage{}},
+		cfg:        cfg,
+		watchesEnd: make(chan struct{}),
+		limiter:    limiter{rate: float64(cmp.Or(cfg.Rate, defaultRate)), usage: map[usageID]*usage{}},
 	}
 }
 
@@ -76,7 +77,7 @@ func (s *Server) Register(routes *http.ServeMux) {
 	routes.Handle("POST /v3/watch", handle(s, watches, s.watch))
 }
 
-// EndWatches ends all watches, also later ones. Their clients turn to other nodes.
+// EndWatches ends all watches, also those that begin later. Their clients turn to other nodes.
 func (s *Server) EndWatches() { s.endWatches.Do(func() { close(s.watchesEnd) }) }
 
 // version names the etcd whose API this is.
@@ -85,19 +86,23 @@ func (s *Server) version(w http.ResponseWriter, _ *http.Request) {
 }
 
 // members needs no token, because Patroni 3 asks before it authenticates. It also lists nodes that seem
-// to be down: it may be this one that is cut off.
+// to be down: this node may be the one that is cut off.
 func (s *Server) members(w http.ResponseWriter, _ *http.Request) {
 	list := &lockpb.MemberListResponse{}
 	if tx := s.cfg.Store.Read(); tx.LockInUse() {
 		for _, addr := range addresses(tx) {
-			list.Members = append(list.Members, &lockpb.MemberListResponse_Member{ClientURLs: []string{"https://" + addr}})
+			member := &lockpb.MemberListResponse_Member{ClientURLs: []string{"https://" + addr}}
+			list.Members = append(list.Members, member)
 		}
 	}
 	writeJSON(w, http.StatusOK, encode(list))
 }
 
-// handle returns the handler of a call that needs a token. Serve answers, unless it returns an error.
-func handle[R proto.Message](s *Server, class class, serve func(context.Context, http.ResponseWriter, caller, R) error) http.HandlerFunc {
+// handle returns the handler of a call that needs a token. The function serve writes the answer, unless it returns an
+// error.
+func handle[R proto.Message](
+	s *Server, class class, serve func(context.Context, http.ResponseWriter, caller, R) error,
+) http.HandlerFunc {
 	try := func(w http.ResponseWriter, r *http.Request) error {
 		var none R
 		request := none.ProtoReflect().New().Interface().(R)
@@ -129,7 +134,9 @@ func handle[R proto.Message](s *Server, class class, serve func(context.Context,
 }
 
 // unary is handle for a call with one answer.
-func unary[R, A proto.Message](s *Server, class class, call func(context.Context, caller, R) (A, error)) http.HandlerFunc {
+func unary[R, A proto.Message](
+	s *Server, class class, call func(context.Context, caller, R) (A, error),
+) http.HandlerFunc {
 	return handle(s, class, func(ctx context.Context, w http.ResponseWriter, from caller, request R) error {
 		ctx, cancel := context.WithTimeout(ctx, holdLimit)
 		defer cancel()
@@ -162,7 +169,8 @@ func decode(body []byte, request proto.Message) error {
 }
 
 func encode(m proto.Message) json.RawMessage {
-	text, _ := protojson.MarshalOptions{UseProtoNames: true}.Marshal(m) // it fails only for strings that the state cannot have
+	// Marshal fails only for strings that the state cannot have.
+	text, _ := protojson.MarshalOptions{UseProtoNames: true}.Marshal(m)
 	return text
 }
 
@@ -172,5 +180,5 @@ func streamed(m proto.Message) any { return map[string]json.RawMessage{"result":
 func writeJSON(w http.ResponseWriter, status int, answer any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(answer) // the client is gone
+	_ = json.NewEncoder(w).Encode(answer) // this fails only if the client is gone
 }

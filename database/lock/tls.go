@@ -9,14 +9,15 @@ import (
 	"waypoint/fsm/state"
 )
 
-// ServerName is what members name in the TLS handshake. It is no name in DNS: members dial and verify the node's IP address.
+// ServerName is what members name in the TLS handshake. It is no name in DNS: members dial and verify the node's IP
+// address.
 const ServerName = "lock.waypoint.internal"
 
 // serverNameVersion is the version of the node protocol from which all servers know ServerName.
 const serverNameVersion = 5
 
-// NameForMembers returns ServerName, or "" while a server may run release 0.2. Such a server shows its usual certificate to
-// every client that names a server.
+// NameForMembers returns ServerName, or "" while a server may run release 0.2. Such a server shows its usual
+// certificate to every client that names a server.
 func NameForMembers(tx *state.Tx) string {
 	if tx.Meta().NodeVersion < serverNameVersion {
 		return ""
@@ -33,14 +34,16 @@ func NeedsIPCertificate(tx *state.Tx, hello *tls.ClientHelloInfo, usual *x509.Ce
 	if hello.ServerName != "" {
 		return hello.ServerName == ServerName
 	}
-	// A client without a name has dialed the address. It loses nothing if the usual certificate is not for that address anyway.
+	// A client without a name has dialed the address. It loses nothing if the usual certificate is not for that address
+	// anyway.
 	return usual.VerifyHostname(ip.String()) != nil || looksLikeOldMember(hello)
 }
 
-// looksLikeOldMember recognizes the members that name no server, because they were started under release 0.2 or run the scripts
-// in package legacy. It can be removed with that package. Unlike a plain curl, these members offer only HTTP/1.1, and unlike
-// browsers and Go, they offer encrypt-then-MAC.
+// looksLikeOldMember recognizes the members that name no server, because they were started under release 0.2 or run the
+// scripts in package legacy. It can be removed with that package. Unlike a plain curl, these members offer only
+// HTTP/1.1, and unlike browsers and Go, they offer encrypt-then-MAC.
 func looksLikeOldMember(hello *tls.ClientHelloInfo) bool {
 	const encryptThenMAC = 22 // the number of an extension of TLS (RFC 7366)
-	return slices.Contains(hello.Extensions, encryptThenMAC) && slices.Equal(hello.SupportedProtos, []string{"http/1.1"})
+	onlyHTTP1 := slices.Equal(hello.SupportedProtos, []string{"http/1.1"})
+	return onlyHTTP1 && slices.Contains(hello.Extensions, encryptThenMAC)
 }

@@ -25,9 +25,9 @@ func (s *Server) watch(ctx context.Context, w http.ResponseWriter, from caller, 
 	if err != nil {
 		return err
 	}
-	at := &watchPosition{create: create, next: create.GetStartRevision()}
-	if at.next <= 0 {
-		at.next = tx.LockRevision(from.namespace) + 1
+	position := &watchPosition{create: create, next: create.GetStartRevision()}
+	if position.next <= 0 {
+		position.next = tx.LockRevision(from.namespace) + 1
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if send(w, &lockpb.WatchResponse{Header: header(tx, from), Created: true}) != nil {
@@ -37,11 +37,15 @@ func (s *Server) watch(ctx context.Context, w http.ResponseWriter, from caller, 
 		changes := state.NewWatchSet()
 		changes.Also(s.watchesEnd)
 		tx := s.cfg.Store.Read().Watch(changes)
-		message := at.advance(tx, from.namespace)
+		message := position.advance(tx, from.namespace)
 		if !valid(tx.Token(from.tokenID), s.cfg.Now()) || s.watchesEnded() {
 			message = &lockpb.WatchResponse{Canceled: true}
 		}
-		if message != nil && send(w, message) != nil || message.GetCanceled() || changes.Wait(ctx) != nil {
+		// The answer has begun, so an error cannot be sent any more.
+		if message != nil && send(w, message) != nil {
+			return nil
+		}
+		if message.GetCanceled() || changes.Wait(ctx) != nil {
 			return nil
 		}
 	}
@@ -73,17 +77,20 @@ type watchPosition struct {
 	next   int64 // the first revision that was not sent
 }
 
-// advance returns the message with what has happened since the last one, or nil.
+// advance returns the message with what has happened since the last message, or nil.
 func (p *watchPosition) advance(tx *state.Tx, namespace string) *lockpb.WatchResponse {
-	revision, changes := tx.LockRevision(namespace), tx.LockChanges(namespace)
+	revision := tx.LockRevision(namespace)
+	changes := tx.LockChanges(namespace)
 	message := &lockpb.WatchResponse{Header: &lockpb.Header{Revision: revision}}
 	const firstChange = 2
 	switch {
-	case p.next > revision+1: // the client has read it before the cluster was restored
+	case p.next > revision+1: // the client has read that revision before the cluster was restored
 		message.Canceled = true
 		return message
 	case len(changes) > 0 && changes[0].GetRevision() > max(p.next, firstChange):
-		message.Canceled, message.CompactRevision = true, changes[0].GetRevision()
+		// The state no longer has all changes that the client asks for.
+		message.Canceled = true
+		message.CompactRevision = changes[0].GetRevision()
 		return message
 	}
 	for _, change := range changes {
@@ -93,7 +100,8 @@ func (p *watchPosition) advance(tx *state.Tx, namespace string) *lockpb.WatchRes
 			}
 		}
 	}
-	if p.next = revision + 1; len(message.Events) == 0 {
+	p.next = revision + 1
+	if len(message.Events) == 0 {
 		return nil
 	}
 	return message

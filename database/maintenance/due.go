@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	"waypoint/api/commandpb"
 	"waypoint/api/databasepb"
 	"waypoint/database"
@@ -15,10 +13,10 @@ import (
 const (
 	fullEvery       = 7 * 24 * time.Hour
 	retryBackupWait = time.Minute
-	retryTestWait   = time.Hour // each restores all data
+	retryTestWait   = time.Hour // long, because each test restores all data
 )
 
-// work is a command for a member, and what is to be reported of it.
+// work is a command for a member, and the report that follows the command.
 type work struct {
 	instance string
 	action   string
@@ -26,34 +24,64 @@ type work struct {
 	report   *commandpb.DatabaseReport
 }
 
-// due returns what a database needs now. checkArchive says that it is time to look whether its changes reach the backups.
+// due returns what a database needs now. checkArchive says that it is time to look whether its changes reach the
+// backups.
 func due(status *databasepb.Status, now time.Time, checkArchive bool) []work {
-	db, primary := status.GetDatabase(), status.With(databasepb.Role_ROLE_PRIMARY)
-	if db.GetState() != databasepb.State_STATE_READY || primary.GetInstanceId() == "" {
+	primary := status.With(databasepb.Role_ROLE_PRIMARY)
+	if status.GetDatabase().GetState() != databasepb.State_STATE_READY || primary.GetInstanceId() == "" {
 		return nil
 	}
-	var list []work
-	b, s := db.GetBackups(), db.GetBackups().GetStatus()
-	age := func(t *timestamppb.Timestamp) time.Duration { return now.Sub(t.AsTime()) }
+	return append(dueBackup(status.GetDatabase(), primary, now, checkArchive), dueTest(status, now)...)
+}
+
+// dueBackup returns a backup, a check of the archive, or nothing.
+func dueBackup(db *databasepb.Database, primary *databasepb.MemberStatus, now time.Time, checkArchive bool) []work {
+	backups := db.GetBackups()
+	backedUpAt := backups.GetStatus().GetBackedUpAt().AsTime()
+	failedAt := backups.GetStatus().GetBackupFailure().GetAt().AsTime()
+
 	// After a failure or a failover the archive may have a gap, which only a backup closes.
-	failed := age(s.GetBackupFailure().GetAt()) < age(s.GetBackedUpAt())
-	wanted := failed || age(s.GetBackedUpAt()) >= db.GetSpec().GetBackupEvery().AsDuration() || primary.GetTimeline() > b.GetTimeline()
+	lastBackupFailed := failedAt.After(backedUpAt)
+	failedOver := primary.GetTimeline() > backups.GetTimeline()
+	scheduled := now.Sub(backedUpAt) >= db.GetSpec().GetBackupEvery().AsDuration()
+	needed := lastBackupFailed || failedOver || scheduled
+	mayRetry := now.Sub(failedAt) >= retryBackupWait
+	requested := backups.GetRequested() > backups.GetAnswered()
+
 	switch {
-	case b.GetRequested() > b.GetAnswered() || wanted && age(s.GetBackupFailure().GetAt()) >= retryBackupWait:
-		report, kind := &commandpb.DatabaseReport{Answers: b.GetRequested(), Timeline: primary.GetTimeline()}, "diff"
-		if age(b.GetFullAt()) >= min(fullEvery, db.GetSpec().GetBackupKeep().AsDuration()) {
-			report.Full, kind = true, "full"
+	case requested || needed && mayRetry:
+		report := &commandpb.DatabaseReport{Answers: backups.GetRequested(), Timeline: primary.GetTimeline()}
+		kind := "diff"
+		if now.Sub(backups.GetFullAt().AsTime()) >= min(fullEvery, db.GetSpec().GetBackupKeep().AsDuration()) {
+			report.Full = true
+			kind = "full"
 		}
-		list = append(list, work{primary.GetInstanceId(), database.ActionBackup, []string{kind}, report})
-	case checkArchive && !failed:
-		list = append(list, work{primary.GetInstanceId(), database.ActionArchiving, nil, &commandpb.DatabaseReport{}})
+		return []work{{primary.GetInstanceId(), database.ActionBackup, []string{kind}, report}}
+	case checkArchive && !lastBackupFailed:
+		return []work{{primary.GetInstanceId(), database.ActionArchiving, nil, &commandpb.DatabaseReport{}}}
 	}
-	failed = age(s.GetTestFailure().GetAt()) < age(s.GetTestedAt())
-	wanted = s.GetBackedUpAt() != nil && (failed || age(s.GetTestedAt()) >= backup.TestEvery)
-	if b.GetTestsRequested() > b.GetTestsAnswered() || wanted && age(s.GetTestFailure().GetAt()) >= retryTestWait {
-		// A replica spares the primary, and tests its own copy of backups that have no bucket.
-		tester := cmp.Or(status.With(databasepb.Role_ROLE_REPLICA).GetInstanceId(), status.With(databasepb.Role_ROLE_SYNC_REPLICA).GetInstanceId(), primary.GetInstanceId())
-		list = append(list, work{tester, database.ActionTest, nil, &commandpb.DatabaseReport{Test: true, Answers: b.GetTestsRequested()}})
+	return nil
+}
+
+// dueTest returns a restore test, or nothing.
+func dueTest(status *databasepb.Status, now time.Time) []work {
+	backups := status.GetDatabase().GetBackups()
+	testedAt := backups.GetStatus().GetTestedAt().AsTime()
+	failedAt := backups.GetStatus().GetTestFailure().GetAt().AsTime()
+
+	hasBackup := backups.GetStatus().GetBackedUpAt() != nil
+	needed := hasBackup && (failedAt.After(testedAt) || now.Sub(testedAt) >= backup.TestEvery)
+	mayRetry := now.Sub(failedAt) >= retryTestWait
+	requested := backups.GetTestsRequested() > backups.GetTestsAnswered()
+	if !requested && !(needed && mayRetry) {
+		return nil
 	}
-	return list
+	// A replica spares the primary, and tests its own copy of backups that have no bucket.
+	tester := cmp.Or(
+		status.With(databasepb.Role_ROLE_REPLICA).GetInstanceId(),
+		status.With(databasepb.Role_ROLE_SYNC_REPLICA).GetInstanceId(),
+		status.With(databasepb.Role_ROLE_PRIMARY).GetInstanceId(),
+	)
+	report := &commandpb.DatabaseReport{Test: true, Answers: backups.GetTestsRequested()}
+	return []work{{tester, database.ActionTest, nil, report}}
 }

@@ -1,8 +1,8 @@
 // Package maintenance makes the backups of databases and tests them. Each server does that for the members that are
-// attached to it, by running commands in them, so no runner is needed. What a lost server has begun is still due, and the
-// member's next one begins it again.
+// attached to it, by running commands in them, so no runner is needed. Work that a lost server has begun is still due,
+// and the member's next server begins that work again.
 //
-// It must not know how commands reach the cluster, nor what an engine does for them.
+// It must not know how commands reach the cluster, nor how an engine makes backups.
 package maintenance
 
 import (
@@ -27,7 +27,7 @@ import (
 const (
 	lookEvery    = 2 * time.Second // while there are databases
 	archiveEvery = time.Minute     // between checks that changes reach the backups
-	settleWait   = 5 * time.Second // after a failure
+	settleWait   = 5 * time.Second // after a failure, for the state to show whether the member was stopped
 	runLimit     = 24 * time.Hour
 )
 
@@ -50,49 +50,64 @@ type Result struct {
 	Stderr   string
 }
 
-// Run works until ctx ends. Without databases it waits for the first one.
+// Run works until ctx ends. While there are no databases, it waits for the first one.
 func Run(ctx context.Context, cfg Config) error {
-	var running sync.WaitGroup
-	defer running.Wait()
-	var busy sync.Map                 // by slot
-	checked := map[string]time.Time{} // when archiving was last checked, by database
+	m := &maintainer{Config: cfg, checkedAt: map[string]time.Time{}}
+	defer m.running.Wait()
 	for ctx.Err() == nil {
-		changes, tx, now := state.NewWatchSet(), cfg.Store.Read(), cfg.Now()
+		changes := state.NewWatchSet()
+		tx := cfg.Store.Read()
+		now := cfg.Now()
 		list := tx.Watch(changes).Databases(nil)
-		for _, db := range list {
-			for _, w := range due(members.Status(tx, db, now), now, now.Sub(checked[db.GetId()]) >= archiveEvery) {
-				if tx.Instance(w.instance).GetNodeId() != cfg.NodeID {
-					continue
-				}
-				at := slot{db.GetId(), w.report.GetTest()}
-				if _, taken := busy.LoadOrStore(at, true); taken {
-					continue
-				}
-				if !at.test {
-					checked[db.GetId()] = now
-				}
-				running.Go(func() {
-					defer busy.Delete(at)
-					if err := task.Protect(func() error { return cfg.run(ctx, db, w) }); err != nil && ctx.Err() == nil {
-						cfg.Logger.Warn("cannot look after a database, retrying", "database", db.Name(), "project", db.GetApp().GetProject(), "action", w.action, "error", err)
-					}
-				})
-			}
-		}
 		if len(list) == 0 {
-			clear(checked)
+			clear(m.checkedAt)
 			_ = changes.Wait(ctx)
 			continue
+		}
+		for _, db := range list {
+			checkArchive := now.Sub(m.checkedAt[db.GetId()]) >= archiveEvery
+			for _, w := range due(members.Status(tx, db, now), now, checkArchive) {
+				if tx.Instance(w.instance).GetNodeId() == cfg.NodeID {
+					m.start(ctx, db, w, now)
+				}
+			}
 		}
 		_ = task.Sleep(ctx, lookEvery)
 	}
 	return nil
 }
 
-// slot is what runs once at a time: a database has one for backups and one for tests.
+// maintainer is the state of Run.
+type maintainer struct {
+	Config
+	running   sync.WaitGroup
+	busy      sync.Map             // has the slots in which work is running
+	checkedAt map[string]time.Time // when archiving was last checked, by the IDs of databases
+}
+
+// slot runs one piece of work at a time. A database has a slot for backups and a slot for tests.
 type slot struct {
 	database string
 	test     bool
+}
+
+// start begins a piece of work in the background, unless its slot is busy.
+func (m *maintainer) start(ctx context.Context, db *databasepb.Database, w work, now time.Time) {
+	own := slot{database: db.GetId(), test: w.report.GetTest()}
+	if _, taken := m.busy.LoadOrStore(own, true); taken {
+		return
+	}
+	if !own.test {
+		m.checkedAt[db.GetId()] = now
+	}
+	m.running.Go(func() {
+		defer m.busy.Delete(own)
+		err := task.Protect(func() error { return m.run(ctx, db, w) })
+		if err != nil && ctx.Err() == nil {
+			m.Logger.Warn("cannot look after a database, retrying",
+				"database", db.Name(), "project", db.GetApp().GetProject(), "action", w.action, "error", err)
+		}
+	})
 }
 
 // run does a piece of work, and returns when this node has applied its report.
@@ -105,15 +120,19 @@ func (cfg Config) run(ctx context.Context, db *databasepb.Database, w work) erro
 		if cfg.interrupted(ctx, db, w) {
 			return nil
 		}
-		said := strings.Join(strings.Fields(strings.ToValidUTF8(result.Stderr, "")), " ")
-		w.report.Error = cmp.Or(result.Refused, said, fmt.Sprintf("exited with code %d", result.ExitCode))
-		cfg.Logger.Error("a database's backups need attention", "database", db.Name(), "project", db.GetApp().GetProject(), "action", w.action, "error", w.report.Error)
+		stderr := strings.Join(strings.Fields(strings.ToValidUTF8(result.Stderr, "")), " ")
+		w.report.Error = cmp.Or(result.Refused, stderr, fmt.Sprintf("exited with code %d", result.ExitCode))
+		cfg.Logger.Error("a database's backups need attention",
+			"database", db.Name(), "project", db.GetApp().GetProject(), "action", w.action, "error", w.report.Error)
 	} else if w.action == database.ActionArchiving {
 		return nil
 	}
-	w.report.Id, w.report.Location = db.GetId(), db.GetSpec().Location()
+	w.report.Id = db.GetId()
+	w.report.Location = db.GetSpec().Location()
 	applied, err := cfg.Apply(ctx, &commandpb.Command{
-		RequestId: ids.At(cfg.Now()), TokenId: commandpb.NodeTokenID(cfg.NodeID), Kind: &commandpb.Command_DatabaseReport{DatabaseReport: w.report},
+		RequestId: ids.At(cfg.Now()),
+		TokenId:   commandpb.NodeTokenID(cfg.NodeID),
+		Kind:      &commandpb.Command_DatabaseReport{DatabaseReport: w.report},
 	})
 	if err != nil {
 		return err
@@ -122,15 +141,17 @@ func (cfg Config) run(ctx context.Context, db *databasepb.Database, w work) erro
 	return cfg.Store.WaitIndex(ctx, epoch, applied.GetIndex())
 }
 
-// interrupted reports whether work has failed because its member was stopped or demoted, which takes a moment to show in
-// the state. That is no alarm, and the work is still due.
+// interrupted reports whether work has failed because its member was stopped or demoted, which takes a moment to show
+// in the state. Such a failure is no alarm, and the work is still due.
 func (cfg Config) interrupted(ctx context.Context, db *databasepb.Database, w work) bool {
 	if task.Sleep(ctx, settleWait) != nil {
 		return true
 	}
 	for _, m := range members.Status(cfg.Store.Read(), db, cfg.Now()).GetMembers() {
 		if m.GetInstanceId() == w.instance {
-			return m.GetRole() == databasepb.Role_ROLE_UNSPECIFIED || !w.report.GetTest() && m.GetRole() != databasepb.Role_ROLE_PRIMARY
+			stopped := m.GetRole() == databasepb.Role_ROLE_UNSPECIFIED
+			needsPrimary := !w.report.GetTest()
+			return stopped || needsPrimary && m.GetRole() != databasepb.Role_ROLE_PRIMARY
 		}
 	}
 	return true

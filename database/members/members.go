@@ -21,7 +21,7 @@ import (
 // Open opens a sealed value.
 type Open func(envelope, aad []byte) ([]byte, error)
 
-// Secrets opens those of a database.
+// Secrets decrypts the secrets of a database.
 func Secrets(db *databasepb.Database, open Open) (*databasepb.Secrets, error) {
 	secrets := &databasepb.Secrets{}
 	plain, err := open(db.GetSealed(), state.DatabaseAAD(db.GetId()))
@@ -50,7 +50,12 @@ func Config(db *databasepb.Database, open Open, lock database.Lock) (*entrypoint
 	config := &entrypointpb.Config{Reload: entrypointpb.Reload_RELOAD_SIGNAL, Signal: int32(syscall.SIGHUP)}
 	files := engine.Files(db, secrets, lock)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		config.Files = append(config.Files, &entrypointpb.ConfigFile{Name: name, Path: database.ConfigDir + "/" + name, Mode: 0o600, Content: files[name]})
+		config.Files = append(config.Files, &entrypointpb.ConfigFile{
+			Name:    name,
+			Path:    database.ConfigDir + "/" + name,
+			Mode:    0o600,
+			Content: files[name],
+		})
 	}
 	return config, nil
 }
@@ -59,7 +64,7 @@ func Config(db *databasepb.Database, open Open, lock database.Lock) (*entrypoint
 func Observe(tx *state.Tx, db *databasepb.Database) (members map[string]database.Observed, synchronous bool) {
 	engine, err := engines.Find(db.GetSpec().GetEngine())
 	if err != nil {
-		return nil, false // a newer server has recorded it
+		return nil, false // a newer server has recorded a database with an engine that this release lacks
 	}
 	var keys []database.Key
 	for _, key := range tx.LockKeys(db.GetId(), "") {

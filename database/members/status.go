@@ -24,17 +24,21 @@ func Status(tx *state.Tx, db *databasepb.Database, now time.Time) *databasepb.St
 	for _, member := range db.GetSpec().GetPlacement().GetMembers() {
 		s := observed[member.GetName()].Status
 		id := instances[member.GetName()].GetId()
+		reports := s != nil
+		connected := id != ""
 		switch {
-		case s != nil && id == "":
-			// A report outlives its member by the lease's TTL, which begins again when the servers return from a power loss.
+		case reports && !connected:
+			// A report outlives its member by the lease's TTL, which begins again when the servers return from a power
+			// loss.
 			s = &databasepb.MemberStatus{State: "not connected", Unconfirmed: true}
-		case s != nil:
-		case id != "":
+		case reports:
+		case connected:
 			s = &databasepb.MemberStatus{State: "not reporting"}
 		default:
 			s = &databasepb.MemberStatus{State: "down"}
 		}
-		s.Member, s.InstanceId = member, id
+		s.Member = member
+		s.InstanceId = id
 		status.Members = append(status.Members, s)
 	}
 	status.Summary, status.Healthy = summarize(status)
@@ -44,13 +48,16 @@ func Status(tx *state.Tx, db *databasepb.Database, now time.Time) *databasepb.St
 // Alarm says what is wrong with a database's backups. Changes are archived all the time, so unlike with a volume,
 // each failure is an alarm until a backup has worked again.
 func Alarm(db *databasepb.Database, now time.Time) backup.Alarm {
-	if db.GetState() == databasepb.State_STATE_CREATING { // as during a long restore: no backup is due yet
+	if db.GetState() == databasepb.State_STATE_CREATING { // no backup is due yet, however long a restore takes
 		return backup.Alarm{}
 	}
 	s := db.GetBackups().GetStatus()
 	alarm := backup.Check(s, db.GetSpec().GetBackupEvery().AsDuration(), now)
-	if f := s.GetBackupFailure(); !alarm.BackupLate && f != nil && f.GetAt().AsTime().After(s.GetBackedUpAt().AsTime()) {
-		alarm.BackupLate, alarm.Message = true, "backups fail: "+f.GetError()
+	failure := s.GetBackupFailure()
+	lastBackupFailed := failure != nil && failure.GetAt().AsTime().After(s.GetBackedUpAt().AsTime())
+	if lastBackupFailed && !alarm.BackupLate {
+		alarm.BackupLate = true
+		alarm.Message = "backups fail: " + failure.GetError()
 	}
 	return alarm
 }
@@ -58,7 +65,8 @@ func Alarm(db *databasepb.Database, now time.Time) backup.Alarm {
 // attached returns the newest attached instance of each member.
 func attached(tx *state.Tx, db *databasepb.Database) map[string]*deploymentpb.Instance {
 	newest := map[string]*deploymentpb.Instance{}
-	for _, i := range tx.InstancesOfDeployment(db.GetId()) { // by ID, which begins with the time of the start
+	// The instances are sorted by their IDs, which begin with the time of the start.
+	for _, i := range tx.InstancesOfDeployment(db.GetId()) {
 		if i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
 			newest[i.GetHost()] = i
 		}
@@ -70,19 +78,23 @@ func summarize(status *databasepb.Status) (text string, healthy bool) {
 	var problems []string
 	for _, m := range status.GetMembers() {
 		if m.GetRole() == databasepb.Role_ROLE_UNSPECIFIED {
-			problems = append(problems, fmt.Sprintf("%s on %s: %s", m.GetMember().GetName(), m.GetMember().GetHost(), m.GetState()))
+			member := m.GetMember()
+			problems = append(problems, fmt.Sprintf("%s on %s: %s", member.GetName(), member.GetHost(), m.GetState()))
 		}
 	}
-	total, primary := len(status.GetMembers()), status.With(databasepb.Role_ROLE_PRIMARY)
-	switch state := status.GetDatabase().GetState(); {
+	withProblems := func(headline string) string { return strings.Join(append([]string{headline}, problems...), "; ") }
+	total := len(status.GetMembers())
+	primary := status.With(databasepb.Role_ROLE_PRIMARY)
+	state := status.GetDatabase().GetState()
+	switch {
 	case state == databasepb.State_STATE_DESTROYING:
 		return "being destroyed", false
 	case status.GetDatabase().GetRename().GetPending():
-		return strings.Join(append([]string{`not restarted under this name yet: repeat "waypoint database replace"`}, problems...), "; "), false
+		return withProblems(`not restarted under this name yet: repeat "waypoint database replace"`), false
 	case primary == nil && state == databasepb.State_STATE_CREATING:
 		return "being created", false
 	case primary == nil:
-		return strings.Join(append([]string{"no primary"}, problems...), "; "), false
+		return withProblems("no primary"), false
 	case total == 1:
 		return "1 member, on " + primary.GetMember().GetHost(), true
 	}
@@ -90,5 +102,5 @@ func summarize(status *databasepb.Status) (text string, healthy bool) {
 	if status.With(engines.TraitsOf(status.GetDatabase()).Standby()) == nil {
 		problems = append(problems, "no replica is in sync")
 	}
-	return strings.Join(append([]string{text}, problems...), "; "), len(problems) == 0
+	return withProblems(text), len(problems) == 0
 }

@@ -74,12 +74,14 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 	return files
 }
 
-// scriptSettings returns the variables that the script reads.
+// scriptSettings returns the variables that the script and the supervisor read.
 func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secrets) string {
 	spec := db.GetSpec()
-	listen, apiPort := "0.0.0.0", defaultAPIPort
+	listen := "0.0.0.0"
+	apiPort := defaultAPIPort
 	if port := spec.GetPlacement().GetHostPort(); port != 0 {
-		listen, apiPort = "127.0.0.1", int(port)+1
+		listen = "127.0.0.1"
+		apiPort = int(port) + 1
 	}
 	target := ""
 	if at := spec.GetOrigin().GetAt(); at != nil {
@@ -95,33 +97,63 @@ func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secr
 	}
 	var text strings.Builder
 	for _, pair := range [][2]string{
-		{"listen", listen}, {"port", strconv.Itoa(database.Port(e, spec))}, {"api_port", strconv.Itoa(apiPort)},
-		{"app_password", secrets.GetPassword()}, {"admin_password", secrets.GetAdminPassword()}, {"replication_password", secrets.GetReplicationPassword()},
-		{"members", strings.Join(members, " ")}, {"bucket", spec.GetStore().GetBucket()}, {"restore_target", target}, {"creates", creates},
+		{"listen", listen},
+		{"port", strconv.Itoa(database.Port(e, spec))},
+		{"api_port", strconv.Itoa(apiPort)},
+		{"app_password", secrets.GetPassword()},
+		{"admin_password", secrets.GetAdminPassword()},
+		{"replication_password", secrets.GetReplicationPassword()},
+		{"members", strings.Join(members, " ")},
+		{"bucket", spec.GetStore().GetBucket()},
+		{"restore_target", target},
+		{"creates", creates},
 	} {
 		fmt.Fprintf(&text, "%s=%s\n", pair[0], database.Quote(pair[1]))
 	}
 	return text.String()
 }
 
-// pgBackRestConfig returns the configuration for backups in a store, or in a directory if that has no bucket.
+// pgBackRestConfig returns the configuration for backups in a store, or in a directory if the store has no bucket.
 // Archiving is asynchronous, so that a store which does not answer delays nothing; the script limits the backlog.
 func pgBackRestConfig(spec *databasepb.Spec, store, secrets *backuppb.Store, dir string) string {
 	const day = 24 * time.Hour
+	keepDays := max(1, int64((spec.GetBackupKeep().AsDuration()+day-1)/day)) // rounded up
 	lines := []string{
-		"[db]", "pg1-path=" + dataDir, "pg1-socket-path=" + socketDir, fmt.Sprint("pg1-port=", database.Port(Engine{}, spec)),
-		"[global:archive-push]", "archive-async=y", "spool-path=/tmp/pgbackrest-spool",
-		"[global]", "log-level-file=off", "log-level-console=off", "log-level-stderr=warn", "log-timestamp=n",
-		"compress-type=zst", "repo1-bundle=y", "start-fast=y", "io-timeout=20",
-		"repo1-retention-full-type=time", fmt.Sprint("repo1-retention-full=", int64(max(1, (spec.GetBackupKeep().AsDuration()+day-1)/day))),
+		"[db]",
+		"pg1-path=" + dataDir,
+		"pg1-socket-path=" + socketDir,
+		fmt.Sprint("pg1-port=", database.Port(Engine{}, spec)),
+
+		"[global:archive-push]",
+		"archive-async=y",
+		"spool-path=/tmp/pgbackrest-spool",
+
+		"[global]",
+		"log-level-file=off",
+		"log-level-console=off",
+		"log-level-stderr=warn",
+		"log-timestamp=n",
+		"compress-type=zst",
+		"repo1-bundle=y",
+		"start-fast=y",
+		"io-timeout=20",
+		"repo1-retention-full-type=time",
+		fmt.Sprint("repo1-retention-full=", keepDays),
 	}
 	endpoint, err := url.Parse(store.GetEndpoint())
 	if store.GetBucket() == "" || err != nil {
 		return strings.Join(append(lines, "repo1-path="+dir, ""), "\n")
 	}
-	lines = append(lines, "repo1-type=s3", "repo1-path=/"+store.GetPath(), "repo1-s3-bucket="+store.GetBucket(), "repo1-s3-region="+store.GetRegion(),
-		"repo1-s3-endpoint="+endpoint.Hostname(), "repo1-storage-port="+cmp.Or(endpoint.Port(), "443"),
-		"repo1-s3-key="+secrets.GetAccessKeyId(), "repo1-s3-key-secret="+secrets.GetSecretAccessKey())
+	lines = append(lines,
+		"repo1-type=s3",
+		"repo1-path=/"+store.GetPath(),
+		"repo1-s3-bucket="+store.GetBucket(),
+		"repo1-s3-region="+store.GetRegion(),
+		"repo1-s3-endpoint="+endpoint.Hostname(),
+		"repo1-storage-port="+cmp.Or(endpoint.Port(), "443"),
+		"repo1-s3-key="+secrets.GetAccessKeyId(),
+		"repo1-s3-key-secret="+secrets.GetSecretAccessKey(),
+	)
 	// Certificates do not cover a bucket with a dot as a part of the host name.
 	if !strings.HasSuffix(endpoint.Hostname(), ".amazonaws.com") || strings.Contains(store.GetBucket(), ".") {
 		lines = append(lines, "repo1-s3-uri-style=path")

@@ -32,7 +32,8 @@ func (Engine) Observe(keys []database.Key) (map[string]database.Observed, bool) 
 	for _, key := range keys {
 		_, name, _ := strings.Cut(strings.TrimPrefix(key.Name, keyPrefix), "/")
 		member, isMember := strings.CutPrefix(name, "members/")
-		switch p := (published{lease: key.Lease}); {
+		p := published{lease: key.Lease}
+		switch {
 		case name == "leader":
 			leader = string(key.Value)
 		case name == "config":
@@ -43,19 +44,27 @@ func (Engine) Observe(keys []database.Key) (map[string]database.Observed, bool) 
 			members[member] = p
 		}
 	}
+	busyStates := []string{
+		"creating replica", "running custom bootstrap script", "starting", "starting after custom bootstrap",
+	}
+	forUsers := strings.NewReplacer(
+		"creating replica", "copying the primary's data",
+		"running custom bootstrap script", "restoring",
+	)
 	primary := members[leader]
 	all := make(map[string]database.Observed, len(members))
 	for name, p := range members {
 		s := &databasepb.MemberStatus{Timeline: p.Timeline}
-		s.Busy = slices.Contains([]string{"creating replica", "running custom bootstrap script", "starting", "starting after custom bootstrap"}, p.State)
+		s.Busy = slices.Contains(busyStates, p.State)
 		s.Failed = p.State == "start failed"
-		s.State = strings.NewReplacer("creating replica", "copying the primary's data", "running custom bootstrap script", "restoring").Replace(p.State)
+		s.State = forUsers.Replace(p.State)
 		switch {
 		case p.State != "running":
 		case name == leader && (p.Role == "primary" || p.Role == "master"):
 			s.Role = databasepb.Role_ROLE_PRIMARY
 		case leader == "" || name == leader || p.Role != "replica":
-			s.State, s.Busy = "waiting for a primary", p.Role == "uninitialized"
+			s.State = "waiting for a primary"
+			s.Busy = p.Role == "uninitialized"
 		case p.Timeline != primary.Timeline:
 			s.State = "catching up"
 		case sync.Leader == leader && slices.Contains(strings.Split(sync.Standbys, ","), name):

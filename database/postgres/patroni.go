@@ -16,16 +16,17 @@ const (
 	replicationUser = "replicator"
 	// keyPrefix is before the database's ID in the names of Patroni's keys.
 	keyPrefix = "/service/"
-	// apiWorkers is how many connections Patroni's API serves at a time. Each holds a worker for as long as it is open, and
-	// since Patroni 4.1.1 there are five by default. The proxies cut off a primary whose API does not answer.
+	// apiWorkers is how many connections Patroni's API serves at a time. Each connection holds a worker for as long as
+	// it is open, and since Patroni 4.1.1 there are five workers by default. The proxies cut off a primary whose API
+	// does not answer.
 	apiWorkers = 128
 )
 
-// object is a part of Patroni's configuration. That is YAML, of which JSON is a subset.
+// object is a part of Patroni's configuration. The configuration is YAML, of which JSON is a subset.
 type object = map[string]any
 
 func encode(o object) string {
-	text, _ := json.MarshalIndent(o, "", "  ") // it has only strings, numbers and collections of them
+	text, _ := json.MarshalIndent(o, "", "  ") // an object has only strings, numbers and collections
 	return string(text) + "\n"
 }
 
@@ -47,16 +48,21 @@ func dynamicConfig(spec *databasepb.Spec, synchronous bool) object {
 		maxLag = 1 << 60
 	}
 	return object{
-		// The shortest ttl that Patroni allows, which must cover loop_wait and twice retry_timeout.
-		"ttl": 20, "loop_wait": 2, "retry_timeout": 9,
+		// The ttl is the shortest that Patroni allows. It must cover loop_wait and twice retry_timeout.
+		"ttl":           20,
+		"loop_wait":     2,
+		"retry_timeout": 9,
 		// A primary that has lost the servers goes on for as long as it reaches all other members.
 		"failsafe_mode": true,
 		// After a crash, as on a full disk, a replica takes over instead of waiting for a restart.
 		"primary_start_timeout":   0,
 		"maximum_lag_on_failover": maxLag,
-		"synchronous_mode":        synchronous, "synchronous_mode_strict": synchronous,
+		"synchronous_mode":        synchronous,
+		"synchronous_mode_strict": synchronous,
 		"postgresql": object{
-			"use_pg_rewind": true, "remove_data_directory_on_rewind_failure": true, "remove_data_directory_on_diverged_timelines": true,
+			"use_pg_rewind": true,
+			"remove_data_directory_on_rewind_failure":     true,
+			"remove_data_directory_on_diverged_timelines": true,
 			"parameters": parameters,
 		},
 	}
@@ -64,9 +70,14 @@ func dynamicConfig(spec *databasepb.Spec, synchronous bool) object {
 
 func fixedParameters() object {
 	return object{
-		"archive_mode": "on", "archive_timeout": "60s", "archive_command": script("pgbackrest-push") + " %p", // pgBackRest looks for its name in it
-		// Writes wait for a dead synchronous replica, and a replica follows a dead primary, until these have passed.
-		"wal_sender_timeout": "10s", "wal_receiver_timeout": "10s",
+		"archive_mode":    "on",
+		"archive_timeout": "60s",
+		// pgBackRest insists on finding its own name in the command.
+		"archive_command": script("pgbackrest-push") + " %p",
+		// Writes wait for a dead synchronous replica, and a replica follows a dead primary, until these timeouts have
+		// passed.
+		"wal_sender_timeout":          "10s",
+		"wal_receiver_timeout":        "10s",
 		"wal_retrieve_retry_interval": "1s",
 		"unix_socket_directories":     socketDir,
 		"password_encryption":         "scram-sha-256",
@@ -77,8 +88,9 @@ func fixedParameters() object {
 func reserved(name string) bool {
 	_, fixed := fixedParameters()[name]
 	return fixed || slices.Contains([]string{
-		"synchronous_commit", "synchronous_standby_names", "fsync", "full_page_writes", "hot_standby", "wal_log_hints", "wal_keep_size",
-		"max_slot_wal_keep_size", "max_wal_size", "listen_addresses", "port", "data_directory", "hba_file", "archive_library",
+		"synchronous_commit", "synchronous_standby_names", "fsync", "full_page_writes", "hot_standby",
+		"wal_log_hints", "wal_keep_size", "max_slot_wal_keep_size", "max_wal_size",
+		"listen_addresses", "port", "data_directory", "hba_file", "archive_library",
 	}, name)
 }
 
@@ -86,17 +98,26 @@ func reserved(name string) bool {
 func patroniConfig(db *databasepb.Database, secrets *databasepb.Secrets, lock database.Lock) string {
 	login := func(user, password string) object { return object{"username": user, "password": password} }
 	return encode(object{
-		"scope": db.GetId(), "namespace": keyPrefix,
-		"log": object{"level": "WARNING", "traceback_level": "DEBUG"},
+		"scope":     db.GetId(),
+		"namespace": keyPrefix,
+		"log":       object{"level": "WARNING", "traceback_level": "DEBUG"},
 		"etcd3": object{
-			"protocol": "https", "hosts": lock.Addrs, "cacert": database.ConfigDir + "/lock-ca.pem",
-			"username": db.Name(), "password": secrets.GetLockToken(),
+			"protocol": "https",
+			"hosts":    lock.Addrs,
+			"cacert":   database.ConfigDir + "/lock-ca.pem",
+			"username": db.Name(),
+			"password": secrets.GetLockToken(),
 		},
-		"restapi":   object{"authentication": login("patroni", secrets.GetAdminPassword()), "thread_pool_size": apiWorkers},
+		"restapi": object{
+			"authentication":   login("patroni", secrets.GetAdminPassword()),
+			"thread_pool_size": apiWorkers,
+		},
 		"watchdog":  object{"mode": "off"}, // containers have no such device; see record_renewals in member.sh
 		"bootstrap": bootstrap(db),
 		"postgresql": object{
-			"data_dir": dataDir, "pgpass": database.ConfigDir + "/pgpass", "use_unix_socket": true,
+			"data_dir":        dataDir,
+			"pgpass":          database.ConfigDir + "/pgpass",
+			"use_unix_socket": true,
 			"authentication": object{
 				"superuser":   login(adminUser, secrets.GetAdminPassword()),
 				"replication": login(replicationUser, secrets.GetReplicationPassword()),
@@ -104,7 +125,9 @@ func patroniConfig(db *databasepb.Database, secrets *databasepb.Secrets, lock da
 			"pre_promote": script("create-slots"),
 			"basebackup":  object{"checkpoint": "fast"},
 			"pg_hba": []string{
-				"local all all trust", "host all all all scram-sha-256", "host replication " + replicationUser + " all scram-sha-256",
+				"local all all trust",
+				"host all all all scram-sha-256",
+				"host replication " + replicationUser + " all scram-sha-256",
 			},
 		},
 	})
@@ -121,9 +144,11 @@ func bootstrap(db *databasepb.Database) object {
 	case db.GetState() != databasepb.State_STATE_CREATING:
 		// The lock may have lost its keys, as in a restore of the servers. An empty primary would look like a database.
 		o["dcs"] = dynamicConfig(db.GetSpec(), len(db.GetSpec().GetPlacement().GetMembers()) > 1)
-		o["method"], o["refuse"] = "refuse", object{"command": script("refuse"), "no_params": true}
+		o["method"] = "refuse"
+		o["refuse"] = object{"command": script("refuse"), "no_params": true}
 	case db.GetSpec().GetOrigin() != nil:
-		o["method"], o["restore"] = "restore", object{"command": script("restore"), "no_params": true, "keep_existing_recovery_conf": true}
+		o["method"] = "restore"
+		o["restore"] = object{"command": script("restore"), "no_params": true, "keep_existing_recovery_conf": true}
 	default:
 		o["initdb"] = []any{"data-checksums", object{"encoding": "UTF8"}}
 	}

@@ -1,8 +1,8 @@
-// Package postgres is the database engine "postgres". PostgreSQL replicates, Patroni decides who is the primary, with the
-// servers' lock in the place of etcd, and pgBackRest backs up.
+// Package postgres is the database engine "postgres". PostgreSQL replicates, Patroni decides who is the primary, with
+// the servers' lock in the place of etcd, and pgBackRest backs up.
 //
 // With several members, replication is synchronous and strict: no write is confirmed before two machines have it, and
-// only the one that has all of them is promoted.
+// only the replica that has all confirmed writes is promoted.
 package postgres
 
 import (
@@ -44,7 +44,7 @@ const (
 	defaultVersion = "17" // never change it: files without a version would ask for an upgrade
 	defaultPort    = 5432
 	defaultAPIPort = 8008
-	appUser        = "app" // and the name of its database
+	appUser        = "app" // also the name of the database that this user owns
 	adminUser      = "postgres"
 )
 
@@ -65,16 +65,20 @@ func (Engine) Describe(decoded any, spec *databasepb.Spec) error {
 	case body.Version != "" && body.Image != "":
 		return errs.New(errs.Invalid, `use "postgres": set version or image, not both`)
 	case !versionForm.MatchString(version) || strings.HasSuffix(version, "-alpine"):
-		return errs.New(errs.Invalid, `use "postgres": version must be 14 or newer, with Debian, such as "17" or "17.6-bookworm", not %q`, version)
+		return errs.New(errs.Invalid, `use "postgres": version must be 14 or newer, with Debian, `+
+			`such as "17" or "17.6-bookworm", not %q`, version)
 	case strings.HasPrefix(spec.GetStore().GetEndpoint(), "http:"):
-		return errs.New(errs.Invalid, `use "postgres": pgBackRest needs an endpoint with https; set ca if the store has a certificate of its own`)
+		return errs.New(errs.Invalid, `use "postgres": pgBackRest needs an endpoint with https; `+
+			`set ca if the store has a certificate of its own`)
 	}
 	for _, name := range slices.Sorted(maps.Keys(body.Parameters)) {
 		if !parameterForm.MatchString(name) {
-			return errs.New(errs.Invalid, `use "postgres": parameters: %q is not the name of a parameter, in lower case`, name)
+			return errs.New(errs.Invalid,
+				`use "postgres": parameters: %q is not the name of a parameter, in lower case`, name)
 		}
 		if reserved(name) {
-			return errs.New(errs.Invalid, `use "postgres": parameters: %s cannot be changed, since failover or backups depend on it`, name)
+			return errs.New(errs.Invalid,
+				`use "postgres": parameters: %s cannot be changed, since failover or backups depend on it`, name)
 		}
 	}
 	for _, name := range body.Extensions {
@@ -82,27 +86,38 @@ func (Engine) Describe(decoded any, spec *databasepb.Spec) error {
 			return errs.New(errs.Invalid, `use "postgres": extensions: the extension of pgvector is called "vector"`)
 		}
 		if !extensionForm.MatchString(name) {
-			return errs.New(errs.Invalid, `use "postgres": extensions: %q is not a name as in CREATE EXTENSION, in lower case`, name)
+			return errs.New(errs.Invalid,
+				`use "postgres": extensions: %q is not a name as in CREATE EXTENSION, in lower case`, name)
 		}
 	}
 	spec.Extensions = slices.Compact(slices.Sorted(slices.Values(body.Extensions)))
-	spec.BaseImage, spec.Parameters = cmp.Or(body.Image, "postgres:"+version), body.Parameters
+	spec.BaseImage = cmp.Or(body.Image, "postgres:"+version)
+	spec.Parameters = body.Parameters
 	return nil
 }
 
 // Traits implements database.Engine.
 func (Engine) Traits() database.Traits {
 	return database.Traits{
-		Port: defaultPort, Variable: "DATABASE_URL", User: "postgres", Revision: 1,
-		Packages: map[string]string{"patroni": "patroni python3-etcd", "pgbackrest": "pgbackrest ca-certificates", "rsync": "rsync"},
+		Port:     defaultPort,
+		Variable: "DATABASE_URL",
+		User:     "postgres",
+		Revision: 1,
+		Packages: map[string]string{
+			"patroni":    "patroni python3-etcd",
+			"pgbackrest": "pgbackrest ca-certificates",
+			"rsync":      "rsync",
+		},
 		// Other C libraries sort text differently, which damages indexes.
-		Format:   `echo "PostgreSQL $(postgres --version | sed -E 's/[^0-9]*([0-9]+).*/\1/'), glibc $(getent --version | sed -nE '1s/.* //p')"`,
-		Restores: restores,
-		Client:   []string{"psql"}, PasswordVariable: "PGPASSWORD",
+		Format: `echo "PostgreSQL $(postgres --version | sed -E 's/[^0-9]*([0-9]+).*/\1/'), ` +
+			`glibc $(getent --version | sed -nE '1s/.* //p')"`,
+		Restores:         restores,
+		Client:           []string{"psql"},
+		PasswordVariable: "PGPASSWORD",
 	}
 }
 
-// restores ignores the C library, because a restore builds indexes again if that sorts differently.
+// restores ignores the C library, because a restore builds indexes again if the new library sorts differently.
 func restores(backups, image string) bool {
 	major := func(format string) string {
 		program, _, _ := strings.Cut(format, ",")
@@ -117,16 +132,24 @@ func (Engine) URL(secrets *databasepb.Secrets, addr string, admin bool) string {
 	if admin {
 		user = url.UserPassword(adminUser, secrets.GetAdminPassword())
 	}
-	return (&url.URL{Scheme: "postgresql", User: user, Host: addr, Path: "/" + appUser, RawQuery: "sslmode=disable"}).String()
+	u := url.URL{Scheme: "postgresql", User: user, Host: addr, Path: "/" + appUser, RawQuery: "sslmode=disable"}
+	return u.String()
 }
 
 // Proxy implements database.Engine. The answer must name the database, because a member's old address may
-// belong to the primary of another one by now. It must name the role, because the status is 200 from when a member has the
-// lock, before it is promoted. Patroni logs each check that is closed before all of it was read.
+// belong to the primary of another database by now. The answer must also name the role, because the status is 200 from
+// when a member has the lock, before it is promoted. Patroni logs each check that is closed before the whole answer was
+// read.
 func (Engine) Proxy(db *databasepb.Database, hosts []string) string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "backend primary\n  option httpchk\n  http-check connect default linger\n  http-check send meth GET uri /primary\n"+
-		"  http-check expect string %s\n  http-check expect rstring role[^a-z]+(master|primary)\n  http-check expect status 200\n", db.GetId())
+	fmt.Fprintf(&text, `backend primary
+  option httpchk
+  http-check connect default linger
+  http-check send meth GET uri /primary
+  http-check expect string %s
+  http-check expect rstring role[^a-z]+(master|primary)
+  http-check expect status 200
+`, db.GetId())
 	for i, host := range hosts {
 		fmt.Fprintf(&text, "  server member-%d %s:%d check port %d\n", i+1, host, defaultPort, defaultAPIPort)
 	}

@@ -21,11 +21,20 @@ var (
 	parametersScript string
 )
 
+// stepHeader begins the script of each step. PYTHONPATH is for patronictl.
+const stepHeader = `set -euo pipefail
+config=%s data=%s
+export PGHOST=%s PGPORT=%d PGUSER=%s PGDATABASE=postgres PGCONNECT_TIMEOUT=10
+export PYTHONPATH=$config/%s${PYTHONPATH:+:$PYTHONPATH}
+`
+
 const preloadParameter = "shared_preload_libraries"
 
 // Setup implements database.Engine.
 func (e Engine) Setup(step database.Step, spec *databasepb.Spec) string {
-	extensions, parameters := spec.GetExtensions(), wantedParameters(spec)
+	extensions := spec.GetExtensions()
+	parameters := wantedParameters(spec)
+	// call returns a script that calls one of its functions. Without arguments, the function would have nothing to do.
 	call := func(script, function string, args []string) string {
 		if len(args) == 0 {
 			return ""
@@ -33,9 +42,7 @@ func (e Engine) Setup(step database.Step, spec *databasepb.Spec) string {
 		for _, arg := range args {
 			function += " " + database.Quote(arg)
 		}
-		header := fmt.Sprintf("set -euo pipefail\nconfig=%s data=%s\nexport PGHOST=%s PGPORT=%d PGUSER=%s PGDATABASE=postgres PGCONNECT_TIMEOUT=10\n",
-			database.ConfigDir, dataDir, socketDir, database.Port(e, spec), adminUser)
-		header += "export PYTHONPATH=$config/" + pythonDir + "${PYTHONPATH:+:$PYTHONPATH}\n" // for patronictl
+		header := fmt.Sprintf(stepHeader, database.ConfigDir, dataDir, socketDir, database.Port(e, spec), adminUser, pythonDir)
 		return header + sessionsScript + script + function + "\n"
 	}
 	switch step {
@@ -44,7 +51,7 @@ func (e Engine) Setup(step database.Step, spec *databasepb.Spec) string {
 	case database.StepCheckImage:
 		oldest := "14"
 		if spec.GetFormat() != "" {
-			oldest = "10" // the database has an image already, and the new one must have the same version
+			oldest = "10" // the database has an image already, and the new image must have the same version
 		}
 		return call(extensionsScript, "check_image", append([]string{oldest}, extensions...))
 	case database.StepCreateExtensions:
@@ -55,14 +62,15 @@ func (e Engine) Setup(step database.Step, spec *databasepb.Spec) string {
 		return call(parametersScript, "lower_limits", wantedLimits(parameters))
 	case database.StepVerifyParameters:
 		if len(parameters) > 0 {
-			text, _ := json.Marshal(parameters) // they are strings
+			text, _ := json.Marshal(parameters) // a map of strings cannot fail
 			return call(parametersScript, "verify_parameters", []string{string(text)})
 		}
 	}
 	return ""
 }
 
-// wantedParameters returns the parameters of a spec, with the libraries that its extensions need from the server's start.
+// wantedParameters returns the parameters of a spec, with the libraries that its extensions need from the server's
+// start.
 func wantedParameters(spec *databasepb.Spec) map[string]string {
 	parameters := map[string]string{}
 	maps.Copy(parameters, spec.GetParameters())
@@ -107,7 +115,8 @@ func withMinimums(parameters map[string]string) (args []string) {
 	return args
 }
 
-// wantedLimits returns the arguments of lower_limits. A parameter that was removed may have to go down too, to its default.
+// wantedLimits returns the arguments of lower_limits. A parameter that was removed may have to go down too, to its
+// default.
 func wantedLimits(parameters map[string]string) (args []string) {
 	for _, l := range limits() {
 		text, isSet := parameters[l.name]

@@ -27,7 +27,7 @@ var (
 	importScript string
 )
 
-// noPassword opens the backups of a store without a password, since restic insists on one. Never change it.
+// noPassword opens the backups of a store without a password, since restic insists on a password. Never change it.
 const noPassword = "waypoint"
 
 // forwarderConfig begins the configuration of the HAProxy through which a member reaches the others.
@@ -87,24 +87,37 @@ func assignments(prefix string, values map[string]string) string {
 
 // scriptSettings returns the variables that the script and the supervisor read.
 func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secrets, lock database.Lock) string {
-	spec, origin := db.GetSpec(), db.GetSpec().GetOrigin()
-	creating, target := "", ""
+	spec := db.GetSpec()
+	origin := spec.GetOrigin()
+	creating := ""
 	if db.GetState() == databasepb.State_STATE_CREATING {
 		creating = "yes"
 	}
+	target := "" // in nanoseconds since 1970
 	if at := origin.GetAt(); at != nil {
 		target = fmt.Sprintf("%d%09d", max(1, at.GetSeconds()), at.GetNanos())
 	}
+	keepHours := max(1, int64((spec.GetBackupKeep().AsDuration()+time.Hour-1)/time.Hour)) // rounded up
 	return assignments("", map[string]string{
-		"id": db.GetId(), "port": strconv.Itoa(database.Port(e, spec)), "members": strconv.Itoa(len(spec.GetPlacement().GetMembers())),
-		"creating": creating, "proxy_user": proxyUser(db), "lock_addrs": strings.Join(lock.Addrs, " "), "lock_name": lock.ServerName,
-		"app_password": secrets.GetPassword(), "admin_password": secrets.GetAdminPassword(), "replication_password": secrets.GetReplicationPassword(),
-		"repository": repository(spec.GetStore()), "keep_hours": fmt.Sprint(int64(max(1, (spec.GetBackupKeep().AsDuration()+time.Hour-1)/time.Hour))),
-		"origin": origin.GetName(), "origin_repository": repository(origin.GetStore()), "restore_target": target,
+		"id":                   db.GetId(),
+		"port":                 strconv.Itoa(database.Port(e, spec)),
+		"members":              strconv.Itoa(len(spec.GetPlacement().GetMembers())),
+		"creating":             creating,
+		"proxy_user":           proxyUser(db),
+		"lock_addrs":           strings.Join(lock.Addrs, " "),
+		"lock_name":            lock.ServerName,
+		"app_password":         secrets.GetPassword(),
+		"admin_password":       secrets.GetAdminPassword(),
+		"replication_password": secrets.GetReplicationPassword(),
+		"repository":           repository(spec.GetStore()),
+		"keep_hours":           fmt.Sprint(keepHours),
+		"origin":               origin.GetName(),
+		"origin_repository":    repository(origin.GetStore()),
+		"restore_target":       target,
 	})
 }
 
-// repository returns restic's name for the backups in a store, or "" if that has no bucket.
+// repository returns restic's name for the backups in a store, or "" if the store has no bucket.
 func repository(store *backuppb.Store) string {
 	if store.GetBucket() == "" {
 		return ""
@@ -112,11 +125,14 @@ func repository(store *backuppb.Store) string {
 	return "s3:" + store.GetEndpoint() + "/" + store.GetBucket() + "/" + store.GetPath()
 }
 
-// storeSettings returns what the script runs before restic. Old releases of that take certificates only as an argument.
+// storeSettings returns what the script runs before restic. Old releases of restic take certificates only as an
+// argument.
 func storeSettings(store, secrets *backuppb.Store) string {
 	text := assignments("export ", map[string]string{
-		"RESTIC_PASSWORD": cmp.Or(secrets.GetPassword(), noPassword), "AWS_DEFAULT_REGION": store.GetRegion(),
-		"AWS_ACCESS_KEY_ID": secrets.GetAccessKeyId(), "AWS_SECRET_ACCESS_KEY": secrets.GetSecretAccessKey(),
+		"RESTIC_PASSWORD":       cmp.Or(secrets.GetPassword(), noPassword),
+		"AWS_DEFAULT_REGION":    store.GetRegion(),
+		"AWS_ACCESS_KEY_ID":     secrets.GetAccessKeyId(),
+		"AWS_SECRET_ACCESS_KEY": secrets.GetSecretAccessKey(),
 	})
 	if store.GetCa() != "" {
 		text += `set -- "$@" --cacert=` + database.ConfigDir + "/store-ca.pem\n"
@@ -124,27 +140,40 @@ func storeSettings(store, secrets *backuppb.Store) string {
 	return text
 }
 
-// user returns the line for a user with a password, of which it has only the hash.
+// user returns the line that defines a user of Redis. The line has only the hash of the password.
 func user(name, password, rights string) string {
 	return fmt.Sprintf("user %s on #%x %s", name, sha256.Sum256([]byte(password)), rights)
 }
 
 // redisConfig returns what is the same for all members. The supervisor adds the rest.
 func (e Engine) redisConfig(db *databasepb.Database, secrets *databasepb.Secrets) string {
-	spec, listen := db.GetSpec(), "0.0.0.0"
+	spec := db.GetSpec()
+	listen := "0.0.0.0"
 	if spec.GetPlacement().GetHostPort() != 0 {
 		listen = "127.0.0.1"
 	}
-	// A replica that was away for a moment needs no full copy. restic compresses, and finds more that it has already.
-	lines := []string{"loglevel warning", "appendfsync everysec", "repl-backlog-size 16mb", "repl-diskless-sync-delay 0", "rdbcompression no"}
+	// The user's parameters follow these defaults, and so override them.
+	lines := []string{
+		"loglevel warning",
+		"appendfsync everysec",
+		"repl-backlog-size 16mb", // so that a replica that was away for a moment needs no full copy
+		"repl-diskless-sync-delay 0",
+		"rdbcompression no", // restic compresses, and finds more duplicates in uncompressed snapshots
+	}
 	for _, name := range slices.Sorted(maps.Keys(spec.GetParameters())) {
 		lines = append(lines, name+" "+cmp.Or(spec.GetParameters()[name], `""`))
 	}
 	return strings.Join(append(lines,
-		"bind "+listen, fmt.Sprint("port ", database.Port(e, spec)), "dir "+database.DataDir+"/redis", "appendonly yes", `save ""`,
-		// A primary that is cut off refuses writes before Sentinel replaces it. Only the supervisor makes a replica eligible.
-		"min-replicas-max-lag 3", "replica-priority 0", "replica-announce-ip 127.0.0.1",
-		"masteruser member", "masterauth "+secrets.GetReplicationPassword(),
+		"bind "+listen,
+		fmt.Sprint("port ", database.Port(e, spec)),
+		"dir "+database.DataDir+"/redis",
+		"appendonly yes",
+		`save ""`,
+		"min-replicas-max-lag 3", // a primary that is cut off refuses writes before Sentinel replaces it
+		"replica-priority 0",     // only the supervisor makes a replica eligible
+		"replica-announce-ip 127.0.0.1",
+		"masteruser member",
+		"masterauth "+secrets.GetReplicationPassword(),
 		user(appUser, secrets.GetPassword(), "~* &* +@all -@admin +client|list +slowlog|get"),
 		user(adminUser, secrets.GetAdminPassword(), "~* &* +@all"),
 		user("member", secrets.GetReplicationPassword(), "~* &* +@all"),
@@ -152,14 +181,24 @@ func (e Engine) redisConfig(db *databasepb.Database, secrets *databasepb.Secrets
 	), "\n")
 }
 
-// sentinelConfig returns what follows the line "sentinel monitor". After an election without a winner, the next one
-// begins when twice the failover-timeout has passed.
+// sentinelConfig returns what follows the line "sentinel monitor". After an election without a winner, the next
+// election begins when twice the failover-timeout has passed.
 func sentinelConfig(secrets *databasepb.Secrets) string {
 	password := secrets.GetReplicationPassword()
 	return strings.Join([]string{
-		"bind 0.0.0.0", "dir /tmp", "loglevel warning", "user default off", user("member", password, "~* &* +@all"),
-		"sentinel sentinel-user member", "sentinel sentinel-pass " + password, "sentinel announce-ip 127.0.0.1",
-		"sentinel auth-user db member", "sentinel auth-pass db " + password,
-		"sentinel down-after-milliseconds db 5000", "sentinel failover-timeout db 5000", "sentinel parallel-syncs db 2", "",
+		"bind 0.0.0.0",
+		"dir /tmp",
+		"loglevel warning",
+		"user default off",
+		user("member", password, "~* &* +@all"),
+		"sentinel sentinel-user member",
+		"sentinel sentinel-pass " + password,
+		"sentinel announce-ip 127.0.0.1",
+		"sentinel auth-user db member",
+		"sentinel auth-pass db " + password,
+		"sentinel down-after-milliseconds db 5000",
+		"sentinel failover-timeout db 5000",
+		"sentinel parallel-syncs db 2",
+		"",
 	}, "\n")
 }

@@ -1,9 +1,9 @@
 // Package redis is the database engine "redis". Redis replicates, Sentinel decides who is the primary, and restic
 // keeps snapshots.
 //
-// Replication is asynchronous: a failover can lose the last confirmed writes. The members' supervisor keeps that loss small.
-// A primary without a replica refuses writes, only a replica with current data can be promoted, and apps reach a primary
-// only while most Sentinels name it. The servers' lock decides nothing; members only publish their state in it.
+// Replication is asynchronous: a failover can lose the last confirmed writes. The members' supervisor keeps that loss
+// small. A primary without a replica refuses writes, only a replica with current data can be promoted, and apps reach a
+// primary only while most Sentinels name it. The servers' lock decides nothing; members only publish their state in it.
 package redis
 
 import (
@@ -21,7 +21,8 @@ import (
 	"waypoint/errs"
 )
 
-// Engine is the engine "redis": it runs Redis with Sentinel and restic, and gives apps REDIS_URL. A failover can lose the last writes.
+// Engine is the engine "redis": it runs Redis with Sentinel and restic, and gives apps REDIS_URL. A failover can lose
+// the last writes.
 type Engine struct{}
 
 var _ database.Engine = Engine{}
@@ -51,9 +52,11 @@ var (
 	parameterForm = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
 	// reserved matches the parameters that users must not set, also under their old names.
 	reserved = regexp.MustCompile(`^(` +
-		`include|bind.*|port|tls-.*|unixsocket.*|protected-mode|daemonize|supervised|pidfile|logfile|dir|dbfilename|save|` +
-		`appendonly|appendfilename|appenddirname|rdbchecksum|rdb-del-sync-files|user|aclfile|requirepass|master.*|rename-command|sentinel|cluster-.*|` +
-		`(replica|slave)(of|-priority|-read-only|-announce.*|-serve-stale-data)|min-(replicas|slaves)-.*|repl-diskless-load|shutdown-on-.*)$`)
+		`include|bind.*|port|tls-.*|unixsocket.*|protected-mode|daemonize|supervised|pidfile|logfile|` +
+		`dir|dbfilename|save|appendonly|appendfilename|appenddirname|rdbchecksum|rdb-del-sync-files|` +
+		`user|aclfile|requirepass|master.*|rename-command|sentinel|cluster-.*|` +
+		`(replica|slave)(of|-priority|-read-only|-announce.*|-serve-stale-data)|` +
+		`min-(replicas|slaves)-.*|repl-diskless-load|shutdown-on-.*)$`)
 )
 
 // NewBody implements database.Engine.
@@ -67,33 +70,44 @@ func (Engine) Describe(decoded any, spec *databasepb.Spec) error {
 	case body.Version != "" && body.Image != "":
 		return errs.New(errs.Invalid, `use "redis": set version or image, not both`)
 	case !versionForm.MatchString(version) || strings.HasSuffix(version, "-alpine"):
-		return errs.New(errs.Invalid, `use "redis": version must be 7 or newer, with Debian, such as "7" or "7.4-bookworm", not %q`, version)
+		return errs.New(errs.Invalid, `use "redis": version must be 7 or newer, with Debian, `+
+			`such as "7" or "7.4-bookworm", not %q`, version)
 	}
 	for _, name := range slices.Sorted(maps.Keys(body.Parameters)) {
 		switch {
 		case !parameterForm.MatchString(name):
-			return errs.New(errs.Invalid, `use "redis": parameters: %q is not the name of a parameter, in lower case`, name)
+			return errs.New(errs.Invalid,
+				`use "redis": parameters: %q is not the name of a parameter, in lower case`, name)
 		case reserved.MatchString(name):
-			return errs.New(errs.Invalid, `use "redis": parameters: %s cannot be changed, since failover or backups depend on it`, name)
+			return errs.New(errs.Invalid,
+				`use "redis": parameters: %s cannot be changed, since failover or backups depend on it`, name)
 		case strings.ContainsFunc(body.Parameters[name], unicode.IsControl):
 			return errs.New(errs.Invalid, `use "redis": parameters: the value of %s must be one line`, name)
 		}
 	}
-	spec.BaseImage, spec.Parameters = cmp.Or(body.Image, "redis:"+version), body.Parameters
+	spec.BaseImage = cmp.Or(body.Image, "redis:"+version)
+	spec.Parameters = body.Parameters
 	return nil
 }
 
 // Traits implements database.Engine.
 func (Engine) Traits() database.Traits {
 	return database.Traits{
-		Port: defaultPort, Variable: "REDIS_URL", User: "redis", Revision: 1,
+		Port:     defaultPort,
+		Variable: "REDIS_URL",
+		User:     "redis",
+		Revision: 1,
 		// Only the scripts in package legacy need curl.
 		Packages: map[string]string{"restic": "restic ca-certificates", "rsync": "rsync", "curl": "curl", "jq": "jq"},
 		// Minor versions change the format of snapshots, which an older member could not copy from a newer primary.
-		Format:   `redis-server --version | sed -E 's/.* v=([0-9]+\.[0-9]+).*/Redis \1/'`,
-		Restores: restores,
-		Client:   []string{"redis-cli"}, ClientArgs: clientArgs, PasswordVariable: "REDISCLI_AUTH",
-		Asynchronous: true, Snapshots: true, CreatesBucket: true,
+		Format:           `redis-server --version | sed -E 's/.* v=([0-9]+\.[0-9]+).*/Redis \1/'`,
+		Restores:         restores,
+		Client:           []string{"redis-cli"},
+		ClientArgs:       clientArgs,
+		PasswordVariable: "REDISCLI_AUTH",
+		Asynchronous:     true,
+		Snapshots:        true,
+		CreatesBucket:    true,
 	}
 }
 
@@ -113,10 +127,11 @@ func clientArgs(u *url.URL) []string {
 	return []string{"-h", u.Hostname(), "-p", u.Port(), "--user", u.User.Username()}
 }
 
-// Settings implements database.Engine. Members have none in common.
+// Settings implements database.Engine. The members have no shared settings.
 func (Engine) Settings(*databasepb.Spec, bool) string { return "" }
 
-// Setup implements database.Engine. Redis reads all parameters when it starts, and does not start with a wrong one.
+// Setup implements database.Engine. Redis reads all parameters when it starts, and does not start with a wrong
+// parameter.
 func (Engine) Setup(database.Step, *databasepb.Spec) string { return "" }
 
 // URL implements database.Engine.
@@ -128,15 +143,19 @@ func (Engine) URL(secrets *databasepb.Secrets, addr string, admin bool) string {
 	return (&url.URL{Scheme: "redis", User: user, Host: addr}).String()
 }
 
-// proxyUser needs no password and may only ask for the role. A member switches it on while most Sentinels name it as the
-// primary. Its name has the ID, because a member's old address may belong to the primary of another database by now.
+// proxyUser returns the user as whom the proxies check a member. That user needs no password and may only ask for the
+// role. A member switches the user on while most Sentinels name the member as the primary. The name has the database's
+// ID, because a member's old address may belong to the primary of another database by now.
 func proxyUser(db *databasepb.Database) string { return "proxy-" + db.GetId() }
 
 // Proxy implements database.Engine. QUIT makes a check fail at once, instead of waiting for more of the answer.
 func (Engine) Proxy(db *databasepb.Database, hosts []string) string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "backend primary\n  option tcp-check\n  tcp-check send-binary %x\n  tcp-check expect string master\n",
-		"AUTH "+proxyUser(db)+" none\r\nROLE\r\nQUIT\r\n")
+	fmt.Fprintf(&text, `backend primary
+  option tcp-check
+  tcp-check send-binary %x
+  tcp-check expect string master
+`, "AUTH "+proxyUser(db)+" none\r\nROLE\r\nQUIT\r\n")
 	for i, host := range hosts {
 		fmt.Fprintf(&text, "  server member-%d %s:%d check\n", i+1, host, defaultPort)
 	}

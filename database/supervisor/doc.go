@@ -1,14 +1,15 @@
-// Package supervisor has the common parts of waypoint-member, the program that supervises a member of a database from inside
-// its container. The packages below it supervise Redis and PostgreSQL, and publish a member's state.
+// Package supervisor has the common parts of waypoint-member, the program that supervises a member of a database from
+// inside its container. The packages below it supervise Redis and PostgreSQL, and publish a member's state.
 //
-// Each supervisor is made of loops. In each round, a loop observes the member, passes the observation to a pure function, and
-// carries out the actions that the function returns. The pure functions get the time from a monotonic [Clock].
+// Each supervisor is made of loops. In each round, a loop observes the member, passes the observation to a pure
+// function, and carries out the actions that the function returns. The pure functions get the time from a monotonic
+// [Clock].
 //
 // A member never runs unwatched. The program is the container's command, so the container ends with it. It ends when a
 // [Program] that it has started ends, and when a [Loop] fails, panics or hangs.
 //
-// The program is in the member's image, but its settings come from the servers, which may run an older or a newer release.
-// The package must not know the API, which would double the program's size.
+// The program is in the member's image, but its settings come from the servers, which may run an older or a newer
+// release. The package must not know the API, which would double the program's size.
 package supervisor
 
 import "time"

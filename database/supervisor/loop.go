@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// HangLimit is how long a round of a loop that fences a primary may take, with the pause after it. All calls of such a
-	// round have timeouts that add up to much less, so that a busy machine does not end a healthy member.
+	// HangLimit is how long a round of a loop that fences a primary may take, with the pause after it. All calls of
+	// such a round have timeouts that add up to much less, so that a busy machine does not end a healthy member.
 	HangLimit = 30 * time.Second
 	// SlowHangLimit is the limit for rounds on which no fencing depends.
 	SlowHangLimit = 10 * time.Minute
@@ -31,8 +31,8 @@ type Loop struct {
 	Limit func() time.Duration
 }
 
-// Run runs rounds until a round fails or ctx ends. If a round exceeds its limit, Run ends the whole process, because it cannot
-// interrupt a call that hangs.
+// Run runs rounds until a round fails or ctx ends. If a round exceeds its limit, Run ends the whole process, because it
+// cannot interrupt a call that hangs.
 func (l Loop) Run(ctx context.Context) error {
 	dog := newWatchdog(l.Name)
 	defer dog.stop()
@@ -51,8 +51,8 @@ func (l Loop) Run(ctx context.Context) error {
 	return nil
 }
 
-// watchdog ends the process unless it is reset in time. It has two timers: that of Go can say which loop hangs, and that of the
-// kernel also works when the whole process is stuck or stopped.
+// watchdog ends the process unless it is reset in time. It has two timers: that of Go can say which loop hangs, and
+// that of the kernel also works when the whole process is stuck or stopped.
 type watchdog struct {
 	explain *time.Timer
 	kill    *killTimer // nil if the kernel has none
@@ -84,8 +84,8 @@ func (w *watchdog) stop() {
 	}
 }
 
-// Maintain runs the script's action "maintain" regularly, until ctx ends. The action has no time limit, because it may copy all
-// backups. It prints its own errors, and the next run tries again.
+// Maintain runs the script's action "maintain" regularly, until ctx ends. The action has no time limit, because it may
+// copy all backups. It prints its own errors, and the next run tries again.
 func Maintain(ctx context.Context) error {
 	for task.Sleep(ctx, maintainEvery) == nil {
 		_ = Action(ctx, "maintain").Run()

@@ -9,8 +9,8 @@ import (
 	"github.com/google/shlex"
 )
 
-// Settings are the variables of the file "settings". The servers write that file as assignments for a shell, because the
-// member's script reads it too. They may replace it at any time.
+// Settings are the variables of the file "settings". The servers write that file as assignments for a shell, because
+// the member's script reads it too. They may replace it at any time.
 type Settings map[string]string
 
 // ReadSettings reads the current settings.

@@ -40,8 +40,8 @@ func (t *killTimer) reset(d time.Duration) {
 
 func (t *killTimer) stop() { _, _, _ = unix.Syscall(unix.SYS_TIMER_DELETE, uintptr(t.id), 0, 0) }
 
-// dependentProcess returns the attributes of a child that only the supervisor signals, and that the kernel kills when the
-// supervisor ends.
+// dependentProcess returns the attributes of a child that only the supervisor signals, and that the kernel kills when
+// the supervisor ends.
 func dependentProcess() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 }

@@ -21,7 +21,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// hang is a supervisor whose first round never ends. Its program has the same output, and would keep that open for an hour.
+// hang is a supervisor whose first round never ends. Its program has the same output, and would keep that open for an
+// hour.
 func hang(how string) {
 	if _, err := supervisor.Start("program", exec.Command("sleep", "3600")); err != nil {
 		panic(err)

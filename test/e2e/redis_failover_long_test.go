@@ -30,8 +30,8 @@ func TestRedisMembersOfBothKindsWorkTogether(t *testing.T) {
 	}
 }
 
-// TestTheRedisReplicaWithTheNewestDataTakesOver switches all members off, and only the replicas on again. The one with older
-// data has the higher offset, because the primary has restarted since, and its machine's clock is ahead.
+// TestTheRedisReplicaWithTheNewestDataTakesOver switches all members off, and only the replicas on again. The one with
+// older data has the higher offset, because the primary has restarted since, and its machine's clock is ahead.
 func TestTheRedisReplicaWithTheNewestDataTakesOver(t *testing.T) {
 	g := newRedisGroup(t)
 	image := g.buildImage(true)

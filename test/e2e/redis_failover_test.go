@@ -24,8 +24,8 @@ import (
 	"waypoint/test/must"
 )
 
-// TestAReplicaOfRedisTakesOver kills the primary of three members, and lets it return. TestRedisFailsOver in test/machines does
-// more of that in a swarm, which takes too long for "make test".
+// TestAReplicaOfRedisTakesOver kills the primary of three members, and lets it return. TestRedisFailsOver in
+// test/machines does more of that in a swarm, which takes too long for "make test".
 func TestAReplicaOfRedisTakesOver(t *testing.T) {
 	g := newRedisGroup(t)
 	image := g.buildImage(true)
@@ -33,8 +33,8 @@ func TestAReplicaOfRedisTakesOver(t *testing.T) {
 	g.failsOver()
 }
 
-// redisGroup is a Redis database of three members and a proxy in one engine. It has no servers, which failover does not need,
-// so the test writes the files that the servers would send.
+// redisGroup is a Redis database of three members and a proxy in one engine. It has no servers, which failover does not
+// need, so the test writes the files that the servers would send.
 type redisGroup struct {
 	*testing.T
 	db    *databasepb.Database

@@ -13,8 +13,8 @@ import (
 	"waypoint/test/must"
 )
 
-// TestRedisIsUpgradedServersFirst follows docs/operations/upgrade.md. Until the first "up" of this build, the members have the
-// image of the last release, which lacks the supervisor.
+// TestRedisIsUpgradedServersFirst follows docs/operations/upgrade.md. Until the first "up" of this build, the members
+// have the image of the last release, which lacks the supervisor.
 func TestRedisIsUpgradedServersFirst(t *testing.T) {
 	r := startRedisOfLastRelease(t)
 	r.measure("servers upgraded", 0, func(int) { r.upgradeServers() }, func(int) {})
@@ -40,7 +40,8 @@ func TestRedisIsUpgradedServersFirst(t *testing.T) {
 	r.killPrimary("supervised")
 }
 
-// TestRedisIsUpgradedRunnersFirst gives the members an image with the supervisor while the servers still send the old scripts.
+// TestRedisIsUpgradedRunnersFirst gives the members an image with the supervisor while the servers still send the old
+// scripts.
 func TestRedisIsUpgradedRunnersFirst(t *testing.T) {
 	r := startRedisOfLastRelease(t)
 	r.upgradeRunners()

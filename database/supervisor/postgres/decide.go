@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// The lock of the primary lasts 20 s, and Patroni renews it every 2 s. Both limits leave time to stop PostgreSQL before the
-// lock expires and a replica is promoted.
+// The lock of the primary lasts 20 s, and Patroni renews it every 2 s. Both limits leave time to stop PostgreSQL before
+// the lock expires and a replica is promoted.
 const (
 	patroniSilenceLimit = 10 * time.Second
 	lockSilenceLimit    = 14 * time.Second
@@ -41,11 +41,11 @@ type patroniObservation struct {
 	live    bool // Patroni's API says that its main loop runs
 }
 
-// decidePatroni ends the member if Patroni hangs beside a primary, before its lock can expire. Nothing else would stop that
-// PostgreSQL when another one is promoted.
+// decidePatroni ends the member if Patroni hangs beside a primary, before its lock can expire. Nothing else would stop
+// that PostgreSQL when another one is promoted.
 //
-// A silent API alone proves nothing, because idle connections or a stalled query can occupy all its workers. Missing renewals
-// alone prove nothing either, because the servers may be away: see decideLock.
+// A silent API alone proves nothing, because idle connections or a stalled query can occupy all its workers. Missing
+// renewals alone prove nothing either, because the servers may be away: see decideLock.
 func decidePatroni(s patroniState, o patroniObservation) (patroniState, []action) {
 	if !o.primary || o.renewed || o.live {
 		return patroniState{aliveAt: o.now}, nil
@@ -74,11 +74,14 @@ type contact struct {
 type lockObservation struct {
 	now     time.Duration
 	contact *contact // nil: the member is no primary, or Patroni has not answered
-	alone   bool     // writes should wait for a synchronous replica, and there is none; only observed if the contact is overdue
+	// alone means that writes should wait for a synchronous replica, and there is none. It is only observed if the
+	// contact is overdue.
+	alone bool
 }
 
-// decideLock stops a primary that reaches neither the servers nor its synchronous replica, before its lock can expire. Patroni
-// does that too, but its retries can add up to 27 s. A replica that still streams finds the primary alive, and does not take over.
+// decideLock stops a primary that reaches neither the servers nor its synchronous replica, before its lock can expire.
+// Patroni does that too, but its retries can add up to 27 s. A replica that still streams finds the primary alive, and
+// does not take over.
 func decideLock(s lockState, o lockObservation) (lockState, []action) {
 	s, overdue := s.update(o)
 	if !overdue || !o.alone {
@@ -109,12 +112,13 @@ type diskState struct {
 
 type diskObservation struct {
 	freeBytes uint64
-	// successor means that this member is the primary and has a synchronous replica. It is only observed if wantsSuccessor.
+	// successor means that this member is the primary and has a synchronous replica. It is only observed if
+	// wantsSuccessor.
 	successor bool
 }
 
-// decideDisk hands the primary's role to a replica when the disk is almost full, because PostgreSQL would stay up and refuse
-// writes. It does so once until there is room again, so that members whose disks are all full do not take turns.
+// decideDisk hands the primary's role to a replica when the disk is almost full, because PostgreSQL would stay up and
+// refuse writes. It does so once until there is room again, so that members whose disks are all full do not take turns.
 func decideDisk(s diskState, o diskObservation) (diskState, []action) {
 	if o.freeBytes >= minFreeBytes {
 		return diskState{}, nil

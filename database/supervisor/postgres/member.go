@@ -27,8 +27,8 @@ const (
 // member observes and signals the Patroni and the PostgreSQL of this container.
 type member struct {
 	dataDir string
-	// renewals is Patroni's watchdog device, a regular file. Patroni writes a byte to it after each renewal of its lock, and
-	// after each round that its failsafe mode allows.
+	// renewals is Patroni's watchdog device, a regular file. Patroni writes a byte to it after each renewal of its
+	// lock, and after each round that its failsafe mode allows.
 	renewals  string
 	apiAddr   string
 	transport *http.Transport
@@ -42,14 +42,15 @@ func newMember(sessionOptions string) (*member, error) {
 	}
 	port, errPort := settings.Int("port")
 	apiPort, errAPIPort := settings.Int("api_port")
+	dialer := &net.Dialer{Timeout: apiTimeout}
 	return &member{
 		dataDir:  supervisor.DataDir + "/postgres",
 		renewals: supervisor.ConfigDir + "/renewals",
 		apiAddr:  fmt.Sprint("127.0.0.1:", apiPort),
 		// An idle connection would occupy a worker of the API.
-		transport: &http.Transport{DialContext: (&net.Dialer{Timeout: apiTimeout}).DialContext, DisableKeepAlives: true},
-		queryEnv: append(os.Environ(), "PGHOST=/tmp", fmt.Sprint("PGPORT=", port), "PGUSER=postgres", "PGDATABASE=postgres",
-			"PGCONNECT_TIMEOUT=5", "PGOPTIONS="+sessionOptions),
+		transport: &http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true},
+		queryEnv: append(os.Environ(), "PGHOST=/tmp", fmt.Sprint("PGPORT=", port), "PGUSER=postgres",
+			"PGDATABASE=postgres", "PGCONNECT_TIMEOUT=5", "PGOPTIONS="+sessionOptions),
 	}, errors.Join(errPort, errAPIPort)
 }
 

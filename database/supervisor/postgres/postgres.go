@@ -1,5 +1,5 @@
-// Package postgres supervises a member of a PostgreSQL database in a swarm. It runs Patroni, which elects the primary, and
-// three watchers that stop or replace a primary where Patroni would not, or too late. Their rules are in decide.go.
+// Package postgres supervises a member of a PostgreSQL database in a swarm. It runs Patroni, which elects the primary,
+// and three watchers that stop or replace a primary where Patroni would not, or too late. Their rules are in decide.go.
 //
 // The member's script has prepared Patroni's configuration and holds the lock of the volume.
 package postgres
@@ -24,8 +24,8 @@ const (
 	switchoverTimeout = time.Minute
 )
 
-// Run runs Patroni until it ends, and returns its exit code. An error means that the member was fenced, or cannot be watched.
-// sessionOptions is the PGOPTIONS for the watchers' queries.
+// Run runs Patroni until it ends, and returns its exit code. An error means that the member was fenced, or cannot be
+// watched. sessionOptions is the PGOPTIONS for the watchers' queries.
 func Run(ctx context.Context, sessionOptions string) (exitCode int, err error) {
 	m, err := newMember(sessionOptions)
 	if err != nil {
@@ -33,7 +33,8 @@ func Run(ctx context.Context, sessionOptions string) (exitCode int, err error) {
 	}
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
-	// Patroni inherits that SIGHUP is ignored. Otherwise a change of the files would kill it before it handles the signal.
+	// Patroni inherits that SIGHUP is ignored. Otherwise a change of the files would kill it before it handles the
+	// signal.
 	signal.Ignore(syscall.SIGHUP)
 	patroni, err := supervisor.Start("Patroni", exec.Command("patroni", supervisor.ConfigDir+"/patroni"))
 	if err != nil {

@@ -125,8 +125,8 @@ func (c lockClient) call(ctx context.Context, server int, path string, request, 
 	return json.NewDecoder(io.LimitReader(response.Body, maxAnswer)).Decode(answer)
 }
 
-// tlsConfig names the lock as the server, and verifies that the certificate is the cluster's for the IP address. The standard
-// verification is replaced because it would look for the name in the certificate.
+// tlsConfig names the lock as the server, and verifies that the certificate is the cluster's for the IP address. The
+// standard verification is replaced because it would look for the name in the certificate.
 func (a access) tlsConfig(ip string) *tls.Config {
 	verify := func(conn tls.ConnectionState) error {
 		options := x509.VerifyOptions{DNSName: ip, Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}

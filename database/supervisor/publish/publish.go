@@ -1,5 +1,5 @@
-// Package publish tells the servers how a member is, in a key of their lock that has a lease. The key serves the status and
-// the backups. Failover works without it.
+// Package publish tells the servers how a member is, in a key of their lock that has a lease. The key serves the status
+// and the backups. Failover works without it.
 //
 // The package must not know what the member reports.
 package publish
@@ -68,8 +68,8 @@ func (p *Publisher) perform(ctx context.Context, c call) outcome {
 	return outcome{call: c, failed: err != nil, lease: lease}
 }
 
-// Withdraw removes the key at once, so that nobody takes it for the report of the member's next container. If that fails, the
-// key expires with its lease. Run must have returned.
+// Withdraw removes the key at once, so that nobody takes it for the report of the member's next container. If that
+// fails, the key expires with its lease. Run must have returned.
 func (p *Publisher) Withdraw(ctx context.Context) {
 	if p.state.lease != 0 {
 		_ = p.lock.revoke(ctx, p.state.server, p.state.lease)

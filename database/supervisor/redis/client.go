@@ -10,9 +10,9 @@ import (
 	redigo "github.com/gomodule/redigo/redis"
 )
 
-// In every member, member N has these ports plus N on 127.0.0.1, to which HAProxy leads. Sentinel needs addresses that last: it
-// remembers them forever, and stalls on names that do not resolve. Containers get a new address at each start, perhaps one that
-// another member has had.
+// In every member, member N has these ports plus N on 127.0.0.1, to which HAProxy leads. Sentinel needs addresses that
+// last: it remembers them forever, and stalls on names that do not resolve. Containers get a new address at each start,
+// perhaps one that another member has had.
 const (
 	redisPorts    = 7000
 	sentinelPorts = 7010

@@ -58,7 +58,8 @@ func (id identity) redisConfig(common string, replicated bool, primary int) stri
 	return text
 }
 
-// forwarderConfig completes the configuration of the HAProxy through which this member reaches the others: see redisPorts.
+// forwarderConfig completes the configuration of the HAProxy through which this member reaches the others: see
+// redisPorts.
 func (id identity) forwarderConfig(common string) string {
 	var text strings.Builder
 	text.WriteString(common)
@@ -70,8 +71,8 @@ func (id identity) forwarderConfig(common string) string {
 			if base == redisPorts {
 				check = fmt.Sprintf("check port %d", sentinelPorts+peer)
 			}
-			fmt.Fprintf(&text, "listen to-%[1]d\n  bind 127.0.0.1:%[1]d\n  server member %[2]s:%[1]d resolvers engine %[3]s\n",
-				base+peer, id.hosts[peer-1], check)
+			fmt.Fprintf(&text, "listen to-%[1]d\n  bind 127.0.0.1:%[1]d\n", base+peer)
+			fmt.Fprintf(&text, "  server member %s:%d resolvers engine %s\n", id.hosts[peer-1], base+peer, check)
 		}
 	}
 	return text.String()
@@ -82,8 +83,8 @@ var (
 	epochLine   = regexp.MustCompile(`(?m)^sentinel (config|leader|current)-epoch .*`)
 )
 
-// sentinelConfig completes the configuration from the servers. It keeps what Sentinel has decided and voted for from the
-// previous file, which Sentinel rewrites.
+// sentinelConfig completes the configuration from the servers. It keeps what Sentinel has decided and voted for from
+// the previous file, which Sentinel rewrites.
 func (id identity) sentinelConfig(common, previous string) string {
 	primaryPort := strconv.Itoa(redisPorts + 1)
 	if match := monitorLine.FindStringSubmatch(previous); match != nil {
@@ -102,14 +103,15 @@ func (id identity) sentinelConfig(common, previous string) string {
 			fmt.Fprintf(&text, "sentinel known-replica db 127.0.0.1 %d\n", redisPorts+number)
 		}
 		if number != id.number {
-			fmt.Fprintf(&text, "sentinel known-sentinel db 127.0.0.1 %d %s\n", sentinelPorts+number, id.sentinelID(number))
+			fmt.Fprintf(&text, "sentinel known-sentinel db 127.0.0.1 %d %s\n",
+				sentinelPorts+number, id.sentinelID(number))
 		}
 	}
 	return text.String()
 }
 
-// sentinelID follows from the member's number, because the Sentinels would count one with a new ID as a fourth voter. It must
-// never change, also not the newline that release 0.2 has hashed.
+// sentinelID follows from the member's number, because the Sentinels would count one with a new ID as a fourth voter.
+// It must never change, also not the newline that release 0.2 has hashed.
 func (id identity) sentinelID(number int) string {
 	return fmt.Sprintf("%x", sha1.Sum(fmt.Appendf(nil, "%s-%d\n", id.databaseID, number)))
 }

@@ -61,7 +61,14 @@ type state struct {
 
 // newState returns the state of a member that starts with data at a position.
 func newState(self int, rejoining bool, at position) state {
-	return state{self: self, rejoining: rejoining, term: noTerm, position: at, noQuorumAt: never, compareAt: primaryWait}
+	return state{
+		self:       self,
+		rejoining:  rejoining,
+		term:       noTerm,
+		position:   at,
+		noQuorumAt: never,
+		compareAt:  primaryWait,
+	}
 }
 
 // observation is what a round has found. The fields after redis are only filled as far as state.needs asks for them.
@@ -243,8 +250,9 @@ func (d *decision) setEligible(want toggle) {
 	d.eligible = want
 }
 
-// rejoin starts Redis as soon as its role is clear. A primary that comes back may have lost its last writes, or all, and its
-// replicas would copy that loss. So it leaves its role to a member that has run meanwhile, and takes it again only if there is none.
+// rejoin starts Redis as soon as its role is clear. A primary that comes back may have lost its last writes, or all,
+// and its replicas would copy that loss. So it leaves its role to a member that has run meanwhile, and takes it again
+// only if there is none.
 func (d *decision) rejoin() {
 	now := d.observed.now
 	sentinels := count(d.observed.votes)
@@ -285,8 +293,8 @@ func hasSuccessor(peers map[int]*info) bool {
 // isAlone reports whether the data of a primary has never been on another member, which therefore cannot take over.
 func isAlone(o observation) bool { return !o.disk.replicated && len(o.redis.replicas) == 0 }
 
-// asPrimary lets apps reach this primary only while a quorum of Sentinels names it. Where it stops serving, that is the first
-// action, so that no other action can fail before it.
+// asPrimary lets apps reach this primary only while a quorum of Sentinels names it. Where it stops serving, that is the
+// first action, so that no other action can fail before it.
 func (d *decision) asPrimary() {
 	now, redis := d.observed.now, d.observed.redis
 	d.linked = false
@@ -376,15 +384,16 @@ func toggleOf(wanted bool) toggle {
 	return off
 }
 
-// copyIsComplete reports whether this replica has the primary's data on its disk, and the primary knows that it is not alone.
+// copyIsComplete reports whether this replica has the primary's data on its disk, and the primary knows that it is not
+// alone.
 func (d *decision) copyIsComplete() bool {
 	redis := d.observed.redis
 	primary := d.observed.peers[redis.follows]
 	return !redis.rewriting && primary != nil && primary.primary && primary.requiresReplica
 }
 
-// hasNewestData decides about a replica that has not seen a primary since its start, as after all machines were off. It may take
-// over if the primary stays away or has lost its data, and the third member has nothing newer.
+// hasNewestData decides about a replica that has not seen a primary since its start, as after all machines were off. It
+// may take over if the primary stays away or has lost its data, and the third member has nothing newer.
 func hasNewestData(own disk, peers map[int]disk, primary int) bool {
 	for number, peer := range peers {
 		if peer.synced && (number == primary || peer.isNewerThan(own)) {

@@ -25,8 +25,8 @@ const (
 	flushEvery   = time.Second // as Redis does with its append-only file
 )
 
-// lockVolume waits until no other container uses the volume. A swarm may start the next container while it stops the last one.
-// The lock lasts until the file is closed, here and in all programs that have inherited it.
+// lockVolume waits until no other container uses the volume. A swarm may start the next container while it stops the
+// last one. The lock lasts until the file is closed, here and in all programs that have inherited it.
 func lockVolume(ctx context.Context) (*os.File, error) {
 	for {
 		file, err := tryLock(supervisor.DataDir + "/lock")
@@ -52,7 +52,8 @@ func tryLock(path string) (*os.File, error) {
 	return file, nil
 }
 
-// prepareVolume removes what an interrupted test, import or copy has left, and makes the state say whether there is data.
+// prepareVolume removes what an interrupted test, import or copy has left, and makes the state say whether there is
+// data.
 func prepareVolume() error {
 	leftovers, _ := filepath.Glob(dataDir + "/temp-*") // the pattern is valid
 	leftovers = append(leftovers, supervisor.DataDir+"/test", supervisor.DataDir+"/import")
@@ -113,8 +114,9 @@ func writeReplicated(dir string) error {
 	return errors.Join(syncPath(path), syncPath(dir))
 }
 
-// writeSynced records that the member has data, and at which position. A new file is on the disk, with all of the data, before
-// anything relies on it. Later positions get there through flushSynced, so that a busy disk does not delay the next round.
+// writeSynced records that the member has data, and at which position. A new file is on the disk, with all of the data,
+// before anything relies on it. Later positions get there through flushSynced, so that a busy disk does not delay the
+// next round.
 func writeSynced(dir string, at position) error {
 	path := filepath.Join(dir, syncedFile)
 	isNew := !supervisor.Exists(path)
@@ -136,7 +138,8 @@ func writeSynced(dir string, at position) error {
 
 // flushSynced regularly writes the position to the disk, where it counts after a loss of power.
 func flushSynced(context.Context) (time.Duration, error) {
-	_ = syncPath(filepath.Join(stateDir, syncedFile)) // the member may have no data yet; an old position only understates
+	// The member may have no data yet. After any other failure, the disk only understates how new the data is.
+	_ = syncPath(filepath.Join(stateDir, syncedFile))
 	return flushEvery, nil
 }
 

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// position says how new the data of a member is, without any clock. Redis's own offset does not suffice, because it begins at
-// zero again when a primary restarts.
+// position says how new the data of a member is, without any clock. Redis's own offset does not suffice, because it
+// begins at zero again when a primary restarts.
 type position struct {
 	Epoch int64 // in which Sentinel has named the primary that the data comes from
-	// Run counts the replication IDs of that primary, which gets a new one at each start. An epoch has one primary, so one member
-	// counts all its runs. Zero means that the position is not known.
+	// Run counts the replication IDs of that primary, which gets a new one at each start. An epoch has one primary, so
+	// one member counts all its runs. Zero means that the position is not known.
 	Run           int64
 	Offset        int64 // in the replication stream
 	ReplicationID string
@@ -52,8 +52,9 @@ func (p position) ofPrimary(epoch int64, redis *info) position {
 	return position{Epoch: epoch, Run: p.Run, Offset: redis.offset, ReplicationID: redis.replicationID}
 }
 
-// ofReplica returns the position of a replica that was at p. It takes epoch and run from its primary's disk. Until that disk has
-// the replication ID that the replica follows, the replica keeps its old position, which understates how new its data is.
+// ofReplica returns the position of a replica that was at p. It takes epoch and run from its primary's disk. Until that
+// disk has the replication ID that the replica follows, the replica keeps its old position, which understates how new
+// its data is.
 func (p position) ofReplica(redis *info, peers map[int]disk) position {
 	primary, answered := peers[redis.follows]
 	if answered && (!primary.position.known() || primary.position.ReplicationID == redis.replicationID) {
@@ -73,8 +74,9 @@ type disk struct {
 	syncedAt   time.Time // by the member's own wall clock
 }
 
-// isNewerThan compares positions. The scripts of release 0.2 record none, and compare the times of the files. Two members must use
-// the same rule, or each could wait for the other. So the times decide while a position is missing, until package legacy is removed.
+// isNewerThan compares positions. The scripts of release 0.2 record none, and compare the times of the files. Two
+// members must use the same rule, or each could wait for the other. So the times decide while a position is missing,
+// until package legacy is removed.
 func (d disk) isNewerThan(other disk) bool {
 	if d.position.known() && other.position.known() {
 		return d.position.compare(other.position) > 0

@@ -1,9 +1,9 @@
-// Package redis supervises a member of a Redis database. Sentinel chooses the primary. The supervisor gives Sentinel addresses
-// that last, keeps it from choosing a member with old data or none, and lets apps reach a primary only while most Sentinels
-// name it. Its rules are in decide.go.
+// Package redis supervises a member of a Redis database. Sentinel chooses the primary. The supervisor gives Sentinel
+// addresses that last, keeps it from choosing a member with old data or none, and lets apps reach a primary only while
+// most Sentinels name it. Its rules are in decide.go.
 //
-// While a database is upgraded, the other members may run the scripts in package legacy. The ports, the IDs of the Sentinels
-// and the files in the directory "state" are therefore the same as there.
+// While a database is upgraded, the other members may run the scripts in package legacy. The ports, the IDs of the
+// Sentinels and the files in the directory "state" are therefore the same as there.
 package redis
 
 import (
@@ -22,7 +22,8 @@ import (
 	"waypoint/internal/task"
 )
 
-// stopLimit is how long Redis may take to shut down. It waits up to 10 s for its replicas, and the entrypoint allows 25 s.
+// stopLimit is how long Redis may take to shut down. It waits up to 10 s for its replicas, and the entrypoint allows 25
+// s.
 const stopLimit = 22 * time.Second
 
 // report is the value of the member's key in the lock. The servers read it with the type published of their engine.
@@ -107,8 +108,8 @@ func (m *member) supervise(ctx context.Context, settings supervisor.Settings) er
 	return supervisor.Loop{Name: "supervisor of Redis", Round: m.round, Limit: m.hangLimit}.Run(ctx)
 }
 
-// hangLimit is long for a member that has nothing to fence: one that is alone, or has no data yet. Writing its first copy of
-// the data to the disk may take minutes.
+// hangLimit is long for a member that has nothing to fence: one that is alone, or has no data yet. Writing its first
+// copy of the data to the disk may take minutes.
 func (m *member) hangLimit() time.Duration {
 	if m.inGroup && m.lastRound.hadData {
 		return supervisor.HangLimit
@@ -179,7 +180,8 @@ func (m *member) stopRedis() {
 	}
 }
 
-// joinGroup starts what a member needs beside Redis when the database has several members. It may get those at any time.
+// joinGroup starts what a member needs beside Redis when the database has several members. It may get those at any
+// time.
 func (m *member) joinGroup() error {
 	if m.inGroup {
 		return nil
@@ -203,8 +205,8 @@ func (m *member) joinGroup() error {
 	return errors.Join(errForwarder, errSentinel, errRsync)
 }
 
-// launch starts a program without which the member ends. The program holds the lock of the volume too, for as long as it could
-// write there.
+// launch starts a program without which the member ends. The program holds the lock of the volume too, for as long as
+// it could write there.
 func (m *member) launch(name, path string, args ...string) (*supervisor.Program, error) {
 	cmd := exec.Command(path, args...)
 	cmd.ExtraFiles = []*os.File{m.volumeLock}

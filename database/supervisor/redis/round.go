@@ -97,7 +97,8 @@ func (m *member) observe(ctx context.Context) (observation, error) {
 	return o, nil
 }
 
-// askEach asks members at the same time, and returns the answers by their numbers. It returns nil only if nobody was asked.
+// askEach asks members at the same time, and returns the answers by their numbers. It returns nil only if nobody was
+// asked.
 func askEach[T any](numbers []int, ask func(number int) (T, error)) map[int]T {
 	if len(numbers) == 0 {
 		return nil
@@ -138,7 +139,10 @@ func (m *member) perform(ctx context.Context, a action) error {
 	case startServing:
 		return redis.do(ctx, command{"ACL", "SETUSER", m.proxyUser, "on"})
 	case stopServing:
-		return redis.do(ctx, command{"ACL", "SETUSER", m.proxyUser, "off"}, command{"CLIENT", "KILL", "USER", "default"})
+		return redis.do(ctx,
+			command{"ACL", "SETUSER", m.proxyUser, "off"},
+			command{"CLIENT", "KILL", "USER", "default"}, // the user of apps
+		)
 	case makeEligible:
 		return redis.do(ctx, command{"CONFIG", "SET", "replica-priority", eligiblePriority})
 	case makeIneligible:

@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// world is a member whose surroundings behave arbitrarily. It records what the actions have really done, which the supervisor
-// cannot know after a failure, and checks the safety rules without the supervisor's state.
+// world is a member whose surroundings behave arbitrarily. It records what the actions have really done, which the
+// supervisor cannot know after a failure, and checks the safety rules without the supervisor's state.
 type world struct {
 	*rapid.T
 	now                        time.Duration
@@ -166,7 +166,8 @@ func TestSafetyRulesHoldWhateverHappens(t *testing.T) {
 			s, actions = decide(s, o)
 			fenceFailed := false
 			for _, a := range actions {
-				// If Redis cannot be started, the member ends. Any other action may fail before or after it takes effect.
+				// If Redis cannot be started, the member ends. Any other action may fail before or after it takes
+				// effect.
 				failed = w.started && w.chance("the action fails", 8)
 				if !failed || w.chance("it takes effect", 2) {
 					w.apply(a, o)

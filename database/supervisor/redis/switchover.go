@@ -13,18 +13,19 @@ import (
 	"waypoint/internal/task"
 )
 
-// A switchover runs in a process of its own. It tells the supervisor through two files when to accept writes again. The scripts
-// of release 0.2 use the same files, so either kind of switchover works with either kind of supervisor.
+// A switchover runs in a process of its own. It tells the supervisor through two files when to accept writes again. The
+// scripts of release 0.2 use the same files, so either kind of switchover works with either kind of supervisor.
 const (
 	switchoverLock = supervisor.ConfigDir + "/switchover.lock" // locked while a switchover runs
-	refusingFile   = supervisor.ConfigDir + "/refusing"        // exists while a switchover may have made Redis refuse writes
+	refusingFile   = supervisor.ConfigDir + "/refusing"        // exists while Redis may refuse writes
 )
 
 // moreThanAll is a number of replicas that no primary has.
 const moreThanAll = 3
 
-// Switchover hands the role of this primary to a replica. It refuses writes until the replicas have them all. Sentinel's FAILOVER
-// alone would lose the writes that arrive meanwhile, and CLIENT PAUSE would stop Sentinel's own messages.
+// Switchover hands the role of this primary to a replica. It refuses writes until the replicas have them all.
+// Sentinel's FAILOVER alone would lose the writes that arrive meanwhile, and CLIENT PAUSE would stop Sentinel's own
+// messages.
 func Switchover(ctx context.Context) error {
 	settings, err := supervisor.ReadSettings()
 	if err != nil {
@@ -112,7 +113,8 @@ func await(ctx context.Context, limit time.Duration, condition func() bool) bool
 	return true
 }
 
-// endSwitchover accepts writes again when a switchover has ended, in whatever way. After a failure, the next round tries again.
+// endSwitchover accepts writes again when a switchover has ended, in whatever way. After a failure, the next round
+// tries again.
 func endSwitchover(ctx context.Context, redis client) {
 	if !supervisor.Exists(refusingFile) {
 		return
