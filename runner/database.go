@@ -110,10 +110,10 @@ func (s databaseStage) checkBlocks(ctx context.Context, p *pipeline) error {
 	if err != nil || len(p.project.Databases) == 0 {
 		return err
 	}
-	return databases.CheckBlocks(ctx, s.job(), p.project.Databases, apps, s.spec.GetSwitchDatabase())
+	return s.job().CheckBlocks(ctx, p.project.Databases, apps, s.spec.GetSwitchDatabase())
 }
 
 // checkRelease refuses to go back to a deployment that uses another database, unless the user has allowed that.
 func (s databaseStage) checkRelease(ctx context.Context, d *deploymentpb.Deployment) error {
-	return databases.CheckRelease(ctx, s.job(), d, s.spec.GetSwitchDatabase())
+	return s.job().CheckRelease(ctx, d, s.spec.GetSwitchDatabase())
 }

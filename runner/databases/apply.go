@@ -32,12 +32,18 @@ func Describe(block *projectfile.Database) (database.Engine, *databasepb.Spec, e
 		return nil, nil, err
 	}
 	store := proto.CloneOf(block.Backup.Store)
-	store.AccessKeyId, store.SecretAccessKey, store.Password = "", "", ""
+	store.AccessKeyId = ""
+	store.SecretAccessKey = ""
+	store.Password = ""
 	spec := &databasepb.Spec{
-		Engine: block.Use.Plugin, Resources: block.Resources, Store: store,
-		BackupEvery: durationpb.New(block.Backup.Every), BackupKeep: durationpb.New(block.Backup.Keep),
+		Engine:      block.Use.Plugin,
+		Resources:   block.Resources,
+		Store:       store,
+		BackupEvery: durationpb.New(block.Backup.Every),
+		BackupKeep:  durationpb.New(block.Backup.Keep),
 	}
-	if err = engine.Describe(body, spec); err == nil {
+	err = engine.Describe(body, spec)
+	if err == nil {
 		err = containers.CheckResources(block.Resources)
 	}
 	if err != nil {
@@ -46,26 +52,31 @@ func Describe(block *projectfile.Database) (database.Engine, *databasepb.Spec, e
 	return engine, spec, nil
 }
 
-// Variables returns the names of the variables in which apps get the URLs of a project's databases, by their names.
+// Variables returns the variables in which apps get the URLs of a project's databases, by the names of the databases.
+// A database gets its engine's usual variable. If that variable is taken, the database's name is put before it.
 func Variables(blocks []*projectfile.Database) map[string]string {
-	names, taken := map[string]string{}, map[string]bool{}
+	taken := map[string]bool{}
 	for _, block := range blocks {
 		taken[block.Variable] = true
 	}
+	variables := map[string]string{}
 	for _, block := range blocks {
-		name := block.Variable
-		if engine, err := engines.Find(block.Use.Plugin); name == "" && err == nil {
-			if name = engine.Traits().Variable; taken[name] {
-				name = strings.ToUpper(strings.ReplaceAll(block.Name, "-", "_")) + "_" + name
+		variable := block.Variable
+		engine, err := engines.Find(block.Use.Plugin)
+		if variable == "" && err == nil {
+			variable = engine.Traits().Variable
+			if taken[variable] {
+				variable = strings.ToUpper(strings.ReplaceAll(block.Name, "-", "_")) + "_" + variable
 			}
 		}
-		names[block.Name], taken[name] = name, true
+		variables[block.Name] = variable
+		taken[variable] = true
 	}
-	return names
+	return variables
 }
 
-// Apply makes a database what its block says. It waits for the members that it starts, and for no others. With rebuild it
-// makes their image again, as for a newer entrypoint.
+// Apply makes a database what its block says. It waits for the members that it starts, and for no others. With rebuild
+// it makes the members' image again, which gives them a newer entrypoint, for example.
 func (j *Job) Apply(ctx context.Context, block *projectfile.Database, rebuild bool) (*databasepb.Status, error) {
 	engine, spec, err := Describe(block)
 	if err != nil {
@@ -76,7 +87,7 @@ func (j *Job) Apply(ctx context.Context, block *projectfile.Database, rebuild bo
 	case errs.Is(err, errs.NotFound):
 		t, err = j.create(ctx, block.Name, engine)
 	case err == nil && t.db.GetState() == databasepb.State_STATE_DESTROYING:
-		err = errs.New(errs.Conflict, "it is being destroyed: finish that with \"waypoint database destroy %s\"", block.Name)
+		err = errs.New(errs.Conflict, `it is being destroyed: finish that with "waypoint database destroy %s"`, block.Name)
 	case err == nil && t.db.GetSpec().GetEngine() != spec.GetEngine():
 		err = errs.New(errs.Conflict, "it uses %s: give the new one another name", t.db.GetSpec().GetEngine())
 	case err == nil:
@@ -85,87 +96,103 @@ func (j *Job) Apply(ctx context.Context, block *projectfile.Database, rebuild bo
 	if err != nil {
 		return nil, err
 	}
-	old, oldSecrets := t.db.GetSpec(), t.secrets.GetStore()
-	spec.Image, spec.Format, spec.Origin, t.db.Spec = old.GetImage(), old.GetFormat(), old.GetOrigin(), spec
-	if err := setStore(ctx, t, block.Backup, old); err != nil {
+	old := t.db.GetSpec()
+	oldSecrets := t.secrets.GetStore()
+	// These fields are not in the block: earlier jobs have set them.
+	spec.Image = old.GetImage()
+	spec.Format = old.GetFormat()
+	spec.Origin = old.GetOrigin()
+	t.db.Spec = spec
+	if err := t.setStore(ctx, block.Backup, old); err != nil {
 		return nil, err
 	}
 	if spec.Placement, err = t.place(old.GetPlacement(), block.Members); err != nil {
 		return nil, err
 	}
-	if err := t.setup().prepare(ctx, old, rebuild); err != nil {
+	if err := t.prepare(ctx, old, rebuild); err != nil {
 		return nil, err
 	}
-	if err := t.record(ctx, old == nil || !proto.Equal(t.secrets.GetStore(), oldSecrets)); err != nil {
+	secretsChanged := old == nil || !proto.Equal(t.secrets.GetStore(), oldSecrets)
+	if err := t.record(ctx, secretsChanged); err != nil {
 		return nil, err
 	}
-	reportKey(t)
-	return renameAndConverge(ctx, t)
+	t.reportKey()
+	return t.renameAndConverge(ctx)
 }
 
 // create returns a new database without a spec. It is not recorded yet.
 func (j *Job) create(ctx context.Context, name string, engine database.Engine) (*target, error) {
-	site, err := containers.FindSite(ctx)
+	pool, err := containers.FindPool(ctx)
 	return &target{
-		Job: j, engine: engine, site: site,
-		db: &databasepb.Database{Id: ids.New(), App: j.ref(name), State: databasepb.State_STATE_CREATING},
+		Job:    j,
+		engine: engine,
+		pool:   pool,
+		db:     &databasepb.Database{Id: ids.New(), App: j.ref(name), State: databasepb.State_STATE_CREATING},
 		secrets: &databasepb.Secrets{
-			EntrypointToken: token.New().Text(ids.New()), LockToken: token.New().Text(ids.New()),
-			Password: rand.Text(), AdminPassword: rand.Text(), ReplicationPassword: rand.Text(),
+			EntrypointToken:     token.New().Text(ids.New()),
+			LockToken:           token.New().Text(ids.New()),
+			Password:            rand.Text(),
+			AdminPassword:       rand.Text(),
+			ReplicationPassword: rand.Text(),
 		},
 	}, err
 }
 
-// setStore gives the database a path of its own in its bucket, and sets the store's secrets. The keys stay if there are none
-// here, so that not everybody who deploys needs them.
-func setStore(ctx context.Context, t *target, block projectfile.Backup, old *databasepb.Spec) error {
-	given, spec := block.Store, t.db.GetSpec()
+// setStore gives the database a path of its own in its bucket, and sets the store's secrets. The recorded keys stay if
+// the block has none, so that not everybody who deploys needs them.
+func (t *target) setStore(ctx context.Context, block projectfile.Backup, old *databasepb.Spec) error {
+	given := block.Store
+	spec := t.db.GetSpec()
 	if given.GetBucket() == "" {
 		t.secrets.Store = nil
 		return nil
 	}
 	spec.Store.Path = path.Join(given.GetPath(), t.Workspace, t.db.FirstName()+"-"+t.db.GetId())
 	if spec.Location() == old.Location() && given.GetPassword() != t.secrets.GetStore().GetPassword() {
-		return errs.New(errs.Conflict, `backup: the password of the backups in %s cannot change: keep it, or choose another path in "to"`, spec.Location())
+		return errs.New(errs.Conflict,
+			`backup: the password of the backups in %s cannot change: keep it, or choose another path in "to"`,
+			spec.Location())
 	}
-	return chooseKey(ctx, t, block, old)
+	return t.chooseKey(ctx, block, old)
 }
 
-// provideImage makes sure that the spec has an image which the members' machines can get, and which can use their data. With
-// build it makes a new image. Otherwise it keeps the image of the spec, and only adds the supervisor if that is missing.
+// provideImage makes sure that the spec has an image which the members' machines can get, and which can use their data.
+// With build it makes a new image. Otherwise it keeps the image of the spec, and only adds the supervisor if that is
+// missing.
 func (t *target) provideImage(ctx context.Context, build bool) (err error) {
 	spec := t.db.GetSpec()
 	if build {
-		image, format, err := t.docker().Build(ctx, t.setup().recipe())
+		image, format, err := t.containers().Build(ctx, t.recipe())
 		if err != nil {
 			return err
 		}
-		if err := checkFormat(t, format); err != nil {
+		if err := t.checkFormat(format); err != nil {
 			return err
 		}
-		spec.Image, spec.Format = image, format
+		spec.Image = image
+		spec.Format = format
 	}
 	spec.Image, err = t.shared(ctx, spec.GetImage())
 	if err != nil || build {
 		return err
 	}
 	// The members work without the supervisor, so a failure must not stop a deployment or a restore.
-	supervised, err := t.docker().AddSupervisor(ctx, spec.GetImage(), t.Programs)
+	supervised, err := t.containers().AddSupervisor(ctx, spec.GetImage(), t.Programs)
 	if err == nil {
 		supervised, err = t.shared(ctx, supervised)
 	}
 	if err == nil {
 		spec.Image = supervised
 	} else if ctx.Err() == nil {
-		t.docker().WarnOfScripts(err)
+		t.containers().WarnOfScripts(err)
 	}
 	return ctx.Err()
 }
 
 // shared returns a name by which the machines of all members can get an image.
 func (t *target) shared(ctx context.Context, image string) (string, error) {
-	if t.site.Swarm == "" || strings.Contains(image, "@") {
+	if t.pool.Swarm == "" || strings.Contains(image, "@") {
 		return image, nil
 	}
-	return t.docker().Share(ctx, image, t.Programs.Entrypoint)
+	return t.containers().Share(ctx, image, t.Programs.Entrypoint)
 }

@@ -19,52 +19,56 @@ import (
 
 const (
 	pollEvery = 500 * time.Millisecond
-	// stallLimit is how long a wait may last in which no member changes or copies data. A machine may have to pull the image.
+	// stallLimit is how long a wait may last while no member changes or copies data. It is long because a machine may
+	// have to pull the image.
 	stallLimit = 5 * time.Minute
-	// staleLimit is how long the status may still show what a member's last container has reported.
+	// staleLimit is how long the status may still show what a member's previous container has reported.
 	staleLimit = 25 * time.Second
 )
 
 // errExited means that a command has run, and failed.
 var errExited = errors.New("exited")
 
-// await prints how the members change until done says so. It fails if one of those that were started ends, or nothing happens.
-func (t *target) await(ctx context.Context, goal string, started []string, done func(*databasepb.Status) bool) (*databasepb.Status, error) {
+// await polls the status until done accepts it, and prints how the started members change. It fails if a started member
+// ends, or if nothing happens for stallLimit. The goal completes the message "waited until ...".
+func (t *target) await(
+	ctx context.Context, goal string, started []string, done func(*databasepb.Status) bool,
+) (*databasepb.Status, error) {
 	tick := time.NewTicker(pollEvery)
 	defer tick.Stop()
 	begin := time.Now()
-	shown, progress := map[string]string{}, begin
+	progressAt := begin
+	shown := map[string]string{} // the last state that was printed, by member
 	for {
 		status, err := t.Find(ctx, t.db.Name())
 		if err != nil {
 			return nil, err
 		}
 		for _, name := range started {
-			m := status.Member(name)
-			if text := cmp.Or(m.GetRole().Text(), m.GetState()); text != shown[name] && (m.GetBusy() || m.GetRole() != databasepb.Role_ROLE_UNSPECIFIED) {
-				t.printf("%s: %s", name, text)
-				shown[name], progress = text, time.Now()
-			}
-			// Replaying an archive looks like waiting.
-			if m.GetBusy() || m.GetInstanceId() != "" && t.db.GetState() == databasepb.State_STATE_CREATING && t.db.GetSpec().GetOrigin() != nil {
-				progress = time.Now()
+			if t.showProgress(name, status.Member(name), shown) {
+				progressAt = time.Now()
 			}
 		}
 		if done(status) {
 			return status, nil
 		}
-		stalled := time.Since(progress) > stallLimit
+		stalled := time.Since(progressAt) > stallLimit
 		failed := slices.IndexFunc(started, func(name string) bool {
-			return status.Member(name).GetFailed() && (shown[name] != "" || time.Since(begin) > staleLimit)
+			isOwnReport := shown[name] != "" || time.Since(begin) > staleLimit
+			return status.Member(name).GetFailed() && isOwnReport
 		})
 		if err := t.checkStarted(ctx, started, stalled || failed >= 0); err != nil {
 			return nil, err
 		}
 		if failed >= 0 {
-			return nil, errs.New(errs.Conflict, "%s does not start: if its parameters are the reason, correct them and run \"waypoint up\" again", started[failed])
+			return nil, errs.New(errs.Conflict,
+				`%s does not start: if its parameters are the reason, correct them and run "waypoint up" again`,
+				started[failed])
 		}
 		if stalled {
-			return nil, errs.New(errs.Deadline, "waited %s until %s: %s; check that containers reach the HTTPS port of the servers and, in a swarm, each other", stallLimit, goal, status.GetSummary())
+			return nil, errs.New(errs.Deadline, "waited %s until %s: %s; "+
+				"check that containers reach the HTTPS port of the servers and, in a swarm, each other",
+				stallLimit, goal, status.GetSummary())
 		}
 		select {
 		case <-tick.C:
@@ -74,22 +78,46 @@ func (t *target) await(ctx context.Context, goal string, started []string, done 
 	}
 }
 
-// awaitConfirmed returns the status when each member is known to run or to be down. One that is only changing its server must not
-// be taken for down. It gives up after staleLimit, when a member that still reports has not connected.
+// showProgress prints the state of a member if it is news, and reports whether the member makes progress.
+func (t *target) showProgress(name string, m *databasepb.MemberStatus, shown map[string]string) bool {
+	text := cmp.Or(m.GetRole().Text(), m.GetState())
+	isNews := text != shown[name] && (m.GetBusy() || hasRole(m))
+	if isNews {
+		t.printf("%s: %s", name, text)
+		shown[name] = text
+	}
+	// A member that replays an archive reports only that it waits, so being connected must count as progress.
+	restoring := t.db.GetState() == databasepb.State_STATE_CREATING && t.db.GetSpec().GetOrigin() != nil
+	return isNews || m.GetBusy() || restoring && m.GetInstanceId() != ""
+}
+
+// hasRole reports whether a member serves as the primary or as a replica.
+func hasRole(m *databasepb.MemberStatus) bool { return m.GetRole() != databasepb.Role_ROLE_UNSPECIFIED }
+
+// awaitHealthy waits until all members serve, and a replica could take over.
+func (t *target) awaitHealthy(ctx context.Context) (*databasepb.Status, error) {
+	return t.await(ctx, "all members are in sync", nil, (*databasepb.Status).GetHealthy)
+}
+
+// awaitConfirmed returns the status as soon as each member is known to run or to be down. A member that is only moving
+// to another server must not be taken for down. After staleLimit, it stops waiting for a member that still reports but
+// has not connected.
 func (t *target) awaitConfirmed(ctx context.Context) (*databasepb.Status, error) {
 	if t.db.GetRename().GetPending() { // this job has just stopped all members, and apps are waiting
 		return t.Find(ctx, t.db.Name())
 	}
 	begin := time.Now()
 	return t.await(ctx, "its members are connected", nil, func(s *databasepb.Status) bool {
-		return !slices.ContainsFunc(s.GetMembers(), (*databasepb.MemberStatus).GetUnconfirmed) || time.Since(begin) > staleLimit
+		unconfirmed := slices.ContainsFunc(s.GetMembers(), (*databasepb.MemberStatus).GetUnconfirmed)
+		return !unconfirmed || time.Since(begin) > staleLimit
 	})
 }
 
-// checkStarted returns an error if a member has ended, and prints its last lines. With show it prints those of all.
-func (t *target) checkStarted(ctx context.Context, names []string, show bool) error {
+// checkStarted returns an error if a member has ended, and prints that member's last lines. With showAll it prints the
+// last lines of all named members.
+func (t *target) checkStarted(ctx context.Context, names []string, showAll bool) error {
 	for _, name := range names {
-		reason, output, err := t.docker().Failure(ctx, name, show)
+		reason, output, err := t.containers().Failure(ctx, name, showAll)
 		if errs.Is(err, errs.Unavailable) {
 			continue // the swarm elects a leader
 		}
@@ -97,7 +125,8 @@ func (t *target) checkStarted(ctx context.Context, names []string, show bool) er
 			return err
 		}
 		for line := range strings.Lines(output) {
-			if !strings.HasPrefix(line, "  ") && !strings.HasPrefix(line, "Traceback") { // a Python program's stack says nothing to users
+			// The stack trace of a Python program says nothing to users.
+			if !strings.HasPrefix(line, "  ") && !strings.HasPrefix(line, "Traceback") {
 				t.printf("%s | %s", name, strings.TrimRight(line, "\n"))
 			}
 		}
@@ -118,12 +147,21 @@ func (t *target) exec(ctx context.Context, status *databasepb.Status, input io.R
 }
 
 // execIn runs a command in the member with an instance ID.
-func (t *target) execIn(ctx context.Context, id string, argv []string, input io.Reader, stdout, stderr io.Writer) error {
+func (t *target) execIn(
+	ctx context.Context, id string, argv []string, input io.Reader, stdout, stderr io.Writer,
+) error {
 	code, err := exec.Run(ctx, execpb.NewExecClient(t.Conn), exec.Config{
 		Open: &execpb.Open{
-			App: t.db.GetApp(), InstanceId: id, Argv: argv, Stdin: input != nil, JobId: t.Fence.GetJobId(), JobAttempt: t.Fence.GetAttempt(),
+			App:        t.db.GetApp(),
+			InstanceId: id,
+			Argv:       argv,
+			Stdin:      input != nil,
+			JobId:      t.Fence.GetJobId(),
+			JobAttempt: t.Fence.GetAttempt(),
 		},
-		Stdin: input, Stdout: stdout, Stderr: stderr,
+		Stdin:  input,
+		Stdout: stdout,
+		Stderr: stderr,
 	})
 	if err == nil && code != 0 {
 		err = fmt.Errorf("%w with code %d", errExited, code)
@@ -132,10 +170,11 @@ func (t *target) execIn(ctx context.Context, id string, argv []string, input io.
 }
 
 // ask is exec for any database of the workspace. It returns what the action prints, instead of showing it to users.
-func ask(ctx context.Context, j *Job, status *databasepb.Status, input io.Reader, action string) (string, error) {
+func (j *Job) ask(ctx context.Context, status *databasepb.Status, input io.Reader, action string) (string, error) {
 	var output strings.Builder
 	quiet := *j
 	quiet.Output = &output
-	err := (&target{Job: &quiet, db: status.GetDatabase()}).exec(ctx, status, input, action)
+	other := &target{Job: &quiet, db: status.GetDatabase()}
+	err := other.exec(ctx, status, input, action)
 	return strings.TrimSpace(output.String()), err
 }

@@ -12,7 +12,8 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// converge makes the recorded database what its spec says. The summary of the status names the parameters that are not in effect.
+// converge makes the recorded database what its spec says. The summary of the status names the parameters that are not
+// in effect.
 func (t *target) converge(ctx context.Context) (*databasepb.Status, error) {
 	if err := t.startProxy(ctx); err != nil {
 		return nil, err
@@ -21,18 +22,18 @@ func (t *target) converge(ctx context.Context) (*databasepb.Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.site.Swarm != "" {
-		if err := t.docker().AwaitProxies(ctx); err != nil {
+	if t.pool.Swarm != "" {
+		if err := t.containers().AwaitProxies(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if status, err = t.setup().lowerLimits(ctx, status); err != nil {
+	if status, err = t.lowerLimits(ctx, status); err != nil {
 		return nil, err
 	}
-	if err := t.setup().createExtensions(ctx, status); err != nil {
+	if err := t.createExtensions(ctx, status); err != nil {
 		return nil, err
 	}
-	if names := t.setup().verifyParameters(ctx, status); len(names) > 0 {
+	if names := t.verifyParameters(ctx, status); len(names) > 0 {
 		status.Summary += "; not in effect: " + strings.Join(names, ", ")
 	}
 	return status, nil
@@ -53,8 +54,9 @@ func (t *target) convergeMembers(ctx context.Context) (*databasepb.Status, error
 	if err != nil {
 		return nil, err
 	}
-	// The only member that has data goes first: new ones may need it on another network.
-	if len(outdated) == 1 && len(missing)+1 == len(status.GetMembers()) {
+	// The only member that has data restarts first, because the new members may need it on another network.
+	othersAreNew := len(missing)+1 == len(status.GetMembers())
+	if len(outdated) == 1 && othersAreNew {
 		if err := t.restart(ctx, status, outdated); err != nil {
 			return nil, err
 		}
@@ -77,7 +79,7 @@ func (t *target) startProxy(ctx context.Context) error {
 	if p.GetSwarm() == "" {
 		return nil
 	}
-	addr, err := t.docker().StartProxy(ctx, t.db.GetSpec().GetImage(), t.proxyConfig())
+	addr, err := t.containers().StartProxy(ctx, t.db.GetSpec().GetImage(), t.proxyConfig())
 	if err != nil || addr == p.GetProxyIp() {
 		return err
 	}
@@ -88,7 +90,7 @@ func (t *target) startProxy(ctx context.Context) error {
 func (t *target) proxyConfig() string {
 	var hosts []string
 	for _, m := range t.db.GetSpec().GetPlacement().GetMembers() {
-		hosts = append(hosts, t.docker().Host(m.GetName()))
+		hosts = append(hosts, t.containers().Host(m.GetName()))
 	}
 	return database.ProxyConfig(t.engine, t.db, hosts)
 }
@@ -102,23 +104,25 @@ func (t *target) bootstrap(ctx context.Context) error {
 	return t.record(ctx, false)
 }
 
-// differences returns the members that do not run where they should, and those that run differently from the spec. It leaves out
-// those whose machines are down.
+// differences returns the members that do not run where they should, and the members that run differently from the
+// spec. It leaves out members whose machines are down.
 func (t *target) differences(ctx context.Context) (missing, outdated []*databasepb.Member, err error) {
 	status, err := t.awaitConfirmed(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, m := range t.db.GetSpec().GetPlacement().GetMembers() {
-		if !slices.Contains(t.site.Machines, containers.Machine{ID: m.GetMachine(), Host: m.GetHost(), Ready: true}) {
+		if !slices.Contains(t.pool.Machines, containers.Machine{ID: m.GetMachine(), Host: m.GetHost(), Ready: true}) {
 			continue
 		}
-		exists, same, err := t.docker().Has(ctx, t.describe(m))
+		exists, same, err := t.containers().Has(ctx, t.describe(m))
+		observed := status.Member(m.GetName())
+		mayServe := hasRole(observed) || observed.GetUnconfirmed()
 		switch {
 		case err != nil:
 			return nil, nil, err
 		case same:
-		case exists && (status.Member(m.GetName()).GetRole() != databasepb.Role_ROLE_UNSPECIFIED || status.Member(m.GetName()).GetUnconfirmed()):
+		case exists && mayServe:
 			outdated = append(outdated, m)
 		default:
 			missing = append(missing, m)
@@ -127,8 +131,8 @@ func (t *target) differences(ctx context.Context) (missing, outdated []*database
 	return missing, outdated, nil
 }
 
-// restart restarts members one at a time, the primary last. If another member is down, writes would have to wait, so it is
-// left to a later job.
+// restart restarts members one at a time, the primary last. If another member is down, writes would have to wait, so
+// the restart is left to a later job.
 func (t *target) restart(ctx context.Context, status *databasepb.Status, list []*databasepb.Member) error {
 	if len(list) == 0 {
 		return nil
@@ -136,19 +140,20 @@ func (t *target) restart(ctx context.Context, status *databasepb.Status, list []
 	running := len(serving(status))
 	alone := running == 1 && status.With(databasepb.Role_ROLE_PRIMARY) != nil && !status.GetSynchronous()
 	if !alone && running < len(status.GetMembers()) {
-		t.printf("the changes wait for the next \"waypoint up\" at which all members run: %s", status.GetSummary())
+		t.printf(`the changes wait for the next "waypoint up" at which all members run: %s`, status.GetSummary())
 		t.postponed = true
 		return nil
 	}
 	if err := t.configure(ctx, status, status.GetSynchronous()); err != nil {
 		return err
 	}
+	// The primary has the lowest number among the roles of members that serve.
 	slices.SortStableFunc(list, func(a, b *databasepb.Member) int {
 		return int(status.Member(b.GetName()).GetRole() - status.Member(a.GetName()).GetRole())
 	})
 	for _, m := range list {
 		if status.GetSynchronous() {
-			if _, err := t.await(ctx, "all members are in sync", nil, (*databasepb.Status).GetHealthy); err != nil {
+			if _, err := t.awaitHealthy(ctx); err != nil {
 				return err
 			}
 		}
@@ -159,31 +164,36 @@ func (t *target) restart(ctx context.Context, status *databasepb.Status, list []
 	if !status.GetSynchronous() {
 		return nil
 	}
-	_, err := t.await(ctx, "all members are in sync", nil, (*databasepb.Status).GetHealthy)
+	_, err := t.awaitHealthy(ctx)
 	return err
 }
 
-// synchronize makes writes wait for a replica, as soon as there is one.
+// synchronize makes writes wait for a replica, as soon as the database has a replica.
 func (t *target) synchronize(ctx context.Context) (*databasepb.Status, error) {
 	status, err := t.Find(ctx, t.db.Name())
-	if err != nil || t.engine.Traits().Asynchronous || status.GetSynchronous() ||
-		status.With(databasepb.Role_ROLE_REPLICA) == nil || status.With(databasepb.Role_ROLE_PRIMARY) == nil {
+	if err != nil || t.engine.Traits().Asynchronous || status.GetSynchronous() {
 		return status, err
+	}
+	if status.With(databasepb.Role_ROLE_REPLICA) == nil || status.With(databasepb.Role_ROLE_PRIMARY) == nil {
+		return status, nil
 	}
 	if err := t.configure(ctx, status, true); err != nil {
 		return nil, err
 	}
-	return t.await(ctx, "a replica is in sync", nil, func(s *databasepb.Status) bool { return s.With(databasepb.Role_ROLE_SYNC_REPLICA) != nil })
+	return t.await(ctx, "a replica is in sync", nil, func(s *databasepb.Status) bool {
+		return s.With(databasepb.Role_ROLE_SYNC_REPLICA) != nil
+	})
 }
 
 func (t *target) configure(ctx context.Context, status *databasepb.Status, synchronous bool) error {
-	if err := t.exec(ctx, status, strings.NewReader(t.engine.Settings(t.db.GetSpec(), synchronous)), database.ActionConfigure); err != nil {
+	settings := t.engine.Settings(t.db.GetSpec(), synchronous)
+	if err := t.exec(ctx, status, strings.NewReader(settings), database.ActionConfigure); err != nil {
 		return fmt.Errorf("apply its settings: %w", err)
 	}
 	return nil
 }
 
-// start starts members at the same time, instead of what runs of them, and waits until they serve.
+// start starts members at the same time, and waits until they serve. It replaces their containers if they have any.
 func (t *target) start(ctx context.Context, list ...*databasepb.Member) error {
 	if len(list) == 0 {
 		return nil
@@ -195,16 +205,20 @@ func (t *target) start(ctx context.Context, list ...*databasepb.Member) error {
 	var names []string
 	for _, m := range list {
 		t.printf("start %s on %s", m.GetName(), m.GetHost())
-		if err := t.docker().Start(ctx, t.describe(m)); err != nil {
+		if err := t.containers().Start(ctx, t.describe(m)); err != nil {
 			return err
 		}
 		names = append(names, m.GetName())
 	}
 	_, err = t.await(ctx, strings.Join(names, " and ")+" can serve", names, func(s *databasepb.Status) bool {
-		return !slices.ContainsFunc(names, func(name string) bool {
+		for _, name := range names {
 			m := s.Member(name)
-			return m.GetRole() == databasepb.Role_ROLE_UNSPECIFIED || m.GetInstanceId() == "" || m.GetInstanceId() == before.Member(name).GetInstanceId()
-		})
+			isNewInstance := m.GetInstanceId() != "" && m.GetInstanceId() != before.Member(name).GetInstanceId()
+			if !hasRole(m) || !isNewInstance {
+				return false
+			}
+		}
+		return true
 	})
 	return err
 }
@@ -212,27 +226,39 @@ func (t *target) start(ctx context.Context, list ...*databasepb.Member) error {
 // describe returns how a member is to run.
 func (t *target) describe(m *databasepb.Member) *containers.Member {
 	spec := t.db.GetSpec()
-	entrypoint := &plugin.Entrypoint{ServerAddrs: t.server.GetServerAddrs(), ServerCA: t.server.GetServerCa(), Token: t.secrets.GetEntrypointToken()}
-	member := &containers.Member{
-		Name: m.GetName(), Machine: m.GetMachine(), Image: spec.GetImage(), Command: database.Command(database.ActionStart),
-		Volumes: map[string]string{database.DataDir: dataVolume, database.BackupsDir: backupsVolume}, Memory: []string{database.ConfigDir, "/dev/shm"},
-		Resources: spec.GetResources(), HostNetwork: spec.GetPlacement().GetHostPort() != 0,
-		Settings: fmt.Sprint(spec.GetParameters(), entrypoint.ServerCA), Env: entrypoint.Environment(t.db.GetId()),
+	entrypoint := &plugin.Entrypoint{
+		ServerAddrs: t.recorded.GetServerAddrs(),
+		ServerCA:    t.recorded.GetServerCa(),
+		Token:       t.secrets.GetEntrypointToken(),
 	}
-	// These are left out while they are empty, so that members which an earlier release has started do not differ by them.
+	member := &containers.Member{
+		Name:        m.GetName(),
+		Machine:     m.GetMachine(),
+		Image:       spec.GetImage(),
+		Command:     database.Command(database.ActionStart),
+		Volumes:     map[string]string{database.DataDir: dataVolume, database.BackupsDir: backupsVolume},
+		Memory:      []string{database.ConfigDir, "/dev/shm"},
+		Resources:   spec.GetResources(),
+		HostNetwork: spec.GetPlacement().GetHostPort() != 0,
+		Settings:    fmt.Sprint(spec.GetParameters(), entrypoint.ServerCA),
+		Env:         entrypoint.Environment(t.db.GetId()),
+	}
+	// Empty extensions and revisions are left out, so that the members of an earlier release do not differ by them.
 	if extensions := spec.GetExtensions(); len(extensions) > 0 {
 		member.Settings += fmt.Sprint(" extensions ", extensions)
 	}
-	if revision := t.server.GetMemberRevision(); revision > 0 {
+	if revision := t.recorded.GetMemberRevision(); revision > 0 {
 		member.Settings += fmt.Sprint(" revision ", revision)
 	}
 	member.Env["WAYPOINT_ENTRYPOINT_REQUIRE_CONFIG"] = "1"
-	var hosts []string // also of members that may come later, since these restart nobody
+	// The list also has the members that may come later, because adding them restarts no member.
+	var hosts []string
 	for i := range fullMembers {
-		hosts = append(hosts, t.docker().Host(t.memberName(i)))
+		hosts = append(hosts, t.containers().Host(t.memberName(i)))
 	}
 	member.Env["MEMBER_HOSTS"] = strings.Join(hosts, " ")
-	if volume := spec.GetOrigin().GetVolume(); volume != "" && t.db.GetState() == databasepb.State_STATE_CREATING {
+	volume := spec.GetOrigin().GetVolume()
+	if volume != "" && t.db.GetState() == databasepb.State_STATE_CREATING {
 		member.ReadOnly = map[string]string{database.OriginDir: volume}
 	}
 	return member

@@ -1,6 +1,6 @@
 // Package databases creates, changes, restores, replaces and destroys databases in the Docker engine of a runner, or in
-// its swarm, and keeps apps from leaving their data. Each step is recorded before it is taken and can be repeated, so the
-// next job finishes what a lost one has begun.
+// its swarm, and keeps apps from leaving their data. Each step is recorded before it is taken and can be repeated, so
+// the next job finishes what a lost job has begun.
 //
 // Once a database runs, nothing here is needed: its members fail over, and the servers make its backups.
 // The package must not know jobs beyond their fence, nor what distinguishes engines.
@@ -29,9 +29,9 @@ type Job struct {
 	Conn               grpc.ClientConnInterface
 	Fence              *deploymentpb.Fence
 	Project, Workspace string
-	Host               string                  // of the runner
-	Servers            []string                // their addresses for entrypoints
-	Hide               func(secrets ...string) // keeps them out of Output and of errors
+	Host               string                  // the runner's host name
+	Servers            []string                // the servers' addresses for entrypoints
+	Hide               func(secrets ...string) // keeps secrets out of Output and out of errors
 	Programs           containers.Programs
 	Output             io.Writer
 	SkipStoreCheck     bool // keep a new key or new settings of a bucket without trying them
@@ -43,24 +43,25 @@ func (j *Job) api() databasepb.DatabaseServiceClient {
 
 func (j *Job) printf(format string, args ...any) { fmt.Fprintf(j.Output, format+"\n", args...) }
 
-// Find returns the status of the database with a name, or nil.
+// Find returns the status of the named database, or nil.
 func (j *Job) Find(ctx context.Context, name string) (*databasepb.Status, error) {
-	list, err := listDatabases(ctx, j, name)
+	list, err := j.listDatabases(ctx, name)
 	return withName(list, name), err
 }
 
 // findByID returns the database of the workspace with an ID, or nil.
-func findByID(ctx context.Context, j *Job, id string) (*databasepb.Database, error) {
+func (j *Job) findByID(ctx context.Context, id string) (*databasepb.Database, error) {
 	list, err := j.list(ctx)
 	return withID(list, id).GetDatabase(), err
 }
 
 // list returns all databases of the workspace.
 func (j *Job) list(ctx context.Context) ([]*databasepb.Status, error) {
-	return listDatabases(ctx, j, "")
+	return j.listDatabases(ctx, "")
 }
 
-func listDatabases(ctx context.Context, j *Job, name string) ([]*databasepb.Status, error) {
+// listDatabases returns the named database, or all databases of the workspace for "".
+func (j *Job) listDatabases(ctx context.Context, name string) ([]*databasepb.Status, error) {
 	answer, err := j.api().ListDatabases(ctx, &databasepb.ListDatabasesRequest{App: j.ref(name)})
 	if errs.Is(err, errs.Unimplemented) {
 		return nil, errs.New(errs.Unimplemented, "the servers are too old for databases: upgrade them")
@@ -90,39 +91,48 @@ func (j *Job) ref(name string) *apppb.Ref {
 	return &apppb.Ref{Project: j.Project, App: name, Workspace: j.Workspace}
 }
 
-// URL returns what apps connect to.
+// URL returns the URL with which apps connect to a database.
 func (j *Job) URL(ctx context.Context, db *databasepb.Database) (string, error) {
 	answer, err := j.api().GetURL(ctx, &databasepb.GetURLRequest{Id: db.GetId()})
 	return answer.GetUrl(), err
 }
 
-// target is a database that a job works on, as it is to be.
+// target is a database that a job works on. Its record describes the wanted state, which the containers may not have
+// yet.
 type target struct {
 	*Job
 	db      *databasepb.Database
 	engine  database.Engine
 	secrets *databasepb.Secrets
-	site    *containers.Site
-	running bool                              // a member was connected to a server when the job began
-	primary bool                              // it had a primary then
-	server  *databasepb.ApplyDatabaseResponse // set by record
-	keyNote string                            // set by chooseKey
-	// requested is the spec with only the extensions that the project file lists, and the parameters that it has changed. It is
-	// nil in a restore, which no mistake in the settings that it inherits may prevent.
+	pool    *containers.Pool
+
+	wasRunning bool // a member was connected to a server when the job opened the database
+	hadPrimary bool // the database had a primary at that time
+
+	recorded *databasepb.ApplyDatabaseResponse // what the servers have answered to the last call of record
+	keyNote  string                            // what chooseKey has decided, for users
+	// requested is the spec with only the extensions that the project file lists, and only the parameters that the file
+	// has changed. It is nil in a restore, because a mistake in inherited settings must not prevent a restore.
 	requested *databasepb.Spec
-	postponed bool // members differ from the spec, and are left to a later job
+	postponed bool // some members differ from the spec, and are left to a later job
 }
 
-// open returns an existing database. It is an error if this runner's engine does not reach it.
+// open returns an existing database. It does not check that this runner's engine reaches the database: see checkReach.
 func (j *Job) open(ctx context.Context, name string) (*target, error) {
 	status, err := j.Find(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	if status == nil {
-		return nil, errs.New(errs.NotFound, "project %s has no database %s in workspace %s", j.Project, name, j.Workspace)
+		return nil, errs.New(errs.NotFound, "project %s has no database %s in workspace %s",
+			j.Project, name, j.Workspace)
 	}
-	t := &target{Job: j, db: status.GetDatabase(), running: status.Running(), primary: status.With(databasepb.Role_ROLE_PRIMARY) != nil}
+	t := &target{
+		Job:        j,
+		db:         status.GetDatabase(),
+		wasRunning: status.Running(),
+		hadPrimary: status.With(databasepb.Role_ROLE_PRIMARY) != nil,
+	}
 	if t.engine, err = engines.Find(t.db.GetSpec().GetEngine()); err != nil {
 		return nil, err
 	}
@@ -132,38 +142,49 @@ func (j *Job) open(ctx context.Context, name string) (*target, error) {
 	}
 	t.secrets = answer.GetSecrets()
 	t.hideSecrets()
-	t.site, err = containers.FindSite(ctx)
+	t.pool, err = containers.FindPool(ctx)
 	return t, err
 }
 
 // checkReach returns an error if the database is on a machine that this runner's engine cannot control.
 func (t *target) checkReach() error {
-	switch p := t.db.GetSpec().GetPlacement(); {
-	case p.GetSwarm() == "" && p.GetRunnerHost() != t.Host:
-		return errs.New(errs.Conflict, "it is on host %s, not on %s: run this there, or add -remote -host=%[1]s", p.GetRunnerHost(), t.Host)
-	case p.GetSwarm() != "" && (t.site.Swarm == "" || t.site.Swarm != p.GetSwarm() && t.running):
+	p := t.db.GetSpec().GetPlacement()
+	if p.GetSwarm() == "" {
+		if p.GetRunnerHost() != t.Host {
+			return errs.New(errs.Conflict, "it is on host %s, not on %s: run this there, or add -remote -host=%[1]s",
+				p.GetRunnerHost(), t.Host)
+		}
+		return nil
+	}
+	// A database that does not run may be taken over by another swarm, as after the old swarm was lost.
+	runsInOtherSwarm := t.pool.Swarm != p.GetSwarm() && t.wasRunning
+	if t.pool.Swarm == "" || runsInOtherSwarm {
 		return errs.New(errs.Conflict, "it is in a swarm that this machine's Docker engine is not in: add -remote")
 	}
 	return nil
 }
 
-// hostIsLost reports whether the database's one member is on another host, and does not run. A job can do without that host.
+// hostIsLost reports whether the database's only member is on another host, and does not run. A job can then restore or
+// destroy the database without that host.
 func (t *target) hostIsLost() bool {
 	p := t.db.GetSpec().GetPlacement()
-	return p.GetSwarm() == "" && p.GetRunnerHost() != t.Host && !t.running
+	return p.GetSwarm() == "" && p.GetRunnerHost() != t.Host && !t.wasRunning
 }
 
-// isHere reports whether the database is in this runner's swarm or, without one, on its host.
+// isHere reports whether the database is in this runner's swarm or, without a swarm, on this runner's host.
 func (t *target) isHere() bool {
 	p := t.db.GetSpec().GetPlacement()
-	return p.GetSwarm() == t.site.Swarm && (p.GetSwarm() != "" || p.GetRunnerHost() == t.Host)
+	return p.GetSwarm() == t.pool.Swarm && (p.GetSwarm() != "" || p.GetRunnerHost() == t.Host)
 }
 
-// docker returns what the database has in the engine.
-func (t *target) docker() *containers.Database {
+// containers returns the parts of the database in the Docker engine.
+func (t *target) containers() *containers.Database {
 	return &containers.Database{
-		App: plugin.App{Project: t.Project, Name: t.db.Name(), Workspace: t.Workspace}, FirstName: t.db.FirstName(),
-		ID: t.db.GetId(), Swarm: t.site.Swarm != "", Output: t.Output,
+		App:       plugin.App{Project: t.Project, Name: t.db.Name(), Workspace: t.Workspace},
+		FirstName: t.db.FirstName(),
+		ID:        t.db.GetId(),
+		Swarm:     t.pool.Swarm != "",
+		Output:    t.Output,
 	}
 }
 
@@ -171,12 +192,17 @@ func (t *target) docker() *containers.Database {
 func (t *target) record(ctx context.Context, withSecrets bool) (err error) {
 	t.hideSecrets()
 	req := &databasepb.ApplyDatabaseRequest{
-		Fence: t.Fence, Id: t.db.GetId(), App: t.db.GetApp(), Spec: t.db.GetSpec(), State: t.db.GetState(), Rename: t.db.GetRename(),
+		Fence:  t.Fence,
+		Id:     t.db.GetId(),
+		App:    t.db.GetApp(),
+		Spec:   t.db.GetSpec(),
+		State:  t.db.GetState(),
+		Rename: t.db.GetRename(),
 	}
 	if withSecrets {
 		req.Secrets = t.secrets
 	}
-	if t.server, err = t.api().ApplyDatabase(ctx, req); err != nil {
+	if t.recorded, err = t.api().ApplyDatabase(ctx, req); err != nil {
 		return fmt.Errorf("record it: %w", err)
 	}
 	return nil
@@ -190,7 +216,7 @@ func (j *Job) Destroy(ctx context.Context, name string, force bool) (string, err
 		err = t.checkReach()
 	}
 	if err == nil && !force && t.db.GetState() == databasepb.State_STATE_READY {
-		err = cmp.Or(checkUnused(ctx, t), checkNotReplacing(ctx, t))
+		err = cmp.Or(t.checkUnused(ctx), t.checkNotReplacing(ctx))
 	}
 	if err == nil {
 		err = t.destroy(ctx)
@@ -199,7 +225,8 @@ func (j *Job) Destroy(ctx context.Context, name string, force bool) (string, err
 		return "", err
 	}
 	if t.hostIsLost() {
-		j.printf("if host %s returns, remove the containers and volumes with the label waypoint.database=%s there", t.db.GetSpec().GetPlacement().GetRunnerHost(), t.db.GetId())
+		j.printf("if host %s returns, remove the containers and volumes with the label waypoint.database=%s there",
+			t.db.GetSpec().GetPlacement().GetRunnerHost(), t.db.GetId())
 	}
 	if location := t.db.GetSpec().Location(); location != "" {
 		return "destroyed; its backups stay in " + location, nil
@@ -212,16 +239,16 @@ func (t *target) destroy(ctx context.Context) error {
 	if err := t.record(ctx, false); err != nil {
 		return err
 	}
-	if err := t.docker().Remove(ctx); err != nil {
+	if err := t.containers().Remove(ctx); err != nil {
 		return err
 	}
 	_, err := t.api().DeleteDatabase(ctx, &databasepb.DeleteDatabaseRequest{Fence: t.Fence, Id: t.db.GetId()})
 	return err
 }
 
-// hideSecrets keeps the database's secrets out of the job's output, which repeats what the engine's programs say.
+// hideSecrets keeps the database's secrets out of the job's output, which repeats what the engine's programs print.
 func (t *target) hideSecrets() {
 	s := t.secrets
-	t.Hide(s.GetEntrypointToken(), s.GetLockToken(), s.GetPassword(), s.GetAdminPassword(), s.GetReplicationPassword(),
-		s.GetStore().GetSecretAccessKey(), s.GetStore().GetPassword())
+	t.Hide(s.GetEntrypointToken(), s.GetLockToken(), s.GetPassword(), s.GetAdminPassword(),
+		s.GetReplicationPassword(), s.GetStore().GetSecretAccessKey(), s.GetStore().GetPassword())
 }

@@ -31,16 +31,16 @@ func TestMembersStayWithTheirData(t *testing.T) {
 		{"rebuilt", "a b c", "b a:down a:new c d", 0, "a:new b c"},
 		{"the only one is gone", "a", "b c d", 0, "its data is on a"},
 	} {
-		site, old := &containers.Site{Swarm: "s"}, &databasepb.Placement{Swarm: "s"}
+		pool, old := &containers.Pool{Swarm: "s"}, &databasepb.Placement{Swarm: "s"}
 		for text := range strings.FieldsSeq(c.machines) {
 			host, state, _ := strings.Cut(text, ":")
-			site.Machines = append(site.Machines, containers.Machine{ID: strings.TrimSuffix(text, ":down"), Host: host, Ready: state != "down"})
+			pool.Machines = append(pool.Machines, containers.Machine{ID: strings.TrimSuffix(text, ":down"), Host: host, Ready: state != "down"})
 		}
 		for host := range strings.FieldsSeq(c.had) {
 			old.Members = append(old.Members, &databasepb.Member{Machine: host, Host: host})
 		}
 		job := &Job{Output: io.Discard, Servers: []string{"10.0.0.1:9701"}}
-		p, err := (&target{Job: job, site: site, db: &databasepb.Database{App: &apppb.Ref{App: "db"}}}).place(old, c.wanted)
+		p, err := (&target{Job: job, pool: pool, db: &databasepb.Database{App: &apppb.Ref{App: "db"}}}).place(old, c.wanted)
 		var got []string
 		for _, m := range p.GetMembers() {
 			got = append(got, m.GetMachine())

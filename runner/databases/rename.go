@@ -12,26 +12,27 @@ import (
 )
 
 // startRenamed makes the containers of a database agree with its record, and changes nothing else about it.
-func startRenamed(ctx context.Context, t *target) (*databasepb.Status, error) {
+func (t *target) startRenamed(ctx context.Context) (*databasepb.Status, error) {
 	if err := t.checkReach(); err != nil {
 		return nil, err
 	}
-	if err := t.record(ctx, false); err != nil { // its answer is for the members
+	if err := t.record(ctx, false); err != nil { // the members need the servers' addresses from its answer
 		return nil, err
 	}
-	return renameAndConverge(ctx, t)
+	return t.renameAndConverge(ctx)
 }
 
 // renameAndConverge is converge for a database whose rename may be pending. Each step can be repeated.
-func renameAndConverge(ctx context.Context, t *target) (*databasepb.Status, error) {
+func (t *target) renameAndConverge(ctx context.Context) (*databasepb.Status, error) {
 	if !t.db.GetRename().GetPending() {
 		return t.converge(ctx)
 	}
-	// If this works, apps never meet the previous password. It is repeated after the restart, where it must work.
+	// If the password can be set before the restart, apps never meet the previous password. It is set again after the
+	// restart, where a failure counts.
 	if status, err := t.Find(ctx, t.db.Name()); err == nil {
-		_ = setPassword(ctx, t, status)
+		_ = t.setPassword(ctx, status)
 	}
-	if err := stopRenamed(ctx, t.Job); err != nil {
+	if err := t.stopRenamed(ctx); err != nil {
 		return nil, err
 	}
 	status, err := t.converge(ctx)
@@ -43,7 +44,7 @@ func renameAndConverge(ctx context.Context, t *target) (*databasepb.Status, erro
 	}
 	var failure error
 	_, err = t.await(ctx, "its primary has the password of the apps", nil, func(s *databasepb.Status) bool {
-		failure = setPassword(ctx, t, s)
+		failure = t.setPassword(ctx, s)
 		return failure == nil
 	})
 	if err != nil {
@@ -56,14 +57,14 @@ func renameAndConverge(ctx context.Context, t *target) (*databasepb.Status, erro
 	return t.Find(ctx, t.db.Name())
 }
 
-func setPassword(ctx context.Context, t *target, status *databasepb.Status) error {
-	_, err := ask(ctx, t.Job, status, strings.NewReader(t.secrets.GetPassword()+"\n"), database.ActionPassword)
+func (t *target) setPassword(ctx context.Context, status *databasepb.Status) error {
+	_, err := t.ask(ctx, status, strings.NewReader(t.secrets.GetPassword()+"\n"), database.ActionPassword)
 	return err
 }
 
-// stopRenamed stops all databases of the workspace whose containers may have a previous name or port, and gives each the
-// address of its record. Then no two can answer under one name.
-func stopRenamed(ctx context.Context, j *Job) error {
+// stopRenamed stops all databases of the workspace whose containers may have a previous name or port, and gives
+// each the address in its record. Then no two databases can answer under one name.
+func (j *Job) stopRenamed(ctx context.Context) error {
 	all, err := j.list(ctx)
 	if err != nil {
 		return err
@@ -76,41 +77,42 @@ func stopRenamed(ctx context.Context, j *Job) error {
 		if err != nil {
 			return err
 		}
-		if err := stopDatabase(ctx, t); err != nil {
+		if err := t.stop(ctx); err != nil {
 			return fmt.Errorf("stop %s: %w", t.db.Name(), err)
 		}
 	}
 	return nil
 }
 
-// stopDatabase removes the containers of a database that this engine reaches, and claims its address.
-func stopDatabase(ctx context.Context, t *target) error {
+// stop removes the containers of a database that this engine reaches, and claims its address.
+func (t *target) stop(ctx context.Context) error {
 	p := t.db.GetSpec().GetPlacement()
 	var members []string
 	for _, m := range p.GetMembers() {
 		members = append(members, m.GetName())
 	}
-	if t.running {
+	if t.wasRunning {
 		t.printf("stop %s", strings.Join(members, ", "))
 	}
-	if err := t.docker().Stop(ctx, members); err != nil {
+	if err := t.containers().Stop(ctx, members); err != nil {
 		return err
 	}
 	if p.GetProxyIp() == "" || !t.isHere() {
 		return nil
 	}
-	return t.docker().ClaimAddress(ctx, p.GetProxyIp())
+	return t.containers().ClaimAddress(ctx, p.GetProxyIp())
 }
 
-// checkNotReplacing refuses to destroy a database in the middle of a replacement: it may still hold the address of the
-// other one, or be the only one of the two that starts.
-func checkNotReplacing(ctx context.Context, t *target) error {
+// checkNotReplacing refuses to destroy a database in the middle of a replacement: the database may still hold its
+// partner's address, or be the only one of the two that starts.
+func (t *target) checkNotReplacing(ctx context.Context) error {
 	if !t.db.GetRename().GetPending() {
 		return nil
 	}
-	partner, err := findByID(ctx, t.Job, t.db.GetRename().GetPartnerId())
+	partner, err := t.findByID(ctx, t.db.GetRename().GetPartnerId())
 	if err == nil && partner.GetRename().GetPending() {
-		err = errs.New(errs.Conflict, "it is changing places with %s, and apps could be left without either: repeat \"waypoint database replace\" first, or add -force", partner.Name())
+		err = errs.New(errs.Conflict, "it is changing places with %s, and apps could be left without either: "+
+			`repeat "waypoint database replace" first, or add -force`, partner.Name())
 	}
 	return err
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -15,10 +14,11 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// Replace puts a database in the place of another one, and returns a message for users. The successor gets the name, the
-// address and the password that all deployments of the apps have. The former one runs on under another name.
+// Replace puts a database in the place of another one, and returns a message for users. The successor gets the name,
+// the address and the password that all deployments of the apps have. The former database runs on under another name.
 //
-// The cluster records that in one step, before any container changes. A job that finds it recorded does what is left.
+// The cluster records the replacement in one step, before any container changes. A job that finds the replacement
+// recorded does what is left.
 func (j *Job) Replace(ctx context.Context, work *jobpb.DatabaseWork) (string, error) {
 	t, err := j.open(ctx, work.GetName())
 	if err != nil {
@@ -30,60 +30,68 @@ func (j *Job) Replace(ctx context.Context, work *jobpb.DatabaseWork) (string, er
 	}
 	if with == nil && t.db.GetRename().GetPreviousName() == work.GetWith() {
 		j.printf("%s has become %s already", work.GetWith(), work.GetName())
-	} else if err := recordReplacement(ctx, t, work); err != nil {
+	} else if err := t.recordReplacement(ctx, work); err != nil {
 		return "", err
 	}
 	if t, err = j.open(ctx, work.GetName()); err != nil {
 		return "", err
 	}
-	former, err := findByID(ctx, j, t.db.GetRename().GetPartnerId())
+	former, err := j.findByID(ctx, t.db.GetRename().GetPartnerId())
 	if err != nil {
 		return "", err
 	}
-	status, err := startRenamed(ctx, t)
+	status, err := t.startRenamed(ctx)
 	if err != nil {
 		advice := "repeat the command to finish"
 		if former != nil {
-			advice += fmt.Sprintf(", or go back with \"waypoint database replace %s -with=%s\"", work.GetName(), former.Name())
+			advice += fmt.Sprintf(`, or go back with "waypoint database replace %s -with=%s"`, work.GetName(), former.Name())
 		}
 		return "", fmt.Errorf("%w; no data is lost: %s", err, advice)
 	}
 	for _, m := range status.GetMembers() {
 		if m.GetInstanceId() == "" {
-			j.printf("%s does not run: when %s is back, run \"waypoint up\"", m.GetMember().GetName(), m.GetMember().GetHost())
+			j.printf(`%s does not run: when %s is back, run "waypoint up"`,
+				m.GetMember().GetName(), m.GetMember().GetHost())
 		}
 	}
 	if former != nil && former.GetRename().GetPending() {
-		startFormer(ctx, j, former.Name())
+		j.startFormer(ctx, former.Name())
 	}
 	return status.GetSummary(), ctx.Err()
 }
 
-// recordReplacement checks that the database can be replaced, and records that it is.
-func recordReplacement(ctx context.Context, t *target, work *jobpb.DatabaseWork) error {
+// recordReplacement checks that the database can be replaced, and records the replacement.
+func (t *target) recordReplacement(ctx context.Context, work *jobpb.DatabaseWork) error {
 	successor, err := t.open(ctx, work.GetWith())
 	if err != nil {
 		return err
 	}
-	if err := checkReplacement(ctx, t, successor, work.GetForce()); err != nil {
+	if err := t.checkReplacement(ctx, successor, work.GetForce()); err != nil {
 		return err
 	}
-	formerName, err := chooseFormerName(ctx, t, work.GetAs())
+	formerName, err := t.chooseFormerName(ctx, work.GetAs())
 	if err != nil {
 		return err
 	}
-	if err := moveToSwarm(ctx, successor); err != nil {
+	if err := successor.moveToSwarm(ctx); err != nil {
 		return fmt.Errorf("move %s to the swarm: %w", successor.db.Name(), err)
 	}
 	_, err = t.api().ReplaceDatabase(ctx, &databasepb.ReplaceDatabaseRequest{
-		Fence: t.Fence, Id: t.db.GetId(), WithId: successor.db.GetId(), FormerName: formerName, FormerPassword: rand.Text(),
+		Fence:          t.Fence,
+		Id:             t.db.GetId(),
+		WithId:         successor.db.GetId(),
+		FormerName:     formerName,
+		FormerPassword: rand.Text(),
 	})
 	if err != nil {
 		return err
 	}
 	t.printf("%s becomes %s, and %s becomes %[1]s", t.db.Name(), formerName, successor.db.Name())
-	if from, to := t.db.GetSpec(), successor.db.GetSpec(); from.GetBaseImage() != to.GetBaseImage() {
-		t.printf("%s has the image %s now, not %s: change its block before the next \"waypoint up\"", t.db.Name(), to.GetBaseImage(), from.GetBaseImage())
+	oldImage := t.db.GetSpec().GetBaseImage()
+	newImage := successor.db.GetSpec().GetBaseImage()
+	if oldImage != newImage {
+		t.printf(`%s has the image %s now, not %s: change its block before the next "waypoint up"`,
+			t.db.Name(), newImage, oldImage)
 	}
 	if !t.db.GetSpec().GetPlacement().SharesNetwork(successor.db.GetSpec().GetPlacement()) {
 		t.printf("%s is in another network than before: apps reach it after \"waypoint up\"", t.db.Name())
@@ -92,34 +100,39 @@ func recordReplacement(ctx context.Context, t *target, work *jobpb.DatabaseWork)
 }
 
 // checkReplacement refuses what would leave apps without a database. The cluster checks the rest.
-func checkReplacement(ctx context.Context, t *target, successor *target, force bool) error {
-	name, with := t.db.Name(), successor.db.Name()
+func (t *target) checkReplacement(ctx context.Context, successor *target, force bool) error {
+	name := t.db.Name()
+	with := successor.db.Name()
 	if name == with {
 		return errs.New(errs.Invalid, "a database cannot replace itself: name a restored copy with -with")
 	}
 	if err := successor.checkReach(); err != nil {
 		return fmt.Errorf("database %s: %w", with, err)
 	}
-	if t.running && !t.isHere() {
-		return errs.New(errs.Conflict, "%s runs on another host or in another network than this runner uses, so its apps would not reach %s: "+
+	if t.wasRunning && !t.isHere() {
+		return errs.New(errs.Conflict, "%s runs on another host or in another network than this runner uses, "+
+			"so its apps would not reach %s: "+
 			"run \"waypoint up\" first if its machine has joined a swarm, or else stop it", name, with)
 	}
 	if force {
 		return nil
 	}
-	if t.primary && !t.db.GetRename().GetPending() && !successor.primary {
-		return errs.New(errs.Unavailable, "%s has no primary, so apps would lose a database that works: see \"waypoint database status %[1]s\", or add -force", with)
+	works := t.hadPrimary && !t.db.GetRename().GetPending()
+	if works && !successor.hadPrimary {
+		return errs.New(errs.Unavailable, "%s has no primary, so apps would lose a database that works: "+
+			`see "waypoint database status %[1]s", or add -force`, with)
 	}
-	users, err := usersOf(ctx, t.Job, successor.db)
+	users, err := t.usersOf(ctx, successor.db)
 	if err == nil && len(users) > 0 {
-		err = errs.New(errs.Conflict, "%s is in use by %s, which would lose it when it gets the name %s: remove its block and run \"waypoint up\" first, or add -force",
-			with, strings.Join(users, ", "), name)
+		err = errs.New(errs.Conflict, "%s is in use by %s, which would lose it when it gets the name %s: "+
+			`remove its block and run "waypoint up" first, or add -force`, with, strings.Join(users, ", "), name)
 	}
 	return err
 }
 
-// chooseFormerName returns the name under which a replaced database is kept: the given one, or else a free one such as "db-old".
-func chooseFormerName(ctx context.Context, t *target, given string) (string, error) {
+// chooseFormerName returns the name under which a replaced database is kept: the given name, or else a free
+// name such as "db-old".
+func (t *target) chooseFormerName(ctx context.Context, given string) (string, error) {
 	if given != "" {
 		if !projectfile.ValidDatabaseName(given) {
 			return "", errs.New(errs.Invalid, "the name %q %s", given, projectfile.DatabaseNameRule)
@@ -130,7 +143,7 @@ func chooseFormerName(ctx context.Context, t *target, given string) (string, err
 	return freeName(t.db.Name(), all), err
 }
 
-// freeName returns a valid name, made from that of a database, which none in the list has.
+// freeName returns a valid name, made from the name of a database, that no database in the list has.
 func freeName(name string, list []*databasepb.Status) string {
 	for n := 1; ; n++ {
 		suffix := "-old"
@@ -138,19 +151,19 @@ func freeName(name string, list []*databasepb.Status) string {
 			suffix += strconv.Itoa(n)
 		}
 		free := name[:min(len(name), projectfile.MaxDatabaseName-len(suffix))] + suffix
-		if !slices.ContainsFunc(list, func(s *databasepb.Status) bool { return s.GetDatabase().Name() == free }) {
+		if withName(list, free) == nil {
 			return free
 		}
 	}
 }
 
 // moveToSwarm does for a database without a block what Apply does after its engine has joined a swarm.
-func moveToSwarm(ctx context.Context, t *target) (err error) {
+func (t *target) moveToSwarm(ctx context.Context) (err error) {
 	if t.isHere() {
 		return nil
 	}
 	spec := t.db.GetSpec()
-	if spec.Placement, err = t.place(spec.GetPlacement(), sameMembers(t)); err != nil {
+	if spec.Placement, err = t.place(spec.GetPlacement(), t.membersToKeep()); err != nil {
 		return err
 	}
 	if err := t.provideImage(ctx, false); err != nil {
@@ -163,16 +176,18 @@ func moveToSwarm(ctx context.Context, t *target) (err error) {
 	return err
 }
 
-// startFormer starts a replaced database under its new name. It may be damaged or lost, so a failure is only reported.
-func startFormer(ctx context.Context, j *Job, name string) {
+// startFormer starts a replaced database under its new name. That database may be damaged or lost, so a failure is only
+// reported.
+func (j *Job) startFormer(ctx context.Context, name string) {
 	t, err := j.open(ctx, name)
 	if err == nil && !t.isHere() {
 		where := cmp.Or(t.db.GetSpec().GetPlacement().GetRunnerHost(), "its machines")
-		j.printf("%s stays on %s, out of this runner's reach: do not let apps run there before it is destroyed", name, where)
+		j.printf("%s stays on %s, out of this runner's reach: do not let apps run there before it is destroyed",
+			name, where)
 		return
 	}
 	if err == nil {
-		_, err = startRenamed(ctx, t)
+		_, err = t.startRenamed(ctx)
 	}
 	if err != nil {
 		j.printf("%s has its data, but does not run; repeat the command to try again: %v", name, err)

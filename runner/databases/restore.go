@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"path"
 	"slices"
 	"strings"
@@ -22,17 +23,23 @@ import (
 // cleanupTimeout is how long removing a restore that has failed may take, also in a job that was canceled.
 const cleanupTimeout = 2 * time.Minute
 
-// Restore creates a database from the backups of another one, with the same settings and new passwords. If that fails,
-// nothing of it is left.
+// Restore creates a database from the backups of another one, with the same settings and new passwords. If the
+// restore fails, nothing of the new database is left.
 func (j *Job) Restore(ctx context.Context, work *jobpb.DatabaseWork) (*databasepb.Status, error) {
 	if !projectfile.ValidDatabaseName(work.GetAs()) {
 		return nil, errs.New(errs.Invalid, "the name %q %s", work.GetAs(), projectfile.DatabaseNameRule)
 	}
-	if taken, err := j.Find(ctx, work.GetAs()); err != nil || taken != nil {
-		return nil, cmp.Or[error](err, errs.New(errs.AlreadyExists, "there is a database %s already, and a restore never replaces one: choose another name with -as", work.GetAs()))
+	taken, err := j.Find(ctx, work.GetAs())
+	if err != nil {
+		return nil, err
+	}
+	if taken != nil {
+		return nil, errs.New(errs.AlreadyExists, "there is a database %s already, and a restore never replaces one: "+
+			"choose another name with -as", work.GetAs())
 	}
 	source, err := j.open(ctx, work.GetName())
-	if err == nil && !source.hostIsLost() { // never to wherever the command happens to run
+	// The copy belongs beside its source, not on whichever machine the command happens to run.
+	if err == nil && !source.hostIsLost() {
 		err = source.checkReach()
 	}
 	if err != nil {
@@ -42,7 +49,7 @@ func (j *Job) Restore(ctx context.Context, work *jobpb.DatabaseWork) (*databasep
 	if err != nil {
 		return nil, err
 	}
-	if err := inherit(ctx, t, source, work); err != nil {
+	if err := t.inherit(ctx, source, work); err != nil {
 		return nil, err
 	}
 	if err := t.record(ctx, true); err != nil {
@@ -52,8 +59,8 @@ func (j *Job) Restore(ctx context.Context, work *jobpb.DatabaseWork) (*databasep
 	if err != nil && t.db.GetState() == databasepb.State_STATE_CREATING {
 		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
-		if left := t.destroy(cleanup); left != nil {
-			t.printf("remove what is left with \"waypoint database destroy %s\": %v", work.GetAs(), left)
+		if cleanupErr := t.destroy(cleanup); cleanupErr != nil {
+			t.printf(`remove what is left with "waypoint database destroy %s": %v`, work.GetAs(), cleanupErr)
 		}
 	}
 	if err == nil && t.engine.Traits().Snapshots {
@@ -65,10 +72,11 @@ func (j *Job) Restore(ctx context.Context, work *jobpb.DatabaseWork) (*databasep
 }
 
 // inherit sets the spec of a restored database.
-func inherit(ctx context.Context, t *target, source *target, work *jobpb.DatabaseWork) (err error) {
+func (t *target) inherit(ctx context.Context, source *target, work *jobpb.DatabaseWork) (err error) {
 	from := source.db.GetSpec()
 	spec := proto.CloneOf(from)
-	t.db.Spec, t.secrets.Store = spec, source.secrets.GetStore()
+	t.db.Spec = spec
+	t.secrets.Store = source.secrets.GetStore()
 	spec.Origin = &databasepb.Origin{Name: source.db.Name(), Store: proto.CloneOf(from.GetStore()), At: work.GetAt()}
 	if from.Location() != "" {
 		spec.Store.Path = path.Join(path.Dir(from.GetStore().GetPath()), t.db.Name()+"-"+t.db.GetId())
@@ -79,25 +87,30 @@ func inherit(ctx context.Context, t *target, source *target, work *jobpb.Databas
 	}
 	if work.GetFrom() != "" {
 		err = setLocation(spec.Origin, work.GetFrom())
-	} else if err = completeArchive(ctx, source, status); err == nil && from.Location() == "" {
-		spec.Origin.Volume = source.docker().Volume(backupsVolume)
-		err = beginAt(t, source, status)
+	} else {
+		err = source.completeArchive(ctx, status)
+		if err == nil && from.Location() == "" { // the backups are on the machines of the source's members
+			spec.Origin.Volume = source.containers().Volume(backupsVolume)
+			err = t.beginAt(source, status)
+		}
 	}
 	if err != nil {
 		return err
 	}
-	if spec.Placement, err = t.place(nil, sameMembers(source)); err != nil {
+	if spec.Placement, err = t.place(nil, source.membersToKeep()); err != nil {
 		return err
 	}
-	return inheritImage(ctx, t, source, work)
+	return t.inheritImage(ctx, source, work)
 }
 
-// inheritImage gives a restored database the image of its source. If that is gone, or the user has named another one, it
-// makes a new image. The tag of the base image may have moved since, so any program that reads the backups will do.
-func inheritImage(ctx context.Context, t *target, source *target, work *jobpb.DatabaseWork) (err error) {
-	spec, from := t.db.GetSpec(), source.db.GetSpec()
+// inheritImage gives a restored database the image of its source. If that image is gone, or the user has named
+// another one, it makes a new image. The tag of the base image may have moved since, so any program that reads the
+// backups will do.
+func (t *target) inheritImage(ctx context.Context, source *target, work *jobpb.DatabaseWork) (err error) {
+	spec := t.db.GetSpec()
+	from := source.db.GetSpec()
 	if work.GetImage() == "" && source.isHere() {
-		spec.Image, err = t.docker().Share(ctx, from.GetImage(), t.Programs.Entrypoint)
+		spec.Image, err = t.containers().Share(ctx, from.GetImage(), t.Programs.Entrypoint)
 		if err == nil {
 			return t.provideImage(ctx, false)
 		}
@@ -106,16 +119,19 @@ func inheritImage(ctx context.Context, t *target, source *target, work *jobpb.Da
 		}
 		t.printf("cannot use the image of %s, making a new one: %v", source.db.Name(), err)
 	}
-	spec.BaseImage, spec.Format = cmp.Or(work.GetImage(), from.GetBaseImage()), ""
+	spec.BaseImage = cmp.Or(work.GetImage(), from.GetBaseImage())
+	spec.Format = "" // so that provideImage accepts any format; the check below is the one for backups
 	if err := t.provideImage(ctx, true); err != nil {
 		return err
 	}
 	switch {
-	case spec.GetFormat() == from.GetFormat() || work.GetFrom() != "": // the format of another database's backups is not known
+	case spec.GetFormat() == from.GetFormat():
+	case work.GetFrom() != "": // the format of another database's backups is not known
 	case t.engine.Traits().Restores(from.GetFormat(), spec.GetFormat()):
 		t.printf("the backups are of %s, and are restored with %s", from.GetFormat(), spec.GetFormat())
 	default:
-		return errs.New(errs.Conflict, "the backups are of %s, which %s cannot read, since it has %s: name an image with the version of the backups with -image",
+		return errs.New(errs.Conflict, "the backups are of %s, which %s cannot read, since it has %s: "+
+			"name an image with the version of the backups with -image",
 			from.GetFormat(), spec.GetBaseImage(), spec.GetFormat())
 	}
 	return nil
@@ -125,20 +141,25 @@ func inheritImage(ctx context.Context, t *target, source *target, work *jobpb.Da
 func setLocation(origin *databasepb.Origin, location string) error {
 	rest, isS3 := strings.CutPrefix(location, "s3://")
 	bucket, dir, _ := strings.Cut(strings.TrimRight(rest, "/"), "/")
+	hasSpaceOrControl := strings.ContainsFunc(rest, func(r rune) bool { return r <= ' ' })
 	switch {
-	case !isS3 || bucket == "" || dir == "" || strings.ContainsFunc(rest, func(r rune) bool { return r <= ' ' }):
+	case !isS3 || bucket == "" || dir == "" || hasSpaceOrControl:
 		return errs.New(errs.Invalid, `-from must be like "s3://BUCKET/PATH/default/db-ID", not %q`, location)
 	case origin.GetStore().GetBucket() == "":
-		return errs.New(errs.Invalid, "-from needs the store and the keys of database %s, which has none: add a backup block with them and run \"waypoint up\"", origin.GetName())
+		return errs.New(errs.Invalid, "-from needs the store and the keys of database %s, which has none: "+
+			`add a backup block with them and run "waypoint up"`, origin.GetName())
 	}
-	origin.Name, origin.Store.Bucket, origin.Store.Path = location, bucket, dir
+	origin.Name = location
+	origin.Store.Bucket = bucket
+	origin.Store.Path = dir
 	return nil
 }
 
-// completeArchive lets a database that still runs archive its newest changes. One that does not is restored without them.
-func completeArchive(ctx context.Context, t *target, status *databasepb.Status) error {
+// completeArchive lets a database that still runs archive its newest changes. A database that does not run is
+// restored without them.
+func (t *target) completeArchive(ctx context.Context, status *databasepb.Status) error {
 	if t.db.GetBackups().GetStatus().GetBackedUpAt() == nil {
-		return errs.New(errs.NotFound, "database %s has no backup yet: see \"waypoint database status\"", t.db.Name())
+		return errs.New(errs.NotFound, `database %s has no backup yet: see "waypoint database status"`, t.db.Name())
 	}
 	if err := t.exec(ctx, status, nil, database.ActionFlush); err != nil {
 		t.printf("the newest changes of %s may be missing from its backups: %v", t.db.Name(), err)
@@ -146,25 +167,36 @@ func completeArchive(ctx context.Context, t *target, status *databasepb.Status) 
 	return ctx.Err()
 }
 
-// beginAt puts the machine with the newest copy of a database's backups first in the site, for the first member.
-func beginAt(t *target, source *target, status *databasepb.Status) error {
+// beginAt puts the machine with the newest copy of the source's backups first in the pool, so that the first member
+// of the restored database is placed there.
+func (t *target) beginAt(source *target, status *databasepb.Status) error {
 	if err := source.checkReach(); err != nil {
 		return err
 	}
+	// The primary comes first, then the replicas, and last the members without a role.
+	rank := func(m *databasepb.MemberStatus) int {
+		if !hasRole(m) {
+			return math.MaxInt
+		}
+		return int(m.GetRole())
+	}
 	members := slices.Clone(status.GetMembers())
-	slices.SortStableFunc(members, func(a, b *databasepb.MemberStatus) int { return int((a.GetRole()+3)%4 - (b.GetRole()+3)%4) }) // without a role last
+	slices.SortStableFunc(members, func(a, b *databasepb.MemberStatus) int { return cmp.Compare(rank(a), rank(b)) })
 	for _, m := range members {
-		if at, found := source.machineOf(m.GetMember(), source.db.GetSpec().GetPlacement()); found && at.Ready {
-			t.site.Machines = append([]containers.Machine{at}, slices.DeleteFunc(t.site.Machines, func(other containers.Machine) bool { return other.ID == at.ID })...)
+		machine, found := source.machineOf(m.GetMember(), source.db.GetSpec().GetPlacement())
+		if found && machine.Ready {
+			others := slices.DeleteFunc(t.pool.Machines, func(other containers.Machine) bool { return other.ID == machine.ID })
+			t.pool.Machines = append([]containers.Machine{machine}, others...)
 			return nil
 		}
 	}
-	return errs.New(errs.Unavailable, "the backups of %s are only on the machines of its members, and none of these is up: start one", source.db.Name())
+	return errs.New(errs.Unavailable, "the backups of %s are only on the machines of its members, "+
+		"and none of these is up: start one", source.db.Name())
 }
 
-// checkFormat refuses to run the data of a database with an image of another format, and says how to get there. A
-// database that has no format yet takes any.
-func checkFormat(t *target, format string) error {
+// checkFormat refuses to run the data of a database with an image of another format, and says how to move the data
+// to such an image. A database that has no format yet takes any image.
+func (t *target) checkFormat(format string) error {
 	spec := t.db.GetSpec()
 	hasData := t.db.GetState() == databasepb.State_STATE_READY || spec.GetOrigin() != nil
 	if !hasData || spec.GetFormat() == "" || spec.GetFormat() == format {
@@ -172,8 +204,10 @@ func checkFormat(t *target, format string) error {
 	}
 	how := "add a database with another name, copy the data with \"waypoint database import\""
 	if t.engine.Traits().Restores(spec.GetFormat(), format) {
-		how = fmt.Sprintf("make a copy with \"waypoint database restore %s -as=NAME -image=%s\"", t.db.Name(), spec.GetBaseImage())
+		how = fmt.Sprintf(`make a copy with "waypoint database restore %s -as=NAME -image=%s"`,
+			t.db.Name(), spec.GetBaseImage())
 	}
-	return errs.New(errs.Conflict, "its data is for %s, and %s has %s: choose an image that has the same, or %s, and put it in this one's place with \"waypoint database replace\"",
+	return errs.New(errs.Conflict, "its data is for %s, and %s has %s: choose an image that has the same, or %s, "+
+		`and put it in this one's place with "waypoint database replace"`,
 		spec.GetFormat(), spec.GetBaseImage(), format, how)
 }

@@ -31,8 +31,9 @@ func (u uses) has(db *databasepb.Database) bool {
 	return db != nil && slices.ContainsFunc(u, func(use *databasepb.Use) bool { return use.GetDatabaseId() == db.GetId() })
 }
 
-// usesOf returns nothing while the servers are of release 0.2, which cannot tell.
-func usesOf(ctx context.Context, j *Job, d *deploymentpb.Deployment) (uses, error) {
+// usesOf returns where the variables of a deployment lead. It returns nothing while the servers run release 0.2, which
+// cannot tell.
+func (j *Job) usesOf(ctx context.Context, d *deploymentpb.Deployment) (uses, error) {
 	answer, err := j.api().GetUses(ctx, &databasepb.GetUsesRequest{DeploymentId: d.GetId()})
 	if err != nil && !errs.Is(err, errs.Unimplemented) {
 		return nil, fmt.Errorf("find the databases of %s: %w", version(d), err)
@@ -45,16 +46,18 @@ func version(d *deploymentpb.Deployment) string {
 	return fmt.Sprintf("%s v%d", d.GetApp().GetApp(), d.GetSequence())
 }
 
-// servingDeployments returns the deployments that serve an app, or all apps for "". For an app that was never released, it is the
-// deployment that runs.
-func servingDeployments(ctx context.Context, j *Job, app string) ([]*deploymentpb.Deployment, error) {
-	answer, err := deploymentpb.NewDeploymentServiceClient(j.Conn).Status(ctx, &deploymentpb.StatusRequest{App: j.ref(app)})
+// servingDeployments returns the deployments that serve an app, or all apps for "". For an app that was never released,
+// it is the deployment that runs.
+func (j *Job) servingDeployments(ctx context.Context, app string) ([]*deploymentpb.Deployment, error) {
+	deployments := deploymentpb.NewDeploymentServiceClient(j.Conn)
+	answer, err := deployments.Status(ctx, &deploymentpb.StatusRequest{App: j.ref(app)})
 	if err != nil {
 		return nil, fmt.Errorf("find the serving deployments: %w", err)
 	}
 	var list []*deploymentpb.Deployment
 	for _, status := range answer.GetApps() {
-		if d := status.GetDeployment(); d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED && !d.GetDatabase() {
+		d := status.GetDeployment()
+		if d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED && !d.GetDatabase() {
 			list = append(list, d)
 		}
 	}
@@ -62,24 +65,31 @@ func servingDeployments(ctx context.Context, j *Job, app string) ([]*deploymentp
 }
 
 // usersOf names the deployments that use a database, and that serve or have a running instance.
-func usersOf(ctx context.Context, j *Job, db *databasepb.Database) ([]string, error) {
-	active, err := servingDeployments(ctx, j, "")
+func (j *Job) usersOf(ctx context.Context, db *databasepb.Database) ([]string, error) {
+	active, err := j.servingDeployments(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	answer, err := deploymentpb.NewDeploymentServiceClient(j.Conn).ListInstances(ctx, &deploymentpb.ListInstancesRequest{App: j.ref("")})
+	deployments := deploymentpb.NewDeploymentServiceClient(j.Conn)
+	answer, err := deployments.ListInstances(ctx, &deploymentpb.ListInstancesRequest{App: j.ref("")})
 	if err != nil {
 		return nil, fmt.Errorf("list instances: %w", err)
 	}
 	for _, i := range answer.GetInstances() {
-		known := slices.ContainsFunc(active, func(d *deploymentpb.Deployment) bool { return d.GetId() == i.GetDeploymentId() })
+		known := slices.ContainsFunc(active, func(d *deploymentpb.Deployment) bool {
+			return d.GetId() == i.GetDeploymentId()
+		})
 		if !known && i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
-			active = append(active, &deploymentpb.Deployment{Id: i.GetDeploymentId(), App: i.GetApp(), Sequence: i.GetDeploymentSequence()})
+			active = append(active, &deploymentpb.Deployment{
+				Id:       i.GetDeploymentId(),
+				App:      i.GetApp(),
+				Sequence: i.GetDeploymentSequence(),
+			})
 		}
 	}
 	var names []string
 	for _, d := range active {
-		found, err := usesOf(ctx, j, d)
+		found, err := j.usesOf(ctx, d)
 		if err != nil {
 			return nil, err
 		}
@@ -91,11 +101,12 @@ func usersOf(ctx context.Context, j *Job, db *databasepb.Database) ([]string, er
 }
 
 // checkUnused refuses to destroy a database that apps use.
-func checkUnused(ctx context.Context, t *target) error {
-	users, err := usersOf(ctx, t.Job, t.db)
+func (t *target) checkUnused(ctx context.Context) error {
+	users, err := t.usersOf(ctx, t.db)
 	if err == nil && len(users) > 0 {
-		err = errs.New(errs.Conflict, "it is in use by %s, which would fail without its data: remove its block and run \"waypoint up\", "+
-			"or destroy the apps first; to destroy it anyway, add -force", strings.Join(users, ", "))
+		err = errs.New(errs.Conflict, "it is in use by %s, which would fail without its data: "+
+			`remove its block and run "waypoint up", or destroy the apps first; `+
+			"to destroy it anyway, add -force", strings.Join(users, ", "))
 	}
 	return err
 }
@@ -103,7 +114,7 @@ func checkUnused(ctx context.Context, t *target) error {
 // move is a change of the database that an app uses.
 type move struct {
 	variable string
-	from, to *databasepb.Database // nil: one that the workspace does not have
+	from, to *databasepb.Database // nil stands for a database that the workspace does not have
 }
 
 // title names one side of a move for users.
@@ -115,23 +126,23 @@ func (m move) title(db *databasepb.Database) string {
 }
 
 // CheckRelease refuses to release an older deployment that uses another database than the serving one.
-func CheckRelease(ctx context.Context, j *Job, d *deploymentpb.Deployment, allowed bool) error {
+func (j *Job) CheckRelease(ctx context.Context, d *deploymentpb.Deployment, allowed bool) error {
 	all, err := j.list(ctx)
-	if errs.Is(err, errs.Unimplemented) || err == nil && len(all) == 0 {
+	if errs.Is(err, errs.Unimplemented) {
 		return nil
 	}
-	if err != nil {
+	if err != nil || len(all) == 0 {
 		return err
 	}
-	serving, err := servingDeployments(ctx, j, d.GetApp().GetApp())
+	serving, err := j.servingDeployments(ctx, d.GetApp().GetApp())
 	if err != nil || len(serving) == 0 || serving[0].GetSequence() <= d.GetSequence() {
 		return err
 	}
-	present, err := usesOf(ctx, j, serving[0])
+	present, err := j.usesOf(ctx, serving[0])
 	if err != nil {
 		return err
 	}
-	older, err := usesOf(ctx, j, d)
+	older, err := j.usesOf(ctx, d)
 	if err != nil {
 		return err
 	}
@@ -143,23 +154,33 @@ func CheckRelease(ctx context.Context, j *Job, d *deploymentpb.Deployment, allow
 		j.printf("%s moves from %s to %s", d.GetApp().GetApp(), m.title(m.from), m.title(m.to))
 		return nil
 	}
-	return errs.New(errs.Conflict, "%s uses %s, but v%d uses %s, so it would not see what was written since, and the app's writes would be split: "+
-		"deploy the older code with \"waypoint up\", or add -switch-database", version(serving[0]), m.title(m.from), d.GetSequence(), m.title(m.to))
+	return errs.New(errs.Conflict, "%s uses %s, but v%d uses %s, so it would not see what was written since, "+
+		"and the app's writes would be split: "+
+		`deploy the older code with "waypoint up", or add -switch-database`,
+		version(serving[0]), m.title(m.from), d.GetSequence(), m.title(m.to))
 }
 
 // moveBetween returns how the database of an app changes from one deployment to another, or nil. To gain or to lose a
 // database is no move.
 func moveBetween(from, to uses, all []*databasepb.Status) *move {
 	for _, use := range from {
-		if other := to.of(use.GetVariable()); other != nil && other.GetDatabaseId() != use.GetDatabaseId() {
-			return &move{use.GetVariable(), withID(all, use.GetDatabaseId()).GetDatabase(), withID(all, other.GetDatabaseId()).GetDatabase()}
+		other := to.of(use.GetVariable())
+		if other != nil && other.GetDatabaseId() != use.GetDatabaseId() {
+			return &move{
+				variable: use.GetVariable(),
+				from:     withID(all, use.GetDatabaseId()).GetDatabase(),
+				to:       withID(all, other.GetDatabaseId()).GetDatabase(),
+			}
 		}
 	}
-	// The name of a variable can change with that of its database.
+	// The name of a variable can change with the name of its database. So the app also moves if it drops one database
+	// and gains another of the same engine.
 	for _, a := range all {
 		for _, b := range all {
 			left, reached := a.GetDatabase(), b.GetDatabase()
-			if from.has(left) && !to.has(left) && to.has(reached) && !from.has(reached) && left.GetSpec().GetEngine() == reached.GetSpec().GetEngine() {
+			dropped := from.has(left) && !to.has(left)
+			gained := to.has(reached) && !from.has(reached)
+			if dropped && gained && left.GetSpec().GetEngine() == reached.GetSpec().GetEngine() {
 				return &move{from: left, to: reached}
 			}
 		}
@@ -167,22 +188,24 @@ func moveBetween(from, to uses, all []*databasepb.Status) *move {
 	return nil
 }
 
-// CheckBlocks refuses a project file with which one of these apps would leave its data for an empty database. It changes
-// nothing, so a refusal leaves no new database behind.
-func CheckBlocks(ctx context.Context, j *Job, blocks []*projectfile.Database, apps []*projectfile.App, allowed bool) error {
+// CheckBlocks refuses a project file with which one of these apps would leave its data for an empty database. It
+// changes nothing, so a refusal leaves no new database behind.
+func (j *Job) CheckBlocks(
+	ctx context.Context, blocks []*projectfile.Database, apps []*projectfile.App, allowed bool,
+) error {
 	all, err := j.list(ctx)
 	if err != nil {
 		return err
 	}
 	for _, app := range apps {
-		serving, err := servingDeployments(ctx, j, app.Name)
+		serving, err := j.servingDeployments(ctx, app.Name)
 		if err != nil {
 			return err
 		}
 		if len(serving) == 0 || app.Deploy == nil {
 			continue
 		}
-		present, err := usesOf(ctx, j, serving[0])
+		present, err := j.usesOf(ctx, serving[0])
 		if err != nil {
 			return err
 		}
@@ -192,7 +215,7 @@ func CheckBlocks(ctx context.Context, j *Job, blocks []*projectfile.Database, ap
 				continue
 			}
 			if !allowed {
-				if err := checkMove(ctx, j, serving[0], block.Name, m, all); err != nil {
+				if err := j.checkMove(ctx, serving[0], block.Name, m, all); err != nil {
 					return err
 				}
 			}
@@ -203,12 +226,15 @@ func CheckBlocks(ctx context.Context, j *Job, blocks []*projectfile.Database, ap
 }
 
 // moveTo returns the move of an app that a block causes, or nil.
-func moveTo(block *projectfile.Database, blocks []*projectfile.Database, app *projectfile.App, present uses, all []*databasepb.Status) *move {
+func moveTo(
+	block *projectfile.Database, blocks []*projectfile.Database, app *projectfile.App,
+	present uses, all []*databasepb.Status,
+) *move {
 	m := &move{variable: Variables(blocks)[block.Name], to: withName(all, block.Name).GetDatabase()}
 	use := present.of(m.variable)
-	_, own := app.Env[m.variable]
+	_, setByApp := app.Env[m.variable]
 	switch {
-	case own || use.GetOverrides():
+	case setByApp || use.GetOverrides():
 		return nil
 	case use != nil && m.to != nil && use.GetDatabaseId() == m.to.GetId():
 		return nil
@@ -218,7 +244,7 @@ func moveTo(block *projectfile.Database, blocks []*projectfile.Database, app *pr
 	case present.has(m.to):
 		return nil
 	}
-	// The name of the variable can have changed with that of the block.
+	// The name of the variable can have changed with the name of the block.
 	for _, s := range all {
 		db := s.GetDatabase()
 		hasBlock := slices.ContainsFunc(blocks, func(b *projectfile.Database) bool { return b.Name == db.Name() })
@@ -230,11 +256,13 @@ func moveTo(block *projectfile.Database, blocks []*projectfile.Database, app *pr
 	return nil
 }
 
-// checkMove refuses a move to a database that is or may be empty, unless the app's present one is empty too.
-func checkMove(ctx context.Context, j *Job, d *deploymentpb.Deployment, to string, m *move, all []*databasepb.Status) error {
+// checkMove refuses a move to a database that is or may be empty, unless the app's present database is empty too.
+func (j *Job) checkMove(
+	ctx context.Context, d *deploymentpb.Deployment, to string, m *move, all []*databasepb.Status,
+) error {
 	state := "which would be created empty"
 	if m.to != nil {
-		empty, err := isEmpty(ctx, j, withID(all, m.to.GetId()))
+		empty, err := j.isEmpty(ctx, withID(all, m.to.GetId()))
 		switch {
 		case err != nil:
 			state = fmt.Sprintf("which may be empty (%v)", err)
@@ -244,19 +272,22 @@ func checkMove(ctx context.Context, j *Job, d *deploymentpb.Deployment, to strin
 			return nil
 		}
 	}
-	advice := fmt.Sprintf("to copy the data first, set another \"variable\" in the block, run \"waypoint up\" and \"waypoint database import %s\"", to)
+	advice := fmt.Sprintf(`to copy the data first, set another "variable" in the block, `+
+		`run "waypoint up" and "waypoint database import %s"`, to)
 	if m.from != nil {
-		if empty, err := isEmpty(ctx, j, withID(all, m.from.GetId())); err == nil && empty {
+		if empty, err := j.isEmpty(ctx, withID(all, m.from.GetId())); err == nil && empty {
 			return nil
 		}
-		advice = fmt.Sprintf("keep the block %q, and put a restored copy in its place with \"waypoint database replace\"", m.from.Name())
+		advice = fmt.Sprintf(`keep the block %q, and put a restored copy in its place with "waypoint database replace"`,
+			m.from.Name())
 	}
-	return errs.New(errs.Conflict, "%s in workspace %s would leave its data in %s for database %s, %s: %s; to go on without the data, add -switch-database",
+	return errs.New(errs.Conflict, "%s in workspace %s would leave its data in %s for database %s, %s: %s; "+
+		"to go on without the data, add -switch-database",
 		version(d), j.Workspace, m.title(m.from), to, state, advice)
 }
 
-// isEmpty asks the primary of a database whether it has no data of apps.
-func isEmpty(ctx context.Context, j *Job, status *databasepb.Status) (bool, error) {
-	answer, err := ask(ctx, j, status, nil, database.ActionEmpty)
+// isEmpty asks the primary of a database whether apps have stored nothing in it.
+func (j *Job) isEmpty(ctx context.Context, status *databasepb.Status) (bool, error) {
+	answer, err := j.ask(ctx, status, nil, database.ActionEmpty)
 	return answer != "no", err
 }

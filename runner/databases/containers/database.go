@@ -24,28 +24,29 @@ import (
 )
 
 const (
-	labelDatabase = "waypoint.database" // its ID; on its containers, services and volumes
-	labelMember   = "waypoint.member"   // its name
+	labelDatabase = "waypoint.database" // the database's ID, on its containers, services and volumes
+	labelMember   = "waypoint.member"   // the member's name, or "proxy" or "address"
 )
 
 // Database is what a database has in an engine or its swarm: an image, members, and in a swarm a proxy.
 type Database struct {
-	App       plugin.App // its name stands for that of an app
-	FirstName string     // with which it was created, if it has been renamed since
+	App       plugin.App // the database's name takes the place of an app's name
+	FirstName string     // the name with which the database was created, if it has been renamed since
 	ID        string
-	Swarm     bool // its members are services
+	Swarm     bool // the members are services of a swarm
 	Output    io.Writer
 }
 
-// name returns a name for one of its parts that no other database has had.
+// name returns a name for a part of the database that no other database has had.
 func (d *Database) name(part string) string {
-	return engine.SwarmName(engine.ObjectName(d.App.Project, part, strings.ToLower(d.ID[max(0, len(d.ID)-8):])))
+	endOfID := strings.ToLower(d.ID[max(0, len(d.ID)-8):])
+	return engine.SwarmName(engine.ObjectName(d.App.Project, part, endOfID))
 }
 
-// Volume returns the engine's name for one of its volumes. Each machine with a member has its own.
+// Volume returns the engine's name for a volume of the database. Each machine with a member has its own volume.
 func (d *Database) Volume(name string) string { return d.name(d.firstApp().Name + "-" + name) }
 
-// Host returns the name under which its proxies find a member.
+// Host returns the name under which the proxies find a member.
 func (d *Database) Host(member string) string { return d.name(member) }
 
 func (d *Database) labels() map[string]string {
@@ -56,15 +57,18 @@ func (d *Database) labels() map[string]string {
 
 // provideNetwork creates the project's network, unless it exists, and returns its name.
 func (d *Database) provideNetwork(ctx context.Context, e *engine.Engine) (string, error) {
-	name, options := engine.NetworkName(d.App), client.NetworkCreateOptions{Driver: "bridge", Labels: engine.WorkspaceLabels(d.App)}
+	name := engine.NetworkName(d.App)
+	options := client.NetworkCreateOptions{Driver: "bridge", Labels: engine.WorkspaceLabels(d.App)}
 	if d.Swarm {
-		name, options.Driver, options.Attachable = engine.OverlayName(d.App), "overlay", true
+		name = engine.OverlayName(d.App)
+		options.Driver = "overlay"
+		options.Attachable = true
 	}
 	return name, e.ProvideNetwork(ctx, name, options)
 }
 
-// Remove stops and removes all of it that the engine reaches. Other machines of a swarm remove their volumes
-// themselves: see WatchDatabases.
+// Remove stops and removes all parts of the database that the engine reaches. Other machines of a swarm remove
+// their volumes themselves: see WatchDatabases.
 func (d *Database) Remove(ctx context.Context) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
@@ -77,14 +81,16 @@ func (d *Database) Remove(ctx context.Context) error {
 	if err := removeDatabaseVolumes(ctx, e, d.ID); err != nil {
 		return err
 	}
-	built, err := e.ImageList(ctx, client.ImageListOptions{Filters: client.Filters{}.Add("reference", image.Repository(d.firstApp())+":"+d.ID+"-*")})
+	ownImages := client.Filters{}.Add("reference", image.Repository(d.firstApp())+":"+d.ID+"-*")
+	built, err := e.ImageList(ctx, client.ImageListOptions{Filters: ownImages})
 	if err != nil {
 		return errs.New(errs.Unavailable, "list images: %w", err)
 	}
 	for _, i := range built.Items {
 		for _, name := range i.RepoTags {
 			if strings.Contains(name, ":"+d.ID+"-") {
-				_, _ = e.ImageRemove(ctx, name, client.ImageRemoveOptions{PruneChildren: true}) // unless something else uses it
+				// The engine refuses if something else uses the image, which may then stay.
+				_, _ = e.ImageRemove(ctx, name, client.ImageRemoveOptions{PruneChildren: true})
 			}
 		}
 	}
@@ -124,33 +130,35 @@ func removeLabeledContainers(ctx context.Context, e *engine.Engine, labels map[s
 
 // removeDatabaseVolumes removes the volumes of a database that no container uses.
 func removeDatabaseVolumes(ctx context.Context, e *engine.Engine, id string) error {
-	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: engine.WithLabels(map[string]string{labelDatabase: id})})
+	ofDatabase := engine.WithLabels(map[string]string{labelDatabase: id})
+	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: ofDatabase})
 	if err != nil {
 		return errs.New(errs.Unavailable, "list volumes: %w", err)
 	}
 	var failed []error
 	for _, v := range found.Items {
-		if _, err := e.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{}); err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
+		_, err := e.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{})
+		if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
 			failed = append(failed, fmt.Errorf("remove volume %s: %w", v.Name, err))
 		}
 	}
 	return errors.Join(failed...)
 }
 
-// Site is where databases can run.
-type Site struct {
-	Swarm    string    // its ID; empty: the engine is in none
-	Machines []Machine // the engine's own is the first
+// Pool is the set of machines on which a runner can start members.
+type Pool struct {
+	Swarm    string    // the swarm's ID; empty if the engine is in no swarm
+	Machines []Machine // the runner's own machine is the first
 }
 
-// Machine is an engine.
+// Machine is a machine with a Docker engine.
 type Machine struct {
 	ID, Host string
-	Ready    bool // it takes tasks
+	Ready    bool // the machine takes tasks
 }
 
-// FindSite returns the machines on which the engine can start containers.
-func FindSite(ctx context.Context) (*Site, error) {
+// FindPool returns the machines on which the engine can start containers.
+func FindPool(ctx context.Context) (*Pool, error) {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return nil, err
@@ -165,21 +173,24 @@ func FindSite(ctx context.Context) (*Site, error) {
 		return nil, err
 	}
 	if id == "" {
-		return &Site{Machines: []Machine{{ID: settings.ID, Host: settings.Name, Ready: true}}}, nil
+		return &Pool{Machines: []Machine{{ID: settings.ID, Host: settings.Name, Ready: true}}}, nil
 	}
 	nodes, err := e.Managers.NodeList(ctx, client.NodeListOptions{})
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
 	}
-	slices.SortFunc(nodes.Items, func(a, b swarm.Node) int { return strings.Compare(a.Description.Hostname, b.Description.Hostname) })
-	site := &Site{Swarm: id}
+	slices.SortFunc(nodes.Items, func(a, b swarm.Node) int {
+		return strings.Compare(a.Description.Hostname, b.Description.Hostname)
+	})
+	pool := &Pool{Swarm: id}
 	for _, n := range nodes.Items {
-		m := Machine{ID: n.ID, Host: n.Description.Hostname, Ready: n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive}
+		ready := n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive
+		m := Machine{ID: n.ID, Host: n.Description.Hostname, Ready: ready}
 		if n.ID == settings.Swarm.NodeID {
-			site.Machines = slices.Insert(site.Machines, 0, m)
+			pool.Machines = slices.Insert(pool.Machines, 0, m)
 		} else {
-			site.Machines = append(site.Machines, m)
+			pool.Machines = append(pool.Machines, m)
 		}
 	}
-	return site, nil
+	return pool, nil
 }

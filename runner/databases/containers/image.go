@@ -27,9 +27,9 @@ import (
 // Recipe says how the image of a database is made.
 type Recipe struct {
 	Base     string            // an image with Debian or Ubuntu
-	Packages map[string]string // by their programs; those that the base lacks are installed
+	Packages map[string]string // Debian packages by their programs; they are installed if the base lacks the program
 	User     string
-	Dirs     []string // that the user can write to
+	Dirs     []string // directories that the user can write to
 	Programs Programs
 	Install  string // a bash script that runs as root, after the packages were installed; optional
 	Check    string // a bash script that fails if the result is of no use, and prints why; optional
@@ -37,14 +37,14 @@ type Recipe struct {
 	Format   string // a shell command that describes the result
 }
 
-// packages has those for the proxy too, so that one image serves all.
+// packages adds the proxy's packages to those of the recipe, so that members and proxies run the same image.
 func (r *Recipe) packages() map[string]string {
 	packages := map[string]string{"haproxy": "haproxy", "ip": "iproute2", "arping": "iputils-arping"}
 	maps.Copy(packages, r.Packages)
 	return packages
 }
 
-// dockerfile goes on without apt-get, so that check can say what is wrong.
+// dockerfile returns a Dockerfile that does not fail in an image without apt-get, so that check can say what is wrong.
 func (r *Recipe) dockerfile(copyPrograms string) string {
 	packages := r.packages()
 	install := ""
@@ -70,7 +70,7 @@ ENTRYPOINT ["%[6]s"]
 `, missing.String(), r.User, strings.Join(r.Dirs, " "), install, copyPrograms, image.EntrypointPath)
 }
 
-// Build builds an image in the engine, and checks it. It returns its name, and what the recipe's Format prints.
+// Build builds an image in the engine, and checks it. It returns the image's name, and what the recipe's Format prints.
 func (d *Database) Build(ctx context.Context, r *Recipe) (name, format string, err error) {
 	e, err := engine.Connect(ctx)
 	if err != nil {
@@ -92,15 +92,16 @@ func (d *Database) Build(ctx context.Context, r *Recipe) (name, format string, e
 		return "", "", err
 	}
 	if err := r.check(ctx, e, name); err != nil {
-		_, _ = e.ImageRemove(context.WithoutCancel(ctx), name, client.ImageRemoveOptions{}) // no record names it
+		// No record names the image, so nothing else would remove it.
+		_, _ = e.ImageRemove(context.WithoutCancel(ctx), name, client.ImageRemoveOptions{})
 		return "", "", fmt.Errorf("image %s: %w", r.Base, err)
 	}
 	format, err = runInImage(ctx, e, name, "sh", "-c", r.Format)
 	return name, format, err
 }
 
-// checkScript fails unless the image has the programs $3 and later, its HAProxy accepts the configuration $1, and the bash
-// script $2 succeeds.
+// checkScript fails unless the image has the programs $3 and later, its HAProxy accepts the configuration $1, and the
+// bash script $2 succeeds.
 const checkScript = `proxy=$1 script=$2
 shift 2
 missing=$(for program; do command -v "$program" >/dev/null || printf ' %s,' "$program"; done)
@@ -138,7 +139,8 @@ func (d *Database) build(ctx context.Context, e *engine.Engine, base string, fil
 		if err := os.WriteFile(path, content, 0o755); err != nil {
 			return "", err
 		}
-		if err := os.Chmod(path, 0o755); err != nil { // whatever the umask is, the image's user must be able to run the programs
+		// Whatever the umask is, the image's user must be able to run the programs.
+		if err := os.Chmod(path, 0o755); err != nil {
 			return "", err
 		}
 	}
@@ -152,11 +154,15 @@ func (d *Database) build(ctx context.Context, e *engine.Engine, base string, fil
 	return name, nil
 }
 
-// runInImage runs a command in a new container without a network, and returns what it prints. If it fails, that is the error.
+// runInImage runs a command in a new container without a network, and returns what the command prints. If the
+// command fails, that output is the error.
 func runInImage(ctx context.Context, e *engine.Engine, image string, command ...string) (string, error) {
 	made, err := e.ContainerCreate(ctx, client.ContainerCreateOptions{
-		Config:     &container.Config{Image: image, Entrypoint: command},
-		HostConfig: &container.HostConfig{NetworkMode: network.NetworkNone, LogConfig: container.LogConfig{Type: "json-file"}},
+		Config: &container.Config{Image: image, Entrypoint: command},
+		HostConfig: &container.HostConfig{
+			NetworkMode: network.NetworkNone,
+			LogConfig:   container.LogConfig{Type: "json-file"},
+		},
 	})
 	if err != nil {
 		return "", errs.New(errs.Invalid, "create a container of %s: %w", image, err)
@@ -173,7 +179,8 @@ func runInImage(ctx context.Context, e *engine.Engine, image string, command ...
 	case result := <-exit.Result:
 		text := strings.TrimSpace(e.ContainerTail(ctx, made.ID, ""))
 		if result.StatusCode != 0 {
-			return "", errs.New(errs.Invalid, "%s", cmp.Or(text, fmt.Sprint("a check exited with code ", result.StatusCode)))
+			message := cmp.Or(text, fmt.Sprint("a check exited with code ", result.StatusCode))
+			return "", errs.New(errs.Invalid, "%s", message)
 		}
 		return text, nil
 	}
@@ -187,8 +194,10 @@ func (d *Database) Share(ctx context.Context, name string, entrypoint plugin.Bin
 		return own, engine.Images{}.Tag(ctx, name, own)
 	}
 	shared, err := registry.Push{Engine: engine.Images{}}.Share(ctx, &plugin.PushRequest{
-		App: d.App, Artifact: artifactOf(name),
-		Entrypoint: entrypoint, Output: d.Output,
+		App:        d.App,
+		Artifact:   artifactOf(name),
+		Entrypoint: entrypoint,
+		Output:     d.Output,
 	}, d.ID)
 	if err != nil {
 		return "", err

@@ -26,18 +26,20 @@ import (
 const memberTail = "60"
 
 // Member is a member of a database: a container, or a service with one task that stays on its machine.
+//
+// A member is restarted when the digest of this struct changes, so the names and the order of its fields must stay.
 type Member struct {
-	Name        string // also its host name, and in the variable MEMBER
-	Machine     string // ID in the swarm
+	Name        string // also the host name of its container, and the value of the variable MEMBER
+	Machine     string // the machine's ID in the swarm
 	Image       string
 	Command     []string
 	Volumes     map[string]string // the names of its own volumes, see Database.Volume, by their paths
 	ReadOnly    map[string]string // the engine's names of other volumes, by their paths
 	Memory      []string          // directories in memory
-	Resources   map[string]string // as in Body
+	Resources   map[string]string // as the attribute "resources" of a project file
 	HostNetwork bool
-	Settings    string            // all else whose change needs a restart
-	Env         map[string]string `json:"-"` // its change needs none
+	Settings    string            // everything else whose change needs a restart
+	Env         map[string]string `json:"-"` // a change of the variables needs no restart
 }
 
 // CheckResources returns an error if a Member cannot have these resources.
@@ -47,7 +49,7 @@ func CheckResources(resources map[string]string) error {
 }
 
 func digest(settings any) string {
-	text, _ := json.Marshal(settings) // they are strings and collections of them
+	text, _ := json.Marshal(settings) // settings are only strings and collections of strings
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:])
 }
@@ -66,14 +68,23 @@ func (d *Database) Has(ctx context.Context, m *Member) (exists, same bool, err e
 	}
 	defer e.Close()
 	services, err := e.Services(ctx, d.memberLabels(m.Name))
-	if err != nil || len(services) > 0 {
-		return err == nil, err == nil && services[0].Spec.Labels[engine.LabelSettings] == digest(m) && services[0].Replicas() == 1, err
+	if err != nil {
+		return false, false, err
+	}
+	if len(services) > 0 {
+		sameSettings := services[0].Spec.Labels[engine.LabelSettings] == digest(m)
+		return true, sameSettings && services[0].Replicas() == 1, nil
 	}
 	list, err := e.Containers(ctx, d.memberLabels(m.Name))
-	return len(list) > 0, len(list) > 0 && !d.Swarm && list[0].Labels[engine.LabelSettings] == digest(m) && engine.IsRunning(list[0]), err
+	if len(list) == 0 {
+		return false, false, err
+	}
+	// In a swarm, a plain container is left from the time before the engine joined it.
+	sameSettings := !d.Swarm && list[0].Labels[engine.LabelSettings] == digest(m)
+	return true, sameSettings && engine.IsRunning(list[0]), err
 }
 
-// Start starts a member, after it has stopped the one that runs under its name. Its volumes stay.
+// Start starts a member, after it has removed the member's previous container or service. The volumes stay.
 func (d *Database) Start(ctx context.Context, m *Member) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
@@ -103,12 +114,22 @@ func (d *Database) Start(ctx context.Context, m *Member) error {
 	}
 	labels[engine.LabelSettings] = digest(m)
 	timeout := engine.StopSeconds
-	config := &container.Config{Image: m.Image, Cmd: m.Command, Hostname: m.Name, Labels: labels, StopTimeout: &timeout, Env: []string{"MEMBER=" + m.Name}}
+	config := &container.Config{
+		Image:       m.Image,
+		Cmd:         m.Command,
+		Hostname:    m.Name,
+		Labels:      labels,
+		StopTimeout: &timeout,
+		Env:         []string{"MEMBER=" + m.Name},
+	}
 	for _, name := range slices.Sorted(maps.Keys(m.Env)) {
 		config.Env = append(config.Env, name+"="+m.Env[name])
 	}
 	host := &container.HostConfig{
-		Mounts: d.mounts(m), Resources: limits, NetworkMode: container.NetworkMode(net), LogConfig: engine.LogLimits(settings),
+		Mounts:        d.mounts(m),
+		Resources:     limits,
+		NetworkMode:   container.NetworkMode(net),
+		LogConfig:     engine.LogLimits(settings),
 		RestartPolicy: container.RestartPolicy{Name: container.RestartPolicyUnlessStopped},
 	}
 	if d.Swarm {
@@ -118,7 +139,8 @@ func (d *Database) Start(ctx context.Context, m *Member) error {
 	if m.HostNetwork {
 		host.ExtraHosts = []string{m.Name + ":127.0.0.1"}
 	} else {
-		options.NetworkingConfig = &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{net: {Aliases: []string{d.App.Name}}}}
+		endpoints := map[string]*network.EndpointSettings{net: {Aliases: []string{d.App.Name}}}
+		options.NetworkingConfig = &network.NetworkingConfig{EndpointsConfig: endpoints}
 	}
 	made, err := e.CreateContainer(ctx, options)
 	if err != nil {
@@ -130,7 +152,12 @@ func (d *Database) Start(ctx context.Context, m *Member) error {
 func (d *Database) mounts(m *Member) []mount.Mount {
 	var all []mount.Mount
 	for _, path := range slices.Sorted(maps.Keys(m.Volumes)) {
-		all = append(all, mount.Mount{Type: mount.TypeVolume, Source: d.Volume(m.Volumes[path]), Target: path, VolumeOptions: &mount.VolumeOptions{Labels: d.labels()}})
+		all = append(all, mount.Mount{
+			Type:          mount.TypeVolume,
+			Source:        d.Volume(m.Volumes[path]),
+			Target:        path,
+			VolumeOptions: &mount.VolumeOptions{Labels: d.labels()},
+		})
 	}
 	for _, path := range slices.Sorted(maps.Keys(m.ReadOnly)) {
 		all = append(all, mount.Mount{Type: mount.TypeVolume, Source: m.ReadOnly[path], Target: path, ReadOnly: true})
@@ -142,14 +169,23 @@ func (d *Database) mounts(m *Member) []mount.Mount {
 }
 
 // startService runs a member as a service, with the settings that its container would have.
-func (d *Database) startService(ctx context.Context, e *engine.Engine, m *Member, config *container.Config, host *container.HostConfig) error {
-	one, grace := uint64(1), engine.StopSeconds*time.Second
+func (d *Database) startService(
+	ctx context.Context, e *engine.Engine, m *Member, config *container.Config, host *container.HostConfig,
+) error {
+	one := uint64(1)
+	grace := engine.StopSeconds * time.Second
 	spec := d.serviceSpec(m.Name, config.Labels, host.LogConfig, &swarm.ContainerSpec{
-		Image: m.Image, Args: m.Command, Hostname: m.Name, Env: append(engine.EscapeTemplates(config.Env), "TASK={{.Task.ID}}", engine.MachineVariable), Mounts: host.Mounts, StopGracePeriod: &grace,
+		Image:           m.Image,
+		Args:            m.Command,
+		Hostname:        m.Name,
+		Env:             append(engine.EscapeTemplates(config.Env), "TASK={{.Task.ID}}", engine.MachineVariable),
+		Mounts:          host.Mounts,
+		StopGracePeriod: &grace,
 	})
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &one}
 	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: engine.PinnedTo(m.Machine)}
-	spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Limits: &swarm.Limit{NanoCPUs: host.NanoCPUs, MemoryBytes: host.Memory}}
+	limits := &swarm.Limit{NanoCPUs: host.NanoCPUs, MemoryBytes: host.Memory}
+	spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Limits: limits}
 	if _, err := e.Managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec}); err != nil {
 		return errs.New(errs.Invalid, "create service %s: %w", spec.Name, err)
 	}
@@ -157,9 +193,12 @@ func (d *Database) startService(ctx context.Context, e *engine.Engine, m *Member
 }
 
 // serviceSpec returns what all services of a database have in common.
-func (d *Database) serviceSpec(part string, labels map[string]string, logs container.LogConfig, c *swarm.ContainerSpec) *swarm.ServiceSpec {
+func (d *Database) serviceSpec(
+	part string, labels map[string]string, logs container.LogConfig, c *swarm.ContainerSpec,
+) *swarm.ServiceSpec {
 	delay := engine.RestartDelay
-	c.Labels, c.Healthcheck = labels, engine.NoHealthcheck()
+	c.Labels = labels
+	c.Healthcheck = engine.NoHealthcheck()
 	spec := &swarm.ServiceSpec{
 		Annotations:  swarm.Annotations{Name: d.name(part), Labels: labels},
 		EndpointSpec: &swarm.EndpointSpec{Mode: swarm.ResolutionModeDNSRR},
@@ -175,7 +214,8 @@ func (d *Database) serviceSpec(part string, labels map[string]string, logs conta
 	return spec
 }
 
-// Failure returns why a member has ended since Start, with its last lines, or "". withOutput asks for these lines in any case.
+// Failure returns why a member has ended since Start, and its last lines. The reason is "" if the member has not ended.
+// With withOutput, the last lines are returned in that case too.
 func (d *Database) Failure(ctx context.Context, name string, withOutput bool) (reason, output string, err error) {
 	e, err := engine.Connect(ctx)
 	if err != nil {
@@ -202,7 +242,9 @@ func (d *Database) Failure(ctx context.Context, name string, withOutput bool) (r
 	return reason, output, nil
 }
 
-func (d *Database) serviceFailure(ctx context.Context, e *engine.Engine, name string, withOutput bool) (reason, output string, err error) {
+func (d *Database) serviceFailure(
+	ctx context.Context, e *engine.Engine, name string, withOutput bool,
+) (reason, output string, err error) {
 	found, err := e.Services(ctx, d.memberLabels(name))
 	if err != nil || len(found) == 0 {
 		return "", "", err
@@ -214,8 +256,9 @@ func (d *Database) serviceFailure(ctx context.Context, e *engine.Engine, name st
 	status, _ := engine.SlotStatus(tasks, time.Now())
 	last := tasks[0].ID
 	// A task that never ran, as when its machine's network was not ready, gets more attempts.
-	if at := slices.IndexFunc(tasks, exited); at >= 0 {
-		reason, last = fmt.Sprintf("its container has ended %s", engine.DescribeTaskEnd(&tasks[at])), tasks[at].ID
+	if i := slices.IndexFunc(tasks, exited); i >= 0 {
+		reason = fmt.Sprintf("its container has ended %s", engine.DescribeTaskEnd(&tasks[i]))
+		last = tasks[i].ID
 	} else if status.State == plugin.InstanceFailed {
 		reason = "it " + status.Reason
 	}
@@ -227,5 +270,6 @@ func (d *Database) serviceFailure(ctx context.Context, e *engine.Engine, name st
 
 // exited reports whether the program of a task has run and ended by itself.
 func exited(t swarm.Task) bool {
-	return t.Status.State == swarm.TaskStateComplete || t.Status.State == swarm.TaskStateFailed && strings.HasPrefix(t.Status.Err, "task: non-zero exit")
+	withError := t.Status.State == swarm.TaskStateFailed && strings.HasPrefix(t.Status.Err, "task: non-zero exit")
+	return t.Status.State == swarm.TaskStateComplete || withError
 }

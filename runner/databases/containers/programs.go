@@ -33,8 +33,8 @@ type programFiles struct {
 	noSupervisor error             // why the supervisor is left out
 }
 
-// read reads the programs for the engine's platform. A missing supervisor is no error, because users who have upgraded by
-// copying the two programs of release 0.2 lack it.
+// read reads the programs for the engine's platform. A missing supervisor is no error, because users who have upgraded
+// by copying the two programs of release 0.2 lack it.
 func (p Programs) read(ctx context.Context, e *engine.Engine) (programFiles, error) {
 	entrypoint, err := e.ReadEntrypoint(ctx, p.Entrypoint)
 	if err != nil {
@@ -57,14 +57,16 @@ func (p Programs) read(ctx context.Context, e *engine.Engine) (programFiles, err
 
 // WarnOfScripts tells the user why the database's image does not get the supervisor.
 func (d *Database) WarnOfScripts(reason error) {
-	fmt.Fprintf(d.Output, "Warning: the image does not get waypoint-member, so scripts supervise the members as in release 0.2: %v\n", reason)
+	fmt.Fprintf(d.Output, "Warning: the image does not get waypoint-member, "+
+		"so scripts supervise the members as in release 0.2: %v\n", reason)
 }
 
-// AddSupervisor returns the name of an image that has the current supervisor and is otherwise like the named one. That is the same
-// name if the image has the supervisor already. Otherwise it is a new image in the engine, with the current entrypoint too.
+// AddSupervisor returns the name of an image that has the current supervisor and is otherwise like the named one. That
+// is the same name if the image has the supervisor already. Otherwise it is a new image in the engine, with the current
+// entrypoint too.
 //
-// The new image only adds layers. Making it from the base image again would need a network, and the tag of the base image may have
-// moved to a version that cannot use the data.
+// The new image only adds layers. Making it from the base image again would need a network, and the tag of the base
+// image may have moved to a version that cannot use the data.
 func (d *Database) AddSupervisor(ctx context.Context, name string, p Programs) (string, error) {
 	e, err := engine.Connect(ctx)
 	if err != nil {
@@ -87,8 +89,8 @@ func (d *Database) AddSupervisor(ctx context.Context, name string, p Programs) (
 	return d.build(ctx, e, name, programs.files)
 }
 
-// supervisorRevision returns 0 for an image without a supervisor. The engine nearly always has the image, because a member or a
-// proxy runs it on every machine.
+// supervisorRevision returns 0 for an image without a supervisor. The engine nearly always has the image, because a
+// member or a proxy runs it on every machine.
 func supervisorRevision(ctx context.Context, e *engine.Engine, name string) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()

@@ -32,13 +32,13 @@ arping -q -U -c 1 -I "$device" "$1" &
 echo "$2" >/tmp/haproxy.cfg
 exec haproxy -db -f /tmp/haproxy.cfg`
 
-// StartProxy runs HAProxy with a configuration on each machine of the swarm, unless it runs so, and returns the one
-// address that all of these have.
+// StartProxy runs HAProxy with a configuration on each machine of the swarm, unless HAProxy runs with that
+// configuration already. It returns the one address that all these proxies share.
 //
-// An app must use the proxy on its own machine: connections to one on a machine that has lost power would hang for a
-// quarter of an hour, whatever becomes of the database. Overlay networks keep broadcasts within a machine, so only the
-// nearest proxy answers for that address. It needs neither the swarm's names nor its virtual addresses to work.
-// Containers that do not know it find all proxies under the database's name.
+// An app must use the proxy on its own machine: connections to a proxy on a machine that has lost power would hang for
+// a quarter of an hour, whatever becomes of the database. Overlay networks keep broadcasts within a machine, so only
+// the nearest proxy answers for that address. The address needs neither the swarm's names nor its virtual addresses to
+// work. Containers that do not know the address find all proxies under the database's name.
 func (d *Database) StartProxy(ctx context.Context, image, config string) (addr string, err error) {
 	e, err := engine.Connect(ctx)
 	if err != nil {
@@ -63,8 +63,12 @@ func (d *Database) StartProxy(ctx context.Context, image, config string) (addr s
 	command := []string{"sh", "-c", proxyScript, "proxy", addr, config}
 	labels[engine.LabelSettings] = digest([]any{image, command})
 	spec := d.serviceSpec(d.App.Name+"-proxy", labels, engine.LogLimits(settings), &swarm.ContainerSpec{
-		Image: image, Args: command, User: "root", CapabilityAdd: []string{"CAP_NET_ADMIN"},
-		Sysctls: map[string]string{"net.ipv4.tcp_keepalive_time": "60"}, // HAProxy has options for that only since 2.3
+		Image:         image,
+		Args:          command,
+		User:          "root",
+		CapabilityAdd: []string{"CAP_NET_ADMIN"},
+		// HAProxy has its own options for keepalives only since version 2.3.
+		Sysctls: map[string]string{"net.ipv4.tcp_keepalive_time": "60"},
 	})
 	spec.Mode.Global = &swarm.GlobalService{}
 	spec.TaskTemplate.Networks[0].Aliases = []string{d.App.Name}
@@ -80,8 +84,8 @@ func (d *Database) StartProxy(ctx context.Context, image, config string) (addr s
 	return addr, nil
 }
 
-// AwaitProxies waits until the proxy that StartProxy has asked for runs on each machine that takes tasks. It fails if one keeps
-// ending, and prints its last lines.
+// AwaitProxies waits until the proxy that StartProxy has asked for runs on each machine that takes tasks. It fails if a
+// proxy keeps ending, and prints that proxy's last lines.
 func (d *Database) AwaitProxies(ctx context.Context) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
@@ -89,7 +93,8 @@ func (d *Database) AwaitProxies(ctx context.Context) error {
 	}
 	defer e.Close()
 	deadline := time.Now().Add(proxyTimeout)
-	for pause := backoff.New(200*time.Millisecond, time.Second); ; {
+	pause := backoff.New(200*time.Millisecond, time.Second)
+	for {
 		waiting, err := d.pendingProxies(ctx, e)
 		late := time.Now().After(deadline)
 		switch {
@@ -97,7 +102,8 @@ func (d *Database) AwaitProxies(ctx context.Context) error {
 		case err != nil || len(waiting) == 0:
 			return err
 		case late:
-			return errs.New(errs.Deadline, "waited %s for its proxy on %s: %s", proxyTimeout, strings.Join(waiting, ", "), d.proxyRemedy())
+			return errs.New(errs.Deadline, "waited %s for its proxy on %s: %s",
+				proxyTimeout, strings.Join(waiting, ", "), d.proxyRemedy())
 		}
 		if pause.Wait(ctx) != nil {
 			return errs.New(errs.Canceled, "wait for its proxies: %w", context.Cause(ctx))
@@ -115,17 +121,17 @@ func (d *Database) pendingProxies(ctx context.Context, e *engine.Engine) (hosts 
 	if err != nil {
 		return nil, err
 	}
-	current := map[string][]swarm.Task{}
+	current := map[string][]swarm.Task{} // the tasks with the newest settings, by machine
 	for _, t := range tasks {
 		if t.Spec.ContainerSpec.Labels[engine.LabelSettings] == found[0].Spec.Labels[engine.LabelSettings] {
 			current[t.NodeID] = append(current[t.NodeID], t)
 		}
 	}
-	site, err := FindSite(ctx)
+	pool, err := FindPool(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, machine := range site.Machines {
+	for _, machine := range pool.Machines {
 		if !machine.Ready {
 			continue
 		}
@@ -133,7 +139,7 @@ func (d *Database) pendingProxies(ctx context.Context, e *engine.Engine) (hosts 
 		var last string
 		if own := current[machine.ID]; len(own) > 0 {
 			status, last = engine.SlotStatus(own, time.Now())
-			// Earlier ends may be days old, so a proxy that runs now gets its time.
+			// The failures of earlier tasks may be days old, so a proxy that runs now gets time to become ready.
 			if status.State == plugin.InstanceFailed && !slices.ContainsFunc(own, runs) {
 				fmt.Fprint(d.Output, e.TaskTail(ctx, last, memberTail))
 				return nil, errs.New(errs.Conflict, "its proxy on %s %s: %s", machine.Host, status.Reason, d.proxyRemedy())
@@ -149,14 +155,16 @@ func (d *Database) pendingProxies(ctx context.Context, e *engine.Engine) (hosts 
 func runs(t swarm.Task) bool { return t.Status.State == swarm.TaskStateRunning }
 
 func (d *Database) proxyRemedy() string {
-	return fmt.Sprintf(`apps there cannot reach the database; see "docker service ps --no-trunc %s"`, d.name(d.App.Name+"-proxy"))
+	service := d.name(d.App.Name + "-proxy")
+	return fmt.Sprintf(`apps there cannot reach the database; see "docker service ps --no-trunc %s"`, service)
 }
 
-// reserveAddress returns an address of the project's network that the swarm gives to nothing else: the virtual one of a
-// service without tasks.
+// reserveAddress returns an address of the project's network that the swarm gives to nothing else: the virtual address
+// of a service without tasks.
 func (d *Database) reserveAddress(ctx context.Context, e *engine.Engine, image string) (string, error) {
 	labels := d.memberLabels("address")
-	for pause := backoff.New(50*time.Millisecond, 200*time.Millisecond); ; {
+	pause := backoff.New(50*time.Millisecond, 200*time.Millisecond)
+	for {
 		found, err := e.Services(ctx, labels)
 		if err != nil {
 			return "", err
@@ -164,14 +172,16 @@ func (d *Database) reserveAddress(ctx context.Context, e *engine.Engine, image s
 		if len(found) == 0 {
 			none := uint64(0)
 			spec := d.serviceSpec(d.App.Name+"-address", labels, container.LogConfig{}, &swarm.ContainerSpec{Image: image})
-			spec.Mode.Replicated, spec.EndpointSpec.Mode = &swarm.ReplicatedService{Replicas: &none}, swarm.ResolutionModeVIP
+			spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &none}
+			spec.EndpointSpec.Mode = swarm.ResolutionModeVIP
 			if _, err := e.Managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec}); err != nil {
 				return "", errs.New(errs.Invalid, "create service %s: %w", spec.Name, err)
 			}
 		} else if ips := found[0].Endpoint.VirtualIPs; len(ips) > 0 && ips[0].Addr.IsValid() {
 			return ips[0].Addr.Addr().String(), nil
 		} else if time.Since(found[0].CreatedAt) > addressTimeout {
-			return "", errs.New(errs.Exhausted, "the swarm has no free address in network %s: run fewer instances in it", engine.OverlayName(d.App))
+			return "", errs.New(errs.Exhausted, "the swarm has no free address in network %s: run fewer instances in it",
+				engine.OverlayName(d.App))
 		}
 		if pause.Wait(ctx) != nil {
 			return "", errs.New(errs.Canceled, "wait for an address: %w", context.Cause(ctx))

@@ -33,8 +33,9 @@ func (d *Database) Stop(ctx context.Context, members []string) error {
 	return engine.Each(members, func(name string) error { return removeAll(ctx, e, d.memberLabels(name)) })
 }
 
-// ClaimAddress makes an address that StartProxy has reserved for any database of the workspace belong to this one. Apps
-// have the address in their /etc/hosts, and a swarm keeps it only while the same service exists, so only labels change.
+// ClaimAddress makes an address that StartProxy has reserved for any database of the workspace belong to this database.
+// Apps have the address in their /etc/hosts, and a swarm keeps an address only while its service exists. So the service
+// stays, and only its labels change.
 func (d *Database) ClaimAddress(ctx context.Context, addr string) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
@@ -42,9 +43,9 @@ func (d *Database) ClaimAddress(ctx context.Context, addr string) error {
 	}
 	defer e.Close()
 	own := d.memberLabels("address")
-	ofAny := maps.Clone(own)
-	delete(ofAny, labelDatabase)
-	found, err := e.Services(ctx, ofAny)
+	ofAnyDatabase := maps.Clone(own)
+	delete(ofAnyDatabase, labelDatabase)
+	found, err := e.Services(ctx, ofAnyDatabase)
 	if err != nil {
 		return err
 	}

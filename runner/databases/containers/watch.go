@@ -10,10 +10,14 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// WatchDatabases tells report of each member of a database whose container ends in this engine, with the ID of its task. It
-// also asks, without a task, about each database that has volumes here, and removes those of a destroyed one. It returns when
-// ctx ends or something fails.
-func WatchDatabases(ctx context.Context, report func(ctx context.Context, database, task string) (destroyed bool, err error)) error {
+// Report tells the cluster that the container of a task has ended. Without a task it only asks whether the database has
+// been destroyed.
+type Report func(ctx context.Context, database, task string) (destroyed bool, err error)
+
+// WatchDatabases reports each member of a database whose container ends in this engine. It also asks about each
+// database that has volumes here, and removes the volumes of destroyed databases. It returns when ctx ends or something
+// fails.
+func WatchDatabases(ctx context.Context, report Report) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
@@ -21,7 +25,7 @@ func WatchDatabases(ctx context.Context, report func(ctx context.Context, databa
 	defer e.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	tell := func(database, task string) error {
+	reportAndClean := func(database, task string) error {
 		destroyed, err := report(ctx, database, task)
 		if err != nil || !destroyed {
 			return err
@@ -29,22 +33,24 @@ func WatchDatabases(ctx context.Context, report func(ctx context.Context, databa
 		return removeDatabaseVolumes(ctx, e, database)
 	}
 	ofDatabases := client.Filters{}.Add("label", labelDatabase)
-	stream := e.Events(ctx, client.EventsListOptions{
-		Filters: ofDatabases.Clone().Add("type", string(events.ContainerEventType)).Add("event", string(events.ActionDie), string(events.ActionDestroy)),
-	})
+	endedContainers := ofDatabases.Clone().
+		Add("type", string(events.ContainerEventType)).
+		Add("event", string(events.ActionDie), string(events.ActionDestroy))
+	stream := e.Events(ctx, client.EventsListOptions{Filters: endedContainers})
 	volumes, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: ofDatabases})
 	if err != nil {
 		return errs.New(errs.Unavailable, "list volumes: %w", err)
 	}
 	for _, v := range volumes.Items {
-		if err := tell(v.Labels[labelDatabase], ""); err != nil {
+		if err := reportAndClean(v.Labels[labelDatabase], ""); err != nil {
 			return err
 		}
 	}
 	for {
 		select {
 		case event := <-stream.Messages:
-			if err := tell(event.Actor.Attributes[labelDatabase], event.Actor.Attributes[engine.LabelTask]); err != nil {
+			labels := event.Actor.Attributes
+			if err := reportAndClean(labels[labelDatabase], labels[engine.LabelTask]); err != nil {
 				return err
 			}
 		case err := <-stream.Err:
