@@ -47,19 +47,6 @@ pause() {
 	read -r -t "$1" -u "$silence" || true
 }
 
-# supervised start|switchover leaves an action to the supervisor, or to the scripts that precede it if the image lacks it.
-supervised() {
-	if [[ ! -x $supervisor ]]; then
-		source $config/supervise.sh
-		"$1"
-	elif [[ $1 == start ]]; then
-		trap '' HUP # until the supervisor ignores it
-		exec $supervisor redis
-	else
-		exec $supervisor redis switchover
-	fi
-}
-
 is_empty() {
 	local keyspace
 	keyspace=$(redis INFO keyspace)
@@ -74,7 +61,17 @@ shell() {
 }
 
 case $1 in
-start | switchover) supervised "$1" ;;
+start | switchover)
+	if [[ ! -x $supervisor ]]; then
+		source $config/supervise.sh # outside any function, since its traps need its variables
+		"$1"
+	elif [[ $1 == start ]]; then
+		trap '' HUP # until the supervisor ignores it
+		exec $supervisor redis
+	else
+		exec $supervisor redis switchover
+	fi
+	;;
 maintain | shell | backup | restore | restored | import) "$@" ;;
 flush) backup ;;
 test) test_backups ;;
