@@ -29,3 +29,23 @@ func TestEntrypointIsFoundForEachArchitecture(t *testing.T) {
 		}
 	}
 }
+
+func TestTheSupervisorIsFoundBesideTheEntrypoint(t *testing.T) {
+	dir := t.TempDir()
+	config := Config{EntrypointBinary: filepath.Join(dir, "waypoint-entrypoint")}
+	if path, err := config.findSupervisor("linux", "s390x"); err == nil {
+		t.Errorf("found %s in an empty directory", path)
+	}
+	for name, platform := range map[string][2]string{
+		"waypoint-member":             {runtime.GOOS, runtime.GOARCH},
+		"waypoint-member-linux-s390x": {"linux", "s390x"},
+	} {
+		want := filepath.Join(dir, name)
+		if err := os.WriteFile(want, nil, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := config.findSupervisor(platform[0], platform[1]); got != want {
+			t.Errorf("%s: got %q, %v; want %q", platform, got, err, want)
+		}
+	}
+}
