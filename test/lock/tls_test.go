@@ -2,11 +2,10 @@ package lock
 
 import (
 	"bytes"
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
-	"encoding/pem"
+	"fmt"
 	"io"
 	"log"
 	"net"
@@ -17,7 +16,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"waypoint/agent"
 	"waypoint/api/clusterpb"
@@ -25,6 +23,7 @@ import (
 	"waypoint/database/lock"
 	"waypoint/database/postgres"
 	"waypoint/internal/wait"
+	"waypoint/test/harness"
 	"waypoint/test/must"
 	"waypoint/test/testcert"
 )
@@ -113,74 +112,45 @@ func TestMembersVerifyAServerAfterTheAuthorityWasReplaced(t *testing.T) {
 	}
 }
 
-// firstCall runs patronictl with a member's hook for Python against a server with a certificate for 127.0.0.1. It returns the
-// server name of the first handshake, and whether patronictl has accepted the certificate.
-func firstCall(t *testing.T, ip string) (serverName string, accepted bool) {
-	t.Helper()
-	type call struct {
-		serverName string
-		accepted   bool
-	}
-	calls := make(chan call, 1)
-	note := func(conn *tls.Conn, accepted bool) {
-		select {
-		case calls <- call{conn.ConnectionState().ServerName, accepted}:
-		default:
-		}
-	}
-	type connKey struct{}
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		note(r.Context().Value(connKey{}).(*tls.Conn), true)
-	}))
-	server.Config.ErrorLog = log.New(io.Discard, "", 0)
-	server.Config.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
-		return context.WithValue(ctx, connKey{}, conn)
-	}
-	server.Config.ConnState = func(conn net.Conn, state http.ConnState) {
-		if state == http.StateClosed {
-			note(conn.(*tls.Conn), false)
-		}
-	}
-	listener, err := net.Listen("tcp", ip+":0")
-	must.NoError(t, err)
-	must.NoError(t, server.Listener.Close())
-	server.Listener = listener
-	server.StartTLS()
-	defer server.Close()
-
-	dir := t.TempDir()
-	etcd := object{"protocol": "https", "hosts": []string{listener.Addr().String()}, "cacert": dir + "/ca.pem"}
-	config, err := json.Marshal(object{"scope": "db", "etcd3": etcd})
-	must.NoError(t, err)
-	files := postgres.Engine{}.Files(nil, nil, dbconfig.Lock{ServerName: lock.ServerName})
-	must.NoError(t, os.WriteFile(dir+"/sitecustomize.py", []byte(files["python/sitecustomize.py"]), 0o600))
-	must.NoError(t, os.WriteFile(dir+"/ca.pem", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
-	must.NoError(t, os.WriteFile(dir+"/patroni.yml", config, 0o600))
-
-	var output bytes.Buffer
-	cmd := exec.Command("patronictl", "--config-file="+dir+"/patroni.yml", "list")
-	cmd.Env = append(os.Environ(), "PYTHONPATH="+dir)
-	cmd.Stderr = &output
-	must.NoError(t, cmd.Start())
-	var first *call
-	select {
-	case c := <-calls:
-		first = &c
-	case <-time.After(patience):
-	}
-	_ = cmd.Process.Kill() // it would try again forever
-	_ = cmd.Wait()
-	if first == nil {
-		t.Fatalf("patronictl has not connected:\n%s", &output)
-	}
-	return first.serverName, first.accepted
-}
-
 func TestPatroniNamesTheLockAndVerifiesTheAddress(t *testing.T) {
 	t.Parallel()
-	for ip, valid := range map[string]bool{"127.0.0.1": true, "127.0.0.2": false} {
-		if name, accepted := firstCall(t, ip); name != lock.ServerName || accepted != valid {
-			t.Errorf("at %s: it names %q, and accepts the certificate: %t", ip, name, accepted)
-		}
+	for certified, want := range map[string]string{
+		"127.0.0.1": "a call with the name " + lock.ServerName,
+		"127.0.0.2": "doesn't match", // Patroni logs that
+	} {
+		dir, authority := t.TempDir(), testcert.NewCA(t)
+		events, err := os.OpenFile(dir+"/events", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+		must.NoError(t, err)
+		defer events.Close()
+		server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			fmt.Fprintln(events, "a call with the name", r.TLS.ServerName)
+		}))
+		cert, err := tls.X509KeyPair(testcert.PEM(t, authority.Issue(t, certified)))
+		must.NoError(t, err)
+		server.TLS = &tls.Config{Certificates: []tls.Certificate{cert}}
+		server.Config.ErrorLog = log.New(io.Discard, "", 0)
+		server.StartTLS()
+		defer server.Close()
+
+		etcd := object{"protocol": "https", "hosts": []string{server.Listener.Addr().String()}, "cacert": dir + "/ca.pem"}
+		config, err := json.Marshal(object{"scope": "db", "etcd3": etcd})
+		must.NoError(t, err)
+		files := postgres.Engine{}.Files(nil, nil, dbconfig.Lock{ServerName: lock.ServerName})
+		must.NoError(t, os.WriteFile(dir+"/sitecustomize.py", []byte(files["python/sitecustomize.py"]), 0o600))
+		must.NoError(t, os.WriteFile(dir+"/ca.pem", []byte(authority.PEM()), 0o600))
+		must.NoError(t, os.WriteFile(dir+"/patroni.yml", config, 0o600))
+
+		cmd := exec.CommandContext(t.Context(), "patronictl", "--config-file="+dir+"/patroni.yml", "list")
+		cmd.Env = append(os.Environ(), "PYTHONPATH="+dir)
+		cmd.Stderr = events
+		must.NoError(t, cmd.Start())
+		t.Cleanup(func() { _ = cmd.Wait() }) // it tries again until the test's context ends
+		must.NoError(t, harness.Until(t.Context(), patience, func() error {
+			got, err := os.ReadFile(events.Name())
+			if err == nil && !strings.Contains(string(got), want) {
+				err = fmt.Errorf("with a certificate for %s, %q is missing in:\n%s", certified, want, got)
+			}
+			return err
+		}))
 	}
 }

@@ -5,6 +5,8 @@ package machines_test
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -32,7 +34,7 @@ func TestRedisIsUpgradedServersFirst(t *testing.T) {
 	r.sees("", "database", "destroy", "copy", "-confirm=copy")
 	r.expectSupervisors(0)
 
-	r.measure(`the first up`, 0, func(int) { r.sees("add waypoint-member to the image", "up") }, func(int) {})
+	r.measure("the first up", 0, func(int) { r.sees("add waypoint-member to the image", "up") }, func(int) {})
 	r.expectSupervisors(3)
 	if out := r.sees("3 of 3 members", "up"); strings.Contains(out, "start cache-") || strings.Contains(out, "waypoint-member") {
 		t.Error(`the second "up" has changed the database again`)
@@ -83,6 +85,12 @@ func (r *redisTest) upgradeRunners() {
 	for _, m := range r.Machines {
 		must.NoError(r.t, r.RestartRunner(r.ctx, m))
 	}
+	// Without its block, "up" leaves the app alone, in whose instances the writers run.
+	path := filepath.Join(r.Cluster.WorkDir, "waypoint.hcl")
+	project, err := os.ReadFile(path)
+	must.NoError(r.t, err)
+	withoutApp, _, _ := strings.Cut(string(project), `app "client"`)
+	must.NoError(r.t, os.WriteFile(path, []byte(withoutApp), 0o600))
 }
 
 func (r *redisTest) killPrimary(name string) {
