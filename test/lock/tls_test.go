@@ -2,9 +2,14 @@ package lock
 
 import (
 	"bytes"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"io"
 	"log"
@@ -16,6 +21,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"waypoint/agent"
 	"waypoint/api/clusterpb"
@@ -112,21 +118,36 @@ func TestMembersVerifyAServerAfterTheAuthorityWasReplaced(t *testing.T) {
 	}
 }
 
+// forAddress returns a self-signed certificate for an IP address. Like a node's, it has no DNS name, because Debian's
+// Patroni may lack the module that reads names.
+func forAddress(t *testing.T, ip string) tls.Certificate {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	must.NoError(t, err)
+	template := &x509.Certificate{
+		Subject:     pkix.Name{CommonName: "node"},
+		NotBefore:   time.Now().Add(-time.Hour),
+		NotAfter:    time.Now().Add(time.Hour),
+		IPAddresses: []net.IP{net.ParseIP(ip)},
+	}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	must.NoError(t, err)
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
+}
+
 func TestPatroniNamesTheLockAndVerifiesTheAddress(t *testing.T) {
 	t.Parallel()
 	for certified, want := range map[string]string{
 		"127.0.0.1": "a call with the name " + lock.ServerName,
 		"127.0.0.2": "doesn't match", // Patroni logs that
 	} {
-		dir, authority := t.TempDir(), testcert.NewCA(t)
+		dir := t.TempDir()
 		events, err := os.OpenFile(dir+"/events", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 		must.NoError(t, err)
 		defer events.Close()
 		server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			fmt.Fprintln(events, "a call with the name", r.TLS.ServerName)
 		}))
-		cert, err := tls.X509KeyPair(testcert.PEM(t, authority.Issue(t, certified)))
-		must.NoError(t, err)
+		cert := forAddress(t, certified)
 		server.TLS = &tls.Config{Certificates: []tls.Certificate{cert}}
 		server.Config.ErrorLog = log.New(io.Discard, "", 0)
 		server.StartTLS()
@@ -137,7 +158,8 @@ func TestPatroniNamesTheLockAndVerifiesTheAddress(t *testing.T) {
 		must.NoError(t, err)
 		files := postgres.Engine{}.Files(nil, nil, dbconfig.Lock{ServerName: lock.ServerName})
 		must.NoError(t, os.WriteFile(dir+"/sitecustomize.py", []byte(files["python/sitecustomize.py"]), 0o600))
-		must.NoError(t, os.WriteFile(dir+"/ca.pem", []byte(authority.PEM()), 0o600))
+		authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[0]})
+		must.NoError(t, os.WriteFile(dir+"/ca.pem", authority, 0o600))
 		must.NoError(t, os.WriteFile(dir+"/patroni.yml", config, 0o600))
 
 		cmd := exec.CommandContext(t.Context(), "patronictl", "--config-file="+dir+"/patroni.yml", "list")
