@@ -19,7 +19,7 @@ const DefaultAuditLogSize = 50
 // AuditConfig configures the log of who has changed what.
 type AuditConfig struct {
 	Log   string // file, or AuditOff; default: audit.log in the data directory
-	Size  uint   // MiB after which the file is renamed to FILE.1; 0: DefaultAuditLogSize
+	Size  uint   // MiB after which the file is renamed to FILE.1; the default is DefaultAuditLogSize
 	Files uint   // how many renamed files stay
 }
 

@@ -45,7 +45,7 @@ type Config struct {
 	RetryJoin       string // API addresses, separated by commas, at which to look for nodes whose addresses changed
 	URL             URLConfig
 	HTTP            HTTPConfig
-	TokenCalls      uint // calls per second that the node takes from each token; 0: DefaultTokenCalls
+	TokenCalls      uint // calls per second that the node takes from each token; the default is DefaultTokenCalls
 
 	Profile  string // the timers of the cluster: "lan" or "wan"
 	LogStore string // what the Raft log is kept in: one of LogStores

@@ -17,7 +17,7 @@ import (
 // DrainConfig has the URLs of the log drains, to which a node sends the lines of apps. The URLs may hold secrets.
 type DrainConfig struct {
 	Loki, OTLP, Syslog string
-	Buffer             uint // MiB for each log drain; 0: drain.DefaultBuffer
+	Buffer             uint // MiB for each log drain; the default is drain.DefaultBuffer
 }
 
 // targets returns the valid targets, and calls wrong for each URL that is not valid.

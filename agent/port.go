@@ -16,7 +16,7 @@ const PortOff = "off"
 
 // nodePort is a port of the node beside that of its API.
 type nodePort struct {
-	listener net.Listener // nil: the node has no such port
+	listener net.Listener // nil if the node has no such port
 	problem  string       // why the node has no such port although the port is not turned off
 }
 
@@ -24,7 +24,7 @@ type nodePort struct {
 type urlPorts struct {
 	nodePort
 	redirect nodePort   // redirects to URLs with TLS
-	dns      *zone.Port // nil: the node answers no DNS queries
+	dns      *zone.Port // nil if the node answers no DNS queries
 }
 
 // openPorts opens the node's ports. It opens the configured ports before the default ones, so that no

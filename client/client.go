@@ -36,7 +36,7 @@ type Config struct {
 	// "sha256:" and the hex fingerprint of its certificate. It is required;
 	// the system's roots are never used.
 	CA string
-	// Token is sent with each call; empty for anonymous calls.
+	// Token is sent with each call. It is empty for anonymous calls.
 	Token string
 	// Ranges are the protocol ranges to send. Default: the ranges of this build.
 	Ranges *versionpb.Ranges
@@ -161,8 +161,7 @@ func (c *Client) DialTLS(ctx context.Context, addr, alpn string) (*splice.TLSCon
 // LearnServers adds addresses that a node has sent.
 func (c *Client) LearnServers(addrs []string) { c.endpoints.add(addrs) }
 
-// Current returns the address of the node that new calls use; empty if there is no
-// connection.
+// Current returns the address of the node that new calls use, or "" if there is no connection.
 func (c *Client) Current() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

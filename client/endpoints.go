@@ -21,7 +21,7 @@ type endpoints struct {
 
 	mu         sync.Mutex
 	configured []string
-	learned    []string           // from servers
+	learned    []string           // the addresses that servers have reported
 	preferred  []string           // tried first, but only for the next connection
 	failures   map[string]failure // the last failure of each address
 }
@@ -104,7 +104,7 @@ func (e *endpoints) order(shuffle bool) []string {
 	return unique(append(slices.Clone(e.preferred), all...))
 }
 
-// lastFailure returns the time of a recent failure; 0 if there is none.
+// lastFailure returns when an address last failed, in Unix nanoseconds. It returns 0 if there is no recent failure.
 func (e *endpoints) lastFailure(addr string) int64 {
 	f, ok := e.failures[addr]
 	if !ok || f.at.Before(e.now().Add(-failureMemory)) {

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	minPause = 50 * time.Millisecond // between two tries of a unary call
+	minPause = 50 * time.Millisecond // the shortest pause between two tries of a unary call
 	maxPause = time.Second
 
 	// dedupeWindow is how long servers remember a request id. They refuse a request

@@ -127,7 +127,7 @@ func (r *envImport) read(env *cli.Env, path string, values map[string]string) er
 	note := func(to *[]envNote, line int, format string, args ...any) {
 		*to = append(*to, envNote{File: cli.InputName(path), Line: line, Message: fmt.Sprintf(format, args...)})
 	}
-	lines := map[string]int{} // in which each variable was last set
+	lines := map[string]int{} // the line in which each variable was last set
 	for _, entry := range entries {
 		if reason := skipReason(entry); reason != "" {
 			note(&r.Skipped, entry.Line, "%s", reason)

@@ -32,7 +32,7 @@ type jobWatcher struct {
 	cc      cli.Conn
 	updates chan<- *jobpb.WatchResponse
 	id      string
-	attempt uint32 // of the job, to which the output so far belongs
+	attempt uint32 // the attempt of the job to which the output so far belongs
 	offset  uint64 // how many bytes of that attempt's output have been received
 	ended   bool   // the last update has said that the job has ended
 }

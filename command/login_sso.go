@@ -99,7 +99,7 @@ type ssoLogin struct {
 	env      *cli.Env
 	target   cli.Target
 	provider *ssopb.GetProviderResponse
-	secret   token.Secret // of the new token; the cluster gets only its hash
+	secret   token.Secret // the secret of the new token; the cluster gets only its hash
 }
 
 // run logs in with a browser on this machine, or with a code from another device. It returns the record of the new

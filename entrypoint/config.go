@@ -72,11 +72,11 @@ type Config struct {
 	Started    time.Time     // when the process started
 	ConfigWait time.Duration // how long after Started the child starts without a configuration
 	Stop       child.Stop
-	Flush      time.Duration // for the last log lines at the end
-	LogBytes   int           // of the log ring
+	Flush      time.Duration // how long the exit waits for the last log lines to be sent
+	LogBytes   int           // the size of the ring buffer for log lines
 
-	Restart     child.Restart // after the command has exited by itself
-	RotateBytes int           // size at which the file is rotated that stdout goes to; 0: never
+	Restart     child.Restart // what happens after the command has exited by itself
+	RotateBytes int           // if stdout is a file, the size at which it is rotated; 0 turns rotation off
 
 	Streams
 
@@ -91,7 +91,7 @@ type Connection struct {
 	Addrs   []string // servers; none: no connection
 	CA      string
 	Token   string
-	Machine string // name of the machine that the instance runs on; empty: unknown
+	Machine string // name of the machine that the instance runs on, or "" if unknown
 	// ConnectError says why there can be no connection although Addrs is set.
 	ConnectError error
 }

@@ -23,9 +23,9 @@ const maxNetworkName = 256
 type Network struct {
 	Ports  appport.Config
 	NoPort bool         // the child gets no free port in PORT
-	Name   string       // of the network that is shared with the project's other apps; empty: none
-	Subnet netip.Prefix // of that network
-	Relay  string       // directory with the sockets that lead to the servers; empty: they are reached directly
+	Name   string       // the network that is shared with the project's other apps, or ""
+	Subnet netip.Prefix // the subnet of the shared network
+	Relay  string       // the directory of the sockets that lead to the servers; "" if no relay is needed
 }
 
 // readNetwork sets the options about the network.

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	logFlushWait = 200 * time.Millisecond // for our own log at the end
-	shutdownWait = 2 * time.Second        // for our goroutines to end: the exit status waits no longer
+	logFlushWait = 200 * time.Millisecond // how long the exit waits for the entrypoint's own log
+	shutdownWait = 2 * time.Second        // how long the exit waits for goroutines to end
 	sessionWait  = exec.StopWait + time.Second
 )
 
@@ -81,7 +81,7 @@ func Run(ctx context.Context, cfg Config) int {
 	return child.Run(supervised).ExitCode
 }
 
-// connect prepares the connection to the cluster; nil if there will be none.
+// connect prepares the connection to the cluster. It returns nil if the entrypoint will run without a connection.
 func connect(cfg Config, logger hclog.Logger) *uplink.Uplink {
 	if len(cfg.Addrs) == 0 || cfg.Disable {
 		return nil

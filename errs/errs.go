@@ -63,8 +63,8 @@ func New(kind Kind, format string, args ...any) *Error {
 // Error returns the message.
 func (e *Error) Error() string { return e.Message }
 
-// Unwrap returns the error that New wrapped with %w, or the gRPC error that
-// FromStatus was given; nil if neither.
+// Unwrap returns the error that New wrapped with %w, or the gRPC error that FromStatus was given. It returns nil if
+// there is neither.
 func (e *Error) Unwrap() error { return e.cause }
 
 // KindOf returns the kind of the first error in err's tree that has one: an

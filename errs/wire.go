@@ -113,8 +113,8 @@ func codeOfKind(k Kind) codes.Code {
 	}
 }
 
-// kindOfCode is for statuses that carry no detail: those that gRPC itself or
-// something between the two sides has made.
+// kindOfCode returns the kind of error for a status that carries no detail. Such a status comes from gRPC itself, or
+// from something between the two sides.
 func kindOfCode(c codes.Code) Kind {
 	switch c {
 	case codes.InvalidArgument, codes.OutOfRange:

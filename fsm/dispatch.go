@@ -14,7 +14,7 @@ import (
 
 // kind describes a command kind to the state machine.
 type kind struct {
-	name       protoreflect.Name // of its field in Command
+	name       protoreflect.Name // the name of the command's field in Command
 	introduced uint32            // node protocol version
 	about      func(*op, proto.Message) ([]subject, error)
 	run        func(*op, proto.Message) (*commandpb.Result, error)

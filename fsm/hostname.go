@@ -34,7 +34,7 @@ func hostnameAdd(o *op, c *commandpb.HostnameAdd) (*commandpb.Result, error) {
 // same project, it must not be a redirect itself, so that a project has no loops.
 func hostnameRedirect(o *op, c *commandpb.HostnameRedirect) (*commandpb.Result, error) {
 	name, target := c.GetHostname().GetName(), c.GetHostname().GetRedirect()
-	// Any project can add any domain, even a domain whose DNS records lead elsewhere. That must not keep other
+	// Any project can add any domain, even a domain whose DNS records lead elsewhere. Such a claim must not keep other
 	// projects from redirecting to the domain.
 	known := o.Hostname(target)
 	foreign := o.active(nodeVersion5) && known.GetApp().GetProject() != c.GetHostname().GetApp().GetProject()

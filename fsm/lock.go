@@ -18,7 +18,7 @@ import (
 // a primary must not lose its lock when the cluster is full.
 const (
 	maxLockKeys   = 256
-	maxLockBytes  = 512 << 10 // of all keys and values
+	maxLockBytes  = 512 << 10 // the total size of all keys and values
 	maxLockLeases = 64
 
 	// The newest changes are kept, so that watches can begin at them. The last change is kept whatever its size.

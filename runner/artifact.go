@@ -12,7 +12,7 @@ import (
 	"waypoint/runner/plugin/local"
 )
 
-// keptArtifacts is how many artifacts a host keeps of jobs whose folders are removed.
+// keptArtifacts is how many artifacts a host keeps after the folders of their jobs were removed.
 const keptArtifacts = 10
 
 // keepArtifact copies a built file or directory out of the job's folder if that folder will be removed, so that a later
@@ -41,7 +41,8 @@ func (f *projectFolder) keepArtifact(artifact *plugin.Artifact, buildID string) 
 	return pruneArtifacts(artifacts)
 }
 
-// pruneArtifacts removes all but the newest artifacts. Their names are the IDs of builds, which begin with the time.
+// pruneArtifacts removes all but the newest artifacts. Artifacts sort by age, because each is named after its build's
+// ID, which begins with the time.
 func pruneArtifacts(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -114,7 +114,7 @@ func (d deployment) awaitRequests(ctx context.Context) {
 	}
 }
 
-// lostWithSwarm reports whether a platform's error means that nothing is left of the deployment. That is so if the
+// lostWithSwarm reports whether a platform's error means that nothing is left of the deployment. Nothing is left if the
 // cluster now has another swarm than the deployment had, as after a restore on new machines, and none of the
 // deployment's instances is connected.
 func (d deployment) lostWithSwarm(ctx context.Context, err error) bool {

@@ -46,7 +46,7 @@ type Config struct {
 	Logger hclog.Logger
 
 	// EntrypointBinary is the path of waypoint-entrypoint. By default, the runner looks for that program next to its
-	// own program and then in PATH, when it needs it.
+	// own program and then in PATH. It looks only when it needs the entrypoint.
 	EntrypointBinary string
 	// Plugins are the plugins that project files can use. The default is BuiltIn.
 	Plugins *plugin.Table

@@ -64,7 +64,7 @@ func (r *Runner) watchVolumes(ctx context.Context) {
 	}
 }
 
-// observeVolumes brings the records of this machine's volumes up to date before a deployment. That is needed for
+// observeVolumes brings the records of this machine's volumes up to date before a deployment. This step is needed for
 // machines without a permanent runner, where nothing calls watchVolumes. A failure does not matter, because the
 // platform looks at the volumes itself.
 func (p *pipeline) observeVolumes(ctx context.Context, recorded []*deploymentpb.Volume) {

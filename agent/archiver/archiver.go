@@ -36,7 +36,7 @@ const (
 
 // Settings are what an operator chooses.
 type Settings struct {
-	Dir   string        // the folder of the archives, which is created if missing; empty: no archives are saved
+	Dir   string        // the folder of the archives, which is created if missing; if empty, no archives are saved
 	Every time.Duration // positive
 	Keep  uint          // how many of this node's newest archives stay in Dir; at least 1
 	// Command is run with each archive. It is a program, which gets the path as its argument,

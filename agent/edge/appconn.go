@@ -139,9 +139,9 @@ func (c *appConn) quiet() bool {
 	return !sockopt.Readable(c.Conn)
 }
 
-// limitSilence is called for each request. With strict, the connection ends if the app's machine acknowledges
-// nothing for a few seconds. That is safe only for a request without a body, because an app that is slow to
-// read a body would count as silent too.
+// limitSilence is called for each request. With strict, the connection ends if the app's machine acknowledges nothing
+// for a few seconds. This limit is safe only for a request without a body, because an app that is slow to read a body
+// would count as silent too.
 func (c *appConn) limitSilence(strict bool) {
 	if c.strict == strict {
 		return

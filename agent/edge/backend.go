@@ -159,8 +159,8 @@ func (r *route) choose(now time.Time, avoid *backend) *backend {
 	return first
 }
 
-// usable returns the first backend from index start on that has not failed. If all have failed, it returns the
-// first backend that may be tried again, or nil.
+// usable returns the first backend that has not failed, searching from the index start. If all have failed, it returns
+// the first backend that may be tried again, or nil.
 func (r *route) usable(start int, now time.Time) (retry *backend) {
 	n := len(r.backends)
 	for i := range n {

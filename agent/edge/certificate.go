@@ -38,7 +38,8 @@ func (e *Edge) certificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, err
 	return &pair, nil
 }
 
-// redirectToTLS redirects a client without TLS to the host's HTTPS URL, and reports whether the host has such a URL.
+// redirectToTLS redirects a client without TLS to the host's HTTPS URL, if the host has such a URL. It reports whether
+// it has redirected the client.
 func (e *Edge) redirectToTLS(w http.ResponseWriter, r *http.Request) bool {
 	host := hostOf(r.Host)
 	base, hasHTTPS := strings.CutPrefix(e.URL(host), "https://")

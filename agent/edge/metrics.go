@@ -29,7 +29,7 @@ type metrics struct {
 
 // appMetrics holds the metrics of one app, so that a request can be counted without a lookup by labels.
 type appMetrics struct {
-	codes    [6]prometheus.Counter // by the first digit of the status; 0: the client left before the answer
+	codes    [6]prometheus.Counter // by the status's first digit; 0 counts clients that left before the answer
 	failures map[string]prometheus.Counter
 	latency  prometheus.Observer
 }

@@ -19,10 +19,10 @@ type route struct {
 	path     string                // empty for the route of the host itself
 	paths    []*hostnamepb.Path    // the host's paths, which have routes of their own
 	redirect string                // the host that clients are sent on to
-	site     *site                 // nil: requests are just passed on
+	site     *site                 // nil if requests are just passed on
 	numbered bool                  // the host names one deployment by its number
-	app      *app                  // nil: the host is unknown
-	log      *accesslog.Deployment // nil: there is no deployment
+	app      *app                  // nil if the host is unknown
+	log      *accesslog.Deployment // nil if there is no deployment
 	backends []*backend            // the ready instances
 	problem  *problem              // why there can be no backends
 	private  bool                  // clients need a ticket

@@ -17,7 +17,7 @@ import (
 type site struct {
 	row      *hostnamepb.Site
 	networks []netip.Prefix
-	users    *users // nil: visitors need no password
+	users    *users // nil if visitors need no password
 	broken   bool   // the row could not be read, so nobody gets in
 }
 

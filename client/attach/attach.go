@@ -2,7 +2,7 @@
 // the same conversation: hello and welcome, pings, a move to another node, and a goodbye. The
 // node's side is package rpc/session/attach.
 //
-// It must not know what else the messages say.
+// The package must not know any other content of the messages.
 package attach
 
 import (
@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	minPause = 100 * time.Millisecond // between two tries to attach
+	minPause = 100 * time.Millisecond // the shortest pause between two tries to attach
 	maxPause = 5 * time.Second
 )
 
@@ -62,14 +62,14 @@ type Client[Up, Down any] struct {
 	Overlap bool
 	// Permanent reports whether an error ends Run. If Permanent is nil, no error does.
 	Permanent func(error) bool
-	// OnError gets the other errors, once for each cause until a node sends a welcome.
+	// OnError gets the errors that are not permanent. It gets each cause only once, until a node sends a welcome.
 	OnError func(error)
 	// OnAttach is called after each welcome. recovered says that OnError was called before it.
 	OnAttach func(s *Stream[Up, Down], recovered bool)
 	// OnGoodbye, if set, is called as soon as a node has received the goodbye, even during a move.
 	OnGoodbye func()
 
-	generation uint64 // of the newest stream
+	generation uint64 // the generation of the newest stream
 	reported   logonce.Filter
 	attached   atomic.Bool
 }
@@ -77,8 +77,8 @@ type Client[Up, Down any] struct {
 // Attached reports whether there is a home node.
 func (c *Client[Up, Down]) Attached() bool { return c.attached.Load() }
 
-// Run stays attached until ctx ends or an error is permanent. It returns nil once a node has
-// received the goodbye. A panic costs the stream, not the process.
+// Run stays attached until ctx ends or an error is permanent. It returns nil once a node has received the goodbye. A
+// panic ends only the stream, not the process.
 func (c *Client[Up, Down]) Run(ctx context.Context) error {
 	policy := resume.Policy{MinPause: minPause, MaxPause: maxPause, Retry: c.retry}
 	// The attempt's context is not used, because Stream.Sticky must outlive its stream.
@@ -162,7 +162,7 @@ func (c *Client[Up, Down]) retry(err error) bool {
 	return true
 }
 
-// wrap says what has failed in an error for OnError.
+// wrap adds to an error what has failed, before the error goes to OnError.
 func (c *Client[Up, Down]) wrap(what string, err error) error {
 	if errs.Is(err, errs.Canceled) || c.permanent(err) {
 		return err

@@ -165,8 +165,8 @@ func (c *remoteCommand) carry(ctx context.Context) error {
 // refusedError is an error that the other side has sent as a refusal.
 type refusedError struct{ error }
 
-// permanent returns the error of a session that cannot continue after this error of
-// its stream; nil if it can.
+// permanent returns the error of a session that cannot continue after this error of its stream. It returns nil if the
+// session can continue.
 func (c *remoteCommand) permanent(err error) error {
 	var refused refusedError
 	switch {

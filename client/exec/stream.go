@@ -19,7 +19,7 @@ type stream struct {
 	raw    execpb.Exec_StartClient
 	cancel context.CancelFunc
 
-	openedAt time.Time // when the instance answered; zero: not yet
+	openedAt time.Time // when the instance answered; zero until it has answered
 	eofSent  bool
 	closed   bool // nothing more will be sent
 	pingDue  bool
@@ -159,9 +159,9 @@ func (c *remoteCommand) handleOpened(st *stream, opened *execpb.Opened) error {
 	return nil
 }
 
-// handleOutput queues output to be written. It blocks while too much output waits. That
-// happens if the other side ignores the window, or after many interruptions, because each resumption
-// acknowledges what has arrived and so lets another window of output come.
+// handleOutput queues output to be written. It blocks while too much output waits. Output piles up if the other side
+// ignores the window, or after many interruptions, because each resumption acknowledges what has arrived and so lets
+// another window of output come.
 func (c *remoteCommand) handleOutput(output int, offset uint64, data []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -199,7 +199,7 @@ func (c *remoteCommand) sendLoop(st *stream) {
 	}
 }
 
-// next waits for a message to send; nil if there will be none.
+// next waits for a message to send. It returns nil if no further message will come.
 func (c *remoteCommand) next(st *stream) *execpb.Input {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -212,8 +212,8 @@ func (c *remoteCommand) next(st *stream) *execpb.Input {
 	return nil
 }
 
-// pending returns the most urgent message; nil if there is none now. Nothing is sent
-// before the instance has answered, because its answer says where input continues.
+// pending returns the most urgent message, or nil if no message is waiting. Nothing is sent before the instance has
+// answered, because its answer says where input continues.
 func (c *remoteCommand) pending(st *stream) *execpb.Input {
 	switch {
 	case c.failure != nil:

@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// asyncLog is a log store that queues a leader's commands and writes them in the
-// background. The package comment explains why that is safe.
+// asyncLog is a log store that queues a leader's commands and writes them in the background. The package comment
+// explains why the delayed writes are safe.
 type asyncLog struct {
 	inner    raft.LogStore
 	onAppend func(lastIndex uint64)
@@ -22,7 +22,7 @@ type asyncLog struct {
 	writer  sync.WaitGroup
 }
 
-// newAsyncLog wraps inner. It must be closed.
+// newAsyncLog wraps inner. The caller must close the result.
 func newAsyncLog(inner raft.LogStore, onAppend func(uint64)) *asyncLog {
 	l := &asyncLog{inner: inner, onAppend: onAppend}
 	l.changed = sync.NewCond(&l.mu)
@@ -30,11 +30,11 @@ func newAsyncLog(inner raft.LogStore, onAppend func(uint64)) *asyncLog {
 	return l
 }
 
-// leadBy sets the function that reports whether this node leads. It is called on
-// Raft's main thread. Before it is set, nothing is queued.
+// leadBy sets the function that reports whether this node leads. That function is called on Raft's main thread. Until
+// it is set, no entries are queued.
 func (l *asyncLog) leadBy(isLeader func() bool) { l.isLeader.Store(&isLeader) }
 
-// write writes the queued entries, as many as there are in each batch, until the log is closed.
+// write writes the queued entries in batches until the log is closed. Each batch has all entries that are waiting.
 func (l *asyncLog) write() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -62,8 +62,7 @@ func (l *asyncLog) write() {
 	}
 }
 
-// waitWritten returns when the log is on disk up to index. After a failed write it
-// returns that error.
+// waitWritten returns when the log is on disk up to index. If a write has failed, it returns the write's error.
 func (l *asyncLog) waitWritten(index uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// maxSkew is how far a node's clock may be off before that is logged.
+	// maxSkew is how far a node's clock may be off before the difference is logged.
 	maxSkew = 30 * time.Second
 	// maxStep is how far the cluster's time follows the clocks forward at once. A larger
 	// step is more likely a mistake, such as a time server with a wrong year, and cannot be

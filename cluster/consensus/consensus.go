@@ -135,8 +135,8 @@ func (c *Consensus) Waiting() int {
 // LeaderID returns the id of the leader, or "" if this node knows of none.
 func (c *Consensus) LeaderID() string { return c.Replica.leaderID() }
 
-// Leading returns this node's term as leader; nil if it does not lead or has not
-// applied everything from earlier terms yet.
+// Leading returns this node's term as leader. It returns nil if the node does not lead, or has not applied everything
+// from earlier terms yet.
 func (c *Consensus) Leading() *LeaderTerm { return c.leadership.leading() }
 
 // WhileLeader registers a task that runs while this node leads. The function run is called each

@@ -53,8 +53,8 @@ func newQueue() *queue {
 	return &queue{waiting: make(chan *proposal, maxQueued), closed: make(chan struct{})}
 }
 
-// submit queues one command and waits for its result. An error means that the state machine has not
-// applied the command. If it may still do so, the error is of kind OutcomeUnknown.
+// submit queues one command and waits for its result. An error means that the state machine has not applied the
+// command. If the command may still be applied later, the error is of kind OutcomeUnknown.
 func (q *queue) submit(ctx context.Context, p *proposal) (*commandpb.Result, error) {
 	if err := q.put(ctx, p); err != nil {
 		return nil, err

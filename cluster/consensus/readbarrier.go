@@ -171,8 +171,8 @@ func (r *reads) committed() (readIndex, error) {
 	return readIndex{epoch, max(index, applied)}, nil
 }
 
-// termOf sends a heartbeat and returns the term that the node is in; 0 if it does
-// not answer, which confirms nothing.
+// termOf sends a heartbeat and returns the term that the node is in. If the node does not answer, termOf returns 0,
+// which confirms nothing.
 func (r *reads) termOf(nodeID string, term uint64) uint64 {
 	theirTerm, _ := r.replica.Transport.Beat(raft.ServerID(nodeID), term)
 	return theirTerm

@@ -35,7 +35,7 @@ type Configured struct {
 	RetryJoin       string `json:"retry_join,omitempty"`
 	Ports
 	Profile string `json:"profile,omitempty"`
-	// SnapshotAfter is in log entries, SnapshotEvery in nanoseconds; 0: the default.
+	// SnapshotAfter counts log entries, and SnapshotEvery is stored in nanoseconds. In both, 0 selects the default.
 	SnapshotAfter uint64        `json:"snapshot_after,omitempty"`
 	SnapshotEvery time.Duration `json:"snapshot_every,omitempty"`
 }

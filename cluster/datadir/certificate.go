@@ -36,8 +36,7 @@ func (d *Dir) SaveCA(ca *CA) error {
 	return writePEM(d.file(fileCAKey), blocks...)
 }
 
-// CA returns the cluster's CA; nil if there is none, as in the directory
-// of a node that has not run yet.
+// CA returns the cluster's CA. It returns nil if the directory has no CA, as when the node has not run yet.
 func (d *Dir) CA() (*CA, error) {
 	data, err := os.ReadFile(d.file(fileCAKey))
 	if errors.Is(err, fs.ErrNotExist) {

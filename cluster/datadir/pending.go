@@ -17,8 +17,7 @@ type Pending struct {
 	TokenID   string `json:"token_id,omitempty"` // ID of the join token
 }
 
-// Pending returns the operation that was interrupted; nil if there is
-// none.
+// Pending returns the operation that was interrupted, or nil.
 func (d *Dir) Pending() (*Pending, error) {
 	p := &Pending{}
 	err := readJSON(d.file(filePending), p)

@@ -10,8 +10,8 @@ import (
 	"waypoint/fsm/state"
 )
 
-// replaceGossipKey replaces the gossip key if it is marked for that, as it is after the removal of a node,
-// which knows the old key. It waits until no removed node receives the log any more.
+// replaceGossipKey replaces the gossip key if the key is marked for replacement. The removal of a node marks the key,
+// because the removed node knows it. It waits until no removed node receives the log any more.
 func (r *reconciler) replaceGossipKey(
 	ctx context.Context, members map[string]*clusterpb.Node, servers map[string]raft.Server,
 ) error {

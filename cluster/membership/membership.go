@@ -96,9 +96,8 @@ func New(cfg Config) *Membership {
 	return m
 }
 
-// Ready returns a channel that is closed when this node is a member and the cluster
-// knows of this start. That needs a quorum; the node can serve its local state
-// before.
+// Ready returns a channel that is closed when this node is a member and the cluster knows of this start. Recording the
+// start needs a quorum. Until then, the node can already serve its local state.
 func (m *Membership) Ready() <-chan struct{} { return m.announcer.ready }
 
 // IsMember reports whether the cluster knows of this start and, as far as this node knows,

@@ -57,8 +57,8 @@ func (r *Removal) try(ctx context.Context, req *nodepb.RemoveNodeRequest) (index
 	}
 	err = r.cfg.Consensus.TryLeader(ctx, func(leads context.Context, leader nodepb.NodeServiceClient) error {
 		if req.GetNodeId() == r.cfg.Self.GetId() {
-			// The leader sends no heartbeats to a node that it removes, so this node seems to
-			// have lost its leader before the answer comes. That must not cancel the call.
+			// The leader sends no heartbeats to a node that it removes, so this node seems to have lost its leader
+			// before the answer comes. This seeming loss must not cancel the call.
 			leads = ctx
 		}
 		resp, err := leader.RemoveNode(leads, req)

@@ -17,12 +17,10 @@ var errRefused = errors.New("the follower refused an entry: Raft must find out w
 // It can be muted: an idle leader sends its empty messages here too, and followers
 // treat them as heartbeats.
 //
-// It tells the follower of a commit, at once if a client waits for it there. Raft
-// does so with the next entry, or after its commit timeout if there is none, and
-// until then no call on that follower gets an answer. The message is the one that
-// Raft would send: it names the last entry that was sent before it on this
-// connection, and marks nothing after that entry as committed, because the follower
-// may have other entries there.
+// It tells the follower of a commit, at once if a client waits for it there. Raft itself announces a commit only with
+// the next entry, or after its commit timeout if there is none, and until then no call on that follower gets an answer.
+// The message is the one that Raft would send: it names the last entry that was sent before it on this connection, and
+// marks nothing after that entry as committed, because the follower may have other entries there.
 //
 // It pauses while there is nothing new for the follower (idleGate).
 //
@@ -53,8 +51,8 @@ type pipeline struct {
 	sentCommit atomic.Uint64             // the last commit index sent
 }
 
-// debounce delays commit messages to a follower where no client waits. Usually the
-// next entry carries the commit index before that.
+// debounce delays commit messages to a follower where no client waits. Usually the next entry carries the commit index
+// before the delay is over.
 const debounce = 5 * time.Millisecond
 
 func newPipeline(inner raft.AppendPipeline, t *Transport, id raft.ServerID) *pipeline {

@@ -66,7 +66,7 @@ type Transport struct {
 	stopped   sync.WaitGroup
 	once      sync.Once
 	muted     atomic.Bool
-	lastIndex atomic.Uint64 // from Appending
+	lastIndex atomic.Uint64 // the index that was last passed to Appending
 
 	mu          sync.Mutex
 	contacts    map[raft.ServerID]Contact

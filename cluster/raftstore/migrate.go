@@ -39,7 +39,7 @@ type MigrateOptions struct {
 
 	// In tests:
 	step  func() // called after everything that changes the disk
-	batch int    // bytes that are copied at a time; 0: batchBytes
+	batch int    // bytes that are copied at a time; the default is batchBytes
 }
 
 // Migrate copies the log of the stores in dir, which must not be open, to a store of

@@ -59,7 +59,7 @@ type Options struct {
 	// new snapshots are not read back.
 	Verify func(io.Reader) error
 
-	segment int // size of new segments in tests; 0: segmentSize
+	segment int // size of new segments in tests; the default is segmentSize
 }
 
 // Stores are the open stores of one node.

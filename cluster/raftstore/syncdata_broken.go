@@ -4,5 +4,5 @@ package raftstore
 
 import "os"
 
-// syncData does nothing. This build shows that the fault tests detect it.
+// syncData does nothing. The build tag break_fsync exists to show that the fault tests detect a missing fsync.
 func syncData(*os.File) error { return nil }

@@ -50,9 +50,8 @@ func recoverLog(log *Log, snapshots raft.SnapshotStore) error {
 	return nil
 }
 
-// snapshotIndexes returns the index of the snapshot that Raft will start from, which is
-// the newest that is not damaged, and the index of the newest; 0 if there is
-// none.
+// snapshotIndexes returns the indexes of two snapshots. Raft will start from base, the newest snapshot that is not
+// damaged. The snapshot newest may be damaged. An index is 0 if there is no such snapshot.
 func snapshotIndexes(snapshots raft.SnapshotStore) (base, newest uint64, err error) {
 	list, err := snapshots.List()
 	if err != nil {

@@ -27,7 +27,7 @@ import (
 const (
 	maxAgentFile   = 64 << 10 // bytes
 	maxAgentTokens = 4096     // names, values and symbols
-	maxExponent    = 1024     // of a number, to the base 2
+	maxExponent    = 1024     // the largest binary exponent that a number may have
 )
 
 // Setting is an argument that an agent's configuration file may have.

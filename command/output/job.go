@@ -26,7 +26,7 @@ type Job struct {
 	waiting string     // why the job is queued, as last printed
 	partial []byte     // output after the last newline
 	shown   bool       // the spinner is on the screen
-	frame   int        // of the spinner's animation
+	frame   int        // the current frame of the spinner's animation
 }
 
 // heading is the prefix of the line that a runner prints before the output of each

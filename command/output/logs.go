@@ -28,7 +28,7 @@ type LogOptions struct {
 // without delaying a line until the next message.
 type Logs struct {
 	out, err io.Writer
-	style    Style // of out
+	style    Style // the style of what is written to out
 	errStyle Style
 	options  LogOptions
 

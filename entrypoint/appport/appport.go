@@ -35,10 +35,10 @@ const (
 
 // Config says which ports matter besides PORT.
 type Config struct {
-	// Others are ports that may stand in for PORT while PORT is closed. The first one that the app opens does so.
+	// Others are ports that may stand in for PORT while PORT is closed. The first of them that the app opens is used.
 	Others []uint32
-	// Forward are ports that may lead to the app's port once it is open. The first one that differs from the
-	// app's port does so.
+	// Forward are ports that may lead to the app's port once it is open. The first of them that differs from the app's
+	// port is forwarded.
 	Forward []uint32
 }
 

@@ -9,7 +9,7 @@ import (
 	"waypoint/internal/task"
 )
 
-const fileCloseWait = 200 * time.Millisecond // for a write that is in progress at the end
+const fileCloseWait = 200 * time.Millisecond // how long a write in progress may delay the exit
 
 // fileUpdate asks for the files of some settings.
 type fileUpdate struct {
@@ -33,8 +33,8 @@ type fileWriter struct {
 	updates chan *fileUpdate
 	done    chan *fileUpdate // what was written
 
-	writing *fileUpdate // the update that the goroutine writes; nil: none
-	next    *fileUpdate // the update that waits for it; nil: none
+	writing *fileUpdate // the update that the goroutine is writing, or nil
+	next    *fileUpdate // the update that will be written next, or nil
 	latest  *fileUpdate // the newer of writing and next
 }
 

@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	debounceQuiet = 200 * time.Millisecond // without another change
-	debounceMax   = 2 * time.Second        // if changes keep coming
+	debounceQuiet = 200 * time.Millisecond // changes are handled once none has come for this long
+	debounceMax   = 2 * time.Second        // the longest delay if changes keep coming
 )
 
 // debounce delays the reaction to changes until no more of them come.
 type debounce struct {
 	timer *time.Timer // stopped while there is no change
-	first time.Time   // time of the first change that is not handled yet; zero: none
+	first time.Time   // when the oldest unhandled change came; zero if all changes are handled
 }
 
 // trigger starts the delay, or extends it up to its maximum.

@@ -19,8 +19,8 @@ const (
 	restartReset = 5 * time.Minute
 )
 
-// restartAfter reports whether the command is started again after it has exited with
-// code, and sets the pause before that.
+// restartAfter reports whether the command is started again after it has exited with code, and sets the pause before
+// the restart.
 func (s *supervisor) restartAfter(code int) bool {
 	if s.cfg.Restart == RestartNever || s.cfg.Restart == RestartOnFailure && code == 0 {
 		return false

@@ -11,7 +11,7 @@ import (
 
 // settings are what a configuration means for the child.
 type settings struct {
-	hash   []byte // of the configuration, as received; nil: there is none
+	hash   []byte // the hash of the configuration as it was received; nil without a configuration
 	env    []string
 	files  []*entrypointpb.ConfigFile
 	reload entrypointpb.Reload

@@ -18,7 +18,7 @@ import (
 //lint:ignore U1000 the kernel calls it
 func onSignal()
 
-var onSignalAddr uintptr // of onSignal; its value is in the assembly
+var onSignalAddr uintptr // the address of onSignal, which the assembly file sets
 
 // wake is the descriptor that onSignal writes to. It is set once, before the
 // handler is installed.
@@ -99,7 +99,7 @@ func nonblockingPipe() (reader *os.File, writer int, err error) {
 }
 
 func sigaction(sig syscall.Signal, action, before *[4]uintptr) error {
-	const setBytes = 8 // of a signal set
+	const setBytes = 8 // the size of a signal set
 	_, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig),
 		uintptr(unsafe.Pointer(action)), uintptr(unsafe.Pointer(before)), setBytes, 0, 0)
 	if errno != 0 {

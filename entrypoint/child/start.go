@@ -18,8 +18,8 @@ const (
 )
 
 const (
-	filesRetryPause  = 10 * time.Second       // after a start that lacked required files
-	filesWaitRestart = 2 * time.Second        // for files to be written before a restart or signal
+	filesRetryPause  = 10 * time.Second       // the pause after a start that lacked required files
+	filesWaitRestart = 2 * time.Second        // how long a restart or signal waits for files to be written
 	filesWaitMin     = 250 * time.Millisecond // least wait for files before the first start, however late it is
 
 	// Starts that fail for lack of memory and the like are repeated. Before the

@@ -9,21 +9,21 @@ import (
 )
 
 const (
-	shortGrace    = 2 * time.Second        // after a second signal that asks for the end
+	shortGrace    = 2 * time.Second        // the grace period that is left after a second signal to stop
 	groupPoll     = 100 * time.Millisecond // while a process group is ending
-	restInterval  = time.Second            // between checks of what the child has left, if nothing is reaped
-	unkillableMax = 2 * time.Second        // after SIGKILL, for processes that the child left
-	// maxRequestDrain bounds the wait for requests to end. It is a part of the grace period: whoever
-	// has signaled the entrypoint may kill it soon. "docker stop" does so after 10 s.
+	restInterval  = time.Second            // the time between checks of leftover processes, if none is reaped
+	unkillableMax = 2 * time.Second        // how long to wait for leftover processes after SIGKILL
+	// maxRequestDrain bounds the wait for requests to end. It is a part of the grace period: whoever has signaled the
+	// entrypoint may kill it soon. "docker stop" kills it after 10 s.
 	maxRequestDrain = 5 * time.Second
 )
 
 // processGroup is the child's process group, which must end with it.
 type processGroup struct {
-	*procgroup.Group           // nil: there is none, or it has ended
+	*procgroup.Group           // nil if there is no group, or if it has ended
 	previous         int       // ID of the previous child's group
 	killed           bool      // SIGKILL was sent
-	deadline         time.Time // for SIGKILL; zero: the grace period has not begun
+	deadline         time.Time // when SIGKILL is due; zero until the grace period begins
 	restStopped      time.Time // when StopRest was last called
 }
 
@@ -112,9 +112,8 @@ func (s *supervisor) checkGroup() {
 	s.setTimer(pause)
 }
 
-// groupEnded reports whether the process group is gone, or what is left of it
-// cannot be killed: a zombie whose parent is outside of the group, or a process
-// of another user. The exit status must not wait for those.
+// groupEnded reports whether the process group is gone, or what is left of it cannot be killed: a zombie whose parent
+// is outside of the group, or a process of another user. The exit status must not wait for such processes.
 func (s *supervisor) groupEnded(left time.Duration) bool {
 	if !s.group.Alive() {
 		return true

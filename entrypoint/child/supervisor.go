@@ -28,19 +28,19 @@ const EnvRequireConfig = "WAYPOINT_ENTRYPOINT_REQUIRE_CONFIG"
 // needed.
 type Config struct {
 	Argv                  []string
-	Env                   []string // of the container; the configuration is added to it
-	Stdin, Stdout, Stderr *os.File // of the child
+	Env                   []string // the container's environment; the configuration is added to it
+	Stdin, Stdout, Stderr *os.File // the child's standard streams
 
 	RequireConfig  bool      // do not start the child without a configuration
 	ConfigDeadline time.Time // without RequireConfig, the child starts without one at this time
 	Stop
-	Restart    Restart // after the child has exited by itself
+	Restart    Restart // what happens after the child has exited by itself
 	ChoosePort bool    // the child gets a free port in PORT if it has none
 
 	Reaper        *Reaper
 	WriteFile     files.WriteFunc
 	Signals       <-chan os.Signal            // see CatchSignals
-	Configs       <-chan *entrypointpb.Config // one slot that holds the newest; nil: none will come
+	Configs       <-chan *entrypointpb.Config // one slot with the newest configuration; nil if none will come
 	RestartGrants <-chan uint32               // see entrypointpb.Restart
 
 	// CanDrainRequests reports whether a node will announce on RequestsDrained that a stopping child has no more
@@ -78,21 +78,21 @@ type supervisor struct {
 	configs *configTracker
 	files   *fileWriter
 	logged  map[string]string // newest message of each subject, see logOnce
-	child   *Process          // nil: not running
+	child   *Process          // nil while no child runs
 	paused  bool              // the child was last seen stopped, as by Ctrl-Z
 	group   processGroup
 	pending pendingStart
 	starts  uint32 // how often a child has been started
-	port    uint32 // of the newest child; 0: none
+	port    uint32 // the port of the newest child, or 0
 	result  Result
 	signal  syscall.Signal // the signal that the child gets once its requests are drained
 
-	startedAt    time.Time     // of the newest child
-	restartPause time.Duration // before the last restart
+	startedAt    time.Time     // when the newest child was started
+	restartPause time.Duration // the pause before the last restart
 	notBefore    time.Time     // when the child may be started again
 
-	timer    *time.Timer // for the timeout of the current phase
-	debounce debounce    // of configuration changes
+	timer    *time.Timer // fires when the current phase times out
+	debounce debounce    // delays configuration changes, to handle several at once
 }
 
 // Run starts the child and returns when it and its process group have ended for

@@ -39,7 +39,8 @@ func (c *copier) copyContent(from, to string, size int64) (err error) {
 	return target.Truncate(size)
 }
 
-// nextData returns the first offset from this one on that is not in a hole, or the size if there is none.
+// nextData returns the position of the first byte at or after offset that is not in a hole. It returns size if the rest
+// of the file is a hole.
 func nextData(file *os.File, offset, size int64) int64 {
 	next, err := file.Seek(offset, unix.SEEK_DATA)
 	switch {

@@ -115,7 +115,7 @@ func copyExtendedAttributes(from, to string) error {
 	if err != nil || size == 0 {
 		return err
 	}
-	const limit = 64 << 10 // of Linux, for the list of names and for each value
+	const limit = 64 << 10 // Linux's limit for the list of names and for each value
 	buffer := make([]byte, limit)
 	size, err = unix.Listxattr(from, buffer)
 	if err != nil {

@@ -32,8 +32,8 @@ const (
 type command struct {
 	reaper    *child.Reaper
 	process   *child.Process
-	terminal  *os.File // our side of the command's terminal; nil: the command has none
-	stdin     *os.File // nil: it gets no input
+	terminal  *os.File // our side of the command's terminal; nil if the command has no terminal
+	stdin     *os.File // nil if the command gets no input
 	outputs   []*output
 	closeOnce sync.Once
 	closing   chan struct{} // one slot: the client has asked for the end

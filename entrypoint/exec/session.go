@@ -24,7 +24,7 @@ var errNotResumed = errs.New(errs.Canceled, "the session's stream was lost and n
 // slow client delays only its own session.
 type session struct {
 	id, instance string
-	tokenID      string // of the client that opened it
+	tokenID      string // the token of the client that opened the session
 	argv         []string
 	command      *command
 	end          context.CancelCauseFunc // ends the session and its command
@@ -33,7 +33,7 @@ type session struct {
 
 	mu       sync.Mutex
 	changed  sync.Cond
-	stream   *stream          // in use; nil: none
+	stream   *stream          // the stream that is in use, or nil
 	outputs  [2]window.Sender // standard output and standard error
 	input    window.Receiver
 	stdin    window.Buffer // received input that the command has not read
@@ -278,8 +278,8 @@ func (s *session) copyOutput(i int) {
 	}
 }
 
-// awaitRoom waits until output may be read and returns how much; 0 if nobody wants
-// it any more.
+// awaitRoom waits until output may be read, and returns how many bytes. It returns 0 if nobody wants the output any
+// more.
 func (s *session) awaitRoom(i int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

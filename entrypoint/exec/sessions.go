@@ -45,7 +45,7 @@ type Config struct {
 	API        entrypointpb.EntrypointClient
 	InstanceID string
 	Reaper     *child.Reaper
-	Env        []string // of the container
+	Env        []string // the container's environment
 	Disabled   bool     // refuse all sessions
 	Logger     hclog.Logger
 }
@@ -53,9 +53,9 @@ type Config struct {
 // Sessions are the exec sessions of this instance.
 type Sessions struct {
 	cfg Config
-	env atomic.Pointer[[]string] // with the latest configuration
+	env atomic.Pointer[[]string] // the environment with the latest configuration
 
-	port atomic.Uint32 // of the application
+	port atomic.Uint32 // the application's port
 
 	starting chan struct{} // a token for each stream whose session is not known yet
 	running  chan struct{} // a token for each session

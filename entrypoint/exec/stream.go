@@ -83,7 +83,7 @@ func (s *session) sendLoop(st *stream) {
 	}
 }
 
-// next waits for a message to send; nil if there will be none.
+// next waits for a message to send. It returns nil if no further message will come.
 func (s *session) next(st *stream) *execpb.Output {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,7 +100,7 @@ func (s *session) next(st *stream) *execpb.Output {
 	return nil
 }
 
-// pending returns the most urgent message; nil if there is none now.
+// pending returns the most urgent message, or nil if no message is waiting.
 func (s *session) pending(st *stream) *execpb.Output {
 	switch {
 	case st.opened != nil:

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	dirMode   = 0o755 // of a directory that is created for a file
-	maxLinks  = 40    // on the way to a directory, as in Linux
+	dirMode   = 0o755 // the mode of a directory that is created for a file
+	maxLinks  = 40    // the limit of symbolic links on the way to a directory, as in Linux
 	openFlags = unix.O_NOFOLLOW | unix.O_CLOEXEC
 )
 

@@ -18,7 +18,7 @@ import (
 	"waypoint/api/entrypointpb"
 )
 
-const defaultMode = 0o600 // of a file without a mode
+const defaultMode = 0o600 // applies to a file whose configuration has no mode
 
 // Set is the configuration files that this process has written.
 type Set struct {

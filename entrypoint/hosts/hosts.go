@@ -25,10 +25,10 @@ import (
 )
 
 const (
-	lookupEvery   = 10 * time.Second // between checks whether the engine still knows the names
+	lookupEvery   = 10 * time.Second // the time between checks whether the engine still knows the names
 	lookupTimeout = 3 * time.Second
 	shuffleEvery  = 2 * time.Second  // most programs take the first of several addresses
-	staleAfter    = 30 * time.Second // without a node, the engine's answers are the better guess
+	staleAfter    = 30 * time.Second // after this long without a node, the engine's answers are the better guess
 	firstRetry    = 50 * time.Millisecond
 	// warnAfter is how long the platform may take to let this user write the file.
 	warnAfter = 5 * time.Second
@@ -41,12 +41,12 @@ const unreachable = "255.255.255.255"
 // Updater keeps our lines in the hosts file of one container up to date.
 type Updater struct {
 	Path    string
-	Subnet  netip.Prefix                               // of the project's network; other addresses are ignored
+	Subnet  netip.Prefix                               // the project's subnet; other addresses are ignored
 	Names   <-chan *entrypointpb.Names                 // each replaces the last
 	Current func() bool                                // whether the last Names are up to date
 	Known   func(ctx context.Context, app string) bool // whether the engine has an address for an app
 	Warn    func(message string)                       // must not block
-	Every   time.Duration                              // between calls of Known; 0: 10 s
+	Every   time.Duration                              // the time between calls of Known; the default is lookupEvery
 
 	latest  atomic.Pointer[entrypointpb.Names]
 	lost    []string  // names that the engine does not know
@@ -134,7 +134,8 @@ func (u *Updater) findLost(ctx context.Context, lost chan<- []string) {
 	}
 }
 
-// update writes the lines, and returns when to do so again without a change; 0: never.
+// update writes the lines, and returns how soon it must be called again even if the names do not change. It returns 0
+// if no such call is needed.
 func (u *Updater) update(now time.Time) time.Duration {
 	if u.Current() || u.seen.IsZero() {
 		u.seen = now
@@ -155,7 +156,7 @@ func (u *Updater) update(now time.Time) time.Duration {
 	return min(firstRetry+now.Sub(u.failing)/2, lookupEvery)
 }
 
-// lines returns the lines, and for how long they hold; 0: until the names change.
+// lines returns the lines, and how long they stay valid. A pause of 0 means that they are valid until the names change.
 func (u *Updater) lines(stale bool) (lines []string, pause time.Duration) {
 	pause = lookupEvery
 	for _, name := range u.latest.Load().GetNames() {

@@ -40,7 +40,7 @@ type Dial func(ctx context.Context, addr, alpn string) (splice.Conn, error)
 type Options struct {
 	OwnPort  bool   // refuse all ports but the one that the application was told to listen on
 	NoDirect bool   // also a node in the same network namespace gets a tunnel
-	Before   func() // is called before each connection to the app's own port, and may call SetPort; nil: nothing
+	Before   func() // if set, runs before each connection to the app's own port, and may call SetPort
 }
 
 // Tunnels are the open connections.

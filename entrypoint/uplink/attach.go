@@ -20,7 +20,7 @@ const (
 	welcomeTimeout = 5 * time.Second
 
 	batchLines = 256
-	batchBytes = 20 << 10 // of data; with what else the lines carry it stays below window.MaxBlock
+	batchBytes = 20 << 10 // counts only data; with the lines' other fields, a batch stays below window.MaxBlock
 	batchDelay = 50 * time.Millisecond
 )
 
@@ -129,10 +129,9 @@ func (a *attachment) sendChild(ctx context.Context) error {
 	}
 }
 
-// sendLogs sends the log lines that the node lacks: the first at once, others
-// in batches. It waits a moment for a batch to fill, but not while the application
-// writes faster than that, because the ring would overflow. At the end of the log
-// it sends the goodbye.
+// sendLogs sends the log lines that the node lacks: the first at once, others in batches. It waits a moment for a batch
+// to fill, but not while the application writes faster than batches are sent, because the ring would overflow. At the
+// end of the log it sends the goodbye.
 func (a *attachment) sendLogs(ctx context.Context) error {
 	lines := a.uplink.Log.ring.Reader(a.logsAfter)
 	delay := time.NewTimer(0)

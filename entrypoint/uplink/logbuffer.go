@@ -31,8 +31,7 @@ func (b *LogBuffer) Add(message string) {
 	b.add(logspb.Source_SOURCE_ENTRYPOINT, []byte(message), false)
 }
 
-// add adds a line, or with partial a part of one whose end is still to come. It
-// copies data.
+// add adds a copy of data as a line. If partial is true, data is only a part of a line whose end is still to come.
 func (b *LogBuffer) add(source logspb.Source, data []byte, partial bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -50,7 +49,7 @@ func (b *LogBuffer) add(source logspb.Source, data []byte, partial bool) {
 type lineSplitter struct {
 	log    *LogBuffer
 	source logspb.Source
-	rest   []byte // of a line whose end has not come yet
+	rest   []byte // the beginning of a line whose end has not come yet
 }
 
 func (s *lineSplitter) write(data []byte) {

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	partialDelay = 100 * time.Millisecond // until an unfinished line is logged
+	partialDelay = 100 * time.Millisecond // the time until an unfinished line is logged
 	copyBuffer   = 16 << 10               // bytes
 )
 
@@ -25,7 +25,7 @@ type Outputs struct {
 	Stdout, Stderr *os.File // for the child
 
 	log     *LogBuffer
-	rotate  int64 // size of a file at which it is rotated; 0: never
+	rotate  int64 // the size at which a file is rotated; 0 turns rotation off
 	pipes   []*pipe
 	copiers sync.WaitGroup
 	copied  atomic.Uint64 // bytes

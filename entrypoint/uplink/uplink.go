@@ -28,8 +28,8 @@ type Config struct {
 	Addrs    []string
 	CA       string
 	Token    string
-	Machine  string // name of the machine that the instance runs on; empty: unknown
-	LogBytes int    // of log lines that are kept until they are sent
+	Machine  string // name of the machine that the instance runs on, or "" if unknown
+	LogBytes int    // how many bytes of log lines are kept until they are sent
 	Logger   hclog.Logger
 	Network  Network
 }
@@ -74,7 +74,7 @@ type Uplink struct {
 	machine    string
 	sessions   ExecSessions
 	tunnels    Tunnels
-	running    context.Context // of Run: tunnels outlive the stream on which they are asked for
+	running    context.Context // Run's context, because tunnels outlive the stream that asks for them
 
 	mu    sync.Mutex
 	state state
@@ -92,7 +92,7 @@ type state struct {
 	welcomed        uint64 // generation of the newest attach
 	namesGeneration uint64 // generation of the attach that brought the newest names
 	child           *entrypointpb.ChildState
-	usage           *entrypointpb.Usage // nil: none yet
+	usage           *entrypointpb.Usage // nil until the first reading
 	childChanged    chan struct{}       // closed when child or usage changes
 }
 
@@ -253,8 +253,8 @@ func (u *Uplink) handleRestartGrant(starts uint32) {
 	replace(u.RestartGrants, starts)
 }
 
-// replace puts a value into a slot, in place of one that was not taken yet. Only
-// one goroutine may do so at a time.
+// replace puts a value into a slot, in place of one that was not taken yet. Only one goroutine at a time may call it
+// for a slot.
 func replace[T any](slot chan T, value T) {
 	for {
 		select {

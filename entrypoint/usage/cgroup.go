@@ -16,9 +16,9 @@ type cgroup interface {
 	read() reading
 }
 
-// startsContainer reports whether this process is the one for which its PID namespace was made: it is PID 1, or the
-// child of the init that "docker run --init" adds. The parent's name is checked because a runner with the platform
-// "local" can be PID 1 too.
+// startsContainer reports whether this process is the main process of a container: either PID 1, or the child of the
+// init that "docker run --init" adds. The parent's name is checked because a runner with the platform "local" can be
+// PID 1 too.
 func startsContainer(root string, self process) bool {
 	if self.parent != 1 {
 		return self.pid == 1
@@ -38,7 +38,7 @@ func ownCgroup(root string) cgroup {
 	} else if dir := h.ownV2(); dir != "" {
 		group = cgroupV2(dir)
 	}
-	// A cgroup has no figures without the memory controller, or if it is the root of version 2.
+	// A cgroup reports no usage if it lacks the memory controller, or if it is the root cgroup of version 2.
 	if group == nil || group.read().usage == nil {
 		return nil
 	}
@@ -51,20 +51,22 @@ type hierarchies struct {
 	cgroups, mounts string // see cgroups(7) and proc_pid_mountinfo(5)
 }
 
-// ownV1 returns the directory of a controller, or "". Version 1 does not list the processes of other PID namespaces, so
-// it takes a cgroup for the container's if an engine has mounted just that one.
+// ownV1 returns the directory of the container's own cgroup for a controller, or "". Version 1 does not list the
+// processes of other PID namespaces, so ownV1 cannot see whether the cgroup is shared. It assumes that the cgroup is
+// the container's own if the engine has made the cgroup the top of a mount.
 func (h hierarchies) ownV1(controller string) string {
 	dir, top := h.find("cgroup", controller)
 	if !top {
 		return ""
 	}
-	if _, err := os.Stat(path.Join(dir, "release_agent")); err == nil { // only the machine's root has it
+	if _, err := os.Stat(path.Join(dir, "release_agent")); err == nil { // Only the machine's root cgroup has this file.
 		return ""
 	}
 	return dir
 }
 
-// ownV2 returns the directory, or "". Version 2 lists the processes of other PID namespaces as 0.
+// ownV2 returns the directory of the container's own cgroup, or "". Version 2 lists the processes of other PID
+// namespaces as PID 0, so a 0 shows that the cgroup is shared with processes outside of the container.
 func (h hierarchies) ownV2() string {
 	dir, _ := h.find("cgroup2", "")
 	if pids := strings.Fields(readFile(dir, "cgroup.procs")); len(pids) == 0 || slices.Contains(pids, "0") {
@@ -106,7 +108,7 @@ func (h hierarchies) find(fsType, controller string) (dir string, top bool) {
 	return dir, top
 }
 
-// cgroupV1 has the directories of the controllers. That of cpu may be "".
+// cgroupV1 has the directories of the controllers. The directory of the controller cpu may be "".
 type cgroupV1 struct{ memory, cpuacct, cpu string }
 
 func (c cgroupV1) read() reading {
@@ -123,7 +125,7 @@ func (c cgroupV1) read() reading {
 	}}
 }
 
-// cgroupV2 is a directory.
+// cgroupV2 is the directory of a cgroup of version 2.
 type cgroupV2 string
 
 func (c cgroupV2) read() reading {
@@ -155,8 +157,8 @@ func cpuLimit(quota, period string) uint32 {
 	return millicores(float64(limit(quota)), float64(limit(period)))
 }
 
-// limit parses a limit. It returns 0 for the texts that stand for no limit: "max", -1, and numbers near the
-// highest.
+// limit parses a limit. It returns 0 for the texts that stand for no limit: "max", -1, and numbers near the largest
+// int64.
 func limit(text string) uint64 {
 	if n, ok := number(text); ok && n < 1<<62 {
 		return n
@@ -179,7 +181,7 @@ func number(text string) (uint64, bool) {
 	return n, err == nil
 }
 
-// readFile returns "" if the file cannot be read, and without a directory.
+// readFile returns the text of a file. It returns "" if dir is empty or the file cannot be read.
 func readFile(dir, name string) string {
 	if dir == "" {
 		return ""

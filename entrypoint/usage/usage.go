@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	startDelay  = time.Second     // until the first reading: the app's start comes first
-	firstPeriod = 2 * time.Second // between the first two readings, so that a new instance soon has figures
+	startDelay  = time.Second     // the time until the first reading, so that the app starts first
+	firstPeriod = 2 * time.Second // the time between the first two readings; short, so that figures come soon
 )
 
 // Run reports figures until ctx ends. It leaves out those that it cannot read.
@@ -39,14 +39,14 @@ func Run(ctx context.Context, report func(*entrypointpb.Usage)) {
 
 // reading is what the kernel says at one time.
 type reading struct {
-	cpu   time.Duration       // in total
-	usage *entrypointpb.Usage // without CpuMillicores; nil: nothing could be read
+	cpu   time.Duration       // the total CPU time used so far
+	usage *entrypointpb.Usage // lacks CpuMillicores; nil if nothing could be read
 }
 
 // meter turns readings into figures.
 type meter struct {
-	root      string // of the file system
-	cgroup    cgroup // nil: the instance has none of its own
+	root      string // the root of the file system
+	cgroup    cgroup // nil if the instance has no cgroup of its own
 	processes processes
 
 	last   reading

@@ -37,9 +37,9 @@ func (tx *Tx) Certificates() []*hostnamepb.Certificate {
 	return first(tx.tables.certificates.ascend(tx, primary, nil), 0, all)
 }
 
-// CertificateFor returns the certificate that a host is served with, or nil. Of the certificates that
-// cover the host, it chooses the one that expires last, even if it has expired. A certificate
-// from the current ACME server takes the place of certificates from other ACME servers.
+// CertificateFor returns the certificate that a host is served with, or nil. Of the certificates that cover the host,
+// it chooses the one that expires last, even if it has expired. A certificate from the current ACME server is preferred
+// to certificates from other ACME servers, even if they expire later.
 func (tx *Tx) CertificateFor(host string) *hostnamepb.Certificate {
 	covering := first(tx.tables.certificates.ascend(tx, primary, nil), 0, func(c *hostnamepb.Certificate) bool {
 		return len(c.GetChain()) > 0 && covers(c, host)
@@ -79,9 +79,9 @@ func (tx *Tx) Challenges() []*hostnamepb.Challenge {
 // DNS-01 challenges (RFC 8555, 8.4).
 func ChallengeName(domain string) string { return "_acme-challenge." + domain }
 
-// ChallengeAnswers returns the answers to the challenges of a type for a name, which is in lower
-// case and has no final dot. For DNS, they are the texts of the name's TXT records. In the
-// cluster's zone, only the ChallengeName of the cluster's domain ever has such records.
+// ChallengeAnswers returns the answers to all challenges with the given type and name. The name must be in lower case
+// and have no final dot. For DNS, the answers are the texts of the name's TXT records. In the cluster's zone, only the
+// ChallengeName of the cluster's domain ever has such records.
 func (tx *Tx) ChallengeAnswers(kind hostnamepb.ChallengeType, name string) []string {
 	var answers []string
 	for c := range tx.tables.challenges.ascend(tx, primary, nil) {

@@ -108,7 +108,7 @@ type JobFilter struct {
 	Workspace string
 	States    []jobpb.State // a job must be in one of these states
 	RunnerID  string        // the runner that has the job or had it last
-	Limit     int           // newest first; 0: no limit
+	Limit     int           // how many of the newest jobs are returned; 0 returns all
 }
 
 func (f JobFilter) matches(j *jobpb.Job) bool {

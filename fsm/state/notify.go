@@ -41,8 +41,8 @@ func (tx *Tx) NotifyTargets() []*notifypb.Target {
 // It is shorter than the time for which the record of an expired token is kept.
 const loginGap = 21 * 24 * time.Hour
 
-// TargetEnd returns when a developer's target is to be disabled, if ever. That is when the developer's token
-// expires or, with single sign-on, when the developer has not logged in for loginGap after that.
+// TargetEnd returns when a developer's target is to be disabled, if ever. The target is disabled when the developer's
+// token expires or, with single sign-on, when the developer has not logged in for loginGap after that.
 func (tx *Tx) TargetEnd(t *notifypb.Target) (end time.Time, ends bool) {
 	if !t.GetRestricted() || t.GetDisabled() {
 		return end, false

@@ -25,7 +25,7 @@ type Object struct {
 type Scope struct {
 	who    string           // for errors: "the role viewer"
 	rights []policypb.Right // in any order
-	within []Object         // the objects to which the rights are limited; nil: no limit
+	within []Object         // the objects to which the rights are limited; nil if they are not limited
 	former []string         // projects that the token was for until they were destroyed
 }
 

@@ -38,8 +38,8 @@ const (
 	idleSpare   = 8 << 20 // unused bytes that are worth releasing when a process becomes idle
 	idleSpareOf = 8       // they must also be at least the live heap divided by this
 
-	// whileStarting is for a process that loads a snapshot: nearly everything that
-	// it allocates stays live.
+	// whileStarting applies while the process loads a snapshot, because nearly everything that it then allocates stays
+	// live.
 	whileStarting = 400
 	maxPercent    = 1000
 )

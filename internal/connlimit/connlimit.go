@@ -47,7 +47,7 @@ func (s *Set) Member(conn io.Closer) *Member { return &Member{set: s, conn: conn
 type Member struct {
 	set   *Set
 	conn  io.Closer
-	entry *list.Element // nil: it is not in the set
+	entry *list.Element // nil if the connection is not in the set
 }
 
 // Join adds the connection unless it is already in the set, and closes the oldest connection if there are too many.

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	_ "time/tzdata" // for machines that have none
+	_ "time/tzdata" // for machines that have no time zone database
 
 	crontab "github.com/netresearch/go-cron"
 )

@@ -21,13 +21,13 @@ import (
 
 // Limits in bytes.
 const (
-	maxStatement = 128 << 10 // of an assignment, with all its lines
-	maxExpanded  = 16 << 20  // of all values that references stand for
+	maxStatement = 128 << 10 // the size of an assignment, with all its lines
+	maxExpanded  = 16 << 20  // the total size of all values that references stand for
 )
 
 // Entry is an assignment.
 type Entry struct {
-	Line        int // on which the assignment begins
+	Line        int // the line on which the assignment begins
 	Name, Value string
 	NoValue     bool     // the line has only the name, and the environment lacks it
 	Inherited   []string // variables of the environment that the value is made from
@@ -76,7 +76,7 @@ var errOpen = errors.New("lacks a closing quote")
 // parser passes one statement at a time to the library.
 type parser struct {
 	environment func(string) (string, bool)
-	values      map[string]string // of the statements that were parsed so far
+	values      map[string]string // the values of the statements that were parsed so far
 	entries     []Entry
 	expanded    int // bytes that references have stood for so far
 }

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// createFilesAs sets the file system IDs of all threads, which decide who owns new files: see
-// setfsuid(2). That call drops the capabilities for files, so createFilesAs raises them again.
-// The error is errors.ErrUnsupported in a program that is linked with cgo.
+// createFilesAs sets the file system IDs of all threads, which decide who owns new files: see setfsuid(2). setfsuid
+// also drops the capabilities that override file permissions, so createFilesAs restores these capabilities. The error
+// is errors.ErrUnsupported in a program that is linked with cgo.
 func createFilesAs(uid, gid int) error {
 	header := &unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	capabilities := new([2]unix.CapUserData)

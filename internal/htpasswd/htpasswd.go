@@ -21,7 +21,7 @@ import (
 
 // Limits that keep a check to about a second.
 const (
-	maxCost     = 14 // of bcrypt; "caddy hash-password" uses it
+	maxCost     = 14 // the highest cost of bcrypt; "caddy hash-password" uses this cost
 	maxRounds   = 500_000
 	maxPassword = 255 // bytes, as in htpasswd
 )

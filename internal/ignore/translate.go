@@ -131,8 +131,8 @@ func translateClass(s string) (string, int) {
 	return "[" + set + "]", length
 }
 
-// character returns the first character of a class, which a backslash may precede, and what
-// follows; 0 if there is none.
+// character returns the first character of a class and the rest of the class. It skips a backslash before the
+// character. It returns 0 if no character is left.
 func character(s string) (rune, string) {
 	s = strings.TrimPrefix(s, `\`)
 	if s == "" {

@@ -37,7 +37,7 @@ type Config struct {
 // Log is a file of lines. Run writes them.
 type Log struct {
 	cfg    Config
-	wake   chan struct{} // of capacity 1: lines are waiting
+	wake   chan struct{} // has one slot; signals that lines are waiting
 	warned time.Time     // zero unless the last write has failed; belongs to Run
 
 	mu      sync.Mutex

@@ -29,7 +29,7 @@ type instanceQueue struct {
 	head     int
 	index    int // in heads, -1 when nothing is queued
 	last     uint64
-	key      int64 // of the newest queued item: never falls
+	key      int64 // the key of the newest queued item; it never decreases
 	added    uint64
 	released uint64
 	open     bool

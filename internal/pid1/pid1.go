@@ -17,7 +17,7 @@ import (
 const MaxHead = 64 << 10
 
 const (
-	maxSteps    = 4 // from a command through scripts to the init system
+	maxSteps    = 4 // the longest chain from a command through scripts to the init system
 	defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 )
 

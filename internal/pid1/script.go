@@ -40,7 +40,7 @@ func simpleCommand(line string, args []string) []string {
 	var argv []string
 	for _, word := range strings.Fields(line) {
 		switch {
-		// "$@" may be there only once: several would multiply args at each step.
+		// "$@" is accepted only once in a line. Otherwise args would multiply with each script in a chain of scripts.
 		case (word == `"$@"` || word == "$@") && strings.Count(line, "$@") == 1:
 			argv = append(argv, args...)
 		case strings.ContainsAny(word, "$`\"'\\;&|<>(){}*?["):

@@ -20,7 +20,7 @@ const (
 	fieldsUsed = 24
 )
 
-// members returns the processes of the group that have not ended; nil if that is unknown.
+// members returns the processes of the group that have not ended. It returns nil if it cannot find out.
 func (g *Group) members() []process {
 	return slices.DeleteFunc(find(fieldGroup, g.ID), func(p process) bool { return g.Command != 0 && p.pid == g.ID })
 }

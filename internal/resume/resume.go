@@ -16,18 +16,19 @@ import (
 // Policy says when a stream is opened again.
 type Policy struct {
 	MinPause, MaxPause time.Duration
-	// Limit is how long after the start or the last progress a failure is final; 0: never.
+	// Limit makes a failure final if this much time has passed since the start or the last progress. With 0, there is
+	// no limit.
 	Limit time.Duration
-	// Retry reports whether to go on after an error; nil: always. It is not called once the
-	// context has ended or Limit has passed.
+	// Retry reports whether to go on after an error. If Retry is nil, all errors are retried. Retry is not called once
+	// the context has ended or Limit has passed.
 	Retry func(error) bool
-	// Wake returns a channel that ends the next pause early; nil: nothing does.
+	// Wake returns a channel that ends the next pause early. Wake may be nil.
 	Wake func() <-chan struct{}
 }
 
 // Run calls stream until it returns nil, the policy gives up or ctx ends, and returns the last result. Each call of
-// stream gets a context that ends when the call returns. stream calls progress to start the pauses and the limit
-// over, and must do so in the goroutine in which it was called.
+// stream gets a context that ends when the call returns. stream calls progress to start the pauses and the limit over,
+// and must call progress in the goroutine in which stream was called.
 func (p Policy) Run(ctx context.Context, stream func(ctx context.Context, progress func()) error) error {
 	pause := backoff.New(p.MinPause, p.MaxPause)
 	progressed := time.Now()

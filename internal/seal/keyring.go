@@ -59,7 +59,7 @@ type Keyring struct {
 // New returns a keyring with one new random key.
 func New() *Keyring {
 	var s secret
-	// rand.Read never fails, nor do derivations of these sizes.
+	// rand.Read never fails. newKey cannot fail either, because the keys that it derives have valid sizes.
 	_, _ = rand.Read(s[:])
 	k, _ := newKey(s)
 	return &Keyring{keys: map[keyID]key{s.id(): k}, active: s.id()}

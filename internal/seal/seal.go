@@ -71,7 +71,7 @@ func (k *Keyring) Open(envelope, aad []byte) ([]byte, error) {
 	return plaintext, nil
 }
 
-// KeyOf returns the id of the key that a value was sealed with, in hex; empty if it is no sealed value.
+// KeyOf returns the id of the key that a value was sealed with, in hex. It returns "" if the value is not sealed.
 func KeyOf(envelope []byte) string {
 	if len(envelope) < headerSize+nonceSize || envelope[0] != format {
 		return ""

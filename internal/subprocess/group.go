@@ -16,8 +16,8 @@ const leaderScript = `trap "" TERM; read -r _; kill -TERM 0; sleep 5; kill -KILL
 // process if this process is killed, and the group's ID is not reused before end is called. On a machine without a
 // shell, the command leads its group.
 type group struct {
-	leader *exec.Cmd // nil: there is no shell
-	hold   *os.File  // the input of the leader ends when it is closed
+	leader *exec.Cmd // nil if the machine has no shell
+	hold   *os.File  // closing this file ends the leader's input
 }
 
 func newGroup() (*group, error) {

@@ -15,7 +15,7 @@ import (
 // PanicError is the error of a function that panicked.
 type PanicError struct {
 	Value any
-	Stack []byte // of the goroutine that panicked
+	Stack []byte // the stack of the goroutine that panicked
 }
 
 // Error returns the panic's value and stack trace.

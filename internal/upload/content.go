@@ -62,7 +62,7 @@ type Reader struct {
 	receive func() (zstd []byte, err error)
 	decoder *zstd.Decoder
 	buf     []byte
-	rest    []byte // of buf
+	rest    []byte // the part of buf that has not been read yet
 }
 
 // NewReader returns a reader of the chunks that receive returns until io.EOF.

@@ -14,7 +14,8 @@ type Folder struct {
 	Files []*uploadpb.File
 	// Open returns the content of the file with this index.
 	Open func(index int) (io.ReadCloser, error)
-	// Sending is called before contents are sent, with their number and size; nil: not.
+	// Sending, if set, is called before the contents of files are sent, with the number of the files and their total
+	// size.
 	Sending func(files int, bytes int64)
 }
 

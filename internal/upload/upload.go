@@ -19,7 +19,7 @@ import (
 
 // The limits of one folder.
 const (
-	MaxBytes    = 256 << 20 // of all contents
+	MaxBytes    = 256 << 20 // the total size of the contents
 	MaxFiles    = 50_000
 	maxManifest = 16 << 20 // bytes
 	maxPath     = 4096     // bytes of a path or of a link's target

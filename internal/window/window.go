@@ -21,7 +21,7 @@ type Sender struct {
 	next   uint64 // offset of the data that is sent next
 }
 
-// Write adds data to the end of the stream. It copies it.
+// Write adds a copy of data to the end of the stream.
 func (s *Sender) Write(data []byte) { s.buffer.Write(data) }
 
 // Buffered returns how many bytes are not acknowledged.
@@ -72,8 +72,8 @@ type Receiver struct {
 	received, consumed, acked uint64
 }
 
-// Accept returns the part of data that is new; offset is that of its first byte.
-// It returns false if data before it is missing.
+// Accept returns the part of data that is new; offset is the position of data's first byte in the stream. Accept
+// returns false if bytes before that position are missing.
 func (r *Receiver) Accept(offset uint64, data []byte) (fresh []byte, ok bool) {
 	if offset > r.received {
 		return nil, false
@@ -98,7 +98,7 @@ func (r *Receiver) Waiting() int { return int(r.received - r.consumed) }
 // Unacked returns how many consumed bytes are not acknowledged.
 func (r *Receiver) Unacked() int { return int(r.consumed - r.acked) }
 
-// Ack returns the offset to acknowledge now, and records that this was done.
+// Ack returns the offset to acknowledge now, and counts the bytes before that offset as acknowledged.
 func (r *Receiver) Ack() uint64 {
 	r.acked = r.consumed
 	return r.acked

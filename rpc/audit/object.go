@@ -37,8 +37,8 @@ type object struct {
 	left   int // bytes of text that it can still take
 }
 
-// objects returns what a request is about. That is one object, unless the request has a list of
-// changes: then each of them has its own.
+// objects returns what a request is about. Most requests are about one object. A request with a list of changes has an
+// object for each change.
 func objects(request protoreflect.Message) []*object {
 	common := &object{fields: map[string]any{}, left: maxText}
 	var changes protoreflect.List

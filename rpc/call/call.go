@@ -107,7 +107,7 @@ func (i *Info) Note(name string, value any) {
 	i.notes[name] = value
 }
 
-// Notes returns what was noted; nil if nothing was.
+// Notes returns what was noted about the call, or nil.
 func (i *Info) Notes() map[string]any {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -16,13 +16,13 @@ const pageBytes = 2 << 20
 
 // PageRequest is what all requests for lists have in common.
 type PageRequest interface {
-	// GetPageSize returns how many rows the answer may have; 0: as many as fit.
+	// GetPageSize returns how many rows the answer may have. With 0, the answer has as many rows as fit.
 	GetPageSize() uint32
 	// GetPageToken returns the token that came with the previous page. It is empty for the first page.
 	GetPageToken() string
 }
 
-// PageLimit returns how many rows of a list Page needs to answer a request; 0: all.
+// PageLimit returns how many rows of a list Page needs to answer a request. It returns 0 if Page needs all rows.
 func PageLimit(req PageRequest) int {
 	if req.GetPageSize() == 0 || req.GetPageToken() != "" {
 		return 0

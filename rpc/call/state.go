@@ -23,20 +23,19 @@ type Consensus interface {
 	Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error)
 }
 
-// State is the replicated state, as the call in a context may read and write it.
+// State lets services read and write the replicated state. Its methods act on behalf of the call in their context.
 type State struct {
 	store     *state.Store
 	consensus Consensus
 }
 
-// NewState returns the state of which store is this node's copy.
+// NewState returns a State that reads from store, this node's copy of the state, and writes through consensus.
 func NewState(store *state.Store, consensus Consensus) *State {
 	return &State{store: store, consensus: consensus}
 }
 
-// Read returns a view that contains every write acknowledged before the call, or
-// the local state as it is if the call allows stale data. Objects that the caller may not
-// know of are not in it.
+// Read returns a view that contains every write acknowledged before the call, or the local state as it is if the call
+// allows stale data. The view omits the objects that the caller is not allowed to see.
 func (s *State) Read(ctx context.Context) (*state.Tx, error) {
 	if !From(ctx).Stale {
 		if err := s.consensus.ReadBarrier(ctx); err != nil {
@@ -46,16 +45,15 @@ func (s *State) Read(ctx context.Context) (*state.Tx, error) {
 	return s.ReadLocal(ctx), nil
 }
 
-// ReadLocal is Read without the read barrier, for watches and for what must work without a
-// quorum. The view may be stale.
+// ReadLocal is Read without the read barrier, for watches and for calls that must work without a quorum. The view may
+// be stale.
 func (s *State) ReadLocal(ctx context.Context) *state.Tx {
 	return s.store.Read().For(From(ctx).Scope)
 }
 
-// Write applies the call's one command under its request id and token, and returns the
-// rows that it changed, if fsm.Rows has any for its kind. They are part of the result,
-// except for a retry: then Write reads them from the state, and rows removed in the
-// meantime are missing.
+// Write applies the call's one command under its request id and token, and returns the rows that it changed, if
+// fsm.Rows has any for the command's kind. Usually the command's result contains the rows. The result of a retry does
+// not, so Write then reads the rows from the state, and omits rows that were removed in the meantime.
 func (s *State) Write(ctx context.Context, kind commandpb.Kind) (*commandpb.Rows, error) {
 	info := From(ctx)
 	command := &commandpb.Command{RequestId: info.RequestID, TokenId: info.TokenID, Kind: kind}

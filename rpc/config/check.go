@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxTotal bounds the values and paths of one request, in bytes: a request is one
-	// command, and large log entries hold up everybody.
+	// maxTotal bounds the values and paths of one request, in bytes. A request becomes one entry of the Raft log, and a
+	// large entry delays all other writes.
 	maxTotal = 256 << 10
 )
 

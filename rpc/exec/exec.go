@@ -38,8 +38,8 @@ type Config struct {
 	State  *call.State
 	NodeID string
 	Local  Local
-	// Row returns the row of an instance that is attached to this node, as it will
-	// be once there is a quorum to record it; nil if it is elsewhere.
+	// Row returns the row of an instance that is attached to this node, as it will be once there is a quorum to record
+	// it. Row returns nil if the instance is not attached here.
 	Row func(instanceID string) *deploymentpb.Instance
 	// Peer returns a connection to another node.
 	Peer func(nodeID string) (grpc.ClientConnInterface, error)

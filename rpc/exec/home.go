@@ -15,9 +15,8 @@ import (
 	"waypoint/internal/task"
 )
 
-// home returns the node that the instance is attached to. That is this node if the
-// instance is attached here, even if the cluster has not recorded it yet, and otherwise
-// the node in its row.
+// home returns the node that the instance is attached to. It returns this node if the instance is attached here, even
+// if the cluster has not recorded it yet, and otherwise the node in its row.
 func (s *Service) home(row *deploymentpb.Instance) string {
 	if here := s.cfg.Row(row.GetId()); here.GetGeneration() > row.GetGeneration() {
 		return s.cfg.NodeID

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	maxOffers         = 4096 // on one node
-	maxRegistryOffers = 32   // of one registry
+	maxOffers         = 4096 // the limit of open offers on one node
+	maxRegistryOffers = 32   // the limit of open offers of one registry
 	maxRegistryID     = 64   // bytes
 )
 

@@ -227,7 +227,7 @@ func (f *follower) wait(ctx context.Context, changes *state.WatchSet) error {
 	return nil
 }
 
-// missing explains why there is nothing to read; "" if there is something.
+// missing explains why there is nothing to read. It returns "" if there is something to read.
 func (f *follower) missing(tx *state.Tx, rows []*deploymentpb.Instance) string {
 	if len(rows) > 0 {
 		return ""

@@ -146,9 +146,9 @@ func (r *instanceReader) run(ctx context.Context) error {
 	return cmp.Or(context.Cause(ctx), err)
 }
 
-// forgotten reports whether the lines of an instance that is not attached are
-// missing only because its home node no longer keeps them. A new reader needs
-// no notice of that, and neither does a reader that has sent the lines from the history.
+// forgotten reports whether the lines of an instance that is not attached are missing only because its home node no
+// longer keeps them. A new reader needs no notice of these missing lines. Nor does a reader that has sent the lines
+// from the history.
 func (r *instanceReader) forgotten(row *deploymentpb.Instance, err error) bool {
 	if r.fromHistory && row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED {
 		return true

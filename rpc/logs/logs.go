@@ -37,8 +37,8 @@ type Lines interface {
 // Local has the lines of instances whose home is this node.
 type Local interface {
 	Lines
-	// Row returns the row of an instance that is attached to this node, as it will
-	// be recorded once there is a quorum; nil if it is not attached here.
+	// Row returns the row of an instance that is attached to this node, as it will be recorded once there is a quorum.
+	// Row returns nil if the instance is not attached here.
 	Row(instanceID string) *deploymentpb.Instance
 	// CountLines counts the lines of instances whose home this node is or was.
 	CountLines(ctx context.Context, req *nodepb.CountLinesRequest) *nodepb.CountLinesResponse

@@ -120,8 +120,8 @@ func refusal(err error) errs.Kind {
 	return 0
 }
 
-// Call calls a method of any shape with one empty message and returns the error
-// of the first answer; nil for an answer or an orderly end.
+// Call calls a method of any shape with one empty message and returns the error of the first answer. It returns nil if
+// the method answers, or ends its stream without an error.
 func Call(ctx context.Context, conn grpc.ClientConnInterface, method string) error {
 	ctx, cancel := context.WithTimeout(ctx, accessWait)
 	defer cancel()

@@ -157,7 +157,7 @@ func unreadable(method string, err error) error {
 	return errs.New(errs.Invalid, "a message to %s cannot be read: check the client and its release: %w", method, err)
 }
 
-// protocolName returns the name of a protocol in ranges; empty for none.
+// protocolName returns the name that a protocol has in the ranges of versions, or "" if p names no protocol.
 func protocolName(p policypb.Protocol) string {
 	switch p {
 	case policypb.Protocol_PROTOCOL_API:

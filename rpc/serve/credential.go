@@ -54,7 +54,7 @@ type holder struct {
 	subject string
 	scope   access.Scope
 	attempt *deploymentpb.Fence    // for CALLER_JOB
-	expires *timestamppb.Timestamp // nil: never
+	expires *timestamppb.Timestamp // nil if the credential never expires
 
 	destroyed []string // projects of a user token that were destroyed, so that the token no longer applies to them
 }

@@ -64,8 +64,8 @@ type storeBlock struct {
 
 // Backup has the settings that the backups of volumes and databases share.
 type Backup struct {
-	// Store is never nil. Its key is empty if neither the block nor the environment has one. That is
-	// no mistake in the file, which may be deployed from another machine.
+	// Store is never nil. Its key is empty if neither the block nor the environment has one. An empty key is no mistake
+	// in the file, which may be deployed from another machine.
 	Store     *backuppb.Store
 	KeySource KeySource
 	Every     time.Duration // the time between two backups

@@ -2,11 +2,11 @@
 // loopback, deploys an application and kills the leader. It checks the result of each
 // step and stops everything that it started.
 //
-// "make demo" runs it in the root of the repository. "make demo-upgrade" upgrades the
-// servers one after the other instead of killing the leader. "make demo-machines" uses three
-// machines with Docker, and switches off the one with the primary of a database; nobody else could
-// reach them, so it exits after the last step, with code 0 if all steps succeeded. The others do so
-// with DEMO=once. Otherwise they keep the cluster running until Ctrl-C.
+// "make demo" runs it in the root of the repository. "make demo-upgrade" upgrades the servers one after the other
+// instead of killing the leader. "make demo-machines" uses three machines with Docker, and switches off the machine
+// with the primary of a database. Nobody else could reach these machines, so that demo exits after the last step, with
+// code 0 if all steps succeeded. The other demos exit there only with DEMO=once. Otherwise they keep the cluster
+// running until Ctrl-C.
 package main
 
 import (

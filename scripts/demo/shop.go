@@ -19,7 +19,7 @@ const shopHost = "web.localhost"
 // customers request the page of the shop, one request after the other, while the demo
 // changes what runs.
 type customers struct {
-	server   atomic.Pointer[harness.Node] // that they use
+	server   atomic.Pointer[harness.Node] // the server that the customers use
 	requests *harness.Writer
 }
 

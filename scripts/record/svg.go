@@ -17,7 +17,7 @@ const (
 	columns       = 106                     // longer lines are cut
 	maxPause      = 1500 * time.Millisecond // longer pauses are shortened
 	minPause      = 60 * time.Millisecond
-	lastPause     = 6 * time.Second // before it starts again
+	lastPause     = 6 * time.Second // the pause before the animation starts again
 )
 
 // colors are the classes for the parameters of the escape sequence "m".

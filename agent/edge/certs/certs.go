@@ -39,7 +39,7 @@ type Config struct {
 	// Account returns the key of the cluster's account with ACME servers.
 	Account  func() (crypto.Signer, error)
 	ACME     *http.Client     // calls the ACME server; default: http.DefaultClient
-	Resolver *net.Resolver    // looks up the names of hosts; nil: the system's resolver
+	Resolver *net.Resolver    // looks up the names of hosts; the default is the system's resolver
 	Now      func() time.Time // the cluster's time
 	Logger   hclog.Logger
 	// Pause is the time between two steps of the task, and the time that the other nodes get to

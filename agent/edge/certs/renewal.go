@@ -23,7 +23,7 @@ type renewalInfo struct {
 	renewAt  time.Time // zero if the server has suggested no time
 	askAt    time.Time // when to ask the server again
 	failures int       // failed requests in a row
-	known    bool      // the server has answered the last request, which it does only for its own certificates
+	known    bool      // the last request succeeded, which shows that this server issued the certificate
 }
 
 // askRenewal asks the ACME server when to renew a certificate. If the server does not answer, its previous

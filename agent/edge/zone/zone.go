@@ -32,7 +32,7 @@ const (
 type Config struct {
 	Store     *state.Store
 	Self      *clusterpb.Node  // as the node announces itself
-	Freshness func() Freshness // nil: always Current
+	Freshness func() Freshness // if nil, the state always counts as Current
 	Logger    hclog.Logger
 }
 

@@ -68,7 +68,7 @@ func New(cfg Config) *Poll {
 // repository is what the poller knows of one URL.
 type repository struct {
 	versions string    // the versions of its projects; a changed project may have corrected the credentials
-	polled   time.Time // when the last poll began; zero: never
+	polled   time.Time // when the last poll began; zero before the first poll
 	asked    time.Time // when the last poll began that a webhook had asked for
 	failures int       // failed polls since the last successful poll
 	busy     bool      // a poll is running

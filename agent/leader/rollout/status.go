@@ -54,7 +54,7 @@ type status struct {
 	unhealthy []*deploymentpb.Instance // fail their health check
 
 	budget int           // how many instances may be unavailable at a time
-	next   time.Duration // the time until the status changes without a change of the rows; 0: never
+	next   time.Duration // the time until the status changes even if no row changes; 0 if it never does
 }
 
 // newStatus returns the status of the instances of one deployment.

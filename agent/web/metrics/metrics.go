@@ -1,6 +1,6 @@
-// Package metrics shows what a node knows about itself to Prometheus. Nearly all values are
-// read from the parts of the node when somebody asks, so that they cost nothing otherwise.
-// docs/operations/monitoring.md has the table of all metrics. The package must not change anything.
+// Package metrics serves a node's metrics to Prometheus. Nearly all values are read from the parts of the node during a
+// scrape, so that they cost nothing between scrapes. docs/operations/monitoring.md has the table of all metrics. The
+// package must not change anything.
 package metrics
 
 import (

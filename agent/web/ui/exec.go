@@ -34,7 +34,7 @@ type shellRequest struct {
 // shellOpen starts a command or, with the ID of a session, continues that session.
 type shellOpen struct {
 	Session  string             `json:"session"`
-	Instance string             `json:"instance"` // empty: any instance that serves
+	Instance string             `json:"instance"` // if empty, any instance that serves is used
 	Command  string             `json:"command"`
 	Size     *execpb.WindowSize `json:"size"`
 	Output   uint64             `json:"output"` // the bytes of output that the script already has

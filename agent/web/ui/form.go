@@ -12,8 +12,8 @@ type form struct {
 	path     string // pattern of http.ServeMux; the form is sent to the same address
 	template string
 	load     func(v *view) (any, error)
-	// submit returns the address of the page to show next. If the form itself is to be shown again, submit
-	// returns no address, but the data for the form's template, and the error that decides the HTTP status.
+	// submit returns the address of the page to show next. To show the form again, submit returns an empty address and
+	// the data for the form's template. The error then decides the HTTP status.
 	submit func(v *view) (next string, data any, err error)
 }
 

@@ -201,8 +201,8 @@ func changesOf(v *view) ([]event, error) {
 	return list, err
 }
 
-// chosenSpan returns how far back the chart goes. That is the span in the address, or else the shortest span that
-// includes the newest deployment or release.
+// chosenSpan returns how far back the chart goes. It uses the span in the page's address, or else the shortest span
+// that includes the newest deployment or release.
 func chosenSpan(v *view, newestFirst []event) time.Duration {
 	asked, err := time.ParseDuration(v.URL.Query().Get("span"))
 	if err == nil && slices.Contains(spans(), asked) {

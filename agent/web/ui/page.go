@@ -24,7 +24,7 @@ type page struct {
 	template string
 	// load reads what the template shows. It is called again whenever something has changed.
 	load func(v *view) (any, error)
-	// every is how often load is called without a change; 0: each refreshEvery.
+	// every is the interval at which load is called even if nothing has changed. The default is refreshEvery.
 	every time.Duration
 	// stream sends the page's own messages over its WebSocket. If it is nil, Server.live updates the page.
 	stream func(s *Server, v *view, conn *socket, p page) error
@@ -225,7 +225,7 @@ func (s *Server) act(do action) http.HandlerFunc {
 
 // content is what templates get.
 type content struct {
-	View *view // nil: nobody is logged in
+	View *view // nil if nobody is logged in
 	Page any
 }
 

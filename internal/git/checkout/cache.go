@@ -22,7 +22,7 @@ import (
 // Cache is a directory with a bare repository for each URL. Several processes may use it.
 type Cache struct {
 	Dir string
-	// MaxBytes is the size above which the least recently used repositories are deleted; 0: 4 GiB.
+	// MaxBytes is the size above which the least recently used repositories are deleted. The default is 4 GiB.
 	MaxBytes int64
 }
 
@@ -75,7 +75,7 @@ func (r *repository) lock(ctx context.Context) (unlock func(), err error) {
 	return func() { file.Close() }, nil
 }
 
-// flock locks a file, which is made if it is missing. Closing it unlocks it.
+// flock locks a file, which is made if it is missing. Closing the file releases the lock.
 func flock(ctx context.Context, path string, how int) (*os.File, error) {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

@@ -27,9 +27,9 @@ type Request struct {
 	Credentials remote.Credentials
 	Commit      string // full hash
 	Ref         string // the branch or tag that was asked for, if any
-	Path        string // of the project's folder in the repository, with slashes; empty: its root
+	Path        string // the project's folder in the repository, with slashes; "" for the root
 	Submodules  bool
-	// Previous is a commit to compare with; empty: none.
+	// Previous is a commit to compare with. It may be empty.
 	Previous string
 	Output   io.Writer // gets the messages of the git program
 }
@@ -39,14 +39,14 @@ func (r *Request) folder() string { return path.Clean("/" + r.Path)[1:] }
 
 // Checkout is a commit in a directory.
 type Checkout struct {
-	Folder    string // of the request's path
+	Folder    string // where the request's Path is on the disk
 	Unchanged bool   // the path has the same content in the previous commit
 	// Tag is the request's ref if that ref is a tag of the commit. Otherwise it is the commit's tag with the
 	// highest version, or empty if the commit has no tag.
 	Tag string
 
 	cache Cache
-	repos []*repository // of the commit and its submodules
+	repos []*repository // the repositories of the commit and of its submodules
 }
 
 // Open checks a commit out into an existing, empty directory, with the content of files in Git LFS. The directory

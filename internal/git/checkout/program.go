@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	killDelay = 5 * time.Second // between SIGTERM and SIGKILL
+	killDelay = 5 * time.Second // the time between SIGTERM and SIGKILL
 	maxShown  = 16 << 10        // bytes of messages of one command
 	// passwordHelper is a credential helper that prints the credentials from the environment, which only processes
 	// of the same user can read. Other users could read arguments, and files could be left behind.

@@ -30,7 +30,7 @@ type httpRepository struct {
 	transport   http.RoundTripper
 	base        string
 	credentials Credentials
-	status      int // of the last answer; 0: none
+	status      int // the HTTP status of the last answer; 0 before the first answer
 }
 
 // list sends the command without first asking what the server can do, and most servers understand it. Servers

@@ -14,7 +14,7 @@ func (u *URL) Resolve(text string) (*URL, error) {
 	if !strings.HasPrefix(text, "./") && !strings.HasPrefix(text, "../") {
 		return ParseURL(text)
 	}
-	start := strings.Index(u.text, ":") + 1 // of the path, in user@host:path
+	start := strings.Index(u.text, ":") + 1 // where the path begins in user@host:path
 	if strings.HasPrefix(u.text[start:], "//") {
 		start += 2 + strings.Index(u.text[start+2:], "/")
 	}

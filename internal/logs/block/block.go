@@ -52,7 +52,7 @@ type Entry struct {
 	Time    int64 // Unix nanoseconds
 	Source  logspb.Source
 	Partial bool
-	Text    []byte // of a request: as logs.AppendRequest writes it
+	Text    []byte // for a request, the text that logs.AppendRequest writes
 	request []byte // encoded
 }
 
@@ -82,7 +82,7 @@ type Packer struct {
 	Sequence *loghistorypb.Sequence
 
 	done        []*loghistorypb.Block
-	header      *loghistorypb.Header // nil: no block is begun
+	header      *loghistorypb.Header // nil if no block is begun
 	time        int64
 	table, text []byte
 	scratch     Entry

@@ -1,6 +1,7 @@
-// Package collect takes the log lines that a node receives, packs them into blocks, and hands the blocks to the
-// node's history, to the history's copy on another node, and to log drains. None of these three waits for another,
-// and none delays live logs. The package must not know the state, which it asks through functions.
+// Package collect takes the log lines that a node receives, packs them into blocks, and hands the blocks to the node's
+// history, to the history's copy on another node, and to log drains. None of these three waits for another, and none
+// delays live logs. The package must not import the cluster's state: the functions in Config tell it what it needs to
+// know.
 package collect
 
 import (
@@ -25,7 +26,8 @@ import (
 )
 
 const (
-	// packPause lets lines gather. A line after a quiet time is packed at once.
+	// packPause is the pause after each packing, in which further lines gather. The first line after a quiet time is
+	// packed at once.
 	packPause = 100 * time.Millisecond
 	// maxPending bounds the lines that wait to be packed, in bytes.
 	maxPending = 32 << 20
@@ -36,13 +38,13 @@ type Config struct {
 	DataDir string
 	History history.Limits
 	Targets []*drain.Target
-	Buffer  uint // MiB for each target; 0: drain.DefaultBuffer
+	Buffer  uint // MiB for each target; the default is drain.DefaultBuffer
 
 	Self   *clusterpb.Node
 	Others func() []*clusterpb.Node
 	Peer   func(nodeID string) (grpc.ClientConnInterface, error)
-	// Describe returns the sequence of an instance's lines. With an empty instanceID it returns the sequence of the
-	// deployment's requests. It returns nil if the deployment is gone.
+	// Describe returns the sequence of an instance's lines: the record that says where these lines come from. With an
+	// empty instanceID it returns the sequence of the deployment's requests. It returns nil if the deployment is gone.
 	Describe func(deploymentID, instanceID string) *loghistorypb.Sequence
 	// Destroyed returns the projects among the given ones that certainly no longer exist.
 	Destroyed func(ctx context.Context, projects []history.Project) []history.Project
@@ -57,8 +59,8 @@ type Config struct {
 type Collector struct {
 	loghistorypb.UnimplementedLogHistoryServer
 	cfg     Config
-	history *historyWriter // nil: off
-	drains  *drain.Drains  // nil: none
+	history *historyWriter // nil if the node keeps no history
+	drains  *drain.Drains  // nil if the node has no log drains
 	added   chan struct{}
 
 	mu      sync.Mutex
@@ -71,7 +73,8 @@ type Collector struct {
 
 type origin struct{ deployment, instance string }
 
-// New returns a collector with what earlier runs have left on the disk. No problem with that stops a node.
+// New returns a collector, which takes over the files that earlier runs have left on the disk. If it cannot use a file,
+// it only logs a warning, so that the node still starts.
 func New(cfg Config) *Collector {
 	codec := block.NewCodec()
 	free := func() (int64, error) { return diskspace.Free(cfg.DataDir) }
@@ -168,7 +171,7 @@ func (c *Collector) Run(ctx context.Context) error {
 	return group.Wait()
 }
 
-// pack hands the pending lines on.
+// pack packs the pending lines into blocks, and passes the blocks to the history and the log drains.
 func (c *Collector) pack() {
 	c.packing.Lock()
 	defer c.packing.Unlock()
@@ -196,7 +199,8 @@ func (c *Collector) pack() {
 	}
 }
 
-// Flush is for a node that leaves: it returns when the lines so far are copied and sent, or when ctx ends.
+// Flush waits until the lines that were added so far are copied to another node and sent to the log drains, or until
+// ctx ends. A node calls Flush before it leaves.
 func (c *Collector) Flush(ctx context.Context) {
 	c.pack()
 	if c.drains != nil {
@@ -207,7 +211,7 @@ func (c *Collector) Flush(ctx context.Context) {
 	}
 }
 
-// Status describes the history and the drains; nil if there are none.
+// Status describes the history and the log drains. It returns nil if the node has neither.
 func (c *Collector) Status() *clusterpb.LogStatus {
 	if c.history == nil && c.drains == nil {
 		return nil

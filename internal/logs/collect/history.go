@@ -18,7 +18,7 @@ import (
 
 const (
 	maintainEvery = 30 * time.Second
-	copyPause     = 250 * time.Millisecond // after no node has taken a copy
+	copyPause     = 250 * time.Millisecond // the pause after no node has taken a copy
 )
 
 // historyWriter writes blocks to this node's history and to that of one other node.

@@ -39,8 +39,8 @@ type buffer struct {
 	mu     sync.Mutex
 	files  []*bufferFile // oldest first
 	offset int64         // where the unsent lines begin in the first file
-	tail   *bufferFile   // the file that is appended to; nil: none
-	number uint64        // of the newest file that there ever was
+	tail   *bufferFile   // the file that is appended to, or nil
+	number uint64        // the highest number that any file has had
 }
 
 type bufferFile struct {

@@ -18,7 +18,7 @@ import (
 
 const (
 	batchPause = 250 * time.Millisecond // lets lines gather
-	maxPause   = 30 * time.Second       // between attempts
+	maxPause   = 30 * time.Second       // the longest pause between attempts
 	slowAfter  = 10 * time.Second       // an attempt that takes longer is shown as a problem
 )
 
@@ -31,7 +31,7 @@ type drain struct {
 
 	mu                sync.Mutex
 	sendErr, writeErr error
-	began             time.Time // when the current attempt began; zero: there is none
+	began             time.Time // when the current attempt began; zero between attempts
 	logged            time.Time // when a problem was last logged
 }
 

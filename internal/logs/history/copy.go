@@ -38,7 +38,7 @@ type Copier struct {
 
 // refusal is why a node has not taken blocks.
 type refusal struct {
-	err   error // nil: it keeps no history
+	err   error // nil if the reason is that the node keeps no history
 	until time.Time
 }
 

@@ -24,11 +24,11 @@ const (
 // Limits are the settings of a history. A limit that is not set keeps its value from the last start, so that a
 // start without settings removes no lines.
 type Limits struct {
-	Age  string `json:"age"`  // of lines, like "7d"; or Off, as at first
+	Age  string `json:"age"`  // how long lines are kept, like "7d"; the first default is Off
 	Size uint   `json:"size"` // MiB; DefaultSize at first
 }
 
-// Duration returns the age; 0 if it is Off or not set.
+// Duration returns Age as a duration. It returns 0 if Age is Off or not set.
 func (l Limits) Duration() (time.Duration, error) {
 	if l.Age == "" || l.Age == Off {
 		return 0, nil

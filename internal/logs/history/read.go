@@ -117,7 +117,7 @@ func list(
 	return response, nil
 }
 
-// extent describes the blocks of a sequence, from the first one on that has a line since the time.
+// extent describes the blocks of a sequence, beginning with the first block that has a line at or after the time since.
 func extent(list []series, since int64) *loghistorypb.Extent {
 	e := &loghistorypb.Extent{Sequence: list[0].sequence}
 	var last *loghistorypb.Range
@@ -184,7 +184,7 @@ type reader struct {
 	out         *loghistorypb.ReadResponse
 	scanner     block.Scanner
 	lastAttempt bool
-	file        *os.File // of the last block
+	file        *os.File // the file from which the last block was read
 
 	size    int // bytes of the selected lines
 	scanned int // bytes of text in the blocks that were loaded

@@ -35,7 +35,7 @@ const (
 	segmentSize = 4 << 20
 	segmentSpan = time.Hour
 	diskBlock   = 4 << 10 // bytes that the smallest file takes
-	maxReads    = 2       // at a time, so that searches leave CPU time for the rest
+	maxReads    = 2       // the limit of concurrent reads, so that searches leave CPU time for other work
 )
 
 // Config holds the settings of a store.
@@ -214,7 +214,7 @@ func (s *Store) append(f folder, blocks []*loghistorypb.Block) error {
 	return nil
 }
 
-// span is for how long a segment is appended to.
+// span returns how long a segment stays open for appending.
 func (s *Store) span() time.Duration { return min(segmentSpan, s.cfg.Age/10) }
 
 // due reports whether an open segment is to be sealed.

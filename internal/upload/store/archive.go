@@ -20,9 +20,9 @@ const maxManifest = 64 << 20
 type Archive struct {
 	Files   []*uploadpb.File
 	file    *os.File
-	start   int64   // of the contents
-	size    int64   // of all contents
-	offsets []int64 // of each file in the contents
+	start   int64   // the offset at which the contents begin
+	size    int64   // the total size of the contents
+	offsets []int64 // the offset of each file within the contents
 }
 
 func openArchive(path string) (*Archive, error) {

@@ -29,10 +29,10 @@ type Config struct {
 	InUse  func(id string) bool
 	Logger hclog.Logger
 
-	MaxBytes int64         // of all folders together; 2 GiB
+	MaxBytes int64         // the size of all folders together; the default is 2 GiB
 	KeepFree int64         // bytes that stay free on the disk, for the cluster's log; 512 MiB
-	Unused   time.Duration // after which a folder is deleted; 24 h
-	Recent   time.Duration // in which a folder that was sent waits for its job; 10 min
+	Unused   time.Duration // how long an unused folder is kept; the default is 24 h
+	Recent   time.Duration // how long a new folder is kept for its job even without room; default 10 min
 }
 
 const (

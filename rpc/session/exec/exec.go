@@ -2,12 +2,11 @@
 // instances that are attached to this node, and records them in the replicated
 // state.
 //
-// A session passes through the instance's home node, although package tunnel could
-// connect the instance with the node that the client has called. That would save a
-// hop, but cost a TLS handshake for each session and each health check that runs a
-// command. Entrypoints and nodes of release 0.1 know only the path through the home node, so
-// there would be two paths. Resuming would be no simpler either, because the
-// node that the client has called can be lost as well.
+// A session passes through the instance's home node, although package tunnel could connect the instance with the node
+// that the client has called. A tunnel would save a hop, but cost a TLS handshake for each session and each health
+// check that runs a command. Entrypoints and nodes of release 0.1 know only the path through the home node, so there
+// would be two paths. Resuming would be no simpler either, because the node that the client has called can be lost as
+// well.
 //
 // The package must not know gRPC servers, Raft or other nodes, nor how instances are
 // attached.

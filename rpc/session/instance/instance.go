@@ -118,9 +118,9 @@ type instance struct {
 	deployment string
 	generation uint64 // the newest generation that this node has seen
 	ring       *logs.Ring
-	left       time.Time     // when it left; zero: it is attached
+	left       time.Time     // when the instance left; zero while it is attached
 	exited     bool          // its process has exited
-	moved      chan struct{} // closed when it has attached again; nil: nobody waits
+	moved      chan struct{} // closed when the instance has attached again; nil if nobody waits
 }
 
 // endMoved ends the exec sessions that can be resumed over the instance's newer

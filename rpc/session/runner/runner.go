@@ -65,7 +65,7 @@ type Registry struct {
 	renewing chan struct{} // holds a token while renewals wait
 
 	mu       sync.Mutex
-	outputs  map[workKey]*headtail.Buffer // of attempts that run on a runner here
+	outputs  map[workKey]*headtail.Buffer // the output of attempts that run on a runner here
 	renewals map[*attachment]*runnerpb.Renew
 }
 

@@ -15,7 +15,7 @@ import (
 type location struct {
 	name     string // the name in the form of labelExclusive: "volume shop_data", "directory /srv/db"
 	path     string // the path on the machine, without symbolic links; empty if it is unknown
-	byUser   bool   // the user has chosen the path, not the engine
+	byUser   bool   // the path was chosen by the user, and not by the engine
 	target   string // the path in the container
 	external bool   // the program has the volume from external_volumes
 }
@@ -72,7 +72,8 @@ func (l location) isSame(other location) bool {
 	return samePath || l.name == other.name
 }
 
-// overlaps reports whether both locations are the same, or the user has chosen one directory inside of the other.
+// overlaps reports whether both locations are the same, or are directories that the user has chosen and one of them
+// contains the other.
 func (l location) overlaps(other location) bool {
 	if l.isSame(other) {
 		return true

@@ -15,9 +15,9 @@ import (
 	"waypoint/runner/plugin/docker/engine"
 )
 
-// chooseNode returns the node of the swarm on which a deployment with these mounts must run. That is the node that has
-// the volumes and directories, or else the engine's own node. The cluster's records say where the recorded volumes are.
-// Where other storage is follows from the services that mount it already.
+// chooseNode returns the node of the swarm on which a deployment with these mounts must run. It chooses the node that
+// has the volumes and directories, or else the engine's own node. The cluster's records say where the recorded volumes
+// are. Where other storage is follows from the services that mount it already.
 func (l *locator) chooseNode(mounts []mount.Mount, recorded []plugin.Volume) (*swarm.Node, error) {
 	var choice nodeChoice
 	for _, v := range recorded {
@@ -59,7 +59,7 @@ func (l *locator) followServices(choice *nodeChoice, mounts []mount.Mount) error
 			}
 			continue
 		}
-		// The service's node has left the swarm. That does not matter for a directory that is only read.
+		// The service's node has left the swarm. The node's absence does not matter for a directory that is only read.
 		isVolume := !strings.HasPrefix(storage, "/")
 		dataIsLost := isVolume || commonMount(s, l.req.App, writable(mounts)) != ""
 		if dataIsLost && l.req.Known.Recorded {

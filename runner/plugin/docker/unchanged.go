@@ -40,7 +40,7 @@ func (Platform) Unchanged(ctx context.Context, current *plugin.Deployment, req *
 	if labels[labelExclusive] == "" {
 		return false, nil // A new version would not interrupt the current one.
 	}
-	// The output of the pull is held back, because a deployment would print it again.
+	// The output of the pull is held back, because the deployment that follows a change would print it again.
 	var pullOutput strings.Builder
 	if engine.HasOnlyTag(req.Artifact) {
 		if _, _, err := e.Images.Refresh(ctx, req.Artifact, &pullOutput); err != nil {
@@ -60,8 +60,8 @@ func (s containerSet) allLabels() map[string]string { return s.list[0].Labels }
 func (s service) allLabels() map[string]string { return s.Spec.Labels }
 
 // settingsDigest returns a digest of the image and all settings of a deployment. It returns "" if the settings can
-// change without a change in the project file. The digest includes the deployment's ID, which makes it useless for
-// guessing the settings of other deployments.
+// change without a change in the project file. The deployment's ID serves as a salt, so that the digest does not help
+// to guess the settings of other deployments.
 func settingsDigest(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, id string) string {
 	image := imageIdentity(ctx, e, req.Artifact)
 	mounts, err := body.mounts(req.App)

@@ -182,8 +182,8 @@ func ownName(app plugin.App, name string) string {
 	return engine.ObjectName(project) + "_" + name
 }
 
-// chooseSource returns the engine's name for a volume that the cluster has not recorded. That is the name from ownName,
-// unless release 0.1 has created the volume under its name in the project file.
+// chooseSource returns the engine's name for a volume that the cluster has not recorded. It chooses the name from
+// ownName, unless release 0.1 has created the volume under its name in the project file.
 func (l *locator) chooseSource(ctx context.Context, m mount.Mount) (string, error) {
 	if !l.req.Known.Recorded {
 		return m.Source, nil // The servers are too old to record volumes.

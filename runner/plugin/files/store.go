@@ -38,8 +38,7 @@ func (s store) workDir() (string, error) {
 	return dir, os.MkdirAll(dir, 0o700)
 }
 
-// newest returns the image in the newest archive, with its layers in dir; nil if it cannot
-// be read.
+// newest returns the image in the newest archive, with its layers in dir. It returns nil if the archive cannot be read.
 func (s store) newest(dir string) v1.Image {
 	archives := s.list()
 	if len(archives) == 0 {

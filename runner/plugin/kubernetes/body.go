@@ -178,7 +178,7 @@ func (c *Container) setDefaults(name string) {
 	c.Memory = cmp.Or(c.Memory, &Range{})
 }
 
-// merge returns a new map with the entries of a and b. Those of b override those of a.
+// merge returns a new map with the entries of a and b. If both maps have a key, the value in b wins.
 func merge(a, b map[string]string) map[string]string {
 	all := make(map[string]string, len(a)+len(b))
 	maps.Copy(all, a)

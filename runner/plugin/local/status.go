@@ -74,7 +74,7 @@ func (p *Platform) track(pid int) {
 const reapEvery = 2 * time.Second
 
 // reapLater calls reap from time to time until no child is running. The operation that stops a child may use another
-// Platform value, which would leave a zombie. The caller holds mu.
+// Platform value, which cannot reap the child. Without reapLater, the child would stay a zombie. The caller holds mu.
 func (p *Platform) reapLater() {
 	if p.reaping {
 		return

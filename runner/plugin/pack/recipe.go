@@ -23,7 +23,7 @@ const (
 	maxText        = 4 << 20 // bytes of a TOML or JSON file
 )
 
-// recipe is what the body and project.toml ask for together.
+// recipe has the settings of a build, merged from the "use" block (Body) and project.toml.
 type recipe struct {
 	Body
 	// sources say where the buildpacks come from. If there are none, the builder detects which of its own apply.
@@ -32,7 +32,7 @@ type recipe struct {
 	files   selection
 }
 
-// source says where a buildpack comes from, as in project.toml. Those of the body have only a URI.
+// source says where a buildpack comes from, as in project.toml. A buildpack that the "use" block names has only a URI.
 type source struct {
 	ID, Version, URI string
 	Script           struct{ API, Shell, Inline string }

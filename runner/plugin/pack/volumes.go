@@ -86,9 +86,9 @@ func (b *build) volumes(ctx context.Context) (newest string, all []string) {
 	return newest, all
 }
 
-// cleanUp removes the containers and volumes of the app's builds. That is safe because an app has one build at a time.
-// If keep is true, the volumes with the cache and the newest image stay. cleanUp works even if ctx has ended. What it
-// fails to remove is tried again by the next build.
+// cleanUp removes the containers and volumes of the app's builds. Removing them is safe because an app has one build at
+// a time. If keep is true, the volumes with the cache and the newest image stay. cleanUp works even if ctx has ended.
+// What it fails to remove is tried again by the next build.
 func (b *build) cleanUp(ctx context.Context, keep bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTimeout)
 	defer cancel()

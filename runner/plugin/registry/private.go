@@ -21,9 +21,9 @@ var realm = regexp.MustCompile(`(?i)\brealm="?([^",\s]+)`)
 // service, any registry to its storage, such as MinIO.
 //
 // The library refuses every realm and location with a private address, so that a public registry cannot reach into the
-// client's network. It does so even if the registry itself is private, and has no option to allow it. But the library
-// accepts names. So privateHosts replaces such an address in a response with an alias, and puts the address back in
-// requests for that alias.
+// client's network. It refuses them even if the registry itself is private, and has no option to allow it. But the
+// library accepts names. So privateHosts replaces such an address in a response with an alias, and puts the address
+// back in requests for that alias.
 type privateHosts struct {
 	registry string
 	next     http.RoundTripper

@@ -34,7 +34,7 @@ func (e endpoint) upload(
 		return "", err
 	}
 	fmt.Fprintf(output, "push %s\n", target)
-	// The library can report progress too, but then makes the program panic if a registry answers too early.
+	// The library's own progress reports are not used, because they cause a panic if a registry answers too early.
 	stopReports := sent.report(output, progressPause)
 	defer stopReports()
 	if err := remote.Push(atEndpoint, content, options...); err != nil {
@@ -45,7 +45,7 @@ func (e endpoint) upload(
 }
 
 // explainPush is like explain, for a push. If the repository is missing, Amazon ECR closes the connection of an upload
-// without an answer. It does tell the reason to clients that pull, so explainPush tries a pull.
+// without an answer. ECR does give the reason in its answer to a pull, so explainPush tries a pull.
 func (e endpoint) explainPush(ctx context.Context, target name.Tag, err error) error {
 	explained := explain(ctx, "push", target, err)
 	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {

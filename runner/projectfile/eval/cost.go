@@ -12,8 +12,9 @@ import (
 // A costFunc estimates, from the arguments of a call, how much of the budget the call needs.
 type costFunc func(args []cty.Value) int64
 
-// withExtraCost returns a function that works like f, but first takes its cost from the budget. The meter alone
-// charges only for the arguments and, when it is too late, for the result.
+// withExtraCost returns a function that works like f, but first takes the call's estimated cost from the budget.
+// Otherwise the meter would charge only for the arguments and the result, and it sees the result only after the work is
+// done.
 func (e *Evaluator) withExtraCost(f function.Function, cost costFunc) function.Function {
 	return function.New(&function.Spec{
 		Description: f.Description(),
@@ -138,7 +139,7 @@ func decodingCost(depth int64, size int) int64 {
 
 func yamlEncodeCost(args []cty.Value) int64 { return indentation(args[0], 1) }
 
-// indentation returns how many bytes of white space are in front of the lines of a value at some depth in YAML.
+// indentation returns how many bytes YAML needs to indent all lines of a value that is nested at the given depth.
 func indentation(value cty.Value, depth int64) int64 {
 	spaces := 2 * depth * countLines(value)
 	// A null or unknown list has the type of a list, but iterating over it panics.

@@ -65,7 +65,7 @@ func (r *Repository) Backup(
 // Expired returns how many of the snapshots, oldest first, are to be deleted now. Keep is how long snapshots are kept,
 // and since is when the backups of the volume began.
 func Expired(list []Snapshot, keep time.Duration, since, now time.Time) int {
-	const alwaysKept = 2 // of the newest snapshots
+	const alwaysKept = 2 // this many of the newest snapshots are never deleted
 	if len(list) <= alwaysKept {
 		return 0
 	}

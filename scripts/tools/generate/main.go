@@ -77,7 +77,7 @@ func protoFiles(root string) ([]string, error) {
 	return names, err
 }
 
-// collect appends f's imports and then f to set, the order that plugins require.
+// collect appends f's imports to set, and then f itself. Plugins require this order.
 func collect(f protoreflect.FileDescriptor, seen map[string]bool, set *[]*descriptorpb.FileDescriptorProto) {
 	if seen[f.Path()] {
 		return

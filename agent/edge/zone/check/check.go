@@ -35,7 +35,7 @@ type Checker struct {
 	Resolvers []string // IP:port of recursive resolvers; the first resolver that answers counts
 	// Dial connects to an IP address and port, with "tcp" or "udp".
 	Dial  func(ctx context.Context, network, addr string) (net.Conn, error)
-	Roots *x509.CertPool // nil: the system's root certificates
+	Roots *x509.CertPool // the default is the system's root certificates
 }
 
 // State is the result of one check.

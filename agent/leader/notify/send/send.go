@@ -36,7 +36,7 @@ func (e *Error) Error() string { return e.Reason }
 // Sender sends messages.
 type Sender struct {
 	Server string         // the name of this node, for the last line of a message
-	Roots  *x509.CertPool // nil: the system's root certificates
+	Roots  *x509.CertPool // the default is the system's root certificates
 }
 
 // Send makes one attempt, which ends with ctx. Its errors are *Error.
