@@ -130,7 +130,7 @@ exit-statuses: ## show the entrypoint's exit status for each way in which its ch
 lint_tags := faults,kubernetes,current,pprof
 
 .PHONY: lint
-lint: ## gofmt, go mod tidy, go vet, staticcheck
+lint: shellcheck ## gofmt, go mod tidy, go vet, staticcheck, shellcheck
 	@unformatted=$$(gofmt -l .); [[ -z $$unformatted ]] || { echo "not formatted, run gofmt -w on:"; echo "$$unformatted"; exit 1; }
 	go mod tidy -diff
 	go vet -tags=$(lint_tags) ./...

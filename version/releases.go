@@ -22,7 +22,7 @@ func Releases() []ReleaseRow {
 			Node:       Span{1, 4},
 			Changes: "With node version 3, Docker volumes belong to a project, and a deployment is undone " +
 				"if its runner is lost. With version 4, projects have databases, backups of volumes and schedules, " +
-				"servers answer DNS and send notifications, records name who made them, " +
+				"servers answer DNS and send notifications, each record names its author, " +
 				"and URLs have redirects, paths, rules and maintenance.",
 		},
 		{

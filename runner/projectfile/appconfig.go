@@ -36,7 +36,7 @@ type configBlock struct {
 	// if and only if `reload` is `"signal"`.
 	Signal      string    `hcl:"signal,optional"`
 	SignalRange hcl.Range `hcl:"signal,attr_value_range"`
-	// MaxUnavailable is how many instances may restart at a time, as a number such as `2` or as a share.
+	// MaxUnavailable is how many instances may restart at a time, as a number such as `2` or a percentage.
 	// The default is `"25%"`.
 	MaxUnavailable      string    `hcl:"max_unavailable,optional"`
 	MaxUnavailableRange hcl.Range `hcl:"max_unavailable,attr_value_range"`

@@ -43,7 +43,7 @@ type scheduleBlock struct {
 	// Timeout is the duration after which a run is stopped, at most a week. The default is `"1h"`.
 	Timeout      string    `hcl:"timeout,optional"`
 	TimeoutRange hcl.Range `hcl:"timeout,attr_value_range"`
-	// StartWithin is the duration by which a run may start later than its time, at most a week. The default is `"1h"`.
+	// StartWithin is the longest delay with which a run still starts, at most a week. The default is `"1h"`.
 	StartWithin      string    `hcl:"start_within,optional"`
 	StartWithinRange hcl.Range `hcl:"start_within,attr_value_range"`
 }

@@ -65,7 +65,7 @@ func (c Config) backups() []family {
 	return []family{
 		each("waypoint_backup_timestamp_seconds", "Time of the newest backup; 0 if there is none.",
 			func(b backedUp) float64 { return float64(b.status.GetBackedUpAt().GetSeconds()) }),
-		each("waypoint_backup_late", "1 if the newest backup is too old for its schedule, or those of a database fail.",
+		each("waypoint_backup_late", "1 if the newest backup is too old for its schedule, or if a database's backups fail.",
 			func(b backedUp) float64 { return number(b.alarm.BackupLate) }),
 		each("waypoint_backup_test_timestamp_seconds", "Time of the last restore test that passed; 0 if none has.",
 			func(b backedUp) float64 { return float64(b.status.GetTestedAt().GetSeconds()) }),

@@ -24,7 +24,7 @@ func (c Config) databases() []family {
 	return []family{
 		each("waypoint_database_up", "1 if a database has a primary.",
 			func(s *databasepb.Status) bool { return s.With(databasepb.Role_ROLE_PRIMARY) != nil }),
-		each("waypoint_database_healthy", "1 if all members of a database serve, and any one of several may fail.",
+		each("waypoint_database_healthy", "1 if all members of a database serve, and a replica is in sync if it has any.",
 			(*databasepb.Status).GetHealthy),
 	}
 }

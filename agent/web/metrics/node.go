@@ -86,7 +86,7 @@ func (c Config) node() []family {
 		gauges("waypoint_gossip_members", "Members of the cluster by their state according to gossip.",
 			c.emitGossipMembers, "state"),
 		gauge("waypoint_clock_held_step_seconds",
-			"How far the clocks of most voters are ahead of cluster time, if that does not follow them; otherwise 0.",
+			"How far most voters' clocks are ahead while cluster time refuses to follow their jump; otherwise 0.",
 			func() float64 { return c.Cluster.Consensus.Clock.HeldStep().Seconds() }),
 		gauges("waypoint_certificate_expiry_timestamp_seconds",
 			"When a certificate expires: that of the node, of the cluster's CA, and of the HTTPS port.",
@@ -125,8 +125,8 @@ func (c Config) archives() []family {
 				}
 			}),
 		gauges("waypoint_archive_timestamp_seconds",
-			"Time of the newest archive that was saved and with which the archive command, if there is one, "+
-				"has succeeded; 0 if there is none.",
+			"Time of the newest saved snapshot archive, or 0. "+
+				"If an archive command is set, an archive counts only after that command has succeeded.",
 			func(emit emit) {
 				if status := c.Archives(); status != nil {
 					emit(float64(status.GetCompletedAt().GetSeconds()))

@@ -58,7 +58,7 @@ func (c Config) raft() []family {
 		counter("waypoint_raft_proposals_forwarded_total", "Changes that this node sent to the leader.",
 			stats.Forwarded.Load),
 		counter("waypoint_raft_proposals_rejected_total",
-			"Attempts to make a change that brought no result, as without a leader. Most are repeated.",
+			"Attempts to write that got no result, for example for lack of a leader. Most are retried.",
 			stats.Rejected.Load),
 	}
 }
