@@ -106,25 +106,34 @@ func addManagerState(ctx context.Context, e *engine.Engine, s *State) error {
 	s.JoinToken = found.Swarm.JoinTokens.Worker
 	s.Managers = nil // The list of nodes replaces the peers that the engine has reported.
 	for _, n := range nodes.Items {
-		node := Node{
-			ID:      n.ID,
-			Host:    n.Description.Hostname,
-			Manager: n.Spec.Role == swarm.NodeRoleManager,
-			Ready:   n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive,
-			Down:    n.Status.State == swarm.NodeStateDown,
-			Unknown: n.Status.State == swarm.NodeStateUnknown,
-		}
-		if node.Manager {
-			node.Ready = isReachableManager(n)
-		}
 		if n.ManagerStatus != nil && n.ManagerStatus.Addr != "" {
 			s.Managers = append(s.Managers, n.ManagerStatus.Addr)
 		}
-		s.Nodes = append(s.Nodes, node)
+		s.Nodes = append(s.Nodes, describeNode(n))
 	}
 	slices.Sort(s.Managers)
 	slices.SortFunc(s.Nodes, func(a, b Node) int { return strings.Compare(a.ID, b.ID) })
 	return nil
+}
+
+func describeNode(n swarm.Node) Node {
+	node := Node{
+		ID:      n.ID,
+		Host:    n.Description.Hostname,
+		Manager: n.Spec.Role == swarm.NodeRoleManager,
+		Ready:   n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive,
+		Down:    n.Status.State == swarm.NodeStateDown,
+		Unknown: n.Status.State == swarm.NodeStateUnknown,
+	}
+	// "docker swarm init --force-new-cluster" drops the lost managers from the Raft group, but leaves them their role.
+	// Docker refuses to demote such a node, and removes it like a worker.
+	if node.Down && n.ManagerStatus == nil {
+		node.Manager = false
+	}
+	if node.Manager {
+		node.Ready = isReachableManager(n)
+	}
+	return node
 }
 
 func isReachableManager(n swarm.Node) bool {

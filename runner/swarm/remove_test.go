@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"waypoint/errs"
 	"waypoint/test/must"
 )
@@ -52,4 +54,27 @@ func TestRemovalRefusesAMachineThatStaysUnknown(t *testing.T) {
 			t.Errorf("the lost nodes are %+v, %v", lost, err)
 		}
 	})
+}
+
+func TestALostManagerOutsideOfTheRaftGroupIsNoManager(t *testing.T) {
+	unreachable := &swarm.ManagerStatus{Reachability: swarm.ReachabilityUnreachable}
+	for _, c := range []struct {
+		name  string
+		state swarm.NodeState
+		raft  *swarm.ManagerStatus
+		want  bool
+	}{
+		{"lost", swarm.NodeStateDown, unreachable, true},
+		{"lost, after --force-new-cluster", swarm.NodeStateDown, nil, false},
+		{"being promoted", swarm.NodeStateReady, nil, true},
+	} {
+		node := describeNode(swarm.Node{
+			Spec:          swarm.NodeSpec{Role: swarm.NodeRoleManager},
+			Status:        swarm.NodeStatus{State: c.state},
+			ManagerStatus: c.raft,
+		})
+		if node.Manager != c.want {
+			t.Errorf("%s: Manager is %t, want %t", c.name, node.Manager, c.want)
+		}
+	}
 }
