@@ -28,7 +28,9 @@ func (j *Job) Replace(ctx context.Context, work *jobpb.DatabaseWork) (string, er
 	if err != nil {
 		return "", err
 	}
-	if with == nil && t.db.GetRename().GetPreviousName() == work.GetWith() {
+	repeated := with == nil && t.db.GetRename().GetPreviousName() == work.GetWith()
+	formerIsStranded := !repeated && t.isStranded()
+	if repeated {
 		j.printf("%s has become %s already", work.GetWith(), work.GetName())
 	} else if err := t.recordReplacement(ctx, work); err != nil {
 		return "", err
@@ -54,10 +56,31 @@ func (j *Job) Replace(ctx context.Context, work *jobpb.DatabaseWork) (string, er
 				m.GetMember().GetName(), m.GetMember().GetHost())
 		}
 	}
-	if former != nil && former.GetRename().GetPending() {
+	switch {
+	case former == nil || !former.GetRename().GetPending():
+	case formerIsStranded:
+		j.printf("%s keeps its data, but stays stopped: it had no primary, and most of its machines are down; "+
+			"if they return, repeat the command to start it", former.Name())
+	default:
 		j.startFormer(ctx, former.Name())
 	}
 	return status.GetSummary(), ctx.Err()
+}
+
+// isStranded reports whether the database has no primary, and has lost the machines of all but one of several members.
+// Restarting the last member does not make it a primary, so a job would wait for it until stallLimit.
+func (t *target) isStranded() bool {
+	placement := t.db.GetSpec().GetPlacement()
+	if t.hadPrimary || len(placement.GetMembers()) == 1 {
+		return false
+	}
+	up := 0
+	for _, m := range placement.GetMembers() {
+		if machine, found := t.machineOf(m, placement); found && machine.Ready {
+			up++
+		}
+	}
+	return up <= 1
 }
 
 // recordReplacement checks that the database can be replaced, and records the replacement.
