@@ -26,6 +26,20 @@ func (g Guide) Shows(text string) error {
 	return nil
 }
 
+// Matches returns an error unless a command has printed what a guide shows as its whole output. There, "..." stands for
+// any text. What differs between runs does not count, as with Guide.Shows.
+func Matches(shown, printed string) error {
+	parts := strings.Split(sameInAllRuns(shown), "...")
+	for i, part := range parts {
+		parts[i] = regexp.QuoteMeta(strings.TrimSpace(part))
+	}
+	pattern := regexp.MustCompile("^" + strings.Join(parts, ".*") + "$")
+	if !pattern.MatchString(strings.TrimSpace(sameInAllRuns(printed))) {
+		return fmt.Errorf("the guide shows:\n%s\nbut the command has printed:\n%s", shown, printed)
+	}
+	return nil
+}
+
 var varying = []struct {
 	pattern *regexp.Regexp
 	name    string
@@ -36,11 +50,13 @@ var varying = []struct {
 	{regexp.MustCompile(`just now|\d+[smhd] ago`), "AGO"},
 	{regexp.MustCompile(`\b(\d+m )?\d+(\.\d+)?m?s\b`), "DURATION"},
 	{regexp.MustCompile(`(?m) [0-9A-Z]{6}$`), " INSTANCE"},
+	{regexp.MustCompile(` [0-9A-Z]{6} \| `), " INSTANCE | "}, // before a line of a log
 	{regexp.MustCompile(`postgres:\d+ \(.*\)`), "IMAGE"},
 	{regexp.MustCompile(`s3://\S+`), "LOCATION"},
 	{regexp.MustCompile(`\d+\.\d+\.\d+\.\d+:\d+`), "ADDRESS"},
 	{regexp.MustCompile(`\d+\.\d+\.\d+(-dev)?\b`), "RELEASE"},
 	{regexp.MustCompile(`\d+(\.\d+)? ([KM]i)?B\b`), "SIZE"},
+	{regexp.MustCompile(`\b\d+(\.\d)?[KMG]\b`), "SIZE"}, // as df and du print it
 	{regexp.MustCompile(`(?i)entry +\d+( of term \d+)?`), "ENTRY"},
 	{regexp.MustCompile(`(?m)^(\d+ +TIME .*\n)+`), "ENTRIES\n"}, // that were never confirmed
 	{regexp.MustCompile(`(?m)^\* `), "  "},                      // the leader

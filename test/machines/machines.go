@@ -80,7 +80,7 @@ func Start(ctx context.Context, n int) ([]*Machine, error) {
 			return nil, err
 		}
 	}
-	if err := together(all, (*Machine).boot); err != nil {
+	if err := together(all, (*Machine).Boot); err != nil {
 		return nil, errors.Join(err, Stop(all))
 	}
 	return all, nil
@@ -109,8 +109,8 @@ func Stop(all []*Machine) error {
 // Running reports whether the machine is on.
 func (m *Machine) Running() bool { return m.cmd != nil }
 
-// boot returns when the engine runs.
-func (m *Machine) boot() error {
+// Boot switches on a machine that is off, and returns when its engine runs.
+func (m *Machine) Boot() error {
 	cmd := exec.Command("unshare", "--net", "--mount", "--uts", "bash", "-c", bootScript, "bash", m.Name, m.addr, m.dir, dockerd.StartScript())
 	var output, stderr strings.Builder
 	cmd.Stderr = &stderr

@@ -137,7 +137,7 @@ func (s *Swarm) PowerOn(ctx context.Context, nodes ...*harness.Node) error {
 		if m.Running() {
 			return fmt.Errorf("machine %s is on", m.Name)
 		}
-		if err := m.boot(); err != nil {
+		if err := m.Boot(); err != nil {
 			return err
 		}
 		if err := n.Start(ctx); err != nil {
@@ -162,7 +162,7 @@ func (s *Swarm) Boot(ctx context.Context, n *harness.Node) error {
 // BootEngine switches the machine of a node on again, with the runner, but without the server.
 func (s *Swarm) BootEngine(ctx context.Context, n *harness.Node) error {
 	m := s.machine(n)
-	if err := m.boot(); err != nil {
+	if err := m.Boot(); err != nil {
 		return err
 	}
 	return s.StartRunner(ctx, m)
