@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -44,28 +45,37 @@ func newGuided(t *testing.T, page string, c *harness.Cluster) *guided {
 	return &guided{Cluster: c, t: t, guide: guide}
 }
 
-// run runs a command, which may fail, and returns what a terminal shows.
-func (g *guided) run(ctx context.Context, args ...string) string {
-	out, _ := g.Command(ctx, args...).CombinedOutput()
-	return string(out)
+// run runs a command, and returns what a terminal shows. It is an error if the command ends with another exit code.
+func (g *guided) run(ctx context.Context, exitCode int, args ...string) (string, error) {
+	cmd := g.Command(ctx, args...)
+	out, err := cmd.CombinedOutput()
+	if got := cmd.ProcessState.ExitCode(); got != exitCode {
+		return "", fmt.Errorf("waypoint %s: exit code %d (%v), want %d:\n%s", strings.Join(args, " "), got, err, exitCode, out)
+	}
+	return string(out), nil
 }
 
-// shows checks what a command prints.
+// compare runs a command, and returns an error unless it has an exit code and prints what the guide shows.
+func (g *guided) compare(ctx context.Context, exitCode int, args ...string) error {
+	out, err := g.run(ctx, exitCode, args...)
+	if err != nil {
+		return err
+	}
+	return g.guide.Shows("$ waypoint " + strings.Join(args, " ") + "\n" + out)
+}
+
+// shows checks that a command succeeds, and what it prints.
 func (g *guided) shows(ctx context.Context, args ...string) {
 	g.t.Helper()
-	if err := g.guide.Shows("$ waypoint " + strings.Join(args, " ") + "\n" + g.run(ctx, args...)); err != nil {
+	if err := g.compare(ctx, 0, args...); err != nil {
 		g.t.Error(err)
 	}
 }
 
-// awaits is shows for a command that reads, and prints this after a while.
-func (g *guided) awaits(ctx context.Context, args ...string) {
+// awaits repeats a command that only reads, until it has an exit code and prints what the guide shows.
+func (g *guided) awaits(ctx context.Context, exitCode int, args ...string) {
 	g.t.Helper()
-	if err := harness.Until(ctx, 30*time.Second, func() error {
-		return g.guide.Shows("$ waypoint " + strings.Join(args, " ") + "\n" + g.run(ctx, args...))
-	}); err != nil {
-		g.t.Fatal(err)
-	}
+	must.NoError(g.t, harness.Until(ctx, 30*time.Second, func() error { return g.compare(ctx, exitCode, args...) }))
 }
 
 // showsConfirmed is shows for a command that the guide runs without -yes: it asks before it
@@ -74,7 +84,7 @@ func (g *guided) showsConfirmed(ctx context.Context, done string, args ...string
 	g.t.Helper()
 	out := mustRun(g.t, g.Cluster, ctx, slices.Insert(slices.Clone(args), len(args)-1, "-yes")...)
 	plan, rest, _ := strings.Cut(out, done)
-	for _, text := range []string{"$ waypoint " + strings.Join(args, " ") + "\n" + plan, done + rest} {
+	for _, text := range []string{" waypoint " + strings.Join(args, " ") + "\n" + plan, done + rest} {
 		if err := g.guide.Shows(text); err != nil {
 			g.t.Error(err)
 		}
@@ -101,24 +111,27 @@ func (g *guided) join(ctx context.Context, n *harness.Node) {
 // TestLostNodesAreReplaced loses one node of three, and then two.
 func TestLostNodesAreReplaced(t *testing.T) {
 	ctx := testContext(t)
-	g := newGuided(t, "operations/recovery.md", startCluster(t, 3))
+	g := newGuided(t, "operations/troubleshooting.md", startCluster(t, 3))
 	startSleeper(t, g.Cluster, ctx)
 	left, lost := g.Nodes[0], g.Nodes[1:]
 
 	g.lose(lost[1])
-	g.awaits(ctx, "operator", "members")
+	g.awaits(ctx, 0, "operator", "members")
 	g.shows(ctx, "operator", "raft", "remove-peer", "n3")
 	g.shows(ctx, "server", "join-token")
 	g.join(ctx, lost[1])
 	g.awaitVoters(ctx, 3)
 
+	g = newGuided(t, "operations/recovery.md", g.Cluster)
 	mustRun(t, g.Cluster, ctx, "config", "set", "GREETING=hello")
 	for _, n := range lost { // in turn and in order, so that the last node has everything and notices at once
 		must.NoError(t, n.Terminate(ctx))
 		g.lose(n)
 	}
-	g.awaits(ctx, "project", "list")
-	if out := g.run(ctx, "server", "recover", "-data-dir="+left.Data, "-yes"); !strings.Contains(out, "stop the node first") {
+	g.awaits(ctx, 1, "project", "list")
+	out, err := g.run(ctx, 1, "server", "recover", "-data-dir="+left.Data, "-yes")
+	must.NoError(t, err)
+	if !strings.Contains(out, "stop the node first") {
 		t.Fatalf("a running node was recovered: %s", out)
 	}
 	left.Kill() // in order, it would wait for the application to find another node
@@ -162,7 +175,7 @@ func TestClusterIsRestoredFromASnapshot(t *testing.T) {
 	g.showsConfirmed(ctx, "Restored the configuration", "operator", "snapshot", "restore", "waypoint.snapshot")
 
 	g.lose(node)
-	g.shows(ctx, "project", "list")
+	must.NoError(t, g.compare(ctx, 1, "project", "list"))
 	must.NoError(t, node.Restore(ctx, filepath.Join(g.WorkDir, "waypoint.snapshot"), keyring))
 	g.stillKnows(ctx, "GREETING")
 	reconnects(t, g.Cluster, ctx)
