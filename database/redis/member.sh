@@ -10,7 +10,7 @@ supervisor=/.waypoint/waypoint-member
 # On 127.0.0.1, these ports plus N lead to member N: see redisPorts in database/supervisor/redis.
 redis_ports=7000 rsync_ports=7020
 # The servers set these variables: see scriptSettings in files.go.
-declare id port members creating proxy_user lock_addrs app_password admin_password replication_password
+declare id port members creating proxy_user lock_addrs lock_name app_password admin_password replication_password
 declare repository keep_hours origin origin_repository restore_target
 # shellcheck source=/dev/null
 source $config/settings
@@ -62,7 +62,9 @@ shell() {
 
 case $1 in
 start | switchover)
-	if [[ ! -x $supervisor ]]; then
+	# The lock has no name while a server may run release 0.2. Without the name, only curl can be sure of being shown the
+	# cluster's certificate. The first job after the last server's upgrade restarts the members.
+	if [[ ! -x $supervisor || -z $lock_name ]]; then
 		source $config/supervise.sh # outside any function, since its traps need its variables
 		"$1"
 	elif [[ $1 == start ]]; then

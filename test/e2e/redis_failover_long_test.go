@@ -89,3 +89,12 @@ func TestARedisMemberEndsWithItsSupervisor(t *testing.T) {
 		dockerd.Docker(t, "start", primary)
 	}
 }
+
+func TestRedisIsLeftToTheScriptsUntilAllServersAreUpgraded(t *testing.T) {
+	g := newRedisGroup(t)
+	g.lockName = ""
+	image := g.buildImage(true)
+	g.start(image, image, image)
+	g.awaitRoles(g.names...)
+	g.expectSupervised(false)
+}

@@ -15,6 +15,7 @@ import (
 
 	"waypoint/api/databasepb"
 	dbconfig "waypoint/database"
+	"waypoint/database/lock"
 	"waypoint/database/redis"
 	"waypoint/internal/ids"
 	"waypoint/runner/databases/containers"
@@ -31,6 +32,7 @@ func TestAReplicaOfRedisTakesOver(t *testing.T) {
 	image := g.buildImage(true)
 	g.start(image, image, image)
 	g.failsOver()
+	g.expectSupervised(true)
 }
 
 // redisGroup is a Redis database of three members and a proxy in one engine. It has no servers, which failover does not
@@ -39,7 +41,9 @@ type redisGroup struct {
 	*testing.T
 	db    *databasepb.Database
 	names []string // of the containers of members 1 to 3
-	proxy string   // the name of its container, and of the network
+	// lockName is empty if the servers are being upgraded.
+	lockName string
+	proxy    string // the name of its container, and of the network
 }
 
 const redisPassword = "password"
@@ -47,7 +51,7 @@ const redisPassword = "password"
 func newRedisGroup(t *testing.T) *redisGroup {
 	dockerd.NeedImage(t, dockerd.Redis)
 	id := ids.New()
-	g := &redisGroup{T: t, proxy: "redis-" + strings.ToLower(id)}
+	g := &redisGroup{T: t, proxy: "redis-" + strings.ToLower(id), lockName: lock.ServerName}
 	placement := &databasepb.Placement{}
 	for number := 1; number <= 3; number++ {
 		g.names = append(g.names, fmt.Sprint(g.proxy, "-", number))
@@ -86,7 +90,7 @@ func (g *redisGroup) buildImage(supervised bool) string {
 func (g *redisGroup) start(images ...string) {
 	g.Helper()
 	secrets := &databasepb.Secrets{Password: redisPassword, AdminPassword: redisPassword, ReplicationPassword: "another"}
-	files := redis.Engine{}.Files(g.db, secrets, dbconfig.Lock{})
+	files := redis.Engine{}.Files(g.db, secrets, dbconfig.Lock{ServerName: g.lockName})
 	for i, name := range g.names {
 		args := []string{"--env=MEMBER=" + name, "--env=MEMBER_HOSTS=" + strings.Join(g.names, " "), images[i]}
 		g.run(name, files, append(args, dbconfig.Command(dbconfig.ActionStart)...))
@@ -167,6 +171,17 @@ func (g *redisGroup) awaitRoles(members ...string) (primary string, replicas []s
 		return nil
 	})
 	return primary, replicas
+}
+
+// expectSupervised checks whether the members run the supervisor, or else the scripts.
+func (g *redisGroup) expectSupervised(want bool) {
+	g.Helper()
+	for _, name := range g.names {
+		programs := dockerd.Docker(g, "exec", name, "sh", "-c", "cat /proc/[0-9]*/comm 2>/dev/null; true")
+		if strings.Contains(programs, "waypoint-member") != want {
+			g.Errorf("%s runs these programs:\n%s", name, programs)
+		}
+	}
 }
 
 // write sets the key "color" through the proxy, and waits until so many replicas have it.

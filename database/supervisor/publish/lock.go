@@ -26,7 +26,7 @@ const (
 // access says how to reach the lock.
 type access struct {
 	addrs      []string // IP:port
-	serverName string   // with which to ask for the cluster's certificate; empty while a server runs release 0.2
+	serverName string   // with which to ask for the cluster's certificate
 	authority  []byte   // PEM
 	token      string
 }
