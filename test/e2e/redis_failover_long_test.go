@@ -4,11 +4,14 @@ package e2e
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	dbconfig "waypoint/database"
 	"waypoint/test/dockerd"
+	"waypoint/test/must"
 )
 
 // TestRedisMembersOfBothKindsWorkTogether has the members that a database has while it is upgraded.
@@ -97,4 +100,25 @@ func TestRedisIsLeftToTheScriptsUntilAllServersAreUpgraded(t *testing.T) {
 	g.start(image, image, image)
 	g.awaitRoles(g.names...)
 	g.expectSupervised(false)
+}
+
+func TestADamagedSupervisorGetsIntoNoImageOfRedis(t *testing.T) {
+	g := newRedisGroup(t)
+	whole, err := os.ReadFile(filepath.Join(binDir, "waypoint-member"))
+	must.NoError(t, err)
+	damaged := filepath.Join(t.TempDir(), "waypoint-member")
+	must.NoError(t, os.WriteFile(damaged, whole[:len(whole)/3], 0o700))
+	old := g.buildImage(false)
+	before := dockerd.Docker(t, "images", "--format={{.Tag}}", "--filter=dangling=false")
+
+	_, errAdd := g.owner().AddSupervisor(t.Context(), old, memberPrograms(damaged))
+	_, _, errBuild := g.owner().Build(t.Context(), redisRecipe(damaged))
+	for _, err := range []error{errAdd, errBuild} {
+		if err == nil || !strings.Contains(err.Error(), "waypoint-member does not run") {
+			t.Errorf("got %v", err)
+		}
+	}
+	if after := dockerd.Docker(t, "images", "--format={{.Tag}}", "--filter=dangling=false"); after != before {
+		t.Errorf("the engine had the images\n%s\nand has\n%s", before, after)
+	}
 }

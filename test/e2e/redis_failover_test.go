@@ -63,24 +63,38 @@ func newRedisGroup(t *testing.T) *redisGroup {
 	return g
 }
 
+// memberPrograms finds the entrypoint of this build, and the supervisor at a path.
+func memberPrograms(supervisor string) containers.Programs {
+	return containers.Programs{
+		Entrypoint: func(_, _ string) (string, error) { return filepath.Join(binDir, "waypoint-entrypoint"), nil },
+		Supervisor: func(_, _ string) (string, error) { return supervisor, nil },
+	}
+}
+
+func redisRecipe(supervisor string) *containers.Recipe {
+	traits := redis.Engine{}.Traits()
+	return &containers.Recipe{
+		Base:     string(dockerd.Redis),
+		Packages: traits.Packages,
+		User:     traits.User,
+		Format:   traits.Format,
+		Programs: memberPrograms(supervisor),
+		Dirs:     []string{dbconfig.ConfigDir, dbconfig.DataDir, dbconfig.BackupsDir},
+	}
+}
+
+func (g *redisGroup) owner() *containers.Database {
+	return &containers.Database{App: plugin.App{Project: "group", Name: "cache"}, ID: g.db.GetId(), Output: io.Discard}
+}
+
 // buildImage makes an image as a runner does that has the supervisor, or lacks it.
 func (g *redisGroup) buildImage(supervised bool) string {
 	g.Helper()
-	programs := containers.Programs{
-		Entrypoint: func(_, _ string) (string, error) { return filepath.Join(binDir, "waypoint-entrypoint"), nil },
-		Supervisor: func(_, _ string) (string, error) {
-			if !supervised {
-				return "", os.ErrNotExist
-			}
-			return filepath.Join(binDir, "waypoint-member"), nil
-		},
+	supervisor := filepath.Join(binDir, "waypoint-member")
+	if !supervised {
+		supervisor += "-missing"
 	}
-	traits := redis.Engine{}.Traits()
-	owner := &containers.Database{App: plugin.App{Project: "group", Name: "cache"}, ID: g.db.GetId(), Output: io.Discard}
-	image, _, err := owner.Build(g.Context(), &containers.Recipe{
-		Base: string(dockerd.Redis), Packages: traits.Packages, User: traits.User, Format: traits.Format, Programs: programs,
-		Dirs: []string{dbconfig.ConfigDir, dbconfig.DataDir, dbconfig.BackupsDir},
-	})
+	image, _, err := g.owner().Build(g.Context(), redisRecipe(supervisor))
 	must.NoError(g, err)
 	g.Cleanup(func() { dockerd.Docker(g, "rmi", image) })
 	return image

@@ -91,13 +91,21 @@ func (d *Database) Build(ctx context.Context, r *Recipe) (name, format string, e
 	if err != nil {
 		return "", "", err
 	}
-	if err := r.check(ctx, e, name); err != nil {
-		// No record names the image, so nothing else would remove it.
-		_, _ = e.ImageRemove(context.WithoutCancel(ctx), name, client.ImageRemoveOptions{})
+	err = r.check(ctx, e, name)
+	if err == nil && programs.noSupervisor == nil {
+		err = checkSupervisor(ctx, e, name)
+	}
+	if err != nil {
+		discard(ctx, e, name)
 		return "", "", fmt.Errorf("image %s: %w", r.Base, err)
 	}
 	format, err = runInImage(ctx, e, name, "sh", "-c", r.Format)
 	return name, format, err
+}
+
+// discard removes an image that has failed a check. No record names the image, so nothing else would remove it.
+func discard(ctx context.Context, e *engine.Engine, name string) {
+	_, _ = e.ImageRemove(context.WithoutCancel(ctx), name, client.ImageRemoveOptions{})
 }
 
 // checkScript fails unless the image has the programs $3 and later, its HAProxy accepts the configuration $1, and the

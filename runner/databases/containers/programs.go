@@ -86,7 +86,24 @@ func (d *Database) AddSupervisor(ctx context.Context, name string, p Programs) (
 	}
 	fmt.Fprintln(d.Output, "add waypoint-member to the image")
 	programs.files["Dockerfile"] = []byte("ARG BASE\nFROM ${BASE}\n" + programs.instructions + "\n")
-	return d.build(ctx, e, name, programs.files)
+	added, err := d.build(ctx, e, name, programs.files)
+	if err != nil {
+		return "", err
+	}
+	if err := checkSupervisor(ctx, e, added); err != nil {
+		discard(ctx, e, added)
+		return "", err
+	}
+	return added, nil
+}
+
+// checkSupervisor fails if the supervisor does not run in an image, as when its file is incomplete or for another CPU.
+// Members with such an image would not start.
+func checkSupervisor(ctx context.Context, e *engine.Engine, image string) error {
+	if _, err := runInImage(ctx, e, image, database.SupervisorPath, "--help"); err != nil {
+		return fmt.Errorf("waypoint-member does not run: %w; copy it from the release again", err)
+	}
+	return nil
 }
 
 // supervisorRevision returns 0 for an image without a supervisor. The engine nearly always has the image, because a
