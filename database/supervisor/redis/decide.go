@@ -74,8 +74,9 @@ func newState(self int, rejoining bool, at position) state {
 // observation is what a round has found. The fields after redis are only filled as far as state.needs asks for them.
 type observation struct {
 	now        time.Duration
-	lastFailed bool // an action of the last round has failed, and those after it were skipped
-	disk       disk // of this member
+	unixTime   int64 // by the wall clock; only to begin counting runs, see position.ofPrimary
+	lastFailed bool  // an action of the last round has failed, and those after it were skipped
+	disk       disk  // of this member
 	redis      *info
 
 	votes     []vote        // of the Sentinels that have answered, by the numbers of their members
@@ -323,7 +324,7 @@ func (d *decision) asPrimary() {
 	if confirmed {
 		d.term = sentinels.epoch
 		d.confirmedAt = now
-		d.position = d.position.ofPrimary(d.term, redis)
+		d.position = d.position.ofPrimary(d.term, redis, d.observed.unixTime)
 		d.do(action{kind: markSynced, position: d.position})
 		d.setServing(on)
 	}

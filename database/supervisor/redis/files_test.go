@@ -12,11 +12,12 @@ import (
 const someID, otherID = "0f5ad5a0c3b7e1d2f4a6b8c9d0e1f2a3b4c5d6e7", "8371b4fb1155b71f4a04d3e1bc3e18c4a990aeeb"
 
 func TestPositionsGrowAlthoughOffsetsBeginAgain(t *testing.T) {
-	first := position{}.ofPrimary(4, &info{replicationID: someID, offset: 9000})
-	later := first.ofPrimary(4, &info{replicationID: someID, offset: 9001})
-	restarted := later.ofPrimary(4, &info{replicationID: otherID, offset: 1})
-	promoted := position{}.ofPrimary(5, &info{replicationID: someID})
-	all := []position{first, later, restarted, promoted}
+	first := position{}.ofPrimary(4, &info{replicationID: someID, offset: 9000}, 1000)
+	later := first.ofPrimary(4, &info{replicationID: someID, offset: 9001}, 1001)
+	restarted := later.ofPrimary(4, &info{replicationID: otherID, offset: 1}, 0) // the clock was set back
+	lostItsCount := position{}.ofPrimary(4, &info{replicationID: someID}, 1060)
+	promoted := position{}.ofPrimary(5, &info{replicationID: someID}, 0)
+	all := []position{first, later, restarted, lostItsCount, promoted}
 	for i := 1; i < len(all); i++ {
 		if !all[i-1].known() || all[i].compare(all[i-1]) <= 0 {
 			t.Errorf("%+v is not newer than %+v", all[i], all[i-1])

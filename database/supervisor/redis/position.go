@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// position says how new the data of a member is, without any clock. Redis's own offset does not suffice, because it
+// position says how new the data of a member is, without comparing clocks. Redis's own offset does not suffice, because it
 // begins at zero again when a primary restarts.
 type position struct {
 	Epoch int64 // in which Sentinel has named the primary that the data comes from
@@ -44,9 +44,14 @@ func (p position) compare(other position) int {
 	return cmp.Or(cmp.Compare(p.Epoch, other.Epoch), cmp.Compare(p.Run, other.Run), cmp.Compare(p.Offset, other.Offset))
 }
 
-// ofPrimary returns the position of a primary that was at p.
-func (p position) ofPrimary(epoch int64, redis *info) position {
-	if p.ReplicationID != redis.replicationID {
+// ofPrimary returns the position of a primary that was at p. A primary whose position is not known may have lost its
+// count, as by running the scripts meanwhile. It continues at the current Unix time, which is beyond the runs that it
+// has counted, so that a replica which has been away since one of those runs does not look newer.
+func (p position) ofPrimary(epoch int64, redis *info, unixTime int64) position {
+	switch {
+	case !p.known():
+		p.Run = max(1, unixTime)
+	case p.ReplicationID != redis.replicationID:
 		p.Run++
 	}
 	return position{Epoch: epoch, Run: p.Run, Offset: redis.offset, ReplicationID: redis.replicationID}

@@ -72,7 +72,7 @@ func (m *member) observe(ctx context.Context) (observation, error) {
 	if err != nil {
 		return observation{}, err
 	}
-	o := observation{lastFailed: m.lastRound.failure != "", disk: own}
+	o := observation{lastFailed: m.lastRound.failure != "", disk: own, unixTime: time.Now().Unix()}
 	if !m.state.rejoining {
 		o.redis, _ = m.ownRedis().info(ctx)
 	}
