@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// HangLimit is how long a round of a loop that fences a primary may take, with the pause after it. All calls of
+	// HangLimit is how long a round of a loop that fences a primary may take. All calls of
 	// such a round have timeouts that add up to much less, so that a busy machine does not end a healthy member.
 	HangLimit = 30 * time.Second
 	// SlowHangLimit is the limit for rounds on which no fencing depends.
@@ -27,7 +27,7 @@ type Loop struct {
 	Name string // for messages
 	// Round returns how long to pause before the next round. An error ends the member.
 	Round func(ctx context.Context) (pause time.Duration, err error)
-	// Limit returns how long the next round and its pause may take. By default that is HangLimit.
+	// Limit returns how long the next round, or the pause after a round, may take. By default that is HangLimit.
 	Limit func() time.Duration
 }
 
@@ -37,18 +37,22 @@ func (l Loop) Run(ctx context.Context) error {
 	dog := newWatchdog(l.Name)
 	defer dog.stop()
 	for ctx.Err() == nil {
-		limit := HangLimit
-		if l.Limit != nil {
-			limit = l.Limit()
-		}
-		dog.reset(limit)
+		dog.reset(l.limit())
 		pause, err := l.Round(ctx)
 		if err != nil && ctx.Err() == nil {
 			return err
 		}
+		dog.reset(l.limit())       // the round may have changed the limit
 		_ = task.Sleep(ctx, pause) // if ctx ends, so does the loop
 	}
 	return nil
+}
+
+func (l Loop) limit() time.Duration {
+	if l.Limit == nil {
+		return HangLimit
+	}
+	return l.Limit()
 }
 
 // watchdog ends the process unless it is reset in time. It has two timers: that of Go can say which loop hangs, and

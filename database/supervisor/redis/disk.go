@@ -22,7 +22,7 @@ const (
 	replicatedFile = "replicated"
 
 	fetchTimeout = 5 * time.Second
-	flushEvery   = time.Second // as Redis does with its append-only file
+	writeEvery   = 500 * time.Millisecond // twice as often as a member that serves has a new position
 )
 
 // lockVolume waits until no other container uses the volume. A swarm may start the next container while it stops the
@@ -114,9 +114,8 @@ func writeReplicated(dir string) error {
 	return errors.Join(syncPath(path), syncPath(dir))
 }
 
-// writeSynced records that the member has data, and at which position. A new file is on the disk, with all of the data,
-// before anything relies on it. Later positions get there through flushSynced, so that a busy disk does not delay the
-// next round.
+// writeSynced records that the member has data, and at which position. It returns when the file is on the disk. If the
+// file is new, all of the data is on the disk too.
 func writeSynced(dir string, at position) error {
 	path := filepath.Join(dir, syncedFile)
 	isNew := !supervisor.Exists(path)
@@ -133,14 +132,7 @@ func writeSynced(dir string, at position) error {
 	if isNew {
 		return supervisor.SyncFileSystem(file)
 	}
-	return nil
-}
-
-// flushSynced regularly writes the position to the disk, where it counts after a loss of power.
-func flushSynced(context.Context) (time.Duration, error) {
-	// The member may have no data yet. After any other failure, the disk only understates how new the data is.
-	_ = syncPath(filepath.Join(stateDir, syncedFile))
-	return flushEvery, nil
+	return file.Sync()
 }
 
 func syncPath(path string) error {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/database/supervisor"
 	"waypoint/test/must"
 )
 
@@ -137,5 +138,32 @@ sentinel known-sentinel db 127.0.0.1 7013 bd4d5d197915e91c6c212a44a39520248c8883
 `
 	if got := (identity{databaseID: "ID", number: 2}).sentinelConfig("common\n", previous); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+// The volume does not exist here, so any access to it would fail.
+func TestAMemberThatServesNeverWaitsForItsDisk(t *testing.T) {
+	m := &member{state: state{serving: on}, disk: disk{synced: true, replicated: true}}
+	at := position{4, 2, 5, someID}
+	must.NoError(t, m.performAll(t.Context(), []action{{kind: markReplicated}, {kind: markSynced, position: at}}))
+	if got := m.unwritten.Load(); got == nil || *got != at {
+		t.Errorf("the position for the writer is %v", got)
+	}
+}
+
+func TestOnlyAMemberWithSomethingToFenceEndsSoonIfItHangs(t *testing.T) {
+	replicated := disk{synced: true, replicated: true}
+	for name, c := range map[string]struct {
+		member *member
+		want   time.Duration
+	}{
+		"a primary":               {&member{state: state{serving: on}, disk: replicated}, supervisor.HangLimit},
+		"a failed command":        {&member{lastRound: roundResult{failure: "timeout"}, disk: replicated}, supervisor.HangLimit},
+		"a replica":               {&member{state: state{eligible: on}, disk: replicated}, supervisor.SlowHangLimit},
+		"a primary that is alone": {&member{state: state{serving: on}, disk: disk{synced: true}}, supervisor.SlowHangLimit},
+	} {
+		if got := c.member.hangLimit(); got != c.want {
+			t.Errorf("%s: got %s", name, got)
+		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -59,6 +60,9 @@ type member struct {
 	inGroup   bool                // Sentinel and the programs that it needs have been started
 	state     state
 	lastRound roundResult
+	disk      disk // as it was last read, with the marks that were made since
+	// unwritten is the newest position, until writePosition has taken it.
+	unwritten atomic.Pointer[position]
 }
 
 // Run runs the member until it gets SIGTERM or SIGINT. An error means that it cannot start, or must not go on.
@@ -104,18 +108,20 @@ func (m *member) supervise(ctx context.Context, settings supervisor.Settings) er
 		return err
 	}
 	slow := func() time.Duration { return supervisor.SlowHangLimit }
-	m.group.Go("", supervisor.Loop{Name: "writer of the position", Round: flushSynced, Limit: slow}.Run)
+	m.group.Go("", supervisor.Loop{Name: "writer of the position", Round: m.writePosition, Limit: slow}.Run)
 	return supervisor.Loop{Name: "supervisor of Redis", Round: m.round, Limit: m.hangLimit}.Run(ctx)
 }
 
-// hangLimit is long for a member that has nothing to fence: one that is alone, or has no data yet. Writing its first
-// copy of the data to the disk may take minutes.
+// hangLimit is short only for a primary that may serve and may be replaced. Any other member has nothing to fence:
+// even if Sentinel promotes it, apps cannot reach it without its supervisor. Such a member may wait for a slow disk.
 func (m *member) hangLimit() time.Duration {
-	if m.inGroup && m.lastRound.hadData {
+	if m.mayServe() && m.disk.replicated {
 		return supervisor.HangLimit
 	}
 	return supervisor.SlowHangLimit
 }
+
+func (m *member) mayServe() bool { return m.state.serving != off || m.lastRound.failure != "" }
 
 // begin starts Redis if this member is the primary by itself. Otherwise the rounds start it when the Sentinels agree.
 func (m *member) begin(ctx context.Context, settings supervisor.Settings) error {
@@ -128,6 +134,7 @@ func (m *member) begin(ctx context.Context, settings supervisor.Settings) error 
 		return err
 	}
 	mode := decideStart(m.number, members, settings["creating"] != "", own)
+	m.disk = own
 	m.state = newState(m.number, mode == rejoinOthers, own.position)
 	switch mode {
 	case refuseToStart:

@@ -21,7 +21,6 @@ const (
 type roundResult struct {
 	failure  string // why an action has failed; empty if none has
 	reported string // the State of the newest report
-	hadData  bool
 }
 
 // round observes, decides and acts once.
@@ -36,7 +35,6 @@ func (m *member) round(ctx context.Context) (time.Duration, error) {
 	}
 	var actions []action
 	m.state, actions = decide(m.state, o)
-	m.lastRound.hadData = o.disk.synced
 
 	err = m.performAll(ctx, actions)
 	if m.redis == nil && !m.state.rejoining {
@@ -68,11 +66,15 @@ func (m *member) ownRedis() client { return m.client(m.port, redisTimeout) }
 
 // observe leaves out what does not answer in time. It fails only if this member's own disk cannot be read.
 func (m *member) observe(ctx context.Context) (observation, error) {
-	own, err := readDisk(stateDir)
-	if err != nil {
-		return observation{}, err
+	// The rounds of a member that may serve must not wait for a disk that stalls.
+	if !m.mayServe() {
+		own, err := readDisk(stateDir)
+		if err != nil {
+			return observation{}, err
+		}
+		m.disk = own
 	}
-	o := observation{lastFailed: m.lastRound.failure != "", disk: own, unixTime: time.Now().Unix()}
+	o := observation{lastFailed: m.lastRound.failure != "", disk: m.disk, unixTime: time.Now().Unix()}
 	if !m.state.rejoining {
 		o.redis, _ = m.ownRedis().info(ctx)
 	}
@@ -151,9 +153,9 @@ func (m *member) perform(ctx context.Context, a action) error {
 		supervisor.Logf("member %d is the primary now: following it", a.primary)
 		return redis.do(ctx, command{"REPLICAOF", "127.0.0.1", redisPorts + a.primary})
 	case markSynced:
-		return writeSynced(stateDir, a.position)
+		return m.markSynced(a.position)
 	case markReplicated:
-		return writeReplicated(stateDir)
+		return m.markReplicated()
 	case requireReplica:
 		return redis.requireReplicas(ctx, 1)
 	case publishReport:
@@ -162,4 +164,32 @@ func (m *member) perform(ctx context.Context, a action) error {
 		return nil
 	}
 	panic(fmt.Sprint("unknown action ", a.kind))
+}
+
+// markSynced waits for the disk only the first time. It leaves later positions to writePosition.
+func (m *member) markSynced(at position) error {
+	if m.disk.synced {
+		m.unwritten.Store(&at)
+		return nil
+	}
+	err := writeSynced(stateDir, at)
+	m.disk.synced = err == nil
+	return err
+}
+
+func (m *member) markReplicated() error {
+	if m.disk.replicated {
+		return nil
+	}
+	err := writeReplicated(stateDir)
+	m.disk.replicated = err == nil
+	return err
+}
+
+// writePosition is the round of a loop of its own, so that a disk that stalls does not delay fencing.
+func (m *member) writePosition(context.Context) (time.Duration, error) {
+	if at := m.unwritten.Swap(nil); at != nil {
+		_ = writeSynced(stateDir, *at) // after a failure, the disk only understates how new the data is
+	}
+	return writeEvery, nil
 }
