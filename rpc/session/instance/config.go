@@ -96,8 +96,11 @@ func (r *Registry) join(a *attachment, app *apppb.Ref) {
 	r.mu.Unlock()
 	g.members[a] = struct{}{}
 	g.joinNames(a)
-	if g.current == nil || g.current.index < a.have.index {
-		g.refresh(r.cfg.Node.Store.Read())
+	// The files of a database's members also depend on the version of the node protocol, which cannot be watched. They
+	// must be current when a member starts.
+	tx := r.cfg.Node.Store.Read()
+	if g.current == nil || g.current.index < a.have.index || tx.Deployment(g.id).GetDatabase() {
+		g.refresh(tx)
 	}
 	if g.current != nil {
 		a.sendConfig(g.current)

@@ -10,8 +10,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
+	"waypoint/api/databasepb"
 	"waypoint/api/entrypointpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/ids"
@@ -338,5 +340,35 @@ func TestNodeWithoutAnyGoodConfigSendsNone(t *testing.T) {
 	}}})
 	if vars, _ := e.Config(); vars["COLOR"] != "green" || len(vars) != 1 {
 		t.Errorf("when the bad value is gone: %v", vars)
+	}
+}
+
+// The files of members depend on the version of the node protocol, whose change wakes no watch.
+func TestAMemberOfADatabaseStartsWithCurrentFiles(t *testing.T) {
+	f := rpctest.New(t)
+	var version atomic.Value
+	version.Store("old")
+	n := sessiontest.NewNode(t, f, func(cfg *sessiontest.Config) {
+		cfg.MemberConfig = func(*state.Tx, string) (*entrypointpb.Config, error) {
+			file := &entrypointpb.ConfigFile{Name: "settings", Content: version.Load().(string)}
+			return &entrypointpb.Config{Files: []*entrypointpb.ConfigFile{file}}, nil
+		}
+	})
+	sessiontest.Deploy(f) // for its project
+	id := ids.New()
+	ref := sessiontest.Ref()
+	ref.App = "db"
+	f.Do(&commandpb.Command_DatabaseApply{DatabaseApply: &commandpb.DatabaseApply{
+		Database:        &databasepb.Database{Id: id, App: ref, Sealed: []byte("s"), Spec: &databasepb.Spec{Engine: "redis"}},
+		EntrypointToken: &authpb.Token{Id: ids.New()},
+		LockToken:       &authpb.Token{Id: ids.New()},
+	}})
+	_, token := f.Token(authpb.TokenKind_TOKEN_KIND_ENTRYPOINT, id)
+
+	for _, want := range []string{"old", "new"} {
+		version.Store(want)
+		if _, config := joined(t, n, token).Config(); config.GetFiles()[0].GetContent() != want {
+			t.Errorf("got %v, want %q", config.GetFiles(), want)
+		}
 	}
 }
