@@ -28,6 +28,7 @@ func TestPositionsGrowAlthoughOffsetsBeginAgain(t *testing.T) {
 
 func TestAReplicaTakesItsRunFromThePrimary(t *testing.T) {
 	old, current := position{4, 1, 9000, someID}, position{4, 2, 5, otherID}
+	beyondOld := position{4, 2, 0, laterRun}
 	redis := &info{follows: 2, replicationID: otherID, offset: 7}
 	for name, c := range map[string]struct {
 		before position
@@ -36,8 +37,9 @@ func TestAReplicaTakesItsRunFromThePrimary(t *testing.T) {
 	}{
 		"it knows the run":                         {current, nil, position{4, 2, 7, otherID}},
 		"it learns the run":                        {old, map[int]disk{2: {position: current}}, position{4, 2, 7, otherID}},
-		"the primary has not answered":             {old, map[int]disk{}, old},
-		"the primary has not recorded the run yet": {old, map[int]disk{2: {position: position{4, 1, 9500, someID}}}, old},
+		"the primary has not answered":             {old, map[int]disk{}, beyondOld},
+		"the primary has not recorded the run yet": {old, map[int]disk{2: {position: position{4, 1, 9500, someID}}}, beyondOld},
+		"it counts only one later run":             {beyondOld, nil, beyondOld},
 		"the primary runs the scripts":             {old, map[int]disk{2: {synced: true}}, position{}},
 	} {
 		if got := c.before.ofReplica(redis, c.peers); got != c.want {
@@ -61,7 +63,7 @@ func TestClocksCountOnlyBesideTheScripts(t *testing.T) {
 func TestTheDiskKeepsTheLastPosition(t *testing.T) {
 	dir := t.TempDir()
 	must.NoError(t, writeReplicated(dir))
-	for _, at := range []position{{}, {4, 2, 123456789, someID}, {5, 3, 1, otherID}, {}} {
+	for _, at := range []position{{}, {4, 2, 123456789, someID}, {4, 3, 0, laterRun}, {5, 3, 1, otherID}, {}} {
 		must.NoError(t, writeSynced(dir, at))
 		got, err := readDisk(dir)
 		if err != nil || !got.synced || !got.replicated || got.position != at {

@@ -57,16 +57,21 @@ func (p position) ofPrimary(epoch int64, redis *info, unixTime int64) position {
 	return position{Epoch: epoch, Run: p.Run, Offset: redis.offset, ReplicationID: redis.replicationID}
 }
 
+// laterRun stands for the replication ID in the position of a replica that has not learned its primary's run yet.
+const laterRun = "later"
+
 // ofReplica returns the position of a replica that was at p. It takes epoch and run from its primary's disk. Until that
-// disk has the replication ID that the replica follows, the replica keeps its old position, which understates how new
-// its data is.
+// disk has the replication ID that the replica follows, the replica only knows that it is beyond its previous run.
 func (p position) ofReplica(redis *info, peers map[int]disk) position {
 	primary, answered := peers[redis.follows]
 	if answered && (!primary.position.known() || primary.position.ReplicationID == redis.replicationID) {
 		p = primary.position
 	}
-	if p.ReplicationID == redis.replicationID {
+	switch {
+	case p.ReplicationID == redis.replicationID:
 		p.Offset = redis.offset
+	case p.known() && p.ReplicationID != laterRun:
+		p = position{Epoch: p.Epoch, Run: p.Run + 1, ReplicationID: laterRun}
 	}
 	return p
 }

@@ -166,15 +166,19 @@ func (m *member) perform(ctx context.Context, a action) error {
 	panic(fmt.Sprint("unknown action ", a.kind))
 }
 
-// markSynced waits for the disk only the first time. It leaves later positions to writePosition.
+// markSynced leaves a position to writePosition. It waits for the disk only for the first position, and when a replica
+// has reached another run, which must be on the disk before the replica becomes eligible.
 func (m *member) markSynced(at position) error {
-	if m.disk.synced {
-		m.unwritten.Store(&at)
-		return nil
+	if !m.disk.synced {
+		err := writeSynced(stateDir, at)
+		m.disk.synced = err == nil
+		return err
 	}
-	err := writeSynced(stateDir, at)
-	m.disk.synced = err == nil
-	return err
+	m.unwritten.Store(&at)
+	if !m.mayServe() && at.ReplicationID != m.disk.position.ReplicationID {
+		return writeSynced(stateDir, at)
+	}
+	return nil
 }
 
 func (m *member) markReplicated() error {
