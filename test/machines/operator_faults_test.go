@@ -37,9 +37,10 @@ type meanwhile map[string]func()
 
 var (
 	// readOnly matches the commands that change nothing. A person repeats them while the cluster settles.
-	readOnly = regexp.MustCompile(`^(sudo )?(curl|df|du|journalctl|systemctl is-active|docker node ls|waypoint( \w+)* (status|list|members|logs|inspect|check))\b`)
-	// showsFailure matches the output of the commands that are meant to fail.
-	showsFailure = regexp.MustCompile(`(?m)^(Error: |inactive$|1 problem found)`)
+	readOnly = regexp.MustCompile(`^(sudo )?(curl|df|du|journalctl|systemctl is-active|docker node ls|` +
+		`waypoint( \w+)* (status|list|members|logs|inspect|check))\b`)
+	// showsFailure matches how the output begins for the commands that are meant to fail.
+	showsFailure = regexp.MustCompile(`^(Error: |inactive\n|1 problem found)`)
 	pipeToSSH    = regexp.MustCompile(`^(.*) \| ssh root@(n\d) (.*)`)
 	joinToken    = regexp.MustCompile(`wpj_[\w.-]+`)
 )
