@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"waypoint/database/supervisor"
+	"waypoint/internal/clock"
 	"waypoint/internal/task"
 )
 
@@ -74,7 +75,7 @@ func (m *member) observe(ctx context.Context) (observation, error) {
 		}
 		m.disk = own
 	}
-	o := observation{lastFailed: m.lastRound.failure != "", disk: m.disk, unixTime: time.Now().Unix()}
+	o := observation{lastFailed: m.lastRound.failure != "", disk: m.disk, unixTime: clock.Now().Unix()}
 	if !m.state.rejoining {
 		o.redis, _ = m.ownRedis().info(ctx)
 	}
