@@ -48,6 +48,7 @@ func Switchover(ctx context.Context) error {
 	}
 	defer lock.Close()
 	if !await(ctx, 20*time.Second, func() bool { return sentinel.knowsEligibleReplica(ctx) }) {
+		//lint:ignore ST1005 Sentinel is the name of a program.
 		return errors.New("Sentinel knows no replica that could take over")
 	}
 	if err := drainWrites(ctx, id); err != nil {
@@ -57,6 +58,7 @@ func Switchover(ctx context.Context) error {
 	// Writes must not begin again before Sentinel has finished, and they would as soon as this process ends.
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	if err := sentinel.do(ctx, command{"SENTINEL", "FAILOVER", groupName}); err != nil {
+		//lint:ignore ST1005 Sentinel is the name of a program.
 		return fmt.Errorf("Sentinel refuses: %w", err)
 	}
 	demoted := await(ctx, 30*time.Second, func() bool {
