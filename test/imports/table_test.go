@@ -107,7 +107,7 @@ func bans() []ban {
 		{"database", "client cluster fsm -fsm/state rpc runner", "engines only configure their tools, and servers run the rest" + declare},
 		{
 			"cmd/waypoint-member database/supervisor",
-			"* -database/supervisor -internal/diskspace -internal/task google.golang.org",
+			"* -database/supervisor -internal/clock -internal/diskspace -internal/task google.golang.org",
 			"each member of a database runs this program, and the API would double its size",
 		},
 		{"client", aboveBase + "-client", "a client knows only the API"},
