@@ -36,6 +36,7 @@ const (
 	TokenKind_TOKEN_KIND_JOIN        TokenKind = 4
 	TokenKind_TOKEN_KIND_DATABASE    TokenKind = 5 // reaches only the lock of the database whose ID is its subject
 	TokenKind_TOKEN_KIND_LOGIN_CODE  TokenKind = 6 // reaches nothing, and is exchanged once for a user token with its role and projects
+	TokenKind_TOKEN_KIND_MACHINE     TokenKind = 7 // of the machine service on the machine whose name is its subject
 )
 
 // Enum value maps for TokenKind.
@@ -48,6 +49,7 @@ var (
 		4: "TOKEN_KIND_JOIN",
 		5: "TOKEN_KIND_DATABASE",
 		6: "TOKEN_KIND_LOGIN_CODE",
+		7: "TOKEN_KIND_MACHINE",
 	}
 	TokenKind_value = map[string]int32{
 		"TOKEN_KIND_UNSPECIFIED": 0,
@@ -57,6 +59,7 @@ var (
 		"TOKEN_KIND_JOIN":        4,
 		"TOKEN_KIND_DATABASE":    5,
 		"TOKEN_KIND_LOGIN_CODE":  6,
+		"TOKEN_KIND_MACHINE":     7,
 	}
 )
 
@@ -902,7 +905,7 @@ const file_api_authpb_auth_proto_rawDesc = "" +
 	"\btoken_id\x18\x03 \x01(\tR\atokenId\x12'\n" +
 	"\x04role\x18\x04 \x01(\x0e2\x13.waypoint.auth.RoleR\x04role\x12\x1a\n" +
 	"\bprojects\x18\x05 \x03(\tR\bprojects\x12-\n" +
-	"\x12destroyed_projects\x18\x06 \x03(\tR\x11destroyedProjects*\xb7\x01\n" +
+	"\x12destroyed_projects\x18\x06 \x03(\tR\x11destroyedProjects*\xcf\x01\n" +
 	"\tTokenKind\x12\x1a\n" +
 	"\x16TOKEN_KIND_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fTOKEN_KIND_USER\x10\x01\x12\x15\n" +
@@ -910,7 +913,8 @@ const file_api_authpb_auth_proto_rawDesc = "" +
 	"\x15TOKEN_KIND_ENTRYPOINT\x10\x03\x12\x13\n" +
 	"\x0fTOKEN_KIND_JOIN\x10\x04\x12\x17\n" +
 	"\x13TOKEN_KIND_DATABASE\x10\x05\x12\x19\n" +
-	"\x15TOKEN_KIND_LOGIN_CODE\x10\x06*Q\n" +
+	"\x15TOKEN_KIND_LOGIN_CODE\x10\x06\x12\x16\n" +
+	"\x12TOKEN_KIND_MACHINE\x10\a*Q\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vROLE_VIEWER\x10\x01\x12\x12\n" +

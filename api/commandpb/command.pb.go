@@ -30,6 +30,7 @@ import (
 	hostnamepb "waypoint/api/hostnamepb"
 	jobpb "waypoint/api/jobpb"
 	lockpb "waypoint/api/lockpb"
+	machinepb "waypoint/api/machinepb"
 	notifypb "waypoint/api/notifypb"
 	projectpb "waypoint/api/projectpb"
 	runnerpb "waypoint/api/runnerpb"
@@ -244,6 +245,13 @@ type Command struct {
 	//	*Command_NotifyAlerts
 	//	*Command_NotifyAttempt
 	//	*Command_NotifyReport
+	//	*Command_MachineSettingsSet
+	//	*Command_MachineRegister
+	//	*Command_MachineRemove
+	//	*Command_MachineReport
+	//	*Command_MachineDrain
+	//	*Command_MachineResume
+	//	*Command_MachineProgress
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1081,6 +1089,69 @@ func (x *Command) GetNotifyReport() *NotifyReport {
 	return nil
 }
 
+func (x *Command) GetMachineSettingsSet() *MachineSettingsSet {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MachineSettingsSet); ok {
+			return x.MachineSettingsSet
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetMachineRegister() *MachineRegister {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MachineRegister); ok {
+			return x.MachineRegister
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetMachineRemove() *MachineRemove {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MachineRemove); ok {
+			return x.MachineRemove
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetMachineReport() *MachineReport {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MachineReport); ok {
+			return x.MachineReport
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetMachineDrain() *MachineDrain {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MachineDrain); ok {
+			return x.MachineDrain
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetMachineResume() *MachineResume {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MachineResume); ok {
+			return x.MachineResume
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetMachineProgress() *MachineProgress {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MachineProgress); ok {
+			return x.MachineProgress
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1429,6 +1500,34 @@ type Command_NotifyReport struct {
 	NotifyReport *NotifyReport `protobuf:"bytes,195,opt,name=notify_report,json=notifyReport,proto3,oneof"` // 4
 }
 
+type Command_MachineSettingsSet struct {
+	MachineSettingsSet *MachineSettingsSet `protobuf:"bytes,260,opt,name=machine_settings_set,json=machineSettingsSet,proto3,oneof"` // 5
+}
+
+type Command_MachineRegister struct {
+	MachineRegister *MachineRegister `protobuf:"bytes,261,opt,name=machine_register,json=machineRegister,proto3,oneof"` // 5
+}
+
+type Command_MachineRemove struct {
+	MachineRemove *MachineRemove `protobuf:"bytes,262,opt,name=machine_remove,json=machineRemove,proto3,oneof"` // 5
+}
+
+type Command_MachineReport struct {
+	MachineReport *MachineReport `protobuf:"bytes,263,opt,name=machine_report,json=machineReport,proto3,oneof"` // 5
+}
+
+type Command_MachineDrain struct {
+	MachineDrain *MachineDrain `protobuf:"bytes,264,opt,name=machine_drain,json=machineDrain,proto3,oneof"` // 5
+}
+
+type Command_MachineResume struct {
+	MachineResume *MachineResume `protobuf:"bytes,265,opt,name=machine_resume,json=machineResume,proto3,oneof"` // 5
+}
+
+type Command_MachineProgress struct {
+	MachineProgress *MachineProgress `protobuf:"bytes,266,opt,name=machine_progress,json=machineProgress,proto3,oneof"` // 5
+}
+
 func (*Command_Bootstrap) isCommand_Kind() {}
 
 func (*Command_Noop) isCommand_Kind() {}
@@ -1601,6 +1700,20 @@ func (*Command_NotifyAttempt) isCommand_Kind() {}
 
 func (*Command_NotifyReport) isCommand_Kind() {}
 
+func (*Command_MachineSettingsSet) isCommand_Kind() {}
+
+func (*Command_MachineRegister) isCommand_Kind() {}
+
+func (*Command_MachineRemove) isCommand_Kind() {}
+
+func (*Command_MachineReport) isCommand_Kind() {}
+
+func (*Command_MachineDrain) isCommand_Kind() {}
+
+func (*Command_MachineResume) isCommand_Kind() {}
+
+func (*Command_MachineProgress) isCommand_Kind() {}
+
 // Result is the outcome of a command. The state remembers it for retries,
 // without index and rows: it holds ids and numbers, never secrets.
 type Result struct {
@@ -1731,6 +1844,8 @@ type Rows struct {
 	ScheduleRun     *schedulepb.Run          `protobuf:"bytes,25,opt,name=schedule_run,json=scheduleRun,proto3" json:"schedule_run,omitempty"`
 	NotifyTarget    *notifypb.Target         `protobuf:"bytes,30,opt,name=notify_target,json=notifyTarget,proto3" json:"notify_target,omitempty"`
 	Predecessor     *projectpb.Predecessor   `protobuf:"bytes,250,opt,name=predecessor,proto3" json:"predecessor,omitempty"`
+	Machine         *machinepb.Machine       `protobuf:"bytes,260,opt,name=machine,proto3" json:"machine,omitempty"`
+	MachineSettings *machinepb.Settings      `protobuf:"bytes,261,opt,name=machine_settings,json=machineSettings,proto3" json:"machine_settings,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1873,6 +1988,20 @@ func (x *Rows) GetNotifyTarget() *notifypb.Target {
 func (x *Rows) GetPredecessor() *projectpb.Predecessor {
 	if x != nil {
 		return x.Predecessor
+	}
+	return nil
+}
+
+func (x *Rows) GetMachine() *machinepb.Machine {
+	if x != nil {
+		return x.Machine
+	}
+	return nil
+}
+
+func (x *Rows) GetMachineSettings() *machinepb.Settings {
+	if x != nil {
+		return x.MachineSettings
 	}
 	return nil
 }
@@ -7557,6 +7686,398 @@ func (x *TableRows) GetRows() uint64 {
 	return 0
 }
 
+// MachineSettingsSet changes the settings that the request has.
+type MachineSettingsSet struct {
+	state         protoimpl.MessageState        `protogen:"open.v1"`
+	Change        *machinepb.SetSettingsRequest `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MachineSettingsSet) Reset() {
+	*x = MachineSettingsSet{}
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MachineSettingsSet) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MachineSettingsSet) ProtoMessage() {}
+
+func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
+func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+}
+
+func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+// MachineRegister adds or updates a machine, and gives it an address in the mesh.
+type MachineRegister struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Machine *machinepb.Machine     `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
+	// token has the ID and the hash of a new token for the machine service. If it is unset, the machine keeps its token.
+	Token         *authpb.Token `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MachineRegister) Reset() {
+	*x = MachineRegister{}
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MachineRegister) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MachineRegister) ProtoMessage() {}
+
+func (x *MachineRegister) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
+func (*MachineRegister) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+}
+
+func (x *MachineRegister) GetMachine() *machinepb.Machine {
+	if x != nil {
+		return x.Machine
+	}
+	return nil
+}
+
+func (x *MachineRegister) GetToken() *authpb.Token {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+// MachineRemove forgets a machine, and revokes the tokens of its machine service and its runners.
+type MachineRemove struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MachineRemove) Reset() {
+	*x = MachineRemove{}
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MachineRemove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MachineRemove) ProtoMessage() {}
+
+func (x *MachineRemove) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
+func (*MachineRemove) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+}
+
+func (x *MachineRemove) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// MachineReport records the facts of the machine whose token the command has.
+type MachineReport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Facts         *machinepb.Facts       `protobuf:"bytes,1,opt,name=facts,proto3" json:"facts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MachineReport) Reset() {
+	*x = MachineReport{}
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MachineReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MachineReport) ProtoMessage() {}
+
+func (x *MachineReport) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
+func (*MachineReport) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+}
+
+func (x *MachineReport) GetFacts() *machinepb.Facts {
+	if x != nil {
+		return x.Facts
+	}
+	return nil
+}
+
+// MachineDrain starts a drain. It is refused while another machine has a drain.
+type MachineDrain struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Reason        machinepb.Drain_Reason `protobuf:"varint,3,opt,name=reason,proto3,enum=waypoint.machine.Drain_Reason" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MachineDrain) Reset() {
+	*x = MachineDrain{}
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MachineDrain) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MachineDrain) ProtoMessage() {}
+
+func (x *MachineDrain) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
+func (*MachineDrain) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+}
+
+func (x *MachineDrain) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MachineDrain) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *MachineDrain) GetReason() machinepb.Drain_Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return machinepb.Drain_Reason(0)
+}
+
+// MachineResume moves a machine's drain to the phase in which the machine gets its work back.
+type MachineResume struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MachineResume) Reset() {
+	*x = MachineResume{}
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MachineResume) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MachineResume) ProtoMessage() {}
+
+func (x *MachineResume) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
+func (*MachineResume) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+}
+
+func (x *MachineResume) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// MachineProgress is the leader's report about a machine.
+type MachineProgress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// drain_id and phase name what the report is about. A report about another drain or phase is refused. Both are
+	// unset in a report about a machine without a drain.
+	DrainId string                `protobuf:"bytes,2,opt,name=drain_id,json=drainId,proto3" json:"drain_id,omitempty"`
+	Phase   machinepb.Drain_Phase `protobuf:"varint,3,opt,name=phase,proto3,enum=waypoint.machine.Drain_Phase" json:"phase,omitempty"`
+	Waiting []string              `protobuf:"bytes,4,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	Error   string                `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
+	// done ends the phase: a draining machine is then drained, and a resuming machine has no drain any more.
+	Done bool `protobuf:"varint,6,opt,name=done,proto3" json:"done,omitempty"`
+	// spread_boot_id is set if the machine has got its share of the work in that boot.
+	SpreadBootId  string `protobuf:"bytes,7,opt,name=spread_boot_id,json=spreadBootId,proto3" json:"spread_boot_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MachineProgress) Reset() {
+	*x = MachineProgress{}
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MachineProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MachineProgress) ProtoMessage() {}
+
+func (x *MachineProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
+func (*MachineProgress) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+}
+
+func (x *MachineProgress) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MachineProgress) GetDrainId() string {
+	if x != nil {
+		return x.DrainId
+	}
+	return ""
+}
+
+func (x *MachineProgress) GetPhase() machinepb.Drain_Phase {
+	if x != nil {
+		return x.Phase
+	}
+	return machinepb.Drain_Phase(0)
+}
+
+func (x *MachineProgress) GetWaiting() []string {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+func (x *MachineProgress) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *MachineProgress) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+func (x *MachineProgress) GetSpreadBootId() string {
+	if x != nil {
+		return x.SpreadBootId
+	}
+	return ""
+}
+
 type RestartGrant_Instance struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	InstanceId    string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
@@ -7568,7 +8089,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7580,7 +8101,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7621,10 +8142,10 @@ var File_api_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x19api/notifypb/notify.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
+	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xd0/\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xf63\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -7734,7 +8255,14 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"notifyTest\x12F\n" +
 	"\rnotify_alerts\x18\xc1\x01 \x01(\v2\x1e.waypoint.command.NotifyAlertsH\x00R\fnotifyAlerts\x12I\n" +
 	"\x0enotify_attempt\x18\xc2\x01 \x01(\v2\x1f.waypoint.command.NotifyAttemptH\x00R\rnotifyAttempt\x12F\n" +
-	"\rnotify_report\x18\xc3\x01 \x01(\v2\x1e.waypoint.command.NotifyReportH\x00R\fnotifyReportB\x06\n" +
+	"\rnotify_report\x18\xc3\x01 \x01(\v2\x1e.waypoint.command.NotifyReportH\x00R\fnotifyReport\x12Y\n" +
+	"\x14machine_settings_set\x18\x84\x02 \x01(\v2$.waypoint.command.MachineSettingsSetH\x00R\x12machineSettingsSet\x12O\n" +
+	"\x10machine_register\x18\x85\x02 \x01(\v2!.waypoint.command.MachineRegisterH\x00R\x0fmachineRegister\x12I\n" +
+	"\x0emachine_remove\x18\x86\x02 \x01(\v2\x1f.waypoint.command.MachineRemoveH\x00R\rmachineRemove\x12I\n" +
+	"\x0emachine_report\x18\x87\x02 \x01(\v2\x1f.waypoint.command.MachineReportH\x00R\rmachineReport\x12F\n" +
+	"\rmachine_drain\x18\x88\x02 \x01(\v2\x1e.waypoint.command.MachineDrainH\x00R\fmachineDrain\x12I\n" +
+	"\x0emachine_resume\x18\x89\x02 \x01(\v2\x1f.waypoint.command.MachineResumeH\x00R\rmachineResume\x12O\n" +
+	"\x10machine_progress\x18\x8a\x02 \x01(\v2!.waypoint.command.MachineProgressH\x00R\x0fmachineProgressB\x06\n" +
 	"\x04kind\"\x9f\x02\n" +
 	"\x06Result\x12)\n" +
 	"\x05error\x18\x01 \x01(\v2\x13.waypoint.err.ErrorR\x05error\x12\x10\n" +
@@ -7745,7 +8273,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\tunchanged\x18\x06 \x01(\bR\tunchanged\x12*\n" +
 	"\x04rows\x18\a \x01(\v2\x16.waypoint.command.RowsR\x04rows\x12\x12\n" +
 	"\x04more\x18\b \x01(\bR\x04more\x12.\n" +
-	"\x04lock\x18\t \x01(\v2\x1a.waypoint.lock.TxnResponseR\x04lock\"\xf4\x06\n" +
+	"\x04lock\x18\t \x01(\v2\x1a.waypoint.lock.TxnResponseR\x04lock\"\xf2\a\n" +
 	"\x04Rows\x12*\n" +
 	"\x05token\x18\x01 \x01(\v2\x14.waypoint.auth.TokenR\x05token\x123\n" +
 	"\aproject\x18\x02 \x01(\v2\x19.waypoint.project.ProjectR\aproject\x127\n" +
@@ -7765,7 +8293,9 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\thas_rules\x18\x14 \x01(\bR\bhasRules\x129\n" +
 	"\fschedule_run\x18\x19 \x01(\v2\x16.waypoint.schedule.RunR\vscheduleRun\x12<\n" +
 	"\rnotify_target\x18\x1e \x01(\v2\x17.waypoint.notify.TargetR\fnotifyTarget\x12@\n" +
-	"\vpredecessor\x18\xfa\x01 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\"\xf0\x01\n" +
+	"\vpredecessor\x18\xfa\x01 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\x124\n" +
+	"\amachine\x18\x84\x02 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x12F\n" +
+	"\x10machine_settings\x18\x85\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\x0fmachineSettings\"\xf0\x01\n" +
 	"\rDatabaseApply\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x127\n" +
 	"\bdatabase\x18\x02 \x01(\v2\x1b.waypoint.database.DatabaseR\bdatabase\x12?\n" +
@@ -8181,7 +8711,30 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x06tables\x18\x01 \x03(\v2\x1b.waypoint.command.TableRowsR\x06tables\"5\n" +
 	"\tTableRows\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x12\n" +
-	"\x04rows\x18\x02 \x01(\x04R\x04rowsB\x18Z\x16waypoint/api/commandpbb\x06proto3"
+	"\x04rows\x18\x02 \x01(\x04R\x04rows\"R\n" +
+	"\x12MachineSettingsSet\x12<\n" +
+	"\x06change\x18\x01 \x01(\v2$.waypoint.machine.SetSettingsRequestR\x06change\"r\n" +
+	"\x0fMachineRegister\x123\n" +
+	"\amachine\x18\x01 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x12*\n" +
+	"\x05token\x18\x02 \x01(\v2\x14.waypoint.auth.TokenR\x05token\"#\n" +
+	"\rMachineRemove\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\">\n" +
+	"\rMachineReport\x12-\n" +
+	"\x05facts\x18\x01 \x01(\v2\x17.waypoint.machine.FactsR\x05facts\"j\n" +
+	"\fMachineDrain\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x126\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\"#\n" +
+	"\rMachineResume\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xdf\x01\n" +
+	"\x0fMachineProgress\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
+	"\bdrain_id\x18\x02 \x01(\tR\adrainId\x123\n" +
+	"\x05phase\x18\x03 \x01(\x0e2\x1d.waypoint.machine.Drain.PhaseR\x05phase\x12\x18\n" +
+	"\awaiting\x18\x04 \x03(\tR\awaiting\x12\x14\n" +
+	"\x05error\x18\x05 \x01(\tR\x05error\x12\x12\n" +
+	"\x04done\x18\x06 \x01(\bR\x04done\x12$\n" +
+	"\x0espread_boot_id\x18\a \x01(\tR\fspreadBootIdB\x18Z\x16waypoint/api/commandpbb\x06proto3"
 
 var (
 	file_api_commandpb_command_proto_rawDescOnce sync.Once
@@ -8196,160 +8749,173 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 102)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 109)
 var file_api_commandpb_command_proto_goTypes = []any{
-	(AuthorityStep_Step)(0),         // 0: waypoint.command.AuthorityStep.Step
-	(*Entry)(nil),                   // 1: waypoint.command.Entry
-	(*Command)(nil),                 // 2: waypoint.command.Command
-	(*Result)(nil),                  // 3: waypoint.command.Result
-	(*Rows)(nil),                    // 4: waypoint.command.Rows
-	(*DatabaseApply)(nil),           // 5: waypoint.command.DatabaseApply
-	(*DatabaseDelete)(nil),          // 6: waypoint.command.DatabaseDelete
-	(*DatabaseReplace)(nil),         // 7: waypoint.command.DatabaseReplace
-	(*DatabaseRequest)(nil),         // 8: waypoint.command.DatabaseRequest
-	(*DatabaseReport)(nil),          // 9: waypoint.command.DatabaseReport
-	(*DatabaseRelease)(nil),         // 10: waypoint.command.DatabaseRelease
-	(*VolumeConfigure)(nil),         // 11: waypoint.command.VolumeConfigure
-	(*VolumeSchedule)(nil),          // 12: waypoint.command.VolumeSchedule
-	(*VolumeReport)(nil),            // 13: waypoint.command.VolumeReport
-	(*VolumeObserve)(nil),           // 14: waypoint.command.VolumeObserve
-	(*Bootstrap)(nil),               // 15: waypoint.command.Bootstrap
-	(*Authority)(nil),               // 16: waypoint.command.Authority
-	(*CA)(nil),                      // 17: waypoint.command.CA
-	(*AuthorityReplace)(nil),        // 18: waypoint.command.AuthorityReplace
-	(*AuthorityStep)(nil),           // 19: waypoint.command.AuthorityStep
-	(*Secret)(nil),                  // 20: waypoint.command.Secret
-	(*RootKeyReplace)(nil),          // 21: waypoint.command.RootKeyReplace
-	(*Reseal)(nil),                  // 22: waypoint.command.Reseal
-	(*Resealed)(nil),                // 23: waypoint.command.Resealed
-	(*SecretReplace)(nil),           // 24: waypoint.command.SecretReplace
-	(*Recover)(nil),                 // 25: waypoint.command.Recover
-	(*Restore)(nil),                 // 26: waypoint.command.Restore
-	(*Noop)(nil),                    // 27: waypoint.command.Noop
-	(*NodeUpsert)(nil),              // 28: waypoint.command.NodeUpsert
-	(*NodeRemove)(nil),              // 29: waypoint.command.NodeRemove
-	(*NodeVersionRaise)(nil),        // 30: waypoint.command.NodeVersionRaise
-	(*NodeLost)(nil),                // 31: waypoint.command.NodeLost
-	(*NodeDrain)(nil),               // 32: waypoint.command.NodeDrain
-	(*NodeURLReport)(nil),           // 33: waypoint.command.NodeURLReport
-	(*TokenCreate)(nil),             // 34: waypoint.command.TokenCreate
-	(*TokenRevoke)(nil),             // 35: waypoint.command.TokenRevoke
-	(*SSOSet)(nil),                  // 36: waypoint.command.SSOSet
-	(*SSOLogin)(nil),                // 37: waypoint.command.SSOLogin
-	(*JoinTokenUse)(nil),            // 38: waypoint.command.JoinTokenUse
-	(*ProjectApply)(nil),            // 39: waypoint.command.ProjectApply
-	(*ProjectDestroy)(nil),          // 40: waypoint.command.ProjectDestroy
-	(*AppDestroy)(nil),              // 41: waypoint.command.AppDestroy
-	(*SourceReport)(nil),            // 42: waypoint.command.SourceReport
-	(*SourceAsk)(nil),               // 43: waypoint.command.SourceAsk
-	(*ConfigSet)(nil),               // 44: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),         // 45: waypoint.command.ConfigPolicySet
-	(*BuildCreate)(nil),             // 46: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),             // 47: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),        // 48: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),        // 49: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),       // 50: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),       // 51: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),         // 52: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),           // 53: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),           // 54: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),          // 55: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),          // 56: waypoint.command.InstanceUpdate
-	(*RestartGrant)(nil),            // 57: waypoint.command.RestartGrant
-	(*ExecStart)(nil),               // 58: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                 // 59: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),            // 60: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),            // 61: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                // 62: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),               // 63: waypoint.command.JobSubmit
-	(*JobAssign)(nil),               // 64: waypoint.command.JobAssign
-	(*JobStage)(nil),                // 65: waypoint.command.JobStage
-	(*JobFinish)(nil),               // 66: waypoint.command.JobFinish
-	(*JobCancel)(nil),               // 67: waypoint.command.JobCancel
-	(*JobExpire)(nil),               // 68: waypoint.command.JobExpire
-	(*Prune)(nil),                   // 69: waypoint.command.Prune
-	(*HostnameAdd)(nil),             // 70: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),          // 71: waypoint.command.HostnameDelete
-	(*HostnameRedirect)(nil),        // 72: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                 // 73: waypoint.command.PathAdd
-	(*PathDelete)(nil),              // 74: waypoint.command.PathDelete
-	(*RulesSet)(nil),                // 75: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),          // 76: waypoint.command.MaintenanceSet
-	(*ScheduleDue)(nil),             // 77: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),           // 78: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),            // 79: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),           // 80: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),          // 81: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),          // 82: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),          // 83: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),       // 84: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),            // 85: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),               // 86: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),            // 87: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),              // 88: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),            // 89: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),           // 90: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),            // 91: waypoint.command.NotifyReport
-	(*LockTxn)(nil),                 // 92: waypoint.command.LockTxn
-	(*LockGrant)(nil),               // 93: waypoint.command.LockGrant
-	(*LockRevoke)(nil),              // 94: waypoint.command.LockRevoke
-	(*LockExpire)(nil),              // 95: waypoint.command.LockExpire
-	(*Request)(nil),                 // 96: waypoint.command.Request
-	(*Meta)(nil),                    // 97: waypoint.command.Meta
-	(*Counters)(nil),                // 98: waypoint.command.Counters
-	(*SnapshotEnd)(nil),             // 99: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),               // 100: waypoint.command.TableRows
-	nil,                             // 101: waypoint.command.SSOLogin.GenerationsEntry
-	(*RestartGrant_Instance)(nil),   // 102: waypoint.command.RestartGrant.Instance
-	(*errpb.Error)(nil),             // 103: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),      // 104: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),            // 105: waypoint.auth.Token
-	(*projectpb.Project)(nil),       // 106: waypoint.project.Project
-	(*configpb.Variable)(nil),       // 107: waypoint.config.Variable
-	(*configpb.Policy)(nil),         // 108: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),      // 109: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),   // 110: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil), // 111: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),    // 112: waypoint.deployment.Release
-	(*jobpb.Job)(nil),               // 113: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),     // 114: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),     // 115: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),      // 116: waypoint.database.Backups
-	(*schedulepb.Run)(nil),          // 117: waypoint.schedule.Run
-	(*notifypb.Target)(nil),         // 118: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),   // 119: waypoint.project.Predecessor
-	(*deploymentpb.Fence)(nil),      // 120: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),     // 121: waypoint.database.Database
-	(*apppb.Ref)(nil),               // 122: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),       // 123: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),  // 124: waypoint.volume.ReportRequest
-	(*volumepb.ObserveRequest)(nil), // 125: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),          // 126: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),   // 127: google.protobuf.Timestamp
-	(*configpb.Change)(nil),         // 128: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),  // 129: waypoint.hostname.Certificate
-	(*projectpb.Variable)(nil),      // 130: waypoint.project.Variable
-	(*gitpb.Source)(nil),            // 131: waypoint.git.Source
-	(*gitpb.Report)(nil),            // 132: waypoint.git.Report
-	(*deploymentpb.Instance)(nil),   // 133: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0), // 134: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),         // 135: waypoint.deployment.Phase
-	(*execpb.Session)(nil),          // 136: waypoint.exec.Session
-	(*execpb.Exit)(nil),             // 137: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),         // 138: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),              // 139: waypoint.job.Spec
-	(*jobpb.Credential)(nil),        // 140: waypoint.job.Credential
-	(*jobpb.Stage)(nil),             // 141: waypoint.job.Stage
-	(jobpb.State)(0),                // 142: waypoint.job.State
-	(*durationpb.Duration)(nil),     // 143: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),        // 144: waypoint.hostname.Rules
-	(schedulepb.State)(0),           // 145: waypoint.schedule.State
-	(*schedulepb.Output)(nil),       // 146: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),    // 147: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),          // 148: waypoint.notify.Event
-	(*notifypb.Alert)(nil),          // 149: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),       // 150: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),            // 151: waypoint.lock.Lease
+	(AuthorityStep_Step)(0),              // 0: waypoint.command.AuthorityStep.Step
+	(*Entry)(nil),                        // 1: waypoint.command.Entry
+	(*Command)(nil),                      // 2: waypoint.command.Command
+	(*Result)(nil),                       // 3: waypoint.command.Result
+	(*Rows)(nil),                         // 4: waypoint.command.Rows
+	(*DatabaseApply)(nil),                // 5: waypoint.command.DatabaseApply
+	(*DatabaseDelete)(nil),               // 6: waypoint.command.DatabaseDelete
+	(*DatabaseReplace)(nil),              // 7: waypoint.command.DatabaseReplace
+	(*DatabaseRequest)(nil),              // 8: waypoint.command.DatabaseRequest
+	(*DatabaseReport)(nil),               // 9: waypoint.command.DatabaseReport
+	(*DatabaseRelease)(nil),              // 10: waypoint.command.DatabaseRelease
+	(*VolumeConfigure)(nil),              // 11: waypoint.command.VolumeConfigure
+	(*VolumeSchedule)(nil),               // 12: waypoint.command.VolumeSchedule
+	(*VolumeReport)(nil),                 // 13: waypoint.command.VolumeReport
+	(*VolumeObserve)(nil),                // 14: waypoint.command.VolumeObserve
+	(*Bootstrap)(nil),                    // 15: waypoint.command.Bootstrap
+	(*Authority)(nil),                    // 16: waypoint.command.Authority
+	(*CA)(nil),                           // 17: waypoint.command.CA
+	(*AuthorityReplace)(nil),             // 18: waypoint.command.AuthorityReplace
+	(*AuthorityStep)(nil),                // 19: waypoint.command.AuthorityStep
+	(*Secret)(nil),                       // 20: waypoint.command.Secret
+	(*RootKeyReplace)(nil),               // 21: waypoint.command.RootKeyReplace
+	(*Reseal)(nil),                       // 22: waypoint.command.Reseal
+	(*Resealed)(nil),                     // 23: waypoint.command.Resealed
+	(*SecretReplace)(nil),                // 24: waypoint.command.SecretReplace
+	(*Recover)(nil),                      // 25: waypoint.command.Recover
+	(*Restore)(nil),                      // 26: waypoint.command.Restore
+	(*Noop)(nil),                         // 27: waypoint.command.Noop
+	(*NodeUpsert)(nil),                   // 28: waypoint.command.NodeUpsert
+	(*NodeRemove)(nil),                   // 29: waypoint.command.NodeRemove
+	(*NodeVersionRaise)(nil),             // 30: waypoint.command.NodeVersionRaise
+	(*NodeLost)(nil),                     // 31: waypoint.command.NodeLost
+	(*NodeDrain)(nil),                    // 32: waypoint.command.NodeDrain
+	(*NodeURLReport)(nil),                // 33: waypoint.command.NodeURLReport
+	(*TokenCreate)(nil),                  // 34: waypoint.command.TokenCreate
+	(*TokenRevoke)(nil),                  // 35: waypoint.command.TokenRevoke
+	(*SSOSet)(nil),                       // 36: waypoint.command.SSOSet
+	(*SSOLogin)(nil),                     // 37: waypoint.command.SSOLogin
+	(*JoinTokenUse)(nil),                 // 38: waypoint.command.JoinTokenUse
+	(*ProjectApply)(nil),                 // 39: waypoint.command.ProjectApply
+	(*ProjectDestroy)(nil),               // 40: waypoint.command.ProjectDestroy
+	(*AppDestroy)(nil),                   // 41: waypoint.command.AppDestroy
+	(*SourceReport)(nil),                 // 42: waypoint.command.SourceReport
+	(*SourceAsk)(nil),                    // 43: waypoint.command.SourceAsk
+	(*ConfigSet)(nil),                    // 44: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),              // 45: waypoint.command.ConfigPolicySet
+	(*BuildCreate)(nil),                  // 46: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                  // 47: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),             // 48: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),             // 49: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),            // 50: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),            // 51: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),              // 52: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                // 53: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                // 54: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),               // 55: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),               // 56: waypoint.command.InstanceUpdate
+	(*RestartGrant)(nil),                 // 57: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                    // 58: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                      // 59: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                 // 60: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                 // 61: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                     // 62: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                    // 63: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                    // 64: waypoint.command.JobAssign
+	(*JobStage)(nil),                     // 65: waypoint.command.JobStage
+	(*JobFinish)(nil),                    // 66: waypoint.command.JobFinish
+	(*JobCancel)(nil),                    // 67: waypoint.command.JobCancel
+	(*JobExpire)(nil),                    // 68: waypoint.command.JobExpire
+	(*Prune)(nil),                        // 69: waypoint.command.Prune
+	(*HostnameAdd)(nil),                  // 70: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),               // 71: waypoint.command.HostnameDelete
+	(*HostnameRedirect)(nil),             // 72: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                      // 73: waypoint.command.PathAdd
+	(*PathDelete)(nil),                   // 74: waypoint.command.PathDelete
+	(*RulesSet)(nil),                     // 75: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),               // 76: waypoint.command.MaintenanceSet
+	(*ScheduleDue)(nil),                  // 77: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                // 78: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                 // 79: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                // 80: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),               // 81: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),               // 82: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),               // 83: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),            // 84: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                 // 85: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                    // 86: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                 // 87: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                   // 88: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                 // 89: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                // 90: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                 // 91: waypoint.command.NotifyReport
+	(*LockTxn)(nil),                      // 92: waypoint.command.LockTxn
+	(*LockGrant)(nil),                    // 93: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                   // 94: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                   // 95: waypoint.command.LockExpire
+	(*Request)(nil),                      // 96: waypoint.command.Request
+	(*Meta)(nil),                         // 97: waypoint.command.Meta
+	(*Counters)(nil),                     // 98: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                  // 99: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                    // 100: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),           // 101: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),              // 102: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                // 103: waypoint.command.MachineRemove
+	(*MachineReport)(nil),                // 104: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                 // 105: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                // 106: waypoint.command.MachineResume
+	(*MachineProgress)(nil),              // 107: waypoint.command.MachineProgress
+	nil,                                  // 108: waypoint.command.SSOLogin.GenerationsEntry
+	(*RestartGrant_Instance)(nil),        // 109: waypoint.command.RestartGrant.Instance
+	(*errpb.Error)(nil),                  // 110: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),           // 111: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                 // 112: waypoint.auth.Token
+	(*projectpb.Project)(nil),            // 113: waypoint.project.Project
+	(*configpb.Variable)(nil),            // 114: waypoint.config.Variable
+	(*configpb.Policy)(nil),              // 115: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),           // 116: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),        // 117: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),      // 118: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),         // 119: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                    // 120: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),          // 121: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),          // 122: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),           // 123: waypoint.database.Backups
+	(*schedulepb.Run)(nil),               // 124: waypoint.schedule.Run
+	(*notifypb.Target)(nil),              // 125: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),        // 126: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),            // 127: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),           // 128: waypoint.machine.Settings
+	(*deploymentpb.Fence)(nil),           // 129: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),          // 130: waypoint.database.Database
+	(*apppb.Ref)(nil),                    // 131: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),            // 132: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),       // 133: waypoint.volume.ReportRequest
+	(*volumepb.ObserveRequest)(nil),      // 134: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),               // 135: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),        // 136: google.protobuf.Timestamp
+	(*configpb.Change)(nil),              // 137: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),       // 138: waypoint.hostname.Certificate
+	(*projectpb.Variable)(nil),           // 139: waypoint.project.Variable
+	(*gitpb.Source)(nil),                 // 140: waypoint.git.Source
+	(*gitpb.Report)(nil),                 // 141: waypoint.git.Report
+	(*deploymentpb.Instance)(nil),        // 142: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),      // 143: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),              // 144: waypoint.deployment.Phase
+	(*execpb.Session)(nil),               // 145: waypoint.exec.Session
+	(*execpb.Exit)(nil),                  // 146: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),              // 147: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                   // 148: waypoint.job.Spec
+	(*jobpb.Credential)(nil),             // 149: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                  // 150: waypoint.job.Stage
+	(jobpb.State)(0),                     // 151: waypoint.job.State
+	(*durationpb.Duration)(nil),          // 152: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),             // 153: waypoint.hostname.Rules
+	(schedulepb.State)(0),                // 154: waypoint.schedule.State
+	(*schedulepb.Output)(nil),            // 155: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),         // 156: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),               // 157: waypoint.notify.Event
+	(*notifypb.Alert)(nil),               // 158: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),            // 159: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                 // 160: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil), // 161: waypoint.machine.SetSettingsRequest
+	(*machinepb.Facts)(nil),              // 162: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),          // 163: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),           // 164: waypoint.machine.Drain.Phase
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -8439,130 +9005,145 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	89,  // 84: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
 	90,  // 85: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
 	91,  // 86: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	103, // 87: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	4,   // 88: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	104, // 89: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	105, // 90: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	106, // 91: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	107, // 92: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	108, // 93: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	109, // 94: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	110, // 95: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	111, // 96: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	112, // 97: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	113, // 98: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	114, // 99: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	115, // 100: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	116, // 101: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	117, // 102: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	118, // 103: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	119, // 104: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	120, // 105: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	121, // 106: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	105, // 107: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	105, // 108: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	120, // 109: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	120, // 110: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	122, // 111: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	120, // 112: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	12,  // 113: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	123, // 114: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	124, // 115: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	125, // 116: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	126, // 117: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	20,  // 118: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	105, // 119: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	17,  // 120: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	17,  // 121: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	17,  // 122: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	17,  // 123: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	127, // 124: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 125: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	17,  // 126: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	23,  // 127: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	126, // 128: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	106, // 129: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	115, // 130: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	114, // 131: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	128, // 132: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	129, // 133: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	98,  // 134: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	109, // 135: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	110, // 136: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	126, // 137: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	105, // 138: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	105, // 139: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	101, // 140: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	126, // 141: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	130, // 142: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	131, // 143: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	132, // 144: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	128, // 145: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	108, // 146: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	109, // 147: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	120, // 148: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	110, // 149: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	111, // 150: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	105, // 151: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	120, // 152: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	120, // 153: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	120, // 154: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	112, // 155: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	120, // 156: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	133, // 157: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	134, // 158: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	135, // 159: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	102, // 160: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	136, // 161: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	127, // 162: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	137, // 163: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	138, // 164: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	120, // 165: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	139, // 166: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	140, // 167: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	120, // 168: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	141, // 169: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	120, // 170: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	142, // 171: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	120, // 172: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	143, // 173: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	122, // 174: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	114, // 175: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	114, // 176: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	122, // 177: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	122, // 178: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	120, // 179: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	144, // 180: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	122, // 181: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	143, // 182: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	122, // 183: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	127, // 184: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	127, // 185: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	122, // 186: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	122, // 187: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	145, // 188: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	146, // 189: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	115, // 190: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	129, // 191: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	147, // 192: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	118, // 193: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	148, // 194: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	149, // 195: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	127, // 196: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	127, // 197: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	127, // 198: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	150, // 199: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	151, // 200: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 201: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	127, // 202: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	122, // 203: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	127, // 204: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	100, // 205: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	206, // [206:206] is the sub-list for method output_type
-	206, // [206:206] is the sub-list for method input_type
-	206, // [206:206] is the sub-list for extension type_name
-	206, // [206:206] is the sub-list for extension extendee
-	0,   // [0:206] is the sub-list for field type_name
+	101, // 87: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	102, // 88: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	103, // 89: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	104, // 90: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	105, // 91: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	106, // 92: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	107, // 93: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	110, // 94: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	4,   // 95: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	111, // 96: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	112, // 97: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	113, // 98: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	114, // 99: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	115, // 100: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	116, // 101: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	117, // 102: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	118, // 103: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	119, // 104: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	120, // 105: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	121, // 106: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	122, // 107: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	123, // 108: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	124, // 109: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	125, // 110: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	126, // 111: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	127, // 112: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	128, // 113: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	129, // 114: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	130, // 115: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	112, // 116: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	112, // 117: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	129, // 118: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	129, // 119: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	131, // 120: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	129, // 121: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	12,  // 122: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	132, // 123: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	133, // 124: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	134, // 125: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	135, // 126: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	20,  // 127: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	112, // 128: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	17,  // 129: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	17,  // 130: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	17,  // 131: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	17,  // 132: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	136, // 133: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 134: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	17,  // 135: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	23,  // 136: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	135, // 137: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	113, // 138: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	122, // 139: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	121, // 140: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	137, // 141: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	138, // 142: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	98,  // 143: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	116, // 144: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	117, // 145: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	135, // 146: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	112, // 147: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	112, // 148: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	108, // 149: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	135, // 150: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	139, // 151: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	140, // 152: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	141, // 153: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	137, // 154: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	115, // 155: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	116, // 156: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	129, // 157: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	117, // 158: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	118, // 159: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	112, // 160: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	129, // 161: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	129, // 162: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	129, // 163: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	119, // 164: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	129, // 165: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	142, // 166: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	143, // 167: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	144, // 168: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	109, // 169: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	145, // 170: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	136, // 171: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	146, // 172: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	147, // 173: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	129, // 174: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	148, // 175: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	149, // 176: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	129, // 177: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	150, // 178: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	129, // 179: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	151, // 180: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	129, // 181: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	152, // 182: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	131, // 183: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	121, // 184: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	121, // 185: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	131, // 186: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	131, // 187: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	129, // 188: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	153, // 189: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	131, // 190: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	152, // 191: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	131, // 192: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	136, // 193: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	136, // 194: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	131, // 195: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	131, // 196: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	154, // 197: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	155, // 198: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	122, // 199: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	138, // 200: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	156, // 201: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	125, // 202: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	157, // 203: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	158, // 204: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	136, // 205: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	136, // 206: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	136, // 207: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	159, // 208: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	160, // 209: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 210: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	136, // 211: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	131, // 212: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	136, // 213: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	100, // 214: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	161, // 215: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	127, // 216: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	112, // 217: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	162, // 218: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	163, // 219: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	164, // 220: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	221, // [221:221] is the sub-list for method output_type
+	221, // [221:221] is the sub-list for method input_type
+	221, // [221:221] is the sub-list for extension type_name
+	221, // [221:221] is the sub-list for extension extendee
+	0,   // [0:221] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -8657,6 +9238,13 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_NotifyAlerts)(nil),
 		(*Command_NotifyAttempt)(nil),
 		(*Command_NotifyReport)(nil),
+		(*Command_MachineSettingsSet)(nil),
+		(*Command_MachineRegister)(nil),
+		(*Command_MachineRemove)(nil),
+		(*Command_MachineReport)(nil),
+		(*Command_MachineDrain)(nil),
+		(*Command_MachineResume)(nil),
+		(*Command_MachineProgress)(nil),
 	}
 	file_api_commandpb_command_proto_msgTypes[80].OneofWrappers = []any{}
 	type x struct{}
@@ -8665,7 +9253,7 @@ func file_api_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   102,
+			NumMessages:   109,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -47,6 +47,8 @@ const (
 	Operation_OPERATION_DATABASE_RESTORE Operation = 15 // create a database from the backups of another one
 	Operation_OPERATION_DATABASE_DESTROY Operation = 16
 	Operation_OPERATION_DATABASE_REPLACE Operation = 230 // put another database in the place of one
+	Operation_OPERATION_DATABASE_REPAIR  Operation = 260 // give a database a member on each machine that should have one; needs no project file
+	Operation_OPERATION_MACHINE          Operation = 261 // move the swarm's instances off a machine or onto it; without a project, made by the cluster
 )
 
 // Enum value maps for Operation.
@@ -69,6 +71,8 @@ var (
 		15:  "OPERATION_DATABASE_RESTORE",
 		16:  "OPERATION_DATABASE_DESTROY",
 		230: "OPERATION_DATABASE_REPLACE",
+		260: "OPERATION_DATABASE_REPAIR",
+		261: "OPERATION_MACHINE",
 	}
 	Operation_value = map[string]int32{
 		"OPERATION_UNSPECIFIED":      0,
@@ -88,6 +92,8 @@ var (
 		"OPERATION_DATABASE_RESTORE": 15,
 		"OPERATION_DATABASE_DESTROY": 16,
 		"OPERATION_DATABASE_REPLACE": 230,
+		"OPERATION_DATABASE_REPAIR":  260,
+		"OPERATION_MACHINE":          261,
 	}
 )
 
@@ -231,6 +237,58 @@ func (StageState) EnumDescriptor() ([]byte, []int) {
 	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
 }
 
+type MachineWork_Action int32
+
+const (
+	MachineWork_ACTION_UNSPECIFIED MachineWork_Action = 0
+	MachineWork_ACTION_DRAIN       MachineWork_Action = 1 // Start replacements elsewhere, wait until they are ready, and stop the machine's instances.
+	MachineWork_ACTION_ACTIVATE    MachineWork_Action = 2 // Let the swarm use the machine again.
+	MachineWork_ACTION_SPREAD      MachineWork_Action = 3 // Give the machine its share of each service's instances.
+)
+
+// Enum value maps for MachineWork_Action.
+var (
+	MachineWork_Action_name = map[int32]string{
+		0: "ACTION_UNSPECIFIED",
+		1: "ACTION_DRAIN",
+		2: "ACTION_ACTIVATE",
+		3: "ACTION_SPREAD",
+	}
+	MachineWork_Action_value = map[string]int32{
+		"ACTION_UNSPECIFIED": 0,
+		"ACTION_DRAIN":       1,
+		"ACTION_ACTIVATE":    2,
+		"ACTION_SPREAD":      3,
+	}
+)
+
+func (x MachineWork_Action) Enum() *MachineWork_Action {
+	p := new(MachineWork_Action)
+	*p = x
+	return p
+}
+
+func (x MachineWork_Action) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (MachineWork_Action) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_jobpb_job_proto_enumTypes[3].Descriptor()
+}
+
+func (MachineWork_Action) Type() protoreflect.EnumType {
+	return &file_api_jobpb_job_proto_enumTypes[3]
+}
+
+func (x MachineWork_Action) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use MachineWork_Action.Descriptor instead.
+func (MachineWork_Action) EnumDescriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2, 0}
+}
+
 // Target selects the runners that may run a job. Unset fields match all.
 type Target struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -328,6 +386,7 @@ type Spec struct {
 	Database        *DatabaseWork          `protobuf:"bytes,27,opt,name=database,proto3" json:"database,omitempty"`
 	RemoveOrphans   bool                   `protobuf:"varint,250,opt,name=remove_orphans,json=removeOrphans,proto3" json:"remove_orphans,omitempty"`    // destroy the deployments of apps that the project file no longer deploys. "up" and "deploy"; runners before 0.3 ignore it
 	SwitchDatabase  bool                   `protobuf:"varint,230,opt,name=switch_database,json=switchDatabase,proto3" json:"switch_database,omitempty"` // apps may move to an empty database, or with an older deployment to another one
+	Machine         *MachineWork           `protobuf:"bytes,260,opt,name=machine,proto3" json:"machine,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -565,6 +624,66 @@ func (x *Spec) GetSwitchDatabase() bool {
 	return false
 }
 
+func (x *Spec) GetMachine() *MachineWork {
+	if x != nil {
+		return x.Machine
+	}
+	return nil
+}
+
+// MachineWork is what a job does about the swarm's instances on one machine.
+type MachineWork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	Action        MachineWork_Action     `protobuf:"varint,2,opt,name=action,proto3,enum=waypoint.job.MachineWork_Action" json:"action,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MachineWork) Reset() {
+	*x = MachineWork{}
+	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MachineWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MachineWork) ProtoMessage() {}
+
+func (x *MachineWork) ProtoReflect() protoreflect.Message {
+	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MachineWork.ProtoReflect.Descriptor instead.
+func (*MachineWork) Descriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *MachineWork) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *MachineWork) GetAction() MachineWork_Action {
+	if x != nil {
+		return x.Action
+	}
+	return MachineWork_ACTION_UNSPECIFIED
+}
+
 // DatabaseWork is what a job does to a database of its project and workspace.
 type DatabaseWork struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -581,7 +700,7 @@ type DatabaseWork struct {
 
 func (x *DatabaseWork) Reset() {
 	*x = DatabaseWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	mi := &file_api_jobpb_job_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -593,7 +712,7 @@ func (x *DatabaseWork) String() string {
 func (*DatabaseWork) ProtoMessage() {}
 
 func (x *DatabaseWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	mi := &file_api_jobpb_job_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -606,7 +725,7 @@ func (x *DatabaseWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseWork.ProtoReflect.Descriptor instead.
 func (*DatabaseWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *DatabaseWork) GetName() string {
@@ -671,7 +790,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	mi := &file_api_jobpb_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -683,7 +802,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	mi := &file_api_jobpb_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -696,7 +815,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Lost) GetJobId() string {
@@ -735,7 +854,7 @@ type Stage struct {
 
 func (x *Stage) Reset() {
 	*x = Stage{}
-	mi := &file_api_jobpb_job_proto_msgTypes[4]
+	mi := &file_api_jobpb_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -747,7 +866,7 @@ func (x *Stage) String() string {
 func (*Stage) ProtoMessage() {}
 
 func (x *Stage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[4]
+	mi := &file_api_jobpb_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -760,7 +879,7 @@ func (x *Stage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stage.ProtoReflect.Descriptor instead.
 func (*Stage) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Stage) GetName() string {
@@ -831,7 +950,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_api_jobpb_job_proto_msgTypes[5]
+	mi := &file_api_jobpb_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -843,7 +962,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[5]
+	mi := &file_api_jobpb_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -856,7 +975,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Job) GetId() string {
@@ -997,7 +1116,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_api_jobpb_job_proto_msgTypes[6]
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1009,7 +1128,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[6]
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1022,7 +1141,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Credential) GetSecretHash() []byte {
@@ -1052,7 +1171,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1064,7 +1183,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1077,7 +1196,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Output) GetJobId() string {
@@ -1119,7 +1238,7 @@ type SubmitRequest struct {
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1250,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1263,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SubmitRequest) GetSpec() *Spec {
@@ -1177,7 +1296,7 @@ type SubmitResponse struct {
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1189,7 +1308,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1202,7 +1321,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SubmitResponse) GetJob() *Job {
@@ -1221,7 +1340,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1233,7 +1352,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1246,7 +1365,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetRequest) GetId() string {
@@ -1265,7 +1384,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1277,7 +1396,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1290,7 +1409,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetResponse) GetJob() *Job {
@@ -1314,7 +1433,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1326,7 +1445,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1339,7 +1458,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -1394,7 +1513,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1406,7 +1525,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1419,7 +1538,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListResponse) GetJobs() []*Job {
@@ -1447,7 +1566,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1578,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1591,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -1511,7 +1630,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1523,7 +1642,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1536,7 +1655,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchResponse) GetJob() *Job {
@@ -1583,7 +1702,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1595,7 +1714,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1608,7 +1727,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CancelRequest) GetId() string {
@@ -1627,7 +1746,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1639,7 +1758,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1652,7 +1771,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CancelResponse) GetJob() *Job {
@@ -1673,7 +1792,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x92\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\n" +
 	"\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
@@ -1708,13 +1827,22 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\tbackup_at\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\bbackupAt\x126\n" +
 	"\bdatabase\x18\x1b \x01(\v2\x1a.waypoint.job.DatabaseWorkR\bdatabase\x12&\n" +
 	"\x0eremove_orphans\x18\xfa\x01 \x01(\bR\rremoveOrphans\x12(\n" +
-	"\x0fswitch_database\x18\xe6\x01 \x01(\bR\x0eswitchDatabase\x1a<\n" +
+	"\x0fswitch_database\x18\xe6\x01 \x01(\bR\x0eswitchDatabase\x124\n" +
+	"\amachine\x18\x84\x02 \x01(\v2\x19.waypoint.job.MachineWorkR\amachine\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
 	"\x14SealedVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xc0\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xb7\x01\n" +
+	"\vMachineWork\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\tR\x04host\x128\n" +
+	"\x06action\x18\x02 \x01(\x0e2 .waypoint.job.MachineWork.ActionR\x06action\"Z\n" +
+	"\x06Action\x12\x16\n" +
+	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fACTION_DRAIN\x10\x01\x12\x13\n" +
+	"\x0fACTION_ACTIVATE\x10\x02\x12\x11\n" +
+	"\rACTION_SPREAD\x10\x03\"\xc0\x01\n" +
 	"\fDatabaseWork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02as\x18\x02 \x01(\tR\x02as\x12*\n" +
@@ -1805,7 +1933,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\rCancelRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"5\n" +
 	"\x0eCancelResponse\x12#\n" +
-	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xb5\x03\n" +
+	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xed\x03\n" +
 	"\tOperation\x12\x19\n" +
 	"\x15OPERATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOPERATION_NOOP\x10\x01\x12\x13\n" +
@@ -1824,7 +1952,9 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x18OPERATION_VOLUME_RESTORE\x10\r\x12\x1e\n" +
 	"\x1aOPERATION_DATABASE_RESTORE\x10\x0f\x12\x1e\n" +
 	"\x1aOPERATION_DATABASE_DESTROY\x10\x10\x12\x1f\n" +
-	"\x1aOPERATION_DATABASE_REPLACE\x10\xe6\x01*~\n" +
+	"\x1aOPERATION_DATABASE_REPLACE\x10\xe6\x01\x12\x1e\n" +
+	"\x19OPERATION_DATABASE_REPAIR\x10\x84\x02\x12\x16\n" +
+	"\x11OPERATION_MACHINE\x10\x85\x02*~\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSTATE_QUEUED\x10\x01\x12\x11\n" +
@@ -1865,82 +1995,86 @@ func file_api_jobpb_job_proto_rawDescGZIP() []byte {
 	return file_api_jobpb_job_proto_rawDescData
 }
 
-var file_api_jobpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_api_jobpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_api_jobpb_job_proto_goTypes = []any{
 	(Operation)(0),                // 0: waypoint.job.Operation
 	(State)(0),                    // 1: waypoint.job.State
 	(StageState)(0),               // 2: waypoint.job.StageState
-	(*Target)(nil),                // 3: waypoint.job.Target
-	(*Spec)(nil),                  // 4: waypoint.job.Spec
-	(*DatabaseWork)(nil),          // 5: waypoint.job.DatabaseWork
-	(*Lost)(nil),                  // 6: waypoint.job.Lost
-	(*Stage)(nil),                 // 7: waypoint.job.Stage
-	(*Job)(nil),                   // 8: waypoint.job.Job
-	(*Credential)(nil),            // 9: waypoint.job.Credential
-	(*Output)(nil),                // 10: waypoint.job.Output
-	(*SubmitRequest)(nil),         // 11: waypoint.job.SubmitRequest
-	(*SubmitResponse)(nil),        // 12: waypoint.job.SubmitResponse
-	(*GetRequest)(nil),            // 13: waypoint.job.GetRequest
-	(*GetResponse)(nil),           // 14: waypoint.job.GetResponse
-	(*ListRequest)(nil),           // 15: waypoint.job.ListRequest
-	(*ListResponse)(nil),          // 16: waypoint.job.ListResponse
-	(*WatchRequest)(nil),          // 17: waypoint.job.WatchRequest
-	(*WatchResponse)(nil),         // 18: waypoint.job.WatchResponse
-	(*CancelRequest)(nil),         // 19: waypoint.job.CancelRequest
-	(*CancelResponse)(nil),        // 20: waypoint.job.CancelResponse
-	nil,                           // 21: waypoint.job.Target.LabelsEntry
-	nil,                           // 22: waypoint.job.Spec.VariablesEntry
-	nil,                           // 23: waypoint.job.Spec.SealedVariablesEntry
-	(*deploymentpb.Source)(nil),   // 24: waypoint.deployment.Source
-	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),         // 26: waypoint.actor.Actor
+	(MachineWork_Action)(0),       // 3: waypoint.job.MachineWork.Action
+	(*Target)(nil),                // 4: waypoint.job.Target
+	(*Spec)(nil),                  // 5: waypoint.job.Spec
+	(*MachineWork)(nil),           // 6: waypoint.job.MachineWork
+	(*DatabaseWork)(nil),          // 7: waypoint.job.DatabaseWork
+	(*Lost)(nil),                  // 8: waypoint.job.Lost
+	(*Stage)(nil),                 // 9: waypoint.job.Stage
+	(*Job)(nil),                   // 10: waypoint.job.Job
+	(*Credential)(nil),            // 11: waypoint.job.Credential
+	(*Output)(nil),                // 12: waypoint.job.Output
+	(*SubmitRequest)(nil),         // 13: waypoint.job.SubmitRequest
+	(*SubmitResponse)(nil),        // 14: waypoint.job.SubmitResponse
+	(*GetRequest)(nil),            // 15: waypoint.job.GetRequest
+	(*GetResponse)(nil),           // 16: waypoint.job.GetResponse
+	(*ListRequest)(nil),           // 17: waypoint.job.ListRequest
+	(*ListResponse)(nil),          // 18: waypoint.job.ListResponse
+	(*WatchRequest)(nil),          // 19: waypoint.job.WatchRequest
+	(*WatchResponse)(nil),         // 20: waypoint.job.WatchResponse
+	(*CancelRequest)(nil),         // 21: waypoint.job.CancelRequest
+	(*CancelResponse)(nil),        // 22: waypoint.job.CancelResponse
+	nil,                           // 23: waypoint.job.Target.LabelsEntry
+	nil,                           // 24: waypoint.job.Spec.VariablesEntry
+	nil,                           // 25: waypoint.job.Spec.SealedVariablesEntry
+	(*deploymentpb.Source)(nil),   // 26: waypoint.deployment.Source
+	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),         // 28: waypoint.actor.Actor
 }
 var file_api_jobpb_job_proto_depIdxs = []int32{
-	21, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
+	23, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
 	0,  // 1: waypoint.job.Spec.operation:type_name -> waypoint.job.Operation
-	3,  // 2: waypoint.job.Spec.target:type_name -> waypoint.job.Target
-	22, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
-	24, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
-	23, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
-	6,  // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
-	25, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
-	5,  // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
-	25, // 9: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
-	2,  // 10: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
-	25, // 11: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
-	25, // 12: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
-	4,  // 13: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
-	1,  // 14: waypoint.job.Job.state:type_name -> waypoint.job.State
-	7,  // 15: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
-	25, // 16: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
-	25, // 17: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
-	25, // 18: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
-	9,  // 19: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
-	26, // 20: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
-	25, // 21: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
-	4,  // 22: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
-	8,  // 23: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
-	8,  // 24: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
-	1,  // 25: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
-	8,  // 26: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
-	8,  // 27: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
-	8,  // 28: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
-	11, // 29: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
-	13, // 30: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
-	15, // 31: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
-	17, // 32: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
-	19, // 33: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
-	12, // 34: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
-	14, // 35: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
-	16, // 36: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
-	18, // 37: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
-	20, // 38: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
-	34, // [34:39] is the sub-list for method output_type
-	29, // [29:34] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	4,  // 2: waypoint.job.Spec.target:type_name -> waypoint.job.Target
+	24, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
+	26, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
+	25, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
+	8,  // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
+	27, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
+	7,  // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
+	6,  // 9: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
+	3,  // 10: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
+	27, // 11: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
+	2,  // 12: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
+	27, // 13: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
+	27, // 14: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
+	5,  // 15: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
+	1,  // 16: waypoint.job.Job.state:type_name -> waypoint.job.State
+	9,  // 17: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
+	27, // 18: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
+	27, // 19: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
+	27, // 20: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
+	11, // 21: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
+	28, // 22: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
+	27, // 23: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
+	5,  // 24: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
+	10, // 25: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
+	10, // 26: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
+	1,  // 27: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
+	10, // 28: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
+	10, // 29: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
+	10, // 30: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
+	13, // 31: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
+	15, // 32: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
+	17, // 33: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
+	19, // 34: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
+	21, // 35: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
+	14, // 36: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
+	16, // 37: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
+	18, // 38: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
+	20, // 39: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
+	22, // 40: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
+	36, // [36:41] is the sub-list for method output_type
+	31, // [31:36] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_api_jobpb_job_proto_init() }
@@ -1953,8 +2087,8 @@ func file_api_jobpb_job_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_jobpb_job_proto_rawDesc), len(file_api_jobpb_job_proto_rawDesc)),
-			NumEnums:      3,
-			NumMessages:   21,
+			NumEnums:      4,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -38,6 +38,7 @@ const (
 	Caller_CALLER_ENTRYPOINT  Caller = 4 // an entrypoint token; acts on its own deployment only
 	Caller_CALLER_JOB         Caller = 6 // the credential of a running job; acts for its project, app and operation only
 	Caller_CALLER_NODE        Caller = 5 // a node certificate of this cluster, listed in the membership
+	Caller_CALLER_MACHINE     Caller = 7 // a machine token; acts on its own machine only
 )
 
 // Enum value maps for Caller.
@@ -50,6 +51,7 @@ var (
 		4: "CALLER_ENTRYPOINT",
 		6: "CALLER_JOB",
 		5: "CALLER_NODE",
+		7: "CALLER_MACHINE",
 	}
 	Caller_value = map[string]int32{
 		"CALLER_UNSPECIFIED": 0,
@@ -59,6 +61,7 @@ var (
 		"CALLER_ENTRYPOINT":  4,
 		"CALLER_JOB":         6,
 		"CALLER_NODE":        5,
+		"CALLER_MACHINE":     7,
 	}
 )
 
@@ -101,6 +104,7 @@ const (
 	Right_RIGHT_ADMINISTER   Right = 5 // the cluster itself, and what concerns all projects
 	Right_RIGHT_RUN          Right = 6 // be a runner
 	Right_RIGHT_ATTACH       Right = 7 // be an instance of a deployment
+	Right_RIGHT_MAINTAIN     Right = 8 // look after a machine: any as an admin, or its own as a machine service
 )
 
 // Enum value maps for Right.
@@ -114,6 +118,7 @@ var (
 		5: "RIGHT_ADMINISTER",
 		6: "RIGHT_RUN",
 		7: "RIGHT_ATTACH",
+		8: "RIGHT_MAINTAIN",
 	}
 	Right_value = map[string]int32{
 		"RIGHT_UNSPECIFIED":  0,
@@ -124,6 +129,7 @@ var (
 		"RIGHT_ADMINISTER":   5,
 		"RIGHT_RUN":          6,
 		"RIGHT_ATTACH":       7,
+		"RIGHT_MAINTAIN":     8,
 	}
 )
 
@@ -360,7 +366,7 @@ const file_api_policypb_policy_proto_rawDesc = "" +
 	"\bprotocol\x18\x02 \x01(\x0e2\x19.waypoint.policy.ProtocolR\bprotocol\x12\x1b\n" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12#\n" +
 	"\rreads_secrets\x18\x04 \x01(\bR\freadsSecrets\x12,\n" +
-	"\x05right\x18\x05 \x01(\x0e2\x16.waypoint.policy.RightR\x05right*\x92\x01\n" +
+	"\x05right\x18\x05 \x01(\x0e2\x16.waypoint.policy.RightR\x05right*\xa6\x01\n" +
 	"\x06Caller\x12\x16\n" +
 	"\x12CALLER_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10CALLER_ANONYMOUS\x10\x01\x12\x0f\n" +
@@ -369,7 +375,8 @@ const file_api_policypb_policy_proto_rawDesc = "" +
 	"\x11CALLER_ENTRYPOINT\x10\x04\x12\x0e\n" +
 	"\n" +
 	"CALLER_JOB\x10\x06\x12\x0f\n" +
-	"\vCALLER_NODE\x10\x05*\x9f\x01\n" +
+	"\vCALLER_NODE\x10\x05\x12\x12\n" +
+	"\x0eCALLER_MACHINE\x10\a*\xb3\x01\n" +
 	"\x05Right\x12\x15\n" +
 	"\x11RIGHT_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -380,7 +387,8 @@ const file_api_policypb_policy_proto_rawDesc = "" +
 	"\fRIGHT_CHANGE\x10\x04\x12\x14\n" +
 	"\x10RIGHT_ADMINISTER\x10\x05\x12\r\n" +
 	"\tRIGHT_RUN\x10\x06\x12\x10\n" +
-	"\fRIGHT_ATTACH\x10\a*u\n" +
+	"\fRIGHT_ATTACH\x10\a\x12\x12\n" +
+	"\x0eRIGHT_MAINTAIN\x10\b*u\n" +
 	"\bProtocol\x12\x18\n" +
 	"\x14PROTOCOL_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPROTOCOL_NONE\x10\x01\x12\x10\n" +
