@@ -35,6 +35,7 @@ import (
 	rpcimage "waypoint/rpc/image"
 	rpcjob "waypoint/rpc/job"
 	rpclogs "waypoint/rpc/logs"
+	rpcmachine "waypoint/rpc/machine"
 	rpcnode "waypoint/rpc/node"
 	rpcnotify "waypoint/rpc/notify"
 	rpcproject "waypoint/rpc/project"
@@ -220,6 +221,7 @@ func (a *Agent) stateServices(replicated *call.State) []service {
 		rpcrunner.New(rpcrunner.Config{Keyring: keyring, State: replicated, Runners: a.runners}),
 		rpcschedule.New(rpcschedule.Config{State: replicated, Now: now}),
 		rpcnotify.New(rpcnotify.Config{State: replicated, Sealer: keyring, ParseURL: send.Describe}),
+		rpcmachine.New(rpcmachine.Config{State: replicated, Servers: servers, Now: now}),
 		rpcentrypoint.New(a.instances, a.execs),
 	}
 }

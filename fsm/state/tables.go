@@ -16,6 +16,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/lockpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/notifypb"
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
@@ -31,6 +32,7 @@ type Row interface {
 		*jobpb.Job | *jobpb.Output | *execpb.Session | *notifypb.Target | *notifypb.Alert |
 		*lockpb.Key | *lockpb.Lease | *lockpb.Change | *databasepb.Database |
 		*schedulepb.Schedule | *schedulepb.Run | *projectpb.Predecessor |
+		*machinepb.Machine | *machinepb.Settings |
 		*hostnamepb.Hostname | *hostnamepb.Settings | *hostnamepb.Certificate | *hostnamepb.Challenge | *hostnamepb.Site
 	proto.Message
 }
@@ -76,6 +78,9 @@ type tables struct {
 	targets *table[*notifypb.Target]
 	alerts  *table[*notifypb.Alert]
 
+	machines        *table[*machinepb.Machine]
+	machineSettings *table[*machinepb.Settings]
+
 	// byRow finds a table by the name of its rows' message type.
 	byRow map[protoreflect.FullName]rows
 }
@@ -113,6 +118,9 @@ func newTables() *tables {
 		sites:        siteTable(),
 		targets:      notifyTargetTable(),
 		alerts:       alertTable(),
+
+		machines:        machineTable(),
+		machineSettings: machineSettingsTable(),
 	}
 	t.byRow = map[protoreflect.FullName]rows{
 		rowName[*commandpb.Meta]():          t.meta,
@@ -146,6 +154,8 @@ func newTables() *tables {
 		rowName[*notifypb.Target]():         t.targets,
 		rowName[*notifypb.Alert]():          t.alerts,
 		rowName[*projectpb.Predecessor]():   t.predecessors,
+		rowName[*machinepb.Machine]():       t.machines,
+		rowName[*machinepb.Settings]():      t.machineSettings,
 	}
 	next := 0
 	for _, table := range t.inOrder() {
@@ -174,7 +184,7 @@ func (t *tables) inOrder() []rows {
 		t.jobs, t.outputs, t.requests, t.execSessions,
 		t.hostnames, t.urlSettings, t.certificates, t.challenges, t.authority,
 		t.lockKeys, t.lockLeases, t.lockChanges, t.databases, t.sites, t.schedules, t.runs,
-		t.targets, t.alerts, t.predecessors,
+		t.targets, t.alerts, t.predecessors, t.machines, t.machineSettings,
 	}
 }
 

@@ -1,0 +1,78 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"waypoint/api/authpb"
+	"waypoint/api/machinepb"
+	"waypoint/api/runnerpb"
+)
+
+// ShutdownLimit is how long after the start of a drain for REASON_SHUTDOWN the machine must be off. The leader
+// resumes a machine whose runner is still attached by then, so that a shutdown that never comes blocks no other drain.
+const ShutdownLimit = 5 * time.Minute
+
+func machineTable() *table[*machinepb.Machine] {
+	return &table[*machinepb.Machine]{
+		name: "machines",
+		id:   func(k key, m *machinepb.Machine) key { return k.str(m.GetName()) },
+	}
+}
+
+func machineSettingsTable() *table[*machinepb.Settings] {
+	return &table[*machinepb.Settings]{
+		name: "machine_settings",
+		id:   func(k key, _ *machinepb.Settings) key { return k.str("settings") },
+	}
+}
+
+// Machine returns a registered machine.
+func (tx *Tx) Machine(name string) *machinepb.Machine {
+	return tx.tables.machines.get(tx, key{}.str(name))
+}
+
+// Machines lists the registered machines, sorted by name.
+func (tx *Tx) Machines() []*machinepb.Machine {
+	return slices.Collect(tx.tables.machines.ascend(tx, primary, nil))
+}
+
+// MachineOfToken returns the machine whose machine service has the token, whether or not the token is valid.
+func (tx *Tx) MachineOfToken(id string) *machinepb.Machine {
+	machine := tx.Machine(tx.Token(id).GetSubject())
+	if machine.GetTokenId() != id {
+		return nil
+	}
+	return machine
+}
+
+// MachineWithDrain returns the one machine that has a drain, in whichever phase.
+func (tx *Tx) MachineWithDrain() *machinepb.Machine {
+	for machine := range tx.tables.machines.ascend(tx, primary, nil) {
+		if machine.GetDrain() != nil {
+			return machine
+		}
+	}
+	return nil
+}
+
+// MachineRunner returns an attached runner of a machine. Runners with a user's token do not count, because they
+// choose their host themselves.
+func (tx *Tx) MachineRunner(name string) *runnerpb.Runner {
+	for runner := range tx.tables.runners.ascend(tx, primary, nil) {
+		attached := runner.GetHost() == name && runner.GetState() == runnerpb.State_STATE_ATTACHED
+		if attached && tx.Token(runner.GetTokenId()).GetKind() == authpb.TokenKind_TOKEN_KIND_RUNNER {
+			return runner
+		}
+	}
+	return nil
+}
+
+// MachineSettings returns the settings of all machines. They are empty, not nil, if none were ever set.
+func (tx *Tx) MachineSettings() *machinepb.Settings {
+	row := tx.tables.machineSettings.get(tx, key{}.str("settings"))
+	if row == nil {
+		return &machinepb.Settings{}
+	}
+	return row
+}

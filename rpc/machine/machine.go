@@ -1,0 +1,36 @@
+// Package machine serves the machines of a cluster: their settings, their drains, and what the machine service on
+// each of them reports and watches. It only records what is wanted. The leader and the machine services do the work,
+// and the state machine decides which drain may start.
+package machine
+
+import (
+	"time"
+
+	"google.golang.org/grpc"
+
+	"waypoint/api/machinepb"
+	"waypoint/rpc/call"
+)
+
+// Config holds the dependencies of the service.
+type Config struct {
+	State *call.State
+	// Servers returns the addresses of the cluster's servers.
+	Servers func() []string
+	// Now returns the cluster's time.
+	Now func() time.Time
+}
+
+// Service answers for package waypoint.machine.
+type Service struct {
+	machinepb.UnimplementedMachineServiceServer
+	cfg Config
+}
+
+// New returns the service.
+func New(cfg Config) *Service { return &Service{cfg: cfg} }
+
+// Register adds the service to a server.
+func (s *Service) Register(r grpc.ServiceRegistrar) {
+	machinepb.RegisterMachineServiceServer(r, handlers{s})
+}
