@@ -7877,10 +7877,12 @@ func (x *MachineReport) GetFacts() *machinepb.Facts {
 
 // MachineDrain starts a drain. It is refused while another machine has a drain.
 type MachineDrain struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	Reason        machinepb.Drain_Reason `protobuf:"varint,3,opt,name=reason,proto3,enum=waypoint.machine.Drain_Reason" json:"reason,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Id     string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Reason machinepb.Drain_Reason `protobuf:"varint,3,opt,name=reason,proto3,enum=waypoint.machine.Drain_Reason" json:"reason,omitempty"`
+	// force ends the drain of another machine that is down, or that has only announced its own shutdown.
+	Force         bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7934,6 +7936,13 @@ func (x *MachineDrain) GetReason() machinepb.Drain_Reason {
 		return x.Reason
 	}
 	return machinepb.Drain_Reason(0)
+}
+
+func (x *MachineDrain) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 // MachineResume moves a machine's drain to the phase in which the machine gets its work back.
@@ -8720,11 +8729,12 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\rMachineRemove\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\">\n" +
 	"\rMachineReport\x12-\n" +
-	"\x05facts\x18\x01 \x01(\v2\x17.waypoint.machine.FactsR\x05facts\"j\n" +
+	"\x05facts\x18\x01 \x01(\v2\x17.waypoint.machine.FactsR\x05facts\"\x80\x01\n" +
 	"\fMachineDrain\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x126\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\"#\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x12\x14\n" +
+	"\x05force\x18\x04 \x01(\bR\x05force\"#\n" +
 	"\rMachineResume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\xdf\x01\n" +
 	"\x0fMachineProgress\x12\x12\n" +

@@ -561,7 +561,10 @@ type Drain struct {
 	// waiting lists for display what the current phase still waits for.
 	Waiting []string `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	// error says why the last attempt has failed. The leader tries again.
-	Error         string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
+	// stays is true if an admin has also drained a machine that reboots. Its next boot then makes the reason
+	// REASON_MANUAL, and does not resume the machine.
+	Stays         bool `protobuf:"varint,9,opt,name=stays,proto3" json:"stays,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -650,6 +653,13 @@ func (x *Drain) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *Drain) GetStays() bool {
+	if x != nil {
+		return x.Stays
+	}
+	return false
 }
 
 // Settings apply to all machines of a cluster.
@@ -1626,7 +1636,8 @@ type DrainRequest struct {
 	// name is ignored for a machine service, which can drain only its own machine, for REASON_SHUTDOWN.
 	Name   string       `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Reason Drain_Reason `protobuf:"varint,2,opt,name=reason,proto3,enum=waypoint.machine.Drain_Reason" json:"reason,omitempty"`
-	// force drains the machine although the check says that the others cannot carry its work.
+	// force drains the machine although the check says that the others cannot carry its work. It also ends the drain
+	// of another machine that is down, or that has only announced its own shutdown.
 	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2119,7 +2130,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
 	"public_key\x18\f \x01(\fB\x04\xf8\xe0\x18 R\tpublicKey\x12\x12\n" +
 	"\x04mesh\x18\r \x01(\tR\x04mesh\x12\x1f\n" +
-	"\aproblem\x18\x0e \x01(\tB\x05\xf8\xe0\x18\x80\x10R\aproblem\"\x8b\x04\n" +
+	"\aproblem\x18\x0e \x01(\tB\x05\xf8\xe0\x18\x80\x10R\aproblem\"\xa1\x04\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x123\n" +
@@ -2129,7 +2140,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"started_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
 	"\bphase_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aphaseAt\x12\x18\n" +
 	"\awaiting\x18\a \x03(\tR\awaiting\x12\x14\n" +
-	"\x05error\x18\b \x01(\tR\x05error\"o\n" +
+	"\x05error\x18\b \x01(\tR\x05error\x12\x14\n" +
+	"\x05stays\x18\t \x01(\bR\x05stays\"o\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rREASON_MANUAL\x10\x01\x12\x11\n" +
