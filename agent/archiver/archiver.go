@@ -74,7 +74,7 @@ type Archiver struct {
 func New(cfg Config) *Archiver {
 	a := &Archiver{cfg: cfg, folder: folder{cfg.Dir, cfg.ClusterID, cfg.NodeName}}
 	if cfg.Dir != "" {
-		a.status = &clusterpb.ArchiveStatus{Every: durationpb.New(cfg.Every)}
+		a.status = &clusterpb.ArchiveStatus{Every: durationpb.New(cfg.Every), HasCommand: cfg.Command != ""}
 	}
 	return a
 }
@@ -185,7 +185,7 @@ func (a *Archiver) runCommand(ctx context.Context, path string) error {
 
 // report logs an error and updates the status.
 func (a *Archiver) report(err error) {
-	status := &clusterpb.ArchiveStatus{Every: durationpb.New(a.cfg.Every)}
+	status := &clusterpb.ArchiveStatus{Every: durationpb.New(a.cfg.Every), HasCommand: a.cfg.Command != ""}
 	if a.completed.path != "" {
 		status.CompletedAt = timestamppb.New(a.completed.at)
 	}

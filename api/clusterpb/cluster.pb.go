@@ -589,7 +589,8 @@ type ArchiveStatus struct {
 	// completed_at is the time of the newest archive that was saved and with which the archive
 	// command, if there is one, has succeeded.
 	CompletedAt   *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=completed_at,json=completedAt,proto3" json:"completed_at,omitempty"`
-	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"` // of the last attempt; empty: it succeeded
+	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`                                // of the last attempt; empty: it succeeded
+	HasCommand    bool                   `protobuf:"varint,260,opt,name=has_command,json=hasCommand,proto3" json:"has_command,omitempty"` // an archive command gets each archive; always false before release 0.3
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -643,6 +644,13 @@ func (x *ArchiveStatus) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *ArchiveStatus) GetHasCommand() bool {
+	if x != nil {
+		return x.HasCommand
+	}
+	return false
 }
 
 type MembersRequest struct {
@@ -3046,11 +3054,13 @@ const file_api_clusterpb_cluster_proto_rawDesc = "" +
 	"\rwaiting_lines\x18\x03 \x01(\x04R\fwaitingLines\x12\x1d\n" +
 	"\n" +
 	"lost_lines\x18\x04 \x01(\x04R\tlostLines\x12\x14\n" +
-	"\x05error\x18\x05 \x01(\tR\x05error\"\x95\x01\n" +
+	"\x05error\x18\x05 \x01(\tR\x05error\"\xb7\x01\n" +
 	"\rArchiveStatus\x12/\n" +
 	"\x05every\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05every\x12=\n" +
 	"\fcompleted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vcompletedAt\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"(\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\x12 \n" +
+	"\vhas_command\x18\x84\x02 \x01(\bR\n" +
+	"hasCommand\"(\n" +
 	"\x0eMembersRequest\x12\x16\n" +
 	"\x06status\x18\x01 \x01(\bR\x06status\"u\n" +
 	"\x0fMembersResponse\x122\n" +

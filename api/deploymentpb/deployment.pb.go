@@ -3491,9 +3491,10 @@ func (x *ListInstancesResponse) GetNextPageToken() string {
 
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`                              // empty fields match all
-	PageSize      uint32                 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`   // the most rows; 0: as many as fit into an answer
-	PageToken     string                 `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"` // next_page_token of the answer before
+	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`                                             // empty fields match all
+	PageSize      uint32                 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`                  // the most rows; 0: as many as fit into an answer
+	PageToken     string                 `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`                // next_page_token of the answer before
+	CheckMachines bool                   `protobuf:"varint,260,opt,name=check_machines,json=checkMachines,proto3" json:"check_machines,omitempty"` // also fill machine_check, which reads the whole state
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3547,6 +3548,13 @@ func (x *StatusRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *StatusRequest) GetCheckMachines() bool {
+	if x != nil {
+		return x.CheckMachines
+	}
+	return false
 }
 
 // AppStatus is what "waypoint status" shows of one app in one workspace.
@@ -3787,6 +3795,9 @@ type StatusResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Apps          []*AppStatus           `protobuf:"bytes,1,rep,name=apps,proto3" json:"apps,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"` // empty: there are no more
+	// machine_check is unset unless it was requested, for a cluster on one machine that was set up by hand, and with
+	// servers before release 0.3.
+	MachineCheck  *MachineCheck `protobuf:"bytes,260,opt,name=machine_check,json=machineCheck,proto3" json:"machine_check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3835,6 +3846,66 @@ func (x *StatusResponse) GetNextPageToken() string {
 	return ""
 }
 
+func (x *StatusResponse) GetMachineCheck() *MachineCheck {
+	if x != nil {
+		return x.MachineCheck
+	}
+	return nil
+}
+
+// MachineCheck is the result of waypoint.machine.MachineService.Check, without its findings.
+type MachineCheck struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Safe          bool                   `protobuf:"varint,1,opt,name=safe,proto3" json:"safe,omitempty"`
+	Summary       string                 `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MachineCheck) Reset() {
+	*x = MachineCheck{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MachineCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MachineCheck) ProtoMessage() {}
+
+func (x *MachineCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MachineCheck.ProtoReflect.Descriptor instead.
+func (*MachineCheck) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *MachineCheck) GetSafe() bool {
+	if x != nil {
+		return x.Safe
+	}
+	return false
+}
+
+func (x *MachineCheck) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
+}
+
 // WatchRequest selects apps. Empty fields match all.
 type WatchRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3846,7 +3917,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3858,7 +3929,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3871,7 +3942,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *WatchRequest) GetApp() *apppb.Ref {
@@ -3901,7 +3972,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3913,7 +3984,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3926,7 +3997,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *WatchResponse) GetEpoch() string {
@@ -3961,7 +4032,7 @@ type RestartRequest struct {
 
 func (x *RestartRequest) Reset() {
 	*x = RestartRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3973,7 +4044,7 @@ func (x *RestartRequest) String() string {
 func (*RestartRequest) ProtoMessage() {}
 
 func (x *RestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3986,7 +4057,7 @@ func (x *RestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartRequest.ProtoReflect.Descriptor instead.
 func (*RestartRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RestartRequest) GetDeploymentId() string {
@@ -4005,7 +4076,7 @@ type RestartResponse struct {
 
 func (x *RestartResponse) Reset() {
 	*x = RestartResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4017,7 +4088,7 @@ func (x *RestartResponse) String() string {
 func (*RestartResponse) ProtoMessage() {}
 
 func (x *RestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4030,7 +4101,7 @@ func (x *RestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartResponse.ProtoReflect.Descriptor instead.
 func (*RestartResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RestartResponse) GetDeployment() *Deployment {
@@ -4052,7 +4123,7 @@ type ScaleRequest struct {
 
 func (x *ScaleRequest) Reset() {
 	*x = ScaleRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4064,7 +4135,7 @@ func (x *ScaleRequest) String() string {
 func (*ScaleRequest) ProtoMessage() {}
 
 func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4077,7 +4148,7 @@ func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleRequest.ProtoReflect.Descriptor instead.
 func (*ScaleRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ScaleRequest) GetDeploymentId() string {
@@ -4110,7 +4181,7 @@ type ScaleResponse struct {
 
 func (x *ScaleResponse) Reset() {
 	*x = ScaleResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4122,7 +4193,7 @@ func (x *ScaleResponse) String() string {
 func (*ScaleResponse) ProtoMessage() {}
 
 func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4135,7 +4206,7 @@ func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleResponse.ProtoReflect.Descriptor instead.
 func (*ScaleResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ScaleResponse) GetDeployment() *Deployment {
@@ -4453,12 +4524,13 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"page_token\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"|\n" +
 	"\x15ListInstancesResponse\x12;\n" +
 	"\tinstances\x18\x01 \x03(\v2\x1d.waypoint.deployment.InstanceR\tinstances\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"w\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x9f\x01\n" +
 	"\rStatusRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12$\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"\xd3\x04\n" +
+	"page_token\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\x12&\n" +
+	"\x0echeck_machines\x18\x84\x02 \x01(\bR\rcheckMachines\"\xd3\x04\n" +
 	"\tAppStatus\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05build\x18\x02 \x01(\v2\x1a.waypoint.deployment.BuildR\x05build\x12?\n" +
@@ -4485,10 +4557,14 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\n" +
 	"error_page\x18\x04 \x01(\bR\terrorPage\x12)\n" +
 	"\x10maintenance_page\x18\x05 \x01(\bR\x0fmaintenancePage\x12G\n" +
-	"\x11maintenance_since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x10maintenanceSince\"l\n" +
+	"\x11maintenance_since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x10maintenanceSince\"\xb5\x01\n" +
 	"\x0eStatusResponse\x122\n" +
 	"\x04apps\x18\x01 \x03(\v2\x1e.waypoint.deployment.AppStatusR\x04apps\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"X\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12G\n" +
+	"\rmachine_check\x18\x84\x02 \x01(\v2!.waypoint.deployment.MachineCheckR\fmachineCheck\"<\n" +
+	"\fMachineCheck\x12\x12\n" +
+	"\x04safe\x18\x01 \x01(\bR\x04safe\x12\x18\n" +
+	"\asummary\x18\x02 \x01(\tR\asummary\"X\n" +
 	"\fWatchRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12#\n" +
 	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\"Y\n" +
@@ -4593,7 +4669,7 @@ func file_api_deploymentpb_deployment_proto_rawDescGZIP() []byte {
 }
 
 var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(Status)(0),                       // 0: waypoint.deployment.Status
 	(Overlap)(0),                      // 1: waypoint.deployment.Overlap
@@ -4644,71 +4720,72 @@ var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(*AppStatus)(nil),                 // 46: waypoint.deployment.AppStatus
 	(*SiteStatus)(nil),                // 47: waypoint.deployment.SiteStatus
 	(*StatusResponse)(nil),            // 48: waypoint.deployment.StatusResponse
-	(*WatchRequest)(nil),              // 49: waypoint.deployment.WatchRequest
-	(*WatchResponse)(nil),             // 50: waypoint.deployment.WatchResponse
-	(*RestartRequest)(nil),            // 51: waypoint.deployment.RestartRequest
-	(*RestartResponse)(nil),           // 52: waypoint.deployment.RestartResponse
-	(*ScaleRequest)(nil),              // 53: waypoint.deployment.ScaleRequest
-	(*ScaleResponse)(nil),             // 54: waypoint.deployment.ScaleResponse
-	(*apppb.Ref)(nil),                 // 55: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 56: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),             // 57: waypoint.actor.Actor
-	(*durationpb.Duration)(nil),       // 58: google.protobuf.Duration
-	(*versionpb.Build)(nil),           // 59: waypoint.version.Build
+	(*MachineCheck)(nil),              // 49: waypoint.deployment.MachineCheck
+	(*WatchRequest)(nil),              // 50: waypoint.deployment.WatchRequest
+	(*WatchResponse)(nil),             // 51: waypoint.deployment.WatchResponse
+	(*RestartRequest)(nil),            // 52: waypoint.deployment.RestartRequest
+	(*RestartResponse)(nil),           // 53: waypoint.deployment.RestartResponse
+	(*ScaleRequest)(nil),              // 54: waypoint.deployment.ScaleRequest
+	(*ScaleResponse)(nil),             // 55: waypoint.deployment.ScaleResponse
+	(*apppb.Ref)(nil),                 // 56: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 57: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),             // 58: waypoint.actor.Actor
+	(*durationpb.Duration)(nil),       // 59: google.protobuf.Duration
+	(*versionpb.Build)(nil),           // 60: waypoint.version.Build
 }
 var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
-	55,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
+	56,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
 	4,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
 	0,   // 2: waypoint.deployment.Build.status:type_name -> waypoint.deployment.Status
-	56,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
-	56,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
+	57,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
+	57,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
 	6,   // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
-	57,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
-	55,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
-	56,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
+	58,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
+	56,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
+	57,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
 	8,   // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
 	10,  // 10: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
-	58,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
-	58,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	58,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	55,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	59,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
+	59,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	59,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	56,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
 	4,   // 15: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
 	0,   // 16: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	56,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	56,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	56,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	57,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	57,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	57,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
 	9,   // 20: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
 	13,  // 21: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
 	12,  // 22: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	57,  // 23: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	57,  // 24: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	58,  // 23: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	58,  // 24: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
 	1,   // 25: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	58,  // 26: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	58,  // 27: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	59,  // 26: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	59,  // 27: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
 	14,  // 28: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	56,  // 29: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	56,  // 30: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	55,  // 31: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	57,  // 29: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	57,  // 30: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	56,  // 31: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
 	4,   // 32: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
 	0,   // 33: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	56,  // 34: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	56,  // 35: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	57,  // 36: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	55,  // 37: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	57,  // 34: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	57,  // 35: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	58,  // 36: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	56,  // 37: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
 	2,   // 38: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	59,  // 39: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	56,  // 40: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	56,  // 41: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	56,  // 42: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	56,  // 43: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	60,  // 39: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	57,  // 40: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	57,  // 41: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	57,  // 42: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	57,  // 43: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
 	18,  // 44: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
 	3,   // 45: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	56,  // 46: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	57,  // 46: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
 	17,  // 47: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
 	14,  // 48: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	56,  // 49: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	56,  // 50: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	55,  // 51: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	57,  // 49: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	57,  // 50: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	56,  // 51: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
 	4,   // 52: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
 	6,   // 53: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
 	5,   // 54: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
@@ -4716,11 +4793,11 @@ var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
 	7,   // 56: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
 	5,   // 57: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
 	7,   // 58: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	55,  // 59: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	56,  // 59: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
 	5,   // 60: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	55,  // 61: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	56,  // 61: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
 	7,   // 62: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	55,  // 63: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	56,  // 63: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
 	4,   // 64: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
 	9,   // 65: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
 	13,  // 66: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
@@ -4733,70 +4810,71 @@ var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
 	11,  // 73: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
 	7,   // 74: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
 	5,   // 75: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	55,  // 76: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	56,  // 76: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
 	11,  // 77: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	55,  // 78: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	56,  // 78: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
 	4,   // 79: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
 	15,  // 80: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
 	4,   // 81: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
 	15,  // 82: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	55,  // 83: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	56,  // 83: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
 	15,  // 84: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	55,  // 85: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	56,  // 85: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
 	16,  // 86: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	55,  // 87: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	55,  // 88: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	56,  // 87: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	56,  // 88: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
 	5,   // 89: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
 	11,  // 90: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
 	15,  // 91: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
 	11,  // 92: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
 	47,  // 93: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
 	14,  // 94: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	56,  // 95: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	57,  // 95: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
 	46,  // 96: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	55,  // 97: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	11,  // 98: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	4,   // 99: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 100: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	19,  // 101: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	21,  // 102: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	23,  // 103: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	25,  // 104: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	27,  // 105: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	29,  // 106: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	31,  // 107: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	33,  // 108: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	35,  // 109: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	37,  // 110: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	39,  // 111: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	41,  // 112: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	43,  // 113: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	45,  // 114: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	53,  // 115: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	51,  // 116: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	49,  // 117: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	20,  // 118: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	22,  // 119: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	24,  // 120: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	26,  // 121: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	28,  // 122: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	30,  // 123: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	32,  // 124: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	34,  // 125: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	36,  // 126: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	38,  // 127: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	40,  // 128: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	42,  // 129: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	44,  // 130: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	48,  // 131: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	54,  // 132: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	52,  // 133: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	50,  // 134: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	118, // [118:135] is the sub-list for method output_type
-	101, // [101:118] is the sub-list for method input_type
-	101, // [101:101] is the sub-list for extension type_name
-	101, // [101:101] is the sub-list for extension extendee
-	0,   // [0:101] is the sub-list for field type_name
+	49,  // 97: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	56,  // 98: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	11,  // 99: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	4,   // 100: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 101: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	19,  // 102: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	21,  // 103: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	23,  // 104: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	25,  // 105: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	27,  // 106: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	29,  // 107: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	31,  // 108: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	33,  // 109: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	35,  // 110: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	37,  // 111: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	39,  // 112: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	41,  // 113: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	43,  // 114: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	45,  // 115: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	54,  // 116: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	52,  // 117: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	50,  // 118: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	20,  // 119: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	22,  // 120: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	24,  // 121: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	26,  // 122: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	28,  // 123: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	30,  // 124: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	32,  // 125: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	34,  // 126: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	36,  // 127: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	38,  // 128: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	40,  // 129: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	42,  // 130: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	44,  // 131: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	48,  // 132: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	55,  // 133: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	53,  // 134: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	51,  // 135: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	119, // [119:136] is the sub-list for method output_type
+	102, // [102:119] is the sub-list for method input_type
+	102, // [102:102] is the sub-list for extension type_name
+	102, // [102:102] is the sub-list for extension extendee
+	0,   // [0:102] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }
@@ -4810,7 +4888,7 @@ func file_api_deploymentpb_deployment_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_deploymentpb_deployment_proto_rawDesc), len(file_api_deploymentpb_deployment_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   51,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   3,
 		},
