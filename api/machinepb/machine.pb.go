@@ -413,7 +413,10 @@ type Facts struct {
 	// mesh is "kernel" or "userspace" while the private network is up on the machine, and otherwise empty.
 	Mesh string `protobuf:"bytes,13,opt,name=mesh,proto3" json:"mesh,omitempty"`
 	// problem says why the private network or the firewall rules are not as the cluster wants them.
-	Problem       string `protobuf:"bytes,14,opt,name=problem,proto3" json:"problem,omitempty"`
+	Problem string `protobuf:"bytes,14,opt,name=problem,proto3" json:"problem,omitempty"`
+	// mesh_peers are the sorted names of the machines with which this one has had a WireGuard handshake in the last
+	// three minutes.
+	MeshPeers     []string `protobuf:"bytes,15,rep,name=mesh_peers,json=meshPeers,proto3" json:"mesh_peers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -544,6 +547,13 @@ func (x *Facts) GetProblem() string {
 		return x.Problem
 	}
 	return ""
+}
+
+func (x *Facts) GetMeshPeers() []string {
+	if x != nil {
+		return x.MeshPeers
+	}
+	return nil
 }
 
 // Drain is the moving of all work off a machine, and back. At most one machine has a drain at a time.
@@ -2112,7 +2122,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x05drain\x18\v \x01(\v2\x17.waypoint.machine.DrainR\x05drain\x12$\n" +
 	"\x0espread_boot_id\x18\f \x01(\tR\fspreadBootId\x129\n" +
 	"\n" +
-	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"\xeb\x03\n" +
+	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"\x91\x04\n" +
 	"\x05Facts\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x127\n" +
 	"\tbooted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bbootedAt\x12-\n" +
@@ -2130,7 +2140,9 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
 	"public_key\x18\f \x01(\fB\x04\xf8\xe0\x18 R\tpublicKey\x12\x12\n" +
 	"\x04mesh\x18\r \x01(\tR\x04mesh\x12\x1f\n" +
-	"\aproblem\x18\x0e \x01(\tB\x05\xf8\xe0\x18\x80\x10R\aproblem\"\xa1\x04\n" +
+	"\aproblem\x18\x0e \x01(\tB\x05\xf8\xe0\x18\x80\x10R\aproblem\x12$\n" +
+	"\n" +
+	"mesh_peers\x18\x0f \x03(\tB\x05\x80\xe1\x18\x80\x02R\tmeshPeers\"\xa1\x04\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x123\n" +
