@@ -62,6 +62,9 @@ func libraries() []library {
 		{"go.opentelemetry.io/proto/otlp", "reads what drains send by OTLP, in tests"},
 		{"github.com/netresearch/go-cron", "cron expressions: the maintained fork of robfig/cron"},
 		{"github.com/GehirnInc/crypt", "the hashes that htpasswd makes besides bcrypt, among them its default"},
+		{"golang.zx2c4.com/wireguard/wgctrl", "configures WireGuard, in the kernel or in a process"},
+		{"golang.zx2c4.com/wireguard", "WireGuard for kernels that have none"},
+		{"github.com/vishvananda/netlink", "the interface and the address of the mesh, and news of changed firewall rules"},
 	}
 }
 
