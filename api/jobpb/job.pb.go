@@ -244,6 +244,7 @@ const (
 	MachineWork_ACTION_DRAIN       MachineWork_Action = 1 // Start replacements elsewhere, wait until they are ready, and stop the machine's instances.
 	MachineWork_ACTION_ACTIVATE    MachineWork_Action = 2 // Let the swarm use the machine again.
 	MachineWork_ACTION_SPREAD      MachineWork_Action = 3 // Give the machine its share of each service's instances.
+	MachineWork_ACTION_PREPARE     MachineWork_Action = 4 // Only start the replacements, and wait until they are ready.
 )
 
 // Enum value maps for MachineWork_Action.
@@ -253,12 +254,14 @@ var (
 		1: "ACTION_DRAIN",
 		2: "ACTION_ACTIVATE",
 		3: "ACTION_SPREAD",
+		4: "ACTION_PREPARE",
 	}
 	MachineWork_Action_value = map[string]int32{
 		"ACTION_UNSPECIFIED": 0,
 		"ACTION_DRAIN":       1,
 		"ACTION_ACTIVATE":    2,
 		"ACTION_SPREAD":      3,
+		"ACTION_PREPARE":     4,
 	}
 )
 
@@ -633,9 +636,13 @@ func (x *Spec) GetMachine() *MachineWork {
 
 // MachineWork is what a job does about the swarm's instances on one machine.
 type MachineWork struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
-	Action        MachineWork_Action     `protobuf:"varint,2,opt,name=action,proto3,enum=waypoint.job.MachineWork_Action" json:"action,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Host   string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	Action MachineWork_Action     `protobuf:"varint,2,opt,name=action,proto3,enum=waypoint.job.MachineWork_Action" json:"action,omitempty"`
+	// boot_id is the machine's boot for which the cluster has made the job.
+	BootId string `protobuf:"bytes,3,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
+	// force stops instances although their replacements are not ready.
+	Force         bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -682,6 +689,20 @@ func (x *MachineWork) GetAction() MachineWork_Action {
 		return x.Action
 	}
 	return MachineWork_ACTION_UNSPECIFIED
+}
+
+func (x *MachineWork) GetBootId() string {
+	if x != nil {
+		return x.BootId
+	}
+	return ""
+}
+
+func (x *MachineWork) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 // DatabaseWork is what a job does to a database of its project and workspace.
@@ -1834,15 +1855,18 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
 	"\x14SealedVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xb7\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xfa\x01\n" +
 	"\vMachineWork\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x128\n" +
-	"\x06action\x18\x02 \x01(\x0e2 .waypoint.job.MachineWork.ActionR\x06action\"Z\n" +
+	"\x06action\x18\x02 \x01(\x0e2 .waypoint.job.MachineWork.ActionR\x06action\x12\x17\n" +
+	"\aboot_id\x18\x03 \x01(\tR\x06bootId\x12\x14\n" +
+	"\x05force\x18\x04 \x01(\bR\x05force\"n\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_DRAIN\x10\x01\x12\x13\n" +
 	"\x0fACTION_ACTIVATE\x10\x02\x12\x11\n" +
-	"\rACTION_SPREAD\x10\x03\"\xc0\x01\n" +
+	"\rACTION_SPREAD\x10\x03\x12\x12\n" +
+	"\x0eACTION_PREPARE\x10\x04\"\xc0\x01\n" +
 	"\fDatabaseWork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02as\x18\x02 \x01(\tR\x02as\x12*\n" +

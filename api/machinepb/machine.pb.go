@@ -574,7 +574,9 @@ type Drain struct {
 	Error string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
 	// stays is true if an admin has also drained a machine that reboots. Its next boot then makes the reason
 	// REASON_MANUAL, and does not resume the machine.
-	Stays         bool `protobuf:"varint,9,opt,name=stays,proto3" json:"stays,omitempty"`
+	Stays bool `protobuf:"varint,9,opt,name=stays,proto3" json:"stays,omitempty"`
+	// force is true if the drain waits only for a limited time for whatever should take over the machine's work.
+	Force         bool `protobuf:"varint,10,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -668,6 +670,13 @@ func (x *Drain) GetError() string {
 func (x *Drain) GetStays() bool {
 	if x != nil {
 		return x.Stays
+	}
+	return false
+}
+
+func (x *Drain) GetForce() bool {
+	if x != nil {
+		return x.Force
 	}
 	return false
 }
@@ -2142,7 +2151,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x04mesh\x18\r \x01(\tR\x04mesh\x12\x1f\n" +
 	"\aproblem\x18\x0e \x01(\tB\x05\xf8\xe0\x18\x80\x10R\aproblem\x12$\n" +
 	"\n" +
-	"mesh_peers\x18\x0f \x03(\tB\x05\x80\xe1\x18\x80\x02R\tmeshPeers\"\xa1\x04\n" +
+	"mesh_peers\x18\x0f \x03(\tB\x05\x80\xe1\x18\x80\x02R\tmeshPeers\"\xb7\x04\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x123\n" +
@@ -2153,7 +2162,9 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\bphase_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aphaseAt\x12\x18\n" +
 	"\awaiting\x18\a \x03(\tR\awaiting\x12\x14\n" +
 	"\x05error\x18\b \x01(\tR\x05error\x12\x14\n" +
-	"\x05stays\x18\t \x01(\bR\x05stays\"o\n" +
+	"\x05stays\x18\t \x01(\bR\x05stays\x12\x14\n" +
+	"\x05force\x18\n" +
+	" \x01(\bR\x05force\"o\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rREASON_MANUAL\x10\x01\x12\x11\n" +
