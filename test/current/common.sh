@@ -1,12 +1,41 @@
-# What the scripts of "make test-current" have in common.
+# What the scripts of "make test-current" and "make test-machines" have in common.
 
 PATH+=:/usr/sbin:/sbin
-# shellcheck disable=SC2034 # the scripts that include this file use it
 cache=${WAYPOINT_TEST_CACHE:-/var/cache/waypoint-test}
 
 fail() {
 	echo "$0: $*" >&2
 	exit 1
+}
+
+# mirror prints the address of the Debian mirror that this machine uses.
+mirror() {
+	local found
+	# shellcheck disable=SC2016 # apt expands it
+	found=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sed -n 1p)
+	[[ -n $found ]] || fail 'apt knows no Debian mirror: run "apt-get update" on a machine with Debian'
+	echo "$found"
+}
+
+# inside ROOT COMMAND... runs a command in a root file system, with this machine's network.
+inside() {
+	local root=$1
+	cp --dereference /etc/resolv.conf /etc/hosts "$root/etc"
+	LC_ALL=C DEBIAN_FRONTEND=noninteractive unshare --mount --pid --fork --mount-proc="$root/proc" chroot "$@"
+}
+
+install_packages() { inside "$1" apt-get install --yes --no-install-recommends "${@:2}"; }
+
+# provide FUNCTION PATH [FUNCTION...] calls a function to make a path in the cache. The other functions make what it is made from.
+provide() {
+	local path=$cache/$2 recipe
+	recipe=$(declare -f "$1" "${@:3}" | sha256sum)
+	[[ $(cat "$path.made" 2>/dev/null) != "$recipe" ]] || return 0
+	[[ ${SETUP:-} != no ]] || fail "nothing was changed, but $path must be made: try again without SETUP=no"
+	echo "setup: make $path, with the log $path.log"
+	rm -rf --one-file-system "$path" "$path.made"
+	"$1" "$path" >"$path.log" 2>&1
+	echo "$recipe" >"$path.made"
 }
 
 [[ $(uname -s) == Linux && $(id -u) -eq 0 ]] || fail "this needs root on Linux"
