@@ -114,6 +114,11 @@ test-current: setup-current ## as root: test databases, backups and containers w
 	@go mod download # the tests have no network
 	@test/current/enter test/current/run "$${RUN:-}"
 
+.PHONY: test-machines
+test-machines: setup-hosts ## as root: test "waypoint machine" on machines with their own systemd, sshd and Docker (RUN=Reboot: only some)
+	@test/hosts/setup
+	go test -vet=off -count=1 -v -timeout=3h -tags=hosts -run="$${RUN:-}" ./test/hosts
+
 .PHONY: fail-open
 fail-open: ## show how the entrypoint handles failures of network, server and token
 	go test -count=1 -v -timeout=5m -run='^TestFailOpen' ./test/entrypoint
@@ -127,7 +132,7 @@ exit-statuses: ## show the entrypoint's exit status for each way in which its ch
 	go test -count=1 -v -timeout=5m -run='^TestExitStatuses' ./test/entrypoint
 
 # These tags add files, and leave out only two stubs of one line. So one run of each linter is enough.
-lint_tags := faults,kubernetes,current,pprof
+lint_tags := faults,kubernetes,current,hosts,pprof
 
 .PHONY: lint
 lint: shellcheck ## gofmt, go mod tidy, go vet, staticcheck, shellcheck
@@ -228,5 +233,5 @@ setup: setup-test ## install the Debian packages that the tests need (SETUP=no: 
 
 setup-%:
 	@scripts/setup $*
-	@[[ $* != test && $* != machines && $* != current && $* != bench ]] || go mod download -C examples/guestbook # their machines have no network
+	@[[ $* != test && $* != machines && $* != hosts && $* != current && $* != bench ]] || go mod download -C examples/guestbook # their machines have no network
 	@[[ $* != test ]] || go mod download -C scripts/tools # nor has the test that builds the conformance suite
