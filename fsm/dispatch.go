@@ -112,6 +112,13 @@ func allKinds() kinds {
 	add(k, nodeVersion4, notifyAlerts, aboutCluster)
 	add(k, nodeVersion4, notifyAttempt, aboutCluster)
 	add(k, nodeVersion4, notifyReport, aboutCluster)
+	add(k, nodeVersion5, machineSettingsSet, aboutCluster)
+	add(k, nodeVersion5, machineRegister, aboutCluster)
+	add(k, nodeVersion5, machineRemove, aboutCluster)
+	add(k, nodeVersion5, machineReport, aboutMachine)
+	add(k, nodeVersion5, machineDrain, aboutMachine)
+	add(k, nodeVersion5, machineResume, aboutCluster)
+	add(k, nodeVersion5, machineProgress, aboutCluster)
 	return k
 }
 

@@ -44,8 +44,8 @@ type RestorePlan struct {
 // PlanRestore compares the state of a cluster with an earlier one. The plan is about what
 // users have configured. It leaves alone
 //
-//   - what describes the world outside: members, tokens, jobs, deployments, and all that is
-//     connected, because a snapshot cannot undo these;
+//   - what describes the world outside: members, machines with their settings, tokens, jobs, deployments,
+//     and all that is connected, because a snapshot cannot undo these;
 //   - projects, apps and workspaces that are newer, with their configuration, because they may be running.
 //
 // The error is of kind Invalid if the snapshot refers to objects that are not in it.

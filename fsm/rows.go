@@ -66,6 +66,14 @@ func Rows(tx *state.Tx, kind commandpb.Kind) *commandpb.Rows {
 		return &commandpb.Rows{NotifyTarget: tx.NotifyTarget(kind.NotifyAdd.GetTarget().GetId())}
 	case *commandpb.Command_UrlSettingsSet:
 		return &commandpb.Rows{UrlSettings: tx.URLSettings()}
+	case *commandpb.Command_MachineSettingsSet:
+		return &commandpb.Rows{MachineSettings: tx.MachineSettings()}
+	case *commandpb.Command_MachineRegister:
+		return &commandpb.Rows{Machine: tx.Machine(kind.MachineRegister.GetMachine().GetName())}
+	case *commandpb.Command_MachineDrain:
+		return &commandpb.Rows{Machine: tx.Machine(kind.MachineDrain.GetName())}
+	case *commandpb.Command_MachineResume:
+		return &commandpb.Rows{Machine: tx.Machine(kind.MachineResume.GetName())}
 	}
 	return nil
 }

@@ -52,6 +52,11 @@ func aboutRunners[M proto.Message](*op, M) ([]subject, error) {
 	return []subject{{right: policypb.Right_RIGHT_RUN}}, nil
 }
 
+// aboutMachine is for commands that a machine service may send. They check themselves that the machine is its own.
+func aboutMachine[M proto.Message](*op, M) ([]subject, error) {
+	return []subject{{right: policypb.Right_RIGHT_MAINTAIN}}, nil
+}
+
 // aboutToken is for commands that check the rights of the caller's token themselves.
 func aboutToken[M proto.Message](*op, M) ([]subject, error) { return nil, nil }
 

@@ -31,7 +31,7 @@ func Releases() []ReleaseRow {
 			Entrypoint: Span{1, 1},
 			Node:       Span{1, 5},
 			Changes: "With node version 5, a restored database can take the place of another, " +
-				"volumes carry an identity, and " +
+				"volumes carry an identity, the cluster knows its machines and drains them, and " +
 				"a new project inherits nothing from a destroyed project of the same name.",
 		},
 	}, linkedReleases()...)

@@ -61,6 +61,9 @@ func OfToken(token *authpb.Token) Scope {
 			rights: []policypb.Right{policypb.Right_RIGHT_ATTACH},
 			within: []Object{{Deployment: token.GetSubject()}},
 		}
+	case authpb.TokenKind_TOKEN_KIND_MACHINE:
+		// The state machine limits the right to the token's own machine.
+		return Scope{who: "a machine service", rights: []policypb.Right{policypb.Right_RIGHT_MAINTAIN}}
 	}
 	return Scope{who: "nobody"}
 }

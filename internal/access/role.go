@@ -19,7 +19,7 @@ func Rights(role authpb.Role) []policypb.Right {
 	rights := []policypb.Right{
 		policypb.Right_RIGHT_READ,
 		policypb.Right_RIGHT_READ_SECRETS, policypb.Right_RIGHT_EXEC, policypb.Right_RIGHT_CHANGE,
-		policypb.Right_RIGHT_ADMINISTER, policypb.Right_RIGHT_RUN,
+		policypb.Right_RIGHT_ADMINISTER, policypb.Right_RIGHT_RUN, policypb.Right_RIGHT_MAINTAIN,
 	}
 	switch role {
 	case authpb.Role_ROLE_VIEWER:
@@ -72,6 +72,8 @@ func describe(right policypb.Right) string {
 		return "runners"
 	case policypb.Right_RIGHT_ATTACH:
 		return "entrypoints"
+	case policypb.Right_RIGHT_MAINTAIN:
+		return "looking after machines"
 	}
 	return "nobody"
 }

@@ -92,7 +92,7 @@ func bans() []ban {
 		{"internal", "* -api -errs -internal -protocol -version", "shared libraries do not know who uses them"},
 		{"internal/sso", aboveBase, "it knows providers and rules, not the cluster"},
 
-		{"fsm", aboveBase + "-fsm/state google.golang.org/grpc net os", "the state machine does no I/O"},
+		{"fsm", aboveBase + "-fsm/state google.golang.org/grpc net -net/netip os", "the state machine does no I/O"},
 		{"fsm", "crypto/rand math/rand", "nodes would differ: callers make ids before the command is sent"},
 		{"cluster", aboveBase + "-cluster -fsm/state", "the cluster does not know what commands mean, nor who serves it"},
 		{
