@@ -73,6 +73,9 @@ func newToken(ctx context.Context, req *authpb.CreateTokenRequest) (*authpb.Toke
 			"entrypoint tokens come with their deployment: create a deployment, or ask for a user or runner token")
 	case authpb.TokenKind_TOKEN_KIND_DATABASE:
 		return nil, errs.New(errs.Invalid, "database tokens come with their database: ask for a user or runner token")
+	case authpb.TokenKind_TOKEN_KIND_MACHINE:
+		return nil, errs.New(errs.Invalid,
+			"machine tokens are made by \"waypoint machine add\": ask for a user or runner token here")
 	case authpb.TokenKind_TOKEN_KIND_JOIN:
 		return nil, errs.New(errs.Invalid,
 			"join tokens are made by \"waypoint server join-token\": ask for a user or runner token here")

@@ -132,6 +132,8 @@ func callerOf(kind authpb.TokenKind) policypb.Caller {
 		return policypb.Caller_CALLER_RUNNER
 	case authpb.TokenKind_TOKEN_KIND_ENTRYPOINT:
 		return policypb.Caller_CALLER_ENTRYPOINT
+	case authpb.TokenKind_TOKEN_KIND_MACHINE:
+		return policypb.Caller_CALLER_MACHINE
 	}
 	return policypb.Caller_CALLER_UNSPECIFIED
 }

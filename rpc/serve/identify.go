@@ -200,6 +200,8 @@ func callerWord(caller policypb.Caller) string {
 		return "an entrypoint"
 	case policypb.Caller_CALLER_NODE:
 		return "a node"
+	case policypb.Caller_CALLER_MACHINE:
+		return "a machine service"
 	}
 	return "an anonymous caller"
 }

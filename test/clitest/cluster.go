@@ -24,6 +24,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/logspb"
+	"waypoint/api/machinepb"
 	"waypoint/api/nodepb"
 	"waypoint/api/notifypb"
 	"waypoint/api/projectpb"
@@ -72,6 +73,7 @@ func newFakeCluster(t *testing.T) *Cluster {
 	hostnamepb.RegisterSiteServiceServer(server, hostnamepb.UnimplementedSiteServiceServer{})
 	jobpb.RegisterJobServiceServer(server, jobpb.UnimplementedJobServiceServer{})
 	logspb.RegisterLogsServer(server, logspb.UnimplementedLogsServer{})
+	machinepb.RegisterMachineServiceServer(server, machinepb.UnimplementedMachineServiceServer{})
 	projectpb.RegisterProjectServiceServer(server, projectpb.UnimplementedProjectServiceServer{})
 	runnerpb.RegisterRunnerServiceServer(server, runnerpb.UnimplementedRunnerServiceServer{})
 	schedulepb.RegisterScheduleServiceServer(server, schedulepb.UnimplementedScheduleServiceServer{})
