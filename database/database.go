@@ -28,6 +28,9 @@ const (
 	SupervisorPath = "/.waypoint/waypoint-member"
 )
 
+// FullMembers is how many members a database needs to survive the loss of one.
+const FullMembers = 3
+
 // SupervisorRevision rises with each release whose waypoint-member all members must get. The next job then adds the
 // program to the images that have an older one, and restarts the members.
 const SupervisorRevision = 1

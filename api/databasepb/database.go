@@ -55,6 +55,15 @@ func (r Role) Text() string {
 	return ""
 }
 
+// MayGrow reports whether a database gets more members when there are machines for them. The only member of a database
+// that an earlier release has recorded stays alone, because its project file may ask for that.
+func (x *Spec) MayGrow() bool {
+	if x == nil || x.WantedMembers == nil {
+		return len(x.GetPlacement().GetMembers()) > 1
+	}
+	return x.GetWantedMembers() != 1
+}
+
 // Location returns where the backups are, as "s3://BUCKET/PATH"; "" if they are on the members' machines.
 func (x *Spec) Location() string {
 	if x.GetStore().GetBucket() == "" {

@@ -327,7 +327,10 @@ type Spec struct {
 	Placement   *Placement             `protobuf:"bytes,10,opt,name=placement,proto3" json:"placement,omitempty"`
 	Origin      *Origin                `protobuf:"bytes,11,opt,name=origin,proto3" json:"origin,omitempty"` // unset: it began empty
 	// All that the project file has ever listed, sorted. The image keeps them, because data may depend on them.
-	Extensions    []string `protobuf:"bytes,210,rep,name=extensions,proto3" json:"extensions,omitempty"`
+	Extensions []string `protobuf:"bytes,210,rep,name=extensions,proto3" json:"extensions,omitempty"`
+	// wanted_members is how many members the project file asks for, or 0 if it does not say. It is unset if a release
+	// before 0.3 has recorded the spec.
+	WantedMembers *uint32 `protobuf:"varint,260,opt,name=wanted_members,json=wantedMembers,proto3,oneof" json:"wanted_members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -444,6 +447,13 @@ func (x *Spec) GetExtensions() []string {
 		return x.Extensions
 	}
 	return nil
+}
+
+func (x *Spec) GetWantedMembers() uint32 {
+	if x != nil && x.WantedMembers != nil {
+		return *x.WantedMembers
+	}
+	return 0
 }
 
 // Placement says where the members run and how apps reach them.
@@ -840,6 +850,7 @@ type MemberStatus struct {
 	InstanceId    string                 `protobuf:"bytes,7,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"` // empty: it is not connected to a server
 	Failed        bool                   `protobuf:"varint,8,opt,name=failed,proto3" json:"failed,omitempty"`                          // its container runs, but its server does not start
 	Unconfirmed   bool                   `protobuf:"varint,9,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`                // it is not connected, and its last report has not expired yet: it may or may not run
+	Draining      bool                   `protobuf:"varint,260,opt,name=draining,proto3" json:"draining,omitempty"`                    // it has noticed that its machine is being drained, and does not take over
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -933,6 +944,13 @@ func (x *MemberStatus) GetFailed() bool {
 func (x *MemberStatus) GetUnconfirmed() bool {
 	if x != nil {
 		return x.Unconfirmed
+	}
+	return false
+}
+
+func (x *MemberStatus) GetDraining() bool {
+	if x != nil {
+		return x.Draining
 	}
 	return false
 }
@@ -2026,7 +2044,7 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\rprevious_name\x18\x02 \x01(\tR\fpreviousName\x12\x1d\n" +
 	"\n" +
 	"partner_id\x18\x03 \x01(\tR\tpartnerId\x12\x18\n" +
-	"\apending\x18\x04 \x01(\bR\apending\"\xd6\x05\n" +
+	"\apending\x18\x04 \x01(\bR\apending\"\x96\x06\n" +
 	"\x04Spec\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12$\n" +
 	"\n" +
@@ -2047,13 +2065,15 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\x06origin\x18\v \x01(\v2\x19.waypoint.database.OriginR\x06origin\x12&\n" +
 	"\n" +
 	"extensions\x18\xd2\x01 \x03(\tB\x05\x80\xe1\x18\x80\x01R\n" +
-	"extensions\x1a=\n" +
+	"extensions\x12+\n" +
+	"\x0ewanted_members\x18\x84\x02 \x01(\rH\x00R\rwantedMembers\x88\x01\x01\x1a=\n" +
 	"\x0fParametersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb5\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
+	"\x0f_wanted_members\"\xb5\x01\n" +
 	"\tPlacement\x12\x14\n" +
 	"\x05swarm\x18\x01 \x01(\tR\x05swarm\x12\x1f\n" +
 	"\vrunner_host\x18\x02 \x01(\tR\n" +
@@ -2085,7 +2105,7 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\trequested\x18\x04 \x01(\x04R\trequested\x12\x1a\n" +
 	"\banswered\x18\x05 \x01(\x04R\banswered\x12'\n" +
 	"\x0ftests_requested\x18\x06 \x01(\x04R\x0etestsRequested\x12%\n" +
-	"\x0etests_answered\x18\a \x01(\x04R\rtestsAnswered\"\xac\x02\n" +
+	"\x0etests_answered\x18\a \x01(\x04R\rtestsAnswered\"\xc9\x02\n" +
 	"\fMemberStatus\x121\n" +
 	"\x06member\x18\x01 \x01(\v2\x19.waypoint.database.MemberR\x06member\x12+\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x17.waypoint.database.RoleR\x04role\x12\x14\n" +
@@ -2096,7 +2116,8 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\vinstance_id\x18\a \x01(\tR\n" +
 	"instanceId\x12\x16\n" +
 	"\x06failed\x18\b \x01(\bR\x06failed\x12 \n" +
-	"\vunconfirmed\x18\t \x01(\bR\vunconfirmed\"\xf5\x01\n" +
+	"\vunconfirmed\x18\t \x01(\bR\vunconfirmed\x12\x1b\n" +
+	"\bdraining\x18\x84\x02 \x01(\bR\bdraining\"\xf5\x01\n" +
 	"\x06Status\x127\n" +
 	"\bdatabase\x18\x01 \x01(\v2\x1b.waypoint.database.DatabaseR\bdatabase\x129\n" +
 	"\amembers\x18\x02 \x03(\v2\x1f.waypoint.database.MemberStatusR\amembers\x12\x18\n" +
@@ -2317,6 +2338,7 @@ func file_api_databasepb_database_proto_init() {
 	if File_api_databasepb_database_proto != nil {
 		return
 	}
+	file_api_databasepb_database_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

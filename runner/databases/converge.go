@@ -253,7 +253,7 @@ func (t *target) describe(m *databasepb.Member) *containers.Member {
 	member.Env["WAYPOINT_ENTRYPOINT_REQUIRE_CONFIG"] = "1"
 	// The list also has the members that may come later, because adding them restarts no member.
 	var hosts []string
-	for i := range fullMembers {
+	for i := range database.FullMembers {
 		hosts = append(hosts, t.containers().Host(t.memberName(i)))
 	}
 	member.Env["MEMBER_HOSTS"] = strings.Join(hosts, " ")

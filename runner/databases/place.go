@@ -10,13 +10,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/databasepb"
+	"waypoint/database"
 	"waypoint/errs"
 	"waypoint/runner/databases/containers"
 	"waypoint/runner/plugin"
 )
-
-// fullMembers is how many members a database needs to survive the loss of one.
-const fullMembers = 3
 
 // place returns where the members are to be. They stay where they are, also while their machines are down. A member
 // whose machine has left the swarm moves to a free machine. The database gets three members as soon as there are
@@ -46,7 +44,7 @@ func (t *target) place(old *databasepb.Placement, wanted int) (*databasepb.Place
 	case wanted == 1 && existing > 1:
 		return nil, errs.New(errs.Invalid, "it has %d members, which cannot become fewer: "+
 			"restore it under another name, or remove members = 1", existing)
-	case wanted == fullMembers && possible < wanted:
+	case wanted == database.FullMembers && possible < wanted:
 		return nil, errs.New(errs.Invalid, "%d members need as many machines in a swarm, and %d are ready: "+
 			`run "waypoint runner agent -swarm" on each`, wanted, possible)
 	case possible == 0:
@@ -59,8 +57,8 @@ func (t *target) place(old *databasepb.Placement, wanted int) (*databasepb.Place
 		free = free[1:]
 	}
 	count := max(1, existing)
-	if wanted != 1 && existing+len(free) >= fullMembers {
-		count = fullMembers
+	if wanted != 1 && existing+len(free) >= database.FullMembers {
+		count = database.FullMembers
 	}
 	for len(p.Members) < count {
 		added := &databasepb.Member{Name: t.memberName(len(p.Members)), Machine: free[0].ID, Host: free[0].Host}
