@@ -199,18 +199,39 @@ func (a *Agent) services(cfg Config, store *state.Store) []service {
 	)
 }
 
-// stateServices returns the services that answer from the replicated state and from this node alone.
+// stateServices returns the services that answer from the replicated state and from this node alone. The
+// exception is the usage of instances, which is here because the check of machines needs it.
 func (a *Agent) stateServices(replicated *call.State) []service {
 	keyring := a.cluster.Secrets.Keyring
 	servers := a.cluster.Membership.Roster.Servers
 	now := a.cluster.Consensus.Clock.Now
+	usage := rpcusage.New(rpcusage.Config{
+		State:  replicated,
+		NodeID: a.cluster.Self.GetId(),
+		Local:  a.instances.Usage,
+		Peer:   a.cluster.Peers.Peer,
+	})
+	machines := rpcmachine.New(rpcmachine.Config{
+		State:   replicated,
+		Roster:  a.cluster.Membership.Roster,
+		Keyring: keyring,
+		Usage:   usage.List,
+		Servers: servers,
+		Now:     now,
+	})
 	return []service{
 		rpcversion.New(rpcversion.Config{State: replicated, NodeID: a.cluster.Self.GetId(), Servers: servers}),
 		rpcauth.New(rpcauth.Config{State: replicated}),
 		a.newSSO(replicated),
 		rpcproject.New(rpcproject.Config{State: replicated, Sealer: keyring}),
 		rpcconfig.New(rpcconfig.Config{State: replicated, Sealer: keyring}),
-		rpcdeployment.New(rpcdeployment.Config{State: replicated, Servers: servers, URL: a.edge.URL, Now: now}),
+		rpcdeployment.New(rpcdeployment.Config{
+			State:         replicated,
+			Servers:       servers,
+			URL:           a.edge.URL,
+			Now:           now,
+			CheckMachines: machines.Summary,
+		}),
 		rpcdatabase.New(rpcdatabase.Config{
 			State:   replicated,
 			Keyring: keyring,
@@ -221,7 +242,8 @@ func (a *Agent) stateServices(replicated *call.State) []service {
 		rpcrunner.New(rpcrunner.Config{Keyring: keyring, State: replicated, Runners: a.runners}),
 		rpcschedule.New(rpcschedule.Config{State: replicated, Now: now}),
 		rpcnotify.New(rpcnotify.Config{State: replicated, Sealer: keyring, ParseURL: send.Describe}),
-		rpcmachine.New(rpcmachine.Config{State: replicated, Servers: servers, Now: now}),
+		usage,
+		machines,
 		rpcentrypoint.New(a.instances, a.execs),
 	}
 }
@@ -275,7 +297,6 @@ func (a *Agent) forwardingServices(replicated *call.State, store *state.Store) [
 			Peer:    peer,
 			Send:    a.runners.Send,
 		}),
-		rpcusage.New(rpcusage.Config{State: replicated, NodeID: nodeID, Local: a.instances.Usage, Peer: peer}),
 		rpclogs.New(rpclogs.Config{
 			State:   replicated,
 			NodeID:  nodeID,

@@ -46,7 +46,16 @@ func (s *Service) Status(ctx context.Context, req *deploymentpb.StatusRequest) (
 		}
 		return status
 	})
-	return answer, err
+	if err != nil {
+		return nil, err
+	}
+	if req.GetCheckMachines() && req.GetPageToken() == "" && s.cfg.CheckMachines != nil {
+		answer.MachineCheck, err = s.cfg.CheckMachines(ctx, tx)
+		if err != nil { // The status of the apps is needed most when something else is wrong.
+			answer.MachineCheck = &deploymentpb.MachineCheck{Summary: fmt.Sprintf("The machines' check failed: %v.", err)}
+		}
+	}
+	return answer, nil
 }
 
 // volumeWarnings says which of an app's volumes are missing, and which of its backups need attention.

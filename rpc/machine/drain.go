@@ -30,6 +30,12 @@ func (s *Service) Drain(ctx context.Context, req *machinepb.DrainRequest) (*mach
 		return nil, err
 	}
 	info.Note("reason", strings.ToLower(strings.TrimPrefix(req.GetReason().String(), "REASON_")))
+	// A machine that shuts down goes off in any case, and a machine service must not learn what runs in the cluster.
+	if !byMachine && !req.GetForce() && req.GetReason() != machinepb.Drain_REASON_SHUTDOWN {
+		if err := s.checkCarried(ctx, command.GetName(), req.GetReason()); err != nil {
+			return nil, err
+		}
+	}
 	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_MachineDrain{MachineDrain: command})
 	if err != nil {
 		return nil, err

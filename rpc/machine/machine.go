@@ -4,17 +4,35 @@
 package machine
 
 import (
+	"context"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"waypoint/api/clusterpb"
 	"waypoint/api/machinepb"
+	"waypoint/api/usagepb"
 	"waypoint/rpc/call"
 )
 
+// Roster lists the servers.
+type Roster interface {
+	// Members returns all members as this node sees them, sorted by name.
+	Members() []*clusterpb.Member
+}
+
+// Keyring opens values of the state; internal/seal has one.
+type Keyring interface {
+	Open(envelope, aad []byte) ([]byte, error)
+}
+
 // Config holds the dependencies of the service.
 type Config struct {
-	State *call.State
+	State   *call.State
+	Roster  Roster
+	Keyring Keyring
+	// Usage returns the memory of the instances that the caller may see. It asks the other servers.
+	Usage func(context.Context, *usagepb.ListRequest) (*usagepb.ListResponse, error)
 	// Servers returns the addresses of the cluster's servers.
 	Servers func() []string
 	// Now returns the cluster's time.

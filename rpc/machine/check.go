@@ -1,0 +1,154 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/clusterpb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/machinepb"
+	"waypoint/api/runnerpb"
+	"waypoint/api/usagepb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/rpc/call"
+	"waypoint/rpc/machine/check"
+	"waypoint/rpc/machine/inventory"
+)
+
+// maxBlockers is how many findings the refusal of a drain lists.
+const maxBlockers = 10
+
+// Check says what stops, and what is lost, if a machine goes off. It considers only what the caller may see.
+func (s *Service) Check(ctx context.Context, _ *machinepb.CheckRequest) (*machinepb.CheckResponse, error) {
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.check(ctx, tx)
+}
+
+// Summary returns the result of Check for the status of apps. It returns nil for a cluster that was set up by hand on
+// one machine, whose users know what happens if that machine goes off.
+func (s *Service) Summary(ctx context.Context, tx *state.Tx) (*deploymentpb.MachineCheck, error) {
+	if len(tx.Machines()) == 0 && onOneMachine(tx) {
+		return nil, nil
+	}
+	result, err := s.check(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	return &deploymentpb.MachineCheck{Safe: result.GetSafe(), Summary: result.GetSummary()}, nil
+}
+
+// onOneMachine reports whether all servers have the same IP address or a loopback address, and whether at most one
+// Docker engine is in the swarm.
+func onOneMachine(tx *state.Tx) bool {
+	hosts := map[string]bool{}
+	for _, node := range tx.Nodes() {
+		hosts[hostOf(node)] = true
+	}
+	engines := map[string]bool{}
+	for _, runner := range tx.Runners() {
+		if runner.GetSwarmRole() != runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED {
+			engines[runner.GetHost()] = true
+		}
+	}
+	return len(hosts) <= 1 && len(engines) <= 1
+}
+
+// hostOf returns a text that is the same for servers on the same machine, as far as their addresses show that.
+func hostOf(node *clusterpb.Node) string {
+	addr, err := netip.ParseAddrPort(node.GetAddr())
+	switch {
+	case err != nil:
+		return node.GetAddr()
+	case addr.Addr().IsLoopback():
+		return "localhost"
+	}
+	return addr.Addr().String()
+}
+
+// checkCarried refuses a drain that would interrupt something. The caller must see all projects.
+func (s *Service) checkCarried(ctx context.Context, name string, reason machinepb.Drain_Reason) error {
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return err
+	}
+	holder := tx.MachineWithDrain()
+	if tx.Machine(name) == nil || (holder != nil && holder.GetName() != name) {
+		return nil // The state machine refuses the drain, and its reason is the better one.
+	}
+	current := holder.GetDrain()
+	if current.GetReason() == reason && current.GetPhase() != machinepb.Drain_PHASE_RESUMING {
+		return nil // The request repeats a drain that has begun.
+	}
+	result, err := s.check(ctx, tx)
+	if err != nil {
+		return err
+	}
+	blockers := check.Blockers(result, name, reason)
+	if len(blockers) == 0 {
+		return nil
+	}
+	var lines strings.Builder
+	for _, finding := range blockers[:min(len(blockers), maxBlockers)] {
+		fmt.Fprintf(&lines, "  %s\n    %s\n", finding.GetText(), finding.GetRemedy())
+	}
+	return errs.New(errs.Conflict, "the other machines cannot carry the work of %s:\n%s"+
+		`"waypoint machine check" lists all findings, and -force accepts the interruption`, name, lines.String())
+}
+
+func (s *Service) check(ctx context.Context, tx *state.Tx) (*machinepb.CheckResponse, error) {
+	cluster := inventory.Gather(tx, s.cfg.Roster.Members(), s.cfg.Now())
+	var err error
+	cluster.SwarmManagers, err = s.countManagers(tx)
+	if err != nil {
+		return nil, err
+	}
+	if check.NeedsMemory(cluster) {
+		cluster.Memory, err = s.memoryOfInstances(ctx)
+		if err != nil {
+			return nil, err
+		}
+	}
+	result := check.Run(cluster)
+	if result.GetSafe() && !call.From(ctx).Scope.All() {
+		result.Summary = "Any one machine can go off without harm to the projects that you can see."
+	}
+	return result, nil
+}
+
+// countManagers returns how many managers the swarm has on record.
+func (s *Service) countManagers(tx *state.Tx) (int, error) {
+	sealed := tx.Secret(state.SwarmSecret)
+	if len(sealed) == 0 {
+		return 0, nil
+	}
+	swarm := &runnerpb.Swarm{}
+	plain, err := s.cfg.Keyring.Open(sealed, []byte(state.SwarmSecret))
+	if err == nil {
+		err = proto.Unmarshal(plain, swarm)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("decrypt the record of the swarm: %w", err)
+	}
+	return len(swarm.GetManagers()), nil
+}
+
+// memoryOfInstances returns the bytes that instances use, by their IDs.
+func (s *Service) memoryOfInstances(ctx context.Context) (map[string]uint64, error) {
+	usage, err := s.cfg.Usage(ctx, &usagepb.ListRequest{})
+	if err != nil {
+		return nil, fmt.Errorf("get the memory of the instances: %w", err)
+	}
+	memory := map[string]uint64{}
+	for _, instance := range usage.GetInstances() {
+		memory[instance.GetId()] = instance.GetUsage().GetMemoryBytes()
+	}
+	return memory, nil
+}

@@ -1,0 +1,167 @@
+package check
+
+import (
+	"fmt"
+
+	"waypoint/api/runnerpb"
+	"waypoint/internal/amount"
+	"waypoint/rpc/machine/inventory"
+)
+
+const moreReplicas = `set replicas to 2 or more in the project file, and run "waypoint up"`
+
+func inSwarm(m *inventory.Machine) bool {
+	return isManager(m) || m.SwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_WORKER
+}
+
+// takesInstances reports whether the swarm can move instances to a machine.
+func takesInstances(m *inventory.Machine) bool { return inSwarm(m) && runnerAvailable(m) }
+
+func (k *checker) checkApps() {
+	targets := k.where(takesInstances)
+	for _, app := range k.Apps {
+		switch {
+		case app.Replicas == 0:
+		case app.Platform != inventory.Swarm && app.Home != "":
+			k.checkBoundApp(app)
+		case app.Platform != inventory.Swarm || app.Untracked:
+			k.checkUntrackedApp(app)
+		default:
+			k.checkService(app, targets)
+		}
+	}
+}
+
+// checkBoundApp is for an app that only one machine can run.
+func (k *checker) checkBoundApp(app inventory.App) {
+	var why, remedy string
+	switch app.Platform {
+	case inventory.Processes:
+		why = `the platform "local" runs it on this machine only`
+		remedy = `deploy it with use "docker", so that the swarm runs it`
+	case inventory.Containers:
+		why = "it runs in plain containers on this machine only"
+		remedy = "deploy it again with a runner that is in the swarm"
+	default:
+		why = "it can only run where its volumes or directories are"
+		remedy = "keep its data in a database or a bucket, so that it can run anywhere"
+	}
+	k.add(app.Home, outage(BoundApp, app.Ref, title("app", app.Ref)+" stops: "+why, remedy))
+}
+
+// checkUntrackedApp is for a service whose machines are not known.
+func (k *checker) checkUntrackedApp(app inventory.App) {
+	const remedy = `deploy it with the entrypoint, or look with "docker service ps"`
+	name := title("app", app.Ref)
+	f := note(NotChecked, app.Ref, "it is not known on which machines "+name+" runs", remedy)
+	if app.Platform == inventory.Pinned {
+		f = outage(BoundApp, app.Ref, name+" stops with the machine that has its directories, which is not known", remedy)
+	} else if app.Replicas == 1 {
+		f = outage(SingleReplica, app.Ref, name+" has one replica, on a machine that is not known", moreReplicas)
+	}
+	f.BlocksDrain = false
+	k.addGeneral(f)
+}
+
+// checkService is for a service that the swarm can move to one of the targets.
+func (k *checker) checkService(app inventory.App, targets []*inventory.Machine) {
+	only := ""
+	for _, instance := range app.Instances {
+		if !instance.Serves {
+			continue
+		}
+		if only != "" && instance.Machine != only {
+			return
+		}
+		only = instance.Machine
+	}
+	name := title("app", app.Ref)
+	if only == "" {
+		k.addGeneral(note(NotChecked, app.Ref, name+" has no ready instance now", `see "waypoint status"`))
+		return
+	}
+	f := outage(SingleReplica, app.Ref, name+" has one replica", moreReplicas)
+	if app.Replicas > 1 {
+		f = outage(ReplicasTogether, app.Ref, name+" has all its ready replicas on this machine",
+			`see "waypoint status" if some are not ready, and otherwise drain and resume this machine to spread them`)
+	}
+	// A drain starts the new instances before it stops the old ones, if another machine can take them.
+	canMove := len(targets) > 1 || (len(targets) == 1 && targets[0].Name != only)
+	if canMove {
+		f.Text += ", and is down until the swarm has started it elsewhere"
+		f.BlocksDrain = false
+	} else {
+		f.Text += ", and no other machine can run it"
+		f.Remedy = `bring the other machines back, or add one with "waypoint machine add"`
+	}
+	k.add(only, f)
+}
+
+// freeElsewhere returns the memory that is available on the machines that can take a machine's instances. It returns
+// false if there is no such machine, or if the memory of one of them is not known.
+func freeElsewhere(c *inventory.Cluster, off *inventory.Machine) (free uint64, known bool) {
+	for _, m := range c.Machines {
+		if m == off || !takesInstances(m) {
+			continue
+		}
+		if !memoryKnown(c, m) {
+			return 0, false
+		}
+		free += m.Row.GetFacts().GetMemoryAvailableBytes()
+		known = true
+	}
+	return free, known
+}
+
+func memoryKnown(c *inventory.Cluster, m *inventory.Machine) bool {
+	current := c.Now.Sub(m.Row.GetReportedAt().AsTime()) <= inventory.FactsLifetime
+	return current && m.Row.GetFacts().GetMemoryBytes() > 0
+}
+
+// NeedsMemory reports whether the result can depend on Cluster.Memory, for which all servers must be asked. It cannot
+// if the other machines have room even for everything that a machine runs.
+func NeedsMemory(c *inventory.Cluster) bool {
+	for _, m := range c.Machines {
+		if !inSwarm(m) {
+			continue
+		}
+		free, known := freeElsewhere(c, m)
+		facts := m.Row.GetFacts()
+		fits := memoryKnown(c, m) && facts.GetMemoryBytes() <= facts.GetMemoryAvailableBytes()+free
+		if known && !fits {
+			return true
+		}
+	}
+	return false
+}
+
+// checkMemory compares what the movable instances of each machine use with what the other machines have free.
+func (k *checker) checkMemory() {
+	used := map[string]uint64{}
+	for _, app := range k.Apps {
+		if app.Platform != inventory.Swarm {
+			continue
+		}
+		for _, instance := range app.Instances {
+			used[instance.Machine] += k.Memory[instance.ID]
+		}
+	}
+	var unknown []string
+	swarm := k.where(inSwarm)
+	for _, m := range swarm {
+		if takesInstances(m) && !memoryKnown(k.Cluster, m) {
+			unknown = append(unknown, m.Name)
+		}
+		free, known := freeElsewhere(k.Cluster, m)
+		if known && used[m.Name] > free {
+			text := fmt.Sprintf("its instances use %s of memory, but the other machines have only %s free",
+				amount.Bytes(used[m.Name]), amount.Bytes(free))
+			k.add(m.Name, outage(Memory, nil, text, `add memory or a machine, or run fewer replicas`))
+		}
+	}
+	if len(unknown) > 0 && len(swarm) > 1 {
+		text := "memory is not checked, because no machine service reports from " + enumerate(unknown, "and")
+		remedy := `start waypoint-machine there, or adopt machines that were set up by hand with "waypoint machine init"`
+		k.addGeneral(note(NotChecked, nil, text, remedy))
+	}
+}

@@ -1,0 +1,191 @@
+// Package check says for each machine what stops, and what is lost, if the machine goes off now.
+//
+// It must not know the state or the caller: its decisions are pure functions of a description of the cluster.
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"waypoint/api/apppb"
+	"waypoint/api/machinepb"
+	"waypoint/rpc/machine/inventory"
+)
+
+// The kinds of findings. Scripts rely on these names.
+const (
+	ServerQuorum     = "server-quorum"
+	ManagerQuorum    = "manager-quorum"
+	OnlyRunner       = "only-runner"
+	OnlyURLServer    = "only-url-server"
+	SingleReplica    = "single-replica"
+	ReplicasTogether = "replicas-together"
+	BoundApp         = "bound-app"
+	Volume           = "volume"
+	SingleMember     = "single-member"
+	NoSyncReplica    = "no-sync-replica"
+	AsyncReplication = "async-replication"
+	FixedDNS         = "fixed-dns"
+	Memory           = "memory"
+	NoOutsideBackup  = "no-outside-backup"
+	BackupProblem    = "backup-problem"
+	NotChecked       = "not-checked"
+)
+
+// maxFindings bounds each list of findings, so that the result of a large cluster fits into one answer.
+const maxFindings = 500
+
+// Run checks every machine.
+func Run(c *inventory.Cluster) *machinepb.CheckResponse {
+	k := &checker{Cluster: c, result: &machinepb.CheckResponse{}, byName: map[string]*machinepb.Check{}}
+	for _, m := range c.Machines {
+		check := &machinepb.Check{Machine: m.Name}
+		k.byName[m.Name] = check
+		k.result.Machines = append(k.result.Machines, check)
+	}
+	k.checkServers()
+	k.checkManagers()
+	k.checkRunners()
+	k.checkURLServers()
+	k.checkMemory()
+	k.checkApps()
+	for _, db := range c.Databases {
+		k.checkDatabase(db)
+	}
+	for _, volume := range c.Volumes {
+		k.checkVolume(volume)
+	}
+	Conclude(k.result)
+	return k.result
+}
+
+// Blockers returns the findings about a machine that even a drain for that reason cannot avoid.
+func Blockers(result *machinepb.CheckResponse, machine string, reason machinepb.Drain_Reason) []*machinepb.Finding {
+	i := slices.IndexFunc(result.GetMachines(), func(c *machinepb.Check) bool { return c.GetMachine() == machine })
+	if i < 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(result.GetMachines()[i].GetFindings()), func(f *machinepb.Finding) bool {
+		// An upgrade restarts the server and the runner, but no container, and jobs wait for the runner.
+		ofServer := f.GetKind() == ServerQuorum || f.GetKind() == OnlyURLServer
+		return !f.GetBlocksDrain() || (reason == machinepb.Drain_REASON_UPGRADE && !ofServer)
+	})
+}
+
+// checker collects the findings about one cluster.
+type checker struct {
+	*inventory.Cluster
+	result *machinepb.CheckResponse
+	byName map[string]*machinepb.Check
+}
+
+// add records a finding about a machine. If the host is none of the cluster's machines, the finding becomes a note
+// about the cluster, because no machine's failure causes it.
+func (k *checker) add(host string, f *machinepb.Finding) {
+	if check := k.byName[host]; check != nil {
+		check.Findings = append(check.Findings, f)
+		return
+	}
+	f.Effect = machinepb.Finding_EFFECT_NOTE
+	f.BlocksDrain = false
+	f.Text = fmt.Sprintf("if %s goes off, which has no server or runner under that name: %s", host, f.GetText())
+	k.addGeneral(f)
+}
+
+// addGeneral records a finding that concerns no single machine.
+func (k *checker) addGeneral(f *machinepb.Finding) { k.result.Findings = append(k.result.Findings, f) }
+
+// Conclude puts the gravest findings first, and sets Safe and Summary. Whoever adds findings calls it again.
+func Conclude(result *machinepb.CheckResponse) {
+	var stops, loses []string
+	for _, check := range result.GetMachines() {
+		if has(check.GetFindings(), machinepb.Finding_EFFECT_STOPS) {
+			stops = append(stops, check.GetMachine())
+		}
+		if has(check.GetFindings(), machinepb.Finding_EFFECT_LOSES) {
+			loses = append(loses, check.GetMachine())
+		}
+		check.Findings = gravestFirst(check.GetFindings())
+	}
+	result.Findings = gravestFirst(result.GetFindings())
+	var harms []string
+	if len(stops) > 0 {
+		harms = append(harms, "something stops without "+enumerate(stops, "or"))
+	} else if has(result.GetFindings(), machinepb.Finding_EFFECT_STOPS) {
+		harms = append(harms, "an app stops with its machine")
+	}
+	if len(loses) > 0 {
+		harms = append(harms, "data is lost with "+enumerate(loses, "or"))
+	}
+	result.Safe = len(harms) == 0
+	result.Summary = "Any one machine can go off."
+	if !result.GetSafe() {
+		result.Summary = "Not every machine can go off: " + strings.Join(harms, ", and ") + "."
+	}
+}
+
+func has(findings []*machinepb.Finding, effect machinepb.Finding_Effect) bool {
+	return slices.ContainsFunc(findings, func(f *machinepb.Finding) bool { return f.GetEffect() == effect })
+}
+
+// gravestFirst sorts findings, and leaves out the mildest of too many. The findings that block a drain count as the
+// gravest, so that a drain is refused however many findings there are.
+func gravestFirst(findings []*machinepb.Finding) []*machinepb.Finding {
+	gravity := func(f *machinepb.Finding) machinepb.Finding_Effect {
+		if f.GetBlocksDrain() {
+			return machinepb.Finding_EFFECT_LOSES + 1
+		}
+		return f.GetEffect()
+	}
+	slices.SortStableFunc(findings, func(a, b *machinepb.Finding) int { return cmp.Compare(gravity(b), gravity(a)) })
+	if len(findings) <= maxFindings {
+		return findings
+	}
+	const kept = maxFindings - 1
+	rest := note(NotChecked, nil, "more findings are left out", "resolve those that are listed, and check again")
+	return append(findings[:kept], rest)
+}
+
+// enumerate joins names as in "a, b or c". It leaves out the end of a long list.
+func enumerate(names []string, conjunction string) string {
+	const most = 5
+	if len(names) > most {
+		names = append(slices.Clone(names[:most-1]), fmt.Sprintf("%d others", len(names)-most+1))
+	}
+	last := len(names) - 1
+	if last < 1 {
+		return strings.Join(names, "")
+	}
+	return strings.Join(names[:last], ", ") + " " + conjunction + " " + names[last]
+}
+
+// title names an app, a database or a volume, as in "app shop/web" or "volume shop/data in workspace staging".
+func title(kind string, ref *apppb.Ref) string {
+	text := kind + " " + ref.GetProject() + "/" + ref.GetApp()
+	if ref.GetWorkspace() != "default" {
+		text += " in workspace " + ref.GetWorkspace()
+	}
+	return text
+}
+
+func note(kind string, ref *apppb.Ref, text, remedy string) *machinepb.Finding {
+	return &machinepb.Finding{Effect: machinepb.Finding_EFFECT_NOTE, Kind: kind, App: ref, Text: text, Remedy: remedy}
+}
+
+// outage returns a finding about something that stops, and that a drain cannot move out of the way.
+func outage(kind string, ref *apppb.Ref, text, remedy string) *machinepb.Finding {
+	f := note(kind, ref, text, remedy)
+	f.Effect = machinepb.Finding_EFFECT_STOPS
+	f.BlocksDrain = true
+	return f
+}
+
+// loss returns a finding about data that is lost with its machine. A drained machine keeps its data, so a loss blocks
+// no drain.
+func loss(kind string, ref *apppb.Ref, text, remedy string) *machinepb.Finding {
+	f := note(kind, ref, text, remedy)
+	f.Effect = machinepb.Finding_EFFECT_LOSES
+	return f
+}

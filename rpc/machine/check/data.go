@@ -1,0 +1,101 @@
+package check
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"waypoint/api/apppb"
+	"waypoint/internal/amount"
+	"waypoint/rpc/machine/inventory"
+)
+
+const (
+	useBucket   = `give it a backup block with to = "s3://BUCKET" in the project file`
+	growMembers = `it gets three members at the next "waypoint up" in a swarm of three machines`
+	awaitMember = `wait for its other members, or repair them: see "waypoint database status"`
+)
+
+func (k *checker) checkDatabase(db inventory.Database) {
+	name := title("database", db.Ref)
+	k.checkBackup(name, db.Ref, db.Backup)
+	if len(db.Members) == 1 {
+		machine := db.Members[0].Machine
+		k.add(machine, outage(SingleMember, db.Ref, name+" stops: it has one member", growMembers))
+		k.add(machine, loss(SingleMember, db.Ref, name+" has one copy"+k.databaseFallback(db), growMembers))
+		return
+	}
+	for _, member := range db.Members {
+		k.checkMember(db, member)
+	}
+}
+
+// checkMember is for a member of a database that has several.
+func (k *checker) checkMember(db inventory.Database, member inventory.Member) {
+	name := title("database", db.Ref)
+	others := slices.DeleteFunc(slices.Clone(db.Members), func(m inventory.Member) bool {
+		return m.Machine == member.Machine || !m.Serves()
+	})
+	hasStandby := slices.ContainsFunc(others, func(m inventory.Member) bool { return m.Standby })
+	stops := func(why string) { k.add(member.Machine, outage(NoSyncReplica, db.Ref, name+why, awaitMember)) }
+	switch {
+	case !db.HasPrimary() && member.Connected:
+		stops(" has no primary now, and may need this member to get one")
+	case !member.Serves():
+	case member.Primary && len(others) == 0:
+		stops(" stops: its primary is here, and no replica works")
+		k.add(member.Machine, loss(NoSyncReplica, db.Ref, name+" has one current copy"+k.databaseFallback(db), awaitMember))
+	case member.Primary && !hasStandby:
+		stops(" stops: its primary is here, and no replica is in sync")
+	case db.NeedsReplica && len(others) < 2:
+		stops(" takes no writes: its primary needs a replica, and none would be left")
+	case member.Primary && db.Asynchronous:
+		text := name + " fails over, but can lose its last writes: it replicates asynchronously"
+		k.add(member.Machine, note(AsyncReplication, db.Ref, text, "keep what must never be lost in PostgreSQL"))
+	}
+}
+
+// databaseFallback ends a sentence with what is left of a database without its members.
+func (k *checker) databaseFallback(db inventory.Database) string {
+	if db.Backup.Bucket == "" || db.Backup.At.IsZero() {
+		return ", and no backup in a bucket"
+	}
+	return fmt.Sprintf(": what has not reached %s is lost (the newest backup is %s old)",
+		db.Backup.Bucket, k.age(db.Backup))
+}
+
+func (k *checker) checkVolume(volume inventory.Volume) {
+	name := title("volume", volume.Ref)
+	backup := volume.Backup
+	keepers := slices.DeleteFunc(slices.Clone(backup.Keepers), func(host string) bool { return host == volume.Machine })
+	if backup.At.IsZero() || (backup.Bucket == "" && len(keepers) == 0) {
+		remedy := useBucket
+		if backup.Problem != "" {
+			remedy = backup.Problem
+		}
+		k.add(volume.Machine, loss(Volume, volume.Ref, name+" has one copy, and no backup elsewhere", remedy))
+		return
+	}
+	place := "in " + backup.Bucket
+	if backup.Bucket == "" {
+		place = "on " + enumerate(keepers, "and")
+	}
+	text := fmt.Sprintf("%s has one copy: what was written since its backup %s ago, which is %s, is lost",
+		name, k.age(backup), place)
+	k.add(volume.Machine, loss(Volume, volume.Ref, text, "back it up more often, or keep the data in a database"))
+	k.checkBackup(name, volume.Ref, backup)
+}
+
+// checkBackup notes what makes backups useless when all machines are lost.
+func (k *checker) checkBackup(name string, ref *apppb.Ref, backup inventory.Backup) {
+	if backup.Bucket == "" {
+		k.addGeneral(note(NoOutsideBackup, ref, name+" has no backup outside the cluster", useBucket))
+	}
+	if backup.Problem != "" {
+		k.addGeneral(note(BackupProblem, ref, name+": "+backup.Problem, `see "waypoint status"`))
+	}
+}
+
+func (k *checker) age(backup inventory.Backup) string {
+	return amount.Span(max(k.Now.Sub(backup.At), time.Second))
+}

@@ -1,0 +1,253 @@
+package inventory
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/apppb"
+	"waypoint/api/clusterpb"
+	"waypoint/api/databasepb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/projectpb"
+	"waypoint/api/runnerpb"
+	"waypoint/database/engines"
+	"waypoint/database/members"
+	"waypoint/fsm/state"
+)
+
+// Gather describes the cluster. It has only the apps, databases and volumes that tx shows. The servers are the
+// members as one node sees them. The caller fills in SwarmManagers and Memory.
+func Gather(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *Cluster {
+	g := &gatherer{tx: tx, cluster: &Cluster{Now: now}, byName: map[string]*Machine{}}
+	for _, row := range tx.Machines() {
+		g.add(row.GetName()).Row = row
+	}
+	for _, member := range servers {
+		g.addServer(member)
+	}
+	for _, runner := range tx.Runners() {
+		g.addRunner(runner)
+	}
+	slices.SortFunc(g.cluster.Machines, func(a, b *Machine) int { return cmp.Compare(a.Name, b.Name) })
+	for _, project := range tx.Projects() {
+		for _, counters := range tx.ProjectCounters(project.GetName()) {
+			g.addApp(project, counters.GetApp())
+		}
+		g.addVolumes(project)
+	}
+	for _, db := range tx.Databases(nil) {
+		g.addDatabase(db)
+	}
+	settings := tx.URLSettings()
+	if !settings.GetOff() && settings.GetDomain() != "localhost" && len(tx.Hostnames(nil)) > 0 {
+		g.cluster.Domain = settings.GetDomain()
+	}
+	return g.cluster
+}
+
+type gatherer struct {
+	tx      *state.Tx
+	cluster *Cluster
+	byName  map[string]*Machine // by the name in lower case
+}
+
+func (g *gatherer) add(name string) *Machine {
+	m := &Machine{Name: name}
+	g.byName[strings.ToLower(name)] = m
+	g.cluster.Machines = append(g.cluster.Machines, m)
+	return m
+}
+
+// find returns the machine with a host name, or nil. Docker reports the name with its domain if the machine is set up
+// that way.
+func (g *gatherer) find(host string) *Machine {
+	host = strings.ToLower(host)
+	short, _, _ := strings.Cut(host, ".")
+	return cmp.Or(g.byName[host], g.byName[short])
+}
+
+// nameOf returns the name of a host's machine, or the host itself if it is none of the cluster's machines.
+func (g *gatherer) nameOf(host string) string {
+	if m := g.find(host); m != nil {
+		return m.Name
+	}
+	return host
+}
+
+// machineOfServer returns the machine that is registered with a server, or else the machine with the server's name.
+func (g *gatherer) machineOfServer(name string) *Machine {
+	for _, m := range g.cluster.Machines {
+		if m.Row.GetServer() == name {
+			return m
+		}
+	}
+	m := g.find(name)
+	if m == nil || m.Server != nil || m.Row.GetServer() != "" {
+		return g.add(name)
+	}
+	return m
+}
+
+func (g *gatherer) addServer(member *clusterpb.Member) {
+	node := member.GetNode()
+	g.machineOfServer(node.GetName()).Server = &Server{
+		Name:        node.GetName(),
+		Release:     node.GetBuild().GetRelease(),
+		Addr:        node.GetAddr(),
+		PublicAddrs: node.GetPublicAddrs(),
+		Responds:    member.GetGossip() == "alive",
+		Voter:       member.GetSuffrage() == "voter",
+		Leader:      member.GetLeader(),
+		Drained:     node.GetDrainedAt() != nil,
+		ServesURLs:  node.GetUrlAddr() != "",
+		ServesDNS:   node.GetDnsAddr() != "",
+	}
+}
+
+// addRunner must get the runners oldest first, because the newest one describes its machine.
+func (g *gatherer) addRunner(row *runnerpb.Runner) {
+	if row.GetLocal() {
+		return
+	}
+	runner := &Runner{
+		Release:   row.GetBuild().GetRelease(),
+		Connected: row.GetState() == runnerpb.State_STATE_ATTACHED,
+		SwarmRole: row.GetSwarmRole(),
+	}
+	inSwarm := runner.SwarmRole != runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED
+	m := g.find(row.GetHost())
+	if m == nil {
+		// The row of a runner outlives a temporary machine that only built, and a machine that was removed.
+		token := g.tx.Token(row.GetTokenId())
+		mayReturn := inSwarm && token != nil && token.GetRevokedAt() == nil
+		if !runner.Connected && !mayReturn {
+			return
+		}
+		m = g.add(row.GetHost())
+	}
+	if m.RunnerConnected() && !(runner.Connected && inSwarm) {
+		return
+	}
+	m.Runner = runner
+}
+
+func (g *gatherer) addApp(project *projectpb.Project, ref *apppb.Ref) {
+	d := g.tx.DefaultDeployment(ref)
+	platform, onMachines := platformOf(d)
+	if !onMachines || d.GetDatabase() {
+		return
+	}
+	app := App{Ref: ref, Platform: platform, Home: g.nameOf(d.GetHost()), Untracked: !d.GetEntrypoint()}
+	if d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
+		app.Replicas = int(d.GetInstances())
+	}
+	for _, i := range g.tx.Instances(ref, "", false) {
+		if i.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
+			continue
+		}
+		serving := i.GetDeploymentId() == d.GetId()
+		machine := g.nameOf(cmp.Or(g.tx.Deployment(i.GetDeploymentId()).GetHost(), i.GetMachine()))
+		if machine == "" {
+			app.Untracked = app.Untracked || serving
+			continue
+		}
+		if serving && platform == Pinned {
+			app.Home = machine
+		}
+		ready := i.GetPhase() == deploymentpb.Phase_PHASE_READY
+		app.Instances = append(app.Instances, Instance{ID: i.GetId(), Machine: machine, Serves: serving && ready})
+	}
+	if volumes := d.GetStorage().GetVolumes(); app.Home == "" && len(volumes) > 0 {
+		// The project's record comes first, because a restore can move a volume.
+		volume := cmp.Or(project.Volume(ref.GetWorkspace(), volumes[0].GetName()), volumes[0])
+		app.Home = g.nameOf(volume.Agent())
+	}
+	g.cluster.Apps = append(g.cluster.Apps, app)
+}
+
+// platformOf returns what runs a deployment, and false if the cluster's machines do not run it.
+func platformOf(d *deploymentpb.Deployment) (Platform, bool) {
+	switch {
+	case d.GetPlugin() == "local":
+		return Processes, true
+	case d.GetPlugin() != "docker":
+		return 0, false
+	case d.GetHost() != "":
+		return Containers, true
+	}
+	// Only the plugin's own data says that a service is pinned for the sake of a directory that it merely reads.
+	var data struct {
+		Node string `json:"node"`
+	}
+	_ = json.Unmarshal(d.GetData(), &data) // Without that data, the storage decides alone.
+	if data.Node != "" || len(d.GetStorage().GetShared())+len(d.GetStorage().GetVolumes()) > 0 {
+		return Pinned, true
+	}
+	return Swarm, true
+}
+
+func (g *gatherer) addVolumes(project *projectpb.Project) {
+	for _, v := range project.GetVolumes() {
+		if v.Missing() {
+			continue
+		}
+		backups := project.BackupsOf(v.GetWorkspace(), v.GetName())
+		backup := Backup{
+			At:      timeOf(backups.GetStatus().GetBackedUpAt()),
+			Problem: g.tx.BackupProblem(v, backups, g.cluster.Now),
+		}
+		if backups.URL() != "" {
+			backup.Bucket = backups.Location()
+		} else {
+			for _, host := range backups.NewestKeepers() {
+				backup.Keepers = append(backup.Keepers, g.nameOf(host))
+			}
+		}
+		g.cluster.Volumes = append(g.cluster.Volumes, Volume{
+			Ref:     &apppb.Ref{Project: project.GetName(), App: v.GetName(), Workspace: v.GetWorkspace()},
+			Machine: g.nameOf(v.Agent()),
+			Backup:  backup,
+		})
+	}
+}
+
+func (g *gatherer) addDatabase(row *databasepb.Database) {
+	if row.GetState() == databasepb.State_STATE_DESTROYING {
+		return
+	}
+	status := members.Status(g.tx, row, g.cluster.Now)
+	traits := engines.TraitsOf(row)
+	db := Database{
+		Ref:          row.GetApp(),
+		NeedsReplica: status.GetSynchronous() || traits.Asynchronous,
+		Asynchronous: traits.Asynchronous,
+		Backup: Backup{
+			At:      timeOf(row.GetBackups().GetStatus().GetBackedUpAt()),
+			Bucket:  row.GetSpec().Location(),
+			Problem: status.GetBackupAlarm(),
+		},
+	}
+	for _, m := range status.GetMembers() {
+		db.Members = append(db.Members, Member{
+			Machine:   g.nameOf(cmp.Or(row.GetSpec().GetPlacement().GetRunnerHost(), m.GetMember().GetHost())),
+			Role:      m.GetRole().Text(),
+			Connected: m.GetInstanceId() != "",
+			Primary:   m.GetRole() == databasepb.Role_ROLE_PRIMARY,
+			Standby:   m.GetRole() == traits.Standby(),
+		})
+	}
+	g.cluster.Databases = append(g.cluster.Databases, db)
+}
+
+// timeOf returns the zero time for an unset timestamp, for which AsTime would return the year 1970.
+func timeOf(t *timestamppb.Timestamp) time.Time {
+	if t == nil {
+		return time.Time{}
+	}
+	return t.AsTime()
+}

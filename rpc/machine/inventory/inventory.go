@@ -1,0 +1,164 @@
+// Package inventory describes a cluster by its machines: what each machine is for, and what runs or is stored on it.
+// The description is plain data, so that decisions about it are pure functions.
+//
+// It must not know who asks, nor what is concluded from the description.
+package inventory
+
+import (
+	"slices"
+	"time"
+
+	"waypoint/api/apppb"
+	"waypoint/api/machinepb"
+	"waypoint/api/runnerpb"
+)
+
+// FactsLifetime is how long the report of a machine service counts as current. The service reports every few minutes.
+const FactsLifetime = 10 * time.Minute
+
+// Cluster is a cluster at one moment. Its apps, databases and volumes name their machines by Machine.Name. They can
+// also name a host that is not among Machines, such as the laptop on which somebody has run "waypoint up".
+type Cluster struct {
+	Now      time.Time
+	Machines []*Machine // sorted by name
+	// SwarmManagers is how many managers the swarm has on record, including those that are down.
+	SwarmManagers int
+	// Domain is the domain of the apps' URLs. It is empty if no app has a URL, or if the domain is not in DNS.
+	Domain    string
+	Apps      []App
+	Databases []Database
+	Volumes   []Volume
+	// Memory has the bytes that instances use, by their IDs. Gather leaves it empty, because the state lacks it.
+	Memory map[string]uint64
+}
+
+// Machine is a registered machine, or a machine that only its server or its runner makes known.
+type Machine struct {
+	Name   string
+	Row    *machinepb.Machine // nil if the machine is not registered
+	Server *Server            // nil if the machine has none
+	Runner *Runner            // nil if none is known
+}
+
+// Server is the server of a machine.
+type Server struct {
+	Name        string
+	Release     string
+	Addr        string // host:port
+	PublicAddrs []string
+	Responds    bool
+	Voter       bool
+	Leader      bool
+	Drained     bool
+	ServesURLs  bool
+	ServesDNS   bool
+}
+
+// Runner is the runner of a machine.
+type Runner struct {
+	Release   string
+	Connected bool
+	SwarmRole runnerpb.SwarmRole
+}
+
+// Up reports whether the machine's server responds or its runner is connected.
+func (m *Machine) Up() bool { return m.ServerResponds() || m.RunnerConnected() }
+
+// ServerResponds reports whether the machine has a server that responds.
+func (m *Machine) ServerResponds() bool { return m.Server != nil && m.Server.Responds }
+
+// RunnerConnected reports whether the machine has a runner that is connected.
+func (m *Machine) RunnerConnected() bool { return m.Runner != nil && m.Runner.Connected }
+
+// SwarmRole returns the role that the machine's runner has last reported.
+func (m *Machine) SwarmRole() runnerpb.SwarmRole {
+	if m.Runner == nil {
+		return runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED
+	}
+	return m.Runner.SwarmRole
+}
+
+// Drained reports whether the machine is drained or being drained, so that it may go off at any moment.
+func (m *Machine) Drained() bool {
+	drain := m.Row.GetDrain()
+	return drain != nil && drain.GetPhase() != machinepb.Drain_PHASE_RESUMING
+}
+
+// Platform says what runs an app, as far as that decides whether the app can move to another machine.
+type Platform int
+
+// The values of Platform.
+const (
+	// Swarm is a service of the swarm that can run on any machine.
+	Swarm Platform = iota
+	// Pinned is a service of the swarm that must run on the machine with its volumes or directories.
+	Pinned
+	// Containers are plain containers on one machine.
+	Containers
+	// Processes are those of the platform "local".
+	Processes
+)
+
+// App is an app in a workspace, as its serving deployment runs it. Apps on other platforms, such as Kubernetes, do
+// not depend on the machines and are left out.
+type App struct {
+	Ref      *apppb.Ref
+	Platform Platform
+	Replicas int // how many instances the app should have
+	// Home is the only machine that can run the app. It is empty for the platform Swarm, and if it is not known.
+	Home string
+	// Untracked is true if the instances do not say on which machines they are, such as without the entrypoint.
+	Untracked bool
+	// Instances are the connected instances on known hosts, also those of deployments that do not serve.
+	Instances []Instance
+}
+
+// Instance is a connected instance of an app.
+type Instance struct {
+	ID      string
+	Machine string
+	Serves  bool // it is ready, and belongs to the serving deployment
+}
+
+// Database is a database with its members.
+type Database struct {
+	Ref     *apppb.Ref
+	Members []Member
+	// NeedsReplica is true if the primary accepts writes only while it has a replica.
+	NeedsReplica bool
+	// Asynchronous is true if the primary confirms writes before a replica has them.
+	Asynchronous bool
+	Backup       Backup
+}
+
+// Member is a member of a database.
+type Member struct {
+	Machine   string
+	Role      string // for display; empty if the member does not serve
+	Connected bool
+	Primary   bool
+	Standby   bool // it can take over from the primary
+}
+
+// Serves reports whether the member is the primary or a working replica.
+func (m Member) Serves() bool { return m.Role != "" }
+
+// HasPrimary reports whether a member is the primary.
+func (d Database) HasPrimary() bool {
+	return slices.ContainsFunc(d.Members, func(m Member) bool { return m.Primary })
+}
+
+// Volume is a volume that exists on its machine.
+type Volume struct {
+	Ref     *apppb.Ref // with the name of the volume in place of that of an app
+	Machine string
+	Backup  Backup
+}
+
+// Backup describes the backups of a database or a volume.
+type Backup struct {
+	At      time.Time // of the newest backup; zero if there is none
+	Bucket  string    // "s3://acme/shop"; empty if the backups are on the cluster's machines
+	Keepers []string  // the machines that have the newest backup of a volume
+	Problem string    // why the backups need attention
+}

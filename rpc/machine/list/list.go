@@ -1,0 +1,141 @@
+// Package list says of each machine what it is for, what runs on it, and what needs attention.
+//
+// It must not know the state or the caller: it gets a description of the cluster.
+package list
+
+import (
+	"fmt"
+	"net"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/machinepb"
+	"waypoint/api/runnerpb"
+	"waypoint/internal/amount"
+	"waypoint/rpc/machine/inventory"
+)
+
+// Machines returns the status of each machine, in the order of the cluster's machines. The caller may change the
+// results.
+func Machines(c *inventory.Cluster) []*machinepb.Status {
+	workloads := workloadsByMachine(c)
+	var all []*machinepb.Status
+	for _, m := range c.Machines {
+		all = append(all, &machinepb.Status{
+			Machine:    rowOf(m),
+			Registered: m.Row != nil,
+			Up:         m.Up(),
+			Roles:      roles(m),
+			Releases:   releases(m),
+			Workloads:  workloads[m.Name],
+			Problems:   problems(c, m),
+		})
+	}
+	return all
+}
+
+// rowOf returns a copy of a machine's row. For a machine that is not registered, it returns what its server knows.
+func rowOf(m *inventory.Machine) *machinepb.Machine {
+	if m.Row != nil {
+		return proto.CloneOf(m.Row)
+	}
+	row := &machinepb.Machine{Name: m.Name}
+	if m.Server != nil {
+		row.Server = m.Server.Name
+		row.Addr, _, _ = net.SplitHostPort(m.Server.Addr)
+		row.PublicAddrs = m.Server.PublicAddrs
+	}
+	return row
+}
+
+func roles(m *inventory.Machine) (all []string) {
+	if m.Server != nil && m.Server.Leader {
+		all = append(all, "leader")
+	} else if m.Server != nil {
+		all = append(all, "server")
+	}
+	switch m.SwarmRole() {
+	case runnerpb.SwarmRole_SWARM_ROLE_MANAGER:
+		all = append(all, "manager")
+	case runnerpb.SwarmRole_SWARM_ROLE_WORKER:
+		all = append(all, "worker")
+	}
+	return all
+}
+
+func releases(m *inventory.Machine) map[string]string {
+	all := map[string]string{}
+	if m.Server != nil {
+		all["server"] = m.Server.Release
+	}
+	if m.Runner != nil {
+		all["runner"] = m.Runner.Release
+	}
+	if build := m.Row.GetFacts().GetBuild(); build != nil {
+		all["machine service"] = build.GetRelease()
+	}
+	return all
+}
+
+func problems(c *inventory.Cluster, m *inventory.Machine) (all []string) {
+	switch {
+	case m.Server == nil && m.Row.GetServer() != "":
+		all = append(all, fmt.Sprintf("its server %s is not a member of the cluster", m.Row.GetServer()))
+	case m.Server == nil:
+	case !m.Server.Responds:
+		all = append(all, "its server does not respond")
+	case !m.Server.Voter:
+		all = append(all, "its server has no vote yet")
+	}
+	shouldHaveRunner := m.Row != nil || m.Runner != nil
+	if shouldHaveRunner && !m.RunnerConnected() {
+		all = append(all, "its runner is not connected")
+	} else if m.SwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_NONE {
+		all = append(all, "its Docker engine is not in the swarm")
+	}
+	silence := c.Now.Sub(m.Row.GetReportedAt().AsTime())
+	switch {
+	case m.Row == nil:
+	case m.Row.GetFacts() == nil:
+		all = append(all, "its machine service has never reported")
+	case silence > inventory.FactsLifetime:
+		all = append(all, "its machine service has not reported for "+amount.Span(silence))
+	case m.Row.GetFacts().GetProblem() != "":
+		all = append(all, m.Row.GetFacts().GetProblem())
+	}
+	return all
+}
+
+func workloadsByMachine(c *inventory.Cluster) map[string][]*machinepb.Workload {
+	all := map[string][]*machinepb.Workload{}
+	for _, app := range c.Apps {
+		counts := map[string]uint32{}
+		for _, instance := range app.Instances {
+			counts[instance.Machine]++
+		}
+		if app.Untracked && app.Home != "" && app.Replicas > 0 {
+			counts[app.Home] = uint32(app.Replicas)
+		}
+		for machine, count := range counts {
+			all[machine] = append(all[machine], &machinepb.Workload{Kind: "app", App: app.Ref, Instances: count})
+		}
+	}
+	for _, db := range c.Databases {
+		for _, member := range db.Members {
+			workload := &machinepb.Workload{Kind: "database", App: db.Ref, Role: "down"}
+			if member.Serves() {
+				workload.Role = member.Role
+			} else if member.Connected {
+				workload.Role = "not serving"
+			}
+			if member.Connected {
+				workload.Instances = 1
+			}
+			all[member.Machine] = append(all[member.Machine], workload)
+		}
+	}
+	for _, volume := range c.Volumes {
+		all[volume.Machine] = append(all[volume.Machine], &machinepb.Workload{Kind: "volume", App: volume.Ref})
+	}
+	return all
+}
