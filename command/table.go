@@ -7,6 +7,7 @@ import (
 
 	"waypoint/command/cli"
 	"waypoint/command/daemon"
+	"waypoint/command/machine"
 	"waypoint/command/operator"
 )
 
@@ -114,6 +115,7 @@ func recordCommands() cli.Table {
 func clusterCommands() cli.Table {
 	return cli.Table{
 		group(headingCluster, "machine", "Set up and look after the machines", "waypoint machine list"),
+		{Name: "machine list", New: machine.ListCommand},
 		group(headingCluster, "server", "Run and add server nodes", "waypoint server run -bootstrap -data-dir=n1"),
 		{Name: "server run", New: daemon.ServerRunCommand},
 		{Name: "server validate-config", New: daemon.ServerValidateConfigCommand},
