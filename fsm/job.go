@@ -19,10 +19,13 @@ import (
 
 // jobSubmit queues a job. Submitting the same id and spec again changes nothing.
 func jobSubmit(o *op, c *commandpb.JobSubmit) (*commandpb.Result, error) {
-	if o.command.GetTokenId() == "" { // The leader submits only scheduled backups and their tests.
+	switch {
+	case o.command.GetTokenId() != "":
+		return submit(o, c, actorOf(o))
+	case c.GetSpec().AboutVolume() || !o.active(nodeVersion5): // These are scheduled backups and their tests.
 		return submit(o, c, automaticActor(o, actorpb.Kind_KIND_SCHEDULE))
 	}
-	return submit(o, c, actorOf(o))
+	return submit(o, c, automaticActor(o, actorpb.Kind_KIND_CLUSTER))
 }
 
 func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Result, error) {
@@ -106,6 +109,11 @@ func checkSpec(o *op, c *commandpb.JobSubmit) error {
 			return errs.New(errs.Invalid, "a job about the swarm needs the ID of a runner, and no project")
 		}
 		return nil
+	case spec.AboutMachine() && o.active(nodeVersion5):
+		if spec.GetProject()+spec.GetApp()+spec.GetWorkspace() != "" || spec.GetMachine().GetHost() == "" {
+			return errs.New(errs.Invalid, "a job about a machine needs the name of the machine, and no project")
+		}
+		return o.leaderOnly()
 	case spec.GetProject() == "" && spec.GetOperation() == jobpb.Operation_OPERATION_NOOP && spec.GetApp() == "":
 		return nil
 	case spec.GetProject() == "":
@@ -176,7 +184,7 @@ func jobAssign(o *op, c *commandpb.JobAssign) (*commandpb.Result, error) {
 	if err := checkRunner(o, c.GetRunnerId(), job); err != nil {
 		return nil, err
 	}
-	for other := range o.Operations(job.GetSpec(), jobpb.State_STATE_RUNNING) {
+	for other := range o.Blocking(job.GetSpec()) {
 		return nil, errs.New(errs.Conflict, "job %s must wait for job %s, which works on the same app",
 			c.GetId(), other.GetId())
 	}

@@ -96,8 +96,11 @@ func (e *Edge) findRoute(name string) *route {
 	}
 	r.log = e.log.Deployment(d.GetId())
 	r.private = r.numbered && d.GetService().GetPrivate()
-	for _, instance := range tx.InstancesOfDeployment(d.GetId()) {
-		if ready(instance) {
+	instances := tx.InstancesOfDeployment(d.GetId())
+	// Each report of a machine outdates a route that has read the machine, so most routes do not read it.
+	hasSurplus := len(instances) > int(d.GetInstances())
+	for _, instance := range instances {
+		if ready(instance) && !(hasSurplus && tx.Replaced(instance)) {
 			r.backends = append(r.backends, e.backend(instance))
 		}
 	}

@@ -115,6 +115,8 @@ func (tx *Tx) RunInstances(run *schedulepb.Run) (list []*deploymentpb.Instance, 
 		attached := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
 		switch {
 		case !attached || i.GetPhase() <= deploymentpb.Phase_PHASE_STARTING:
+		case serving.GetHost() == "" && tx.Emptied(i.GetMachine()):
+			obstacle = fmt.Sprintf("machine %s is being drained", i.GetMachine())
 		case load[i.GetId()] >= maxInstanceRuns:
 			obstacle = fmt.Sprintf("each instance of v%d has %d runs", serving.GetSequence(), maxInstanceRuns)
 		default:

@@ -44,7 +44,19 @@ func eachSealedOfBackups(p *projectpb.Project, each func(sealed *[]byte, aad []b
 
 // Understands reports whether a runner's release knows the operation of a job.
 func Understands(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
-	return spec.GetOperation() <= jobpb.Operation_OPERATION_SWARM || knowsVolumes(runner)
+	return spec.GetOperation() <= jobpb.Operation_OPERATION_SWARM ||
+		protocol.CompareReleases(runner.GetBuild().GetRelease(), FirstRelease(spec)+".0") >= 0
+}
+
+// FirstRelease returns the first release whose runners know the operation of a job, such as "0.2".
+func FirstRelease(spec *jobpb.Spec) string {
+	switch {
+	case spec.GetOperation() <= jobpb.Operation_OPERATION_SWARM:
+		return "0.1"
+	case spec.GetOperation() < jobpb.Operation_OPERATION_DATABASE_REPAIR:
+		return "0.2"
+	}
+	return "0.3"
 }
 
 func knowsVolumes(runner *runnerpb.Runner) bool {

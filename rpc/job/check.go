@@ -73,6 +73,9 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 	if spec.GetLost() != nil {
 		return errs.New(errs.Invalid, "only the cluster makes jobs that follow a lost runner: leave out lost")
 	}
+	if spec.AboutMachine() || spec.GetMachine() != nil {
+		return errs.New(errs.Invalid, `only the cluster makes jobs about machines: use "waypoint machine drain"`)
+	}
 	if op == jobpb.Operation_OPERATION_SWARM {
 		return nil
 	}

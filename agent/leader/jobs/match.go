@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"iter"
+	"slices"
 
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
@@ -83,7 +84,8 @@ func (c capacity) best(job *jobpb.Job) (best string) {
 		if best != "" && c.silent[id] != c.silent[best] {
 			better = c.free[id] > 0 && !c.silent[id]
 		}
-		if better && (mayTake(runner, job) || c.tx.RestoresHere(runner, job)) {
+		allowed := mayTake(runner, job) || c.tx.RestoresHere(runner, job)
+		if better && allowed && !heldByDrain(c.tx, runner, job, c.runners) {
 			best = id
 		}
 	}
@@ -101,13 +103,27 @@ func mayTake(runner *runnerpb.Runner, job *jobpb.Job) bool {
 	}
 	return onHost(runner, target) &&
 		hasLabels(runner, target) &&
-		inSwarm(runner, target) &&
+		inSwarm(runner, job.GetSpec()) &&
 		state.Understands(runner, job.GetSpec())
+}
+
+// heldByDrain reports whether a runner must not take a job because its machine is drained. The runner still takes the
+// jobs that name it, and a job about a machine that none of the other attached runners could take.
+func heldByDrain(tx *state.Tx, runner *runnerpb.Runner, job *jobpb.Job, attached []*runnerpb.Runner) bool {
+	if job.GetSpec().GetTarget().GetRunnerId() != "" || !tx.Drained(runner.GetHost()) {
+		return false
+	}
+	couldTakeIt := func(other *runnerpb.Runner) bool { return other.GetHost() != runner.GetHost() && mayTake(other, job) }
+	return !job.GetSpec().AboutMachine() || slices.ContainsFunc(attached, couldTakeIt)
 }
 
 // inSwarm reports whether the runner's role in the swarm allows it to take a job. A runner whose Docker engine
 // would have to create services but is no manager takes only jobs whose target names a runner or a host.
-func inSwarm(runner *runnerpb.Runner, target *jobpb.Target) bool {
+func inSwarm(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
+	if spec.AboutMachine() {
+		return runner.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER
+	}
+	target := spec.GetTarget()
 	switch runner.GetSwarmRole() {
 	case runnerpb.SwarmRole_SWARM_ROLE_NONE, runnerpb.SwarmRole_SWARM_ROLE_WORKER:
 		return target.GetRunnerId() != "" || target.GetHost() != ""

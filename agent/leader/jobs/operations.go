@@ -13,6 +13,7 @@ type operations map[scope]map[string]bool
 type scope struct {
 	project, workspace string
 	volumes            bool // the names in this scope are those of volumes
+	machines           bool // the scope is taken by a job about a machine
 }
 
 // newOperations returns the apps of the running jobs and of those that are being
@@ -38,7 +39,12 @@ func (ops operations) add(spec *jobpb.Spec) bool {
 	// The job takes its app even if its volume is not free, so that newer jobs do not overtake it.
 	volumeFree := !spec.AboutVolume() || ops.take(volumes, spec.GetVolume())
 	appFree := spec.BesideApps() || ops.take(apps, spec.GetApp())
-	return volumeFree && appFree
+	machines := scope{machines: true}
+	if spec.AboutMachine() && appFree {
+		ops.take(machines, "")
+	}
+	instancesFree := !spec.ChangesInstances() || len(ops[machines]) == 0
+	return volumeFree && appFree && instancesFree
 }
 
 // take adds a name and reports whether it was free.

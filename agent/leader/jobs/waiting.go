@@ -18,7 +18,7 @@ func Waiting(tx *state.Tx, job *jobpb.Job) string {
 	if job.GetState() != jobpb.State_STATE_QUEUED {
 		return ""
 	}
-	for other := range tx.Operations(job.GetSpec(), jobpb.State_STATE_RUNNING) {
+	for other := range tx.Blocking(job.GetSpec()) {
 		return waitingForJob(tx, other)
 	}
 	if reason := waitingForRunner(tx, job); reason != "" {
@@ -41,6 +41,9 @@ func waitingForJob(tx *state.Tx, job *jobpb.Job) string {
 	what := strings.ReplaceAll(strings.ToLower(operation), "_", " ")
 	if app := job.GetSpec().GetApp(); app != "" {
 		what += " " + app
+	}
+	if host := job.GetSpec().GetMachine().GetHost(); host != "" {
+		what += " " + host
 	}
 	if who := tx.Token(job.GetCreatedBy()).GetSubject(); who != "" {
 		what += ", started by " + who
@@ -72,7 +75,7 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 	if len(attached) == 0 {
 		return fmt.Sprintf("waiting for a runner with %s to connect", labelText(target.GetLabels()))
 	}
-	attached = slices.DeleteFunc(attached, func(r *runnerpb.Runner) bool { return !inSwarm(r, target) })
+	attached = slices.DeleteFunc(attached, func(r *runnerpb.Runner) bool { return !inSwarm(r, job.GetSpec()) })
 	if len(attached) == 0 {
 		return "waiting for a runner whose Docker engine is a manager of the swarm: see \"waypoint runner list\""
 	}
@@ -80,7 +83,13 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 		return !state.Understands(r, job.GetSpec())
 	})
 	if len(attached) == 0 {
-		return "waiting for a runner of release 0.2 or newer: see \"waypoint runner list\""
+		return fmt.Sprintf(`waiting for a runner of release %s or newer: see "waypoint runner list"`,
+			state.FirstRelease(job.GetSpec()))
+	}
+	capable := slices.Clone(attached)
+	attached = slices.DeleteFunc(attached, func(r *runnerpb.Runner) bool { return heldByDrain(tx, r, job, capable) })
+	if len(attached) == 0 {
+		return fmt.Sprintf(`waiting for machine %s, which is drained: see "waypoint machine list"`, capable[0].GetHost())
 	}
 	for _, r := range attached {
 		if !isBusy(tx, r) {
