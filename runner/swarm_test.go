@@ -60,7 +60,7 @@ func (e *engine) State(context.Context) (*swarm.State, error) {
 	return s, nil
 }
 
-func (e *engine) Init(ctx context.Context, _ string) error {
+func (e *engine) Init(ctx context.Context, _ string, _ ...string) error {
 	select {
 	case <-e.initialize:
 	case <-ctx.Done():

@@ -150,7 +150,8 @@ func hasRole(n swarm.Node, role swarm.NodeRole) bool {
 }
 
 // Init makes a swarm with this engine as its manager. The other engines reach the manager at the given IP address.
-func (Docker) Init(ctx context.Context, addr string) error {
+// The swarm's networks stay away from the addresses in avoid, and if possible from the manager's.
+func (Docker) Init(ctx context.Context, addr string, avoid ...string) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
@@ -159,7 +160,7 @@ func (Docker) Init(ctx context.Context, addr string) error {
 	_, err = e.SwarmInit(ctx, client.SwarmInitOptions{
 		ListenAddr:      listenAddr(addr),
 		AdvertiseAddr:   addr,
-		DefaultAddrPool: []netip.Prefix{networksFor(addr)},
+		DefaultAddrPool: []netip.Prefix{networksFor(append(avoid, addr)...)},
 		SubnetSize:      24,
 	})
 	if err != nil {
@@ -256,12 +257,20 @@ func listenAddr(addr string) string {
 	return "0.0.0.0:" + managerPort
 }
 
-// networksFor returns the pool from which the swarm takes the subnets of its networks: the half of 10.0.0.0/8 that the
-// machine's address is not in. If the two overlapped, containers might not reach the servers.
-func networksFor(addr string) netip.Prefix {
+// networksFor returns the pool from which the swarm takes the subnets of its networks: a half of 10.0.0.0/8 that the
+// machine's addresses are not in. If they are in both halves, the first address counts. That is the one toward the
+// servers, which containers might not reach if it were in their own network.
+func networksFor(addrs ...string) netip.Prefix {
 	lower := netip.MustParsePrefix("10.0.0.0/9")
-	if ip, err := netip.ParseAddr(addr); err == nil && lower.Contains(ip) {
-		return netip.MustParsePrefix("10.128.0.0/9")
+	upper := netip.MustParsePrefix("10.128.0.0/9")
+	for _, addr := range addrs {
+		ip, _ := netip.ParseAddr(addr) // No prefix contains an invalid address.
+		switch {
+		case lower.Contains(ip):
+			return upper
+		case upper.Contains(ip):
+			return lower
+		}
 	}
 	return lower
 }

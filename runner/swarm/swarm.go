@@ -38,7 +38,7 @@ type Config struct {
 // Engine is what this package needs of a Docker engine. Docker implements it, and documents the methods.
 type Engine interface {
 	State(ctx context.Context) (*State, error)
-	Init(ctx context.Context, addr string) error
+	Init(ctx context.Context, addr string, avoid ...string) error
 	Join(ctx context.Context, addr string, managers []string, token string) error
 	SetManager(ctx context.Context, node string, manager bool) error
 	Remove(ctx context.Context, node string) error
@@ -216,7 +216,7 @@ func (m *Member) initialize(ctx context.Context, j job) error {
 		return err
 	}
 	fmt.Fprintf(j.output, "making a swarm, whose manager is at %s\n", addr)
-	if err := m.config.Engine.Init(ctx, addr); err != nil {
+	if err := m.config.Engine.Init(ctx, addr, m.routeAddr()); err != nil {
 		return err
 	}
 	// The swarm is recorded at once, or the next machine would make another swarm.
@@ -278,6 +278,15 @@ func (m *Member) addr() (string, error) {
 	if m.config.Addr != "" {
 		return m.config.Addr, nil
 	}
+	if addr := m.routeAddr(); addr != "" {
+		return addr, nil
+	}
+	return "", errs.New(errs.Invalid, "no server has an address that other machines can reach: "+
+		"start the servers with -addr=ADDRESS:9701, or this runner with -swarm-addr=ADDRESS")
+}
+
+// routeAddr returns the local address of the route to the servers, or "" if they are reached only by loopback.
+func (m *Member) routeAddr() string {
 	for _, server := range m.servers() {
 		conn, err := net.Dial("udp", server) // Dialing UDP only chooses a route, and sends nothing.
 		if err != nil {
@@ -286,9 +295,8 @@ func (m *Member) addr() (string, error) {
 		ip := conn.LocalAddr().(*net.UDPAddr).IP
 		conn.Close()
 		if !ip.IsLoopback() {
-			return ip.String(), nil
+			return ip.String()
 		}
 	}
-	return "", errs.New(errs.Invalid, "no server has an address that other machines can reach: "+
-		"start the servers with -addr=ADDRESS:9701, or this runner with -swarm-addr=ADDRESS")
+	return ""
 }

@@ -2,14 +2,24 @@ package engine
 
 import (
 	"context"
+	"maps"
+	"net/netip"
 	"slices"
+	"strconv"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/hostnet"
 	"waypoint/runner/plugin"
+)
+
+const (
+	// mtuOption is the MTU of the link below an overlay network. Docker subtracts the headers of VXLAN from it.
+	mtuOption   = "com.docker.network.driver.mtu"
+	ethernetMTU = 1500
 )
 
 // NetworkName returns the name of the network that the apps of a project share in a workspace.
@@ -38,7 +48,7 @@ func (e *Engine) createNetwork(ctx context.Context, name string, options client.
 		allocator := subnets{Client: e.Client, local: e.Endpoint.IsSocket()}
 		created.ID, err = allocator.createBridge(ctx, name, options)
 	} else {
-		created, err = e.Managers.NetworkCreate(ctx, name, options)
+		created, err = e.createOverlay(ctx, name, options)
 	}
 	if errdefs.IsConflict(err) {
 		return nil // Another app has created the network in the meantime.
@@ -61,6 +71,25 @@ func (e *Engine) createNetwork(ctx context.Context, name string, options client.
 		_, err = e.Managers.NetworkRemove(ctx, created.ID, client.NetworkRemoveOptions{})
 	}
 	return err
+}
+
+// createOverlay creates a network of the swarm whose packets fit the interface that has the swarm's address, such as
+// that of the mesh. Docker itself assumes Ethernet.
+func (e *Engine) createOverlay(
+	ctx context.Context, name string, options client.NetworkCreateOptions,
+) (client.NetworkCreateResult, error) {
+	info, err := e.Settings(ctx)
+	if err != nil {
+		return client.NetworkCreateResult{}, err
+	}
+	addr, _ := netip.ParseAddr(info.Swarm.NodeAddr) // No interface has an invalid address.
+	mtu := hostnet.MTU(addr)
+	if e.Endpoint.IsSocket() && mtu > 0 && mtu < ethernetMTU {
+		driverOptions := map[string]string{mtuOption: strconv.Itoa(mtu)}
+		maps.Copy(driverOptions, options.Options)
+		options.Options = driverOptions
+	}
+	return e.Managers.NetworkCreate(ctx, name, options)
 }
 
 // RemoveNetworks removes the networks of a project that neither containers nor services need.
