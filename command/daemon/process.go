@@ -13,7 +13,7 @@ import (
 	"waypoint/internal/sdnotify"
 )
 
-// process is a server or runner that runs until it is interrupted.
+// process is a server, runner or machine service that runs until it is interrupted.
 type process struct {
 	run    func(context.Context) error
 	ready  <-chan struct{} // closed when the daemon is ready

@@ -64,7 +64,7 @@ func libraries() []library {
 		{"github.com/GehirnInc/crypt", "the hashes that htpasswd makes besides bcrypt, among them its default"},
 		{"golang.zx2c4.com/wireguard/wgctrl", "configures WireGuard, in the kernel or in a process"},
 		{"golang.zx2c4.com/wireguard", "WireGuard for kernels that have none"},
-		{"github.com/vishvananda/netlink", "the interface and the address of the mesh, and news of changed firewall rules"},
+		{"github.com/vishvananda/netlink", "the interface and the address of the mesh"},
 	}
 }
 

@@ -1,0 +1,160 @@
+package machine
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"net/netip"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"waypoint/internal/task"
+)
+
+const (
+	// dockerPIDFile exists while Docker runs. Without this check, a call would make systemd start a stopped engine.
+	dockerPIDFile = "/var/run/docker.pid"
+
+	surveyInterval = 15 * time.Second
+	surveyTimeout  = 10 * time.Second
+	// memberMemory is how long a member may be missing from incomplete surveys. It covers a reboot.
+	memberMemory = 10 * time.Minute
+)
+
+// survey is what this machine's Docker engine knows. It is empty if the engine does not answer.
+type survey struct {
+	dataDir string
+	// members are the addresses of the swarm's nodes, whether or not the cluster knows their machines.
+	members []netip.Addr
+	// isAnswer is true if the engine has said which members it knows.
+	isAnswer bool
+	// isComplete is true if there are no other members. A worker knows only the nodes that it has contact with.
+	isComplete bool
+}
+
+// watchEngine asks the engine from time to time who is in its swarm.
+func (s *Service) watchEngine(ctx context.Context) error {
+	for {
+		found, err := surveyEngine(ctx)
+		if err != nil {
+			s.cfg.Logger.Debug("failed to ask the Docker engine for its swarm", "error", err)
+		}
+		s.surveys.put(found)
+		if err := task.Sleep(ctx, surveyInterval); err != nil {
+			return err
+		}
+	}
+}
+
+// surveyEngine returns what it has found out, also with an error.
+func surveyEngine(ctx context.Context) (survey, error) {
+	if _, err := os.Stat(dockerPIDFile); errors.Is(err, fs.ErrNotExist) {
+		return survey{}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	engine, err := client.New()
+	if err != nil {
+		return survey{}, err
+	}
+	defer engine.Close()
+	answer, err := engine.Info(ctx, client.InfoOptions{})
+	if err != nil {
+		return survey{}, err
+	}
+	found := survey{dataDir: answer.Info.DockerRootDir}
+	own := answer.Info.Swarm
+	found.add(own.NodeAddr)
+	for _, manager := range own.RemoteManagers {
+		found.add(manager.Addr)
+	}
+	switch {
+	case own.LocalNodeState == swarm.LocalNodeStateInactive:
+		found.isComplete = true
+	case own.LocalNodeState != swarm.LocalNodeStateActive:
+		return found, nil
+	case own.ControlAvailable:
+		err = found.addNodes(ctx, engine)
+		found.isComplete = err == nil
+	default:
+		err = found.addNeighbors(ctx, engine)
+	}
+	found.isAnswer = err == nil
+	return found, err
+}
+
+// addNodes adds the nodes of the swarm, which only a manager with a quorum can list.
+func (s *survey) addNodes(ctx context.Context, engine *client.Client) error {
+	nodes, err := engine.NodeList(ctx, client.NodeListOptions{})
+	for _, node := range nodes.Items {
+		s.add(node.Status.Addr)
+		if node.ManagerStatus != nil {
+			s.add(node.ManagerStatus.Addr)
+		}
+	}
+	return err
+}
+
+// addNeighbors adds the nodes with which the engine shares an overlay network. All nodes share the network "ingress".
+func (s *survey) addNeighbors(ctx context.Context, engine *client.Client) error {
+	overlays := client.Filters{}.Add("driver", "overlay")
+	networks, err := engine.NetworkList(ctx, client.NetworkListOptions{Filters: overlays})
+	for _, network := range networks.Items {
+		found, inspectErr := engine.NetworkInspect(ctx, network.ID, client.NetworkInspectOptions{})
+		err = errors.Join(err, inspectErr)
+		for _, peer := range found.Network.Peers {
+			s.add(peer.IP.String())
+		}
+	}
+	return err
+}
+
+// add adds an address, which may have a port. It ignores what engines say of a node whose address they do not know.
+func (s *survey) add(text string) {
+	if withPort, err := netip.ParseAddrPort(text); err == nil {
+		text = withPort.Addr().String()
+	}
+	addr, err := parseAddr(text)
+	if err == nil && !addr.IsLoopback() {
+		s.members = append(s.members, addr)
+	}
+}
+
+// swarmMembers remembers the addresses of the swarm's nodes. The firewall must let them in even if their machines are
+// not registered, or else it would cut an adopted swarm apart. The zero value knows no members.
+type swarmMembers struct {
+	seen map[netip.Addr]time.Time
+}
+
+// restore takes the members that were on disk.
+func (m *swarmMembers) restore(members []netip.Addr, now time.Time) {
+	m.note(survey{members: members}, now)
+}
+
+// note takes the result of a survey. Nobody is forgotten while the engine does not answer.
+func (m *swarmMembers) note(found survey, now time.Time) {
+	if m.seen == nil || found.isComplete {
+		m.seen = map[netip.Addr]time.Time{}
+	}
+	for _, addr := range found.members {
+		m.seen[addr] = now
+	}
+	for addr, seen := range m.seen {
+		switch {
+		case !found.isAnswer:
+			m.seen[addr] = now
+		case now.Sub(seen) > memberMemory:
+			delete(m.seen, addr)
+		}
+	}
+}
+
+// outside returns the sorted members that are not in the mesh. The zero prefix means that there is no mesh.
+func (m *swarmMembers) outside(mesh netip.Prefix) []netip.Addr {
+	return slices.DeleteFunc(slices.SortedFunc(maps.Keys(m.seen), netip.Addr.Compare), mesh.Contains)
+}

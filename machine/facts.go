@@ -1,0 +1,84 @@
+package machine
+
+import (
+	"cmp"
+	"os"
+	"runtime"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/machinepb"
+	"waypoint/internal/diskspace"
+	"waypoint/version"
+)
+
+// The limits that the API puts on the texts of a report, in bytes.
+const (
+	maxProblem = 2048
+	maxSystem  = 256
+)
+
+// readFacts returns what Linux says about the machine, and leaves out what it cannot read. DockerDir is where Docker
+// has its data, or empty.
+func readFacts(dockerDir string) *machinepb.Facts {
+	const kibibyte = 1024
+	memory := readText("/proc/meminfo")
+	facts := &machinepb.Facts{
+		BootId:               strings.TrimSpace(readText("/proc/sys/kernel/random/boot_id")),
+		Build:                version.Build(),
+		System:               systemName(cmp.Or(readText("/etc/os-release"), readText("/usr/lib/os-release"))),
+		Arch:                 runtime.GOARCH,
+		Cpus:                 uint32(runtime.NumCPU()),
+		MemoryBytes:          number(memory, "MemTotal:") * kibibyte,
+		MemoryAvailableBytes: number(memory, "MemAvailable:") * kibibyte,
+	}
+	if booted := number(readText("/proc/stat"), "btime "); booted > 0 {
+		facts.BootedAt = timestamppb.New(time.Unix(int64(booted), 0))
+	}
+	if disks := diskspace.Of(cmp.Or(dockerDir, "/var/lib/docker"), "/var/lib"); len(disks) > 0 {
+		facts.DiskBytes = disks[0].Size
+		facts.DiskFreeBytes = disks[0].Free
+	}
+	_, err := os.Stat("/run/reboot-required")
+	facts.RebootRequired = err == nil
+	return facts
+}
+
+// readText returns the content of a file, or nothing if it cannot be read.
+func readText(path string) string {
+	data, _ := os.ReadFile(path)
+	return string(data)
+}
+
+// value returns the rest of the first line that begins with a key.
+func value(text, key string) string {
+	for line := range strings.Lines(text) {
+		if rest, found := strings.CutPrefix(line, key); found {
+			return strings.TrimSpace(rest)
+		}
+	}
+	return ""
+}
+
+// number returns the number that follows a key, without its unit. It returns 0 if there is none.
+func number(text, key string) uint64 {
+	digits, _, _ := strings.Cut(value(text, key), " ")
+	n, err := strconv.ParseUint(digits, 10, 63)
+	if err != nil {
+		return 0
+	}
+	return n
+}
+
+// systemName returns the name of the distribution in the text of os-release(5).
+func systemName(release string) string {
+	return fit(strings.Trim(value(release, "PRETTY_NAME="), `"'`), maxSystem)
+}
+
+// fit returns the start of a text that is valid UTF-8 and has at most so many bytes.
+func fit(text string, limit int) string {
+	return strings.ToValidUTF8(text[:min(len(text), limit)], "")
+}

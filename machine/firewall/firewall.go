@@ -1,0 +1,153 @@
+// Package firewall closes the ports of the Docker swarm to all but the cluster's machines. It keeps an nftables table of
+// its own with the program nft, and touches no other table. A packet must pass all tables, so the rules of Docker, ufw
+// and firewalld apply as before.
+//
+// The package must not know where its rules come from.
+package firewall
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os/exec"
+	"strings"
+	"time"
+)
+
+// Rules say who may reach the swarm's ports, besides this machine itself.
+type Rules struct {
+	// Interface is the mesh's interface, and Prefix has its IPv4 addresses. Both are unset if there is no mesh.
+	Interface string
+	Prefix    netip.Prefix
+	// Members are the addresses of machines that take part in the swarm outside of the mesh. They have no zones.
+	Members []netip.Addr
+}
+
+const (
+	table      = "inet waypoint"
+	nftTimeout = 10 * time.Second
+)
+
+// script returns the input for nft that replaces the table. It is one transaction, so no packet sees half of it.
+func (r Rules) script() string {
+	var b strings.Builder
+	// Deleting a table that does not exist is an error, so it is added first.
+	fmt.Fprintf(&b, "add table %[1]s\ndelete table %[1]s\ntable %[1]s {\n", table)
+	b.WriteString(addressSet("members4", "ipv4_addr", r.Members, netip.Addr.Is4))
+	b.WriteString(addressSet("members6", "ipv6_addr", r.Members, netip.Addr.Is6))
+	// Docker gives the packets of containers the address of this machine, which the other members trust. So the ports
+	// of the members are closed to forwarded packets too.
+	b.WriteString(`
+	chain swarm {
+		ip saddr @members4 accept
+		ip6 saddr @members6 accept
+		tcp dport { 2377, 7946 } counter drop
+		udp dport { 4789, 7946 } counter drop
+	}
+	chain forward {
+		type filter hook forward priority filter - 10; policy accept;
+		ip daddr @members4 goto swarm
+		ip6 daddr @members6 goto swarm
+	}
+`)
+	trusted := `"lo"`
+	if r.Interface != "" {
+		trusted += fmt.Sprintf(", %q", r.Interface)
+		// Linux accepts a packet for any of its addresses on any interface, and sends a packet by the default route
+		// when the mesh's route is gone.
+		fmt.Fprintf(&b, `
+	chain prerouting {
+		type filter hook prerouting priority raw - 10; policy accept;
+		iifname { %[1]s } accept
+		ip daddr %[2]s counter drop
+		ip saddr %[2]s counter drop
+	}
+	chain output {
+		type filter hook output priority filter - 10; policy accept;
+		ip daddr %[2]s oifname != { %[1]s } counter drop
+	}
+`, trusted, r.Prefix)
+	}
+	fmt.Fprintf(&b, `
+	chain input {
+		type filter hook input priority filter - 10; policy accept;
+		iifname { %s } accept
+		goto swarm
+	}
+}
+`, trusted)
+	return b.String()
+}
+
+// addressSet declares a set with those of the addresses that belong to its family.
+func addressSet(name, kind string, addrs []netip.Addr, belongs func(netip.Addr) bool) string {
+	var texts []string
+	for _, addr := range addrs {
+		if belongs(addr) {
+			texts = append(texts, addr.WithZone("").String())
+		}
+	}
+	elements := ""
+	if len(texts) > 0 {
+		elements = "elements = { " + strings.Join(texts, ", ") + " };"
+	}
+	return fmt.Sprintf("\tset %s { type %s; %s }\n", name, kind, elements)
+}
+
+// Table is the table of this package on this machine. The zero value is ready for use by one goroutine at a time. The
+// rules stay when the process ends.
+type Table struct {
+	script   string // what was applied last
+	listing  string // what nft listed right afterwards
+	isIntact bool   // nobody has changed the machine's rules since the table was last compared with the listing
+}
+
+// Apply makes the table have these rules. It runs nft only if the rules are new, or after a call of Doubt.
+func (t *Table) Apply(ctx context.Context, rules Rules) error {
+	script := rules.script()
+	if script == t.script && !t.isIntact {
+		listing, err := list(ctx)
+		t.isIntact = err == nil && listing == t.listing
+	}
+	if script == t.script && t.isIntact {
+		return nil
+	}
+	t.script = ""
+	if _, err := nft(ctx, script, "-f", "-"); err != nil {
+		return fmt.Errorf("close the swarm's ports: %w", err)
+	}
+	listing, err := list(ctx)
+	if err != nil {
+		return fmt.Errorf("read the rules for the swarm's ports: %w", err)
+	}
+	*t = Table{script: script, listing: listing, isIntact: true}
+	return nil
+}
+
+// Doubt makes the next call of Apply check whether somebody has changed or deleted the table.
+func (t *Table) Doubt() { t.isIntact = false }
+
+// list returns the table without the values of its counters.
+func list(ctx context.Context) (string, error) {
+	return nft(ctx, "", "--stateless", "--numeric", "list table "+table)
+}
+
+func nft(ctx context.Context, input string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, nftTimeout)
+	defer cancel()
+	var complaint bytes.Buffer
+	cmd := exec.CommandContext(ctx, "nft", args...)
+	cmd.Stdin = strings.NewReader(input)
+	cmd.Stderr = &complaint
+	output, err := cmd.Output()
+	if errors.Is(err, exec.ErrNotFound) {
+		return "", errors.New(`the program nft is missing: install the package "nftables"`)
+	}
+	if err != nil {
+		firstLine, _, _ := strings.Cut(complaint.String(), "\n")
+		return "", fmt.Errorf("nft: %w: %s", err, firstLine)
+	}
+	return string(output), nil
+}

@@ -1,0 +1,11 @@
+//go:build !linux
+
+package firewall
+
+import (
+	"context"
+	"errors"
+)
+
+// Watch fails, because only Linux has nftables.
+func Watch(context.Context, func()) error { return errors.New("the firewall needs Linux") }

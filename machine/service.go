@@ -1,0 +1,317 @@
+// Package machine is the machine service, which runs as root on each machine. It does what a server and a runner must
+// not be able to do: it keeps the mesh and the firewall rules as the cluster wants them, and reboots its machine when
+// that is drained for a reboot. It also reports facts about the machine.
+//
+// The service accepts no connections and takes no orders but the answers to its own calls. It must not know how the
+// cluster decides what it wants.
+package machine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/machinepb"
+	"waypoint/internal/task"
+	"waypoint/machine/firewall"
+	"waypoint/machine/mesh"
+)
+
+// Config is what a Service needs.
+type Config struct {
+	// Dir is an existing directory for the key of the mesh, and for what the cluster wanted last.
+	Dir string
+	// Cluster calls with the machine's token.
+	Cluster Cluster
+	System  System
+	Logger  hclog.Logger
+}
+
+// Cluster is a connection to the servers. Package client implements it, and documents the methods.
+type Cluster interface {
+	Conn() grpc.ClientConnInterface
+	LearnServers(addrs []string)
+	Current() string
+	Avoid(addr string)
+}
+
+// System starts and stops the machine. Systemd implements it, and documents the methods.
+type System interface {
+	Reboot(ctx context.Context) error
+	IsShuttingDown(ctx context.Context) bool
+}
+
+const (
+	// repairInterval is the time between two checks of the mesh. While a peer is not reached, the service checks after
+	// shortInterval, because the setup of a machine waits for the report.
+	repairInterval = 5 * time.Second
+	shortInterval  = 500 * time.Millisecond
+	// settleTime lets a burst of changes to the machine's firewall end before the own rules are checked.
+	settleTime = 100 * time.Millisecond
+	// retryInterval is the time after which a failed reboot, or a failed watch of the firewall, is tried again.
+	retryInterval = 30 * time.Second
+)
+
+// Service is the machine service.
+type Service struct {
+	cfg   Config
+	api   machinepb.MachineServiceClient
+	store store
+	ready chan struct{}
+
+	// The goroutines of Run tell each other the latest news through these channels.
+	wishes       latest[*machinepb.WatchResponse]
+	surveys      latest[survey]
+	rulesChanged latest[struct{}]
+	facts        latest[*machinepb.Facts]
+
+	keeper keeper
+}
+
+// keeper is the state of the one goroutine that changes the machine.
+type keeper struct {
+	link  *mesh.Link
+	table firewall.Table
+	key   *mesh.Key // nil until it could be read or made
+
+	wish    *machinepb.WatchResponse // the last valid answer of the cluster; nil if there was none
+	plan    plan                     // what wish means
+	refusal error                    // why a later answer was not taken
+	swarm   swarmMembers
+	dataDir string // where Docker has its data; empty if that is not known
+
+	drain       *machinepb.Drain // never from the disk, because it may have ended since
+	rebootAfter time.Time
+	rebootError error
+	problem     string // what was logged last
+}
+
+// New returns a service. It changes nothing yet.
+func New(cfg Config) *Service {
+	return &Service{
+		cfg:          cfg,
+		api:          machinepb.NewMachineServiceClient(cfg.Cluster.Conn()),
+		store:        store{dir: cfg.Dir},
+		ready:        make(chan struct{}),
+		wishes:       newLatest[*machinepb.WatchResponse](),
+		surveys:      newLatest[survey](),
+		rulesChanged: newLatest[struct{}](),
+		facts:        newLatest[*machinepb.Facts](),
+		keeper:       keeper{link: mesh.New(cfg.Logger)},
+	}
+}
+
+// Ready is closed when the service has tried to apply what it keeps on disk. That needs neither a server nor Docker.
+func (s *Service) Ready() <-chan struct{} { return s.ready }
+
+// Run runs the service until ctx ends. No failure ends it, because the mesh may depend on this process; failures are
+// logged and reported instead. The interface and the rules stay when Run returns.
+func (s *Service) Run(ctx context.Context) error {
+	defer s.keeper.link.Close()
+	s.restore()
+	s.repair(ctx)
+	close(s.ready)
+	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules)
+}
+
+// restore reads what the service has kept on disk. If that is lost, the cluster and the engine tell it again.
+func (s *Service) restore() {
+	wish, members, err := s.store.load()
+	if err != nil {
+		s.cfg.Logger.Error("failed to read the last configuration; waiting for a server", "error", err)
+	}
+	s.keeper.swarm.restore(members, time.Now())
+	if wish != nil {
+		s.accept(wish)
+	}
+}
+
+// keep changes the machine after each piece of news, and repairs it from time to time.
+func (s *Service) keep(ctx context.Context) error {
+	k := &s.keeper
+	// The cluster's wishes wait for the first survey, or the first rules could cut an adopted swarm apart.
+	var wishes latest[*machinepb.WatchResponse]
+	timer := time.NewTimer(shortInterval)
+	defer timer.Stop()
+	for {
+		select {
+		case wish := <-wishes:
+			k.drain = wish.GetMachine().GetDrain()
+			s.accept(wish)
+		case found := <-s.surveys:
+			wishes = s.wishes
+			k.swarm.note(found, time.Now())
+			if found.dataDir != "" {
+				k.dataDir = found.dataDir
+			}
+		case <-s.rulesChanged:
+			if err := task.Sleep(ctx, settleTime); err != nil {
+				return err
+			}
+			k.table.Doubt()
+		case <-timer.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		timer.Reset(s.repair(ctx))
+	}
+}
+
+// accept takes what the cluster wants, unless it is invalid.
+func (s *Service) accept(wish *machinepb.WatchResponse) {
+	k := &s.keeper
+	next, err := planFor(wish)
+	if err != nil {
+		k.refusal = fmt.Errorf("the network stays as it is, because its new configuration is invalid: %w", err)
+		return
+	}
+	wish = lasting(wish)
+	if !proto.Equal(wish, k.wish) {
+		s.cfg.Logger.Info("applying the configuration", "network", next.network, "peers", len(wish.GetPeers()))
+	}
+	k.wish = wish
+	k.plan = next
+	k.refusal = nil
+	s.cfg.Cluster.LearnServers(wish.GetServerAddrs())
+}
+
+// repair makes the machine as the cluster wants it, has the result reported, and returns when to look again.
+func (s *Service) repair(ctx context.Context) time.Duration {
+	k := &s.keeper
+	if k.wish == nil && k.refusal == nil {
+		return repairInterval // A report would claim that all is as the cluster wants it.
+	}
+	// The configuration is on disk before the cluster hears that it applies, and before a reboot.
+	members := k.swarm.outside(k.plan.mesh.Addr)
+	saveErr := s.store.save(k.wish, members)
+	keyErr := s.loadKey()
+	rulesErr := s.applyRules(ctx, members)
+	status, meshErr := s.applyMesh()
+
+	facts := readFacts(k.dataDir)
+	s.rebootIfDue(ctx, facts.GetBootId())
+	if ctx.Err() != nil {
+		return repairInterval // The failures are those of the interruption.
+	}
+	if k.key != nil {
+		public := k.key.PublicKey()
+		facts.PublicKey = public[:]
+	}
+	facts.Mesh = status.Kind
+	facts.MeshPeers = status.Reached
+	facts.Problem = s.noteProblem(errors.Join(k.refusal, saveErr, keyErr, rulesErr, meshErr, k.rebootError))
+	s.facts.put(facts)
+	if status.Kind != "" && len(status.Reached) < len(k.plan.mesh.Peers) {
+		return shortInterval
+	}
+	return repairInterval
+}
+
+func (s *Service) loadKey() error {
+	if s.keeper.key != nil {
+		return nil
+	}
+	key, err := mesh.LoadKey(s.store.path(keyFile))
+	if err == nil {
+		s.keeper.key = &key
+	}
+	return err
+}
+
+func (s *Service) applyRules(ctx context.Context, members []netip.Addr) error {
+	k := &s.keeper
+	if k.plan.network == machinepb.Network_NETWORK_UNSPECIFIED {
+		return nil
+	}
+	return k.table.Apply(ctx, k.plan.rules(members))
+}
+
+func (s *Service) applyMesh() (mesh.Status, error) {
+	k := &s.keeper
+	switch {
+	case k.plan.network == machinepb.Network_NETWORK_NONE:
+		return mesh.Status{}, k.link.Remove()
+	case k.plan.network == machinepb.Network_NETWORK_MESH && k.key != nil:
+		return k.link.Apply(*k.key, k.plan.mesh)
+	}
+	return mesh.Status{}, nil
+}
+
+func (s *Service) rebootIfDue(ctx context.Context, bootID string) {
+	k := &s.keeper
+	if !isRebootDue(k.drain, bootID) {
+		k.rebootAfter = time.Time{}
+		k.rebootError = nil
+		return
+	}
+	if time.Now().Before(k.rebootAfter) {
+		return
+	}
+	k.rebootAfter = time.Now().Add(retryInterval)
+	if s.cfg.System.IsShuttingDown(ctx) {
+		return
+	}
+	s.cfg.Logger.Info("the machine is drained; rebooting", "drain", k.drain.GetId())
+	k.rebootError = s.cfg.System.Reboot(ctx)
+}
+
+// isRebootDue reports whether a machine's own drain asks it to end the boot with this ID.
+func isRebootDue(drain *machinepb.Drain, bootID string) bool {
+	isForReboot := drain.GetReason() == machinepb.Drain_REASON_REBOOT
+	isDrained := drain.GetPhase() == machinepb.Drain_PHASE_DRAINED
+	return isForReboot && isDrained && bootID != "" && drain.GetBootId() == bootID
+}
+
+// noteProblem logs a problem if it is new, and returns it as one line that fits a report.
+func (s *Service) noteProblem(err error) string {
+	problem := ""
+	if err != nil {
+		problem = fit(strings.ReplaceAll(err.Error(), "\n", "; "), maxProblem)
+	}
+	switch problem {
+	case s.keeper.problem:
+	case "":
+		s.cfg.Logger.Info("the machine is as the cluster wants it again")
+	default:
+		s.cfg.Logger.Error("the machine is not as the cluster wants it; retrying", "error", problem)
+	}
+	s.keeper.problem = problem
+	return problem
+}
+
+// watchRules has the own firewall rules checked whenever somebody changes the machine's rules.
+func (s *Service) watchRules(ctx context.Context) error {
+	changed := func() { s.rulesChanged.put(struct{}{}) }
+	for {
+		err := firewall.Watch(ctx, changed)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		s.cfg.Logger.Warn("changes to the firewall are noticed late", "error", err)
+		changed()
+		if err := task.Sleep(ctx, retryInterval); err != nil {
+			return err
+		}
+	}
+}
+
+// latest is a channel with one sender, whose receiver gets only the newest value.
+type latest[T any] chan T
+
+func newLatest[T any]() latest[T] { return make(latest[T], 1) }
+
+// put replaces a value that was not received yet. It never blocks.
+func (l latest[T]) put(value T) {
+	select {
+	case <-l:
+	default:
+	}
+	l <- value
+}
