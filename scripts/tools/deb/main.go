@@ -20,14 +20,14 @@ const description = `build, deploy and release applications on a small cluster
 Waypoint serves the URLs of apps, streams their logs, opens shells in them
 and runs their databases, on servers of which any one may fail.
 
-This package has the command line, the server, the runner, the entrypoint
-and the supervisor of database members.
+This package has the command line, the server, the runner, the machine
+service, the entrypoint and the supervisor of database members.
 Its services stay off until they are configured and enabled.`
 
 func main() {
 	info := &nfpm.Info{Name: "waypoint", Platform: "linux", Section: "admin", Description: description, VersionSchema: "none", DisableGlobbing: true}
 	info.Depends = []string{"init-system-helpers (>= 1.52)", "procps", "systemd | systemd-standalone-sysusers | systemd-sysusers"}
-	info.Recommends = []string{"ca-certificates", "git"}
+	info.Recommends = []string{"ca-certificates", "git", "nftables"}
 	info.Suggests = []string{"docker.io | docker-ce", "git-lfs", "openssh-client"}
 	flag.StringVar(&info.Version, "version", "", "Debian version")
 	flag.StringVar(&info.Arch, "arch", "", "Go architecture")

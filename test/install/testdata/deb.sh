@@ -4,7 +4,7 @@ pids() { cat /run/units/waypoint-{server,runner}.pid; }
 
 "${dpkg[@]}" --install "$1"/waypoint_1.0.0-dev_*.deb
 main_job
-verdict=$(systemd-analyze verify --man=no /usr/lib/systemd/system/waypoint-{server,runner}.service 2>&1)
+verdict=$(systemd-analyze verify --man=no /usr/lib/systemd/system/waypoint-{server,runner,machine,shutdown}.service 2>&1)
 [[ $verdict != *waypoint* ]]
 
 # An upgrade restarts both services, and keeps the configuration, the data and the app.

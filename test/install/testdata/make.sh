@@ -4,6 +4,8 @@ make=(make -sC "$checkout" BIN="$1")
 # A packager's installation changes nothing outside of DESTDIR, and names the final paths.
 "${make[@]}" install DESTDIR="$HOME/the stage" PREFIX=/opt/wp
 grep -x 'ExecStart=/opt/wp/bin/waypoint server run -config=/opt/wp/etc/waypoint/server.hcl' "the stage/opt/wp/lib/systemd/system/waypoint-server.service"
+grep -x 'EnvironmentFile=/opt/wp/etc/waypoint/machine.env' "the stage/opt/wp/lib/systemd/system/waypoint-machine.service"
+grep -x 'ExecStop=/opt/wp/bin/waypoint machine agent -shutdown' "the stage/opt/wp/lib/systemd/system/waypoint-shutdown.service"
 refute id waypoint
 refute test -e /etc/waypoint -o -e /opt/wp
 "${make[@]}" uninstall DESTDIR="$HOME/the stage" PREFIX=/opt/wp
