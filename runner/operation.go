@@ -78,6 +78,8 @@ func (o *operation) run(ctx context.Context) error {
 		return restoreStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_SWARM:
 		return swarmStage{o}.run(ctx)
+	case jobpb.Operation_OPERATION_MACHINE:
+		return machineStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_DATABASE_RESTORE,
 		jobpb.Operation_OPERATION_DATABASE_REPLACE,
 		jobpb.Operation_OPERATION_DATABASE_DESTROY:

@@ -14,7 +14,7 @@ import (
 
 // These labels are on the containers and services of deployments, besides those of package engine.
 const (
-	labelExclusive  = "waypoint.exclusive"   // what only one deployment can use at a time: "volume data,port 8080"
+	labelExclusive  = engine.LabelExclusive
 	labelOtherPorts = "waypoint.other-ports" // the machine's ports that the app may open instead of PORT: "80,3000"
 	labelAliases    = "waypoint.aliases"     // more names of a container in its networks: "db,mysql"
 	labelHostname   = "waypoint.hostname"    // the hostname of a container, if the project file sets one

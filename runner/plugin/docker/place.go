@@ -109,6 +109,11 @@ func checkNode(node *swarm.Node, storage, name string) error {
 		return errs.New(errs.Conflict, "%s is on %s, which is down: start that machine, %s",
 			storage, host, lostVolumeRemedy(name))
 	}
+	if node.Spec.Labels[engine.LabelDrained] != "" {
+		return errs.New(errs.Conflict, `%s is on %s, which is drained: `+
+			`wait until "waypoint machine list" shows that it is back, or run "waypoint machine resume %[2]s"`,
+			storage, host)
+	}
 	switch node.Spec.Availability {
 	case swarm.NodeAvailabilityDrain, swarm.NodeAvailabilityPause:
 		return errs.New(errs.Conflict, `%s is on %s, which takes no tasks: `+

@@ -116,7 +116,7 @@ func (m Managers) ServiceCreate(
 
 // ChangeService applies a change to the current specification of a service. The change must be idempotent.
 func (m Managers) ChangeService(ctx context.Context, id string, change func(*swarm.ServiceSpec)) error {
-	_, err := withLeader(ctx, func() (client.ServiceUpdateResult, error) {
+	return readAndUpdate(ctx, func() (client.ServiceUpdateResult, error) {
 		found, err := m.api.ServiceInspect(ctx, id, client.ServiceInspectOptions{})
 		if err != nil {
 			return client.ServiceUpdateResult{}, err
@@ -125,7 +125,31 @@ func (m Managers) ChangeService(ctx context.Context, id string, change func(*swa
 		change(&current.Spec)
 		return m.api.ServiceUpdate(ctx, id, client.ServiceUpdateOptions{Version: current.Version, Spec: current.Spec})
 	})
-	return err
+}
+
+// ChangeNode applies a change to the current specification of a node. The change must be idempotent.
+func (m Managers) ChangeNode(ctx context.Context, id string, change func(*swarm.NodeSpec)) error {
+	return readAndUpdate(ctx, func() (client.NodeUpdateResult, error) {
+		found, err := m.api.NodeInspect(ctx, id, client.NodeInspectOptions{})
+		if err != nil {
+			return client.NodeUpdateResult{}, err
+		}
+		current := found.Node
+		change(&current.Spec)
+		return m.api.NodeUpdate(ctx, id, client.NodeUpdateOptions{Version: current.Version, Spec: current.Spec})
+	})
+}
+
+// readAndUpdate repeats a call that reads an object and updates it, if the swarm itself has changed the object's
+// status in between. Only the error's text tells that.
+func readAndUpdate[T any](ctx context.Context, call func() (T, error)) error {
+	const maxTries = 10
+	for try := 1; ; try++ {
+		_, err := withLeader(ctx, call)
+		if err == nil || try == maxTries || !strings.Contains(err.Error(), "update out of sequence") {
+			return err
+		}
+	}
 }
 
 // SwarmID returns the ID of the engine's swarm, or "" if the engine is in no swarm. It waits for an election, and

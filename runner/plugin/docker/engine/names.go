@@ -21,10 +21,15 @@ const (
 	LabelInstance   = "waypoint.instance"   // the number of a container in its deployment, from 1
 	LabelReplicas   = "waypoint.replicas"   // how many instances a service has while it is not stopped
 	LabelSettings   = "waypoint.settings"   // a digest of the settings, which shows whether they have changed
+	LabelExclusive  = "waypoint.exclusive"  // what only one deployment can use at a time: "volume data,port 8080"
+	LabelMoving     = "waypoint.moving"     // "true" while a service's instances move: see Service.Restrict
 	LabelNames      = "waypoint.names"      // "true" if the entrypoint corrects the names of other apps in /etc/hosts
 
 	// LabelTask is set by the swarm on the containers of its services.
 	LabelTask = "com.docker.swarm.task.id"
+
+	// LabelDrained is on the node of a drained machine. It has the availability that the node gets back.
+	LabelDrained = "waypoint.drained"
 )
 
 // WorkspaceLabels returns the labels of what the apps of a project share in a workspace, such as their network.

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -126,12 +127,16 @@ func (s *Service) awaitReaper(ctx context.Context) {
 const askAgainAfter = 2 * time.Second
 
 // Resize changes the number of replicas, and waits until the surplus tasks have ended. It also gives the service the
-// labels in s.Spec.
+// labels in s.Spec, and ends what Restrict has begun.
 func (s *Service) Resize(ctx context.Context, replicas int) error {
 	change := func(spec *swarm.ServiceSpec) {
 		wasStopped := replicasOf(spec) == 0
 		count := uint64(replicas)
-		spec.Labels = s.Spec.Labels
+		if spec.Labels[LabelMoving] != "" {
+			Restriction{}.applyTo(spec)
+		}
+		spec.Labels = maps.Clone(s.Spec.Labels)
+		delete(spec.Labels, LabelMoving)
 		spec.Mode = swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &count}}
 		if wasStopped && replicas > 0 {
 			// The services of release 0.2 do not require their volumes. They are changed only while they are stopped,

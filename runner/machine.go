@@ -1,0 +1,64 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
+	"waypoint/errs"
+	"waypoint/runner/machines"
+)
+
+// machineStage runs a job about a machine. It implements machines.Cluster.
+type machineStage struct{ *operation }
+
+func (s machineStage) run(ctx context.Context) error {
+	work := s.spec.GetMachine()
+	name := strings.ToLower(strings.TrimPrefix(work.GetAction().String(), "ACTION_"))
+	return s.stage(name, "", func() (string, error) { return machines.Run(ctx, work, s, s.attempt) })
+}
+
+// Deployment implements machines.Cluster.
+func (s machineStage) Deployment(ctx context.Context, id string) (machines.Deployment, error) {
+	d, err := s.getDeployment(ctx, id)
+	if errs.Is(err, errs.NotFound) {
+		return machines.Deployment{}, nil
+	}
+	if err != nil {
+		return machines.Deployment{}, fmt.Errorf("read deployment %s: %w", id, err)
+	}
+	return machines.Deployment{Entrypoint: d.GetEntrypoint(), StartLimit: s.deployment(d).startLimit()}, nil
+}
+
+// Ready implements machines.Cluster.
+func (s machineStage) Ready(ctx context.Context, deployment string) (map[string]int, error) {
+	instances, err := s.deployment(&deploymentpb.Deployment{Id: deployment}).instances(ctx, false)
+	if err != nil {
+		return nil, fmt.Errorf("list the instances: %w", err)
+	}
+	ready := map[string]int{}
+	for _, i := range instances {
+		attached := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
+		if attached && i.GetPhase() == deploymentpb.Phase_PHASE_READY && !i.GetAskedToEnd() {
+			ready[i.GetMachine()]++
+		}
+	}
+	return ready, nil
+}
+
+// RunningJob implements machines.Cluster.
+func (s machineStage) RunningJob(ctx context.Context, project, workspace, app string) (string, error) {
+	running := []jobpb.State{jobpb.State_STATE_RUNNING}
+	answer, err := s.jobs.List(ctx, &jobpb.ListRequest{Project: project, Workspace: workspace, App: app, States: running})
+	if err != nil {
+		return "", fmt.Errorf("list the running jobs: %w", err)
+	}
+	for _, job := range answer.GetJobs() {
+		if job.GetSpec().ChangesInstances() {
+			return job.GetId(), nil
+		}
+	}
+	return "", nil
+}

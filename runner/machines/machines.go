@@ -1,0 +1,190 @@
+// Package machines moves the instances of apps off one machine of the swarm, or onto it.
+//
+// The swarm's own drain stops a task before it starts the replacement, and stops the proxies of databases together
+// with the apps that use them. So a job gives a service more replicas, waits until the new instances are ready, and
+// then removes exactly the old ones. All that an interrupted job leaves behind is marked in the swarm, and the next job
+// puts it right.
+//
+// The package must not know when a machine is drained, nor how jobs are queued.
+package machines
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"waypoint/api/jobpb"
+	"waypoint/errs"
+	"waypoint/internal/amount"
+	"waypoint/internal/backoff"
+	"waypoint/runner/plugin/docker/engine"
+)
+
+// Cluster is what a job needs to know from the servers.
+type Cluster interface {
+	// Deployment describes the deployment with this ID. It returns the zero value for an unknown deployment.
+	Deployment(ctx context.Context, id string) (Deployment, error)
+	// Ready returns how many instances of a deployment are ready, by the names of their machines.
+	Ready(ctx context.Context, deployment string) (map[string]int, error)
+	// RunningJob returns the ID of a running job that may change the instances of an app, or "".
+	RunningJob(ctx context.Context, project, workspace, app string) (string, error)
+}
+
+// Deployment says when the instances of a deployment are ready.
+type Deployment struct {
+	Entrypoint bool          // the servers know whether an instance is ready; otherwise only the swarm does
+	StartLimit time.Duration // how long a new instance may take
+}
+
+// job is one run of Run.
+type job struct {
+	engine  *engine.Engine
+	cluster Cluster
+	output  io.Writer
+	force   bool
+	host    string
+	node    string // the ID of the host's node
+}
+
+// Run does the work of a job about a machine, and returns a message for users. The engine of this machine must be a
+// manager. No job that changes instances may start until Run has returned.
+func Run(ctx context.Context, work *jobpb.MachineWork, cluster Cluster, output io.Writer) (string, error) {
+	e, err := engine.Connect(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer e.Close()
+	j := &job{engine: e, cluster: cluster, output: output, force: work.GetForce(), host: work.GetHost()}
+	nodes, err := j.nodes(ctx)
+	if err != nil {
+		return "", err
+	}
+	j.node = findNode(nodes, j.host)
+	if j.node == "" {
+		return j.host + " is not in the swarm", nil
+	}
+	switch work.GetAction() {
+	case jobpb.MachineWork_ACTION_PREPARE:
+		return "the instances on " + j.host + " have replacements", j.prepare(ctx)
+	case jobpb.MachineWork_ACTION_DRAIN:
+		return "the swarm runs nothing on " + j.host, j.drain(ctx)
+	case jobpb.MachineWork_ACTION_ACTIVATE:
+		return j.host + " is back in the swarm", j.activate(ctx)
+	case jobpb.MachineWork_ACTION_SPREAD:
+		moved, err := j.spread(ctx)
+		return fmt.Sprintf("%s moved to %s", amount.Count(moved, "instance"), j.host), err
+	}
+	return "", errs.New(errs.Unimplemented, "this runner does not know the action %s: upgrade it", work.GetAction())
+}
+
+// prepare starts replacements for the machine's instances on the other machines.
+func (j *job) prepare(ctx context.Context) error {
+	if err := j.pauseNode(ctx); err != nil {
+		return err
+	}
+	apps, err := j.apps(ctx)
+	if err != nil {
+		return err
+	}
+	return j.each(ctx, apps, (*app).hasTasksHere, (*app).startReplacements)
+}
+
+// drain stops all that the swarm runs on the machine, so that nothing loses what it depends on: first the instances
+// that have replacements, then those that cannot have any, and last the members and proxies of databases.
+func (j *job) drain(ctx context.Context) error {
+	if err := j.pauseNode(ctx); err != nil {
+		return err
+	}
+	apps, err := j.apps(ctx)
+	if err != nil {
+		return err
+	}
+	movable := func(a *app) bool { return a.mayBeDoubled() && (a.hasTasksHere() || a.isMoving()) }
+	err = j.each(ctx, apps, movable, func(a *app, ctx context.Context) error {
+		// Another job may have changed the service since the replacements were started.
+		if err := j.unlessForced(ctx, a.startReplacements(ctx)); err != nil {
+			return err
+		}
+		return a.shrink(ctx, j.node)
+	})
+	if err := j.unlessForced(ctx, err); err != nil {
+		return err
+	}
+	bound := func(a *app) bool { return !a.mayBeDoubled() && (a.hasTasksHere() || a.isMoving()) }
+	err = j.each(ctx, apps, bound, func(a *app, ctx context.Context) error { return a.shrink(ctx, j.node) })
+	if err := j.unlessForced(ctx, err); err != nil {
+		return err
+	}
+	return j.unlessForced(ctx, j.drainNode(ctx))
+}
+
+// activate lets the swarm use the machine again, and undoes what an unfinished drain has done to the services.
+func (j *job) activate(ctx context.Context) error {
+	if err := j.restoreNode(ctx); err != nil {
+		return err
+	}
+	apps, err := j.apps(ctx)
+	if err != nil {
+		return err
+	}
+	err = j.each(ctx, apps, (*app).isMoving, func(a *app, ctx context.Context) error { return a.shrink(ctx, "") })
+	return errors.Join(err, j.awaitNode(ctx))
+}
+
+// each calls fn concurrently for the selected apps, each as soon as no other job works on it.
+func (j *job) each(
+	ctx context.Context, apps []*app, selected func(*app) bool, fn func(*app, context.Context) error,
+) error {
+	return engine.Each(apps, func(a *app) error {
+		if !selected(a) {
+			return nil
+		}
+		exists, err := a.acquire(ctx)
+		if err == nil && exists {
+			err = fn(a, ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", a.name, err)
+		}
+		return nil
+	})
+}
+
+// unlessForced returns the error, or only prints it if the job is to go on whatever fails.
+func (j *job) unlessForced(ctx context.Context, err error) error {
+	if err == nil || !j.force || ctx.Err() != nil {
+		return err
+	}
+	fmt.Fprintf(j.output, "going on anyway: %v\n", err)
+	return nil
+}
+
+// forcedLimit is how long a forced job waits for replacements and other jobs. The leader has waited for them already.
+const forcedLimit = 5 * time.Second
+
+// patience returns how long the job waits for something that may take as long as limit.
+func (j *job) patience(limit time.Duration) time.Duration {
+	if j.force {
+		return min(limit, forcedLimit)
+	}
+	return limit
+}
+
+// await calls missing until it returns "", for at most limit. Otherwise missing returns what is still to happen.
+func await(ctx context.Context, limit time.Duration, missing func() (string, error)) error {
+	deadline := time.Now().Add(limit)
+	pause := backoff.New(100*time.Millisecond, 500*time.Millisecond)
+	for {
+		what, err := missing()
+		switch {
+		case err != nil || what == "":
+			return err
+		case time.Now().After(deadline):
+			return errs.New(errs.Deadline, "waited %s for %s", limit, what)
+		case pause.Wait(ctx) != nil:
+			return errs.New(errs.Canceled, "wait for %s: %w", what, context.Cause(ctx))
+		}
+	}
+}

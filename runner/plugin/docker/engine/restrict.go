@@ -1,0 +1,61 @@
+package engine
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"waypoint/errs"
+)
+
+// avoidConstraint begins the placement constraint that keeps a service off one node.
+const avoidConstraint = "node.id!="
+
+// Restriction says where a service may have tasks while its instances move. A change of it restarts no task on the
+// nodes that it allows.
+type Restriction struct {
+	// Avoid has the IDs of the nodes on which the swarm stops the service's tasks, and starts none.
+	Avoid []string
+	// OnePerNode keeps the swarm from starting a task on a node that has one already.
+	OnePerNode bool
+}
+
+// Restrict gives a service a restriction and a number of replicas, and marks it with LabelMoving until the next
+// Resize. It does not wait for the tasks.
+func (s *Service) Restrict(ctx context.Context, r Restriction, replicas int) error {
+	err := s.Engine.Managers.ChangeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
+		count := uint64(replicas)
+		spec.Mode = swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &count}}
+		spec.Labels[LabelMoving] = "true"
+		// By default the swarm replaces one task after the other, and would wait forever for the first replacement.
+		spec.UpdateConfig = &swarm.UpdateConfig{
+			Parallelism:   0,
+			FailureAction: swarm.UpdateFailureActionContinue,
+			Order:         swarm.UpdateOrderStopFirst,
+		}
+		r.applyTo(spec)
+	})
+	if err != nil {
+		return errs.New(errs.Unavailable, "move the instances of service %s: %w", s.Spec.Name, err)
+	}
+	return nil
+}
+
+// applyTo replaces the restriction that a service has.
+func (r Restriction) applyTo(spec *swarm.ServiceSpec) {
+	if spec.TaskTemplate.Placement == nil {
+		spec.TaskTemplate.Placement = &swarm.Placement{}
+	}
+	placement := spec.TaskTemplate.Placement
+	avoids := func(constraint string) bool { return strings.HasPrefix(constraint, avoidConstraint) }
+	placement.Constraints = slices.DeleteFunc(placement.Constraints, avoids)
+	for _, node := range r.Avoid {
+		placement.Constraints = append(placement.Constraints, avoidConstraint+node)
+	}
+	placement.MaxReplicas = 0
+	if r.OnePerNode {
+		placement.MaxReplicas = 1
+	}
+}
