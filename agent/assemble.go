@@ -319,6 +319,7 @@ func (a *Agent) forwardingServices(replicated *call.State, store *state.Store) [
 }
 
 // clusterServices returns the service for operators of the cluster, and the service that nodes offer each other.
+// It also registers the task of the leader that needs the first.
 func (a *Agent) clusterServices(replicated *call.State, store *state.Store, dataDir string) []service {
 	c := a.cluster
 	local := rpcnode.Local{
@@ -332,24 +333,26 @@ func (a *Agent) clusterServices(replicated *call.State, store *state.Store, data
 		Logs:      a.appLogs.Status,
 		Vitals:    func() *nodepb.Vitals { return a.vitals(dataDir) },
 	}
+	servers := rpccluster.New(rpccluster.Config{
+		State:      replicated,
+		NodeID:     c.Self.GetId(),
+		Roster:     c.Membership.Roster,
+		Admission:  c.Membership.Admission,
+		Removal:    c.Membership.Removal,
+		Leadership: c.Membership.Leadership,
+		Clock:      c.Consensus,
+		Status:     local.Status,
+		Peer:       c.Peers.Peer,
+		Now:        c.Consensus.Clock.Now,
+		Archive:    func(w io.Writer) error { return a.writeArchive(w, store) },
+		TempFile:   a.uploads.TempFile,
+		RootKeys:   c.Secrets.Keyring.IDs,
+		FreeMemory: memlimit.Free,
+		Logger:     a.logger.Named("snapshot"),
+	})
+	a.lookAfterMachines(store, servers)
 	return []service{
-		rpccluster.New(rpccluster.Config{
-			State:      replicated,
-			NodeID:     c.Self.GetId(),
-			Roster:     c.Membership.Roster,
-			Admission:  c.Membership.Admission,
-			Removal:    c.Membership.Removal,
-			Leadership: c.Membership.Leadership,
-			Clock:      c.Consensus,
-			Status:     local.Status,
-			Peer:       c.Peers.Peer,
-			Now:        c.Consensus.Clock.Now,
-			Archive:    func(w io.Writer) error { return a.writeArchive(w, store) },
-			TempFile:   a.uploads.TempFile,
-			RootKeys:   c.Secrets.Keyring.IDs,
-			FreeMemory: memlimit.Free,
-			Logger:     a.logger.Named("snapshot"),
-		}),
+		servers,
 		rpcnode.New(rpcnode.Config{
 			Consensus:  c.Consensus,
 			Clock:      c.Consensus.Clock,

@@ -113,7 +113,9 @@ func heldByDrain(tx *state.Tx, runner *runnerpb.Runner, job *jobpb.Job, attached
 	if job.GetSpec().GetTarget().GetRunnerId() != "" || !tx.Drained(runner.GetHost()) {
 		return false
 	}
-	couldTakeIt := func(other *runnerpb.Runner) bool { return other.GetHost() != runner.GetHost() && mayTake(other, job) }
+	couldTakeIt := func(other *runnerpb.Runner) bool {
+		return other.GetHost() != runner.GetHost() && mayTake(other, job)
+	}
 	return !job.GetSpec().AboutMachine() || slices.ContainsFunc(attached, couldTakeIt)
 }
 

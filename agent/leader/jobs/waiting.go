@@ -89,7 +89,8 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 	capable := slices.Clone(attached)
 	attached = slices.DeleteFunc(attached, func(r *runnerpb.Runner) bool { return heldByDrain(tx, r, job, capable) })
 	if len(attached) == 0 {
-		return fmt.Sprintf(`waiting for machine %s, which is drained: see "waypoint machine list"`, capable[0].GetHost())
+		return fmt.Sprintf(`waiting for machine %s, which is drained: see "waypoint machine list"`,
+			capable[0].GetHost())
 	}
 	for _, r := range attached {
 		if !isBusy(tx, r) {

@@ -1,0 +1,149 @@
+package machines
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"waypoint/api/clusterpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/machinepb"
+	"waypoint/api/runnerpb"
+	"waypoint/api/schedulepb"
+	"waypoint/database/members"
+	"waypoint/fsm/state"
+)
+
+// maxLag is how many log entries a server may lack and still count as caught up.
+const maxLag = 64
+
+// view is all that the next steps for a machine depend on.
+type view struct {
+	now     time.Time
+	machine *machinepb.Machine
+	server  server
+	runner  *runnerpb.Runner // nil unless it is attached
+
+	hasSwarm    bool // the cluster has a swarm
+	hasServices bool // something is deployed in the swarm; set only for a machine that lacks its share
+	othersBusy  bool // another machine drains or resumes
+	paused      bool // the last job about the machine has kept new tasks off it
+
+	// jobs are the jobs about the machine in the current phase of its drain, or else in its boot, oldest first.
+	jobs      []*jobpb.Job
+	queuedFor string // what the newest of these jobs waits for, if it is queued
+
+	work      []string // the jobs and scheduled commands that run on the machine
+	databases []string // what its members of databases must still do in the current phase
+}
+
+// server is what the leader knows of a machine's server.
+type server struct {
+	node     *clusterpb.Node                // nil if the machine has no server, or has the only one
+	status   *clusterpb.DrainStatusResponse // set while the machine is draining
+	caughtUp bool                           // set while the machine is resuming
+}
+
+// observe gathers what the current phase of a machine depends on.
+func (t Task) observe(ctx context.Context, tx *state.Tx, m *machinepb.Machine) (view, error) {
+	name := m.GetName()
+	holder := tx.MachineWithDrain()
+	v := view{
+		now:        t.Now(),
+		machine:    m,
+		runner:     tx.MachineRunner(name),
+		hasSwarm:   tx.Secret(state.SwarmSecret) != nil,
+		othersBusy: holder.GetName() != name && isBusy(holder.GetDrain()),
+	}
+	if len(tx.Nodes()) > 1 {
+		v.server.node = tx.NodeByName(m.GetServer())
+	}
+	v.jobs, v.paused = jobsAbout(tx, m)
+	if len(v.jobs) > 0 {
+		v.queuedFor = t.Waiting(tx, v.jobs[len(v.jobs)-1])
+	}
+	keepsContainers := m.GetDrain().GetReason() == machinepb.Drain_REASON_UPGRADE
+	var err error
+	switch m.GetDrain().GetPhase() {
+	case machinepb.Drain_PHASE_DRAINING:
+		v.work = runningJobs(tx, name)
+		if !keepsContainers {
+			v.work = append(v.work, runningCommands(tx, name)...)
+			v.databases = members.Leaving(tx, name, v.now)
+		}
+		if node := v.server.node; node != nil {
+			v.server.status, err = t.Servers.DrainStatus(ctx, &clusterpb.DrainStatusRequest{Node: node.GetId()})
+		}
+	case machinepb.Drain_PHASE_RESUMING:
+		if !keepsContainers {
+			v.databases = members.Returning(tx, name, v.now)
+		}
+		v.server.caughtUp, err = t.isCaughtUp(ctx, tx, v.server.node)
+	case machinepb.Drain_PHASE_UNSPECIFIED:
+		v.hasServices = lacksShare(m) && len(tx.Deployments(nil, false, 1)) > 0
+	}
+	return v, err
+}
+
+// jobsAbout returns the jobs for view.jobs, and the value of view.paused.
+func jobsAbout(tx *state.Tx, m *machinepb.Machine) (jobs []*jobpb.Job, paused bool) {
+	since := cmp.Or(m.GetDrain().GetPhaseAt(), m.GetCreatedAt()).AsTime()
+	for _, job := range tx.MachineJobs() {
+		work := job.GetSpec().GetMachine()
+		if work.GetHost() != m.GetName() {
+			continue
+		}
+		switch work.GetAction() {
+		case jobpb.MachineWork_ACTION_PREPARE, jobpb.MachineWork_ACTION_DRAIN:
+			paused = true
+			if m.GetDrain() == nil {
+				jobs = nil // The drain was dropped, and what was done for the machine before it no longer counts.
+				continue
+			}
+		default:
+			paused = paused && job.GetState() != jobpb.State_STATE_SUCCEEDED
+		}
+		if work.GetBootId() == m.GetFacts().GetBootId() && !job.GetCreatedAt().AsTime().Before(since) {
+			jobs = append(jobs, job)
+		}
+	}
+	return jobs, paused
+}
+
+// runningJobs describes the jobs that the runners of a machine work on, except for those of this task.
+func runningJobs(tx *state.Tx, host string) (lines []string) {
+	for _, job := range tx.Jobs(state.JobFilter{States: []jobpb.State{jobpb.State_STATE_RUNNING}}) {
+		if tx.Runner(job.GetRunnerId()).GetHost() == host && !job.GetSpec().AboutMachine() {
+			lines = append(lines, fmt.Sprintf("job %s (%s)", job.GetId(), job.GetSpec().Verb()))
+		}
+	}
+	return lines
+}
+
+// runningCommands describes the scheduled commands that run on a machine.
+func runningCommands(tx *state.Tx, host string) (lines []string) {
+	for _, run := range tx.ActiveRuns(nil, "") {
+		instance := tx.Instance(run.GetInstanceId())
+		machine := cmp.Or(instance.GetMachine(), tx.Deployment(instance.GetDeploymentId()).GetHost())
+		if run.GetState() == schedulepb.State_STATE_RUNNING && machine == host {
+			app := run.GetApp().GetProject() + "/" + run.GetApp().GetApp()
+			lines = append(lines, fmt.Sprintf("the scheduled command %s of %s", run.GetName(), app))
+		}
+	}
+	return lines
+}
+
+// isCaughtUp reports whether a server responds, and has nearly all of the state in tx. A nil server has caught up.
+func (t Task) isCaughtUp(ctx context.Context, tx *state.Tx, node *clusterpb.Node) (bool, error) {
+	if node == nil {
+		return true, nil
+	}
+	answer, err := t.Servers.Members(ctx, &clusterpb.MembersRequest{Status: true})
+	caughtUp := func(m *clusterpb.Member) bool {
+		responds := m.GetNode().GetId() == node.GetId() && m.GetAppliedIndex() > 0
+		return responds && m.GetAppliedIndex()+maxLag >= tx.Meta().Index
+	}
+	return slices.ContainsFunc(answer.GetMembers(), caughtUp), err
+}

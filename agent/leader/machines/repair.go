@@ -1,0 +1,63 @@
+package machines
+
+import (
+	"slices"
+	"time"
+
+	"waypoint/api/jobpb"
+	"waypoint/database/members"
+	"waypoint/fsm/state"
+)
+
+const (
+	// maxRepairs is how often the leader tries to repair a database before the machines change again.
+	maxRepairs = 4
+	// joinPatience is how long repairs wait for a new machine to join the swarm, so that it can get members.
+	joinPatience = 15 * time.Minute
+)
+
+// dueRepairs returns the jobs that give databases their missing members. No database is repaired during a drain.
+func dueRepairs(tx *state.Tx, now time.Time) []*jobpb.Spec {
+	var changedAt time.Time // when a machine was last added, or has last come back
+	for _, m := range tx.Machines() {
+		createdAt := m.GetCreatedAt().AsTime()
+		isJoining := m.GetSpreadBootId() == "" && now.Sub(createdAt) < joinPatience
+		if m.GetDrain() != nil || isJoining {
+			return nil
+		}
+		changedAt = latest(changedAt, createdAt)
+	}
+	for _, job := range tx.MachineJobs() {
+		changedAt = latest(changedAt, job.GetCreatedAt().AsTime())
+	}
+	return slices.DeleteFunc(members.Repairs(tx), func(spec *jobpb.Spec) bool {
+		return !isRepairDue(spec, tx.JobsOfProject(spec.GetProject()), changedAt, now)
+	})
+}
+
+// isRepairDue reports whether a repair may be tried now, given the jobs of its project. Repairs that have succeeded
+// count too, because they have evidently not helped.
+func isRepairDue(spec *jobpb.Spec, jobs []*jobpb.Job, since, now time.Time) bool {
+	var last *jobpb.Job
+	tries := 0
+	for _, job := range jobs {
+		other := job.GetSpec()
+		sameWork := other.GetOperation() == spec.GetOperation() && other.GetWorkspace() == spec.GetWorkspace() &&
+			other.GetDatabase().GetName() == spec.GetDatabase().GetName()
+		if !sameWork || job.GetCreatedAt().AsTime().Before(since) {
+			continue
+		}
+		tries++
+		if last == nil || job.GetEndedAt().AsTime().After(last.GetEndedAt().AsTime()) {
+			last = job
+		}
+	}
+	return tries == 0 || (tries < maxRepairs && isRetryDue(last, tries, retryLater, now))
+}
+
+func latest(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

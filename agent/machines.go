@@ -1,0 +1,31 @@
+package agent
+
+import (
+	"context"
+
+	"waypoint/agent/leader"
+	"waypoint/agent/leader/jobs"
+	"waypoint/agent/leader/machines"
+	"waypoint/api/deploymentpb"
+	"waypoint/fsm/state"
+	"waypoint/internal/access"
+	"waypoint/rpc/call"
+)
+
+// lookAfterMachines registers the task that drains and resumes machines while this node leads.
+func (a *Agent) lookAfterMachines(store *state.Store, servers machines.Servers) {
+	task := machines.Task{
+		Store:   store,
+		Servers: servers,
+		AwaitRequests: func(ctx context.Context, instance *deploymentpb.Instance) {
+			a.hostnames.DrainInstance(ctx, instance, false)
+		},
+		Waiting: jobs.Waiting,
+		Now:     a.cluster.Consensus.Clock.Now,
+		Logger:  a.logger.Named("machines"),
+	}
+	a.whileLeader("machines", func(ctx context.Context, term leader.Term) error {
+		// The task asks services, which show a caller only what it may see. The leader's own state is current.
+		return task.Run(call.With(ctx, &call.Info{Scope: access.Everything(), Stale: true}), term)
+	})
+}
