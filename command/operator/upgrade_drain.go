@@ -10,6 +10,7 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/execpb"
+	"waypoint/api/machinepb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
@@ -32,6 +33,8 @@ const nodeDrainHelp = `It asks the node's instances and runners to move to other
 and waits until the node can be stopped: the other voters have a quorum, and nobody depends on the node. Exec
 sessions and log readers move too. If the servers answer DNS, the node leaves the zone first: the command waits
 12 s for resolvers to forget it, and up to a minute more while visitors still come.
+
+It drains only the server. To switch off the whole machine, use "waypoint machine drain" instead.
 
 The node stays drained until it restarts, or until -cancel. Meanwhile it takes no new clients, except for those
 that can reach no other node: it never disconnects them. Only one node can be drained at a time.
@@ -69,6 +72,7 @@ func UpgradeDrainCommand() *cli.Command {
 				}
 				if !cancel {
 					d := &nodeDrainWatcher{env: env, api: api, node: reply.GetNode(), json: conn.JSON}
+					d.machineWarning = machineWarning(ctx, cc, reply.GetNode().GetName())
 					return d.run(ctx, conn.Timeout)
 				}
 				return conn.Show(env, reply, func(w io.Writer) error {
@@ -80,12 +84,54 @@ func UpgradeDrainCommand() *cli.Command {
 	}
 }
 
+// machineWarning says that a server's machine must not be switched off, if something else runs there. It returns ""
+// if nothing does, or if the servers are too old to know.
+func machineWarning(ctx context.Context, cc cli.Conn, server string) string {
+	reply, _ := machinepb.NewMachineServiceClient(cc).List(ctx, &machinepb.ListRequest{})
+	for _, status := range reply.GetMachines() {
+		if status.GetMachine().GetServer() != server {
+			continue
+		}
+		work := describeWorkloads(status.GetWorkloads())
+		if work == "" {
+			return ""
+		}
+		name := status.GetMachine().GetName()
+		remedy := fmt.Sprintf(`run "waypoint machine drain %s"`, name)
+		if !status.GetRegistered() {
+			remedy = `adopt the machines with "waypoint machine init", and ` + remedy
+		}
+		return fmt.Sprintf("This is only the server: machine %s still runs %s. Before you switch it off, %s.",
+			name, work, remedy)
+	}
+	return ""
+}
+
+// describeWorkloads counts what would be interrupted if a machine went off.
+func describeWorkloads(workloads []*machinepb.Workload) string {
+	var parts []string
+	var instances uint32
+	for _, w := range workloads {
+		if w.GetRole() == "primary" {
+			parts = append(parts, "the primary of "+output.AppPath(w.GetApp()))
+		} else {
+			instances += w.GetInstances()
+		}
+	}
+	if instances > 0 {
+		parts = append(parts, amount.Count(instances, "instance"))
+	}
+	return strings.Join(parts, " and ")
+}
+
 // nodeDrainWatcher waits until a drained node can be stopped, and shows the progress.
 type nodeDrainWatcher struct {
 	env  *cli.Env
 	api  clusterpb.ClusterClient
 	node *clusterpb.Node
 	json bool
+	// machineWarning is a line about what still runs on the node's machine, or "".
+	machineWarning string
 
 	began        time.Time
 	lastResponse time.Time // when the drained node last responded
@@ -181,6 +227,9 @@ func (d *nodeDrainWatcher) finish(s *clusterpb.DrainStatusResponse) error {
 	}
 	p := printer{w: d.env.Stdout}
 	p.print("Node %s can be stopped now. It stays drained until it restarts.\n", d.node.GetName())
+	if d.machineWarning != "" {
+		p.print("%s\n", output.Escape(d.machineWarning))
+	}
 	for _, stream := range s.GetStreams() {
 		outcome := "continues through another node"
 		if stream.GetMethod() == execpb.Exec_Forward_FullMethodName {
