@@ -116,6 +116,9 @@ func clusterCommands() cli.Table {
 	return cli.Table{
 		group(headingCluster, "machine", "Set up and look after the machines", "waypoint machine list"),
 		{Name: "machine list", New: machine.ListCommand},
+		{Name: "machine drain", New: machine.DrainCommand},
+		{Name: "machine resume", New: machine.ResumeCommand},
+		{Name: "machine reboot", New: machine.RebootCommand},
 		{Name: "machine agent", New: daemon.MachineAgentCommand},
 		group(headingCluster, "server", "Run and add server nodes", "waypoint server run -bootstrap -data-dir=n1"),
 		{Name: "server run", New: daemon.ServerRunCommand},

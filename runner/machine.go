@@ -51,7 +51,8 @@ func (s machineStage) Ready(ctx context.Context, deployment string) (map[string]
 // RunningJob implements machines.Cluster.
 func (s machineStage) RunningJob(ctx context.Context, project, workspace, app string) (string, error) {
 	running := []jobpb.State{jobpb.State_STATE_RUNNING}
-	answer, err := s.jobs.List(ctx, &jobpb.ListRequest{Project: project, Workspace: workspace, App: app, States: running})
+	req := &jobpb.ListRequest{Project: project, Workspace: workspace, App: app, States: running}
+	answer, err := s.jobs.List(ctx, req)
 	if err != nil {
 		return "", fmt.Errorf("list the running jobs: %w", err)
 	}

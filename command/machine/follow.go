@@ -3,8 +3,6 @@ package machine
 import (
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -39,12 +37,12 @@ func (f *drainFollower) drain(ctx context.Context, req *machinepb.DrainRequest) 
 	name := req.GetName()
 	reply, err := f.api.Drain(ctx, req)
 	if err != nil {
-		return fmt.Errorf("drain machine %s: %w", name, err)
+		return explainOldServers("drain machine "+name, err)
 	}
 	started := reply.GetMachine().GetDrain()
 	return f.await(ctx, name, "is not drained yet", func(m *machinepb.Machine) (bool, error) {
 		now := m.GetDrain()
-		ended := now.GetId() != started.GetId() || now.GetPhase() == machinepb.Drain_PHASE_RESUMING
+		ended := now == nil || now.GetPhase() == machinepb.Drain_PHASE_RESUMING
 		rebooted := m.GetFacts().GetBootId() != started.GetBootId()
 		if ended && !rebooted {
 			return false, errs.New(errs.Conflict, "machine %s was resumed before it was drained", name)
@@ -61,7 +59,7 @@ func (f *drainFollower) resume(ctx context.Context, name string) error {
 	}
 	_, err = f.api.Resume(ctx, &machinepb.ResumeRequest{Name: name})
 	if err != nil {
-		return fmt.Errorf("resume machine %s: %w", name, err)
+		return explainOldServers("resume machine "+name, err)
 	}
 	return f.awaitResumed(ctx, name)
 }
@@ -116,13 +114,13 @@ func (f *drainFollower) machine(ctx context.Context, name string) (*machinepb.Ma
 	defer cancel()
 	reply, err := f.api.List(ctx, &machinepb.ListRequest{})
 	if err != nil {
-		return nil, fmt.Errorf("list the machines: %w", err)
+		return nil, explainOldServers("list the machines", err)
 	}
-	i := slices.IndexFunc(reply.GetMachines(), func(s *machinepb.Status) bool { return s.GetMachine().GetName() == name })
-	if i < 0 {
+	status := statusOfMachine(reply.GetMachines(), name)
+	if status == nil {
 		return nil, errs.New(errs.NotFound, `the cluster has no machine %s: see "waypoint machine list"`, name)
 	}
-	return reply.GetMachines()[i].GetMachine(), nil
+	return status.GetMachine(), nil
 }
 
 // describeDrainProgress says what a drain waits for. It returns "" until the leader has reported about the phase.
@@ -132,7 +130,7 @@ func describeDrainProgress(d *machinepb.Drain) string {
 	case d.GetPhase() == machinepb.Drain_PHASE_DRAINED && d.GetReason() == machinepb.Drain_REASON_REBOOT:
 		parts = append(parts, "waiting for the reboot")
 	case len(d.GetWaiting()) > 0:
-		parts = append(parts, "waiting for "+strings.Join(d.GetWaiting(), ", "))
+		parts = append(parts, "waiting for "+strings.Join(d.GetWaiting(), "; for "))
 	}
 	if d.GetError() != "" {
 		parts = append(parts, "trying again after: "+d.GetError())

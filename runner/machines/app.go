@@ -59,7 +59,8 @@ func (j *job) apps(ctx context.Context) ([]*app, error) {
 		if labels[engine.LabelDeployment] == "" || labels[engine.LabelReplicas] == "" {
 			continue
 		}
-		name := fmt.Sprintf("%s/%s v%s", labels[engine.LabelProject], labels[engine.LabelApp], labels[engine.LabelVersion])
+		name := fmt.Sprintf("%s/%s v%s",
+			labels[engine.LabelProject], labels[engine.LabelApp], labels[engine.LabelVersion])
 		apps = append(apps, &app{job: j, service: s, name: name, listed: newLayout(ofService[s.ID], nodes)})
 	}
 	slices.SortFunc(apps, func(a, b *app) int { return cmp.Compare(a.service.Spec.Name, b.service.Spec.Name) })

@@ -1,0 +1,42 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+
+	"waypoint/command/cli"
+)
+
+// ResumeCommand returns the command "machine resume".
+func ResumeCommand() *cli.Command {
+	f := cli.NewFlags()
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Synopsis: "Give a drained machine its work back",
+		Args:     "NAME",
+		Help: `It waits until the machine's server has caught up, its runner is connected, its members of databases
+replicate, and it has its share of the instances. It also ends a drain that has not finished, and calls off a reboot
+that has not begun.
+
+The cluster does the work, and goes on if the command is interrupted. Without -timeout, the command waits up to
+10 minutes.`,
+		Examples: "waypoint machine resume b",
+		Flags:    f,
+		Complete: completeMachines(f),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			name, err := cli.OneArg(args, "NAME")
+			if err != nil {
+				return err
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				s := newDrainSession(env, conn, cc)
+				ctx, cancel := s.phase(ctx)
+				defer cancel()
+				if err := s.follower(name).resume(ctx, name); err != nil {
+					return err
+				}
+				return s.finish(ctx, name, fmt.Sprintf("Machine %s is in service.", name))
+			})
+		},
+	}
+}
