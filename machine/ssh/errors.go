@@ -35,10 +35,12 @@ func explain(destination string, code int, stdout, stderr string) error {
 		return errs.New(errs.Unauthenticated,
 			`the host key has changed: if the machine was installed anew, remove its old key with "ssh-keygen -R HOST"`)
 	case strings.Contains(stderr, "Host key verification failed"):
-		return errs.New(errs.Unauthenticated, `the host key is unknown: run "ssh %s" once, and accept the key`, destination)
+		return errs.New(errs.Unauthenticated,
+			`the host key is unknown: run "ssh %s" once, and accept the key`, destination)
 	case strings.Contains(stderr, "Permission denied") || strings.Contains(stderr, "Too many authentication failures"):
 		return errs.New(errs.Unauthenticated,
-			`the machine refused your ssh key (%s): load the right key with "ssh-add", or install it with "ssh-copy-id %s"`,
+			`the machine refused your ssh key (%s): load the right key with "ssh-add", `+
+				`or install it with "ssh-copy-id %s"`,
 			said, destination)
 	}
 	return errs.New(errs.Unavailable, `ssh cannot connect (%s): check that "ssh %s" works`, said, destination)

@@ -61,14 +61,16 @@ const (
 // user's ProxyCommand.
 func CheckDestination(destination string) error {
 	unsafe := func(r rune) bool {
-		return r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("@.-_:/[]+%", r)
+		plain := r <= unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsDigit(r))
+		return !plain && !strings.ContainsRune("@.-_:/[]+%", r)
 	}
 	rest := strings.TrimPrefix(destination, "ssh://")
 	host := rest[strings.LastIndex(rest, "@")+1:]
 	likeOption := strings.HasPrefix(rest, "-") || strings.HasPrefix(host, "-")
 	if host == "" || likeOption || len(destination) > maxDestination || strings.ContainsFunc(destination, unsafe) {
 		return errs.New(errs.Invalid,
-			"%.80q is no ssh destination: use USER@HOST, ssh://USER@HOST:PORT or a host of your ssh configuration", destination)
+			"%.80q is no ssh destination: use USER@HOST, ssh://USER@HOST:PORT or a host of your ssh configuration",
+			destination)
 	}
 	return nil
 }
@@ -167,7 +169,8 @@ func (c *Conn) Pipe(ctx context.Context, stdin io.Reader, script string, args ..
 	case cmd.ProcessState == nil:
 		return "", errs.New(errs.Invalid, "run ssh: %w; install the OpenSSH client", err)
 	case result.started:
-		return "", errs.New(errs.Unavailable, "the ssh connection broke: %s", cmp.Or(lastLines(result.stderr, 1), "no reason"))
+		return "", errs.New(errs.Unavailable, "the ssh connection broke: %s",
+			cmp.Or(lastLines(result.stderr, 1), "no reason"))
 	}
 	return "", explain(c.destination, cmd.ProcessState.ExitCode(), stdout.String(), stderr.String())
 }
@@ -192,11 +195,16 @@ func (c *Conn) Close() {
 	cmd := exec.Command(c.program(), c.arguments("-O", "exit", "--", c.destination)...)
 	cmd.Env = c.cfg.Environ
 	if cmd.Start() == nil {
-		timer := time.AfterFunc(closeTimeout, func() { _ = cmd.Process.Kill() })
-		_ = cmd.Wait() // It fails if there is no connection. One that is left over ends after ControlPersist.
-		timer.Stop()
+		waitOrKill(cmd) // A connection that is left over ends after ControlPersist.
 	}
 	_ = os.RemoveAll(c.dir) // It is a temporary directory.
+}
+
+// waitOrKill waits for a process that should be about to exit, and whose exit code does not matter.
+func waitOrKill(cmd *exec.Cmd) {
+	timer := time.AfterFunc(closeTimeout, func() { _ = cmd.Process.Kill() })
+	defer timer.Stop()
+	_ = cmd.Wait()
 }
 
 func (c *Conn) program() string { return cmp.Or(c.cfg.Program, "ssh") }
