@@ -1,0 +1,108 @@
+package setup
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// describe fills in the steps and notes.
+func (p *Plan) describe(s *survey) {
+	for _, m := range p.Machines {
+		m.Steps = p.stepsOf(s, m)
+	}
+	step := func(format string, args ...any) { p.Steps = append(p.Steps, fmt.Sprintf(format, args...)) }
+	switch {
+	case p.AwaitsUpgrade:
+		step("remember on this computer how ssh reaches the machines")
+	case s.cluster.configured():
+	case p.mesh():
+		step("connect the containers by the encrypted network %s, and close the swarm's ports to others", p.meshPrefix)
+	default:
+		step("close the swarm's ports to all but the cluster's machines")
+	}
+	if p.fresh {
+		step(`run "waypoint up" and its like on the machines`)
+	}
+	if domain := s.wishes.URLs.GetDomain(); domain != "" {
+		step("serve apps at APP.%s", domain)
+	}
+	if directory := s.wishes.URLs.GetAcmeDirectory(); directory != "" {
+		step("order certificates from %s, whose terms of service you accept", directory)
+	}
+	if !s.wishes.Add {
+		step("save a login and the root keyring on this computer")
+	}
+	for _, peer := range s.peers {
+		if peer.platform.firewall != "" {
+			step("open %s on %s for the new machines", peer.platform.firewall, peer.Name)
+		}
+	}
+	p.Notes = append(p.Notes, p.notes(s)...)
+}
+
+func (p *Plan) stepsOf(s *survey, m *Machine) []string {
+	f := m.facts
+	steps := []string{}
+	step := func(needed bool, format string, args ...any) {
+		if needed {
+			steps = append(steps, fmt.Sprintf(format, args...))
+		}
+	}
+	adopted := f.Node != nil && !f.serverConfig.generated() || !m.newRunner && !f.runnerConfig.generated()
+	step(adopted && s.registered(m.Name) == nil, "adopt it with its data and settings")
+	if p.AwaitsUpgrade {
+		return steps
+	}
+	step(f.platform.unfinishedPackages, "finish an interrupted installation of packages")
+	step(len(m.packages) > 0 && f.platform.has("apt-get"), "install %s", strings.Join(m.packages, ", "))
+	step(!f.inUse(), "install Waypoint %s", f.newRelease)
+	step(f.platform.firewall != "" && p.addsTo(s, m), "open its ports in %s", f.platform.firewall)
+	step(m.firstStart == bootstrap, "create the cluster")
+	step(m.firstStart == join, "add a server")
+	_, localDNS := p.takenPorts(m)
+	step(localDNS != "", "answer DNS only at %s, because another program has that port of another address", localDNS)
+	step(f.Node != nil && !f.Server.Active, "start the server")
+	step(f.Node != nil && f.serverConfig.values["bootstrap"] == "true",
+		"remove bootstrap from server.hcl, which could create a second cluster")
+	step(m.newService || !f.Service.Active, "start the machine service")
+	step(m.newRunner && p.swarm, "start a runner, and put Docker into the swarm")
+	step(m.newRunner && !p.swarm || !m.newRunner && !f.Runner.Active, "start the runner")
+	return steps
+}
+
+// addsTo reports whether a machine gets anything that other machines must reach, or any new machine to talk to.
+func (p *Plan) addsTo(s *survey, m *Machine) bool {
+	isNew := func(m *Machine) bool { return m.newRunner || m.firstStart != "" || s.registered(m.Name) == nil }
+	return isNew(m) || slices.ContainsFunc(p.Machines, isNew)
+}
+
+func (p *Plan) notes(s *survey) (notes []string) {
+	note := func(needed bool, format string, args ...any) {
+		if needed {
+			notes = append(notes, fmt.Sprintf(format, args...))
+		}
+	}
+	servers := len(s.remainingNodes())
+	for _, m := range p.Machines {
+		f := m.facts
+		if m.firstStart != "" && (s.cluster.node(m.Server) == nil || m.Server == s.replacedServer()) {
+			servers++
+		}
+		note(len(m.packages) > 0 && !f.platform.has("apt-get") && !p.AwaitsUpgrade,
+			"%s lacks %s, which some builds need.", m.Name, strings.Join(m.packages, " and "))
+	}
+	note(servers < 3, "With fewer than three servers, the cluster stops when one of them is off. "+
+		`"waypoint machine add" adds more.`)
+	for _, node := range s.remainingNodes() {
+		isGiven := slices.ContainsFunc(p.Machines, func(m *Machine) bool { return m.Server == node.GetName() })
+		note(!isGiven && !s.cluster.configured(),
+			"The server %s is on none of these machines. Run this command again with its machine too.", node.GetName())
+	}
+	settled := s.cluster.configured()
+	note(!settled && !p.swarm, "The runners use no swarm, and stay that way. See docs/operations/swarm.md.")
+	note(!settled && p.swarm && !p.mesh() && s.wishes.Network != p.network,
+		"The existing swarm keeps its addresses, so the traffic between its containers is not encrypted. "+
+			"docs/operations/network.md says how to move it to the private network.")
+	return notes
+}

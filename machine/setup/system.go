@@ -1,0 +1,304 @@
+package setup
+
+import (
+	"cmp"
+	"encoding/json"
+	"encoding/pem"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"waypoint/cluster/datadir"
+	"waypoint/errs"
+	"waypoint/protocol"
+)
+
+// System is what a shell finds out about a machine.
+type System struct {
+	Name string // the host name, unless the runner's configuration names the machine
+	ID   string // the content of /etc/machine-id
+	Arch string // as Go names it
+
+	Program  string // the path of the installed waypoint, or ""
+	Release  string // of that program
+	Packaged bool   // that program belongs to the Debian package
+
+	DataDir string        // of the server
+	Node    *datadir.Node // It is nil if the data directory holds no server.
+
+	Server, Runner, Service Unit
+
+	platform platform
+	docker   engine
+	data     serverData
+	// serverConfig and runnerConfig are the shipped files if the machine has none.
+	serverConfig, runnerConfig *config
+	runnerLogin, serviceLogin  storedLogin
+	// firstStart is "bootstrap" or "join" if an earlier run has prepared the server's first start, and has not seen it end.
+	firstStart string
+}
+
+// Unit is the state of a systemd unit.
+type Unit struct {
+	Installed, Enabled bool
+	Active             bool // It runs or is starting.
+	ready              bool
+}
+
+// platform describes the operating system.
+type platform struct {
+	kernel       string // "Linux"
+	name         string // of the distribution
+	systemd      bool
+	commands     []string // those of inspectScript that are installed
+	certificates bool     // the system has the certificates of public authorities
+	// unfinishedPackages is true if dpkg was interrupted, or is running.
+	unfinishedPackages bool
+	firewall           string // "ufw" or "firewalld" if that is active
+	// freeForData and freeForPrograms are the free bytes for /var/lib and for /usr/local.
+	freeForData, freeForPrograms uint64
+}
+
+func (p platform) has(command string) bool { return slices.Contains(p.commands, command) }
+
+// engine describes Docker.
+type engine struct {
+	unit       Unit
+	substitute string // what provides the command "docker", if that is Podman or a snap
+	swarmFiles bool   // the engine has the files of a member of a swarm
+	info       engineInfo
+}
+
+// engineInfo is a part of the output of "docker info".
+type engineInfo struct {
+	LiveRestoreEnabled  bool
+	DefaultAddressPools []struct{ Base string }
+	Swarm               struct {
+		LocalNodeState   string
+		NodeAddr         string
+		ControlAvailable bool
+		RemoteManagers   []struct{ Addr string }
+		Cluster          struct{ ID string }
+	}
+}
+
+func (e engine) inSwarm() bool {
+	return !slices.Contains([]string{"", "inactive"}, e.info.Swarm.LocalNodeState)
+}
+
+// serverData describes the server's data directory.
+type serverData struct {
+	files     []string
+	pending   string // the operation that has not finished
+	addresses datadir.Addresses
+	cas       []string // the fingerprints of the cluster's authorities, beginning with the current one
+}
+
+// storedLogin is what an environment file says about a cluster, without the secret of its token.
+type storedLogin struct {
+	present     bool
+	ca, tokenID string // Each is "" if it is unknown.
+}
+
+// showFunction prints its input with a key before each line.
+const showFunction = `
+show() { while IFS= read -r line || [ -n "$line" ]; do printf '%s=%s\n' "$1" "$line"; done; }
+file() { [ ! -f "$2" ] || show "$1" <"$2"; }
+`
+
+// inspectScript prints lines of the form KEY=VALUE. It assumes nothing about the machine.
+const inspectScript = showFunction + `
+set +e
+exec 2>/dev/null
+unit() { systemctl show -p LoadState -p ActiveState -p UnitFileState "$2" | show "$1"; }
+login() { sed -n -e 's/^WAYPOINT_SERVER_CA=/ca /p' -e 's/^WAYPOINT_SERVER_TOKEN=.\{0,1\}wp1_\([^_]*\).*/id \1/p' \
+	-e 's/^WAYPOINT_SERVER_TOKEN=.*/token/p' "$2" | show "$1"; }
+free() { df -Pk "$2" | { read -r _ && read -r _ _ _ kib _ && echo "$1=$kib"; }; }
+
+# A server that an interrupted run has started may be about to create the cluster.
+tries=0
+while [ -f "$5" ] && [ "$(systemctl show -p SubState waypoint-server)" = SubState=start ] && [ $tries -lt 30 ]; do
+	sleep 1
+	tries=$((tries + 1))
+done
+sed -n -e 's/^WAYPOINT_BOOTSTRAP=.*/firstStart=bootstrap/p' -e 's/^WAYPOINT_JOIN_TOKEN=.*/firstStart=join/p' "$5"
+
+uname -s | show kernel
+uname -m | show cpu
+uname -n | show name
+file id /etc/machine-id
+(. /etc/os-release && echo "distribution=$PRETTY_NAME")
+[ -d /run/systemd/system ] && echo systemd=yes
+for command in apt-get btrfs dpkg git gzip nft ps; do command -v $command >/dev/null && echo "command=$command"; done
+[ -s /etc/ssl/certs/ca-certificates.crt ] || [ -s /etc/pki/tls/certs/ca-bundle.crt ] || [ -s /etc/ssl/ca-bundle.pem ] &&
+	echo certificates=yes
+[ -n "$(ls /var/lib/dpkg/updates)" ] || grep -Eq '^Status: .* (half-|unpacked|triggers-)' /var/lib/dpkg/status &&
+	echo unfinishedPackages=yes
+ufw status | grep -q '^Status: active' && echo firewall=ufw
+firewall-cmd --state >/dev/null && echo firewall=firewalld
+free freeForData /var/lib
+free freeForPrograms /usr/local
+
+unit docker docker.service
+docker --version | grep -qi podman && echo dockerSubstitute=Podman
+[ -e /snap/bin/docker ] && echo "dockerSubstitute=a snap"
+[ -f /var/lib/docker/swarm/docker-state.json ] && echo swarmFiles=yes
+systemctl is-active --quiet docker.service && timeout 30 docker info --format '{{json .}}' | show dockerInfo
+
+unit server waypoint-server.service
+unit runner waypoint-runner.service
+unit service waypoint-machine.service
+file serverConfig "$1"
+file runnerConfig "$2"
+login runnerLogin "$3"
+login serviceLogin "$4"
+for program in $(systemctl show -p ExecStart waypoint-server.service waypoint-runner.service |
+	sed -n 's|^ExecStart={ path=\([^ ]*/waypoint\) .*|\1|p') /usr/local/bin/waypoint /usr/bin/waypoint; do
+	[ -x "$program" ] || continue
+	echo "program=$program"
+	"$program" version -client -json </dev/null | show build
+	[ "$program" = /usr/bin/waypoint ] && grep -qx /usr/bin/waypoint /var/lib/dpkg/info/waypoint.list && echo packaged=yes
+	break
+done
+true`
+
+// inspectDataScript prints the files of a data directory that are not secret.
+const inspectDataScript = showFunction + `
+[ -d "$1" ] || exit 0
+ls -A "$1" | show files
+for name in node.json pending.json addresses.json node.crt; do file $name "$1/$name"; done`
+
+// values are the lines of a script's output by their keys.
+type values map[string][]string
+
+func parseValues(output string) values {
+	v := values{}
+	for line := range strings.Lines(output) {
+		key, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
+		v[key] = append(v[key], value)
+	}
+	return v
+}
+
+func (v values) text(key string) string { return strings.Join(v[key], "\n") }
+
+func (v values) has(key string) bool { return len(v[key]) > 0 }
+
+// decode reads JSON. It leaves the target as it is if the text is missing or damaged.
+func (v values) decode(key string, target any) { _ = json.Unmarshal([]byte(v.text(key)), target) }
+
+func (v values) kibibytes(key string) uint64 {
+	n, _ := strconv.ParseUint(v.text(key), 10, 64) // What df does not know counts as full.
+	return n << 10
+}
+
+func (v values) unit(key string) Unit {
+	properties := parseValues(v.text(key))
+	state := properties.text("ActiveState")
+	return Unit{
+		Installed: properties.text("LoadState") == "loaded",
+		Enabled:   properties.text("UnitFileState") == "enabled",
+		Active:    slices.Contains([]string{"active", "activating", "reloading"}, state),
+		ready:     state == "active",
+	}
+}
+
+func (v values) login(key string) (login storedLogin) {
+	for _, line := range v[key] {
+		kind, value, _ := strings.Cut(line, " ")
+		switch kind {
+		case "ca":
+			login.ca = strings.Trim(value, "\"' \r")
+		case "id", "token":
+			login.present, login.tokenID = true, value
+		}
+	}
+	return login
+}
+
+func parseSystem(output string) (*System, error) {
+	v := parseValues(output)
+	s := &System{
+		ID:       v.text("id"),
+		Arch:     goArch(v.text("cpu")),
+		Program:  v.text("program"),
+		Packaged: v.has("packaged"),
+		Server:   v.unit("server"),
+		Runner:   v.unit("runner"),
+		Service:  v.unit("service"),
+		platform: platform{
+			kernel:             v.text("kernel"),
+			name:               cmp.Or(v.text("distribution"), v.text("kernel")),
+			systemd:            v.has("systemd"),
+			commands:           v["command"],
+			certificates:       v.has("certificates"),
+			unfinishedPackages: v.has("unfinishedPackages"),
+			firewall:           v.text("firewall"),
+			freeForData:        v.kibibytes("freeForData"),
+			freeForPrograms:    v.kibibytes("freeForPrograms"),
+		},
+		docker:       engine{unit: v.unit("docker"), substitute: v.text("dockerSubstitute"), swarmFiles: v.has("swarmFiles")},
+		runnerLogin:  v.login("runnerLogin"),
+		serviceLogin: v.login("serviceLogin"),
+		firstStart:   v.text("firstStart"),
+	}
+	v.decode("dockerInfo", &s.docker.info)
+	var build struct{ Release string }
+	v.decode("build", &build)
+	s.Release = build.Release
+
+	var err error
+	if s.serverConfig, err = parseConfig(serverConfig, v["serverConfig"]); err != nil {
+		return nil, errs.New(errs.Invalid, "%w: correct the file", err)
+	}
+	if s.runnerConfig, err = parseConfig(runnerConfig, v["runnerConfig"]); err != nil {
+		return nil, errs.New(errs.Invalid, "%w: correct the file", err)
+	}
+	s.DataDir = cmp.Or(s.serverConfig.values["data_dir"], defaultDataDir)
+	s.Name = cmp.Or(s.runnerConfig.values["host"], v.text("name"))
+	if !s.runnerLogin.present && s.runnerConfig.values["token"] != "" {
+		s.runnerLogin = storedLogin{present: true, ca: s.runnerConfig.values["ca"]}
+	}
+	return s, nil
+}
+
+func (s *System) parseData(output string) {
+	v := parseValues(output)
+	var node datadir.Node
+	v.decode("node.json", &node)
+	if node.ClusterID != "" {
+		s.Node = &node
+	}
+	var pending datadir.Pending
+	v.decode("pending.json", &pending)
+	s.data = serverData{files: v["files"], pending: pending.Operation}
+	v.decode("addresses.json", &s.data.addresses)
+	_, rest := pem.Decode([]byte(v.text("node.crt"))) // The first certificate is the server's own.
+	for {
+		var block *pem.Block
+		block, rest = pem.Decode(rest)
+		if block == nil {
+			return
+		}
+		s.data.cas = append(s.data.cas, protocol.Fingerprint(block.Bytes))
+	}
+}
+
+// goArch translates the output of "uname -m".
+func goArch(cpu string) string {
+	names := map[string]string{"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "i686": "386"}
+	return cmp.Or(names[cpu], cpu)
+}
+
+// inUse reports whether the machine has a server or a runner, whose programs only an upgrade may replace.
+func (s *System) inUse() bool { return s.Node != nil || s.runnerLogin.present }
+
+// hostOf returns the IP address in a text of the form "host:port". It is invalid if the text names no single address.
+func hostOf(hostPort string) netip.Addr {
+	parsed, err := netip.ParseAddrPort(hostPort)
+	if err != nil || parsed.Addr().IsUnspecified() {
+		return netip.Addr{}
+	}
+	return parsed.Addr().Unmap()
+}
