@@ -115,11 +115,14 @@ func recordCommands() cli.Table {
 func clusterCommands() cli.Table {
 	return cli.Table{
 		group(headingCluster, "machine", "Set up and look after the machines", "waypoint machine list"),
+		{Name: "machine init", New: machine.InitCommand},
+		{Name: "machine add", New: machine.AddCommand},
 		{Name: "machine list", New: machine.ListCommand},
 		{Name: "machine drain", New: machine.DrainCommand},
 		{Name: "machine resume", New: machine.ResumeCommand},
 		{Name: "machine reboot", New: machine.RebootCommand},
 		{Name: "machine agent", New: daemon.MachineAgentCommand},
+		{Name: "machine probe", New: machine.ProbeCommand},
 		group(headingCluster, "server", "Run and add server nodes", "waypoint server run -bootstrap -data-dir=n1"),
 		{Name: "server run", New: daemon.ServerRunCommand},
 		{Name: "server validate-config", New: daemon.ServerValidateConfigCommand},

@@ -68,7 +68,7 @@ When -acme changes, all certificates are ordered again. Each old one serves unti
 			if email != "" {
 				change.AcmeEmail = &email
 			}
-			change.AcmeDirectory = acmeDirectory(acme)
+			change.AcmeDirectory = ACMEDirectory(acme)
 			req, err := binding.request(env, change)
 			if err != nil {
 				return err
@@ -91,8 +91,8 @@ When -acme changes, all certificates are ordered again. Each old one serves unti
 	}
 }
 
-// acmeDirectory returns the setting for a value of -acme. It returns nil, which changes nothing, for an empty value.
-func acmeDirectory(value string) *string {
+// ACMEDirectory returns the setting for a value of -acme. It returns nil, which changes nothing, for an empty value.
+func ACMEDirectory(value string) *string {
 	switch value {
 	case "":
 		return nil

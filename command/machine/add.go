@@ -1,0 +1,64 @@
+package machine
+
+import (
+	"context"
+
+	"waypoint/command/cli"
+	"waypoint/machine/setup"
+)
+
+// AddCommand returns the command "machine add".
+func AddCommand() *cli.Command {
+	f := cli.NewFlags()
+	machines, apply := addFlags(f), newApplyFlags(f)
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Synopsis: "Add machines to the cluster",
+		Args:     "[USER@]HOST...",
+		Help: `It checks and sets up each machine as "waypoint machine init" does. A machine gets a server while the
+cluster has fewer servers than it should, and is otherwise a worker, which runs only apps and builds. The cluster then
+gives the machine its share of the instances.
+
+After an interrupt or a failure, the same command goes on.`,
+		Examples: `waypoint machine add ubuntu@d
+			waypoint machine add root@d root@e -plan`,
+		Flags: f,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if _, err := machines.options(env, args); err != nil {
+				return err
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				s, err := machines.look(ctx, env, conn, cc, args, "")
+				if err != nil {
+					return err
+				}
+				defer s.Close(ctx)
+				result, err := apply.apply(ctx, env, s, conn.JSON)
+				if result == nil {
+					return err
+				}
+				if err := addServers(env, conn.Dialed.CA, result.Addrs); err != nil {
+					return err
+				}
+				return reportSetup(env, result, "", conn.JSON)
+			})
+		},
+	}
+}
+
+// look plans how machines join the cluster. replaces names a machine that the caller removes before it applies the
+// plan, or is "".
+func (a *addOptions) look(
+	ctx context.Context, env *cli.Env, conn *cli.Connection, cc cli.Conn, destinations []string, replaces string,
+) (*setup.Setup, error) {
+	options, err := a.options(env, destinations)
+	if err != nil {
+		return nil, err
+	}
+	options.Add, options.Replaces, options.Cluster = true, replaces, clusterOf(conn, cc)
+	return setup.Look(ctx, options)
+}
+
+func clusterOf(conn *cli.Connection, cc cli.Conn) *setup.Cluster {
+	return &setup.Cluster{Conn: cc, CA: cli.CAFingerprint(conn.Dialed.CA)}
+}

@@ -1,0 +1,180 @@
+package machine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/mail"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/posener/complete"
+	"golang.org/x/net/idna"
+
+	"waypoint/api/hostnamepb"
+	"waypoint/api/machinepb"
+	"waypoint/api/versionpb"
+	"waypoint/command/cli"
+	"waypoint/command/operator"
+	"waypoint/machine/setup"
+	"waypoint/machine/ssh"
+)
+
+const initHelp = `It reaches the machines with your ssh, as root or as a user with sudo. It checks all of them, shows
+its plan, and asks before it changes anything. It then installs Docker and Waypoint, creates the cluster with a private
+network for its containers, and logs you in.
+
+After an interrupt or a failure, the same command goes on. Machines that were set up by hand are adopted with their
+data and settings: name all of them.`
+
+// initFlags are the flags that describe a new cluster.
+type initFlags struct {
+	domain, acme, acmeEmail, network string
+	servers                          uint
+}
+
+// InitCommand returns the command "machine init".
+func InitCommand() *cli.Command {
+	f := cli.NewFlags()
+	var given initFlags
+	var contextName string
+	var asJSON bool
+	f.String(&given.domain, "domain", "", complete.PredictAnything, "serve each app at APP.`DOMAIN`")
+	f.String(&given.acmeEmail, "acme-email", "", complete.PredictAnything,
+		"order certificates for HTTPS, with this `address` for messages of the ACME server")
+	f.String(&given.acme, "acme", "", complete.PredictSet("letsencrypt", "off"),
+		"ACME `server`: letsencrypt, the URL of another one's directory, or off; "+
+			"default with -acme-email: letsencrypt, to whose terms of service you agree")
+	f.String(&given.network, "network", "", complete.PredictSet("mesh", "none"),
+		"`kind` of network for containers: mesh, or none if the machines have a private network; default: mesh")
+	f.Uint(&given.servers, "servers", 0, "`number` of servers: 1, 3 or 5; default: 3, or 5 with five machines or more")
+	f.String(&contextName, "context", "", cli.PredictContexts(),
+		"`name` of the context to save; default: the one of this cluster, or else a free name")
+	machines, apply := addFlags(f), newApplyFlags(f)
+	cli.JSONFlag(f, &asJSON)
+	return &cli.Command{
+		Synopsis: "Turn machines into a cluster",
+		Args:     "[USER@]HOST...",
+		Help:     initHelp,
+		Examples: `waypoint machine init root@a root@b ubuntu@c -domain=apps.example.com -acme-email=ops@example.com
+			waypoint machine init root@10.0.0.1 root@10.0.0.2 root@10.0.0.3 -network=none -plan
+			waypoint machine init a b c -from=waypoint_0.3.0_linux_arm64.tar.gz -auto-approve`,
+		Flags: f,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			options, err := machines.options(env, args)
+			if err != nil {
+				return err
+			}
+			if err := given.apply(&options.Wishes); err != nil {
+				return err
+			}
+			logins, err := newSavedLogins(env, contextName)
+			if err != nil {
+				return err
+			}
+			options.Logins = logins
+			s, err := setup.Look(ctx, options)
+			if err != nil {
+				return err
+			}
+			defer s.Close(ctx)
+			if err := logins.check(s.Plan); err != nil {
+				return err
+			}
+			result, err := apply.apply(ctx, env, s, asJSON)
+			if result == nil {
+				return err
+			}
+			return reportSetup(env, result, logins.name, asJSON)
+		},
+	}
+}
+
+// apply checks the flags, because the cluster that would refuse their values does not exist yet.
+func (f *initFlags) apply(wishes *setup.Wishes) error {
+	networks := map[string]machinepb.Network{
+		"":     machinepb.Network_NETWORK_UNSPECIFIED,
+		"mesh": machinepb.Network_NETWORK_MESH,
+		"none": machinepb.Network_NETWORK_NONE,
+	}
+	network, known := networks[f.network]
+	if !known {
+		return cli.Usagef("-network=%s: use mesh or none", f.network)
+	}
+	if !slices.Contains([]uint{0, 1, 3, 5}, f.servers) {
+		return cli.Usagef("-servers=%d: use 1, 3 or 5", f.servers)
+	}
+	wishes.Network, wishes.Servers, wishes.URLs = network, int(f.servers), &hostnamepb.Settings{}
+	if f.domain != "" {
+		profile := idna.New(idna.MapForLookup(), idna.BidiRule(), idna.StrictDomainName(true), idna.VerifyDNSLength(true))
+		domain, err := profile.ToASCII(strings.TrimSuffix(f.domain, "."))
+		if _, notIP := netip.ParseAddr(domain); err != nil || notIP == nil {
+			return cli.Usagef(`-domain=%s: use a domain like apps.example.com, without "http://" and port`, f.domain)
+		}
+		wishes.URLs.Domain, wishes.URLs.Off = &domain, new(false)
+	}
+	acme := f.acme
+	if f.acmeEmail != "" {
+		parsed, err := mail.ParseAddress(f.acmeEmail)
+		if err != nil || parsed.Address != f.acmeEmail {
+			return cli.Usagef("-acme-email=%s: use an address like ops@example.com", f.acmeEmail)
+		}
+		wishes.URLs.AcmeEmail, acme = &f.acmeEmail, cmp.Or(acme, "letsencrypt")
+	}
+	wishes.URLs.AcmeDirectory = operator.ACMEDirectory(acme)
+	if directory := wishes.URLs.GetAcmeDirectory(); directory != "" && !strings.HasPrefix(directory, "https://") {
+		return cli.Usagef("-acme=%s: use letsencrypt, off, or a URL that begins with https://", f.acme)
+	}
+	return nil
+}
+
+// finishAdoption registers the machines that init has only remembered because their cluster was too old, and starts
+// their machine services. It does nothing if there are no such machines.
+func finishAdoption(
+	ctx context.Context, env *cli.Env, conn *cli.Connection, cc cli.Conn, config ssh.Config, progress setup.Progress,
+) error {
+	local, err := setup.OpenLocal(env.Getenv)
+	if err != nil {
+		return nil // Without a home directory, nothing was remembered.
+	}
+	version, err := versionpb.NewVersionClient(cc).Get(ctx, &versionpb.GetRequest{})
+	if err != nil {
+		return fmt.Errorf("get the cluster's ID: %w", err)
+	}
+	known, err := local.Machines(version.GetClusterId())
+	if err != nil || len(known) == 0 {
+		return err
+	}
+	list, err := machinepb.NewMachineServiceClient(cc).List(ctx, &machinepb.ListRequest{})
+	if err != nil {
+		return fmt.Errorf("list the machines: %w", err)
+	}
+	var destinations []string
+	for _, machine := range known {
+		// A machine that the cluster does not list at all was removed, perhaps from another computer.
+		unfinished := func(status *machinepb.Status) bool {
+			isIt := status.GetMachine().GetName() == machine.Name ||
+				machine.Server != "" && status.GetMachine().GetServer() == machine.Server
+			return isIt && status.GetMachine().GetFacts() == nil
+		}
+		if slices.ContainsFunc(list.GetMachines(), unfinished) {
+			destinations = append(destinations, machine.SSH)
+		}
+	}
+	if len(destinations) == 0 {
+		return nil
+	}
+	s, err := setup.Look(ctx, setup.Options{
+		Destinations: destinations, SSH: config, Local: local, Progress: progress, Cluster: clusterOf(conn, cc),
+	})
+	if err != nil {
+		return err
+	}
+	defer s.Close(ctx)
+	for _, note := range s.Plan.Notes {
+		progress("", "Note: "+note)
+	}
+	_, err = s.Apply(ctx)
+	return err
+}

@@ -1,0 +1,144 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"sync"
+
+	"github.com/posener/complete"
+
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/machine/programs"
+	"waypoint/machine/setup"
+)
+
+// maxDestinations is how many machines a cluster may have.
+const maxDestinations = 100
+
+// fromOptions holds -from.
+type fromOptions struct{ paths []string }
+
+// fromFlag adds -from.
+func fromFlag(f *cli.Flags) *fromOptions {
+	o := &fromOptions{}
+	f.List(&o.paths, "from", complete.PredictFiles("*"),
+		"`path` of the archive, Debian package or directory with the programs; may be repeated for several CPUs; "+
+			"default: the directory of this program")
+	return o
+}
+
+func (o *fromOptions) open(env *cli.Env) (*programs.Source, error) {
+	var paths []string
+	for _, path := range o.paths {
+		paths = append(paths, env.Path(path))
+	}
+	return programs.Open(paths...)
+}
+
+// newProgress returns a function that prints each step to standard error.
+func newProgress(env *cli.Env) setup.Progress {
+	var mu sync.Mutex
+	style := env.Style(env.Stderr)
+	return func(machine, text string) {
+		mu.Lock()
+		defer mu.Unlock()
+		if machine != "" {
+			fmt.Fprint(env.Stderr, style.Bold(output.Escape(machine)+":")+" ")
+		}
+		fmt.Fprintln(env.Stderr, output.Escape(text))
+	}
+}
+
+// addOptions holds the flags of the commands that set up machines.
+type addOptions struct {
+	ssh                *sshOptions
+	from               *fromOptions
+	addrs, publicAddrs map[string]string
+}
+
+// addFlags adds the flags of the commands that set up machines.
+func addFlags(f *cli.Flags) *addOptions {
+	a := &addOptions{ssh: sshFlags(f), from: fromFlag(f)}
+	f.Map(&a.addrs, "advertise",
+		"`name=address` at which the other machines reach a machine; may be repeated; default: one that works")
+	f.Map(&a.publicAddrs, "public-addr",
+		"`name=address` at which visitors reach a machine; may be repeated; default: its public address")
+	return a
+}
+
+// options returns the options that init and add have in common.
+func (a *addOptions) options(env *cli.Env, destinations []string) (o setup.Options, err error) {
+	switch {
+	case len(destinations) == 0:
+		return o, cli.Usagef("the machines are missing: name them as you do for ssh, such as root@203.0.113.11")
+	case len(destinations) > maxDestinations:
+		return o, cli.Usagef("a cluster has at most %d machines", maxDestinations)
+	}
+	o = setup.Options{Destinations: destinations, SSH: a.ssh.config(env), Progress: newProgress(env)}
+	if o.Addrs, err = parseAddrs("advertise", a.addrs); err != nil {
+		return o, err
+	}
+	if o.PublicAddrs, err = parseAddrs("public-addr", a.publicAddrs); err != nil {
+		return o, err
+	}
+	if o.Programs, err = a.from.open(env); err != nil {
+		return o, err
+	}
+	o.Local, err = setup.OpenLocal(env.Getenv)
+	return o, err
+}
+
+func parseAddrs(flag string, texts map[string]string) (map[string]netip.Addr, error) {
+	addrs := map[string]netip.Addr{}
+	for name, text := range texts {
+		addr, err := netip.ParseAddr(text)
+		if err != nil || !addr.IsGlobalUnicast() || addr.Zone() != "" {
+			return nil, cli.Usagef("-%s=%s=%s: use an IP address that other machines can reach", flag, name, text)
+		}
+		addrs[name] = addr.Unmap()
+	}
+	return addrs, nil
+}
+
+// applyFlags are the flags that say whether a plan is carried out.
+type applyFlags struct {
+	approved bool
+	planOnly bool
+}
+
+func newApplyFlags(f *cli.Flags) *applyFlags {
+	a := &applyFlags{}
+	f.Bool(&a.approved, "auto-approve", "do not ask for confirmation; without a terminal, the command never asks")
+	f.Bool(&a.planOnly, "plan", "only check the machines and show the plan")
+	return a
+}
+
+// apply shows the plan, asks, and carries it out. The result is nil with -plan.
+func (a *applyFlags) apply(ctx context.Context, env *cli.Env, s *setup.Setup, asJSON bool) (*setup.Result, error) {
+	switch {
+	case a.planOnly && asJSON:
+		return nil, output.Value(env.Stdout, s.Plan)
+	case a.planOnly:
+		showPlan(env.Stdout, s.Plan)
+		return nil, nil
+	}
+	fmt.Fprintln(env.Stderr)
+	showPlan(env.Stderr, s.Plan)
+	fmt.Fprintln(env.Stderr)
+	// A plan deletes nothing, so a script need not approve it.
+	approval := &cli.Approval{Given: a.approved || !env.Terminal.Is(env.Stdin)}
+	// An interrupt must end the command while it waits for the answer, too.
+	answered := make(chan error, 1)
+	go func() { answered <- approval.Confirm(env, "Carry out this plan?") }()
+	select {
+	case err := <-answered:
+		if err != nil {
+			return nil, err
+		}
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	return s.Apply(ctx)
+}

@@ -1,0 +1,176 @@
+package machine
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"strings"
+
+	"waypoint/agent/edge/zone"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/internal/amount"
+	"waypoint/machine/setup"
+)
+
+// noteWidth is the width to which sentences are wrapped.
+const noteWidth = 100
+
+// showPlan prints what a setup will do.
+func showPlan(w io.Writer, plan *setup.Plan) {
+	w = output.Escaping(w)
+	list := func(heading string, steps []string) {
+		fmt.Fprintln(w, heading)
+		for _, step := range steps {
+			fmt.Fprintln(w, "  - "+step)
+		}
+	}
+	for _, m := range plan.Machines {
+		role := "worker"
+		if m.Server != "" {
+			role = "server"
+		}
+		heading := fmt.Sprintf("%s (%s), %s at %s", m.Name, m.Destination, role, m.Addr)
+		if m.PublicAddr != m.Addr {
+			heading += ", for visitors at " + m.PublicAddr.String()
+		}
+		if len(m.Steps) == 0 {
+			heading += ", is set up"
+		}
+		list(heading, m.Steps)
+	}
+	if len(plan.Steps) > 0 {
+		list("The cluster", plan.Steps)
+	}
+	for _, note := range plan.Notes {
+		fmt.Fprint(w, "\n"+output.Wrap("Note: "+note, "", noteWidth))
+	}
+}
+
+// dnsRecord is a record that the user must create.
+type dnsRecord struct {
+	Name  string `json:"name"`
+	Type  string `json:"type"`
+	Value string `json:"value"`
+}
+
+// dnsRecords returns the records that lead visitors to the cluster: a delegation if the servers answer DNS, and
+// otherwise a wildcard.
+func dnsRecords(result *setup.Result) []dnsRecord {
+	records := []dnsRecord{}
+	domain := result.URLs.GetDomain()
+	if domain == "" || domain == "localhost" || result.URLs.GetOff() {
+		return records
+	}
+	servers := zone.NameServers(result.Nodes, domain)
+	for _, server := range servers {
+		records = append(records, dnsRecord{domain, "NS", server.Host + "."})
+	}
+	if len(servers) == 0 {
+		servers = []zone.NameServer{{Host: "*." + domain, Addrs: zone.PublicAddrs(result.Nodes...)}}
+	}
+	for _, server := range servers {
+		for _, addr := range server.Addrs {
+			kind := "A"
+			if addr.Is6() {
+				kind = "AAAA"
+			}
+			records = append(records, dnsRecord{server.Host, kind, addr.String()})
+		}
+	}
+	return records
+}
+
+// uiURL returns the address of the web UI for this computer, or "" if no server of the plan has one.
+func uiURL(result *setup.Result) string {
+	var names []string
+	for _, m := range result.Plan.Machines {
+		if m.Server != "" {
+			names = append(names, m.Server)
+		}
+	}
+	for _, node := range result.Nodes {
+		_, port, err := net.SplitHostPort(node.GetLockAddr()) // The lock of databases is on the port of the web UI.
+		if err == nil && len(names) > 0 && len(result.Addrs) > 0 && node.GetName() == names[0] {
+			host, _, _ := net.SplitHostPort(result.Addrs[0])
+			return "https://" + net.JoinHostPort(host, port) + "/"
+		}
+	}
+	return ""
+}
+
+// showResult prints how a setup has ended, and what the user does next.
+func showResult(w io.Writer, result *setup.Result) {
+	w = output.Escaping(w)
+	paragraph := func(format string, args ...any) {
+		fmt.Fprint(w, "\n"+output.Wrap(fmt.Sprintf(format, args...), "", noteWidth))
+	}
+	var names []string
+	hasServer := false
+	for _, m := range result.Plan.Machines {
+		names = append(names, m.Name)
+		hasServer = hasServer || m.Server != ""
+	}
+	if result.Plan.AwaitsUpgrade {
+		paragraph(`This computer now knows %s. The cluster is too old to record its machines, so run `+
+			`"waypoint machine upgrade" next, which also finishes their setup.`, strings.Join(names, ", "))
+	} else {
+		paragraph("Ready: %s. The cluster has %s.", strings.Join(names, ", "), amount.Count(len(result.Nodes), "server"))
+	}
+	if result.Keyring != "" {
+		paragraph("No snapshot can be restored without the root keyring. Keep a copy of it in a safe place:")
+		fmt.Fprintf(w, "\n  %s\n", result.Keyring)
+	}
+	if !result.Reachable {
+		paragraph("Warning: this computer cannot reach %s, which all other commands need. "+
+			"Allow that in the firewall of your provider.", strings.Join(result.Addrs, ", "))
+	}
+	if !hasServer || result.Plan.AwaitsUpgrade {
+		return
+	}
+	records := output.NewTable("NAME", "TYPE", "VALUE")
+	for _, record := range dnsRecords(result) {
+		records.Row(record.Name, record.Type, record.Value)
+	}
+	if records.Len() > 0 {
+		paragraph(`Create these records at your DNS provider, and check them with "waypoint operator url check":`)
+		fmt.Fprintln(w)
+		_ = records.Write(w) // The other lines ignore errors too.
+	} else if !result.URLs.GetOff() {
+		paragraph(`To give apps names that visitors find, run "waypoint operator url -domain=apps.example.com".`)
+	}
+	if url := uiURL(result); url != "" {
+		paragraph(`The web UI is at %s, and "waypoint ui" logs you in.`, url)
+	}
+}
+
+// setupOutput is the output of init and add with -json.
+type setupOutput struct {
+	*setup.Plan
+	Context    string      `json:"context,omitempty"`
+	Addrs      []string    `json:"addrs"`
+	Reachable  bool        `json:"reachable"`
+	Keyring    string      `json:"keyring,omitempty"`
+	DNSRecords []dnsRecord `json:"dnsRecords"`
+	URL        string      `json:"url,omitempty"`
+}
+
+// reportSetup prints a result. savedContext is "" unless the command has selected a context.
+func reportSetup(env *cli.Env, result *setup.Result, savedContext string, asJSON bool) error {
+	if asJSON {
+		return output.Value(env.Stdout, setupOutput{
+			Plan:       result.Plan,
+			Context:    savedContext,
+			Addrs:      result.Addrs,
+			Reachable:  result.Reachable,
+			Keyring:    result.Keyring,
+			DNSRecords: dnsRecords(result),
+			URL:        uiURL(result),
+		})
+	}
+	if savedContext != "" {
+		fmt.Fprintf(env.Stdout, "\nLogged in as an admin. Selected context %q.\n", savedContext)
+	}
+	showResult(env.Stdout, result)
+	return nil
+}
