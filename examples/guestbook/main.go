@@ -1,10 +1,12 @@
 // Guestbook is a web app that keeps its entries in the PostgreSQL at DATABASE_URL, and listens on PORT.
-// It knows nothing about replicas or failover: while the database is away, its requests fail.
+// It knows nothing about replicas or failover. Like any app whose database may restart, it tries again when it has lost
+// its connection, unless that could make an entry twice.
 package main
 
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"html/template"
 	"log"
@@ -22,8 +24,14 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// timeout limits a wait for the database.
-const timeout = 5 * time.Second
+const (
+	timeout      = 5 * time.Second  // for one attempt at a request
+	retryTimeout = 10 * time.Second // after which no further attempt begins
+	retryPause   = 100 * time.Millisecond
+)
+
+// errCommit marks a commit without an answer. The entry may exist, so the request must not be repeated.
+var errCommit = errors.New("commit")
 
 // Without the lock, replicas that create the table at the same time collide, in spite of IF NOT EXISTS.
 const schema = `
@@ -113,20 +121,35 @@ func run(ctx context.Context) error {
 	}
 }
 
-// withDatabase gives a handler the table and a time limit, and responds to its error.
-func (g *guestbook) withDatabase(handle func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
+// handler answers a request, or returns an error before it has written anything.
+type handler func(http.ResponseWriter, *http.Request) error
+
+// withDatabase repeats a handler while the database is away, and responds to its last error.
+func (g *guestbook) withDatabase(handle handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), timeout)
-		defer cancel()
-		err := g.createTable(ctx)
-		if err == nil {
-			err = handle(w, r.WithContext(ctx))
+		r.Body = http.MaxBytesReader(w, r.Body, 16<<10)
+		_ = r.ParseForm() // The body can be read only once. A form that is broken has no name, and is refused for that.
+		deadline := time.Now().Add(retryTimeout)
+		err := g.attempt(w, r, handle)
+		for err != nil && !errors.Is(err, errCommit) && r.Context().Err() == nil && time.Now().Before(deadline) {
+			time.Sleep(retryPause)
+			err = g.attempt(w, r, handle)
 		}
 		if err != nil {
 			log.Printf("%s %s: %v", r.Method, r.URL.Path, err)
 			http.Error(w, "The database is not available. Try again in a moment.", http.StatusServiceUnavailable)
 		}
 	}
+}
+
+// attempt gives a handler the table and a time limit.
+func (g *guestbook) attempt(w http.ResponseWriter, r *http.Request, handle handler) error {
+	ctx, cancel := context.WithTimeout(r.Context(), timeout)
+	defer cancel()
+	if err := g.createTable(ctx); err != nil {
+		return err
+	}
+	return handle(w, r.WithContext(ctx))
 }
 
 func (g *guestbook) createTable(ctx context.Context) error {
@@ -149,12 +172,12 @@ func (g *guestbook) show(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return g.page.Execute(w, map[string]any{"Count": count, "Newest": newest})
+	_ = g.page.Execute(w, map[string]any{"Count": count, "Newest": newest}) // It fails only if the visitor has left.
+	return nil
 }
 
 // sign redirects to the page once the entry is committed.
 func (g *guestbook) sign(w http.ResponseWriter, r *http.Request) error {
-	r.Body = http.MaxBytesReader(w, r.Body, 16<<10)
 	name, message := strings.TrimSpace(r.PostFormValue("name")), strings.TrimSpace(r.PostFormValue("message"))
 	if name == "" || !isLine(name, 80) || !isLine(message, 500) {
 		http.Error(w, "Give a name of at most 80 characters and a message of at most 500, each on one line.", http.StatusBadRequest)
@@ -165,13 +188,28 @@ func (g *guestbook) sign(w http.ResponseWriter, r *http.Request) error {
 		// given up, and would cost one after the other.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), timeout)
 		defer cancel()
-		_, err := conn.Exec(ctx, "INSERT INTO entries (name, message) VALUES ($1, $2)", name, message)
-		return err
+		return insert(ctx, conn, name, message)
 	})
 	if err != nil {
 		return err
 	}
 	http.Redirect(w, r, "/", http.StatusSeeOther)
+	return nil
+}
+
+// insert uses a transaction, so that a failure before its commit certainly leaves no entry.
+func insert(ctx context.Context, conn *pgxpool.Conn, name, message string) error {
+	tx, err := conn.Begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback(ctx)
+	if _, err := tx.Exec(ctx, "INSERT INTO entries (name, message) VALUES ($1, $2)", name, message); err != nil {
+		return err
+	}
+	if err := tx.Commit(ctx); err != nil {
+		return fmt.Errorf("%w: %w", errCommit, err)
+	}
 	return nil
 }
 

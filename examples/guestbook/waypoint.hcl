@@ -18,10 +18,6 @@ app "web" {
   }
 
   build {
-    hook {
-      when    = "before"
-      command = ["env", "CGO_ENABLED=0", "GOOS=linux", "go", "build", "-trimpath", "-ldflags=-s -w", "-o", "out/guestbook", "."]
-    }
     use "docker" {}
   }
 

@@ -31,6 +31,9 @@ func (d *demo) deployGuestbook(ctx context.Context) error {
 	if err := d.enterExample("guestbook"); err != nil {
 		return err
 	}
+	if err := harness.BuildGuestbookByHook(d.cluster.WorkDir); err != nil {
+		return err
+	}
 	if err := d.showUp(ctx); err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func Start(ctx context.Context, bin, dir string, logf func(string, ...any)) (*Si
 func (s *Site) Deploy(ctx context.Context, example, more string) error {
 	c := s.Swarm.Cluster
 	c.WorkDir = filepath.Join(c.Dir, "guestbook")
-	if err := os.CopyFS(c.WorkDir, os.DirFS(example)); err != nil {
+	if err := harness.CopyGuestbook(c.WorkDir, example); err != nil {
 		return err
 	}
 	const block = "database \"db\" {\n"

@@ -4,7 +4,6 @@ package machines_test
 
 import (
 	"context"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -26,7 +25,7 @@ func TestPostgresGrowsWithItsMachines(t *testing.T) {
 	s.OwnState = true
 	must.NoError(t, s.User.Load(ctx, dockerd.Patroni()))
 	s.Cluster.WorkDir = filepath.Join(s.Cluster.Dir, "guestbook")
-	must.NoError(t, os.CopyFS(s.Cluster.WorkDir, os.DirFS("../../examples/guestbook")))
+	must.NoError(t, harness.CopyGuestbook(s.Cluster.WorkDir, "../../examples/guestbook"))
 	change(t, s, `"17"`, `"`+dockerd.PostgresMajor()+`"`)
 	t.Cleanup(func() {
 		if t.Failed() {

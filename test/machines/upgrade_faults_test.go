@@ -102,7 +102,7 @@ func startLastRelease(t *testing.T, ctx context.Context) *upgradedSite {
 
 	dir := filepath.Join(s.Cluster.Dir, "guestbook")
 	s.Cluster.WorkDir = dir
-	must.NoError(t, os.CopyFS(dir, os.DirFS("../../examples/guestbook")))
+	must.NoError(t, harness.CopyGuestbook(dir, "../../examples/guestbook"))
 	must.NoError(t, os.Mkdir(filepath.Join(dir, "files"), 0o700))
 	const dockerfile = "FROM busybox\nCMD [\"sh\", \"-c\", \"exec httpd -f -p $PORT -h /data\"]\n"
 	must.NoError(t, os.WriteFile(filepath.Join(dir, "files", "Dockerfile"), []byte(dockerfile), 0o600))
