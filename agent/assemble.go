@@ -228,7 +228,7 @@ func (a *Agent) stateServices(replicated *call.State) []service {
 		rpcdeployment.New(rpcdeployment.Config{
 			State:         replicated,
 			Servers:       servers,
-			URL:           a.edge.URL,
+			URL:           a.edge.ShownURL,
 			Now:           now,
 			CheckMachines: machines.Summary,
 		}),

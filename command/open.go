@@ -50,6 +50,9 @@ func openCommand() *cli.Command {
 				if err := conn.Show(env, reply, output.Linef("%s", reply.GetUrl())); err != nil {
 					return err
 				}
+				if !conn.JSON && explainLocalhost(env, cc, reply.GetUrl()) {
+					return nil
+				}
 				if conn.JSON || !env.Terminal.Is(env.Stdout) {
 					return nil
 				}

@@ -39,6 +39,7 @@ that runs without the entrypoint, the status comes from its platform.`,
 						return err
 					}
 					defer showDatabaseLines(w, databases)
+					defer explainLocalhost(env, cc, urlsOf(reply.GetApps())...)
 					return showStatus(w, env, reply.GetApps())
 				})
 			})

@@ -23,7 +23,7 @@ const (
 // Ticket returns the URL of a host with a ticket, which admits the client if the host is private.
 func (e *Edge) Ticket(host string) (string, error) {
 	ticket, err := e.sign(ticketName, host, ticketLifetime)
-	return e.URL(host) + "?" + ticketName + "=" + ticket, err
+	return e.ShownURL(host) + "?" + ticketName + "=" + ticket, err
 }
 
 // sign returns a text that is valid for a purpose at a host. The text consists of its expiry in Unix seconds,

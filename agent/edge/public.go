@@ -1,15 +1,51 @@
 package edge
 
 import (
+	"cmp"
 	"io"
+	"net"
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"waypoint/fsm/state"
 )
 
 // URL returns the URL of a host as visitors of this edge see it.
 func (e *Edge) URL(host string) string {
 	scheme, port := e.cfg.Store.Read().PublicSide(host, e.cfg.Port)
+	return formatURL(scheme, host, port)
+}
+
+// ShownURL returns the URL of a host that is printed for users. It differs from URL only in a cluster that users reach
+// from elsewhere. There, a name below "localhost" would lead to the user's own machine, so ShownURL returns a URL with
+// a server's address, or "" if the address leads to another host.
+func (e *Edge) ShownURL(host string) string {
+	tx := e.cfg.Store.Read()
+	node := tx.URLNode(e.cfg.NodeID)
+	addr := tx.RemoteAddr(node)
+	if !addr.IsValid() {
+		return e.URL(host)
+	}
+	switch {
+	case !state.IsLocalHost(host):
+	case host != tx.HostAtAddress():
+		return ""
+	case addr.Is6():
+		host = "[" + addr.String() + "]"
+	default:
+		host = addr.String()
+	}
+	_, port, _ := net.SplitHostPort(node.GetUrlAddr())
+	_, plainPort, _ := net.SplitHostPort(node.GetUrlHttpAddr())
+	if tx.CertificateFor(host) == nil && tx.URLSettings().GetPublic() == "" {
+		port = cmp.Or(plainPort, port) // This URL still works when the host has got a certificate.
+	}
+	scheme, port := tx.PublicSide(host, port)
+	return formatURL(scheme, host, port)
+}
+
+func formatURL(scheme, host, port string) string {
 	defaultPort := (scheme == "http" && port == "80") || (scheme == "https" && port == "443")
 	if !defaultPort {
 		host += ":" + port

@@ -45,6 +45,9 @@ func (e *Edge) route(host string) *route {
 	if r != nil && !r.changed.Fired() {
 		return r
 	}
+	if named := e.hostAtAddress(host); named != "" {
+		return e.route(named)
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if r := e.routes[host]; r != nil && !r.changed.Fired() {
@@ -58,6 +61,19 @@ func (e *Edge) route(host string) *route {
 		e.routes[host] = r
 	}
 	return r
+}
+
+// hostAtAddress returns the host that an IP address stands for, with the same path. It returns "" for any other host.
+func (e *Edge) hostAtAddress(name string) string {
+	host, _, _ := strings.Cut(name, "/")
+	if net.ParseIP(strings.Trim(host, "[]")) == nil {
+		return ""
+	}
+	named := e.cfg.Store.Read().HostAtAddress()
+	if named == "" {
+		return ""
+	}
+	return named + name[len(host):]
 }
 
 // findRoute makes a route from the state. The caller has locked e.mu.

@@ -61,12 +61,17 @@ func (tx *Tx) HostnameOf(name string) *hostnamepb.Hostname {
 }
 
 // URLOf returns the URL of an entry of HostnamesAndPaths, or "" if it has none.
-// The function url must return the URL of a host, with a final slash.
+// The function url must return the URL of a host, with a final slash, or "".
 func (tx *Tx) URLOf(h *hostnamepb.Hostname, url func(host string) string) string {
-	if host := tx.HostOf(h); host != "" {
-		return url(host) + strings.TrimPrefix(h.GetPath(), "/")
+	host := tx.HostOf(h)
+	if host == "" {
+		return ""
 	}
-	return ""
+	base := url(host)
+	if base == "" {
+		return ""
+	}
+	return base + strings.TrimPrefix(h.GetPath(), "/")
 }
 
 // URLs returns the URLs at which an app in a workspace answers. URLs with a domain come first.

@@ -40,6 +40,9 @@ func (s *Service) Status(ctx context.Context, req *deploymentpb.StatusRequest) (
 		status := appStatus(tx, ref)
 		status.Warnings = append(volumeWarnings(tx, status, s.cfg.Now()), scheduleWarnings(tx, ref, s.cfg.Now())...)
 		status.Urls = tx.URLs(ref, s.cfg.URL)
+		if len(status.Urls) == 0 && tx.HasHost(ref) {
+			status.Warnings = append(status.Warnings, state.NeedsDomain)
+		}
 		status.Site = tx.Site(ref).Status()
 		if status.GetSite().GetMaintenanceSince() != nil {
 			status.Summary += "; in maintenance"

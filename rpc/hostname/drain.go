@@ -22,8 +22,8 @@ const answerTime = 2 * time.Second
 
 // Edge is this node's URL service.
 type Edge interface {
-	// URL returns the URL of a host.
-	URL(host string) string
+	// ShownURL returns the URL of a host, or "" if no URL leads there from the user's machine.
+	ShownURL(host string) string
 	// Ticket returns a URL that opens a private host.
 	Ticket(host string) (string, error)
 	// DrainRequests waits until no requests are left, for at most protocol.DrainTimeout, and

@@ -139,7 +139,7 @@ func (s *Service) ListHostnames(
 func (s *Service) withURL(tx *state.Tx, row *hostnamepb.Hostname) *hostnamepb.Hostname {
 	row = proto.CloneOf(row)
 	row.Paths = nil
-	row.Url = tx.URLOf(row, s.cfg.Edge.URL)
+	row.Url = tx.URLOf(row, s.cfg.Edge.ShownURL)
 	if row.GetRedirect() == "" {
 		row.Site = tx.Site(row.GetApp()).Status()
 	}
@@ -156,11 +156,13 @@ func (s *Service) GetURL(ctx context.Context, req *hostnamepb.GetURLRequest) (*h
 		d := tx.Deployment(id)
 		host := tx.HostOfDeployment(d)
 		switch {
+		case host != "" && s.cfg.Edge.ShownURL(host) == "":
+			return nil, errs.New(errs.NotFound, "%s", state.NeedsDomain)
 		case host != "" && d.GetService().GetPrivate():
 			url, err := s.cfg.Edge.Ticket(host)
 			return &hostnamepb.GetURLResponse{Url: url}, err
 		case host != "":
-			return &hostnamepb.GetURLResponse{Url: s.cfg.Edge.URL(host)}, nil
+			return &hostnamepb.GetURLResponse{Url: s.cfg.Edge.ShownURL(host)}, nil
 		}
 		return nil, noURL(fmt.Sprintf("deployment %s", names.Short(id)))
 	}
@@ -168,8 +170,11 @@ func (s *Service) GetURL(ctx context.Context, req *hostnamepb.GetURLRequest) (*h
 	if err != nil {
 		return nil, err
 	}
-	if urls := tx.URLs(ref, s.cfg.Edge.URL); len(urls) > 0 {
+	if urls := tx.URLs(ref, s.cfg.Edge.ShownURL); len(urls) > 0 {
 		return &hostnamepb.GetURLResponse{Url: urls[0]}, nil
+	}
+	if tx.HasHost(ref) {
+		return nil, errs.New(errs.NotFound, "%s", state.NeedsDomain)
 	}
 	return nil, noURL("app " + ref.GetApp())
 }

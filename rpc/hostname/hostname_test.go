@@ -37,9 +37,9 @@ type fixture struct {
 // edge is a URL service with so many requests that do not end.
 type edge struct{ requests atomic.Uint32 }
 
-func (e *edge) URL(host string) string { return "http://" + host + ":9704/" }
+func (e *edge) ShownURL(host string) string { return "http://" + host + ":9704/" }
 
-func (e *edge) Ticket(host string) (string, error) { return e.URL(host) + "?ticket", nil }
+func (e *edge) Ticket(host string) (string, error) { return e.ShownURL(host) + "?ticket", nil }
 
 func (e *edge) DrainRequests(context.Context, *nodepb.DrainRequest) (uint32, error) {
 	return e.requests.Load(), nil

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -27,7 +28,8 @@ func (c Checker) hosts(ctx context.Context) []Host {
 		if err != nil || to.Host == "" {
 			continue
 		}
-		if h.GetPath() == "" && !strings.HasSuffix(to.Hostname(), ".localhost") {
+		notInDNS := state.IsLocalHost(to.Hostname()) || net.ParseIP(to.Hostname()) != nil
+		if h.GetPath() == "" && !notInDNS {
 			checks = append(checks, func() Host { return c.host(ctx, h, to) })
 		}
 	}
