@@ -20,7 +20,7 @@ import (
 // no project file.
 func newDatabaseJobFlags(f *cli.Flags) *jobFlags {
 	opts := &jobFlags{scope: cli.ProjectScopeFlags(f)}
-	f.Bool(&opts.remote, "remote", "run the job on a runner of the cluster")
+	opts.placeFlags.add(f)
 	f.Bool(&opts.detach, "detach", "with -remote: print the job's ID and do not wait")
 	f.String(&opts.entrypoint, "entrypoint", "", complete.PredictFiles("*"),
 		"`path` of waypoint-entrypoint; default: next to this program, then in PATH")
@@ -50,7 +50,13 @@ func (opts *jobFlags) submitForDatabase(
 ) error {
 	withoutFile := *sel
 	withoutFile.File = nil // The job does not evaluate the project file, so its variables need no values.
+	if err := opts.choosePlace(ctx, cc); err != nil {
+		return err
+	}
 	onHost := opts.onHost(env, host)
+	if err := onHost.checkPlace(); err != nil {
+		return err
+	}
 	spec, err := onHost.spec(env, op, &withoutFile)
 	if err != nil {
 		return err

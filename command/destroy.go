@@ -40,10 +40,7 @@ A deployment on another machine is destroyed by a runner on that machine.` + "\n
 			if err != nil {
 				return err
 			}
-			if err := opts.check(); err != nil {
-				return err
-			}
-			return opts.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+			return opts.connect(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				targets, err := deploymentsToDestroy(ctx, cc, sel.Ref(), chosen)
 				if err != nil {
 					return err

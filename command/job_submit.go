@@ -23,10 +23,10 @@ import (
 
 // jobFlags holds the flags of a command that submits a job and waits for it.
 type jobFlags struct {
+	placeFlags
 	scope      *cli.Scope
 	conn       *cli.Connection
 	log        *cli.Logging
-	remote     bool
 	detach     bool
 	supersede  bool
 	shareData  bool
@@ -41,10 +41,12 @@ type jobFlags struct {
 	project     *runner.Project // evaluated for the local runner; if it is nil, the job evaluates the project file
 }
 
-const operationHelp = `By default the job runs on this machine, in the project's directory, on a runner inside
-this command. Ctrl-C cancels the job; a second Ctrl-C exits immediately. The end of the terminal or SSH
-connection cancels it too, unless the command was started with nohup. While another job works on the same app in
-the same workspace, it waits.
+const operationHelp = `The job runs where -remote or -local says. Without either, it is remote in a cluster that
+"waypoint machine init" has set up, and local in any other; "waypoint machine settings" changes that.
+
+With -local the job runs on this machine, in the project's directory, on a runner inside this command. Ctrl-C
+cancels the job; a second Ctrl-C exits immediately. The end of the terminal or SSH connection cancels it too,
+unless the command was started with nohup. While another job works on the same app in the same workspace, it waits.
 
 With -remote the job runs on one of the cluster's runners ("waypoint runner agent"). The project's directory is
 sent to it, without .git and what .dockerignore and Git leave out; files that have not changed are not sent
@@ -70,7 +72,7 @@ func newJobFlags(f *cli.Flags) *jobFlags {
 		"`name=value` for a variable of the project file; may be repeated")
 	f.List(&opts.scope.VarFiles, "var-file", complete.PredictFiles("*"),
 		"`file` with name = value lines; may be repeated")
-	f.Bool(&opts.remote, "remote", "run the job on a runner of the cluster")
+	opts.placeFlags.add(f)
 	f.Bool(&opts.detach, "detach", "with -remote: print the job's ID and do not wait")
 	f.String(&opts.host, "host", "", complete.PredictAnything, "with -remote: use a runner on this `host`")
 	f.Map(&opts.labels, "runner-label", "with -remote: use a runner with the label `key=value`; may be repeated")
@@ -93,9 +95,6 @@ func (opts *jobFlags) withShareDataFlag(f *cli.Flags) *jobFlags {
 
 // spec returns the job without the fields that only some operations have.
 func (opts *jobFlags) spec(env *cli.Env, op jobpb.Operation, sel *cli.Selection) (*jobpb.Spec, error) {
-	if err := opts.check(); err != nil {
-		return nil, err
-	}
 	spec := &jobpb.Spec{
 		Operation: op,
 		Project:   sel.Project,
@@ -122,23 +121,6 @@ func (opts *jobFlags) spec(env *cli.Env, op jobpb.Operation, sel *cli.Selection)
 		spec.Variables, err = opts.scope.Variables(env, sel.File.Path)
 	}
 	return spec, err
-}
-
-func (opts *jobFlags) check() error {
-	if opts.remote {
-		return nil
-	}
-	switch {
-	case opts.detach:
-		return cli.Usagef("-detach needs -remote: without it, the job runs inside this command")
-	case opts.host != "" || len(opts.labels) > 0:
-		return cli.Usagef("-host and -runner-label need -remote")
-	case opts.folder != "":
-		return cli.Usagef("-folder needs -remote: select a local project with -p")
-	case opts.ref != "":
-		return cli.Usagef("-ref needs -remote: without it, the job uses the project's directory as it is")
-	}
-	return nil
 }
 
 // checkFile evaluates the project file, so that a mistake is reported before the job is submitted, and keeps the
@@ -246,7 +228,12 @@ func (opts *jobFlags) submit(
 		fmt.Fprintf(env.Stderr, "Warning: cannot look up the URLs: %v\n", err)
 		return nil // The job itself has succeeded.
 	}
-	return showURLs(env.Stdout, status.GetApps())
+	if err := showURLs(env.Stdout, status.GetApps()); err != nil {
+		return err
+	}
+	explainMissingURLs(env, status.GetApps())
+	explainLocalhost(env, cc, urlsOf(status.GetApps())...)
+	return nil
 }
 
 // register registers the project and its apps. For a local job, it also checks that the cluster has a value for each
@@ -371,15 +358,4 @@ func interruptedOr(ctx context.Context, err error) error {
 // unknownDeployment is the error for a deployment that cannot be destroyed.
 func unknownDeployment(text string) error {
 	return errs.New(errs.NotFound, "no deployment %s; list deployments with \"waypoint deployment list\"", text)
-}
-
-// onHost returns a copy of the flags for a job that must run on this host, or on any host if host is empty. The job
-// becomes remote if the host is another machine.
-func (opts *jobFlags) onHost(env *cli.Env, host string) *jobFlags {
-	bound := *opts
-	if host != "" && (opts.remote || host != env.Host) {
-		bound.remote = true
-		bound.host = host
-	}
-	return &bound
 }

@@ -35,12 +35,12 @@ It does not need the project's directory: select another project with -p.
 				return err
 			}
 			sel.File = nil // The job does not evaluate the project file, so its variables need no values.
-			spec, err := opts.spec(env, jobpb.Operation_OPERATION_ROLLBACK, sel)
-			if err != nil {
-				return err
-			}
-			spec.SwitchDatabase = switchDatabase
-			return opts.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+			return opts.connect(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				spec, err := opts.spec(env, jobpb.Operation_OPERATION_ROLLBACK, sel)
+				if err != nil {
+					return err
+				}
+				spec.SwitchDatabase = switchDatabase
 				return opts.submit(ctx, env, cc, sel, spec)
 			})
 		},

@@ -46,7 +46,7 @@ The platform must support it, as "local" does.
 			if sel.App != "" {
 				return cli.Usagef("select the apps by their names: waypoint scale %s=3", sel.App)
 			}
-			return opts.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+			return opts.connect(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				for _, target := range targets {
 					if err := opts.scale(ctx, env, cc, *sel, target, approve); err != nil {
 						return err

@@ -57,19 +57,19 @@ func (opts *jobFlags) run(op jobpb.Operation, complete specFunc) cli.RunFunc {
 		if err := sel.CheckAppInFile(); err != nil {
 			return err
 		}
-		spec, err := opts.spec(env, op, sel)
-		if err != nil {
-			return err
-		}
-		if sel.File == nil {
-			if spec.Variables, err = opts.scope.Variables(env, ""); err != nil {
+		return opts.connect(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+			spec, err := opts.spec(env, op, sel)
+			if err != nil {
 				return err
 			}
-		}
-		if err := checkEnviron(env, sel.File, spec.GetVariables()); err != nil {
-			return err
-		}
-		return opts.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+			if sel.File == nil {
+				if spec.Variables, err = opts.scope.Variables(env, ""); err != nil {
+					return err
+				}
+			}
+			if err := checkEnviron(env, sel.File, spec.GetVariables()); err != nil {
+				return err
+			}
 			if err := opts.chooseSource(ctx, cc, sel, spec); err != nil {
 				return err
 			}
@@ -103,6 +103,7 @@ func upCommand() *cli.Command {
 		Examples: `waypoint up
 			waypoint up -app=web -workspace=staging -var=tag=v2
 			waypoint up -remove-orphans
+			waypoint up -local
 			waypoint up -remote -runner-label=zone=a
 			waypoint up -remote -project=shop -ref=v1.2`,
 		Flags:   f,

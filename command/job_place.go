@@ -1,0 +1,84 @@
+package command
+
+import (
+	"context"
+	"fmt"
+
+	"waypoint/api/machinepb"
+	"waypoint/command/cli"
+	"waypoint/errs"
+)
+
+// placeFlags are the flags that say whether a job runs on the cluster's runners or inside the command.
+type placeFlags struct {
+	// remote is the value of -remote until choosePlace has made the decision, and then the decision.
+	remote bool
+	local  bool
+	flags  *cli.Flags
+}
+
+func (p *placeFlags) add(f *cli.Flags) {
+	p.flags = f
+	f.Bool(&p.remote, "remote",
+		`run the job on a runner of the cluster; the default if "waypoint machine settings" says so`)
+	f.Bool(&p.local, "local", "run the job on this machine, whatever the cluster's default is")
+}
+
+// connect connects to the cluster, decides where the job runs, and calls fn.
+func (opts *jobFlags) connect(ctx context.Context, env *cli.Env, fn func(context.Context, cli.Conn) error) error {
+	return opts.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+		if err := opts.choosePlace(ctx, cc); err != nil {
+			return err
+		}
+		if err := opts.checkPlace(); err != nil {
+			return err
+		}
+		return fn(ctx, cc)
+	})
+}
+
+// choosePlace asks the cluster where jobs run, unless a flag says it.
+func (opts *jobFlags) choosePlace(ctx context.Context, cc cli.Conn) error {
+	if opts.remote && opts.local {
+		return cli.Usagef("-remote and -local exclude each other")
+	}
+	// The flag -entrypoint names a file on this machine, which only a job that runs here can use.
+	decided := opts.local || opts.flags.IsSet("remote") || opts.entrypoint != ""
+	if !decided {
+		reply, err := machinepb.NewMachineServiceClient(cc).GetSettings(ctx, &machinepb.GetSettingsRequest{})
+		if err != nil && !errs.Is(err, errs.Unimplemented) { // Servers before release 0.3 have no such setting.
+			return fmt.Errorf("ask the cluster where jobs run: %w", err)
+		}
+		opts.remote = reply.GetSettings().GetRemote()
+	}
+	return nil
+}
+
+// checkPlace refuses the flags that only a remote job can have.
+func (opts *jobFlags) checkPlace() error {
+	if opts.remote {
+		return nil
+	}
+	switch {
+	case opts.detach:
+		return cli.Usagef("-detach needs -remote: without it, the job runs inside this command")
+	case opts.host != "" || len(opts.labels) > 0:
+		return cli.Usagef("-host and -runner-label need -remote")
+	case opts.folder != "":
+		return cli.Usagef("-folder needs -remote: select a local project with -p")
+	case opts.ref != "":
+		return cli.Usagef("-ref needs -remote: without it, the job uses the project's directory as it is")
+	}
+	return nil
+}
+
+// onHost returns a copy of the flags for a job that must run on this host, or on any host if host is empty. The job
+// becomes remote if the host is another machine.
+func (opts *jobFlags) onHost(env *cli.Env, host string) *jobFlags {
+	bound := *opts
+	if host != "" && (opts.remote || host != env.Host) {
+		bound.remote = true
+		bound.host = host
+	}
+	return &bound
+}

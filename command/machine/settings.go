@@ -1,0 +1,102 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/machinepb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+)
+
+// SettingsCommand returns "waypoint machine settings".
+func SettingsCommand() *cli.Command {
+	f := cli.NewFlags()
+	var remote bool
+	var servers uint
+	f.Bool(&remote, "remote",
+		`run "waypoint up" and the other jobs on the cluster's runners by default; -remote=false ends that`)
+	f.Uint(&servers, "servers", 0, "the `number` of servers that the cluster should have: 3 or 5")
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Synopsis: "Show or change the settings of all machines",
+		Help: `Without flags it shows the settings. Only an admin can change them.
+
+With -remote, every user's "waypoint up" sends the project to the cluster. Scripts that must build or deploy on their
+own machine then need -local.
+
+"waypoint machine add" makes a new machine a server while the cluster has fewer than -servers, and otherwise a worker.
+Changing the number does not change the machines that the cluster has.`,
+		Examples: `waypoint machine settings
+			waypoint machine settings -remote
+			waypoint machine settings -servers=5`,
+		Flags: f,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
+				return err
+			}
+			if f.IsSet("servers") && servers%2 == 0 {
+				return cli.Usagef("-servers must be an odd number, such as 3 or 5: " +
+					"an even number survives no more failures than one server less")
+			}
+			change := &machinepb.SetSettingsRequest{Servers: uint32(min(servers, math.MaxUint32))}
+			if f.IsSet("remote") {
+				change.Remote = &remote
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				settings, err := applySettings(ctx, machinepb.NewMachineServiceClient(cc), change)
+				if errs.Is(err, errs.Unimplemented) {
+					return errs.New(errs.Unimplemented, "these settings need release 0.3 on all servers: %w", err)
+				}
+				if err != nil {
+					return err
+				}
+				reply := &machinepb.GetSettingsResponse{Settings: settings}
+				return conn.Show(env, reply, func(w io.Writer) error { return showSettings(w, settings) })
+			})
+		},
+	}
+}
+
+// applySettings makes a change, unless it is empty, and returns the settings.
+func applySettings(
+	ctx context.Context, api machinepb.MachineServiceClient, change *machinepb.SetSettingsRequest,
+) (*machinepb.Settings, error) {
+	if proto.Size(change) == 0 {
+		reply, err := api.GetSettings(ctx, &machinepb.GetSettingsRequest{})
+		if err != nil {
+			return nil, fmt.Errorf("get the settings: %w", err)
+		}
+		return reply.GetSettings(), nil
+	}
+	reply, err := api.SetSettings(ctx, change)
+	if err != nil {
+		return nil, fmt.Errorf("change the settings: %w", err)
+	}
+	return reply.GetSettings(), nil
+}
+
+func showSettings(w io.Writer, s *machinepb.Settings) error {
+	jobs := "where the command is typed, unless it has -remote"
+	if s.GetRemote() {
+		jobs = "on the cluster's runners, unless a command has -local"
+	}
+	servers := "not set"
+	if s.GetServers() > 0 {
+		servers = fmt.Sprint(s.GetServers())
+	}
+	network := "the machines' own"
+	if s.GetNetwork() == machinepb.Network_NETWORK_MESH {
+		network = fmt.Sprintf("WireGuard mesh %s, on UDP port %d", s.GetMeshPrefix(), s.GetMeshPort())
+	}
+	fields := &output.Fields{}
+	fields.Add("Jobs run", jobs)
+	fields.Add("Servers wanted", servers)
+	fields.Add("Network", network)
+	return fields.Write(w, "")
+}
