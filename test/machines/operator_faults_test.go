@@ -50,24 +50,24 @@ func (o *operator) follow(t *testing.T, heading string, pending meanwhile) {
 	t.Helper()
 	for _, shown := range troubleshootingCommands(t)[heading] {
 		for prefix, do := range pending {
-			if strings.HasPrefix(shown.line, prefix) {
+			if strings.HasPrefix(shown.Line, prefix) {
 				delete(pending, prefix)
 				do()
 			}
 		}
-		command := pageCommand{machine: o.adapt(shown.machine), line: o.adapt(shown.line), output: o.adapt(shown.output)}
+		command := harness.Typed{Machine: o.adapt(shown.Machine), Line: o.adapt(shown.Line), Output: o.adapt(shown.Output)}
 		var printed string
 		attempt := func() (err error) {
 			printed, err = o.typeIn(t.Context(), command)
 			return err
 		}
 		var err error
-		if readOnly.MatchString(command.line) {
+		if readOnly.MatchString(command.Line) {
 			err = harness.Until(t.Context(), patience, attempt)
 		} else {
 			err = attempt()
 		}
-		t.Logf("%s$ %s\n%s", command.machine, command.line, printed)
+		t.Logf("%s$ %s\n%s", command.Machine, command.Line, printed)
 		must.NoError(t, err)
 		if token := joinToken.FindString(printed); token != "" {
 			o.actual[`"wpj_..."`] = `"` + token + `"`
@@ -88,25 +88,25 @@ func (o *operator) adapt(text string) string {
 
 // typeIn runs a command of the page, and returns what it prints. It is an error if the page shows something else, or if
 // the exit code does not fit what the page shows.
-func (o *operator) typeIn(ctx context.Context, command pageCommand) (string, error) {
+func (o *operator) typeIn(ctx context.Context, command harness.Typed) (string, error) {
 	const question = "[y/N] "
-	script := command.line
+	script := command.Line
 	piped := pipeToSSH.FindStringSubmatch(script)
 	if piped != nil { // see testdata/standins.sh
 		script = piped[1] + " >" + filepath.Join(o.dir, "piped")
 	}
-	if strings.Contains(command.output, question+"y") { // the answer must come from a terminal
+	if strings.Contains(command.Output, question+"y") { // the answer must come from a terminal
 		script = `echo y | SHELL=/bin/bash script --quiet --return --command ` + quote(script+" >&3 2>&3") + ` /dev/null 3>&1 >/dev/null`
 	}
-	printed, err := o.shell(ctx, command.machine, script)
+	printed, err := o.shell(ctx, command.Machine, script)
 	if piped != nil && err == nil {
 		_, err = o.shell(ctx, piped[2], piped[3]+" <"+filepath.Join(o.dir, "piped"))
 	}
 	printed = strings.ReplaceAll(printed, question, question+"y\n") // as the terminal echoes it
-	if failed := err != nil; failed != showsFailure.MatchString(command.output) {
+	if failed := err != nil; failed != showsFailure.MatchString(command.Output) {
 		return printed, fmt.Errorf("the exit code does not fit the page: %v\n%s", err, printed)
 	}
-	return printed, harness.Matches(command.output, strings.ReplaceAll(printed, "10.78.0.", "10.0.0."))
+	return printed, harness.Matches(command.Output, strings.ReplaceAll(printed, "10.78.0.", "10.0.0."))
 }
 
 // shell runs a script as root on a machine, or in the project's directory on the laptop, and returns all that it prints.

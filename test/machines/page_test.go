@@ -13,59 +13,16 @@ import (
 
 const troubleshootingPage = "operations/troubleshooting.md"
 
-// pageCommand is a command that a page shows with its output.
-type pageCommand struct {
-	machine string // the name in the prompt; empty for the reader's own computer
-	line    string
-	output  string
-}
-
-var (
-	pageHeading = regexp.MustCompile(`^#+ (.*)`)
-	pagePrompt  = regexp.MustCompile(`^(n\d)?\$ (.*)`)
-	listItem    = regexp.MustCompile(`^(\d+\.|-) `)
-)
-
-// readCommands returns the commands of a page by the heading above them. Every code block must be fenced and begin with
-// a prompt, so that no block escapes the tests.
-func readCommands(page string) (map[string][]*pageCommand, error) {
-	sections := map[string][]*pageCommand{}
-	var heading string
-	var inBlock bool
-	var command *pageCommand
-	textIndent := 0 // of the current paragraph or list item
-	for line := range strings.Lines(page) {
-		text := strings.TrimSpace(line)
-		indent := len(line) - len(strings.TrimLeft(line, " "))
-		prompt := pagePrompt.FindStringSubmatch(text)
-		switch {
-		case strings.HasPrefix(text, "```"):
-			inBlock = !inBlock
-			command = nil
-		case inBlock && prompt != nil:
-			command = &pageCommand{machine: prompt[1], line: prompt[2]}
-			sections[heading] = append(sections[heading], command)
-		case inBlock && command != nil:
-			command.output += text + "\n"
-		case inBlock:
-			return nil, fmt.Errorf("a code block begins without a prompt: %s", text)
-		case indent >= textIndent+4:
-			return nil, fmt.Errorf("a code block is not fenced: %s", text)
-		case pageHeading.MatchString(line):
-			heading = pageHeading.FindStringSubmatch(line)[1]
-		case text != "" && indent == 0:
-			textIndent = len(listItem.FindString(text))
-		}
-	}
-	return sections, nil
-}
-
-func troubleshootingCommands(t *testing.T) map[string][]*pageCommand {
+func troubleshootingCommands(t *testing.T) map[string][]*harness.Typed {
 	t.Helper()
 	page, err := harness.ReadGuide(troubleshootingPage)
 	must.NoError(t, err)
-	sections, err := readCommands(string(page))
+	commands, err := page.Commands()
 	must.NoError(t, err)
+	sections := map[string][]*harness.Typed{}
+	for _, command := range commands {
+		sections[command.Heading] = append(sections[command.Heading], command)
+	}
 	return sections
 }
 
@@ -84,18 +41,6 @@ func TestEveryTroubleshootingCommandHasATest(t *testing.T) {
 	for heading := range sections {
 		if !strings.Contains(string(source), fmt.Sprintf(".follow(t, %q", heading)) {
 			t.Errorf("no test in %s follows the section %q of %s", tests, heading, troubleshootingPage)
-		}
-	}
-}
-
-func TestCodeBlocksWithoutACommandAreRefused(t *testing.T) {
-	for _, page := range []string{
-		"```\nwaypoint status\n```\n",
-		"Run this:\n\n    waypoint status\n",
-		"1. Run this:\n\n       waypoint status\n",
-	} {
-		if _, err := readCommands(page); err == nil {
-			t.Errorf("this page was accepted:\n%s", page)
 		}
 	}
 }
