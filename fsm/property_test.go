@@ -36,7 +36,7 @@ func TestSameLogResultsInSameState(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		steady, restored := newOldShop(t), emptyMachine(t)
 		if rapid.Bool().Draw(r, "upgraded") {
-			steady = newShop(t)
+			steady = newShop(t).withMachines("m0", "m1")
 		}
 		steady.withLocks().withVolume().serveSchedules("cron", reportSpec(pick[deploymentpb.Overlap](drawer{r, steady}, "overlap", 1, 2, 3)))
 		steady.restoreTo(restored)
@@ -132,6 +132,7 @@ func (d drawer) command(earlier []*commandpb.Command) *commandpb.Command {
 		*commandpb.Command_RestartGrant, *commandpb.Command_SourceReport:
 		command.Term = pick[uint64](d, "term", term, term, term, term, term-1, 0)
 	}
+	d.setMachineCaller(command)
 	return command
 }
 
@@ -177,6 +178,9 @@ func (d drawer) kind() proto.Message {
 	}
 	if rapid.IntRange(0, 23).Draw(d.T, "of single sign-on") == 23 {
 		return d.sso()
+	}
+	if rapid.IntRange(0, 11).Draw(d.T, "of machines") == 11 {
+		return d.machines()
 	}
 	switch rapid.IntRange(0, 3).Draw(d.T, "group") {
 	case 0:

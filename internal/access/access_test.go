@@ -56,6 +56,7 @@ func TestRightsOfEachCaller(t *testing.T) {
 		{"job for a project", access.OfJob(&jobpb.Spec{Project: "shop", Workspace: "default"}), "r", "r", "rec", "rec", "rec", ""},
 		{"job about the swarm", access.OfJob(&jobpb.Spec{}), "ru", "ru", "ru", "ru", "ru", "ru"},
 		{"entrypoint", token(authpb.TokenKind_TOKEN_KIND_ENTRYPOINT), "", "", "", "t", "", ""},
+		{"machine service", token(authpb.TokenKind_TOKEN_KIND_MACHINE), "", "", "", "", "", ""},
 		{"join token", token(authpb.TokenKind_TOKEN_KIND_JOIN), "", "", "", "", "", ""},
 		{"no token", access.OfToken(nil), "", "", "", "", "", ""},
 		{"nobody", access.Scope{}, "", "", "", "", "", ""},

@@ -79,6 +79,7 @@ func TestBadTokenRequestsAreRefused(t *testing.T) {
 	}{
 		"no kind":         {&authpb.CreateTokenRequest{Subject: "a"}, "kind"},
 		"database":        {&authpb.CreateTokenRequest{Subject: "a", Kind: authpb.TokenKind_TOKEN_KIND_DATABASE}, "their database"},
+		"machine":         {&authpb.CreateTokenRequest{Subject: "a", Kind: authpb.TokenKind_TOKEN_KIND_MACHINE}, "machine add"},
 		"entrypoint":      {&authpb.CreateTokenRequest{Subject: "a", Kind: authpb.TokenKind_TOKEN_KIND_ENTRYPOINT}, "deployment"},
 		"join":            {&authpb.CreateTokenRequest{Subject: "a", Kind: authpb.TokenKind_TOKEN_KIND_JOIN}, "join-token"},
 		"no subject":      {&authpb.CreateTokenRequest{Kind: user}, "subject"},

@@ -69,6 +69,7 @@ func callers(f *rpctest.Fixture, server *rpctest.Server, expired time.Time) []rp
 		"user":       {authpb.TokenKind_TOKEN_KIND_USER, policypb.Caller_CALLER_USER},
 		"runner":     {authpb.TokenKind_TOKEN_KIND_RUNNER, policypb.Caller_CALLER_RUNNER},
 		"entrypoint": {authpb.TokenKind_TOKEN_KIND_ENTRYPOINT, policypb.Caller_CALLER_ENTRYPOINT},
+		"machine":    {authpb.TokenKind_TOKEN_KIND_MACHINE, policypb.Caller_CALLER_MACHINE},
 		"database":   {authpb.TokenKind_TOKEN_KIND_DATABASE, none},
 		"join":       {authpb.TokenKind_TOKEN_KIND_JOIN, none},
 	} {

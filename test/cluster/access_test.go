@@ -126,6 +126,17 @@ var admitted = map[string]string{
 	"waypoint.runner.RunnerService/GetSwarm": "runner job",
 	"waypoint.runner.RunnerService/SetSwarm": "job",
 
+	"waypoint.machine.MachineService/GetSettings": "user",
+	"waypoint.machine.MachineService/SetSettings": "user",
+	"waypoint.machine.MachineService/Register":    "user",
+	"waypoint.machine.MachineService/Remove":      "user",
+	"waypoint.machine.MachineService/List":        "user",
+	"waypoint.machine.MachineService/Check":       "user",
+	"waypoint.machine.MachineService/Drain":       "user machine",
+	"waypoint.machine.MachineService/Resume":      "user",
+	"waypoint.machine.MachineService/Report":      "machine",
+	"waypoint.machine.MachineService/Watch":       "machine",
+
 	"waypoint.upload.UploadService/Put": "user node",
 	"waypoint.upload.UploadService/Get": "user job node",
 
@@ -275,6 +286,7 @@ func (g *group) everyCaller() []caller {
 		{"a user", "user", conn, user},
 		{"a runner", "runner", conn, runner},
 		{"an entrypoint", "entrypoint", conn, g.entrypointToken("held")},
+		{"a machine service", "machine", conn, g.machineToken("a", "192.0.2.1")},
 		{"a node", "node", nodeConn, ""},
 		{"a revoked user", "nobody", conn, revoked},
 		{"a user of another cluster", "nobody", conn, foreign},

@@ -21,7 +21,7 @@ import (
 type accessPage struct {
 	Users, Runners []credential
 	Sessions       []credential // the sessions of the web UI
-	Others         int          // the number of tokens of entrypoints and for joining
+	Others         int          // the number of tokens of entrypoints, of machine services and for joining
 }
 
 // credential is a row of the page.
