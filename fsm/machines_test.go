@@ -162,7 +162,7 @@ func TestTheMeshDoesNotChangeUnderItsMachines(t *testing.T) {
 	}
 	got := m.setMachines(&machinepb.SetSettingsRequest{Servers: 5}).GetRows().GetMachineSettings()
 	want := &machinepb.Settings{
-		Remote: true, Network: machinepb.Network_NETWORK_MESH, MeshPrefix: "100.97.0.0/24", MeshPort: 1000, Servers: 5,
+		Remote: true, Network: machinepb.Network_NETWORK_MESH, MeshPrefix: "10.197.0.0/24", MeshPort: 1000, Servers: 5,
 	}
 	if !proto.Equal(got, want) {
 		t.Errorf("the settings are %v, want %v", got, want)

@@ -14,7 +14,7 @@ import (
 
 // The settings of a mesh for which none are given. They must never change, because all nodes must fill in the same.
 const (
-	defaultMeshPrefix = "100.97.0.0/24"
+	defaultMeshPrefix = "10.197.0.0/24"
 	defaultMeshPort   = 9706
 )
 

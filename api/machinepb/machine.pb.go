@@ -687,7 +687,7 @@ type Settings struct {
 	// remote is true if "waypoint up" and its like run on the cluster's runners unless they get -local.
 	Remote  bool    `protobuf:"varint,1,opt,name=remote,proto3" json:"remote,omitempty"`
 	Network Network `protobuf:"varint,2,opt,name=network,proto3,enum=waypoint.machine.Network" json:"network,omitempty"`
-	// mesh_prefix is the network from which machines get their mesh addresses, such as "100.97.0.0/24".
+	// mesh_prefix is the network from which machines get their mesh addresses, such as "10.197.0.0/24".
 	MeshPrefix string `protobuf:"bytes,3,opt,name=mesh_prefix,json=meshPrefix,proto3" json:"mesh_prefix,omitempty"`
 	// mesh_port is the UDP port of WireGuard on each machine.
 	MeshPort uint32 `protobuf:"varint,4,opt,name=mesh_port,json=meshPort,proto3" json:"mesh_port,omitempty"`

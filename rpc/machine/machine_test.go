@@ -94,7 +94,7 @@ func TestSettingsAreChecked(t *testing.T) {
 	s := serveMachines(t)
 	for _, req := range []*machinepb.SetSettingsRequest{
 		{Network: 3}, {MeshPort: 65536}, {Servers: 10}, {MeshPrefix: "10.0.0.0"}, {MeshPrefix: "10.0.0.1/24"},
-		{MeshPrefix: "10.0.0.0/8"}, {MeshPrefix: "10.0.0.0/25"}, {MeshPrefix: "127.0.0.0/24"}, {MeshPrefix: "fd00::/16"},
+		{MeshPrefix: "10.0.0.0/8"}, {MeshPrefix: "10.0.0.0/25"}, {MeshPrefix: "192.0.2.0/24"}, {MeshPrefix: "fd00::/16"},
 	} {
 		_, err := s.admin.SetSettings(t.Context(), req)
 		rpctest.WantError(t, err, errs.Invalid)
@@ -149,7 +149,7 @@ func TestWatchTellsAMachineItsPeersAndItsDrain(t *testing.T) {
 	s.Report("b", &machinepb.Facts{BootId: "boot1", PublicKey: key})
 	_, err = s.admin.SetSettings(ctx, &machinepb.SetSettingsRequest{Network: machinepb.Network_NETWORK_MESH})
 	must.NoError(t, err)
-	peer := &machinepb.Peer{Name: "b", Addr: "192.0.2.2", MeshAddr: "100.97.0.2", PublicKey: key}
+	peer := &machinepb.Peer{Name: "b", Addr: "192.0.2.2", MeshAddr: "10.197.0.2", PublicKey: key}
 	await(func(r *machinepb.WatchResponse) bool {
 		return len(r.GetPeers()) == 1 && proto.Equal(r.GetPeers()[0], peer)
 	})

@@ -56,15 +56,20 @@ func checkSettings(req *machinepb.SetSettingsRequest) error {
 	case req.GetServers() > maxServers:
 		return errs.New(errs.Invalid, "%d servers are too many: give 3 or 5, and at most %d", req.GetServers(), maxServers)
 	case req.GetMeshPrefix() != "" && !isMeshPrefix(req.GetMeshPrefix()):
-		return errs.New(errs.Invalid, "%q cannot be the mesh's network: give an IPv4 network from /%d to /%d, "+
-			"such as 100.97.0.0/24", names.Short(req.GetMeshPrefix()), shortestMeshPrefix, longestMeshPrefix)
+		return errs.New(errs.Invalid, "%q cannot be the mesh's network: give a private IPv4 network from /%d to /%d, "+
+			"such as 10.197.0.0/24", names.Short(req.GetMeshPrefix()), shortestMeshPrefix, longestMeshPrefix)
 	}
 	return nil
 }
 
 func isMeshPrefix(text string) bool {
 	prefix, err := netip.ParsePrefix(text)
-	if err != nil || prefix != prefix.Masked() || !prefix.Addr().Is4() || !prefix.Addr().IsGlobalUnicast() {
+	if err != nil || prefix != prefix.Masked() || !prefix.Addr().Is4() {
+		return false
+	}
+	// The mesh would hide the hosts of a public network from the machines.
+	shared := netip.MustParsePrefix("100.64.0.0/10")
+	if !prefix.Addr().IsPrivate() && !shared.Contains(prefix.Addr()) {
 		return false
 	}
 	return prefix.Bits() >= shortestMeshPrefix && prefix.Bits() <= longestMeshPrefix
