@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -17,11 +18,14 @@ import (
 
 // removeMachine removes a lost machine from the swarm, and names the data that is lost with it.
 func (s swarmStage) removeMachine(ctx context.Context, member *swarm.Member, host string) (string, error) {
+	if s.spec.GetForce() {
+		return s.expelMachine(ctx, member, host)
+	}
 	removal, err := member.Remove(ctx, s.fence, host, s.attempt)
 	if err != nil {
 		return "", err
 	}
-	volumeCount, volumesErr := s.loseVolumes(ctx, host, removal)
+	volumeCount, volumesErr := s.loseVolumes(ctx, host, removal, s.attempt)
 	memberCount, membersErr := s.lostMembers(ctx, host, removal)
 	var lost []string
 	if volumeCount > 0 {
@@ -41,8 +45,20 @@ func (s swarmStage) removeMachine(ctx context.Context, member *swarm.Member, hos
 	return message, nil
 }
 
+// expelMachine is removeMachine for "waypoint machine", which has named the lost data already and looks after it.
+func (s swarmStage) expelMachine(ctx context.Context, member *swarm.Member, host string) (string, error) {
+	removal, err := member.Expel(ctx, s.fence, host, s.attempt)
+	if err != nil {
+		return "", err
+	}
+	_, err = s.loseVolumes(ctx, host, removal, io.Discard)
+	return host + " is removed from the swarm", err
+}
+
 // loseVolumes names the volumes of a removed machine, records that they are missing, and returns their number.
-func (s swarmStage) loseVolumes(ctx context.Context, host string, removal swarm.Removal) (int, error) {
+func (s swarmStage) loseVolumes(
+	ctx context.Context, host string, removal swarm.Removal, output io.Writer,
+) (int, error) {
 	api := volumepb.NewVolumeServiceClient(s.config.Client.Conn())
 	answer, err := api.ListOnHost(ctx, &volumepb.ListOnHostRequest{Host: host})
 	if err != nil {
@@ -62,7 +78,7 @@ func (s swarmStage) loseVolumes(ctx context.Context, host string, removal swarm.
 				`"waypoint volume restore -project=%s -workspace=%s -host=HOST %s"`,
 				volumes.TimeText(at.AsTime()), record.GetProject(), v.GetWorkspace(), v.GetName())
 		}
-		s.printf("lost: volume %s of project %s in workspace %s; %s\n",
+		fmt.Fprintf(output, "lost: volume %s of project %s in workspace %s; %s\n",
 			v.GetName(), record.GetProject(), v.GetWorkspace(), remedy)
 		_, err := api.Observe(ctx, &volumepb.ObserveRequest{Project: record.GetProject(), Recorded: v})
 		if !errs.Is(err, errs.Unimplemented) { // Servers of release 0.2 do not record missing volumes.

@@ -55,25 +55,57 @@ func (m *Member) Remove(
 	return removal, nil
 }
 
+// Expel is Remove for a machine that has just failed or left the swarm, and for callers that repeat their work. It waits
+// until the swarm has noticed that the machine is down, and accepts that the swarm no longer has the machine.
+func (m *Member) Expel(
+	ctx context.Context, fence *deploymentpb.Fence, host string, output io.Writer,
+) (Removal, error) {
+	known, err := awaitDown(ctx, m.config.Engine, host, output)
+	if err != nil || !known {
+		return Removal{}, err
+	}
+	return m.Remove(ctx, fence, host, output)
+}
+
+// awaitDown waits until the swarm has a node of a machine that is down. It reports false if the swarm has no node of
+// the machine at all.
+func awaitDown(ctx context.Context, engine Engine, host string, output io.Writer) (known bool, err error) {
+	err = await(ctx, engine, "the swarm has noticed that "+host+" is down", output, func(s *State) bool {
+		_, err := lostNodes(s, host)
+		// A swarm that is electing a leader reports a problem, and lists no nodes.
+		known = s.Problem != "" || !errs.Is(err, errs.NotFound)
+		return s.Problem == "" && !errs.Is(err, errs.Conflict)
+	})
+	return known, err
+}
+
 // awaitKnown waits until the leader of the swarm knows whether a machine is up or down. If the lost machine
 // was the leader, the next leader takes half a minute to declare it down.
 func awaitKnown(ctx context.Context, engine Engine, host string, output io.Writer) error {
 	unknown := func(n Node) bool { return n.Host == host && n.Unknown }
+	return await(ctx, engine, "the swarm knows whether "+host+" is down", output, func(s *State) bool {
+		return !slices.ContainsFunc(s.Nodes, unknown)
+	})
+}
+
+// await reads the engine's state until done accepts it, or until electionTime has passed, which is no error. The goal
+// completes the message "waiting until".
+func await(ctx context.Context, engine Engine, goal string, output io.Writer, done func(*State) bool) error {
 	deadline := time.Now().Add(electionTime)
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for first := true; ; first = false {
 		state, err := engine.State(ctx)
-		if err != nil || !slices.ContainsFunc(state.Nodes, unknown) || time.Now().After(deadline) {
+		if err != nil || done(state) || time.Now().After(deadline) {
 			return err
 		}
 		if first {
-			fmt.Fprintf(output, "waiting until the swarm knows whether %s is down\n", host)
+			fmt.Fprintf(output, "waiting until %s\n", goal)
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return errs.New(errs.Canceled, "wait for the state of %s: %w", host, context.Cause(ctx))
+			return errs.New(errs.Canceled, "wait until %s: %w", goal, context.Cause(ctx))
 		}
 	}
 }

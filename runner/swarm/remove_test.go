@@ -56,6 +56,31 @@ func TestRemovalRefusesAMachineThatStaysUnknown(t *testing.T) {
 	})
 }
 
+// justLeft is a manager whose swarm takes n1 for ready until a certain time.
+type justLeft struct {
+	Engine
+	downAt time.Time
+}
+
+func (e justLeft) State(context.Context) (*State, error) {
+	down := !time.Now().Before(e.downAt)
+	return &State{Manager: true, Nodes: []Node{{ID: "former", Host: "n1", Down: down, Ready: !down}}}, nil
+}
+
+func TestExpellingWaitsUntilTheMachineIsDownOrUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		engine := justLeft{downAt: time.Now().Add(15 * time.Second)}
+		known, err := awaitDown(t.Context(), engine, "n2", &strings.Builder{})
+		if known || err != nil || !time.Now().Before(engine.downAt) {
+			t.Errorf("a machine that the swarm does not have: known %v, %v", known, err)
+		}
+		known, err = awaitDown(t.Context(), engine, "n1", &strings.Builder{})
+		if !known || err != nil || !time.Now().Equal(engine.downAt) {
+			t.Errorf("known %v, %v, %s before the machine is down", known, err, time.Until(engine.downAt))
+		}
+	})
+}
+
 func TestALostManagerOutsideOfTheRaftGroupIsNoManager(t *testing.T) {
 	unreachable := &swarm.ManagerStatus{Reachability: swarm.ReachabilityUnreachable}
 	for _, c := range []struct {
