@@ -1,0 +1,219 @@
+package lifecycle
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/apppb"
+	"waypoint/api/databasepb"
+	"waypoint/api/volumepb"
+	"waypoint/internal/amount"
+)
+
+// Summary is what users read of a plan.
+type Summary struct {
+	Steps  []string `json:"steps"`
+	Losses []Loss   `json:"losses"`
+	Notes  []string `json:"notes"`
+}
+
+func newSummary() Summary { return Summary{Steps: []string{}, Losses: []Loss{}, Notes: []string{}} }
+
+func (s *Summary) step(format string, args ...any) {
+	s.Steps = append(s.Steps, fmt.Sprintf(format, args...))
+}
+
+func (s *Summary) note(format string, args ...any) {
+	s.Notes = append(s.Notes, fmt.Sprintf(format, args...))
+}
+
+// Loss is data that the cluster will no longer have.
+type Loss struct {
+	Text string `json:"text"`
+	// Avoid says how to keep the data. It is set only while the data's machine still runs.
+	Avoid string `json:"avoid,omitempty"`
+	// Todo is set if something stays down until the user acts.
+	Todo *Todo `json:"todo,omitempty"`
+}
+
+// Todo is what a user must do to make something serve again.
+type Todo struct {
+	Text     string   `json:"text"`
+	Commands []string `json:"commands"`
+}
+
+// Move brings a volume to another machine through its backups.
+type Move struct {
+	Volume *volumepb.Volume
+	To     string
+	// BackupAt is the time of the backup to restore. If it is nil, the volume's machine makes a new backup first.
+	BackupAt *timestamppb.Timestamp
+}
+
+// departure describes machines that leave the cluster, for the decisions about their data.
+type departure struct {
+	cluster *Cluster
+	hosts   []string
+	alive   bool // The machines still run, so their volumes can be backed up once more.
+	// removed means that an earlier run has removed the machines. A new machine may have one of their names by now, so
+	// only what is known to be missing counts as theirs.
+	removed bool
+	to      string // This machine gets the volumes. It is empty if no machine can take them.
+	now     time.Time
+}
+
+// planVolumes adds the steps and the losses of the machines' volumes to a summary.
+func (d departure) planVolumes(s *Summary) []Move {
+	var moves []Move
+	for _, record := range d.cluster.Volumes {
+		v := record.GetVolume()
+		if !slices.Contains(d.hosts, v.Agent()) || d.removed && !v.Missing() {
+			continue
+		}
+		name := "volume " + path(VolumeRef(record))
+		hasFiles := d.alive && !v.Missing()
+		backupAt := d.newestBackup(record.GetBackups())
+		switch {
+		case d.to != "" && hasFiles && record.GetBackups().On():
+			moves = append(moves, Move{Volume: record, To: d.to})
+			s.step("Move %s to %s through a new backup. Its apps are down from the drain until it is there.", name, d.to)
+		case d.to != "" && !hasFiles && backupAt != nil:
+			moves = append(moves, Move{Volume: record, To: d.to, BackupAt: backupAt})
+			s.step("Restore %s on %s from its backup of %s.", name, d.to, d.describeTime(backupAt))
+			s.Losses = append(s.Losses, Loss{Text: fmt.Sprintf("what was written to %s after its backup", name)})
+		default:
+			s.Losses = append(s.Losses, lostVolume(record, hasFiles))
+		}
+	}
+	return moves
+}
+
+// newestBackup returns the time of the newest backup that the remaining machines can read, or nil.
+func (d departure) newestBackup(backups *volumepb.Backups) *timestamppb.Timestamp {
+	if backups.URL() != "" {
+		return backups.GetStatus().GetBackedUpAt()
+	}
+	for _, keeper := range backups.GetKeepers() { // The newest backup comes first.
+		host := keeper.GetHost()
+		if !slices.Contains(d.hosts, host) && d.cluster.Runner(host) != nil {
+			return keeper.GetBackedUpAt()
+		}
+	}
+	return nil
+}
+
+func (d departure) describeTime(t *timestamppb.Timestamp) string {
+	age := max(d.now.Sub(t.AsTime()), time.Second)
+	return fmt.Sprintf("%s UTC, which is %s old", t.AsTime().UTC().Format(time.DateTime), amount.Span(age))
+}
+
+func lostVolume(record *volumepb.Volume, hasFiles bool) Loss {
+	ref := VolumeRef(record)
+	loss := Loss{
+		Text: fmt.Sprintf("all files of volume %s, which has no backup that the other machines can restore", path(ref)),
+		Todo: &Todo{
+			Text: fmt.Sprintf("The apps with volume %s stay down. To start them with an empty volume, "+
+				"run this in the project's directory:", path(ref)),
+			Commands: []string{"waypoint up -remote -volumes-here -workspace=" + ref.GetWorkspace()},
+		},
+	}
+	if hasFiles {
+		loss.Avoid = fmt.Sprintf(`add backup { volume = %q } to its app, and run "waypoint up"`, ref.GetApp())
+	}
+	return loss
+}
+
+// planDatabases returns the databases that lose a member and keep another one. It adds those that keep none to the
+// losses of a summary.
+func (d departure) planDatabases(s *Summary) (repairs []*databasepb.Status) {
+	for _, status := range d.cluster.Databases {
+		staying := d.staying(status)
+		affected := len(staying) < len(status.GetMembers())
+		switch {
+		case !affected || status.GetDatabase().GetState() == databasepb.State_STATE_DESTROYING:
+		case len(staying) == 0:
+			s.Losses = append(s.Losses, d.lostDatabase(status))
+		default:
+			repairs = append(repairs, status)
+		}
+	}
+	return repairs
+}
+
+// staying returns the members of a database that do not leave.
+func (d departure) staying(status *databasepb.Status) []*databasepb.MemberStatus {
+	return slices.DeleteFunc(slices.Clone(status.GetMembers()), func(m *databasepb.MemberStatus) bool {
+		isSuccessor := d.removed && m.GetRole() != databasepb.Role_ROLE_UNSPECIFIED
+		return slices.Contains(d.hosts, m.GetMember().GetHost()) && !isSuccessor
+	})
+}
+
+func (d departure) lostDatabase(status *databasepb.Status) Loss {
+	db := status.GetDatabase()
+	name := "database " + path(db.GetApp())
+	loss := Loss{
+		Text: fmt.Sprintf("all data of %s, which keeps no member and has no backup in a bucket", name),
+		Todo: &Todo{
+			Text: fmt.Sprintf(`The %s is down. To begin again with an empty one, destroy it and run "waypoint up":`, name),
+			Commands: []string{
+				fmt.Sprintf("waypoint database destroy %s -force -remote %s", db.Name(), scopeFlags(db.GetApp())),
+			},
+		},
+	}
+	if db.GetSpec().Location() != "" && db.GetBackups().GetStatus().GetBackedUpAt() != nil {
+		loss.Text = fmt.Sprintf("the writes to %s that have not reached its backups in %s", name, db.GetSpec().Location())
+		loss.Todo = RestoreDatabase(db, fmt.Sprintf("The %s has no member left.", name))
+	}
+	if d.alive {
+		loss.Avoid = `remove "members = 1" from its block, and run "waypoint up" while three machines are up`
+	}
+	return loss
+}
+
+// RestoreDatabase returns the commands that put a database's backups in its place. The sentence in why comes first.
+func RestoreDatabase(db *databasepb.Database, why string) *Todo {
+	const maxStem = 20 // The name of the copy must not be too long for a database.
+	name := db.Name()
+	restored := name[:min(len(name), maxStem)] + "-restored"
+	scope := scopeFlags(db.GetApp())
+	return &Todo{
+		Text: why + " To restore its backups and put them in its place, run:",
+		Commands: []string{
+			fmt.Sprintf("waypoint database restore %s -as=%s -remote %s", name, restored, scope),
+			fmt.Sprintf("waypoint database replace %s -with=%s -remote %s", name, restored, scope),
+		},
+	}
+}
+
+// AfterFailedRepair says what users can do about a database that still has no primary after its repair has failed.
+func AfterFailedRepair(db *databasepb.Database) []*Todo {
+	name := "database " + path(db.GetApp())
+	return []*Todo{{
+		Text: fmt.Sprintf("The %s has no primary. To go on with the data of its remaining member, "+
+			"which may lack the newest writes, run:", name),
+		Commands: []string{fmt.Sprintf("waypoint database repair %s -force %s", db.Name(), scopeFlags(db.GetApp()))},
+	}, RestoreDatabase(db, "Its backups are the other choice.")}
+}
+
+// VolumeRef returns the project, the name and the workspace of a volume.
+func VolumeRef(record *volumepb.Volume) *apppb.Ref {
+	v := record.GetVolume()
+	return &apppb.Ref{Project: record.GetProject(), App: v.GetName(), Workspace: v.GetWorkspace()}
+}
+
+// path returns "shop/db", and the workspace if that is not the default one.
+func path(ref *apppb.Ref) string {
+	text := ref.GetProject() + "/" + ref.GetApp()
+	if ref.GetWorkspace() != "default" {
+		text += " in " + ref.GetWorkspace()
+	}
+	return text
+}
+
+// scopeFlags returns the flags with which a command acts on a workspace, in whichever directory it runs.
+func scopeFlags(ref *apppb.Ref) string {
+	return fmt.Sprintf("-project=%s -workspace=%s", ref.GetProject(), ref.GetWorkspace())
+}

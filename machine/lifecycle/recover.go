@@ -1,0 +1,115 @@
+package lifecycle
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"waypoint/api/databasepb"
+	"waypoint/errs"
+)
+
+// RecoveryRequest says which machine is left.
+type RecoveryRequest struct {
+	Survivor string
+	// Reachable are the other machines that ssh reaches.
+	Reachable []string
+	// Quorum means that the servers confirm changes.
+	Quorum bool
+	// Begun are the machines that an earlier run has given up. It is empty if no recovery is unfinished.
+	Begun []string
+	Now   time.Time
+}
+
+// Recovery is the plan for a cluster that has lost all servers but one.
+type Recovery struct {
+	Summary
+	// Lost are the names of the machines that are given up, sorted.
+	Lost    []string
+	Moves   []Move
+	Repairs []*databasepb.Status
+}
+
+// PlanRecovery plans the recovery from what the survivor's server knew last. A refusal is errs.Conflict.
+func PlanRecovery(c *Cluster, req RecoveryRequest) (*Recovery, error) {
+	if err := checkRecovery(c, req); err != nil {
+		return nil, err
+	}
+	p := &Recovery{Summary: newSummary(), Lost: slices.Clone(req.Begun)}
+	if !req.Quorum {
+		for _, status := range c.Machines {
+			name := status.GetMachine().GetName()
+			if name != req.Survivor && !slices.Contains(req.Reachable, name) {
+				p.Lost = append(p.Lost, name)
+			}
+		}
+	}
+	slices.Sort(p.Lost)
+	p.Lost = slices.Compact(p.Lost)
+	lost := strings.Join(p.Lost, ", ")
+	if !req.Quorum {
+		p.step("Make the server on %s a cluster of its own.", req.Survivor)
+		p.Losses = append(p.Losses, Loss{Text: "the changes to the cluster's state that had not reached " + req.Survivor})
+	}
+	if c.HasSwarm() {
+		p.step("Make %s the only manager of the swarm, or of a new swarm if it is a worker.", req.Survivor)
+	}
+	p.step("Remove %s from the swarm and the private network, and revoke their tokens.", lost)
+	data := departure{cluster: c, hosts: p.Lost, to: req.Survivor, now: req.Now}
+	p.Moves = data.planVolumes(&p.Summary)
+	p.Repairs = data.planDatabases(&p.Summary)
+	for _, status := range p.Repairs {
+		p.planSurvivingMember(status, data.staying(status))
+	}
+	p.note("This cannot be undone. Make sure that %s stay off: their servers could form a second cluster.", lost)
+	return p, nil
+}
+
+// checkRecovery refuses a recovery while the cluster can still be repaired without a loss.
+func checkRecovery(c *Cluster, req RecoveryRequest) error {
+	own := c.Member(c.Machine(req.Survivor).GetMachine().GetServer())
+	isUnfinished := len(req.Begun) > 0 && len(c.Members) == 1
+	switch {
+	case own == nil:
+		return errs.New(errs.Conflict, "%s has no server of this cluster: name the machine whose server is left. "+
+			"If none is left, restore a snapshot as docs/operations/backups.md says", req.Survivor)
+	case req.Quorum && !isUnfinished:
+		return errs.New(errs.Conflict, `the cluster has a quorum, so there is nothing to recover: `+
+			`for a machine that is gone, use "waypoint machine replace" or "waypoint machine remove"`)
+	case len(c.Members) == 1 && !isUnfinished:
+		return errs.New(errs.Conflict, `%s has the only server, which needs no other one: `+
+			`see "journalctl -u waypoint-server" there`, req.Survivor)
+	}
+	for _, member := range c.Members {
+		if member != own && (isAlive(member) || member.GetSelf()) {
+			return errs.New(errs.Conflict, "the server %s responds too: if it has just gone off, try again in a minute. "+
+				"If several servers are left, choose one as docs/operations/recovery.md says, and switch the others off",
+				member.GetNode().GetName())
+		}
+	}
+	for _, name := range req.Reachable {
+		if c.Member(c.Machine(name).GetMachine().GetServer()) != nil {
+			return errs.New(errs.Conflict, `%s is on, and only its server does not respond: `+
+				`see "journalctl -u waypoint-server" there. Once most servers run, nothing is lost. `+
+				`To give %[1]s up, switch it off`, name)
+		}
+	}
+	return nil
+}
+
+// planSurvivingMember says what the roles that were recorded last mean for a database. The repair decides anew.
+func (p *Recovery) planSurvivingMember(status *databasepb.Status, staying []*databasepb.MemberStatus) {
+	name := "database " + path(status.GetDatabase().GetApp())
+	for _, m := range staying {
+		role := m.GetRole()
+		if role == databasepb.Role_ROLE_PRIMARY || role == databasepb.Role_ROLE_SYNC_REPLICA {
+			p.step("Let %s serve from %s, which was its %s and has all confirmed writes.",
+				name, m.GetMember().GetHost(), role.Text())
+			return
+		}
+	}
+	p.step("Let %s serve if it has all confirmed writes. If not, print the commands that bring it back.", name)
+	p.Losses = append(p.Losses, Loss{Text: fmt.Sprintf("perhaps the newest writes to %s, "+
+		"whose member on %s was not known to have all of them", name, staying[0].GetMember().GetHost())})
+}

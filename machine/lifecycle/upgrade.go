@@ -1,0 +1,161 @@
+package lifecycle
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"waypoint/api/clusterpb"
+	"waypoint/api/machinepb"
+	"waypoint/api/runnerpb"
+	"waypoint/api/versionpb"
+	"waypoint/errs"
+	"waypoint/protocol"
+)
+
+// Upgrade is the upgrade of one machine.
+type Upgrade struct {
+	Machine *machinepb.Machine
+	// Server and Runner are as they were before the upgrade. They are nil if the machine has none.
+	Server *clusterpb.Member
+	Runner *runnerpb.Runner
+	// From is the release that the machine runs.
+	From string
+	// Unfinished means that the machine runs the target already, and an earlier run has not resumed it.
+	Unfinished bool
+}
+
+// PlanUpgrade returns the machines that do not run the target, in the order of their upgrades: a machine that an
+// earlier run has left drained, workers, servers without a vote, followers, and the leader last. It refuses with
+// errs.Conflict if a machine cannot be upgraded now. Whether the releases fit is for package upgrade to say.
+func PlanUpgrade(c *Cluster, target *versionpb.Build) ([]Upgrade, error) {
+	for _, member := range c.Members {
+		name := member.GetNode().GetName()
+		if !slices.ContainsFunc(c.Machines, func(s *machinepb.Status) bool { return s.GetMachine().GetServer() == name }) {
+			return nil, errNotAdopted("server " + name)
+		}
+	}
+	var plan []Upgrade
+	for _, status := range c.Machines {
+		m := status.GetMachine()
+		u := Upgrade{Machine: m, Server: c.Member(m.GetServer()), Runner: c.Runner(m.GetName())}
+		if m.GetSsh() == "" && u.Server == nil {
+			continue // A runner that was set up by hand may be older than the servers.
+		}
+		outdated := slices.DeleteFunc(u.builds(), func(b *versionpb.Build) bool { return isSameBuild(b, target) })
+		u.Unfinished = len(outdated) == 0
+		if u.Unfinished && m.GetDrain().GetReason() != machinepb.Drain_REASON_UPGRADE {
+			continue
+		}
+		if m.GetSsh() == "" {
+			return nil, errNotAdopted(m.GetName())
+		}
+		u.From = append(outdated, target)[0].GetRelease()
+		plan = append(plan, u)
+	}
+	slices.SortStableFunc(plan, func(a, b Upgrade) int {
+		return cmp.Or(cmp.Compare(a.rank(), b.rank()), strings.Compare(a.Machine.GetName(), b.Machine.GetName()))
+	})
+	return plan, nil
+}
+
+func errNotAdopted(what string) error {
+	return errs.New(errs.Conflict, `it is not known how ssh reaches %s: `+
+		`adopt the machines with "waypoint machine init DESTINATION...", which keeps their data`, what)
+}
+
+// builds returns the builds of the machine's server, runner and machine service, as far as they are known.
+func (u Upgrade) builds() []*versionpb.Build {
+	all := []*versionpb.Build{u.Server.GetNode().GetBuild(), u.Runner.GetBuild(), u.Machine.GetFacts().GetBuild()}
+	return slices.DeleteFunc(all, func(b *versionpb.Build) bool { return b == nil })
+}
+
+func isSameBuild(a, b *versionpb.Build) bool {
+	return a.GetRelease() == b.GetRelease() && a.GetCommit() == b.GetCommit()
+}
+
+// Role returns "worker", "nonvoter", "follower" or "leader".
+func (u Upgrade) Role() string {
+	switch {
+	case u.Server == nil:
+		return "worker"
+	case u.Server.GetLeader():
+		return "leader"
+	case isVoter(u.Server):
+		return "follower"
+	}
+	return "nonvoter"
+}
+
+func (u Upgrade) rank() int {
+	// No other machine can be drained until this machine's drain has ended.
+	if u.Machine.GetDrain() != nil || u.Server.GetNode().GetDrainedAt() != nil {
+		return -1
+	}
+	return slices.Index([]string{"worker", "nonvoter", "follower", "leader"}, u.Role())
+}
+
+// Interrupts reports whether the cluster has no quorum while one of its servers restarts.
+func (c *Cluster) Interrupts() bool {
+	voters := slices.DeleteFunc(slices.Clone(c.Members), func(m *clusterpb.Member) bool { return !isVoter(m) })
+	return len(voters) < 3
+}
+
+// Unhealthy returns what is still wrong with the machine after its restart, or "" if it runs the target and works as
+// it did before.
+func (u Upgrade) Unhealthy(c *Cluster, target *versionpb.Build) string {
+	name := u.Machine.GetName()
+	server := c.Member(u.Machine.GetServer())
+	runner := c.Runner(name)
+	facts := c.Machine(name).GetMachine().GetFacts()
+	wasInSwarm := u.Runner.GetSwarmRole() >= runnerpb.SwarmRole_SWARM_ROLE_WORKER
+	switch {
+	case u.Server != nil && !isSameBuild(server.GetNode().GetBuild(), target):
+		return "its server does not run " + target.GetRelease()
+	case u.Server != nil && !isAlive(server):
+		return "its server does not respond"
+	case isVoter(u.Server) && !isVoter(server):
+		return "its server does not vote"
+	case server.GetNode().GetUrlDownAt() != nil:
+		return "its server does not serve URLs"
+	case u.Runner != nil && !isSameBuild(runner.GetBuild(), target):
+		return "no runner of " + target.GetRelease() + " is connected"
+	case wasInSwarm && runner.GetSwarmRole() < runnerpb.SwarmRole_SWARM_ROLE_WORKER:
+		return "its runner is not in the swarm"
+	case u.Machine.GetFacts() != nil && !isSameBuild(facts.GetBuild(), target):
+		return "its machine service does not run " + target.GetRelease()
+	case facts.GetProblem() != "" && facts.GetProblem() != u.Machine.GetFacts().GetProblem():
+		return "its machine service reports: " + facts.GetProblem()
+	}
+	return ""
+}
+
+// WayBack says how a machine whose upgrade has failed gets back to its release, or that it cannot. The cluster is as it
+// was seen last. The command in restore puts the previous programs back, and restarts the services.
+func (u Upgrade) WayBack(c *Cluster, target *versionpb.Build, restore string) string {
+	name := u.Machine.GetName()
+	previous := u.Server.GetNode().GetBuild().GetRelease()
+	goBack := fmt.Sprintf("To go back to %s, run this as root on %s:\n\n  %s\n", u.From, name, restore)
+	if u.Server == nil || protocol.CompareReleases(u.From, target.GetRelease()) == 0 {
+		return goBack
+	}
+	hasStarted := isSameBuild(c.Member(u.Machine.GetServer()).GetNode().GetBuild(), target)
+	olderRuns := slices.ContainsFunc(c.Members, func(m *clusterpb.Member) bool {
+		isOlder := protocol.CompareReleases(m.GetNode().GetBuild().GetRelease(), target.GetRelease()) < 0
+		return isOlder && m.GetNode().GetId() != u.Server.GetNode().GetId()
+	})
+	const replace = `replace the server as "Replacing a lost node" in docs/operations/recovery.md says`
+	const refusal = `If the server then says "cannot use the state of the newer release", `
+	switch {
+	case hasStarted && olderRuns:
+		return goBack + fmt.Sprintf("\nIts server has used its data directory with %s already, so then %s.",
+			target.GetRelease(), replace)
+	case hasStarted:
+		return fmt.Sprintf("Going back is no longer possible: all servers have used their data with %s. "+
+			"Only a snapshot from before the upgrade brings an older release back.", target.GetRelease())
+	case olderRuns:
+		return goBack + "\n" + refusal + replace + "."
+	}
+	return goBack + "\n" + refusal + "going back is no longer possible, because no other server runs " + previous + "."
+}
