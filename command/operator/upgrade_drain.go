@@ -71,9 +71,8 @@ func UpgradeDrainCommand() *cli.Command {
 					return fmt.Errorf("drain node %s: %w", node, err)
 				}
 				if !cancel {
-					d := &nodeDrainWatcher{env: env, api: api, node: reply.GetNode(), json: conn.JSON}
-					d.machineWarning = machineWarning(ctx, cc, reply.GetNode().GetName())
-					return d.run(ctx, conn.Timeout)
+					warning := machineWarning(ctx, cc, reply.GetNode().GetName())
+					return showDrain(ctx, env, conn, &nodeDrainWatcher{api: api, node: reply.GetNode()}, warning)
 				}
 				return conn.Show(env, reply, func(w io.Writer) error {
 					_, err := fmt.Fprintf(w, "Node %s is no longer drained.\n", reply.GetNode().GetName())
@@ -124,18 +123,29 @@ func describeWorkloads(workloads []*machinepb.Workload) string {
 	return strings.Join(parts, " and ")
 }
 
-// nodeDrainWatcher waits until a drained node can be stopped, and shows the progress.
+// DrainServer drains a server, and returns when it can be stopped. It calls progress whenever something else remains.
+// The limit is the time after which ctx ends, for the error.
+func DrainServer(
+	ctx context.Context, api clusterpb.ClusterClient, name string, limit time.Duration, progress func(remaining string),
+) error {
+	reply, err := api.Drain(ctx, &clusterpb.DrainRequest{Node: name})
+	if err != nil {
+		return fmt.Errorf("drain node %s: %w", name, err)
+	}
+	d := &nodeDrainWatcher{api: api, node: reply.GetNode(), progress: progress}
+	return d.run(ctx, limit)
+}
+
+// nodeDrainWatcher waits until a drained node can be stopped, and reports the progress.
 type nodeDrainWatcher struct {
-	env  *cli.Env
-	api  clusterpb.ClusterClient
-	node *clusterpb.Node
-	json bool
-	// machineWarning is a line about what still runs on the node's machine, or "".
-	machineWarning string
+	api      clusterpb.ClusterClient
+	node     *clusterpb.Node
+	progress func(remaining string)
 
 	began        time.Time
 	lastResponse time.Time // when the drained node last responded
-	printed      string    // the progress that was printed last
+	printed      string    // the progress that was reported last
+	last         *clusterpb.DrainStatusResponse
 }
 
 // run returns when the node can be stopped, or an error that says why not.
@@ -144,12 +154,11 @@ func (d *nodeDrainWatcher) run(ctx context.Context, limit time.Duration) error {
 	d.lastResponse = d.began
 	ticker := time.NewTicker(nodeDrainPoll)
 	defer ticker.Stop()
-	var last *clusterpb.DrainStatusResponse
 	for {
 		status, err := d.api.DrainStatus(ctx, &clusterpb.DrainStatusRequest{Node: d.node.GetId()})
 		switch {
 		case err == nil:
-			last = status
+			d.last = status
 			if done, err := d.check(status); done {
 				return err
 			}
@@ -165,14 +174,14 @@ func (d *nodeDrainWatcher) run(ctx context.Context, limit time.Duration) error {
 		case <-ctx.Done():
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				return errs.New(errs.Deadline, "node %s cannot be stopped safely after %s: %s; it stays drained",
-					d.node.GetName(), limit, describeRemaining(last))
+					d.node.GetName(), limit, describeRemaining(d.last))
 			}
 			return ctx.Err()
 		}
 	}
 }
 
-// check reports whether waiting is over, and if so, with which error. Otherwise it prints the progress.
+// check reports whether waiting is over, and if so, with which error. Otherwise it reports the progress.
 func (d *nodeDrainWatcher) check(s *clusterpb.DrainStatusResponse) (done bool, err error) {
 	name := d.node.GetName()
 	if !s.GetStopped() {
@@ -190,16 +199,16 @@ func (d *nodeDrainWatcher) check(s *clusterpb.DrainStatusResponse) (done bool, e
 				"\"waypoint operator raft remove-peer %[1]s\"",
 			name)
 	case s.GetSafeToStop() && streamsSettled:
-		return true, d.finish(s)
+		return true, nil
 	case quorumNeedsNode && !inUse(s) && !s.GetStopped():
 		return true, errs.New(errs.Conflict,
 			"node %s is drained, but without it the cluster has no quorum (%d of %d voters, %d needed): "+
 				"if you stop it, writes and new jobs wait until it is back",
 			name, s.GetReady(), s.GetVoters(), s.GetNeeded())
 	}
-	if text := describeRemaining(s); text != d.printed && !d.json {
+	if text := describeRemaining(s); text != d.printed {
 		d.printed = text
-		fmt.Fprintf(d.env.Stdout, "Waiting: %s\n", text)
+		d.progress(text)
 	}
 	return false, nil
 }
@@ -221,16 +230,22 @@ func inUse(s *clusterpb.DrainStatusResponse) bool {
 	return s.GetLeader() || s.GetInstances()+s.GetRunners() > 0
 }
 
-func (d *nodeDrainWatcher) finish(s *clusterpb.DrainStatusResponse) error {
-	if d.json {
-		return output.Message(d.env.Stdout, s)
+// showDrain runs a watcher, and prints its progress and its result. The warning, if any, follows the result.
+func showDrain(ctx context.Context, env *cli.Env, conn *cli.Connection, d *nodeDrainWatcher, warning string) error {
+	d.progress = func(remaining string) {
+		if !conn.JSON {
+			fmt.Fprintf(env.Stdout, "Waiting: %s\n", remaining)
+		}
 	}
-	p := printer{w: d.env.Stdout}
+	if err := d.run(ctx, conn.Timeout); err != nil {
+		return err
+	}
+	if conn.JSON {
+		return output.Message(env.Stdout, d.last)
+	}
+	p := printer{w: env.Stdout}
 	p.print("Node %s can be stopped now. It stays drained until it restarts.\n", d.node.GetName())
-	if d.machineWarning != "" {
-		p.print("%s\n", output.Escape(d.machineWarning))
-	}
-	for _, stream := range s.GetStreams() {
+	for _, stream := range d.last.GetStreams() {
 		outcome := "continues through another node"
 		if stream.GetMethod() == execpb.Exec_Forward_FullMethodName {
 			outcome = "ends when this node stops"

@@ -15,7 +15,7 @@ import (
 
 func TestDrainDoesNotWaitForAStoppedNode(t *testing.T) {
 	stopped := &clusterpb.DrainStatusResponse{Node: &clusterpb.Node{Name: "n2", DrainedAt: clitest.Ago(time.Minute)}, Stopped: true, Voters: 3, Needed: 2}
-	d := &nodeDrainWatcher{env: clitest.New(t, nil).Env, node: stopped.GetNode(), lastResponse: time.Now()}
+	d := &nodeDrainWatcher{progress: func(string) {}, node: stopped.GetNode(), lastResponse: time.Now()}
 	if done, err := d.check(stopped); done {
 		t.Errorf("it gives up at once: %v", err)
 	}
@@ -32,7 +32,7 @@ func TestDrainEndsAtItsTimeLimit(t *testing.T) {
 	defer cc.Close()
 	ctx, cancel := context.WithDeadline(t.Context(), time.Now().Add(-time.Second))
 	defer cancel()
-	d := &nodeDrainWatcher{env: w.Env, api: clusterpb.NewClusterClient(cc), node: &clusterpb.Node{Id: "N2", Name: "n2"}}
+	d := &nodeDrainWatcher{api: clusterpb.NewClusterClient(cc), node: &clusterpb.Node{Id: "N2", Name: "n2"}}
 	if err := d.run(ctx, time.Minute); !errs.Is(err, errs.Deadline) || !strings.Contains(err.Error(), "cannot be stopped safely after 1m0s") {
 		t.Error(err)
 	}
