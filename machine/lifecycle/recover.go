@@ -62,6 +62,9 @@ func PlanRecovery(c *Cluster, req RecoveryRequest) (*Recovery, error) {
 	for _, status := range p.Repairs {
 		p.planSurvivingMember(status, data.staying(status))
 	}
+	for _, name := range p.Lost {
+		p.addDirectories(c, name)
+	}
 	p.note("This cannot be undone. Make sure that %s stay off: their servers could form a second cluster.", lost)
 	return p, nil
 }
@@ -112,4 +115,24 @@ func (p *Recovery) planSurvivingMember(status *databasepb.Status, staying []*dat
 	p.step("Let %s serve if it has all confirmed writes. If not, print the commands that bring it back.", name)
 	p.Losses = append(p.Losses, Loss{Text: fmt.Sprintf("perhaps the newest writes to %s, "+
 		"whose member on %s was not known to have all of them", name, staying[0].GetMember().GetHost())})
+}
+
+// Redeployments returns what brings the apps into a new swarm.
+func (c *Cluster) Redeployments() []*Todo {
+	var todos []*Todo
+	seen := map[string]bool{}
+	for _, app := range c.Apps {
+		ref := app.GetDeployment().GetApp()
+		scope := scopeFlags(ref)
+		if ref == nil || seen[scope] {
+			continue
+		}
+		seen[scope] = true
+		todos = append(todos, &Todo{
+			Text: fmt.Sprintf("The new swarm has no apps yet. Run this in the directory of project %s, "+
+				"with the version that is in production:", ref.GetProject()),
+			Commands: []string{"waypoint up -remote -force -workspace=" + ref.GetWorkspace()},
+		})
+	}
+	return todos
 }

@@ -183,7 +183,7 @@ func (p *Removal) checkStaying(data departure, status *databasepb.Status) {
 }
 
 // addDirectories adds the losses of the apps that write to directories of the machine, which have no backups.
-func (p *Removal) addDirectories(c *Cluster, name string) {
+func (s *Summary) addDirectories(c *Cluster, name string) {
 	for _, finding := range c.findings(name) {
 		if finding.GetKind() != boundApp {
 			continue
@@ -191,11 +191,11 @@ func (p *Removal) addDirectories(c *Cluster, name string) {
 		app := "app " + path(finding.GetApp())
 		storage := c.storage(finding.GetApp())
 		if len(storage.GetShared()) == 0 {
-			p.note("The %s runs only on %s. Deploy it again afterward.", app, name)
+			s.note("The %s runs only on %s. Deploy it again afterward.", app, name)
 		}
 		for _, shared := range storage.GetShared() {
 			if strings.HasPrefix(shared, "directory ") {
-				p.Losses = append(p.Losses, Loss{
+				s.Losses = append(s.Losses, Loss{
 					Text:  fmt.Sprintf("the %s of %s", shared, app),
 					Avoid: "copy it to another machine, and deploy the app there",
 				})

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"waypoint/api/clusterpb"
+	"waypoint/api/databasepb"
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/versionpb"
@@ -24,6 +25,8 @@ type Upgrade struct {
 	From string
 	// Unfinished means that the machine runs the target already, and an earlier run has not resumed it.
 	Unfinished bool
+
+	databases []*databasepb.Status // as they were before the upgrade
 }
 
 // PlanUpgrade returns the machines that do not run the target, in the order of their upgrades: a machine that an
@@ -39,11 +42,11 @@ func PlanUpgrade(c *Cluster, target *versionpb.Build) ([]Upgrade, error) {
 	var plan []Upgrade
 	for _, status := range c.Machines {
 		m := status.GetMachine()
-		u := Upgrade{Machine: m, Server: c.Member(m.GetServer()), Runner: c.Runner(m.GetName())}
+		u := Upgrade{Machine: m, Server: c.Member(m.GetServer()), Runner: c.Runner(m.GetName()), databases: c.Databases}
 		if m.GetSsh() == "" && u.Server == nil {
 			continue // A runner that was set up by hand may be older than the servers.
 		}
-		outdated := slices.DeleteFunc(u.builds(), func(b *versionpb.Build) bool { return isSameBuild(b, target) })
+		outdated := slices.DeleteFunc(u.builds(), func(b *versionpb.Build) bool { return SameBuild(b, target) })
 		u.Unfinished = len(outdated) == 0
 		if u.Unfinished && m.GetDrain().GetReason() != machinepb.Drain_REASON_UPGRADE {
 			continue
@@ -60,6 +63,23 @@ func PlanUpgrade(c *Cluster, target *versionpb.Build) ([]Upgrade, error) {
 	return plan, nil
 }
 
+// DescribeUpgrade returns what users read of the upgrades to a release.
+func DescribeUpgrade(c *Cluster, plan []Upgrade, release string) Summary {
+	s := newSummary()
+	for _, u := range plan {
+		if u.Unfinished {
+			s.step("Resume %s, which runs %s already.", u.Machine.GetName(), release)
+		} else {
+			s.step("Upgrade %s (%s) from %s to %s.", u.Machine.GetName(), u.Role(), u.From, release)
+		}
+	}
+	if c.Interrupts() {
+		s.note("With fewer than three servers, there is no quorum while one restarts: changes and new jobs wait, " +
+			"and requests to its address fail.")
+	}
+	return s
+}
+
 func errNotAdopted(what string) error {
 	return errs.New(errs.Conflict, `it is not known how ssh reaches %s: `+
 		`adopt the machines with "waypoint machine init DESTINATION...", which keeps their data`, what)
@@ -71,7 +91,8 @@ func (u Upgrade) builds() []*versionpb.Build {
 	return slices.DeleteFunc(all, func(b *versionpb.Build) bool { return b == nil })
 }
 
-func isSameBuild(a, b *versionpb.Build) bool {
+// SameBuild reports whether two builds have the same release and commit.
+func SameBuild(a, b *versionpb.Build) bool {
 	return a.GetRelease() == b.GetRelease() && a.GetCommit() == b.GetCommit()
 }
 
@@ -111,7 +132,7 @@ func (u Upgrade) Unhealthy(c *Cluster, target *versionpb.Build) string {
 	facts := c.Machine(name).GetMachine().GetFacts()
 	wasInSwarm := u.Runner.GetSwarmRole() >= runnerpb.SwarmRole_SWARM_ROLE_WORKER
 	switch {
-	case u.Server != nil && !isSameBuild(server.GetNode().GetBuild(), target):
+	case u.Server != nil && !SameBuild(server.GetNode().GetBuild(), target):
 		return "its server does not run " + target.GetRelease()
 	case u.Server != nil && !isAlive(server):
 		return "its server does not respond"
@@ -119,14 +140,22 @@ func (u Upgrade) Unhealthy(c *Cluster, target *versionpb.Build) string {
 		return "its server does not vote"
 	case server.GetNode().GetUrlDownAt() != nil:
 		return "its server does not serve URLs"
-	case u.Runner != nil && !isSameBuild(runner.GetBuild(), target):
+	case u.Runner != nil && !SameBuild(runner.GetBuild(), target):
 		return "no runner of " + target.GetRelease() + " is connected"
 	case wasInSwarm && runner.GetSwarmRole() < runnerpb.SwarmRole_SWARM_ROLE_WORKER:
 		return "its runner is not in the swarm"
-	case u.Machine.GetFacts() != nil && !isSameBuild(facts.GetBuild(), target):
+	case u.Machine.GetFacts() != nil && !SameBuild(facts.GetBuild(), target):
 		return "its machine service does not run " + target.GetRelease()
 	case facts.GetProblem() != "" && facts.GetProblem() != u.Machine.GetFacts().GetProblem():
 		return "its machine service reports: " + facts.GetProblem()
+	}
+	for _, now := range c.Databases {
+		wasHealthy := slices.ContainsFunc(u.databases, func(before *databasepb.Status) bool {
+			return before.GetDatabase().GetId() == now.GetDatabase().GetId() && before.GetHealthy()
+		})
+		if wasHealthy && !now.GetHealthy() {
+			return fmt.Sprintf("database %s has %s", path(now.GetDatabase().GetApp()), now.GetSummary())
+		}
 	}
 	return ""
 }
@@ -140,7 +169,7 @@ func (u Upgrade) WayBack(c *Cluster, target *versionpb.Build, restore string) st
 	if u.Server == nil || protocol.CompareReleases(u.From, target.GetRelease()) == 0 {
 		return goBack
 	}
-	hasStarted := isSameBuild(c.Member(u.Machine.GetServer()).GetNode().GetBuild(), target)
+	hasStarted := SameBuild(c.Member(u.Machine.GetServer()).GetNode().GetBuild(), target)
 	olderRuns := slices.ContainsFunc(c.Members, func(m *clusterpb.Member) bool {
 		isOlder := protocol.CompareReleases(m.GetNode().GetBuild().GetRelease(), target.GetRelease()) < 0
 		return isOlder && m.GetNode().GetId() != u.Server.GetNode().GetId()

@@ -1,0 +1,128 @@
+package lifecycle
+
+import (
+	"strings"
+	"testing"
+
+	"waypoint/api/machinepb"
+	"waypoint/api/runnerpb"
+	"waypoint/test/must"
+)
+
+const target = "0.4.0"
+
+func (c *Cluster) upgrade(names ...string) {
+	for _, name := range names {
+		c.Member(name).Node.Build = build(target)
+		c.Runner(name).Build = build(target)
+		c.Machine(name).Machine.Facts.Build = build(target)
+	}
+}
+
+func TestOrderOfUpgrades(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(*Cluster)
+		want   string
+	}{
+		"the leader is last": {func(c *Cluster) {
+			c.addWorker("d")
+			c.Member("c").Suffrage = "nonvoter"
+		}, "d c b a"},
+		"half done": {func(c *Cluster) { c.upgrade("b") }, "c a"},
+		"done":      {func(c *Cluster) { c.upgrade("a", "b", "c") }, ""},
+		"only the server is new": {func(c *Cluster) {
+			c.upgrade("a", "c")
+			c.Member("b").Node.Build = build(target)
+		}, "b"},
+		"a drained server is first": {func(c *Cluster) { c.Member("c").Node.DrainedAt = ago(0) }, "c b a"},
+		"interrupted before its resume": {func(c *Cluster) {
+			c.upgrade("c")
+			c.Machine("c").Machine.Drain = &machinepb.Drain{Reason: machinepb.Drain_REASON_UPGRADE}
+		}, "c b a"},
+		"drained by an admin": {func(c *Cluster) {
+			c.upgrade("c")
+			c.Machine("c").Machine.Drain = &machinepb.Drain{Reason: machinepb.Drain_REASON_MANUAL}
+		}, "b a"},
+		"a runner that was set up by hand": {func(c *Cluster) {
+			c.addWorker("ci")
+			c.Machine("ci").Machine.Ssh = ""
+		}, "b c a"},
+	} {
+		c := three()
+		tt.change(c)
+		plan, err := PlanUpgrade(c, build(target))
+		must.NoError(t, err)
+		var names []string
+		for _, u := range plan {
+			names = append(names, u.Machine.GetName())
+		}
+		if got := strings.Join(names, " "); got != tt.want {
+			t.Errorf("%s: the order is %q, want %q", name, got, tt.want)
+		}
+	}
+}
+
+func TestUpgradeNeedsToReachEveryServer(t *testing.T) {
+	for _, change := range []func(*Cluster){
+		func(c *Cluster) { c.Machines = nil },
+		func(c *Cluster) { c.Machine("b").Machine.Ssh = "" },
+	} {
+		c := three()
+		change(c)
+		_, err := PlanUpgrade(c, build(target))
+		wantInOrder(t, refusal(t, err), "waypoint machine init")
+	}
+}
+
+// firstUpgrade returns the upgrade of b in a cluster with a database.
+func firstUpgrade(t *testing.T, to string) Upgrade {
+	c := three()
+	c.addDatabase("a", "b", "c")
+	plan, err := PlanUpgrade(c, build(to))
+	must.NoError(t, err)
+	return plan[0]
+}
+
+func TestHealthAfterAnUpgrade(t *testing.T) {
+	for want, change := range map[string]func(*Cluster){
+		"":                             func(*Cluster) {},
+		"server does not run 0.4.0":    func(c *Cluster) { c.Member("b").Node.Build = build("0.3.0") },
+		"server does not respond":      func(c *Cluster) { c.Member("b").Gossip = "suspect" },
+		"server does not vote":         func(c *Cluster) { c.Member("b").Suffrage = "nonvoter" },
+		"does not serve URLs":          func(c *Cluster) { c.Member("b").Node.UrlDownAt = ago(0) },
+		"no runner of 0.4.0":           func(c *Cluster) { c.Runner("b").State = runnerpb.State_STATE_DETACHED },
+		"not in the swarm":             func(c *Cluster) { c.Runner("b").SwarmRole = runnerpb.SwarmRole_SWARM_ROLE_NONE },
+		"machine service does not run": func(c *Cluster) { c.Machine("b").Machine.Facts.Build = build("0.3.0") },
+		"reports: no nft":              func(c *Cluster) { c.Machine("b").Machine.Facts.Problem = "no nft" },
+		"database shop/db":             func(c *Cluster) { c.Databases[0].Healthy = false },
+	} {
+		c := three()
+		c.addDatabase("a", "b", "c")
+		c.upgrade("b")
+		change(c)
+		got := firstUpgrade(t, target).Unhealthy(c, build(target))
+		if !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestTheWayBackIsTrue(t *testing.T) {
+	for name, tt := range map[string]struct {
+		to       string
+		upgraded []string
+		want     []string
+	}{
+		"a patch":                         {"0.3.1", nil, []string{"go back to 0.3.0", "/restore", "!replace", "!no longer"}},
+		"the server may not have started": {target, nil, []string{"/restore", "If the server then says", "replace the server"}},
+		"the server has started":          {target, []string{"b"}, []string{"/restore", "already, so then replace the server"}},
+		"the last may not have started":   {target, []string{"a", "c"}, []string{"/restore", "If the server", "no longer possible"}},
+		"all have started":                {target, []string{"a", "b", "c"}, []string{"no longer possible", "!/restore"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := three()
+			c.upgrade(tt.upgraded...)
+			wantInOrder(t, firstUpgrade(t, tt.to).WayBack(c, build(tt.to), "/restore"), tt.want...)
+		})
+	}
+}
