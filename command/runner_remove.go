@@ -7,6 +7,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/command/cli"
+	"waypoint/command/machine"
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/protocol"
@@ -27,7 +28,7 @@ members that are lost with it. Get its volumes back with "waypoint volume restor
 with "waypoint up -volumes-here".
 
 A machine that was removed and comes back after all needs "docker swarm leave --force". Its runner then joins
-the swarm again.`,
+the swarm again. "waypoint machine remove" and "waypoint machine replace" include this command.`,
 		Examples: `waypoint runner remove n3`,
 		Flags:    f,
 		Signals:  true,
@@ -46,20 +47,33 @@ the swarm again.`,
 					Target:      &jobpb.Target{RunnerId: manager.GetId()},
 					LostMachine: host,
 				}
-				reply, err := jobpb.NewJobServiceClient(cc).Submit(ctx, &jobpb.SubmitRequest{Id: ids.New(), Spec: spec})
-				if err != nil {
-					return fmt.Errorf("submit the job: %w", err)
-				}
-				id := reply.GetJob().GetId()
-				view := &jobView{env: env, cc: cc, id: id, json: conn.JSON, interrupt: detachOnInterrupt(id)}
-				job, err := view.run(ctx)
-				if err != nil {
-					return err
-				}
-				return jobError(job)
+				return runOnCluster(ctx, env, cc, spec, conn.JSON)
 			})
 		},
 	}
+}
+
+// runOnCluster submits a job that needs no project directory, and shows it until it has ended.
+func runOnCluster(ctx context.Context, env *cli.Env, cc cli.Conn, spec *jobpb.Spec, json bool) error {
+	reply, err := jobpb.NewJobServiceClient(cc).Submit(ctx, &jobpb.SubmitRequest{Id: ids.New(), Spec: spec})
+	if err != nil {
+		return fmt.Errorf("submit the job: %w", err)
+	}
+	id := reply.GetJob().GetId()
+	view := &jobView{env: env, cc: cc, id: id, json: json, interrupt: detachOnInterrupt(id)}
+	job, err := view.run(ctx)
+	if err != nil {
+		return err
+	}
+	return jobError(job)
+}
+
+// withJobs returns the constructor of a command about machines that runs jobs.
+func withJobs(newCommand func(machine.JobRunner) *cli.Command) func() *cli.Command {
+	run := func(ctx context.Context, env *cli.Env, cc cli.Conn, spec *jobpb.Spec) error {
+		return runOnCluster(ctx, env, cc, spec, false)
+	}
+	return func() *cli.Command { return newCommand(run) }
 }
 
 // swarmManager returns a connected runner that can remove a machine from the swarm.

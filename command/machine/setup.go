@@ -129,16 +129,20 @@ func (a *applyFlags) apply(ctx context.Context, env *cli.Env, s *setup.Setup, as
 	fmt.Fprintln(env.Stderr)
 	// A plan deletes nothing, so a script need not approve it.
 	approval := &cli.Approval{Given: a.approved || !env.Terminal.Is(env.Stdin)}
-	// An interrupt must end the command while it waits for the answer, too.
-	answered := make(chan error, 1)
-	go func() { answered <- approval.Confirm(env, "Carry out this plan?") }()
-	select {
-	case err := <-answered:
-		if err != nil {
-			return nil, err
-		}
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	if err := askUser(ctx, env, approval, "Carry out this plan?"); err != nil {
+		return nil, err
 	}
 	return s.Apply(ctx)
+}
+
+// askUser returns an error unless the user agrees. An interrupt ends the wait for the answer.
+func askUser(ctx context.Context, env *cli.Env, approval *cli.Approval, question string) error {
+	answered := make(chan error, 1)
+	go func() { answered <- approval.Confirm(env, question) }()
+	select {
+	case err := <-answered:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }

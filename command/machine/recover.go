@@ -1,0 +1,331 @@
+package machine
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"waypoint/api/machinepb"
+	"waypoint/client"
+	"waypoint/command/cli"
+	"waypoint/errs"
+	"waypoint/internal/amount"
+	"waypoint/machine/lifecycle"
+	"waypoint/machine/setup"
+)
+
+const (
+	// recoveryFile on the survivor lists the lost machines while a recovery is unfinished. It tells a repeated command
+	// that the cluster has its quorum from that recovery.
+	recoveryFile = "/var/lib/waypoint-recovery"
+	// quorumLimit is longer than an election takes.
+	quorumLimit = 8 * time.Second
+	apiPort     = "9701"
+)
+
+// RecoverCommand returns the command "machine recover".
+func RecoverCommand(runJob JobRunner) *cli.Command {
+	f := cli.NewFlags()
+	sshOptions := sshFlags(f)
+	r := &recovery{lifecycleRun: lifecycleFlags(f, runJob)}
+	return &cli.Command{
+		Synopsis: "Go on with the only machine that is left",
+		Args:     "DESTINATION",
+		Help: `Use it if most machines are lost for good, so that commands fail with "no quorum". It makes the
+server of the remaining machine a cluster of its own, and its Docker engine the only manager of the swarm. It
+removes the lost machines, and restores their volumes from backups. A database whose remaining member has all
+confirmed writes serves again. For any other database, it prints the commands between which you choose.
+
+It refuses while the cluster has a quorum, or another machine with a server responds. A recovery cannot be
+undone: the lost machines must stay off. Afterward, add new ones with "waypoint machine add".
+
+` + lifecycleHelp,
+		Examples: `waypoint machine recover root@a`,
+		Flags:    f,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			destination, err := cli.OneArg(args, "DESTINATION")
+			if err != nil {
+				return err
+			}
+			return r.run(ctx, env, sshOptions, func(ctx context.Context) error { return r.recover(ctx, destination) })
+		},
+	}
+}
+
+// recovery makes a cluster of the only machine with a server that is left.
+type recovery struct {
+	*lifecycleRun
+	request lifecycle.RecoveryRequest
+	host    *setup.Host
+	workers map[string]*setup.Host // These machines are left too.
+}
+
+func (r *recovery) recover(ctx context.Context, destination string) error {
+	if err := r.connectSurvivor(ctx, destination); err != nil {
+		return err
+	}
+	c, err := r.look(ctx)
+	if err != nil {
+		return err
+	}
+	plan, err := lifecycle.PlanRecovery(c, r.request)
+	if err != nil {
+		return err
+	}
+	name := r.request.Survivor
+	question := fmt.Sprintf("Give up %s, and go on with %s?", strings.Join(plan.Lost, ", "), name)
+	if err := r.confirm(ctx, plan.Summary, question); err != nil {
+		return err
+	}
+	if err := r.carryOut(ctx, c, plan.Lost); err != nil {
+		return unfinished(err)
+	}
+	return r.finish(plan.Summary, fmt.Sprintf(`The cluster is recovered, and stops if %s fails. Add two machines with `+
+		`"waypoint machine add". If your DNS host lists the lost addresses, remove those records.`, name))
+}
+
+// connectSurvivor connects to the machine, and makes sure that its server runs, which alone knows the cluster.
+func (r *recovery) connectSurvivor(ctx context.Context, destination string) (err error) {
+	if r.host, err = r.connect(ctx, destination); err != nil {
+		return err
+	}
+	system := r.host.System
+	r.request.Survivor = system.Name
+	if system.Node == nil {
+		return errs.New(errs.Conflict, "%s has no server in %s: name the machine whose server is left. "+
+			"If none is left, restore a snapshot as docs/operations/backups.md says", destination, system.DataDir)
+	}
+	begun, err := r.host.Conn.Run(ctx, `[ ! -f "$1" ] || cat "$1"`, recoveryFile)
+	if err != nil {
+		return fmt.Errorf("%s: read %s: %w", system.Name, recoveryFile, err)
+	}
+	r.request.Begun = strings.Fields(begun)
+	if !system.Server.Active {
+		r.progress(system.Name, "starting its server")
+	}
+	if _, err := r.host.Conn.Run(ctx, startServerScript, system.Program, system.DataDir, begun); err != nil {
+		return fmt.Errorf("%s: start the server: %w", system.Name, err)
+	}
+	hostName, err := r.host.Conn.HostName(ctx)
+	if err != nil {
+		return err
+	}
+	// The context may only have the addresses of lost servers.
+	addr := net.JoinHostPort(hostName, apiPort)
+	if slices.Contains(r.addrs, addr) {
+		return nil
+	}
+	return r.redial(append(slices.Clone(r.addrs), addr))
+}
+
+// startServerScript takes the program, the data directory and the content of recoveryFile. A server does not start while
+// its recovery is half done, so the script finishes a recovery to which the user has agreed before.
+const startServerScript = `
+if [ -n "$3" ] && [ -f "$2/pending.json" ]; then
+	systemctl stop waypoint-server
+	"$1" server recover -yes -data-dir="$2" >/dev/null
+fi
+systemctl start --no-block waypoint-server`
+
+// look returns what the survivor's server knows, and finds out whether there is a quorum and which machines are on.
+func (r *recovery) look(ctx context.Context) (*lifecycle.Cluster, error) {
+	system := r.host.System
+	r.progress(system.Name, "asking its server")
+	_, err := r.awaitCluster(client.WithStale(ctx), quorumLimit, func(*lifecycle.Cluster) string { return "" })
+	if err != nil {
+		return nil, fmt.Errorf(`%w; see "journalctl -u waypoint-server" on %s`, err, system.Name)
+	}
+	_, clusterID, err := r.openLocal(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if clusterID != system.Node.ClusterID {
+		return nil, errs.New(errs.Conflict, "%s belongs to another cluster than the one that you are logged in to: "+
+			"choose its context with -context", system.Name)
+	}
+	limited, cancel := context.WithTimeout(ctx, quorumLimit)
+	defer cancel()
+	_, err = machinepb.NewMachineServiceClient(r.cc).GetSettings(limited, &machinepb.GetSettingsRequest{})
+	r.request.Quorum = !cli.StreamBroken(err) && !errs.Is(err, errs.Deadline)
+	c, err := r.readAll(client.WithStale(ctx))
+	if err != nil {
+		return nil, err
+	}
+	var others []*machinepb.Machine
+	for _, status := range c.Machines {
+		m := status.GetMachine()
+		if m.GetName() != system.Name && !slices.Contains(r.request.Begun, m.GetName()) {
+			others = append(others, m)
+		}
+	}
+	if !r.request.Quorum || len(r.request.Begun) > 0 {
+		r.progress(system.Name, "looking whether the other machines are on")
+		r.workers = r.reach(ctx, others...)
+	}
+	r.request.Reachable = slices.Sorted(maps.Keys(r.workers))
+	r.request.Now = r.env.Now()
+	return c, nil
+}
+
+// carryOut repairs the servers, the swarm and the data, each of which needs the one before it.
+func (r *recovery) carryOut(ctx context.Context, c *lifecycle.Cluster, lost []string) error {
+	if err := r.dropAddresses(c, lost); err != nil {
+		return err
+	}
+	if !r.request.Quorum {
+		if err := r.recoverServer(ctx, lost); err != nil {
+			return err
+		}
+	}
+	if c.HasSwarm() {
+		if err := r.recoverSwarm(ctx, c, lost); err != nil {
+			return err
+		}
+	}
+	for _, name := range lost {
+		if c.HasSwarm() {
+			if err := r.expel(ctx, name, lost); err != nil {
+				return err
+			}
+		}
+		if err := r.forget(ctx, name); err != nil {
+			return err
+		}
+	}
+	// The server may know of newer backups than it has shown without a quorum.
+	c, err := r.readAll(ctx)
+	if err != nil {
+		return err
+	}
+	plan, err := lifecycle.PlanRecovery(c, lifecycle.RecoveryRequest{
+		Survivor: r.request.Survivor, Quorum: true, Begun: lost, Now: r.env.Now(),
+	})
+	if err != nil {
+		return err
+	}
+	if err := r.restoreData(ctx, plan.Moves, plan.Repairs); err != nil {
+		return err
+	}
+	_, err = r.host.Conn.Run(ctx, `rm -f "$1"`, recoveryFile)
+	return err
+}
+
+// recoverServerScript takes the program, the data directory, recoveryFile and its content. It starts the server again
+// whatever happens, and goes on if the connection breaks.
+const recoverServerScript = `
+trap '' HUP PIPE
+echo "$4" >"$3"
+sync "$3"
+systemctl stop waypoint-server
+code=0
+result=$("$1" server recover -yes -json -data-dir="$2") || code=$?
+[ $code -eq 0 ] || [ -f "$2/pending.json" ] || rm -f "$3"
+systemctl start --no-block waypoint-server
+echo "$result"
+exit $code`
+
+func (r *recovery) recoverServer(ctx context.Context, lost []string) error {
+	system := r.host.System
+	r.progress(system.Name, "making its server a cluster of its own")
+	printed, err := r.host.Conn.Run(ctx, recoverServerScript,
+		system.Program, system.DataDir, recoveryFile, strings.Join(lost, "\n"))
+	if err != nil {
+		return fmt.Errorf("%s: recover the server: %w", system.Name, err)
+	}
+	var result struct {
+		Time        time.Time
+		Unconfirmed []json.RawMessage
+	}
+	if err := json.Unmarshal([]byte(printed), &result); err != nil {
+		return fmt.Errorf("%s: read the result of the recovery: %w", system.Name, err)
+	}
+	r.progress(system.Name, fmt.Sprintf("its newest change is of %s UTC; %s may never have been confirmed",
+		result.Time.UTC().Format(time.DateTime), amount.Count(len(result.Unconfirmed), "change")))
+	_, err = r.awaitCluster(ctx, healthLimit, func(*lifecycle.Cluster) string { return "" })
+	return err
+}
+
+// recoverSwarmScript takes the address of the engine, in case it does not know that. It prints "worker" if the engine
+// cannot save the swarm. The swarm needs the address, because a machine with a private network has several.
+const recoverSwarmScript = `
+swarm() { timeout 60 docker info --format "{{.Swarm.$1}}"; }
+manager=$(swarm ControlAvailable)
+if [ "$manager" != true ] && [ ! -d "$(docker info --format '{{.DockerRootDir}}')/swarm/raft/wal-v3-encrypted" ]; then
+	echo worker
+	exit
+fi
+if timeout 20 docker node ls >/dev/null 2>&1; then exit; fi
+addr=$(swarm NodeAddr)
+addr=${addr:-$1}
+listen=0.0.0.0
+case $addr in *:*) listen='[::]' ;; esac
+docker swarm init --force-new-cluster --advertise-addr "$addr" --listen-addr "$listen:2377" >/dev/null`
+
+// newSwarmScript takes "on" or "off", and says whether the runner may make a new swarm. The setting is below /run, so
+// that it cannot outlive a reboot.
+const newSwarmScript = `
+file=/run/systemd/system/waypoint-runner.service.d/recover.conf
+if [ "$1" = on ]; then
+	mkdir -p "${file%/*}"
+	printf '[Service]\nEnvironment=WAYPOINT_SWARM_NEW=true\n' >"$file"
+elif [ -f "$file" ]; then
+	rm "$file"
+else
+	exit 0
+fi
+systemctl daemon-reload
+[ "$1" = on ] || timeout 120 systemctl restart waypoint-runner`
+
+const abandonSwarmScript = `
+[ "$(docker info --format '{{.Swarm.LocalNodeState}}')" = inactive ] || docker swarm leave --force`
+
+// recoverSwarm returns when the survivor's runner manages a swarm.
+func (r *recovery) recoverSwarm(ctx context.Context, c *lifecycle.Cluster, lost []string) error {
+	name := r.request.Survivor
+	m := c.Machine(name).GetMachine()
+	r.progress(name, "making it the only manager of the swarm")
+	role, err := r.host.Conn.Run(ctx, recoverSwarmScript, cmp.Or(m.GetMeshAddr(), m.GetAddr()))
+	if err != nil {
+		return fmt.Errorf("%s: recover the swarm: %w", name, err)
+	}
+	if role == "worker" {
+		if err := r.makeNewSwarm(ctx, c); err != nil {
+			return err
+		}
+	}
+	// A runner that has found its swarm broken looks at it only after a while.
+	if _, err := r.host.Conn.Run(ctx, "timeout 120 systemctl restart waypoint-runner"); err != nil {
+		return fmt.Errorf("%s: restart the runner: %w", name, err)
+	}
+	if _, err := r.awaitManager(ctx, lost...); err != nil {
+		return err
+	}
+	if _, err := r.host.Conn.Run(ctx, newSwarmScript, "off"); err != nil {
+		return fmt.Errorf("%s: restart the runner: %w", name, err)
+	}
+	return nil
+}
+
+// makeNewSwarm gives up the old swarm, all of whose managers are lost.
+func (r *recovery) makeNewSwarm(ctx context.Context, c *lifecycle.Cluster) error {
+	name := r.request.Survivor
+	r.progress(name, "it was a worker: making a new swarm")
+	hosts := map[string]*setup.Host{name: r.host}
+	maps.Copy(hosts, r.workers)
+	for machine, h := range hosts {
+		if _, err := h.Conn.Run(ctx, abandonSwarmScript); err != nil {
+			return fmt.Errorf("%s: leave the old swarm: %w", machine, err)
+		}
+	}
+	if _, err := r.host.Conn.Run(ctx, newSwarmScript, "on"); err != nil {
+		return fmt.Errorf("%s: let the runner make a swarm: %w", name, err)
+	}
+	r.todos = append(r.todos, c.Redeployments()...)
+	return nil
+}

@@ -1,0 +1,285 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"waypoint/api/authpb"
+	"waypoint/api/clusterpb"
+	"waypoint/api/machinepb"
+	"waypoint/command/cli"
+	"waypoint/errs"
+	"waypoint/machine/lifecycle"
+	"waypoint/machine/setup"
+)
+
+const lifecycleHelp = `The command shows its plan with all that would be lost, and asks. After Ctrl-C or a failure, the
+same command goes on. The exit code is 3 if something stays down until you run the commands that it prints last.`
+
+// RemoveCommand returns the command "machine remove".
+func RemoveCommand(runJob JobRunner) *cli.Command {
+	f := cli.NewFlags()
+	r := &removal{}
+	f.Bool(&r.request.Force, "force", "go on although data or the quorum is lost, or something stops")
+	sshOptions := sshFlags(f)
+	r.lifecycleRun = lifecycleFlags(f, runJob)
+	return &cli.Command{
+		Synopsis: "Take a machine out of the cluster",
+		Args:     "NAME",
+		Help: `It drains the machine, and moves its volumes to another machine through their backups. Then it
+removes the machine from the servers, the swarm and the private network, revokes its tokens, and stops its
+services. Databases get a member on another machine, if one is free. No data is deleted from the machine.
+
+It refuses while the machine has the only copy of some data, or the other servers would have no quorum. A
+machine that is off can be removed too. To put another one in its place, use "waypoint machine replace".
+
+` + lifecycleHelp,
+		Examples: `waypoint machine remove d`,
+		Flags:    f,
+		Complete: completeMachines(f),
+		Run: func(ctx context.Context, env *cli.Env, args []string) (err error) {
+			if r.request.Name, err = cli.OneArg(args, "NAME"); err != nil {
+				return err
+			}
+			return r.run(ctx, env, sshOptions, r.remove)
+		},
+	}
+}
+
+// removal takes one machine out of the cluster, with or without a successor.
+type removal struct {
+	*lifecycleRun
+	request lifecycle.RemovalRequest
+	plan    *lifecycle.Removal
+	host    *setup.Host // It is nil if ssh does not reach the machine.
+}
+
+func (r *removal) remove(ctx context.Context) error {
+	c, err := r.readAll(ctx)
+	if err != nil {
+		return err
+	}
+	if err := r.look(ctx, c); err != nil {
+		return err
+	}
+	name := r.request.Name
+	if r.request.Removed && len(r.plan.Steps) == 0 {
+		return r.finish(r.plan.Summary, fmt.Sprintf("Machine %s was removed already.", name))
+	}
+	if err := r.confirm(ctx, r.plan.Summary, fmt.Sprintf("Remove %s?", name)); err != nil {
+		return err
+	}
+	if err := r.carryOut(ctx, func() error { return nil }); err != nil {
+		return err
+	}
+	return r.finish(r.plan.Summary, fmt.Sprintf("Machine %s is removed. %s", name, r.describeDisk()))
+}
+
+// look finds out how the machine is, and makes the plan.
+func (r *removal) look(ctx context.Context, c *lifecycle.Cluster) (err error) {
+	name := r.request.Name
+	m := c.Machine(name).GetMachine()
+	if m == nil {
+		if err := r.checkWasRemoved(ctx); err != nil {
+			return err
+		}
+		r.request.Removed = true
+	}
+	if !r.request.Removed {
+		r.progress(name, "looking whether it is on")
+		r.host = r.reach(ctx, m)[name]
+	}
+	r.request.Reachable = r.host != nil
+	r.request.Now = r.env.Now()
+	r.plan, err = lifecycle.PlanRemoval(c, r.request)
+	return err
+}
+
+// checkWasRemoved tells the name of a machine that an interrupted run has removed from a mistyped name.
+func (r *removal) checkWasRemoved(ctx context.Context) error {
+	name := r.request.Name
+	reply, err := authpb.NewAuthClient(r.cc).ListTokens(ctx, &authpb.ListTokensRequest{All: true})
+	if err != nil {
+		return fmt.Errorf("list the tokens: %w", err)
+	}
+	for _, t := range reply.GetTokens() {
+		ofService := t.GetKind() == authpb.TokenKind_TOKEN_KIND_MACHINE && t.GetSubject() == name
+		if t.GetRevokedAt() != nil && (ofService || t.GetHost() == name) {
+			return nil
+		}
+	}
+	return errs.New(errs.NotFound, `the cluster has no machine %q: see "waypoint machine list"`, name)
+}
+
+// carryOut takes the steps of the plan. A machine that runs gets its successor first, so that the cluster is never
+// weaker than it was. A machine that is gone leaves first, because the successor may have its name and its address.
+func (r *removal) carryOut(ctx context.Context, addSuccessor func() error) error {
+	evacuate := func() error { return unfinished(r.evacuate(ctx)) }
+	takeOut := func() error { return unfinished(r.takeOut(ctx)) }
+	steps := []func() error{takeOut, addSuccessor}
+	restores := r.plan.Moves
+	switch {
+	case r.plan.Alive:
+		steps = []func() error{addSuccessor, evacuate, takeOut}
+		restores = nil
+	case r.request.Removed:
+		steps = []func() error{addSuccessor}
+	}
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return unfinished(r.restoreData(ctx, restores, r.plan.Repairs))
+}
+
+// evacuate drains the machine, and moves its volumes.
+func (r *removal) evacuate(ctx context.Context) error {
+	name := r.request.Name
+	c, err := r.readAll(ctx)
+	if err != nil {
+		return err
+	}
+	// The cluster refuses to stop the apps with volumes, to which the user has agreed.
+	stopsOnlyVolumes := len(r.plan.Moves) > 0 && len(r.plan.Blockers(c, name)) == 0
+	r.progress(name, "draining")
+	limited, cancel := context.WithTimeout(ctx, moveLimit)
+	defer cancel()
+	follower := newDrainFollower(r.cc, func(line string) { r.progress(name, line) })
+	err = follower.drain(limited, &machinepb.DrainRequest{
+		Name: name, Reason: machinepb.Drain_REASON_MANUAL, Force: r.request.Force || stopsOnlyVolumes,
+	})
+	if err != nil || len(r.plan.Moves) == 0 {
+		return err
+	}
+	if err := r.checkNoWriters(ctx); err != nil {
+		return err
+	}
+	for _, move := range r.plan.Moves {
+		if err := r.moveVolume(ctx, move); err != nil {
+			return fmt.Errorf(`%w; to keep the machine, run "waypoint machine resume %s"`, err, name)
+		}
+	}
+	return nil
+}
+
+// checkNoWriters makes sure that the last backups of the volumes have all their writes. A drain does not stop the
+// containers outside of the swarm.
+func (r *removal) checkNoWriters(ctx context.Context) error {
+	const script = `
+for volume; do docker ps --filter "volume=$volume" --format '{{.Names}}'; done`
+	var sources []string
+	for _, move := range r.plan.Moves {
+		sources = append(sources, move.Volume.GetVolume().GetSource())
+	}
+	running, err := r.host.Conn.Run(ctx, script, sources...)
+	if err != nil {
+		return fmt.Errorf("%s: list the containers with volumes: %w", r.request.Name, err)
+	}
+	if running == "" {
+		return nil
+	}
+	return errs.New(errs.Conflict, `containers on %s still use its volumes: %s; wait for them, or run "docker stop" there`,
+		r.request.Name, strings.Join(strings.Fields(running), ", "))
+}
+
+// takeOut removes the machine from the swarm, the servers and the cluster's state. The state comes last, because a
+// repeated command finds the machine there.
+func (r *removal) takeOut(ctx context.Context) error {
+	name := r.request.Name
+	leaving := []string{name}
+	c, err := r.readMachines(ctx)
+	if err != nil {
+		return err
+	}
+	if err := r.dropAddresses(c, leaving); err != nil {
+		return err
+	}
+	if err := r.onHost(ctx, "leaving the swarm", leaveSwarmScript, r.plan.Heir); err != nil {
+		return err
+	}
+	if r.plan.Server != nil {
+		r.progress(name, "removing its server from the cluster")
+		request := &clusterpb.RemoveNodeRequest{Node: r.plan.Server.GetId(), Force: r.request.Force}
+		if _, err := clusterpb.NewClusterClient(r.cc).RemoveNode(ctx, request); err != nil {
+			return fmt.Errorf("remove server %s: %w", r.plan.Server.GetName(), err)
+		}
+	}
+	if err := r.onHost(ctx, "stopping its services", stopServicesScript); err != nil {
+		return err
+	}
+	if c.HasSwarm() {
+		if err := r.expel(ctx, name, leaving); err != nil {
+			return err
+		}
+	}
+	return r.forget(ctx, name)
+}
+
+// onHost runs a script on the machine, if ssh reaches it.
+func (r *removal) onHost(ctx context.Context, doing, script string, args ...string) error {
+	if r.host == nil {
+		return nil
+	}
+	r.progress(r.request.Name, doing)
+	if _, err := r.host.Conn.Run(ctx, script, args...); err != nil {
+		return fmt.Errorf("%s: %s: %w", r.request.Name, doing, err)
+	}
+	return nil
+}
+
+// leaveSwarmScript takes the name of the machine that becomes a manager if the swarm has no other one. The runner stops
+// first, because it would join again. A manager gives up its vote while it runs, because the others may need that vote
+// to agree on it.
+const leaveSwarmScript = `
+swarm() { timeout 30 docker info --format "{{.Swarm.$1}}" 2>/dev/null || true; }
+# within COMMAND... repeats a command for up to a minute.
+within() {
+	tries=0
+	until "$@"; do
+		tries=$((tries + 1))
+		[ $tries -lt 60 ] || return 1
+		sleep 1
+	done
+}
+others_manage() { [ "$(docker node ls --format '{{.Self}} {{.ManagerStatus}}' | grep -Ec '^false (Leader|Reachable)')" -gt 0 ]; }
+is_worker() { [ "$(swarm ControlAvailable)" = false ]; }
+
+systemctl disable --quiet --now waypoint-runner 2>/dev/null || true
+case $(swarm LocalNodeState) in "" | inactive) exit 0 ;; esac
+if [ "$(swarm ControlAvailable)" = true ]; then
+	if ! others_manage; then
+		docker node promote -- "$1"
+		within others_manage || { echo "$1 has not become a manager" >&2; exit 1; }
+	fi
+	# The answer can be lost while the swarm elects another leader.
+	docker node demote "$(swarm NodeID)" || true
+	within is_worker || { echo "it is still a manager: see \"docker node ls\"" >&2; exit 1; }
+fi
+within docker swarm leave`
+
+// stopServicesScript also removes the machine from the private network, which outlives the machine service.
+const stopServicesScript = `
+for unit in waypoint-server waypoint-runner waypoint-shutdown waypoint-machine; do
+	if systemctl cat $unit >/dev/null 2>&1; then
+		systemctl disable --quiet --now $unit
+		systemctl reset-failed $unit 2>/dev/null || true
+	fi
+done
+ip link delete waypoint0 2>/dev/null || true
+nft delete table inet waypoint 2>/dev/null || true
+rm -rf /var/lib/waypoint-machine /etc/waypoint/machine.env /etc/waypoint/runner.env`
+
+// describeDisk says what is left on the machine.
+func (r *removal) describeDisk() string {
+	const dns = " If your DNS host lists its address, remove that record."
+	if r.host == nil {
+		return "If you can reach its disk, wipe it: it holds the cluster's keys." + dns
+	}
+	text := "Its volumes and its members' data stay in Docker's volumes, and backups in /var/lib/waypoint-runner."
+	if r.host.System.Node != nil {
+		text += fmt.Sprintf(" %s holds the cluster's keys: wipe it before you give the machine away.", r.host.System.DataDir)
+	}
+	return text + dns
+}

@@ -1,0 +1,341 @@
+package machine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"waypoint/api/clusterpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/machinepb"
+	"waypoint/api/versionpb"
+	"waypoint/command/cli"
+	"waypoint/command/operator"
+	"waypoint/errs"
+	"waypoint/internal/task"
+	"waypoint/machine/lifecycle"
+	"waypoint/machine/setup"
+	"waypoint/protocol/upgrade"
+)
+
+// previousDir on each machine has the programs and units that ran before the last upgrade, and the script "restore".
+const previousDir = "/var/lib/waypoint-previous"
+
+// UpgradeCommand returns the command "machine upgrade".
+func UpgradeCommand() *cli.Command {
+	f := cli.NewFlags()
+	sshOptions := sshFlags(f)
+	u := &upgrader{from: fromFlag(f), lifecycleRun: lifecycleFlags(f, nil), hosts: map[string]*setup.Host{}}
+	return &cli.Command{
+		Synopsis: "Upgrade all machines, one after the other",
+		Help: `It upgrades the server, the runner and the machine service of each machine to the release of this
+program, or to that of -from. It makes the check of "waypoint operator upgrade check", shows its plan, and asks.
+Then it drains one machine's server and runner, installs the programs, restarts them, and waits until they are
+healthy. The leader comes last. Apps and databases keep running.
+
+It stops at the first machine that does not come back healthy, and prints the way back. The previous programs
+stay in ` + previousDir + `. After Ctrl-C or a failure, the same command goes on.
+
+For a cluster that was set up by hand, run "waypoint machine init" first.`,
+		Examples: `waypoint machine upgrade
+			waypoint machine upgrade -from=waypoint_0.3.0_amd64.deb`,
+		Flags: f,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
+				return err
+			}
+			return u.run(ctx, env, sshOptions, u.upgradeAll)
+		},
+	}
+}
+
+// upgrader upgrades the machines of a cluster.
+type upgrader struct {
+	*lifecycleRun
+	from   *fromOptions
+	hosts  map[string]*setup.Host // by the name of the machine
+	target *versionpb.Build
+}
+
+func (u *upgrader) upgradeAll(ctx context.Context) error {
+	c, err := u.readMachines(ctx)
+	if err != nil {
+		return err
+	}
+	// The command must go on while any one server restarts.
+	if err := u.redial(c.ServerAddrs(u.addrs, nil)); err != nil {
+		return err
+	}
+	if err := u.stage(ctx, c); err != nil {
+		return err
+	}
+	plan, err := lifecycle.PlanUpgrade(c, u.target)
+	if err != nil {
+		return err
+	}
+	release := u.target.GetRelease()
+	summary := lifecycle.DescribeUpgrade(c, plan, release)
+	result := fmt.Sprintf("All machines run %s already.", release)
+	if len(plan) > 0 {
+		if err := u.check(ctx, c); err != nil {
+			return err
+		}
+		if err := u.confirm(ctx, summary, fmt.Sprintf("Upgrade to %s?", release)); err != nil {
+			return err
+		}
+		result = fmt.Sprintf(`All machines run %s. Apps and databases get its entrypoint and its supervisor with `+
+			`their next "waypoint up". Upgrade the command "waypoint" on your colleagues' computers and in CI too.`, release)
+	}
+	// The plan is made again after each machine, because another server may lead by then.
+	for len(plan) > 0 {
+		if c, err = u.upgradeOne(ctx, c, plan[0]); err != nil {
+			return unfinished(err)
+		}
+		if plan, err = lifecycle.PlanUpgrade(c, u.target); err != nil {
+			return unfinished(err)
+		}
+	}
+	if err := finishAdoption(ctx, u.env, u.conn, u.cc, u.ssh, u.progress); err != nil {
+		return unfinished(err)
+	}
+	return u.finish(summary, result)
+}
+
+// stage connects to all machines, copies the programs to a temporary directory on each, and sets the target.
+func (u *upgrader) stage(ctx context.Context, c *lifecycle.Cluster) error {
+	all, err := lifecycle.PlanUpgrade(c, nil) // No machine runs this target.
+	if err != nil {
+		return err
+	}
+	source, err := u.from.open(u.env)
+	if err != nil {
+		return err
+	}
+	builds := make([]*versionpb.Build, len(all))
+	failures := make([]error, len(all))
+	var copying task.WaitGroup
+	for i, step := range all {
+		name := step.Machine.GetName()
+		h, err := u.connect(ctx, step.Machine.GetSsh())
+		if err == nil && !isMachine(h.System, step.Machine) {
+			err = errs.New(errs.Conflict, `%s leads to another system than machine %s: `+
+				`correct your ssh configuration, or use "waypoint machine replace"`, step.Machine.GetSsh(), name)
+		}
+		if err != nil {
+			failures[i] = err
+			continue
+		}
+		u.hosts[name] = h
+		u.progress(name, "copying the programs")
+		copying.Go(func() {
+			if builds[i], err = h.Stage(ctx, source); err != nil {
+				failures[i] = fmt.Errorf("%s: %w", name, err)
+			}
+		})
+	}
+	copying.Wait()
+	if err := errors.Join(failures...); err != nil {
+		return fmt.Errorf("%w\nNothing was changed", err)
+	}
+	u.target = builds[0]
+	if slices.ContainsFunc(builds, func(b *versionpb.Build) bool { return !lifecycle.SameBuild(b, u.target) }) {
+		return errs.New(errs.Invalid, "the programs for the machines' CPUs are of different builds: pass one release to -from")
+	}
+	return nil
+}
+
+// check refuses an upgrade that would cut something off, or that would begin while a machine is not healthy.
+func (u *upgrader) check(ctx context.Context, c *lifecycle.Cluster) error {
+	components, err := clusterpb.NewClusterClient(u.cc).Components(ctx, &clusterpb.ComponentsRequest{})
+	if err != nil {
+		return fmt.Errorf("list what the servers talk to: %w", err)
+	}
+	assessment := upgrade.Assess(u.target, components)
+	if assessment.Result != upgrade.Safe {
+		return errs.New(errs.Conflict, "no upgrade to %s\n%s\nSee \"waypoint operator upgrade check\". Nothing was changed",
+			u.target.GetRelease(), assessment.Answer)
+	}
+	for _, status := range c.Machines {
+		name := status.GetMachine().GetName()
+		h := u.hosts[name]
+		if h != nil && h.System.Runner.Enabled && c.Runner(name) == nil {
+			return errs.New(errs.Conflict, `the runner of %s is not connected: see "journalctl -u waypoint-runner" there. `+
+				`Nothing was changed`, name)
+		}
+	}
+	return nil
+}
+
+// upgradeOne upgrades a machine, and returns the cluster as it is afterward.
+func (u *upgrader) upgradeOne(
+	ctx context.Context, c *lifecycle.Cluster, step lifecycle.Upgrade,
+) (*lifecycle.Cluster, error) {
+	name := step.Machine.GetName()
+	follower := newDrainFollower(u.cc, func(line string) { u.progress(name, line) })
+	if !step.Unfinished {
+		if err := u.drain(ctx, c, step, follower); err != nil {
+			return nil, err
+		}
+		if err := u.install(ctx, name); err != nil {
+			return nil, u.explainFailure(ctx, c, step, err)
+		}
+	}
+	u.progress(name, "waiting until it is healthy")
+	after, err := u.awaitCluster(ctx, healthLimit, func(now *lifecycle.Cluster) string {
+		return step.Unhealthy(now, u.target)
+	})
+	// A machine that an admin has drained stays drained.
+	if err == nil && after.Machine(name).GetMachine().GetDrain().GetReason() == machinepb.Drain_REASON_UPGRADE {
+		limited, cancel := context.WithTimeout(ctx, moveLimit)
+		defer cancel()
+		err = follower.resume(limited, name)
+	}
+	if err != nil {
+		return nil, u.explainFailure(ctx, c, step, err)
+	}
+	u.progress(name, "runs "+u.target.GetRelease())
+	return u.awaitCluster(ctx, healthLimit, func(*lifecycle.Cluster) string { return "" })
+}
+
+// drain moves the clients of the machine's server away, and lets its runner finish its jobs.
+func (u *upgrader) drain(
+	ctx context.Context, c *lifecycle.Cluster, step lifecycle.Upgrade, follower *drainFollower,
+) error {
+	name := step.Machine.GetName()
+	u.progress(name, "draining its server and its runner")
+	ctx, cancel := context.WithTimeout(ctx, moveLimit)
+	defer cancel()
+	if c.Machine(name).GetRegistered() {
+		request := &machinepb.DrainRequest{Name: name, Reason: machinepb.Drain_REASON_UPGRADE, Force: c.Interrupts()}
+		return follower.drain(ctx, request)
+	}
+	// Servers before release 0.3 know no machines. Their own drain is a lock too, but it leaves the runner alone.
+	if step.Server != nil && !c.Interrupts() {
+		report := func(remaining string) { u.progress(name, "waiting: "+remaining) }
+		err := operator.DrainServer(ctx, clusterpb.NewClusterClient(u.cc), step.Machine.GetServer(), moveLimit, report)
+		if err != nil {
+			return err
+		}
+	}
+	return u.awaitJobs(ctx, step)
+}
+
+// awaitJobs returns when the machine's runner has no job, because its restart would end that job.
+func (u *upgrader) awaitJobs(ctx context.Context, step lifecycle.Upgrade) error {
+	name := step.Machine.GetName()
+	request := &jobpb.ListRequest{States: []jobpb.State{jobpb.State_STATE_RUNNING}}
+	var shown string
+	for {
+		reply, err := jobpb.NewJobServiceClient(u.cc).List(ctx, request)
+		if err != nil {
+			return fmt.Errorf("list the jobs of %s: %w", name, err)
+		}
+		i := slices.IndexFunc(reply.GetJobs(), func(j *jobpb.Job) bool { return j.GetRunnerId() == step.Runner.GetId() })
+		if i < 0 {
+			return nil
+		}
+		id := reply.GetJobs()[i].GetId()
+		if id != shown {
+			shown = id
+			u.progress(name, "waiting for job "+id)
+		}
+		if err := task.Sleep(ctx, clusterPoll); err != nil {
+			return fmt.Errorf("wait for job %s on %s: %w", id, name, err)
+		}
+	}
+}
+
+// keepPreviousScript takes previousDir and the installed program. It keeps what an interrupted run has kept, because
+// that run may have replaced some of the programs. The script "restore" installs below /usr/local, where it overrides a
+// Debian package and leaves that package's files alone.
+const keepPreviousScript = `
+if [ -x "$1/restore" ] && [ "$(sha256sum <"$1/bin/waypoint")" = "$(sha256sum <"$2")" ]; then exit 0; fi
+rm -rf "$1"
+mkdir -p "$1/bin" "$1/units"
+for program in "$2" "$2"-*; do [ ! -f "$program" ] || cp -p "$program" "$1/bin"; done
+for unit in waypoint-server waypoint-runner waypoint-machine waypoint-shutdown; do
+	file=$(systemctl show -p FragmentPath $unit.service)
+	file=${file#*=}
+	[ ! -f "$file" ] || sed 's|=/usr/bin/waypoint |=/usr/local/bin/waypoint |' "$file" >"$1/units/$unit.service"
+done
+cat >"$1/restore.new" <<'END'
+#!/bin/sh
+# Puts back the programs and units that ran before the last "waypoint machine upgrade".
+set -eu
+cd "$(dirname "$0")"
+mkdir -p /usr/local/bin /usr/local/lib/systemd/system
+cp -p --remove-destination bin/* /usr/local/bin
+cp units/* /usr/local/lib/systemd/system
+systemctl daemon-reload
+for unit in waypoint-server waypoint-runner waypoint-machine; do
+	if systemctl is-enabled --quiet $unit 2>/dev/null; then systemctl restart --no-block $unit; fi
+done
+END
+chmod 755 "$1/restore.new"
+sync "$1"/bin/* "$1"/units/* "$1/restore.new"
+mv "$1/restore.new" "$1/restore"`
+
+// restartScript takes the installed program and the units. It goes on if the connection breaks.
+const restartScript = `
+trap '' HUP PIPE
+program=$1
+shift
+for unit; do
+	case $(systemctl show -p ExecStart "$unit") in *"path=$program "*) continue ;; esac
+	echo "$unit does not run $program: see \"systemctl cat $unit\", and remove the file that overrides it" >&2
+	exit 1
+done
+for unit; do
+	timeout 150 systemctl restart "$unit" 2>/dev/null && continue
+	echo "$unit has not started; the end of \"journalctl -u $unit\" is:" >&2
+	journalctl --quiet --no-pager -o cat -n 8 -u "$unit" >&2
+	exit 1
+done`
+
+// install replaces the programs of a machine, and restarts its services.
+func (u *upgrader) install(ctx context.Context, name string) error {
+	h := u.hosts[name]
+	u.progress(name, "installing "+u.target.GetRelease())
+	if !h.Current() {
+		if _, err := h.Conn.Run(ctx, keepPreviousScript, previousDir, h.System.Program); err != nil {
+			return fmt.Errorf("keep the previous programs: %w", err)
+		}
+	}
+	if err := h.Install(ctx); err != nil {
+		return err
+	}
+	var units []string
+	add := func(name string, unit setup.Unit) {
+		if unit.Active || unit.Enabled {
+			units = append(units, name)
+		}
+	}
+	add("waypoint-server", h.System.Server)
+	add("waypoint-runner", h.System.Runner)
+	add("waypoint-machine", h.System.Service)
+	u.progress(name, "restarting "+strings.Join(units, ", "))
+	_, err := h.Conn.Run(ctx, restartScript, append([]string{h.System.Program}, units...)...)
+	return err
+}
+
+// explainFailure adds the way back to the error of a machine whose programs may have been replaced.
+func (u *upgrader) explainFailure(
+	ctx context.Context, before *lifecycle.Cluster, step lifecycle.Upgrade, err error,
+) error {
+	name := step.Machine.GetName()
+	if ctx.Err() != nil {
+		return fmt.Errorf("upgrade %s: %w", name, err)
+	}
+	c, readErr := u.readMachines(ctx)
+	if readErr != nil {
+		c = before
+	}
+	wayBack := step.WayBack(c, u.target, previousDir+"/restore")
+	if c.Machine(name).GetRegistered() {
+		wayBack += fmt.Sprintf("\nThe machine stays drained until the upgrade goes on, "+
+			"or until \"waypoint machine resume %s\".", name)
+	}
+	return fmt.Errorf("the upgrade has stopped at %s, and the machines after it are unchanged: %w\n\n%s", name, err, wayBack)
+}
