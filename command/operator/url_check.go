@@ -43,11 +43,11 @@ Exit code 0: everything works. 1: something does not. 3: the cluster could not b
 				return err
 			}
 			checker := check.Checker{Dial: (&net.Dialer{}).DialContext}
-			if checker.Resolvers, err = resolvers(resolver); err != nil {
+			if checker.Resolvers, err = Resolvers(resolver); err != nil {
 				return err
 			}
 			err = conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				return prepareChecker(ctx, cc, &checker)
+				return PrepareChecker(ctx, cc, &checker)
 			})
 			if err != nil {
 				return asUnclear(err)
@@ -73,9 +73,9 @@ Exit code 0: everything works. 1: something does not. 3: the cluster could not b
 	}
 }
 
-// resolvers returns the address (IP:port) of the resolver that was given, or else the addresses of the system's
+// Resolvers returns the address (IP:port) of the resolver that was given, or else the addresses of the system's
 // resolvers.
-func resolvers(given string) (addrs []string, err error) {
+func Resolvers(given string) (addrs []string, err error) {
 	if addr, err := netip.ParseAddr(given); err == nil {
 		return []string{netip.AddrPortFrom(addr, 53).String()}, nil
 	}
@@ -95,8 +95,8 @@ func resolvers(given string) (addrs []string, err error) {
 	return addrs, nil
 }
 
-// prepareChecker gives the checker the cluster's URL settings, hostnames and nodes.
-func prepareChecker(ctx context.Context, cc cli.Conn, checker *check.Checker) error {
+// PrepareChecker gives the checker the cluster's URL settings, hostnames and nodes.
+func PrepareChecker(ctx context.Context, cc cli.Conn, checker *check.Checker) error {
 	api := hostnamepb.NewHostnameServiceClient(cc)
 	settings, err := api.GetSettings(ctx, &hostnamepb.GetSettingsRequest{})
 	if err != nil {
