@@ -88,7 +88,7 @@ func (k *checker) checkService(app inventory.App, targets []*inventory.Machine) 
 	// A drain starts the new instances before it stops the old ones, if another machine can take them.
 	canMove := len(targets) > 1 || (len(targets) == 1 && targets[0].Name != only)
 	if canMove {
-		f.Text += ", and is down until the swarm has started it elsewhere"
+		f.Text += ", and is down until the swarm has started it elsewhere; a drain avoids that"
 		f.BlocksDrain = false
 	} else {
 		f.Text += ", and no other machine can run it"

@@ -76,7 +76,9 @@ func (k *checker) checkServers() {
 	}
 }
 
-func isManager(m *inventory.Machine) bool { return m.SwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER }
+func isManager(m *inventory.Machine) bool {
+	return m.SwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER
+}
 
 func (k *checker) checkManagers() {
 	managers := k.newGroup(isManager, runnerAvailable)
