@@ -128,6 +128,7 @@ func clusterCommands() cli.Table {
 		{Name: "machine agent", New: daemon.MachineAgentCommand},
 		{Name: "machine probe", New: machine.ProbeCommand},
 		{Name: "machine settings", New: machine.SettingsCommand},
+		{Name: "machine check", New: machine.CheckCommand},
 		group(headingCluster, "server", "Run and add server nodes", "waypoint server run -bootstrap -data-dir=n1"),
 		{Name: "server run", New: daemon.ServerRunCommand},
 		{Name: "server validate-config", New: daemon.ServerValidateConfigCommand},

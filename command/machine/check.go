@@ -1,0 +1,133 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/posener/complete"
+
+	"waypoint/api/machinepb"
+	"waypoint/command/cli"
+	"waypoint/command/operator"
+	"waypoint/command/output"
+)
+
+// exitNotChecked is the exit code if the check could not be made. cli.ExitFailure would say that it has found something.
+const exitNotChecked = 3
+
+// checkOptions holds the flags of "machine check".
+type checkOptions struct {
+	conn     *cli.Connection
+	resolver string
+	drill    bool
+	hold     time.Duration
+	approval *cli.Approval
+}
+
+// CheckCommand returns the command "machine check".
+func CheckCommand() *cli.Command {
+	f := cli.NewFlags()
+	o := &checkOptions{}
+	f.String(&o.resolver, "resolver", "", complete.PredictAnything,
+		"IP `address` of the DNS resolver to ask, with a port unless it is 53; default: those in /etc/resolv.conf")
+	f.Bool(&o.drill, "drill", "drain and resume each machine, while asking the URLs of all apps")
+	f.Duration(&o.hold, "hold", 5*time.Second, "with -drill: the `duration` for which each machine stays drained")
+	o.approval = cli.AutoApproveFlag(f)
+	o.conn = cli.ReadFlags(f)
+	return &cli.Command{
+		Synopsis: "Say what stops, and what is lost, if a machine goes off",
+		Help: `For each machine, it says what stops if the machine goes off now without warning, what is lost if it
+never returns, and how to prevent that. Notes do not change the result. The check changes nothing. It asks DNS from
+this computer, to see where visitors are sent.
+
+With -drill, it tries it out: it drains and resumes one machine after the other, while it asks every URL as a
+visitor does, and reports the failed requests and the longest pause. It skips a machine whose drain would interrupt
+something. Ctrl-C resumes the machine. The drill needs an admin's token.
+
+Exit code 0: any one machine can go off, or no request of the drill has failed. 1: otherwise. 3: the check or the
+drill could not be made.`,
+		Examples: `waypoint machine check
+			waypoint machine check -json
+			waypoint machine check -drill`,
+		Flags: f,
+		Run:   o.run,
+	}
+}
+
+func (o *checkOptions) run(ctx context.Context, env *cli.Env, args []string) error {
+	if err := cli.NoArgs(args); err != nil {
+		return err
+	}
+	// If the system names no resolver, the check notes that DNS does not answer.
+	resolvers, err := operator.Resolvers(o.resolver)
+	if err != nil && o.resolver != "" {
+		return err
+	}
+	if o.drill {
+		return o.runDrill(ctx, env, resolvers)
+	}
+	var result *machinepb.CheckResponse
+	err = o.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) (err error) {
+		result, err = machinepb.NewMachineServiceClient(cc).Check(ctx, &machinepb.CheckRequest{})
+		if err != nil {
+			return explainOldServers("check the machines", err)
+		}
+		return addOutsideView(ctx, cc, resolvers, result)
+	})
+	if err != nil {
+		return cli.WithExitCode(err, exitNotChecked)
+	}
+	if o.conn.JSON {
+		err = output.Message(env.Stdout, result)
+	} else {
+		err = showCheck(env.Stdout, env.Style(env.Stdout), result)
+	}
+	if err == nil && !result.GetSafe() {
+		return cli.ExitCode(cli.ExitFailure)
+	}
+	return err
+}
+
+func showCheck(w io.Writer, style output.Style, result *machinepb.CheckResponse) error {
+	var text strings.Builder
+	for _, check := range result.GetMachines() {
+		name := output.Escape(check.GetMachine())
+		if slices.ContainsFunc(check.GetFindings(), isHarm) {
+			fmt.Fprintf(&text, "! If %s goes off:\n", name)
+		} else {
+			fmt.Fprintf(&text, "+ If %s goes off, nothing stops.\n", name)
+		}
+		text.WriteString(formatFindings(check.GetFindings()))
+	}
+	if len(result.GetFindings()) > 0 {
+		text.WriteString("\nAbout the whole cluster:\n" + formatFindings(result.GetFindings()))
+	}
+	paint := style.Bad
+	if result.GetSafe() {
+		paint = style.Good
+	}
+	text.WriteString("\n" + paint(output.Escape(result.GetSummary())) + "\n")
+	_, err := io.WriteString(w, text.String())
+	return err
+}
+
+func isHarm(f *machinepb.Finding) bool { return f.GetEffect() != machinepb.Finding_EFFECT_NOTE }
+
+// formatFindings returns a paragraph for each finding. It leaves out a remedy that the next finding has too.
+func formatFindings(findings []*machinepb.Finding) string {
+	const indent = "           "
+	var text strings.Builder
+	for i, f := range findings {
+		paragraph := output.Wrap(output.Escape(f.GetText()), indent, reportWidth)
+		fmt.Fprintf(&text, "    %-7s%s", output.Enum(f.GetEffect(), "EFFECT_"), strings.TrimPrefix(paragraph, indent))
+		isLast := i == len(findings)-1
+		if isLast || findings[i+1].GetRemedy() != f.GetRemedy() {
+			text.WriteString(output.Wrap("Remedy: "+output.Escape(f.GetRemedy()), indent, reportWidth))
+		}
+	}
+	return text.String()
+}
