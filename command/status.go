@@ -21,13 +21,14 @@ func statusCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Show the status of the apps and databases",
 		Help: filterHelp + ` MACHINES are those that an app's connected instances run on. For a deployment
-that runs without the entrypoint, the status comes from its platform.`,
+that runs without the entrypoint, the status comes from its platform. For a cluster of several machines, the last
+line says whether any one of them can go off.`,
 		Examples: `waypoint status
 			waypoint status -app=web -json`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
-				request := &deploymentpb.StatusRequest{App: ref}
+				request := &deploymentpb.StatusRequest{App: ref, CheckMachines: true}
 				reply, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, request)
 				if err != nil {
 					return fmt.Errorf("get status: %w", err)
@@ -38,12 +39,24 @@ that runs without the entrypoint, the status comes from its platform.`,
 					if err != nil && !errs.Is(err, errs.Unimplemented) { // Servers of release 0.1 have no databases.
 						return err
 					}
+					defer showMachineCheck(w, reply.GetMachineCheck())
 					defer showDatabaseLines(w, databases)
 					defer explainLocalhost(env, cc, urlsOf(reply.GetApps())...)
 					return showStatus(w, env, reply.GetApps())
 				})
 			})
 		},
+	}
+}
+
+// showMachineCheck prints whether any one machine can go off, if the servers have checked that.
+func showMachineCheck(w io.Writer, check *deploymentpb.MachineCheck) {
+	switch {
+	case check == nil:
+	case check.GetSafe():
+		fmt.Fprintf(w, "\n%s\n", check.GetSummary())
+	default:
+		fmt.Fprintf(w, "\n%s See \"waypoint machine check\".\n", check.GetSummary())
 	}
 }
 

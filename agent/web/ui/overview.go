@@ -16,6 +16,8 @@ type overview struct {
 	Attention []notice
 	Running   []*jobpb.Job
 	Projects  []project
+	// MachineCheck says whether any one machine can go off. It is nil if the servers have not checked that.
+	MachineCheck *deploymentpb.MachineCheck
 }
 
 // notice is something that somebody should look at.
@@ -34,7 +36,8 @@ type project struct {
 const failedFor = 24 * time.Hour
 
 func loadOverview(v *view) (any, error) {
-	status, err := deploymentpb.NewDeploymentServiceClient(v.conn).Status(v.ctx, &deploymentpb.StatusRequest{})
+	request := &deploymentpb.StatusRequest{CheckMachines: true}
+	status, err := deploymentpb.NewDeploymentServiceClient(v.conn).Status(v.ctx, request)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +53,7 @@ func loadOverview(v *view) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page := &overview{}
+	page := &overview{MachineCheck: status.GetMachineCheck()}
 	for _, m := range members.GetMembers() {
 		if s := memberState(m); s.Kind != "ok" {
 			page.Attention = append(page.Attention, notice{s, "Server " + m.GetNode().GetName(), s.Word, "/cluster"})
