@@ -54,7 +54,8 @@ func (r *lifecycleRun) expel(ctx context.Context, name string, leaving []string)
 	if err != nil {
 		return err
 	}
-	return r.jobOn(ctx, manager, &jobpb.Spec{Operation: jobpb.Operation_OPERATION_SWARM, LostMachine: name, Force: true})
+	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_SWARM, LostMachine: name, Force: true}
+	return r.jobOn(ctx, manager, spec)
 }
 
 // forget takes a machine out of the private network, and revokes its tokens.

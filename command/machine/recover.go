@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -24,6 +23,8 @@ const (
 	// recoveryFile on the survivor lists the lost machines while a recovery is unfinished. It tells a repeated command
 	// that the cluster has its quorum from that recovery.
 	recoveryFile = "/var/lib/waypoint-recovery"
+	// newSwarmFile on the survivor says that the unfinished recovery has given up the old swarm.
+	newSwarmFile = recoveryFile + "-new-swarm"
 	// quorumLimit is longer than an election takes.
 	quorumLimit = 8 * time.Second
 	apiPort     = "9701"
@@ -64,6 +65,8 @@ type recovery struct {
 	request lifecycle.RecoveryRequest
 	host    *setup.Host
 	workers map[string]*setup.Host // These machines are left too.
+	// newSwarm is true if no manager of the old swarm is left.
+	newSwarm bool
 }
 
 func (r *recovery) recover(ctx context.Context, destination string) error {
@@ -124,8 +127,8 @@ func (r *recovery) connectSurvivor(ctx context.Context, destination string) (err
 	return r.redial(append(slices.Clone(r.addrs), addr))
 }
 
-// startServerScript takes the program, the data directory and the content of recoveryFile. A server does not start while
-// its recovery is half done, so the script finishes a recovery to which the user has agreed before.
+// startServerScript takes the program, the data directory and the content of recoveryFile. A server does not start
+// while its recovery is half done, so the script finishes a recovery to which the user has agreed before.
 const startServerScript = `
 if [ -n "$3" ] && [ -f "$2/pending.json" ]; then
 	systemctl stop waypoint-server
@@ -209,10 +212,14 @@ func (r *recovery) carryOut(ctx context.Context, c *lifecycle.Cluster, lost []st
 	if err != nil {
 		return err
 	}
+	if r.newSwarm {
+		r.todos = append(r.todos, c.Redeployments()...)
+		plan.Repairs = nil // Only a deployment moves a database into another swarm.
+	}
 	if err := r.restoreData(ctx, plan.Moves, plan.Repairs); err != nil {
 		return err
 	}
-	_, err = r.host.Conn.Run(ctx, `rm -f "$1"`, recoveryFile)
+	_, err = r.host.Conn.Run(ctx, `rm -f "$@"`, newSwarmFile, recoveryFile)
 	return err
 }
 
@@ -249,83 +256,4 @@ func (r *recovery) recoverServer(ctx context.Context, lost []string) error {
 		result.Time.UTC().Format(time.DateTime), amount.Count(len(result.Unconfirmed), "change")))
 	_, err = r.awaitCluster(ctx, healthLimit, func(*lifecycle.Cluster) string { return "" })
 	return err
-}
-
-// recoverSwarmScript takes the address of the engine, in case it does not know that. It prints "worker" if the engine
-// cannot save the swarm. The swarm needs the address, because a machine with a private network has several.
-const recoverSwarmScript = `
-swarm() { timeout 60 docker info --format "{{.Swarm.$1}}"; }
-manager=$(swarm ControlAvailable)
-if [ "$manager" != true ] && [ ! -d "$(docker info --format '{{.DockerRootDir}}')/swarm/raft/wal-v3-encrypted" ]; then
-	echo worker
-	exit
-fi
-if timeout 20 docker node ls >/dev/null 2>&1; then exit; fi
-addr=$(swarm NodeAddr)
-addr=${addr:-$1}
-listen=0.0.0.0
-case $addr in *:*) listen='[::]' ;; esac
-docker swarm init --force-new-cluster --advertise-addr "$addr" --listen-addr "$listen:2377" >/dev/null`
-
-// newSwarmScript takes "on" or "off", and says whether the runner may make a new swarm. The setting is below /run, so
-// that it cannot outlive a reboot.
-const newSwarmScript = `
-file=/run/systemd/system/waypoint-runner.service.d/recover.conf
-if [ "$1" = on ]; then
-	mkdir -p "${file%/*}"
-	printf '[Service]\nEnvironment=WAYPOINT_SWARM_NEW=true\n' >"$file"
-elif [ -f "$file" ]; then
-	rm "$file"
-else
-	exit 0
-fi
-systemctl daemon-reload
-[ "$1" = on ] || timeout 120 systemctl restart waypoint-runner`
-
-const abandonSwarmScript = `
-[ "$(docker info --format '{{.Swarm.LocalNodeState}}')" = inactive ] || docker swarm leave --force`
-
-// recoverSwarm returns when the survivor's runner manages a swarm.
-func (r *recovery) recoverSwarm(ctx context.Context, c *lifecycle.Cluster, lost []string) error {
-	name := r.request.Survivor
-	m := c.Machine(name).GetMachine()
-	r.progress(name, "making it the only manager of the swarm")
-	role, err := r.host.Conn.Run(ctx, recoverSwarmScript, cmp.Or(m.GetMeshAddr(), m.GetAddr()))
-	if err != nil {
-		return fmt.Errorf("%s: recover the swarm: %w", name, err)
-	}
-	if role == "worker" {
-		if err := r.makeNewSwarm(ctx, c); err != nil {
-			return err
-		}
-	}
-	// A runner that has found its swarm broken looks at it only after a while.
-	if _, err := r.host.Conn.Run(ctx, "timeout 120 systemctl restart waypoint-runner"); err != nil {
-		return fmt.Errorf("%s: restart the runner: %w", name, err)
-	}
-	if _, err := r.awaitManager(ctx, lost...); err != nil {
-		return err
-	}
-	if _, err := r.host.Conn.Run(ctx, newSwarmScript, "off"); err != nil {
-		return fmt.Errorf("%s: restart the runner: %w", name, err)
-	}
-	return nil
-}
-
-// makeNewSwarm gives up the old swarm, all of whose managers are lost.
-func (r *recovery) makeNewSwarm(ctx context.Context, c *lifecycle.Cluster) error {
-	name := r.request.Survivor
-	r.progress(name, "it was a worker: making a new swarm")
-	hosts := map[string]*setup.Host{name: r.host}
-	maps.Copy(hosts, r.workers)
-	for machine, h := range hosts {
-		if _, err := h.Conn.Run(ctx, abandonSwarmScript); err != nil {
-			return fmt.Errorf("%s: leave the old swarm: %w", machine, err)
-		}
-	}
-	if _, err := r.host.Conn.Run(ctx, newSwarmScript, "on"); err != nil {
-		return fmt.Errorf("%s: let the runner make a swarm: %w", name, err)
-	}
-	r.todos = append(r.todos, c.Redeployments()...)
-	return nil
 }

@@ -180,7 +180,8 @@ for volume; do docker ps --filter "volume=$volume" --format '{{.Names}}'; done`
 	if running == "" {
 		return nil
 	}
-	return errs.New(errs.Conflict, `containers on %s still use its volumes: %s; wait for them, or run "docker stop" there`,
+	return errs.New(errs.Conflict,
+		`containers on %s still use its volumes: %s; wait for them, or run "docker stop" there`,
 		r.request.Name, strings.Join(strings.Fields(running), ", "))
 }
 
@@ -243,7 +244,7 @@ within() {
 		sleep 1
 	done
 }
-others_manage() { [ "$(docker node ls --format '{{.Self}} {{.ManagerStatus}}' | grep -Ec '^false (Leader|Reachable)')" -gt 0 ]; }
+others_manage() { docker node ls --format '{{.Self}} {{.ManagerStatus}}' | grep -Eq '^false (Leader|Reachable)'; }
 is_worker() { [ "$(swarm ControlAvailable)" = false ]; }
 
 systemctl disable --quiet --now waypoint-runner 2>/dev/null || true
@@ -279,7 +280,8 @@ func (r *removal) describeDisk() string {
 	}
 	text := "Its volumes and its members' data stay in Docker's volumes, and backups in /var/lib/waypoint-runner."
 	if r.host.System.Node != nil {
-		text += fmt.Sprintf(" %s holds the cluster's keys: wipe it before you give the machine away.", r.host.System.DataDir)
+		text += fmt.Sprintf(" %s holds the cluster's keys: wipe it before you give the machine away.",
+			r.host.System.DataDir)
 	}
 	return text + dns
 }

@@ -86,7 +86,8 @@ func (r *removal) replace(ctx context.Context, add *addOptions, destination stri
 		return err
 	}
 	// A server that ran when its successor joined is gone by now, and needs no DNS record.
-	result.Nodes = slices.DeleteFunc(result.Nodes, func(n *clusterpb.Node) bool { return n.GetId() == r.plan.Server.GetId() })
+	isOld := func(n *clusterpb.Node) bool { return n.GetId() == r.plan.Server.GetId() }
+	result.Nodes = slices.DeleteFunc(result.Nodes, isOld)
 	showResult(r.text(), result)
 	return r.finish(r.plan.Summary, fmt.Sprintf("The old machine %s is removed. %s", name, r.describeDisk()))
 }

@@ -86,7 +86,7 @@ func (u *upgrader) upgradeAll(ctx context.Context) error {
 			return err
 		}
 		result = fmt.Sprintf(`All machines run %s. Apps and databases get its entrypoint and its supervisor with `+
-			`their next "waypoint up". Upgrade the command "waypoint" on your colleagues' computers and in CI too.`, release)
+			`their next "waypoint up". Upgrade "waypoint" on your colleagues' computers and in CI too.`, release)
 	}
 	// The plan is made again after each machine, because another server may lead by then.
 	for len(plan) > 0 {
@@ -141,7 +141,7 @@ func (u *upgrader) stage(ctx context.Context, c *lifecycle.Cluster) error {
 	}
 	u.target = builds[0]
 	if slices.ContainsFunc(builds, func(b *versionpb.Build) bool { return !lifecycle.SameBuild(b, u.target) }) {
-		return errs.New(errs.Invalid, "the programs for the machines' CPUs are of different builds: pass one release to -from")
+		return errs.New(errs.Invalid, "the programs for the machines' CPUs differ: pass one release to -from")
 	}
 	return nil
 }
@@ -154,15 +154,16 @@ func (u *upgrader) check(ctx context.Context, c *lifecycle.Cluster) error {
 	}
 	assessment := upgrade.Assess(u.target, components)
 	if assessment.Result != upgrade.Safe {
-		return errs.New(errs.Conflict, "no upgrade to %s\n%s\nSee \"waypoint operator upgrade check\". Nothing was changed",
+		return errs.New(errs.Conflict,
+			"no upgrade to %s\n%s\nSee \"waypoint operator upgrade check\". Nothing was changed",
 			u.target.GetRelease(), assessment.Answer)
 	}
 	for _, status := range c.Machines {
 		name := status.GetMachine().GetName()
 		h := u.hosts[name]
 		if h != nil && h.System.Runner.Enabled && c.Runner(name) == nil {
-			return errs.New(errs.Conflict, `the runner of %s is not connected: see "journalctl -u waypoint-runner" there. `+
-				`Nothing was changed`, name)
+			return errs.New(errs.Conflict, `the runner of %s is not connected: `+
+				`see "journalctl -u waypoint-runner" there. Nothing was changed`, name)
 		}
 	}
 	return nil
@@ -226,13 +227,14 @@ func (u *upgrader) drain(
 func (u *upgrader) awaitJobs(ctx context.Context, step lifecycle.Upgrade) error {
 	name := step.Machine.GetName()
 	request := &jobpb.ListRequest{States: []jobpb.State{jobpb.State_STATE_RUNNING}}
+	isOwn := func(j *jobpb.Job) bool { return j.GetRunnerId() == step.Runner.GetId() }
 	var shown string
 	for {
 		reply, err := jobpb.NewJobServiceClient(u.cc).List(ctx, request)
 		if err != nil {
 			return fmt.Errorf("list the jobs of %s: %w", name, err)
 		}
-		i := slices.IndexFunc(reply.GetJobs(), func(j *jobpb.Job) bool { return j.GetRunnerId() == step.Runner.GetId() })
+		i := slices.IndexFunc(reply.GetJobs(), isOwn)
 		if i < 0 {
 			return nil
 		}
@@ -337,5 +339,6 @@ func (u *upgrader) explainFailure(
 		wayBack += fmt.Sprintf("\nThe machine stays drained until the upgrade goes on, "+
 			"or until \"waypoint machine resume %s\".", name)
 	}
-	return fmt.Errorf("the upgrade has stopped at %s, and the machines after it are unchanged: %w\n\n%s", name, err, wayBack)
+	return fmt.Errorf("the upgrade has stopped at %s, and the machines after it are unchanged: %w\n\n%s",
+		name, err, wayBack)
 }

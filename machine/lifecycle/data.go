@@ -79,7 +79,8 @@ func (d departure) planVolumes(s *Summary) []Move {
 		switch {
 		case d.to != "" && hasFiles && record.GetBackups().On():
 			moves = append(moves, Move{Volume: record, To: d.to})
-			s.step("Move %s to %s through a new backup. Its apps are down from the drain until it is there.", name, d.to)
+			s.step("Move %s to %s through a new backup. Its apps are down from the drain until it is there.",
+				name, d.to)
 		case d.to != "" && !hasFiles && backupAt != nil:
 			moves = append(moves, Move{Volume: record, To: d.to, BackupAt: backupAt})
 			s.step("Restore %s on %s from its backup of %s.", name, d.to, d.describeTime(backupAt))
@@ -157,14 +158,14 @@ func (d departure) lostDatabase(status *databasepb.Status) Loss {
 	loss := Loss{
 		Text: fmt.Sprintf("all data of %s, which keeps no member and has no backup in a bucket", name),
 		Todo: &Todo{
-			Text: fmt.Sprintf(`The %s is down. To begin again with an empty one, destroy it and run "waypoint up":`, name),
+			Text: fmt.Sprintf(`The %s is down. For an empty one, destroy it and run "waypoint up":`, name),
 			Commands: []string{
 				fmt.Sprintf("waypoint database destroy %s -force -remote %s", db.Name(), scopeFlags(db.GetApp())),
 			},
 		},
 	}
 	if db.GetSpec().Location() != "" && db.GetBackups().GetStatus().GetBackedUpAt() != nil {
-		loss.Text = fmt.Sprintf("the writes to %s that have not reached its backups in %s", name, db.GetSpec().Location())
+		loss.Text = fmt.Sprintf("the writes to %s that its backups in %s lack", name, db.GetSpec().Location())
 		loss.Todo = RestoreDatabase(db, fmt.Sprintf("The %s has no member left.", name))
 	}
 	if d.alive {

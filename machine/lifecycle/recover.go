@@ -50,7 +50,7 @@ func PlanRecovery(c *Cluster, req RecoveryRequest) (*Recovery, error) {
 	lost := strings.Join(p.Lost, ", ")
 	if !req.Quorum {
 		p.step("Make the server on %s a cluster of its own.", req.Survivor)
-		p.Losses = append(p.Losses, Loss{Text: "the changes to the cluster's state that had not reached " + req.Survivor})
+		p.Losses = append(p.Losses, Loss{Text: "any change to its own state that had not reached " + req.Survivor})
 	}
 	if c.HasSwarm() {
 		p.step("Make %s the only manager of the swarm, or of a new swarm if it is a worker.", req.Survivor)
@@ -86,8 +86,9 @@ func checkRecovery(c *Cluster, req RecoveryRequest) error {
 	}
 	for _, member := range c.Members {
 		if member != own && (isAlive(member) || member.GetSelf()) {
-			return errs.New(errs.Conflict, "the server %s responds too: if it has just gone off, try again in a minute. "+
-				"If several servers are left, choose one as docs/operations/recovery.md says, and switch the others off",
+			return errs.New(errs.Conflict, "the server %s responds too: "+
+				"if it has just gone off, try again in a minute. If several servers are left, "+
+				"choose one as docs/operations/recovery.md says, and switch the others off",
 				member.GetNode().GetName())
 		}
 	}
@@ -117,7 +118,7 @@ func (p *Recovery) planSurvivingMember(status *databasepb.Status, staying []*dat
 		"whose member on %s was not known to have all of them", name, staying[0].GetMember().GetHost())})
 }
 
-// Redeployments returns what brings the apps into a new swarm.
+// Redeployments returns what brings the apps and their databases into a new swarm.
 func (c *Cluster) Redeployments() []*Todo {
 	var todos []*Todo
 	seen := map[string]bool{}
@@ -128,10 +129,16 @@ func (c *Cluster) Redeployments() []*Todo {
 			continue
 		}
 		seen[scope] = true
+		commands := []string{"waypoint up -remote -force -workspace=" + ref.GetWorkspace()}
+		for _, status := range c.Databases {
+			if db := status.GetDatabase(); scopeFlags(db.GetApp()) == scope {
+				commands = append(commands, fmt.Sprintf("waypoint database repair %s %s", db.Name(), scope))
+			}
+		}
 		todos = append(todos, &Todo{
 			Text: fmt.Sprintf("The new swarm has no apps yet. Run this in the directory of project %s, "+
 				"with the version that is in production:", ref.GetProject()),
-			Commands: []string{"waypoint up -remote -force -workspace=" + ref.GetWorkspace()},
+			Commands: commands,
 		})
 	}
 	return todos

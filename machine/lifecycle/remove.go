@@ -176,8 +176,9 @@ func (p *Removal) checkStaying(data departure, status *databasepb.Status) {
 	if !leavesData || slices.ContainsFunc(data.staying(status), serves) {
 		return
 	}
+	name := path(status.GetDatabase().GetApp())
 	p.Losses = append(p.Losses, Loss{
-		Text:  "perhaps the newest writes to database " + path(status.GetDatabase().GetApp()) + ": no other member serves",
+		Text:  "perhaps the newest writes to database " + name + ", of which no other member serves",
 		Avoid: `wait until "waypoint database status" shows another member that serves`,
 	})
 }

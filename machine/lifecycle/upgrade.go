@@ -35,7 +35,8 @@ type Upgrade struct {
 func PlanUpgrade(c *Cluster, target *versionpb.Build) ([]Upgrade, error) {
 	for _, member := range c.Members {
 		name := member.GetNode().GetName()
-		if !slices.ContainsFunc(c.Machines, func(s *machinepb.Status) bool { return s.GetMachine().GetServer() == name }) {
+		hasIt := func(s *machinepb.Status) bool { return s.GetMachine().GetServer() == name }
+		if !slices.ContainsFunc(c.Machines, hasIt) {
 			return nil, errNotAdopted("server " + name)
 		}
 	}
