@@ -1,0 +1,2 @@
+FROM busybox
+CMD ["sh", "-c", "exec httpd -f -p $PORT -h /data"]
