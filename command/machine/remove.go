@@ -134,23 +134,27 @@ func (r *removal) carryOut(ctx context.Context, addSuccessor func() error) error
 	return unfinished(r.restoreData(ctx, restores, r.plan.Repairs))
 }
 
-// evacuate drains the machine, and moves its volumes.
-func (r *removal) evacuate(ctx context.Context) error {
+// drain returns when the machine is drained.
+func (r *removal) drain(ctx context.Context) error {
 	name := r.request.Name
 	c, err := r.readAll(ctx)
-	if err != nil {
+	if err != nil || c.IsDrained(name) {
 		return err
 	}
 	// The cluster refuses to stop the apps with volumes, to which the user has agreed.
-	stopsOnlyVolumes := len(r.plan.Moves) > 0 && len(r.plan.Blockers(c, name)) == 0
+	stopsOnlyVolumes := len(r.plan.Moves) > 0 && len(c.Blockers(name)) == 0
 	r.progress(name, "draining")
-	limited, cancel := context.WithTimeout(ctx, moveLimit)
+	ctx, cancel := context.WithTimeout(ctx, moveLimit)
 	defer cancel()
 	follower := newDrainFollower(r.cc, func(line string) { r.progress(name, line) })
-	err = follower.drain(limited, &machinepb.DrainRequest{
+	return follower.drain(ctx, &machinepb.DrainRequest{
 		Name: name, Reason: machinepb.Drain_REASON_MANUAL, Force: r.request.Force || stopsOnlyVolumes,
 	})
-	if err != nil || len(r.plan.Moves) == 0 {
+}
+
+// evacuate drains the machine, and moves its volumes.
+func (r *removal) evacuate(ctx context.Context) error {
+	if err := r.drain(ctx); err != nil || len(r.plan.Moves) == 0 {
 		return err
 	}
 	if err := r.checkNoWriters(ctx); err != nil {
@@ -158,7 +162,7 @@ func (r *removal) evacuate(ctx context.Context) error {
 	}
 	for _, move := range r.plan.Moves {
 		if err := r.moveVolume(ctx, move); err != nil {
-			return fmt.Errorf(`%w; to keep the machine, run "waypoint machine resume %s"`, err, name)
+			return fmt.Errorf(`%w; to keep the machine, run "waypoint machine resume %s"`, err, r.request.Name)
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/jobpb"
@@ -22,6 +23,9 @@ import (
 
 // previousDir on each machine has the programs and units that ran before the last upgrade, and the script "restore".
 const previousDir = "/var/lib/waypoint-previous"
+
+// restartLimit is how long the check waits for the restarts that an interrupted run has begun.
+const restartLimit = 20 * time.Second
 
 // UpgradeCommand returns the command "machine upgrade".
 func UpgradeCommand() *cli.Command {
@@ -71,17 +75,19 @@ func (u *upgrader) upgradeAll(ctx context.Context) error {
 	if err := u.stage(ctx, c); err != nil {
 		return err
 	}
+	release := u.target.GetRelease()
+	u.progress("", "checking the upgrade to "+release)
+	c, err = u.awaitCluster(ctx, restartLimit, func(c *lifecycle.Cluster) string { return u.obstacle(ctx, c) })
+	if err != nil {
+		return fmt.Errorf("no upgrade to %s: %w\nNothing was changed", release, err)
+	}
 	plan, err := lifecycle.PlanUpgrade(c, u.target)
 	if err != nil {
 		return err
 	}
-	release := u.target.GetRelease()
 	summary := lifecycle.DescribeUpgrade(c, plan, release)
 	result := fmt.Sprintf("All machines run %s already.", release)
 	if len(plan) > 0 {
-		if err := u.check(ctx, c); err != nil {
-			return err
-		}
 		if err := u.confirm(ctx, summary, fmt.Sprintf("Upgrade to %s?", release)); err != nil {
 			return err
 		}
@@ -146,27 +152,24 @@ func (u *upgrader) stage(ctx context.Context, c *lifecycle.Cluster) error {
 	return nil
 }
 
-// check refuses an upgrade that would cut something off, or that would begin while a machine is not healthy.
-func (u *upgrader) check(ctx context.Context, c *lifecycle.Cluster) error {
+// obstacle says why the upgrade cannot begin, or returns "": it would cut something off, or a machine is not healthy.
+func (u *upgrader) obstacle(ctx context.Context, c *lifecycle.Cluster) string {
 	components, err := clusterpb.NewClusterClient(u.cc).Components(ctx, &clusterpb.ComponentsRequest{})
 	if err != nil {
-		return fmt.Errorf("list what the servers talk to: %w", err)
+		return "the servers do not say what they talk to: " + err.Error()
 	}
 	assessment := upgrade.Assess(u.target, components)
 	if assessment.Result != upgrade.Safe {
-		return errs.New(errs.Conflict,
-			"no upgrade to %s\n%s\nSee \"waypoint operator upgrade check\". Nothing was changed",
-			u.target.GetRelease(), assessment.Answer)
+		return `"waypoint operator upgrade check" says: ` + assessment.Answer
 	}
 	for _, status := range c.Machines {
 		name := status.GetMachine().GetName()
 		h := u.hosts[name]
 		if h != nil && h.System.Runner.Enabled && c.Runner(name) == nil {
-			return errs.New(errs.Conflict, `the runner of %s is not connected: `+
-				`see "journalctl -u waypoint-runner" there. Nothing was changed`, name)
+			return fmt.Sprintf(`the runner of %s is not connected: see "journalctl -u waypoint-runner" there`, name)
 		}
 	}
-	return nil
+	return ""
 }
 
 // upgradeOne upgrades a machine, and returns the cluster as it is afterward.

@@ -78,6 +78,12 @@ func (c *Cluster) HasSwarm() bool {
 	})
 }
 
+// IsDrained reports whether a machine has no work, and stays so until an admin resumes it.
+func (c *Cluster) IsDrained(name string) bool {
+	drain := c.Machine(name).GetMachine().GetDrain()
+	return drain.GetReason() == machinepb.Drain_REASON_MANUAL && drain.GetPhase() == machinepb.Drain_PHASE_DRAINED
+}
+
 // findings returns what happens if a machine goes off.
 func (c *Cluster) findings(name string) []*machinepb.Finding {
 	for _, check := range c.Checks {

@@ -84,7 +84,7 @@ func PlanRemoval(c *Cluster, req RemovalRequest) (*Removal, error) {
 		return nil, err
 	}
 	// A successor may take over what the other machines cannot, so its drain is judged after it was added.
-	blockers := p.Blockers(c, req.Name)
+	blockers := c.Blockers(req.Name)
 	if p.Alive && req.Successor == "" && !req.Force && len(blockers) > 0 {
 		return nil, errs.New(errs.Conflict, "the other machines cannot carry the work of %s:\n  - %s\n"+
 			"-force removes it anyway", req.Name, strings.Join(blockers, "\n  - "))
@@ -206,7 +206,10 @@ func (s *Summary) addDirectories(c *Cluster, name string) {
 }
 
 // Blockers returns what a drain of the machine would interrupt, apart from the apps whose volumes move.
-func (p *Removal) Blockers(c *Cluster, name string) []string {
+func (c *Cluster) Blockers(name string) []string {
+	if c.IsDrained(name) {
+		return nil
+	}
 	var texts []string
 	for _, finding := range c.findings(name) {
 		hasVolumes := len(c.storage(finding.GetApp()).GetVolumes()) > 0

@@ -26,7 +26,6 @@ func TestUpgradeFromReleasedIsUnnoticed(t *testing.T) {
 
 	stop := l.Visit()
 	l.interruptAt("restarting waypoint-server", "machine", "upgrade", approve)
-	l.Until(time.Minute, func() error { return l.wantOutput(`(?s)(attached.*){3}`, "runner", "list") })
 	l.Waypoint("machine", "upgrade", approve)
 	stop().WantUnnoticed(t)
 
