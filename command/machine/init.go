@@ -107,7 +107,8 @@ func (f *initFlags) apply(wishes *setup.Wishes) error {
 	}
 	wishes.Network, wishes.Servers, wishes.URLs = network, int(f.servers), &hostnamepb.Settings{}
 	if f.domain != "" {
-		profile := idna.New(idna.MapForLookup(), idna.BidiRule(), idna.StrictDomainName(true), idna.VerifyDNSLength(true))
+		profile := idna.New(
+			idna.MapForLookup(), idna.BidiRule(), idna.StrictDomainName(true), idna.VerifyDNSLength(true))
 		domain, err := profile.ToASCII(strings.TrimSuffix(f.domain, "."))
 		if _, notIP := netip.ParseAddr(domain); err != nil || notIP == nil {
 			return cli.Usagef(`-domain=%s: use a domain like apps.example.com, without "http://" and port`, f.domain)

@@ -115,7 +115,8 @@ func showResult(w io.Writer, result *setup.Result) {
 		paragraph(`This computer now knows %s. The cluster is too old to record its machines, so run `+
 			`"waypoint machine upgrade" next, which also finishes their setup.`, strings.Join(names, ", "))
 	} else {
-		paragraph("Ready: %s. The cluster has %s.", strings.Join(names, ", "), amount.Count(len(result.Nodes), "server"))
+		paragraph("Ready: %s. The cluster has %s.",
+			strings.Join(names, ", "), amount.Count(len(result.Nodes), "server"))
 	}
 	if result.Keyring != "" {
 		paragraph("No snapshot can be restored without the root keyring. Keep a copy of it in a safe place:")

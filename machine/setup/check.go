@@ -201,11 +201,7 @@ func checkSwarms(s *survey, p *Plan) (problems Problems) {
 		if !f.docker.inSwarm() || f == model || !m.newRunner || ofCluster(f) {
 			continue
 		}
-		sharesManager := model != nil && slices.ContainsFunc(f.docker.info.Swarm.RemoteManagers,
-			func(manager struct{ Addr string }) bool {
-				return slices.Contains(model.docker.info.Swarm.RemoteManagers, manager)
-			})
-		if !sharesManager || p.mesh() {
+		if model == nil || !f.docker.sharesManager(model.docker) || p.mesh() {
 			problems.addf(f.label(), `its Docker engine is in another swarm than the cluster's: `+
 				`run "docker swarm leave --force" there, which ends that swarm's containers on it`)
 		}

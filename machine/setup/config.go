@@ -77,7 +77,9 @@ func (c *config) edit(remove []string, add []setting) string {
 		}
 	}
 	// Cutting from the end keeps the earlier positions valid.
-	slices.SortFunc(removed, func(a, b *hclsyntax.Attribute) int { return b.SrcRange.Start.Byte - a.SrcRange.Start.Byte })
+	slices.SortFunc(removed, func(a, b *hclsyntax.Attribute) int {
+		return b.SrcRange.Start.Byte - a.SrcRange.Start.Byte
+	})
 	text := c.text
 	for _, attribute := range removed {
 		before, after := text[:attribute.SrcRange.Start.Byte], text[attribute.SrcRange.End.Byte:]

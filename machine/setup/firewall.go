@@ -73,7 +73,8 @@ func firewallCommands(firewall string, rules []rule, mesh bool) (commands [][]st
 			ports = append(ports, "--add-port="+r.port.String())
 			continue
 		}
-		rich = append(rich, fmt.Sprintf("--add-rich-rule=rule family=%s source address=%s port port=%d protocol=%s accept",
+		rich = append(rich, fmt.Sprintf(
+			"--add-rich-rule=rule family=%s source address=%s port port=%d protocol=%s accept",
 			family, r.from, r.port.number, r.port.network))
 	}
 	changes := [][]string{ports, rich}
@@ -83,7 +84,8 @@ func firewallCommands(firewall string, rules []rule, mesh bool) (commands [][]st
 	// Each change is made twice, because reloading the saved rules would drop the operator's temporary ones.
 	for _, change := range filter(changes, func(change []string) bool { return len(change) > 0 }) {
 		commands = append(commands,
-			slices.Concat([]string{"firewall-cmd", "--permanent"}, change), slices.Concat([]string{"firewall-cmd"}, change))
+			slices.Concat([]string{"firewall-cmd", "--permanent"}, change),
+			slices.Concat([]string{"firewall-cmd"}, change))
 	}
 	return commands
 }
@@ -93,7 +95,8 @@ func (s *Setup) openFirewalls(ctx context.Context) error {
 	machines := filter(s.Plan.Machines, func(m *Machine) bool { return s.Plan.addsTo(s.survey, m) })
 	for _, f := range s.survey.peers {
 		row := s.survey.cluster.machine(f.Name)
-		machines = append(machines, &Machine{Name: f.Name, Server: row.GetServer(), Addr: parseAddr(row.GetAddr()), facts: f})
+		peer := &Machine{Name: f.Name, Server: row.GetServer(), Addr: parseAddr(row.GetAddr()), facts: f}
+		machines = append(machines, peer)
 	}
 	machines = filter(machines, func(m *Machine) bool { return m.facts.platform.firewall != "" })
 	if len(machines) == 0 {

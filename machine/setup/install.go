@@ -46,7 +46,8 @@ func (h *Host) Stage(ctx context.Context, source *programs.Source) (*versionpb.B
 	}
 	switch system := h.System.platform; {
 	case set.Package != nil && !system.has("dpkg"):
-		return nil, errs.New(errs.Invalid, "%s cannot install a Debian package: pass the archive with -from", system.name)
+		return nil, errs.New(errs.Invalid,
+			"%s cannot install a Debian package: pass the archive with -from", system.name)
 	case system.freeForPrograms < roomForPrograms:
 		return nil, fullDisk("/usr/local", system.freeForPrograms, roomForPrograms)
 	}
@@ -203,7 +204,9 @@ while [ $# -gt 0 ]; do
 	shift 2
 done
 systemctl daemon-reload`
-	args := []string{strconv.FormatBool(replace), shipped("waypoint.sysusers"), shipped("server.hcl"), shipped("runner.hcl")}
+	args := []string{
+		strconv.FormatBool(replace), shipped("waypoint.sysusers"), shipped("server.hcl"), shipped("runner.hcl"),
+	}
 	units, err := fs.Glob(examples.Systemd, "systemd/*.service")
 	if err != nil {
 		return err

@@ -79,7 +79,7 @@ func newPlan(s *survey) *Plan {
 	p.AwaitsUpgrade = s.cluster != nil && (!s.cluster.knowsMachines() || slices.ContainsFunc(s.machines, isOld))
 	p.chooseNetwork(s)
 	for _, f := range s.machines {
-		registered := s.registered(f.Name)
+		isCurrent := s.registered(f.Name) != nil && s.registered(f.Name).GetTokenId() == f.serviceLogin.tokenID
 		p.Machines = append(p.Machines, &Machine{
 			Name:        f.Name,
 			Destination: f.destination,
@@ -87,7 +87,7 @@ func newPlan(s *survey) *Plan {
 			candidates:  candidates(s, f),
 			packages:    missingPackages(f.System, p.swarm),
 			newRunner:   !s.cluster.accepts(f.runnerLogin),
-			newService:  registered == nil || registered.GetTokenId() != f.serviceLogin.tokenID,
+			newService:  !isCurrent || !s.cluster.accepts(f.serviceLogin),
 		})
 	}
 	p.chooseServers(s)

@@ -75,7 +75,8 @@ func (s *Setup) reinspect(ctx context.Context, m *Machine) error {
 	}
 	m.facts.System = s.host(m).System
 	if m.facts.Node == nil {
-		return fmt.Errorf("the server runs, but its data is not in %s: set data_dir in %s", m.facts.DataDir, serverConfig)
+		return fmt.Errorf("the server runs, but its data is not in %s: set data_dir in %s",
+			m.facts.DataDir, serverConfig)
 	}
 	return nil
 }

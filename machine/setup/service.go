@@ -83,7 +83,8 @@ func (p *Plan) networkPending(c *clusterState) string {
 		facts := c.machine(m.Name).GetFacts()
 		switch {
 		case facts == nil || p.mesh() && facts.GetMesh() == "" && facts.GetProblem() == "":
-			return fmt.Sprintf(`the machine service of %s has not reported: see "journalctl -u waypoint-machine" there`, m.Name)
+			return fmt.Sprintf(`the machine service of %s has not reported: see "journalctl -u waypoint-machine" there`,
+				m.Name)
 		case facts.GetProblem() != "":
 			return fmt.Sprintf("the machine service of %s reports: %s", m.Name, facts.GetProblem())
 		case !p.mesh():

@@ -35,7 +35,7 @@ type System struct {
 	// serverConfig and runnerConfig are the shipped files if the machine has none.
 	serverConfig, runnerConfig *config
 	runnerLogin, serviceLogin  storedLogin
-	// firstStart is "bootstrap" or "join" if an earlier run has prepared the server's first start, and has not seen it end.
+	// firstStart is "bootstrap" or "join" if an earlier run has begun the server's first start, and not finished it.
 	firstStart string
 }
 
@@ -78,9 +78,17 @@ type engineInfo struct {
 		LocalNodeState   string
 		NodeAddr         string
 		ControlAvailable bool
-		RemoteManagers   []struct{ Addr string }
-		Cluster          struct{ ID string }
+		RemoteManagers   []swarmManager
 	}
+}
+
+type swarmManager struct{ NodeID string }
+
+// sharesManager reports whether two engines are in the same swarm. A worker does not know the ID of its swarm.
+func (e engine) sharesManager(other engine) bool {
+	return slices.ContainsFunc(e.info.Swarm.RemoteManagers, func(manager swarmManager) bool {
+		return slices.Contains(other.info.Swarm.RemoteManagers, manager)
+	})
 }
 
 func (e engine) inSwarm() bool {
@@ -158,7 +166,7 @@ for program in $(systemctl show -p ExecStart waypoint-server.service waypoint-ru
 	[ -x "$program" ] || continue
 	echo "program=$program"
 	"$program" version -client -json </dev/null | show build
-	[ "$program" = /usr/bin/waypoint ] && grep -qx /usr/bin/waypoint /var/lib/dpkg/info/waypoint.list && echo packaged=yes
+	grep -qxF "$program" /var/lib/dpkg/info/waypoint.list && echo packaged=yes
 	break
 done
 true`
@@ -238,7 +246,9 @@ func parseSystem(output string) (*System, error) {
 			freeForData:        v.kibibytes("freeForData"),
 			freeForPrograms:    v.kibibytes("freeForPrograms"),
 		},
-		docker:       engine{unit: v.unit("docker"), substitute: v.text("dockerSubstitute"), swarmFiles: v.has("swarmFiles")},
+		docker: engine{
+			unit: v.unit("docker"), substitute: v.text("dockerSubstitute"), swarmFiles: v.has("swarmFiles"),
+		},
 		runnerLogin:  v.login("runnerLogin"),
 		serviceLogin: v.login("serviceLogin"),
 		firstStart:   v.text("firstStart"),
