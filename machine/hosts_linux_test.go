@@ -265,12 +265,16 @@ func (h *host) Report(_ context.Context, request *machinepb.ReportRequest) (*mac
 // Watch implements the machine service's API for this host's token.
 func (h *host) Watch(_ *machinepb.WatchRequest, stream grpc.ServerStreamingServer[machinepb.WatchResponse]) error {
 	var sent *machinepb.WatchResponse
-	for task.Sleep(stream.Context(), 20*time.Millisecond) == nil {
+	for task.Sleep(stream.Context(), 50*time.Millisecond) == nil {
 		wish, err := h.wish()
-		if err == nil && !proto.Equal(wish, sent) {
-			err = stream.Send(wish)
-		}
 		if err != nil {
+			return err
+		}
+		answer := wish
+		if proto.Equal(wish, sent) {
+			answer = &machinepb.WatchResponse{Heartbeat: true}
+		}
+		if err := stream.Send(answer); err != nil {
 			return err
 		}
 		sent = wish

@@ -100,30 +100,45 @@ func addressSet(name, kind string, addrs []netip.Addr, belongs func(netip.Addr) 
 // rules stay when the process ends.
 type Table struct {
 	script   string // what was applied last
-	listing  string // what nft listed right afterwards
+	listing  string // what nft lists for that script
 	isIntact bool   // nobody has changed the machine's rules since the table was last compared with the listing
 }
 
 // Apply makes the table have these rules. It runs nft only if the rules are new, or after a call of Doubt.
 func (t *Table) Apply(ctx context.Context, rules Rules) error {
 	script := rules.script()
-	if script == t.script && !t.isIntact {
-		listing, err := list(ctx)
-		t.isIntact = err == nil && listing == t.listing
+	if script != t.script {
+		return t.replace(ctx, script)
 	}
-	if script == t.script && t.isIntact {
+	if t.isIntact {
 		return nil
 	}
-	t.script = ""
-	if _, err := nft(ctx, script, "-f", "-"); err != nil {
-		return fmt.Errorf("close the swarm's ports: %w", err)
-	}
 	listing, err := list(ctx)
-	if err != nil {
-		return fmt.Errorf("read the rules for the swarm's ports: %w", err)
+	if err != nil || listing != t.listing {
+		return t.replace(ctx, script)
 	}
-	*t = Table{script: script, listing: listing, isIntact: true}
+	t.isIntact = true
 	return nil
+}
+
+// replace runs a script, and notes how nft lists the result. Somebody may change the table between these two steps, so
+// a listing counts only once it has come up twice.
+func (t *Table) replace(ctx context.Context, script string) error {
+	const tries = 4
+	t.script = ""
+	for range tries {
+		if _, err := nft(ctx, script, "-f", "-"); err != nil {
+			return fmt.Errorf("close the swarm's ports: %w", err)
+		}
+		listing, err := list(ctx)
+		if err == nil && listing == t.listing {
+			t.script = script
+			t.isIntact = true
+			return nil
+		}
+		t.listing = listing
+	}
+	return fmt.Errorf("the nftables table %q does not stay as it was written: find the program that changes it", table)
 }
 
 // Doubt makes the next call of Apply check whether somebody has changed or deleted the table.
