@@ -360,7 +360,7 @@ func (h *host) echoStreams(p port) error {
 	return nil
 }
 
-// probeTime is how long a probe waits for an answer.
+// probeTime is how long a port must be silent to count as closed.
 const probeTime = 300 * time.Millisecond
 
 func (n *namespace) dial(addr string, p port, timeout time.Duration) (conn net.Conn, err error) {
@@ -371,14 +371,14 @@ func (n *namespace) dial(addr string, p port, timeout time.Duration) (conn net.C
 	return conn, err
 }
 
-// reaches reports whether a port answers at once.
-func (n *namespace) reaches(addr string, p port) bool {
-	conn, err := n.dial(addr, p, probeTime)
+// reaches reports whether a port answers in time.
+func (n *namespace) reaches(addr string, p port, timeout time.Duration) bool {
+	conn, err := n.dial(addr, p, timeout)
 	if err != nil {
 		return false
 	}
 	defer conn.Close()
-	return exchange(conn, "hello", probeTime) == nil
+	return exchange(conn, "hello", timeout) == nil
 }
 
 // exchange sends a text, and expects it back.
@@ -401,7 +401,11 @@ func exchange(conn net.Conn, text string, timeout time.Duration) error {
 func (n *namespace) wantOpen(addr string, ports ...port) {
 	n.t.Helper()
 	for _, p := range ports {
-		wait.For(n.t, patience, fmt.Sprint("an answer from ", addr, p), func() bool { return n.reaches(addr, p) })
+		timeout := time.Duration(0)
+		wait.For(n.t, patience, fmt.Sprint("an answer from ", addr, p), func() bool {
+			timeout += probeTime // A busy machine needs longer.
+			return n.reaches(addr, p, timeout)
+		})
 	}
 }
 
@@ -412,7 +416,7 @@ func (n *namespace) wantClosed(ports []port, addrs ...string) {
 	for _, addr := range addrs {
 		for _, p := range ports {
 			probes.Go(func() {
-				if n.reaches(addr, p) {
+				if n.reaches(addr, p, probeTime) {
 					n.t.Errorf("%v is open at %s", p, addr)
 				}
 			})

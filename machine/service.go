@@ -90,7 +90,10 @@ type keeper struct {
 	drain       *machinepb.Drain // never from the disk, because it may have ended since
 	rebootAfter time.Time
 	rebootError error
-	problem     string // what was logged last
+
+	// problem and reached are what was logged last.
+	problem string
+	reached string
 }
 
 // New returns a service. It changes nothing yet.
@@ -194,6 +197,7 @@ func (s *Service) repair(ctx context.Context) time.Duration {
 	keyErr := s.loadKey()
 	rulesErr := s.applyRules(ctx, members)
 	status, meshErr := s.applyMesh()
+	s.noteReached(status)
 
 	facts := readFacts(k.dataDir)
 	s.rebootIfDue(ctx, facts.GetBootId())
@@ -267,6 +271,15 @@ func isRebootDue(drain *machinepb.Drain, bootID string) bool {
 	isForReboot := drain.GetReason() == machinepb.Drain_REASON_REBOOT
 	isDrained := drain.GetPhase() == machinepb.Drain_PHASE_DRAINED
 	return isForReboot && isDrained && bootID != "" && drain.GetBootId() == bootID
+}
+
+// noteReached logs with which machines the mesh works, if that has changed.
+func (s *Service) noteReached(status mesh.Status) {
+	reached := strings.Join(status.Reached, ",")
+	if reached != s.keeper.reached {
+		s.cfg.Logger.Info("the sessions of the mesh have changed", "reached", reached, "wireguard", status.Kind)
+	}
+	s.keeper.reached = reached
 }
 
 // noteProblem logs a problem if it is new, and returns it as one line that fits a report.

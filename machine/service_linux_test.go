@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"waypoint/api/machinepb"
 	"waypoint/errs"
@@ -112,11 +111,13 @@ func TestTheMeshReturnsWithoutAServer(t *testing.T) {
 	a.start()
 	must.NoError(t, exchange(conn, "after a restart", patience))
 
-	// A peer would give up a session that the other side has lost only after 15 seconds.
+	// The handshake comes before any traffic. Otherwise the peer would use the lost session for 15 seconds.
 	a.stop()
 	a.sh("ip link delete waypoint0; nft flush ruleset")
+	before := len(a.log.String())
 	a.start()
-	must.NoError(t, exchange(conn, "after a reboot", 14*time.Second))
+	wait.For(t, patience, "a handshake", func() bool { return strings.Contains(a.log.String()[before:], "reached=m2") })
+	must.NoError(t, exchange(conn, "after a reboot", patience))
 	b.wantClosed(swarmPorts(), a.addr())
 }
 

@@ -36,7 +36,8 @@ func (l *Link) Apply(key Key, cfg Config) (Status, error) {
 	}
 	status, err := l.configure(key, cfg)
 	if err != nil {
-		return Status{}, fmt.Errorf("configure WireGuard with the port %d/udp: %w", cfg.Port, err)
+		return Status{}, fmt.Errorf("configure WireGuard: %w; check that no other program has the port %d/udp",
+			err, cfg.Port)
 	}
 	return status, nil
 }
