@@ -31,7 +31,7 @@ func TestEachProblemNamesItsMachineAndRemedy(t *testing.T) {
 		survey        func() *survey
 	}{
 		{b, "does not run systemd", three(func(_ *survey, _, b *facts) { b.platform.systemd = false })},
-		{b, "/var/lib has 1.0 GiB free", three(func(_ *survey, _, b *facts) { b.platform.freeForData = 1 << 30 })},
+		{b, "/var/lib has 1 GiB free", three(func(_ *survey, _, b *facts) { b.platform.freeForData = 1 << 30 })},
 		{b, "install what Debian calls docker.io", three(func(_ *survey, _, b *facts) { b.platform.commands = nil })},
 		{b, "live-restore", three(func(_ *survey, _, b *facts) { b.docker.info.LiveRestoreEnabled = true })},
 		{b, "comes from Podman", three(func(_ *survey, _, b *facts) { b.docker.substitute = "Podman" })},
