@@ -42,6 +42,9 @@ const (
 	ActionStart = "start"
 	// ActionTest restores the backups beside the data and checks them. It runs on any member.
 	ActionTest = "test"
+	// ActionAlone lets the last member of a database accept writes without a replica. It fails if the member may lack
+	// confirmed writes, unless its argument is "force". With Traits.Asynchronous, it takes effect at the next start.
+	ActionAlone = "alone"
 )
 
 // These actions of Script run on the primary.
@@ -76,6 +79,8 @@ type Engine interface {
 	Traits() Traits
 	// Files returns the configuration of all members, by paths in ConfigDir. Members get SIGHUP after a change.
 	Files(db *databasepb.Database, secrets *databasepb.Secrets, lock Lock) map[string]string
+	// DrainFiles returns further files, which keep the named member from taking over. The name may be empty.
+	DrainFiles(db *databasepb.Database, draining string) map[string]string
 	// Settings returns what the members must agree on, see ActionConfigure. A database becomes synchronous when it has
 	// a replica.
 	Settings(spec *databasepb.Spec, synchronous bool) string

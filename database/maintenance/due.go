@@ -2,11 +2,13 @@ package maintenance
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"waypoint/api/commandpb"
 	"waypoint/api/databasepb"
 	"waypoint/database"
+	"waypoint/database/members"
 	"waypoint/internal/backup"
 )
 
@@ -16,7 +18,7 @@ const (
 	retryTestWait   = time.Hour // long, because each test restores all data
 )
 
-// work is a command for a member, and the report that follows the command.
+// work is a command for a member, and the report that follows the command. A switchover has no report.
 type work struct {
 	instance string
 	action   string
@@ -24,14 +26,17 @@ type work struct {
 	report   *commandpb.DatabaseReport
 }
 
-// due returns what a database needs now. checkArchive says that it is time to look whether its changes reach the
-// backups.
-func due(status *databasepb.Status, now time.Time, checkArchive bool) []work {
+// due returns what a database needs now. The member named draining, if any, is about to stop. checkArchive says that it
+// is time to look whether the database's changes reach the backups.
+func due(status *databasepb.Status, draining string, now time.Time, checkArchive bool) []work {
 	primary := status.With(databasepb.Role_ROLE_PRIMARY)
 	if status.GetDatabase().GetState() != databasepb.State_STATE_READY || primary.GetInstanceId() == "" {
 		return nil
 	}
-	return append(dueBackup(status.GetDatabase(), primary, now, checkArchive), dueTest(status, now)...)
+	if draining != "" && draining == primary.GetMember().GetName() && members.CanHandOver(status) {
+		return []work{{instance: primary.GetInstanceId(), action: database.ActionSwitchover}}
+	}
+	return append(dueBackup(status.GetDatabase(), primary, now, checkArchive), dueTest(status, draining, now)...)
 }
 
 // dueBackup returns a backup, a check of the archive, or nothing.
@@ -64,7 +69,7 @@ func dueBackup(db *databasepb.Database, primary *databasepb.MemberStatus, now ti
 }
 
 // dueTest returns a restore test, or nothing.
-func dueTest(status *databasepb.Status, now time.Time) []work {
+func dueTest(status *databasepb.Status, draining string, now time.Time) []work {
 	backups := status.GetDatabase().GetBackups()
 	testedAt := backups.GetStatus().GetTestedAt().AsTime()
 	failedAt := backups.GetStatus().GetTestFailure().GetAt().AsTime()
@@ -77,9 +82,13 @@ func dueTest(status *databasepb.Status, now time.Time) []work {
 		return nil
 	}
 	// A replica spares the primary, and tests its own copy of backups that have no bucket.
+	staying := &databasepb.Status{Members: slices.Clone(status.GetMembers())}
+	staying.Members = slices.DeleteFunc(staying.Members, func(m *databasepb.MemberStatus) bool {
+		return draining != "" && m.GetMember().GetName() == draining
+	})
 	tester := cmp.Or(
-		status.With(databasepb.Role_ROLE_REPLICA).GetInstanceId(),
-		status.With(databasepb.Role_ROLE_SYNC_REPLICA).GetInstanceId(),
+		staying.With(databasepb.Role_ROLE_REPLICA).GetInstanceId(),
+		staying.With(databasepb.Role_ROLE_SYNC_REPLICA).GetInstanceId(),
 		status.With(databasepb.Role_ROLE_PRIMARY).GetInstanceId(),
 	)
 	report := &commandpb.DatabaseReport{Test: true, Answers: backups.GetTestsRequested()}

@@ -57,11 +57,41 @@ func TestWhatIsDue(t *testing.T) {
 		}
 		c.change(s, s.Database.Backups)
 		var got []string
-		for _, w := range due(s, now, c.check) {
+		for _, w := range due(s, "", now, c.check) {
 			got = append(got, strings.Join(append([]string{w.instance, w.action}, w.args...), " "))
 		}
 		if strings.Join(got, ", ") != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
+}
+
+func TestADrainedMemberHandsOverAndGetsNoTest(t *testing.T) {
+	member := func(name string, role databasepb.Role) *databasepb.MemberStatus {
+		return &databasepb.MemberStatus{Member: &databasepb.Member{Name: name}, Role: role, InstanceId: name}
+	}
+	status := &databasepb.Status{
+		Database: &databasepb.Database{
+			State: databasepb.State_STATE_READY, Spec: &databasepb.Spec{Engine: "postgres"},
+			Backups: &databasepb.Backups{Requested: 1, TestsRequested: 1},
+		},
+		Members: []*databasepb.MemberStatus{
+			member("p", databasepb.Role_ROLE_PRIMARY), member("s", databasepb.Role_ROLE_SYNC_REPLICA),
+			member("r", databasepb.Role_ROLE_REPLICA),
+		},
+	}
+	check := func(draining, want string) {
+		t.Helper()
+		var got []string
+		for _, w := range due(status, draining, time.Now(), false) {
+			got = append(got, w.instance+" "+w.action)
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("with %s drained: got %q, want %q", draining, got, want)
+		}
+	}
+	check("p", "p switchover")
+	check("r", "p backup, s test")
+	status.Members[2].LagBytes = 1 << 30
+	check("p", "p backup, r test")
 }

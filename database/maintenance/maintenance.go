@@ -1,6 +1,6 @@
-// Package maintenance makes the backups of databases and tests them. Each server does that for the members that are
-// attached to it, by running commands in them, so no runner is needed. Work that a lost server has begun is still due,
-// and the member's next server begins that work again.
+// Package maintenance makes the backups of databases and tests them, and lets a primary hand over when its machine is
+// drained. Each server does that for the members that are attached to it, by running commands in them, so no runner is
+// needed. Work that a lost server has begun is still due, and the member's next server begins that work again.
 //
 // It must not know how commands reach the cluster, nor how an engine makes backups.
 package maintenance
@@ -8,6 +8,7 @@ package maintenance
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -25,10 +26,11 @@ import (
 )
 
 const (
-	lookEvery    = 2 * time.Second // while there are databases
-	archiveEvery = time.Minute     // between checks that changes reach the backups
-	settleWait   = 5 * time.Second // after a failure, for the state to show whether the member was stopped
-	runLimit     = 24 * time.Hour
+	lookEvery       = 2 * time.Second // while there are databases
+	archiveEvery    = time.Minute     // between checks that changes reach the backups
+	settleWait      = 5 * time.Second // after a failure, for the state to show whether the member was stopped
+	runLimit        = 24 * time.Hour
+	switchoverLimit = 2 * time.Minute
 )
 
 // Config holds the dependencies of the task.
@@ -50,6 +52,15 @@ type Result struct {
 	Stderr   string
 }
 
+// failure says in one line why the command has failed. It is empty after a success.
+func (r Result) failure() string {
+	if r.Refused == "" && r.ExitCode == 0 {
+		return ""
+	}
+	stderr := strings.Join(strings.Fields(strings.ToValidUTF8(r.Stderr, "")), " ")
+	return cmp.Or(r.Refused, stderr, fmt.Sprintf("exited with code %d", r.ExitCode))
+}
+
 // Run works until ctx ends. While there are no databases, it waits for the first one.
 func Run(ctx context.Context, cfg Config) error {
 	m := &maintainer{Config: cfg, checkedAt: map[string]time.Time{}}
@@ -66,7 +77,8 @@ func Run(ctx context.Context, cfg Config) error {
 		}
 		for _, db := range list {
 			checkArchive := now.Sub(m.checkedAt[db.GetId()]) >= archiveEvery
-			for _, w := range due(members.Status(tx, db, now), now, checkArchive) {
+			draining := members.Draining(tx, db).GetName()
+			for _, w := range due(members.Status(tx, db, now), draining, now, checkArchive) {
 				if tx.Instance(w.instance).GetNodeId() == cfg.NodeID {
 					m.start(ctx, db, w, now)
 				}
@@ -85,29 +97,45 @@ type maintainer struct {
 	checkedAt map[string]time.Time // when archiving was last checked, by the IDs of databases
 }
 
-// slot runs one piece of work at a time. A database has a slot for backups and a slot for tests.
+// slot runs one piece of work at a time. A database has a slot each for backups, tests and switchovers.
 type slot struct {
-	database string
-	test     bool
+	database   string
+	test       bool
+	switchover bool
 }
 
 // start begins a piece of work in the background, unless its slot is busy.
 func (m *maintainer) start(ctx context.Context, db *databasepb.Database, w work, now time.Time) {
-	own := slot{database: db.GetId(), test: w.report.GetTest()}
+	own := slot{database: db.GetId(), test: w.report.GetTest(), switchover: w.action == database.ActionSwitchover}
 	if _, taken := m.busy.LoadOrStore(own, true); taken {
 		return
 	}
-	if !own.test {
+	if !own.test && !own.switchover {
 		m.checkedAt[db.GetId()] = now
 	}
 	m.running.Go(func() {
 		defer m.busy.Delete(own)
-		err := task.Protect(func() error { return m.run(ctx, db, w) })
+		err := task.Protect(func() error {
+			if own.switchover {
+				return m.switchOver(ctx, w)
+			}
+			return m.run(ctx, db, w)
+		})
 		if err != nil && ctx.Err() == nil {
 			m.Logger.Warn("cannot look after a database, retrying",
 				"database", db.Name(), "project", db.GetApp().GetProject(), "action", w.action, "error", err)
 		}
 	})
+}
+
+// switchOver lets a primary hand over, and returns when the state has had time to show the result.
+func (cfg Config) switchOver(ctx context.Context, w work) error {
+	result, err := cfg.Exec(ctx, w.instance, database.Command(w.action), switchoverLimit)
+	_ = task.Sleep(ctx, settleWait)
+	if err == nil && result.failure() != "" {
+		return errors.New(result.failure())
+	}
+	return err
 }
 
 // run does a piece of work, and returns when this node has applied its report.
@@ -116,12 +144,11 @@ func (cfg Config) run(ctx context.Context, db *databasepb.Database, w work) erro
 	if err != nil {
 		return err
 	}
-	if result.Refused != "" || result.ExitCode != 0 {
+	if result.failure() != "" {
 		if cfg.interrupted(ctx, db, w) {
 			return nil
 		}
-		stderr := strings.Join(strings.Fields(strings.ToValidUTF8(result.Stderr, "")), " ")
-		w.report.Error = cmp.Or(result.Refused, stderr, fmt.Sprintf("exited with code %d", result.ExitCode))
+		w.report.Error = result.failure()
 		cfg.Logger.Error("a database's backups need attention",
 			"database", db.Name(), "project", db.GetApp().GetProject(), "action", w.action, "error", w.report.Error)
 	} else if w.action == database.ActionArchiving {

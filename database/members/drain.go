@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"waypoint/api/databasepb"
-	"waypoint/api/machinepb"
 	"waypoint/database/engines"
 	"waypoint/fsm/state"
 )
@@ -23,9 +22,7 @@ func Draining(tx *state.Tx, db *databasepb.Database) *databasepb.Member {
 		return nil
 	}
 	for _, member := range all {
-		drain := tx.Machine(member.GetHost()).GetDrain()
-		stopsContainers := drain != nil && drain.GetReason() != machinepb.Drain_REASON_UPGRADE
-		if stopsContainers && drain.GetPhase() != machinepb.Drain_PHASE_RESUMING {
+		if tx.Emptied(member.GetHost()) {
 			return member
 		}
 	}

@@ -35,7 +35,7 @@ func Secrets(db *databasepb.Database, open Open) (*databasepb.Secrets, error) {
 }
 
 // Config returns what the entrypoints of a database's members get.
-func Config(db *databasepb.Database, open Open, lock database.Lock) (*entrypointpb.Config, error) {
+func Config(tx *state.Tx, db *databasepb.Database, open Open, lock database.Lock) (*entrypointpb.Config, error) {
 	if db == nil {
 		return nil, errs.New(errs.NotFound, "the database has been destroyed")
 	}
@@ -49,6 +49,7 @@ func Config(db *databasepb.Database, open Open, lock database.Lock) (*entrypoint
 	}
 	config := &entrypointpb.Config{Reload: entrypointpb.Reload_RELOAD_SIGNAL, Signal: int32(syscall.SIGHUP)}
 	files := engine.Files(db, secrets, lock)
+	maps.Copy(files, engine.DrainFiles(db, Draining(tx, db).GetName()))
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		config.Files = append(config.Files, &entrypointpb.ConfigFile{
 			Name:    name,

@@ -74,6 +74,17 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 	return files
 }
 
+// DrainFiles implements database.Engine. Each member links its own file into Patroni's configuration. Only the
+// synchronous replica is ever promoted, so the tag nosync is enough. The tag nofailover would also forbid the promotion
+// of a replica that is still the synchronous one, and so the only one that has all writes.
+func (Engine) DrainFiles(db *databasepb.Database, draining string) map[string]string {
+	files := map[string]string{}
+	for _, m := range db.GetSpec().GetPlacement().GetMembers() {
+		files["tags/"+m.GetName()+".yml"] = encode(object{"tags": object{"nosync": m.GetName() == draining}})
+	}
+	return files
+}
+
 // scriptSettings returns the variables that the script and the supervisor read.
 func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secrets) string {
 	spec := db.GetSpec()

@@ -51,6 +51,7 @@ start() {
 		  connect_address: "$address:$port"
 		  parameters: {max_slot_wal_keep_size: ${limit}MB, max_wal_size: $((limit < 1024 ? limit : 1024))MB}
 	EOS
+	link_tags
 	export PGBACKREST_ARCHIVE_PUSH_QUEUE_MAX=${limit}MiB
 	await_own_record "$address/$api_port"
 	update_settings
@@ -68,6 +69,9 @@ start() {
 	unset PGHOST PGPORT PGUSER PGDATABASE
 	exec patroni $config/patroni
 }
+
+# link_tags gives Patroni the tags that the servers have for this member: see DrainFiles in files.go.
+link_tags() { [[ -L $config/patroni/tags.yml ]] || ln --symbolic "$config/tags/$MEMBER.yml" $config/patroni/tags.yml; }
 
 # record_renewals gives Patroni a file as its watchdog device. It writes a byte after each renewal of its lock, and after each
 # round that its failsafe mode allows. Only the driver "testing" accepts a regular file.
@@ -151,8 +155,24 @@ configure() {
 # switchover fails by itself, because patronictl exits with 0 after a refusal.
 switchover() {
 	local answer
+	[[ ! -e $data/standby.signal ]] || fail "$MEMBER is not the primary any more"
 	answer=$(patronictl --config-file=$config/patroni switchover --force 2>&1) || true
 	[[ $answer == *Successfully* ]] || fail "$(grep -v '^[+|]\|^Current' <<<"$answer")"
+}
+
+# alone [force] relies on Patroni, which promotes only a member that has all confirmed writes. That takes until the lock of
+# a lost primary has expired.
+alone() {
+	local deadline=$((SECONDS + 45))
+	[[ ${1:-} != force ]] || configure <$config/async.json
+	until [[ $(sql --command='SELECT pg_is_in_recovery()' 2>/dev/null) == f ]]; do
+		((SECONDS < deadline)) || fail "$MEMBER has not become the primary"
+		if [[ ${1:-} == force ]]; then
+			timeout 30 patronictl --config-file=$config/patroni failover --force --candidate="$MEMBER" &>/dev/null || true
+		fi
+		sleep 1
+	done
+	configure <$config/async.json
 }
 
 # set_password does not wait for a replica, since there may be none yet.
@@ -189,7 +209,7 @@ shell() {
 }
 
 case $1 in
-start | maintain | configure | switchover | shell | archiving | flush | restore | import) "$@" ;;
+start | maintain | configure | switchover | alone | shell | archiving | flush | restore | import) "$@" ;;
 backup)
 	exec 6>>/tmp/backup.lock
 	flock --shared 6 # see lower_limits in parameters.sh

@@ -14,8 +14,11 @@ type published struct {
 	Role, State string
 	Timeline    uint64
 	Position    uint64 `json:"xlog_location"`
-	Tags        struct{ Task string }
-	lease       int64
+	Tags        struct {
+		Task   string
+		NoSync bool
+	}
+	lease int64
 }
 
 // Observe implements database.Engine. It ignores keys that it cannot read.
@@ -54,7 +57,7 @@ func (Engine) Observe(keys []database.Key) (map[string]database.Observed, bool) 
 	primary := members[leader]
 	all := make(map[string]database.Observed, len(members))
 	for name, p := range members {
-		s := &databasepb.MemberStatus{Timeline: p.Timeline}
+		s := &databasepb.MemberStatus{Timeline: p.Timeline, Draining: p.Tags.NoSync}
 		s.Busy = slices.Contains(busyStates, p.State)
 		s.Failed = p.State == "start failed"
 		s.State = forUsers.Replace(p.State)

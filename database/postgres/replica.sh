@@ -6,6 +6,7 @@ primary_host() { sql --command='SHOW primary_conninfo' | grep -oP '\bhost=\K\S+'
 # maintain is what a replica does regularly.
 maintain() {
 	local primary
+	link_tags # for a member that has run since before release 0.3
 	[[ -e $data/standby.signal ]] && primary=$(primary_host 2>/dev/null) || return 0
 	clone_if_behind "$primary"
 	[[ -n $bucket ]] || mirror_backups "$primary"

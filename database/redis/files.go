@@ -76,6 +76,11 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 	return files
 }
 
+// DrainFiles implements database.Engine. The supervisor reads the file.
+func (Engine) DrainFiles(_ *databasepb.Database, draining string) map[string]string {
+	return map[string]string{"draining": draining + "\n"}
+}
+
 // assignments returns lines for a shell.
 func assignments(prefix string, values map[string]string) string {
 	var text strings.Builder

@@ -60,8 +60,35 @@ shell() {
 	exec redis-cli -p "$port" --user $user "${@:2}"
 }
 
+# alone [force] allows this member to start as the primary by itself. Its data must be the newest as far as it can tell: it
+# is the primary, or a replica that Sentinel would have promoted.
+alone() {
+	local named
+	[[ -e $volume/state/synced ]] || fail "$MEMBER has no data"
+	if [[ ${1:-} != force && -e $volume/state/replicated ]]; then
+		named=$(grep -soP '^sentinel monitor db \S+ \K\d+' $volume/sentinel.conf) || true
+		inspect "$port" || true
+		[[ $named == $((redis_ports + ${MEMBER##*-})) || ${info[slave_priority]:-0} != 0 ]] ||
+			fail "$MEMBER was a replica, and has not seen the primary since its start"
+	fi
+	touch $volume/alone
+}
+
+# begin_alone carries out what alone has just allowed. The new epoch is above all former ones, so that a removed member
+# which comes back with its old data follows this one.
+begin_alone() {
+	if [[ -n $(find $volume/alone -mmin -10 2>/dev/null) ]]; then
+		printf 'sentinel %s\n' "monitor db 127.0.0.1 $((redis_ports + ${MEMBER##*-})) 2" \
+			"config-epoch db $EPOCHSECONDS" "current-epoch $EPOCHSECONDS" >$volume/sentinel.conf
+		rm -f $volume/state/replicated
+		sync --file-system $volume
+	fi
+	rm -f $volume/alone
+}
+
 case $1 in
 start | switchover)
+	[[ $1 != start ]] || begin_alone
 	# The lock has no name while a server may run release 0.2. Without the name, only curl can be sure of being shown the
 	# cluster's certificate. The first job after the last server's upgrade restarts the members.
 	if [[ ! -x $supervisor || -z $lock_name ]]; then
@@ -74,7 +101,7 @@ start | switchover)
 		exec $supervisor redis switchover
 	fi
 	;;
-maintain | shell | backup | restore | restored | import) "$@" ;;
+maintain | alone | shell | backup | restore | restored | import) "$@" ;;
 flush) backup ;;
 test) test_backups ;;
 empty) is_empty ;;

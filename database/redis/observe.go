@@ -13,12 +13,13 @@ import (
 // published is the value of a member's key, see the type report of the supervisor. Members are known by the numbers
 // that end their names.
 type published struct {
-	State   string         // "primary", "replica", or for display
-	Epoch   int64          // of Sentinel's configuration, which each failover raises
-	Primary int            // the member's own number, or that of the primary that it follows
-	Lags    map[int]uint64 // of a primary's replicas, in bytes
-	Task    string
-	lease   int64
+	State    string         // "primary", "replica", or for display
+	Epoch    int64          // of Sentinel's configuration, which each failover raises
+	Primary  int            // the member's own number, or that of the primary that it follows
+	Lags     map[int]uint64 // of a primary's replicas, in bytes
+	Task     string
+	Draining bool
+	lease    int64
 }
 
 // Observe implements database.Engine. It ignores keys that it cannot read. The key of a lost primary lasts longer than
@@ -42,7 +43,7 @@ func (Engine) Observe(keys []database.Key) (map[string]database.Observed, bool) 
 	}
 	all := make(map[string]database.Observed, len(members))
 	for name, p := range members {
-		s := &databasepb.MemberStatus{State: p.State}
+		s := &databasepb.MemberStatus{State: p.State, Draining: p.Draining}
 		switch {
 		case p.State == "primary" && p.Primary == primary.Primary:
 			s.Role = databasepb.Role_ROLE_PRIMARY

@@ -78,6 +78,7 @@ type observation struct {
 	lastFailed bool  // an action of the last round has failed, and those after it were skipped
 	disk       disk  // of this member
 	redis      *info
+	draining   bool // this member's machine is being drained
 
 	votes     []vote        // of the Sentinels that have answered, by the numbers of their members
 	peers     map[int]*info // of the other members whose Redis has answered
@@ -227,7 +228,10 @@ type decision struct {
 
 func (d *decision) do(a action) { d.actions = append(d.actions, a) }
 
-func (d *decision) report(r report) { d.do(action{kind: publishReport, report: r}) }
+func (d *decision) report(r report) {
+	r.Draining = d.observed.draining
+	d.do(action{kind: publishReport, report: r})
+}
 
 func (d *decision) setServing(want toggle) {
 	switch {
@@ -241,6 +245,9 @@ func (d *decision) setServing(want toggle) {
 }
 
 func (d *decision) setEligible(want toggle) {
+	if d.observed.draining {
+		want = off
+	}
 	switch {
 	case d.eligible == want:
 	case want == on:

@@ -203,3 +203,12 @@ func TestLagsAreCoarse(t *testing.T) {
 		}
 	}
 }
+
+func TestADrainedReplicaDoesNotTakeOver(t *testing.T) {
+	replica := &info{linkUp: true, follows: 2}
+	checkRounds(t, []round{
+		{"drained", state{linked: true, eligible: on}, observation{redis: replica, draining: true}, "mark synced; ineligible; <replica>"},
+		{"without a primary", state{linked: true}, observation{redis: &info{}, draining: true}, "<waiting for a primary>"},
+		{"resumed", state{linked: true}, observation{redis: replica}, "mark synced; eligible; <replica>"},
+	})
+}

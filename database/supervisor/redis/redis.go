@@ -29,11 +29,12 @@ const stopLimit = 22 * time.Second
 
 // report is the value of the member's key in the lock. The servers read it with the type published of their engine.
 type report struct {
-	State   string        `json:"state"` // statePrimary, stateReplica, or a text for display
-	Epoch   int64         `json:"epoch"`
-	Primary int           `json:"primary"` // the member itself, or the one that it follows
-	Lags    map[int]int64 `json:"lags,omitempty"`
-	Task    string        `json:"task"` // of the swarm, which runs this container
+	State    string        `json:"state"` // statePrimary, stateReplica, or a text for display
+	Epoch    int64         `json:"epoch"`
+	Primary  int           `json:"primary"` // the member itself, or the one that it follows
+	Lags     map[int]int64 `json:"lags,omitempty"`
+	Task     string        `json:"task"` // of the swarm, which runs this container
+	Draining bool          `json:"draining,omitempty"`
 }
 
 // The states of a member that serves.

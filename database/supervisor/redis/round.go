@@ -3,6 +3,8 @@ package redis
 import (
 	"context"
 	"fmt"
+	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -76,6 +78,7 @@ func (m *member) observe(ctx context.Context) (observation, error) {
 		m.disk = own
 	}
 	o := observation{lastFailed: m.lastRound.failure != "", disk: m.disk, unixTime: clock.Now().Unix()}
+	o.draining = m.isDraining()
 	if !m.state.rejoining {
 		o.redis, _ = m.ownRedis().info(ctx)
 	}
@@ -98,6 +101,13 @@ func (m *member) observe(ctx context.Context) (observation, error) {
 	}
 	o.now = m.clock()
 	return o, nil
+}
+
+// isDraining reports whether the servers name this member as the one whose machine is being drained. Servers before
+// release 0.3 send no such file.
+func (m *member) isDraining() bool {
+	name, _ := os.ReadFile(supervisor.ConfigDir + "/draining")
+	return strings.TrimSpace(string(name)) == m.name
 }
 
 // askEach asks members at the same time, and returns the answers by their numbers. It returns nil only if nobody was
