@@ -122,6 +122,38 @@ Redis has only snapshots: -at goes to the newest backup before that time.
 	}
 }
 
+func databaseRepairCommand() *cli.Command {
+	f := cli.NewFlags()
+	var force bool
+	f.Bool(&force, "force", "let the last member go on alone although it may lack confirmed writes")
+	opts := newDatabaseJobFlags(f)
+	return &cli.Command{
+		Synopsis: "Give a database a member on each machine that should have one",
+		Args:     "[NAME]",
+		Help: `A member whose machine has left the swarm moves to a free machine, or is dropped if there is none.
+A database with fewer than three members gets more as soon as there are three machines, unless its block has
+members = 1. Members on machines that are only off or drained stay. The "machine" commands do all this for you.
+
+If only one member is left, it accepts writes alone, provided that it has all confirmed writes. Otherwise the command
+fails. Then bring another machine back, restore a backup, or accept the loss with -force.
+
+` + databaseHelp,
+		Examples: `waypoint database repair
+			waypoint database repair db -force`,
+		Flags:    f,
+		Signals:  true,
+		Complete: f.FromCluster(databaseNames),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			run := func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
+				work := &jobpb.DatabaseWork{Name: status.GetDatabase().Name(), Force: force}
+				const operation = jobpb.Operation_OPERATION_DATABASE_REPAIR
+				return opts.submitForDatabase(ctx, env, cc, sel, hostOfRunning(status), operation, work)
+			}
+			return withDatabase(ctx, env, opts.conn, opts.scope, args, run)
+		},
+	}
+}
+
 func databaseDestroyCommand() *cli.Command {
 	f := cli.NewFlags()
 	var confirmed string

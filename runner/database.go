@@ -42,6 +42,10 @@ func (s databaseStage) run(ctx context.Context) error {
 		})
 	case jobpb.Operation_OPERATION_DATABASE_REPLACE:
 		return s.stage("replace", work.GetName(), func() (string, error) { return s.job().Replace(ctx, work) })
+	case jobpb.Operation_OPERATION_DATABASE_REPAIR:
+		return s.stage("repair", work.GetName(), func() (string, error) {
+			return s.job().Repair(ctx, work.GetName(), work.GetForce())
+		})
 	}
 	return s.stage("restore", work.GetAs(), func() (string, error) {
 		status, err := s.job().Restore(ctx, work)

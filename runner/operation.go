@@ -80,9 +80,8 @@ func (o *operation) run(ctx context.Context) error {
 		return swarmStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_MACHINE:
 		return machineStage{o}.run(ctx)
-	case jobpb.Operation_OPERATION_DATABASE_RESTORE,
-		jobpb.Operation_OPERATION_DATABASE_REPLACE,
-		jobpb.Operation_OPERATION_DATABASE_DESTROY:
+	}
+	if o.spec.AboutDatabase() {
 		return databaseStage{o}.run(ctx)
 	}
 	if o.spec.AboutVolume() {

@@ -12,6 +12,10 @@ func (x *Spec) Verb() string {
 
 // AboutDatabase reports whether the job works on a database, without a project file.
 func (x *Spec) AboutDatabase() bool {
-	op := x.GetOperation()
-	return op == Operation_OPERATION_DATABASE_RESTORE || op == Operation_OPERATION_DATABASE_DESTROY || op == Operation_OPERATION_DATABASE_REPLACE
+	switch x.GetOperation() {
+	case Operation_OPERATION_DATABASE_RESTORE, Operation_OPERATION_DATABASE_DESTROY,
+		Operation_OPERATION_DATABASE_REPLACE, Operation_OPERATION_DATABASE_REPAIR:
+		return true
+	}
+	return false
 }

@@ -11,7 +11,6 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
-	"waypoint/errs"
 )
 
 // SettingsCommand returns "waypoint machine settings".
@@ -50,9 +49,6 @@ Changing the number does not change the machines that the cluster has.`,
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				settings, err := applySettings(ctx, machinepb.NewMachineServiceClient(cc), change)
-				if errs.Is(err, errs.Unimplemented) {
-					return errs.New(errs.Unimplemented, "these settings need release 0.3 on all servers: %w", err)
-				}
 				if err != nil {
 					return err
 				}
@@ -70,13 +66,13 @@ func applySettings(
 	if proto.Size(change) == 0 {
 		reply, err := api.GetSettings(ctx, &machinepb.GetSettingsRequest{})
 		if err != nil {
-			return nil, fmt.Errorf("get the settings: %w", err)
+			return nil, explainOldServers("get the settings", err)
 		}
 		return reply.GetSettings(), nil
 	}
 	reply, err := api.SetSettings(ctx, change)
 	if err != nil {
-		return nil, fmt.Errorf("change the settings: %w", err)
+		return nil, explainOldServers("change the settings", err)
 	}
 	return reply.GetSettings(), nil
 }

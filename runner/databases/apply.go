@@ -102,11 +102,16 @@ func (j *Job) Apply(ctx context.Context, block *projectfile.Database, rebuild bo
 	spec.Image = old.GetImage()
 	spec.Format = old.GetFormat()
 	spec.Origin = old.GetOrigin()
+	spec.WantedMembers = new(uint32(block.Members))
+	wanted := block.Members
+	if wanted == database.FullMembers && old.GetWantedMembers() == database.FullMembers {
+		wanted = 0 // A database that has lost machines must not keep its apps from being deployed.
+	}
 	t.db.Spec = spec
 	if err := t.setStore(ctx, block.Backup, old); err != nil {
 		return nil, err
 	}
-	if spec.Placement, err = t.place(old.GetPlacement(), block.Members); err != nil {
+	if spec.Placement, err = t.place(old.GetPlacement(), wanted); err != nil {
 		return nil, err
 	}
 	if err := t.prepare(ctx, old, rebuild); err != nil {

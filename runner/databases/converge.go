@@ -87,12 +87,15 @@ func (t *target) startProxy(ctx context.Context) error {
 	return t.record(ctx, false)
 }
 
-func (t *target) proxyConfig() string {
-	var hosts []string
-	for _, m := range t.db.GetSpec().GetPlacement().GetMembers() {
-		hosts = append(hosts, t.containers().Host(m.GetName()))
+func (t *target) proxyConfig() string { return database.ProxyConfig(t.engine, t.db, t.memberHosts()) }
+
+// memberHosts returns the host names of all members that the database can have. So adding a member restarts neither a
+// member nor a proxy.
+func (t *target) memberHosts() (hosts []string) {
+	for i := range database.FullMembers {
+		hosts = append(hosts, t.containers().Host(t.memberName(i)))
 	}
-	return database.ProxyConfig(t.engine, t.db, hosts)
+	return hosts
 }
 
 // bootstrap starts the first member alone, which creates or restores the data.
@@ -251,12 +254,7 @@ func (t *target) describe(m *databasepb.Member) *containers.Member {
 		member.Settings += fmt.Sprint(" revision ", revision)
 	}
 	member.Env["WAYPOINT_ENTRYPOINT_REQUIRE_CONFIG"] = "1"
-	// The list also has the members that may come later, because adding them restarts no member.
-	var hosts []string
-	for i := range database.FullMembers {
-		hosts = append(hosts, t.containers().Host(t.memberName(i)))
-	}
-	member.Env["MEMBER_HOSTS"] = strings.Join(hosts, " ")
+	member.Env["MEMBER_HOSTS"] = strings.Join(t.memberHosts(), " ")
 	volume := spec.GetOrigin().GetVolume()
 	if volume != "" && t.db.GetState() == databasepb.State_STATE_CREATING {
 		member.ReadOnly = map[string]string{database.OriginDir: volume}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -39,8 +40,7 @@ func (t *target) place(old *databasepb.Placement, wanted int) (*databasepb.Place
 	possible := existing + len(free)
 	switch {
 	case existing > 0 && len(lost) == existing:
-		return nil, errs.New(errs.Conflict, "its data is on %s, which is not in the swarm: "+
-			`let that machine join again, or use "waypoint database restore"`, lost[0].GetHost())
+		return nil, errDataIsGone(lost[0])
 	case wanted == 1 && existing > 1:
 		return nil, errs.New(errs.Invalid, "it has %d members, which cannot become fewer: "+
 			"restore it under another name, or remove members = 1", existing)
@@ -61,11 +61,18 @@ func (t *target) place(old *databasepb.Placement, wanted int) (*databasepb.Place
 		count = database.FullMembers
 	}
 	for len(p.Members) < count {
-		added := &databasepb.Member{Name: t.memberName(len(p.Members)), Machine: free[0].ID, Host: free[0].Host}
+		added := &databasepb.Member{Name: t.unusedName(p), Machine: free[0].ID, Host: free[0].Host}
 		p.Members = append(p.Members, added)
 		free = free[1:]
 	}
+	slices.SortStableFunc(p.Members, func(a, b *databasepb.Member) int { return strings.Compare(a.Name, b.Name) })
 	return p, t.chooseNetwork(p, old)
+}
+
+// errDataIsGone is the error for a database all of whose members were on machines that have left the swarm.
+func errDataIsGone(m *databasepb.Member) error {
+	return errs.New(errs.Conflict, "its data is on %s, which is not in the swarm: "+
+		`let that machine join again, or use "waypoint database restore"`, m.GetHost())
 }
 
 // membersToKeep returns the argument "wanted" of place for a database without a block, or for its copy.
@@ -78,6 +85,19 @@ func (t *target) membersToKeep() int {
 
 // memberName returns the name of the member at an index.
 func (t *target) memberName(i int) string { return fmt.Sprintf("%s-%d", t.db.FirstName(), i+1) }
+
+// unusedName returns the first name that no member has. A repair may have dropped any of the members.
+func (t *target) unusedName(p *databasepb.Placement) string {
+	i := 0
+	for hasName(p, t.memberName(i)) {
+		i++
+	}
+	return t.memberName(i)
+}
+
+func hasName(p *databasepb.Placement, name string) bool {
+	return slices.ContainsFunc(p.GetMembers(), func(m *databasepb.Member) bool { return m.GetName() == name })
+}
 
 // machineOf returns the machine of a member. A machine that has joined the swarm again has another ID and the same
 // name.

@@ -1,6 +1,7 @@
 package databases
 
 import (
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -26,6 +27,7 @@ func TestMembersStayWithTheirData(t *testing.T) {
 		{"growth", "b", "a b c", 0, "b a c"},
 		{"no shrinking", "a b c", "a b c", 1, "cannot become fewer"},
 		{"down, beside a free one", "a b c", "d a:down b c", 0, "a b c"},
+		{"drained, and three are wanted", "a b c", "a:down b c", 3, "a b c"},
 		{"gone, beside a free one", "a b c", "b c d", 0, "d b c"},
 		{"gone, without one", "a b c", "b c", 0, "a b c"},
 		{"rebuilt", "a b c", "b a:down a:new c d", 0, "a:new b c"},
@@ -37,7 +39,7 @@ func TestMembersStayWithTheirData(t *testing.T) {
 			pool.Machines = append(pool.Machines, containers.Machine{ID: strings.TrimSuffix(text, ":down"), Host: host, Ready: state != "down"})
 		}
 		for host := range strings.FieldsSeq(c.had) {
-			old.Members = append(old.Members, &databasepb.Member{Machine: host, Host: host})
+			old.Members = append(old.Members, &databasepb.Member{Name: fmt.Sprint("db-", len(old.Members)+1), Machine: host, Host: host})
 		}
 		job := &Job{Output: io.Discard, Servers: []string{"10.0.0.1:9701"}}
 		p, err := (&target{Job: job, pool: pool, db: &databasepb.Database{App: &apppb.Ref{App: "db"}}}).place(old, c.wanted)
@@ -48,5 +50,25 @@ func TestMembersStayWithTheirData(t *testing.T) {
 		if err == nil && strings.Join(got, " ") != c.want || err != nil && (len(c.want) < 12 || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: got %q, %v; want %q", c.name, got, err, c.want)
 		}
+	}
+}
+
+func TestARepairReusesTheNameOfTheMemberThatItDrops(t *testing.T) {
+	pool := &containers.Pool{Swarm: "s", Machines: []containers.Machine{
+		{ID: "b", Host: "b"}, {ID: "c", Host: "c", Ready: true}, {ID: "d", Host: "d", Ready: true},
+	}}
+	old := &databasepb.Placement{Swarm: "s"}
+	for i, host := range []string{"a", "b", "c"} {
+		old.Members = append(old.Members, &databasepb.Member{Name: fmt.Sprint("db-", i+1), Machine: host, Host: host})
+	}
+	job := &Job{Output: io.Discard, Servers: []string{"10.0.0.1:9701"}}
+	db := &target{Job: job, pool: pool, db: &databasepb.Database{App: &apppb.Ref{App: "db"}}}
+	p, err := db.place(db.withoutLost(old), 0)
+	var got []string
+	for _, m := range p.GetMembers() {
+		got = append(got, m.GetName()+" on "+m.GetHost())
+	}
+	if err != nil || strings.Join(got, ", ") != "db-1 on d, db-2 on b, db-3 on c" {
+		t.Errorf("got %q, %v", got, err)
 	}
 }

@@ -84,6 +84,16 @@ func (d *Database) Has(ctx context.Context, m *Member) (exists, same bool, err e
 	return true, sameSettings && engine.IsRunning(list[0]), err
 }
 
+// RemoveMember removes the service or the container of a member, if it has one. The volumes stay.
+func (d *Database) RemoveMember(ctx context.Context, name string) error {
+	e, err := engine.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer e.Close()
+	return removeAll(ctx, e, d.memberLabels(name))
+}
+
 // Start starts a member, after it has removed the member's previous container or service. The volumes stay.
 func (d *Database) Start(ctx context.Context, m *Member) error {
 	e, err := engine.Connect(ctx)

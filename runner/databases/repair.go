@@ -1,0 +1,172 @@
+package databases
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/databasepb"
+	"waypoint/database"
+	"waypoint/errs"
+)
+
+// failoverLimit is how long a repair waits for the members that are left to connect, and to choose a primary.
+const failoverLimit = 90 * time.Second
+
+// Repair replaces or drops the members whose machines have left the swarm, and adds the members that the database may
+// have. It uses the recorded spec and image, and does not restart members that serve. With force, the last member goes
+// on alone although it may lack confirmed writes. Repair returns a message for users.
+func (j *Job) Repair(ctx context.Context, name string, force bool) (string, error) {
+	t, err := j.open(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	old := t.db.GetSpec().GetPlacement()
+	switch {
+	case t.db.GetState() != databasepb.State_STATE_READY || t.db.GetRename().GetPending():
+		return "left alone, because it is being created, replaced or destroyed", nil
+	case old.GetSwarm() == "":
+		return `left alone, because it is not in a swarm; "waypoint up" moves it into one`, nil
+	case old.GetSwarm() != t.pool.Swarm:
+		return "", errs.New(errs.Conflict,
+			`it is in a swarm that this machine's Docker engine is not in: add -remote, or run "waypoint up"`)
+	}
+	remaining := t.withoutLost(old)
+	if len(remaining.GetMembers()) == 0 {
+		return "", errDataIsGone(old.GetMembers()[0])
+	}
+	if err := t.record(ctx, false); err != nil { // the members need the servers' addresses from its answer
+		return "", err
+	}
+	if len(remaining.GetMembers()) < len(old.GetMembers()) {
+		if err := t.shrink(ctx, remaining, force); err != nil {
+			return "", err
+		}
+	}
+	if err := t.grow(ctx, len(old.GetMembers())); err != nil {
+		return "", err
+	}
+	status, err := t.synchronize(ctx)
+	return status.GetSummary(), err
+}
+
+// withoutLost returns a placement without the members whose machines have left the swarm.
+func (t *target) withoutLost(old *databasepb.Placement) *databasepb.Placement {
+	p := proto.CloneOf(old)
+	p.Members = slices.DeleteFunc(p.Members, func(m *databasepb.Member) bool {
+		_, found := t.machineOf(m, old)
+		return !found
+	})
+	return p
+}
+
+// shrink removes all members but the remaining ones. The record changes last, so that the next job repeats all steps.
+func (t *target) shrink(ctx context.Context, remaining *databasepb.Placement, force bool) error {
+	if len(remaining.GetMembers()) == 1 {
+		if err := t.continueAlone(ctx, remaining.GetMembers()[0], force); err != nil {
+			return err
+		}
+	}
+	spec := t.db.GetSpec()
+	for _, m := range spec.GetPlacement().GetMembers() {
+		if hasName(remaining, m.GetName()) {
+			continue
+		}
+		t.printf("drop %s, because %s has left the swarm", m.GetName(), m.GetHost())
+		if err := t.containers().RemoveMember(ctx, m.GetName()); err != nil {
+			return err
+		}
+	}
+	if spec.WantedMembers == nil { // Otherwise a single member would look like the project's choice.
+		spec.WantedMembers = new(uint32(database.FullMembers))
+	}
+	spec.Placement = remaining
+	return t.record(ctx, false)
+}
+
+// continueAlone lets the last member accept writes without a replica.
+func (t *target) continueAlone(ctx context.Context, last *databasepb.Member, force bool) error {
+	isConnected := func(s *databasepb.Status) bool { return s.Member(last.GetName()).GetInstanceId() != "" }
+	status, err := t.awaitBriefly(ctx, "its last member runs", isConnected)
+	if err != nil {
+		return err
+	}
+	t.printf("let %s on %s go on alone", last.GetName(), last.GetHost())
+	argv := database.Command(database.ActionAlone)
+	if force {
+		argv = append(argv, "force")
+	}
+	err = t.execIn(ctx, status.Member(last.GetName()).GetInstanceId(), argv, nil, t.Output, t.Output)
+	switch {
+	case errors.Is(err, errExited) && force:
+		return errs.New(errs.Conflict, `its last member, %s, cannot take over: use "waypoint database restore"`,
+			last.GetName())
+	case errors.Is(err, errExited):
+		return errs.New(errs.Conflict, "its last member, %s, may lack confirmed writes: "+
+			`use "waypoint database restore", or accept their loss with `+
+			`"waypoint database repair %s -project=%s -workspace=%s -force"`,
+			last.GetName(), t.db.Name(), t.Project, t.Workspace)
+	case err == nil && t.engine.Traits().Asynchronous:
+		return t.start(ctx, last)
+	}
+	return err
+}
+
+// grow adds the members that the database may have, and starts all members that do not run although their machines do.
+// The proxies know as many members as the database had before the job.
+func (t *target) grow(ctx context.Context, had int) error {
+	spec := t.db.GetSpec()
+	wanted := 0
+	if !spec.MayGrow() {
+		wanted = 1
+	}
+	placement, err := t.place(spec.GetPlacement(), wanted)
+	if err != nil {
+		return err
+	}
+	if len(placement.GetMembers()) > len(spec.GetPlacement().GetMembers()) {
+		// New members can only copy their data from a primary.
+		hasPrimary := func(s *databasepb.Status) bool { return s.With(databasepb.Role_ROLE_PRIMARY) != nil }
+		if _, err := t.awaitBriefly(ctx, "it has a primary", hasPrimary); err != nil {
+			return err
+		}
+	}
+	spec.Placement = placement
+	if len(placement.GetMembers()) > had {
+		if err := t.startProxy(ctx); err != nil {
+			return err
+		}
+	}
+	if err := t.record(ctx, false); err != nil {
+		return err
+	}
+	missing, _, err := t.differences(ctx)
+	if err != nil {
+		return err
+	}
+	// Two members that start together could form a majority of their own, with old data that their machines still have.
+	for _, m := range missing {
+		if err := t.start(ctx, m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitBriefly is await for something that follows a failure within failoverLimit, or else needs a human.
+func (t *target) awaitBriefly(
+	ctx context.Context, goal string, done func(*databasepb.Status) bool,
+) (*databasepb.Status, error) {
+	deadline := time.Now().Add(failoverLimit)
+	status, err := t.await(ctx, goal, nil, func(s *databasepb.Status) bool {
+		return done(s) || time.Now().After(deadline)
+	})
+	if err == nil && !done(status) {
+		err = errs.New(errs.Unavailable, `waited %s until %s: %s; see "waypoint logs -app=%s"`,
+			failoverLimit, goal, status.GetSummary(), t.db.Name())
+	}
+	return status, err
+}
