@@ -40,7 +40,7 @@ type databaseBlock struct {
 	Variable      string    `hcl:"variable,optional"`
 	VariableRange hcl.Range `hcl:"variable,attr_value_range"`
 	// Members is the number of copies of the database, each on its own machine, and must be 1 or 3. By default, the
-	// database has one member, and three as soon as `waypoint up` finds three machines in the swarm.
+	// database has one member, and three as soon as the swarm has three machines.
 	Members      int       `hcl:"members,optional"`
 	MembersRange hcl.Range `hcl:"members,attr_value_range"`
 	// Resources limits each member. The key `cpu` is a number of cores, and `memory` is a size such as `"2GB"`.
