@@ -9,7 +9,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/apppb"
 	"waypoint/api/clusterpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/versionpb"
 	"waypoint/command/cli"
 	"waypoint/errs"
@@ -173,6 +175,19 @@ Waiting: it is the leader, 2 instances of shop/web v3 connected, 1 runner connec
 Waiting: 1 instance connected
 Node n2 can be stopped now. It stays drained until it restarts.
 Still connected, and continues through another node: log reader of ann
+`, "operator", "upgrade", "drain", "n2")
+}
+
+func TestDrainOfAServerSaysWhatItsMachineStillRuns(t *testing.T) {
+	w := newTestEnv(t)
+	answerNodeDrain(w, &clusterpb.DrainStatusResponse{Voters: 3, Ready: 2, Needed: 2, SafeToStop: true})
+	w.Cluster.Answer("waypoint.machine.MachineService/List", &machinepb.ListResponse{Machines: []*machinepb.Status{{
+		Machine: &machinepb.Machine{Name: "b", Server: "n2"}, Registered: true,
+		Workloads: []*machinepb.Workload{{App: web(), Instances: 2}, {App: &apppb.Ref{Project: "shop", App: "db"}, Instances: 1, Role: "primary"}},
+	}}})
+	w.Prints(`
+Node n2 can be stopped now. It stays drained until it restarts.
+This is only the server: machine b still runs the primary of shop/db and 2 instances. Before you switch it off, run "waypoint machine drain b".
 `, "operator", "upgrade", "drain", "n2")
 }
 

@@ -92,7 +92,7 @@ type load struct {
 
 // planMoves returns for each service the move that gives a node its share. First each service is spread, until no node
 // has two of its instances more than the target. Then single instances move from the busiest nodes, until no node has
-// two instances more in all. Each move makes the loads more even, so a second plan is empty.
+// two instances more in all. Each move makes the loads more even.
 func planMoves(services []load, target string) []move {
 	moves := make([]move, len(services))
 	total := map[string]int{}

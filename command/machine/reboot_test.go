@@ -1,0 +1,162 @@
+package machine_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/machinepb"
+	"waypoint/command"
+	"waypoint/command/cli"
+	"waypoint/errs"
+	"waypoint/test/clitest"
+)
+
+const drainAPI = "waypoint.machine.MachineService/"
+
+// drainingCluster has the machines a (the leader), b and c, of which c has been up the longest. Each call of List
+// moves a drain one phase on.
+type drainingCluster struct {
+	*clitest.Fixture
+	mu       sync.Mutex
+	machines []*machinepb.Status
+	drained  []string // the machines whose drains were asked for, in order
+	stuck    string   // the machine that does not return from its reboot
+	failures int      // how many calls of List fail once a drain has begun
+}
+
+func newDrainingCluster(t *testing.T) *drainingCluster {
+	t.Parallel()
+	c := &drainingCluster{Fixture: clitest.New(t, command.Main)}
+	for name, age := range map[string]time.Duration{"a": 3 * time.Hour, "b": time.Hour, "c": 2 * time.Hour} {
+		facts := &machinepb.Facts{BootId: "old", BootedAt: clitest.Ago(age)}
+		c.machines = append(c.machines, &machinepb.Status{Machine: &machinepb.Machine{Name: name, Facts: facts}, Registered: true, Up: true})
+	}
+	slices.SortFunc(c.machines, func(a, b *machinepb.Status) int { return strings.Compare(a.Machine.Name, b.Machine.Name) })
+	c.machines[0].Roles = []string{"leader"}
+	c.Cluster.Answer(drainAPI+"Check", &machinepb.CheckResponse{})
+	c.answer("List", c.list)
+	c.answer("Drain", func(request proto.Message) (proto.Message, error) {
+		req := request.(*machinepb.DrainRequest)
+		m := c.machine(req.GetName())
+		c.drained = append(c.drained, m.GetName())
+		m.Drain = &machinepb.Drain{Reason: req.GetReason(), Phase: machinepb.Drain_PHASE_DRAINING, BootId: m.GetFacts().GetBootId()}
+		return &machinepb.DrainResponse{Machine: m}, nil
+	})
+	c.answer("Resume", func(request proto.Message) (proto.Message, error) {
+		c.machine(request.(*machinepb.ResumeRequest).GetName()).Drain.Phase = machinepb.Drain_PHASE_RESUMING
+		return &machinepb.ResumeResponse{}, nil
+	})
+	return c
+}
+
+func (c *drainingCluster) answer(method string, fn func(proto.Message) (proto.Message, error)) {
+	c.Cluster.Answers[drainAPI+method] = func(_ context.Context, request proto.Message) (proto.Message, error) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		reply, err := fn(request)
+		return proto.Clone(reply), err
+	}
+}
+
+func (c *drainingCluster) machine(name string) *machinepb.Machine {
+	return c.machines[name[0]-'a'].GetMachine()
+}
+
+func (c *drainingCluster) list(proto.Message) (proto.Message, error) {
+	if len(c.drained) > 0 && c.failures > 0 {
+		c.failures--
+		return nil, errs.New(errs.Unavailable, "no leader")
+	}
+	for _, status := range c.machines {
+		m := status.GetMachine()
+		switch drain := m.GetDrain(); {
+		case drain.GetPhase() == machinepb.Drain_PHASE_DRAINING && len(drain.GetWaiting()) == 0:
+			drain.Waiting = []string{"job 1", "its containers to stop"}
+		case drain.GetPhase() == machinepb.Drain_PHASE_DRAINING:
+			drain.Phase, drain.Waiting = machinepb.Drain_PHASE_DRAINED, nil
+		case drain.GetPhase() == machinepb.Drain_PHASE_RESUMING:
+			m.Drain = nil
+		case drain.GetReason() == machinepb.Drain_REASON_REBOOT && m.GetName() != c.stuck:
+			m.Drain, m.Facts.BootId = nil, "new"
+		}
+	}
+	return &machinepb.ListResponse{Machines: c.machines}, nil
+}
+
+func (c *drainingCluster) wantDrained(want ...string) {
+	c.T.Helper()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !slices.Equal(c.drained, want) {
+		c.T.Errorf("the drained machines are %v, want %v", c.drained, want)
+	}
+}
+
+func (c *drainingCluster) block(name, text string) {
+	findings := []*machinepb.Finding{{Text: text, BlocksDrain: true}, {Text: "harmless"}}
+	c.Cluster.Answer(drainAPI+"Check", &machinepb.CheckResponse{Machines: []*machinepb.Check{{Machine: name, Findings: findings}}})
+}
+
+func TestDrainSurvivesAnElectionAndResumeEndsIt(t *testing.T) {
+	c := newDrainingCluster(t)
+	c.failures = 1
+	c.block("b", "app shop/files stops")
+	c.Prints(`
+b: app shop/files stops
+b: waiting for job 1; for its containers to stop
+Machine b is drained, and can be switched off. "waypoint machine resume b" gives it its work back.
+`, "machine", "drain", "-force", "b")
+	c.Prints("\nMachine b is in service.\n", "machine", "resume", "b")
+	if c.Cluster.Called(drainAPI+"Resume") != 1 {
+		t.Error("the machine was not resumed")
+	}
+}
+
+func TestRebootTakesTheLeaderLast(t *testing.T) {
+	c := newDrainingCluster(t)
+	c.Prints(`
+c: draining
+c: waiting for job 1; for its containers to stop
+c: rebooted, and in service
+b: draining
+b: waiting for job 1; for its containers to stop
+b: rebooted, and in service
+a: draining
+a: waiting for job 1; for its containers to stop
+a: rebooted, and in service
+Rebooted 3 machines.
+`, "machine", "reboot", "-all")
+}
+
+func TestRebootStopsAtAMachineThatDoesNotReturn(t *testing.T) {
+	c := newDrainingCluster(t)
+	c.stuck = "c"
+	_, stderr := c.Exits(cli.ExitFailure, "machine", "reboot", "-all", "-timeout=2s")
+	if !strings.Contains(stderr, `run "waypoint machine reboot a b"`) || !strings.Contains(stderr, "machine c is not") {
+		t.Error(stderr)
+	}
+	c.wantDrained("c")
+}
+
+func TestRepeatedRebootFinishesTheMachineThatHasBegun(t *testing.T) {
+	c := newDrainingCluster(t)
+	c.machine("b").Drain = &machinepb.Drain{Reason: machinepb.Drain_REASON_REBOOT, Phase: machinepb.Drain_PHASE_DRAINING, BootId: "old", Waiting: []string{"x"}}
+	c.Succeeds("machine", "reboot", "b", "c")
+	c.wantDrained("c")
+}
+
+func TestRebootRefusesBeforeItBegins(t *testing.T) {
+	c := newDrainingCluster(t)
+	c.block("a", "app shop/files stops")
+	c.Fails(cli.ExitFailure, "a: app shop/files stops", "machine", "reboot", "-all")
+	c.Fails(cli.ExitFailure, "the cluster has no machine d", "machine", "reboot", "b", "d")
+	c.Fails(cli.ExitUsage, "either the names of machines or -all", "machine", "reboot")
+	c.Prints("\nNo machine needs a reboot.\n", "machine", "reboot", "-all", "-required")
+	c.wantDrained()
+}
