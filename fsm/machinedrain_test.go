@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/machinepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -279,4 +280,18 @@ func (d drawer) setMachineCaller(command *commandpb.Command) {
 	case *commandpb.Command_MachineProgress:
 		command.Term = term
 	}
+}
+
+func TestNoScheduledCommandStartsOnADrainedMachine(t *testing.T) {
+	m := newShop(t).withMachines("b").serveSchedules("d", reportSpec(deploymentpb.Overlap_OVERLAP_ALLOW))
+	m.ok(m.as(node1, &commandpb.InstanceAttach{Instance: &deploymentpb.Instance{
+		Id: "i-d", DeploymentId: "d", NodeId: "n1", NodeBoot: "boot1", Generation: 2, Machine: "b", Phase: deploymentpb.Phase_PHASE_READY,
+	}}))
+	m.due("run")
+	m.ok(m.drain("b", reboot))
+	if _, obstacle := m.store.Read().RunInstances(m.store.Read().ScheduleRun("run")); obstacle != "machine b is being drained" {
+		t.Errorf("the obstacle is %q", obstacle)
+	}
+	m.ok(m.do(&commandpb.MachineResume{Name: "b"}))
+	m.ok(m.claim("run", "session"))
 }
