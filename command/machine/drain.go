@@ -100,8 +100,12 @@ func (s *drainSession) drain(ctx context.Context, req *machinepb.DrainRequest) e
 	defer cancel()
 	err := s.follower(name).drain(ctx, req)
 	if err != nil && ctx.Err() != nil {
-		fmt.Fprintf(s.env.Stderr, "The cluster goes on with the drain. \"waypoint machine resume %s\" ends it, "+
-			"and the same command with -force stops waiting.\n", output.Escape(name))
+		goesOn := "The cluster goes on with the drain"
+		if req.GetReason() == machinepb.Drain_REASON_REBOOT {
+			goesOn += ", and reboots the machine whenever it is drained"
+		}
+		fmt.Fprintf(s.env.Stderr, "%s.\nTo call that off, run \"waypoint machine resume %s\".\n",
+			goesOn, output.Escape(name))
 	}
 	return err
 }

@@ -216,7 +216,17 @@ func (a *app) shrink(ctx context.Context, leaving string) error {
 			return err
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, a.stopLimit())
+	defer cancel()
 	return a.service.Resize(ctx, a.wanted())
+}
+
+// stopLimit returns how long an instance may take to end.
+func (a *app) stopLimit() time.Duration {
+	if grace := a.service.Spec.TaskTemplate.ContainerSpec.StopGracePeriod; grace != nil {
+		return *grace + stopMargin
+	}
+	return stopMargin
 }
 
 // clear stops the service's tasks on some nodes, and waits until they have ended. Their replacements get no node.
@@ -225,11 +235,7 @@ func (a *app) clear(ctx context.Context, nodes []string) error {
 	if err != nil {
 		return err
 	}
-	limit := stopMargin
-	if grace := a.service.Spec.TaskTemplate.ContainerSpec.StopGracePeriod; grace != nil {
-		limit += *grace
-	}
-	return await(ctx, limit, func() (string, error) {
+	return await(ctx, a.stopLimit(), func() (string, error) {
 		l, err := a.look(ctx)
 		left := sum(l.unfinished, nodes)
 		if left == 0 {

@@ -63,7 +63,7 @@ func Run(ctx context.Context, work *jobpb.MachineWork, cluster Cluster, output i
 	}
 	j.node = findNode(nodes, j.host)
 	if j.node == "" {
-		return j.host + " is not in the swarm", nil
+		return j.host + " is not in the swarm", j.unlessForced(ctx, checkAbsence(work))
 	}
 	switch work.GetAction() {
 	case jobpb.MachineWork_ACTION_PREPARE:
@@ -77,6 +77,17 @@ func Run(ctx context.Context, work *jobpb.MachineWork, cluster Cluster, output i
 		return fmt.Sprintf("%s moved to %s", amount.Count(moved, "instance"), j.host), err
 	}
 	return "", errs.New(errs.Unimplemented, "this runner does not know the action %s: upgrade it", work.GetAction())
+}
+
+// checkAbsence returns an error if the work must not count as done for a machine that the swarm does not know. Its
+// containers may be running under another name.
+func checkAbsence(work *jobpb.MachineWork) error {
+	switch work.GetAction() {
+	case jobpb.MachineWork_ACTION_PREPARE, jobpb.MachineWork_ACTION_DRAIN:
+		return errs.New(errs.NotFound, `the swarm has no node named %s, so its instances cannot be moved: `+
+			`compare its host name with "docker node ls"`, work.GetHost())
+	}
+	return nil
 }
 
 // prepare starts replacements for the machine's instances on the other machines.

@@ -26,7 +26,7 @@ type view struct {
 	server  server
 	runner  *runnerpb.Runner // nil unless it is attached
 
-	hasSwarm    bool // the cluster has a swarm
+	hasSwarm    bool // the cluster has a swarm, to which the machine should belong
 	hasServices bool // something is deployed in the swarm; set only for a machine that lacks its share
 	othersBusy  bool // another machine drains or resumes
 	paused      bool // the last job about the machine has kept new tasks off it
@@ -54,9 +54,10 @@ func (t Task) observe(ctx context.Context, tx *state.Tx, m *machinepb.Machine) (
 		now:        t.Now(),
 		machine:    m,
 		runner:     tx.MachineRunner(name),
-		hasSwarm:   tx.Secret(state.SwarmSecret) != nil,
 		othersBusy: holder.GetName() != name && isBusy(holder.GetDrain()),
 	}
+	leavesEngineAlone := v.runner != nil && v.runner.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED
+	v.hasSwarm = tx.Secret(state.SwarmSecret) != nil && !leavesEngineAlone
 	if len(tx.Nodes()) > 1 {
 		v.server.node = tx.NodeByName(m.GetServer())
 	}

@@ -36,10 +36,10 @@ const (
 	maxSpreadsInDrain = 2
 	maxSpreadsInBoot  = 4
 
-	// The pause after a failed job begins with one of these times, and doubles with each failure.
+	// The pause after a failed job begins with one of these times, and doubles a few times.
 	retryInDrain = 5 * time.Second
 	retryLater   = 30 * time.Second
-	maxRetry     = 10 * time.Minute
+	maxDoublings = 4
 
 	// maxWaiting is how many lines of what a drain waits for are recorded.
 	maxWaiting = 16
@@ -272,6 +272,6 @@ func (v view) runJob(s *steps, action jobpb.MachineWork_Action, firstRetry time.
 
 // isRetryDue reports whether the pause after the last of some tries is over.
 func isRetryDue(last *jobpb.Job, tries int, first time.Duration, now time.Time) bool {
-	pause := min(first<<min(tries-1, 10), maxRetry)
+	pause := first << min(tries-1, maxDoublings)
 	return now.Sub(last.GetEndedAt().AsTime()) >= pause
 }

@@ -186,7 +186,8 @@ func (s *Service) countUnfinished(ctx context.Context) (unfinished, staying int,
 		down[n.ID] = n.Status.State == swarm.NodeStateDown
 	}
 	for _, t := range tasks {
-		if TaskEnded(&t) || down[t.NodeID] {
+		neverStarts := t.NodeID == "" && t.DesiredState == swarm.TaskStateShutdown
+		if TaskEnded(&t) || down[t.NodeID] || neverStarts {
 			continue
 		}
 		unfinished++
