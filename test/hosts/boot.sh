@@ -36,6 +36,13 @@ boot() {
 	mount -t devpts -o newinstance,ptmxmode=666,mode=620,gid=5 devpts "$root/dev/pts"
 	ln -s pts/ptmx "$root/dev/ptmx"
 	cat /proc/sys/kernel/random/uuid >"$root/run/boot_id"
+	# systemd mounts /proc anew for a unit with a sandbox, which would undo what start_systemd does there.
+	install -D --mode=644 /dev/stdin "$root/run/systemd/system/waypoint-machine.service.d/lab.conf" <<-EOS
+		[Service]
+		BindReadOnlyPaths=/run/boot_id:/proc/sys/kernel/random/boot_id
+		ReadOnlyPaths=/proc/sys
+		ReadWritePaths=/proc/sys/net
+	EOS
 	echo $$ >"$LAB/$1.pid"
 	exec unshare --pid --mount --fork --kill-child "$here/lab" start_systemd "$1"
 }
