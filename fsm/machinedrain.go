@@ -81,7 +81,7 @@ func endsWithBoot(reason machinepb.Drain_Reason) bool {
 }
 
 // takeDrainLock refuses the command while another machine has a drain. With force, it drops a drain that may never
-// end: that of a machine which is down, and one that no admin has asked for.
+// end: that of a machine which is down or resuming, and one that no admin has asked for.
 func takeDrainLock(o *op, c *commandpb.MachineDrain) error {
 	holder := o.MachineWithDrain()
 	if holder == nil || holder.GetName() == c.GetName() {
@@ -90,18 +90,21 @@ func takeDrainLock(o *op, c *commandpb.MachineDrain) error {
 	name := holder.GetName()
 	drain := holder.GetDrain()
 	down := o.MachineRunner(name) == nil
-	if c.GetForce() && (down || drain.GetReason() == forShutdown) {
+	if c.GetForce() && (down || drain.GetPhase() == resuming || drain.GetReason() == forShutdown) {
 		dropDrain(o, holder)
 		return nil
 	}
-	remedy := "wait until it has its work back"
+	remedy := "run \"waypoint machine resume " + name + "\" first"
 	switch {
 	case down:
-		remedy = "wait until it is back; if it is gone, replace it, remove it, or use -force"
+		remedy = "wait until it is back; if it is gone, replace or remove it, or use -force, " +
+			"after which it gets work again whenever it returns"
+	case drain.GetPhase() == resuming:
+		remedy = "\"waypoint machine list\" shows what it waits for, and -force does not wait"
 	case drain.GetReason() == forShutdown:
 		remedy = "wait until it is back, or use -force"
-	case drain.GetPhase() != resuming && drain.GetReason() != forReboot:
-		remedy = "run \"waypoint machine resume " + name + "\" first"
+	case drain.GetReason() == forReboot:
+		remedy = "wait until it is back"
 	}
 	return errs.New(errs.Conflict, "machine %s %s, and only one machine is drained at a time: %s",
 		name, describeDrain(drain), remedy)

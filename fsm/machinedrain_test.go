@@ -187,6 +187,15 @@ func TestAMachineThatIsGoneDoesNotKeepTheLock(t *testing.T) {
 	m.ok(m.drain("c", manual))
 }
 
+func TestForceDoesNotWaitForAMachineThatNeverResumes(t *testing.T) {
+	m := newShop(t).withMachines("a", "b")
+	m.withRunnerOn("a")
+	m.ok(m.drain("a", manual))
+	m.ok(m.do(&commandpb.MachineResume{Name: "a"}))
+	m.ok(m.do(drainCommand("b", manual, true)))
+	m.wantDrain("a", 0, 0)
+}
+
 func TestAMachineServiceDrainsOnlyForItsOwnShutdown(t *testing.T) {
 	m := newShop(t).withMachines("a", "b")
 	m.withTokens()

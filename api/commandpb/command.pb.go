@@ -7881,7 +7881,7 @@ type MachineDrain struct {
 	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Id     string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	Reason machinepb.Drain_Reason `protobuf:"varint,3,opt,name=reason,proto3,enum=waypoint.machine.Drain_Reason" json:"reason,omitempty"`
-	// force ends the drain of another machine that is down, or that has only announced its own shutdown.
+	// force ends the drain of another machine that is down or resuming, or that has only announced its own shutdown.
 	Force         bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1656,7 +1656,7 @@ type DrainRequest struct {
 	Name   string       `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Reason Drain_Reason `protobuf:"varint,2,opt,name=reason,proto3,enum=waypoint.machine.Drain_Reason" json:"reason,omitempty"`
 	// force drains the machine although the check says that the others cannot carry its work. It also ends the drain
-	// of another machine that is down, or that has only announced its own shutdown.
+	// of another machine that is down or resuming, or that has only announced its own shutdown.
 	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
