@@ -77,8 +77,9 @@ type namespace struct {
 
 func newNamespace(t *testing.T) *namespace {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("network namespaces need root")
+	hasPrograms := exec.Command("sh", "-c", "PATH=$PATH:/usr/sbin:/sbin; command -v ip && command -v nft").Run() == nil
+	if os.Geteuid() != 0 || !hasPrograms {
+		t.Skip(`this test needs root, ip and nft, as "make test" has them`)
 	}
 	n := &namespace{t: t}
 	must.NoError(t, onOwnThread(func() (err error) {
