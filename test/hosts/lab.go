@@ -57,10 +57,10 @@ func Programs() string { return os.Getenv(envPrograms) }
 type Image string
 
 const (
-	// Empty has systemd, sshd and sudo. Its APT source has Docker, nftables, the tools of btrfs and WireGuard, ufw,
-	// firewalld, systemd-resolved, curl, tcpdump, iperf3 and ping.
+	// Empty has systemd, sshd and sudo. Its APT source has Docker, nftables, Git, the tools of btrfs and WireGuard,
+	// ufw, firewalld, systemd-resolved, curl, tcpdump, iperf3 and ping.
 	Empty Image = "empty"
-	// Ready also has Docker, nftables and the tools of btrfs installed, which saves a test much time.
+	// Ready also has Docker, nftables, Git and the tools of btrfs installed, which saves a test much time.
 	Ready Image = "ready"
 )
 
