@@ -15,7 +15,7 @@ power() {
 		await 60 disk_is_free "$1"
 		status=0
 		unshare --net --mount --uts --ipc "$here/lab" boot "$1" || status=$?
-		on_lan ip link delete "to-$1" || true # the kernel may have been faster
+		on_lan ip link delete "to-$1" 2>/dev/null || true # the kernel may have been faster
 	done
 }
 

@@ -29,11 +29,12 @@ func StartCluster(t *testing.T) *Lab {
 // Init runs "waypoint machine init" for the machines a, b and c, with further flags, and returns what it prints.
 func (l *Lab) Init(flags ...string) string {
 	l.t.Helper()
-	return l.Waypoint(append([]string{"machine", "init", "root@a", "root@b", "ubuntu@c", "-domain=" + Domain}, flags...)...)
+	args := []string{"machine", "init", "root@a", "root@b", "ubuntu@c", "-domain=" + Domain}
+	return l.Waypoint(append(args, flags...)...)
 }
 
-// Deploy runs "waypoint up" for the guestbook, with further flags. It sets URL to what that prints, and returns when the
-// guestbook answers there.
+// Deploy runs "waypoint up" for the guestbook, with further flags. It sets URL to what that prints, and returns when
+// the guestbook answers there.
 func (l *Lab) Deploy(flags ...string) {
 	l.t.Helper()
 	printed := l.Waypoint(append([]string{"up"}, flags...)...)
@@ -56,8 +57,8 @@ func (l *Lab) Until(limit time.Duration, check func() error) {
 	must.NoError(l.t, harness.Until(l.t.Context(), limit, check))
 }
 
-// StartReleased starts a lab, sets up a cluster of release 0.2 on its three machines as the manual of that release says,
-// and deploys the guestbook. The laptop is logged in, and then has the programs under test.
+// StartReleased starts a lab, sets up a cluster of release 0.2 on its three machines as the manual of that release
+// says, and deploys the guestbook. The laptop is logged in, and then has the programs under test.
 func StartReleased(t *testing.T) *Lab {
 	t.Helper()
 	released := os.Getenv(envReleased)

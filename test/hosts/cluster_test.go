@@ -65,7 +65,7 @@ func TestPowerLossOfAllMachinesNeedsNoHuman(t *testing.T) {
 	if count := stop(); count.Lost > 0 {
 		t.Errorf("confirmed writes are lost: %s", count)
 	}
-	// The check passes only once the mesh, the swarm, the app and all members of its database are back.
+	l.awaitMembers("db", "3 of 3 members")
 	l.Until(5*time.Minute, func() error {
 		_, err := Output(l.Laptop("waypoint", "machine", "check"))
 		return err

@@ -67,8 +67,8 @@ const (
 // Lab is a network with a laptop, a stranger and machines. It ends with its test, however that ends.
 //
 // The laptop has waypoint and ssh, but neither Docker nor Go. It knows the machines as the hosts a to i of its ssh
-// configuration. Its key is good for the users root, ubuntu, who may use sudo, and guest, who may not. The Docker engine
-// of each machine has stand-ins for the images busybox, golang, postgres, redis and restic, as in package dockerd.
+// configuration. Its key is good for the users root, ubuntu, who may use sudo, and guest, who may not. The Docker
+// engine of each machine has stand-ins for the images busybox, golang, postgres, redis and restic.
 //
 // The methods of a Lab and its machines end the test if they fail, unless they return an error or a command.
 type Lab struct {
@@ -123,8 +123,8 @@ func (l *Lab) do(args ...string) {
 	must.NoError(l.t, err)
 }
 
-// Output runs a command, and returns its standard output without the space around it. The error has all that the command
-// has printed.
+// Output runs a command, and returns its standard output without the space around it. The error has all that the
+// command has printed.
 func Output(cmd *exec.Cmd) (string, error) {
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
@@ -222,7 +222,8 @@ func (l *Lab) logJournals() {
 		done
 		timeout 10 docker ps --all --format='{{.Names}} {{.Status}}'`
 	for _, m := range l.Machines {
-		out, _ := l.command(context.Background(), "run", m.Name, journals).CombinedOutput() // the output tells of errors
+		// The test's context has ended by now, and the output tells of errors.
+		out, _ := l.command(context.Background(), "run", m.Name, journals).CombinedOutput()
 		l.t.Logf("machine %s:\n%s", m.Name, out)
 	}
 }

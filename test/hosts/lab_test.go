@@ -15,7 +15,7 @@ func TestLabIsLikeRealMachines(t *testing.T) {
 	l := Start(t, Ready)
 	a, b, c := l.Machine("a"), l.Machine("b"), l.Machine("c")
 
-	harness.Prints(t, l.Laptop("ssh", "ubuntu@a", "sudo", "docker", "run", "--rm", "busybox", "echo", "hello"), 0, "hello")
+	harness.Prints(t, l.Laptop("ssh", "ubuntu@a", "sudo docker run --rm busybox echo hello"), 0, "hello")
 	harness.Prints(t, l.Laptop("ssh", "guest@a", "sudo", "-n", "true"), 1, "password is required")
 	harness.Prints(t, a.Command("test -w /proc/sys/vm/swappiness || echo protected"), 0, "protected")
 

@@ -11,7 +11,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/url"
 	"strings"
 	"sync"
 	"testing"
@@ -63,8 +62,8 @@ func (c Count) String() string {
 	return strings.Join(append([]string{numbers}, c.Failures...), "\n")
 }
 
-// WantUnnoticed fails a test unless visitors have not noticed planned work: it must lose no confirmed write, fail no read,
-// and pause writes for at most 5 s.
+// WantUnnoticed fails a test unless visitors have not noticed planned work: it must lose no confirmed write, fail no
+// read, and pause writes for at most 5 s.
 func (c Count) WantUnnoticed(t testing.TB) {
 	t.Helper()
 	if c.Lost > 0 || c.FailedReads > 0 || c.Pause > 5*time.Second {
@@ -93,10 +92,10 @@ func StartVisitor(ctx context.Context, url string, dial DialFunc) *Visitor {
 	v := &Visitor{url: url, client: newClient(dial), lastWrite: time.Now()}
 	visit, stop := context.WithCancel(ctx)
 	v.stop = stop
-	for _, request := range []func(context.Context){v.read, v.write} {
+	for _, send := range []func(context.Context){v.read, v.write} {
 		v.running.Go(func() {
 			for visit.Err() == nil {
-				request(ctx) // Stop lets it finish
+				send(ctx) // Stop lets the request finish
 				_ = task.Sleep(visit, pace)
 			}
 		})
@@ -104,8 +103,8 @@ func StartVisitor(ctx context.Context, url string, dial DialFunc) *Visitor {
 	return v
 }
 
-// Stop waits until one more write is confirmed, so that the last pause counts in full. Then it ends the visit, and looks
-// for the confirmed writes in the guestbook.
+// Stop waits until one more write is confirmed, so that the last pause counts in full. Then it ends the visit, and
+// looks for the confirmed writes in the guestbook.
 func (v *Visitor) Stop(ctx context.Context) (Count, error) {
 	err := v.awaitWrite(ctx)
 	v.stop()
@@ -155,7 +154,7 @@ func (v *Visitor) read(ctx context.Context) {
 
 func (v *Visitor) write(ctx context.Context) {
 	name := rand.Text()
-	_, err := request(ctx, v.client, http.MethodPost, v.url, url.Values{"name": {name}}, http.StatusSeeOther)
+	_, err := request(ctx, v.client, http.MethodPost, v.url, "name="+name, http.StatusSeeOther)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if err != nil {
@@ -177,12 +176,12 @@ func (v *Visitor) note(err error) {
 }
 
 func get(ctx context.Context, client *http.Client, url string) (string, error) {
-	return request(ctx, client, http.MethodGet, url, nil, http.StatusOK)
+	return request(ctx, client, http.MethodGet, url, "", http.StatusOK)
 }
 
 // request sends a form, and returns the body of the response, which must have the status.
-func request(ctx context.Context, client *http.Client, method, url string, form url.Values, status int) (string, error) {
-	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(form.Encode()))
+func request(ctx context.Context, client *http.Client, method, url, form string, status int) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(form))
 	if err != nil {
 		return "", err
 	}
@@ -204,8 +203,9 @@ func newClient(dial DialFunc) *http.Client {
 		Timeout:       requestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			DialContext:       dial.byName,
-			DisableKeepAlives: true,                                  // on a kept connection, Go would repeat a read that has failed
+			DialContext: dial.byName,
+			// On a kept connection, Go would repeat a read that has failed.
+			DisableKeepAlives: true,
 			TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, // a lab has no certificate authority
 		},
 	}
@@ -245,7 +245,8 @@ func (dial DialFunc) lookUp(ctx context.Context, host string) ([]string, error) 
 	}
 	defer conn.Close()
 	question := new(dns.Msg).SetQuestion(dns.Fqdn(host), dns.TypeA)
-	reply, _, err := (&dns.Client{Timeout: 10 * time.Second}).ExchangeWithConnContext(ctx, question, &dns.Conn{Conn: conn})
+	client := &dns.Client{Timeout: 10 * time.Second}
+	reply, _, err := client.ExchangeWithConnContext(ctx, question, &dns.Conn{Conn: conn})
 	if err != nil {
 		return nil, err
 	}
