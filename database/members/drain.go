@@ -35,6 +35,20 @@ func Leaving(tx *state.Tx, host string, now time.Time) []string {
 	return waitingOn(tx, host, now, leaving)
 }
 
+// Rejoining returns a line for each member on a machine that runs, but does not follow its primary yet. A former
+// primary may be rewinding its data, and would have to be repaired if it were killed meanwhile.
+func Rejoining(tx *state.Tx, host string, now time.Time) []string {
+	return waitingOn(tx, host, now, rejoining)
+}
+
+func rejoining(status *databasepb.Status, member *databasepb.MemberStatus) string {
+	hasRole := member.GetRole() != databasepb.Role_ROLE_UNSPECIFIED
+	if hasRole || !runs(member) || member.GetFailed() || status.With(databasepb.Role_ROLE_PRIMARY) == nil {
+		return ""
+	}
+	return member.GetMember().GetName() + " does not follow the primary yet"
+}
+
 // Returning returns what must still happen until the members on a machine serve again, and their databases can lose
 // another member, as lines for display.
 func Returning(tx *state.Tx, host string, now time.Time) []string {

@@ -55,6 +55,20 @@ func TestWhatADrainWaitsFor(t *testing.T) {
 	}
 }
 
+func TestAFormerPrimaryRejoinsBeforeItStops(t *testing.T) {
+	for members, want := range map[string]string{
+		"starting primary sync": "db-1 does not follow the primary yet",
+		"replica primary sync":  "",
+		"down primary sync":     "",
+		"starting":              "",
+	} {
+		status := statusOf("postgres", members)
+		if got := rejoining(status, status.Members[0]); got != want {
+			t.Errorf("%s: got %q, want %q", members, got, want)
+		}
+	}
+}
+
 func TestWhatAResumeWaitsFor(t *testing.T) {
 	for members, want := range map[string]string{
 		"down primary sync":       "db-1 does not serve yet (down)",

@@ -37,6 +37,7 @@ type view struct {
 
 	work      []string // the jobs and scheduled commands that run on the machine
 	databases []string // what its members of databases must still do in the current phase
+	rejoining []string // its members that should not be stopped just now
 }
 
 // server is what the leader knows of a machine's server.
@@ -73,6 +74,7 @@ func (t Task) observe(ctx context.Context, tx *state.Tx, m *machinepb.Machine) (
 		if !keepsContainers {
 			v.work = append(v.work, runningCommands(tx, name)...)
 			v.databases = members.Leaving(tx, name, v.now)
+			v.rejoining = members.Rejoining(tx, name, v.now)
 		}
 		if node := v.server.node; node != nil {
 			v.server.status, err = t.Servers.DrainStatus(ctx, &clusterpb.DrainStatusRequest{Node: node.GetId()})

@@ -25,6 +25,8 @@ const (
 	// lastJobPatience is how much longer such drains wait for the job that stops the containers.
 	lastJobPatience = 3 * time.Minute
 
+	// rejoinPatience is how long a drain waits for a former primary to become a replica. The member may be broken.
+	rejoinPatience = 5 * time.Minute
 	// databasePatience is how long a machine that resumes waits for its members of databases. A member that is broken
 	// must not hold the lock forever, and the check refuses the next drain if a database could not bear it.
 	databasePatience = 15 * time.Minute
@@ -124,6 +126,9 @@ func (v view) emptySwarmNode(s *steps, patient bool) {
 	hasBegunToStop := stopping.active != nil || stopping.succeeded
 	if patient && !hasBegunToStop {
 		prepared := v.runJob(s, jobpb.MachineWork_ACTION_PREPARE, retryInDrain, "new instances on other machines")
+		if v.elapsed() < rejoinPatience {
+			s.waiting = append(s.waiting, v.rejoining...)
+		}
 		if !prepared || len(s.waiting) > 0 {
 			return
 		}

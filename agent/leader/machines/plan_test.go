@@ -55,6 +55,7 @@ func job(action jobpb.MachineWork_Action, state jobpb.State) change {
 
 func serverDrained(v *view) { v.server.node.DrainedAt = timestamppb.New(v.now) }
 func hasPrimary(v *view)    { v.databases = []string{"database db"} }
+func rejoins(v *view)       { v.rejoining = []string{"db-1"} }
 func hasWork(v *view)       { v.work = []string{"job 1"} }
 func forced(v *view)        { v.machine.Drain.Force = true }
 func noRunner(v *view)      { v.runner = nil }
@@ -110,6 +111,8 @@ func TestDraining(t *testing.T) {
 		{"the server waits for the databases", []change{hasPrimary}, "PREPARE", "database db"},
 		{"a job is not queued twice", []change{serverDrained, job(prepare, running)}, "keep-job", ""},
 		{"containers wait for the databases", []change{prepared, hasPrimary, after(time.Hour)}, "", "database db"},
+		{"containers wait for a former primary", []change{prepared, rejoins}, "drain-server", "db-1"},
+		{"but not forever", []change{serverDrained, prepared, rejoins, after(rejoinPatience)}, "DRAIN", ""},
 		{"containers wait for jobs", []change{serverDrained, prepared, hasWork}, "", "job 1"},
 		{"containers do not wait for the server", []change{prepared}, "drain-server DRAIN", "containers"},
 		{"a job that stops containers goes on", []change{serverDrained, prepared, job(stop, running), hasPrimary}, "keep-job", ""},
@@ -198,6 +201,7 @@ func TestRepairsBackOffAndEnd(t *testing.T) {
 		"the first":                  {nil, true},
 		"one has just ended":         {[]*jobpb.Job{ended("db", time.Second), old}, false},
 		"that of another database":   {[]*jobpb.Job{ended("cache", time.Second)}, true},
+		"during a deployment":        {[]*jobpb.Job{{State: running, Spec: &jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "shop"}}}, false},
 		"after a pause":              {[]*jobpb.Job{old}, true},
 		"too many":                   {[]*jobpb.Job{old, old, old, old}, false},
 		"before the machines change": {[]*jobpb.Job{older, older, older, older}, true},

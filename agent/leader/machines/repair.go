@@ -36,12 +36,15 @@ func dueRepairs(tx *state.Tx, now time.Time) []*jobpb.Spec {
 }
 
 // isRepairDue reports whether a repair may be tried now, given the jobs of its project. Repairs that have succeeded
-// count too, because they have evidently not helped.
+// count too, because they have evidently not helped. A running job may be about to do what the database lacks.
 func isRepairDue(spec *jobpb.Spec, jobs []*jobpb.Job, since, now time.Time) bool {
 	var last *jobpb.Job
 	tries := 0
 	for _, job := range jobs {
 		other := job.GetSpec()
+		if job.GetState() == jobpb.State_STATE_RUNNING && other.ChangesInstances() {
+			return false
+		}
 		sameWork := other.GetOperation() == spec.GetOperation() && other.GetWorkspace() == spec.GetWorkspace() &&
 			other.GetDatabase().GetName() == spec.GetDatabase().GetName()
 		if !sameWork || job.GetCreatedAt().AsTime().Before(since) {
