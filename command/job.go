@@ -93,7 +93,8 @@ func jobTable(env *cli.Env, jobs []*jobpb.Job) *output.Table {
 		if j.GetSpec().GetApp() != "" {
 			app += "/" + j.GetSpec().GetApp()
 		}
-		table.Row(j.GetId(), j.GetSpec().Verb(), app, j.GetSpec().GetWorkspace(), formatState(j.GetState()),
+		operation := strings.TrimSpace(j.GetSpec().Verb() + " " + j.GetSpec().GetMachine().GetHost())
+		table.Row(j.GetId(), operation, app, j.GetSpec().GetWorkspace(), formatState(j.GetState()),
 			output.Ago(env.Now(), j.GetCreatedAt()), j.GetActor().Text(), took(j.GetAssignedAt(), j.GetEndedAt()), note)
 	}
 	return table.Optional("BY")
@@ -130,6 +131,7 @@ func showJob(w io.Writer, env *cli.Env, j *jobpb.Job) error {
 	fields := &output.Fields{}
 	fields.Add("ID", j.GetId())
 	fields.Add("Operation", spec.Verb())
+	fields.Add("Machine", spec.GetMachine().GetHost())
 	fields.Add("Project", spec.GetProject())
 	fields.Add("App", spec.GetApp())
 	fields.Add("Workspace", spec.GetWorkspace())
