@@ -121,6 +121,8 @@ func bans() []ban {
 			"all that a plugin needs is in its request",
 		},
 		{"runner agent/web/ui", "agent/leader cluster fsm rpc", "it is a client, with the rights of its token"},
+		{"machine", "cluster -cluster/datadir database fsm rpc -rpc/names", "it reaches the cluster only as a client"},
+		{"* -cmd -command -machine -test", "machine", "servers and runners must not do what needs root or ssh"},
 
 		{"* -agent -cmd -command -runner -test", "agent command runner", "processes use the parts, not the other way around"},
 		{serverParts, "agent" + notServerParts + "command runner", "a server uses its parts, not the other way around"},
