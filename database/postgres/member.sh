@@ -138,6 +138,20 @@ create_app() {
 	sync $volume
 }
 
+# await_last_wal delays a promotion, for up to 10 s, while the former primary still sends its last WAL. Patroni 3.0 does not
+# wait for the rest of the last segment, nor for the checkpoint behind it. The other members could then be ahead of this one,
+# and would have to be rewound before they confirm a write. A failure must not prevent the promotion.
+await_last_wal() {
+	sql >/dev/null <<-'EOS' || true
+		DO $$ BEGIN
+			FOR i IN 1..200 LOOP
+				EXIT WHEN NOT EXISTS (SELECT FROM pg_catalog.pg_stat_wal_receiver WHERE status = 'streaming');
+				PERFORM pg_catalog.pg_sleep(0.05);
+			END LOOP;
+		END $$;
+	EOS
+}
+
 # create_slots gives a member the replication slots of the others just before it is promoted. Patroni would do that in a later
 # round, and until then no replica could confirm a write. A failure must not prevent the promotion.
 create_slots() {
@@ -220,7 +234,10 @@ pgbackrest-push) archive "$2" ;;
 password) set_password ;;
 empty) is_empty ;;
 create-app) create_app ;;
-create-slots) create_slots ;;
+create-slots)
+	create_slots
+	await_last_wal
+	;;
 refuse) fail "this member has no data, and no other one is known to have any: start the machines of the others, or use \"waypoint database restore\"" ;;
 *) fail "unknown action $1" ;;
 esac
