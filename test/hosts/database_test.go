@@ -78,7 +78,7 @@ func TestDatabasesLeaveADrainedMachine(t *testing.T) {
 	l.PowerOff(lost...)
 	l.Until(2*time.Minute, func() error { return l.wantOutput(`(?s)(dead.*){2}`, "operator", "members", "-stale") })
 	harness.Prints(t, l.Laptop("waypoint", "machine", "recover", "root@"+survivor, approve), 1, "may lack confirmed writes")
-	l.awaitMembers("cache", "1 member, on "+survivor)
+	l.Waypoint("database", "repair", "cache", "-force")
 	l.redis("append", "word", " alone")
 	l.Waypoint("database", "repair", "db", "-force")
 	l.Visit()()
