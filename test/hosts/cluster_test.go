@@ -34,6 +34,7 @@ func TestFromEmptyMachinesToARebootThatNobodyNotices(t *testing.T) {
 
 	stop := l.Visit()
 	l.Waypoint("machine", "reboot", "-all")
+	awaitSpread(l)
 	stop().WantUnnoticed(t)
 	for _, m := range l.Machines {
 		if m.BootID() == boots[m.Name] {

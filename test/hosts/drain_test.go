@@ -145,40 +145,6 @@ func TestDrainMovesWhatItCanAndStopsTheRestGracefully(t *testing.T) {
 	stop().WantUnnoticed(t)
 }
 
-func TestRebootsGoUnnoticed(t *testing.T) {
-	l := StartCluster(t)
-	stop := l.Visit()
-	boots := map[string]string{}
-	for _, name := range []string{"a", "b", "c"} {
-		boots[name] = l.Machine(name).BootID()
-	}
-	l.Waypoint("machine", "reboot", "-all")
-	for name, before := range boots {
-		if l.Machine(name).BootID() == before {
-			t.Errorf("machine %s has not rebooted", name)
-		}
-	}
-	awaitSpread(l)
-	stop().WantUnnoticed(t)
-}
-
-func TestOrdinaryRebootDrainsTheMachine(t *testing.T) {
-	l := StartCluster(t)
-	stop := l.Visit()
-	m := l.Machine(onlyMachineWith(l, "db", "primary"))
-	before := m.BootID()
-	m.Run("systemd-run --on-active=1ms --timer-property=AccuracySec=1ms reboot")
-	l.Until(4*time.Minute, func() error {
-		now, err := m.Try("cat /proc/sys/kernel/random/boot_id")
-		if strings.TrimSpace(now) == before {
-			return errors.New("the machine has not rebooted")
-		}
-		return err
-	})
-	awaitSpread(l)
-	stop().WantUnnoticed(t)
-}
-
 func TestMachineGetsItsShareAfterAPowerLoss(t *testing.T) {
 	l := StartCluster(t)
 	l.PowerOff("b")

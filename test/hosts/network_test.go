@@ -130,6 +130,7 @@ func TestAnOrdinaryRebootDrains(t *testing.T) {
 	reboot(l, primary)
 	harness.Prints(t, primary.Command("journalctl --boot=-1 --unit=waypoint-shutdown"), 0, "the machine is drained")
 	awaitSwarm(l, "10.197.0.")
+	awaitSpread(l)
 	stop().WantUnnoticed(t)
 
 	t.Log("Without a quorum, the shutdown does not wait for a drain.")
