@@ -77,7 +77,10 @@ func (k *checker) checkService(app inventory.App, targets []*inventory.Machine) 
 	}
 	name := title("app", app.Ref)
 	if only == "" {
-		k.addGeneral(note(NotChecked, app.Ref, name+" has no ready instance now", `see "waypoint status"`))
+		// Nothing shows that such an app survives a machine, but it must not keep every machine from being patched.
+		down := outage(AlreadyDown, app.Ref, name+" has no ready instance now", `see "waypoint status"`)
+		down.BlocksDrain = false
+		k.addGeneral(down)
 		return
 	}
 	f := outage(SingleReplica, app.Ref, name+" has one replica", moreReplicas)

@@ -31,6 +31,7 @@ const (
 	Memory           = "memory"
 	NoOutsideBackup  = "no-outside-backup"
 	BackupProblem    = "backup-problem"
+	AlreadyDown      = "already-down"
 	NotChecked       = "not-checked"
 )
 
@@ -111,8 +112,11 @@ func Conclude(result *machinepb.CheckResponse) {
 	}
 	result.Findings = gravestFirst(result.GetFindings())
 	var harms []string
+	isDown := func(f *machinepb.Finding) bool { return f.GetKind() == AlreadyDown }
 	if len(stops) > 0 {
 		harms = append(harms, "something stops without "+enumerate(stops, "or"))
+	} else if slices.ContainsFunc(result.GetFindings(), isDown) {
+		harms = append(harms, "an app is down already")
 	} else if has(result.GetFindings(), machinepb.Finding_EFFECT_STOPS) {
 		harms = append(harms, "an app stops with its machine")
 	}

@@ -39,7 +39,7 @@ func (k *checker) checkMember(db inventory.Database, member inventory.Member) {
 	hasStandby := slices.ContainsFunc(others, func(m inventory.Member) bool { return m.Standby })
 	stops := func(why string) { k.add(member.Machine, outage(NoSyncReplica, db.Ref, name+why, awaitMember)) }
 	switch {
-	case !db.HasPrimary() && member.Connected:
+	case !db.HasPrimary():
 		stops(" has no primary now, and may need this member to get one")
 	case !member.Serves():
 	case member.Primary && len(others) == 0:
