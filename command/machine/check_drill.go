@@ -86,6 +86,8 @@ func (o *checkOptions) runDrill(ctx context.Context, env *cli.Env, resolvers []s
 		err = cmp.Or(err, showDrill(env.Stdout, env.Style(env.Stdout), d.report, err == nil))
 	}
 	switch {
+	case errs.Is(err, errs.Canceled) && ctx.Err() != nil:
+		return cli.ErrInterrupted
 	case err != nil:
 		return cli.WithExitCode(err, exitNotChecked)
 	case !d.report.Passed:
