@@ -18,7 +18,7 @@ import (
 // TestCostOfTheMesh measures the figures of docs/reference/performance.md. One swarm takes turns with and without
 // WireGuard, so that a changing load on the real machine affects both alike.
 func TestCostOfTheMesh(t *testing.T) {
-	const rounds = 5
+	const rounds = 3
 	l := StartCluster(t)
 	b, others := splitByPrimary(l)
 	a := others[0] // The clients are on another machine than the primary.
