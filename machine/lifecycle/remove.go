@@ -48,8 +48,11 @@ func PlanRemoval(c *Cluster, req RemovalRequest) (*Removal, error) {
 	p := &Removal{Summary: newSummary(), Heir: cmp.Or(req.Successor, chooseHeir(c, req.Name))}
 	if !req.Removed {
 		status := c.Machine(req.Name)
-		p.Alive = status.GetUp()
-		p.Server = c.Member(status.GetMachine().GetServer()).GetNode()
+		server := c.Member(status.GetMachine().GetServer())
+		p.Server = server.GetNode()
+		// The servers notice the loss of a server well before that of a runner.
+		hasJustFailed := server != nil && !isAlive(server) && !req.Reachable
+		p.Alive = status.GetUp() && !hasJustFailed
 		if err := p.checkMachine(c, req); err != nil {
 			return nil, err
 		}
@@ -114,12 +117,12 @@ func (p *Removal) checkMachine(c *Cluster, req RemovalRequest) error {
 	case p.Alive && !status.GetRegistered():
 		return errs.New(errs.Conflict, `%s was set up by hand, so it cannot be drained: `+
 			`adopt the machines with "waypoint machine init" first`, req.Name)
-	case p.Alive && req.Successor == req.Name:
-		return errs.New(errs.Conflict, `%s still runs, and the new machine has the same name: `+
-			`give the new machine another host name, or run "waypoint machine remove %[1]s" first`, req.Name)
 	case p.Alive && !req.Reachable:
 		return errs.New(errs.Conflict, `%s runs, but ssh does not reach it: make "ssh %s" work. `+
 			`If it has just gone off, try again in half a minute`, req.Name, status.GetMachine().GetSsh())
+	case p.Alive && req.Successor == req.Name:
+		return errs.New(errs.Conflict, `%s still runs, and the new machine has the same name: `+
+			`give the new machine another host name, or run "waypoint machine remove %[1]s" first`, req.Name)
 	case !p.Alive && c.HasSwarm() && c.Manager(req.Name) == nil:
 		return errs.New(errs.Conflict, `no other machine manages the swarm: see "waypoint runner list". `+
 			`If its managers are lost, follow "Lost machines" in docs/operations/swarm.md first`)

@@ -113,6 +113,9 @@ func TestRemovalOfAMachineThatIsOff(t *testing.T) {
 			"s3://acme/db", "waypoint database restore db -as=db-restored -remote -project=shop -workspace=default",
 			"waypoint database replace db -with=db-restored", "!Repair",
 		}},
+		"its runner is not missed yet": {func(c *Cluster) { c.Member("c").Gossip = "dead" }, replace, []string{
+			"Remove c", "Set up c.", "!Drain",
+		}},
 		"the only manager": {off(func(c *Cluster) { c.Runners = c.Runners[2:] }), replace, []string{"refused", "swarm.md"}},
 	})
 }
