@@ -55,7 +55,7 @@ func PlanRecovery(c *Cluster, req RecoveryRequest) (*Recovery, error) {
 	if c.HasSwarm() {
 		p.step("Make %s the only manager of the swarm, or of a new swarm if it is a worker.", req.Survivor)
 	}
-	p.step("Remove %s from the swarm and the private network, and revoke their tokens.", lost)
+	p.step("Remove %s from the swarm and the private network, and revoke the tokens.", lost)
 	data := departure{cluster: c, hosts: p.Lost, to: req.Survivor, now: req.Now}
 	p.Moves = data.planVolumes(&p.Summary)
 	p.Repairs = data.planDatabases(&p.Summary)
@@ -65,7 +65,7 @@ func PlanRecovery(c *Cluster, req RecoveryRequest) (*Recovery, error) {
 	for _, name := range p.Lost {
 		p.addDirectories(c, name)
 	}
-	p.note("This cannot be undone. Make sure that %s stay off: their servers could form a second cluster.", lost)
+	p.note("This cannot be undone. Keep %s switched off: lost servers could form a second cluster.", lost)
 	return p, nil
 }
 
