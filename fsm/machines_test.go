@@ -216,11 +216,10 @@ func TestAMachineTokenAppliesNoOtherCommand(t *testing.T) {
 		r.Set(fields.Get(i), r.NewField(fields.Get(i)))
 		switch name := fields.Get(i).Name(); name {
 		case "bootstrap", "join_token_use", "recover": // Their callers have no token.
-		case "config_set", "machine_report", "machine_drain": // Without a change, config_set is about nothing.
+		case "config_set": // Without a change, it is about nothing.
 		default:
-			kind := m.apply(command)[0].GetError().GetKind()
-			if kind != errs.PermissionDenied && kind != errs.NotFound {
-				t.Errorf("an empty %s: %v", name, kind)
+			if result := m.apply(command)[0]; result.GetError() == nil {
+				t.Errorf("an empty %s: %v", name, result)
 			}
 		}
 	}

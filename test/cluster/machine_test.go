@@ -60,7 +60,7 @@ func TestOnlyAdminsMakeAMachineServiceAct(t *testing.T) {
 	g.check(err)
 	watch, err := own.Watch(ctx, &machinepb.WatchRequest{})
 	g.check(err)
-	_, err = watch.Recv()
+	response, err := watch.Recv()
 	g.check(err)
 
 	_, err = other.Report(ctx, report)
@@ -81,15 +81,16 @@ func TestOnlyAdminsMakeAMachineServiceAct(t *testing.T) {
 		}))
 	}
 
-	// The admin's reboot is the first change that the machine service hears of.
-	_, err = admin.Drain(ctx, reboot)
+	// The admin's reboot is the only change that the machine service hears of.
+	drained, err := admin.Drain(ctx, reboot)
 	g.check(err)
-	response, err := watch.Recv()
-	for response.GetHeartbeat() {
+	for response.GetMachine().GetDrain() == nil {
 		response, err = watch.Recv()
+		g.check(err)
 	}
-	g.check(err)
-	if response.GetMachine().GetDrain().GetReason() != reboot.GetReason() {
+	peers := response.GetPeers()
+	samePeers := len(peers) == 1 && peers[0].GetAddr() == "192.0.2.2" && peers[0].GetMeshAddr() == ""
+	if !samePeers || response.GetMachine().GetDrain().GetId() != drained.GetMachine().GetDrain().GetId() {
 		t.Errorf("the machine service is told %v", response)
 	}
 
