@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"waypoint/test/must"
 )
 
 // Dial opens a connection from the laptop to an IP address and port.
@@ -30,13 +32,32 @@ func (l *Lab) dialFrom(ctx context.Context, host, network, addr string) (conn ne
 	if _, err := netip.ParseAddrPort(addr); err != nil {
 		return nil, fmt.Errorf("dial from the %s: %w", host, err)
 	}
+	err = l.inNetwork(host, func() error {
+		conn, err = (&net.Dialer{}).DialContext(ctx, network, addr)
+		return err
+	})
+	return conn, err
+}
+
+// Listen opens a TCP port at LaptopAddr, for a server that runs in the test.
+func (l *Lab) Listen() (listener net.Listener) {
+	l.t.Helper()
+	must.NoError(l.t, l.inNetwork("laptop", func() (err error) {
+		listener, err = net.Listen("tcp", LaptopAddr+":0")
+		return err
+	}))
+	return listener
+}
+
+// inNetwork calls a function on a thread that is in the network of a host. The sockets that it opens stay there.
+func (l *Lab) inNetwork(host string, open func() error) error {
 	pid, err := os.ReadFile(filepath.Join(l.dir, host+".pid"))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	namespace, err := os.Open("/proc/" + strings.TrimSpace(string(pid)) + "/ns/net")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer namespace.Close()
 
@@ -46,9 +67,9 @@ func (l *Lab) dialFrom(ctx context.Context, host, network, addr string) (conn ne
 		runtime.LockOSThread() // it stays locked, so the thread ends with this goroutine
 		err = unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET)
 		if err == nil {
-			conn, err = (&net.Dialer{}).DialContext(ctx, network, addr)
+			err = open()
 		}
 	}()
 	<-done
-	return conn, err
+	return err
 }
