@@ -73,6 +73,32 @@ func TestInitNamesAllProblemsAndChangesNothing(t *testing.T) {
 	}
 }
 
+func TestInitAndAddOpenFirewallsAndAvoidResolved(t *testing.T) {
+	l := Start(t, Ready)
+	l.Add(Ready, "d")
+	a, b, c, d := l.Machine("a"), l.Machine("b"), l.Machine("c"), l.Machine("d")
+	a.Install("ufw")
+	a.Run("ufw allow 22/tcp && ufw --force enable")
+	b.Install("firewalld")
+	b.Run("systemctl start firewalld")
+	c.Install("systemd-resolved")
+	c.Run("systemctl start systemd-resolved")
+
+	printed := l.Waypoint("machine", "init", "root@a", "ubuntu@b", "-domain="+Domain)
+	wantAll(t, printed, "a: opening ports in ufw", "b: opening ports in firewalld", "fewer than three servers")
+	printed = l.Waypoint("machine", "add", "root@c", "ubuntu@d")
+	wantAll(t, printed, "c (root@c), server", "answer DNS only at "+c.Addr+":53", "d (ubuntu@d), worker", "c.ns."+Domain)
+	harness.Prints(t, l.Laptop("waypoint", "context", "inspect"), 0, c.Addr+":9701")
+	wantAll(t, a.Run(`docker node ls --format '{{.Hostname}} {{.Status}}'`), "a Ready", "b Ready", "c Ready", "d Ready")
+	harness.Prints(t, d.Command("systemctl is-active waypoint-server"), 3, "inactive")
+	l.Deploy()
+
+	l.Wipe(Ready, "d")
+	wantAll(t, refused(t, l, "machine", "add", "root@d"), "waypoint machine replace d root@d")
+	l.Waypoint("machine", "init", "root@d", "-context=second")
+	wantAll(t, refused(t, l, "machine", "init", "root@a", "root@d"), "d (root@d): its server belongs to the cluster")
+}
+
 // interruptInit runs init, and sends it a signal some time after it has printed one of some steps.
 func interruptInit(t *testing.T, l *Lab, steps []string, delay time.Duration, signal os.Signal) {
 	t.Helper()
@@ -150,32 +176,6 @@ func TestInitGoesOnAfterAnInterruptAtEachStep(t *testing.T) {
 		}
 	}
 	l.Deploy()
-}
-
-func TestInitAndAddOpenFirewallsAndAvoidResolved(t *testing.T) {
-	l := Start(t, Ready)
-	l.Add(Ready, "d")
-	a, b, c, d := l.Machine("a"), l.Machine("b"), l.Machine("c"), l.Machine("d")
-	a.Install("ufw")
-	a.Run("ufw allow 22/tcp && ufw --force enable")
-	b.Install("firewalld")
-	b.Run("systemctl start firewalld")
-	c.Install("systemd-resolved")
-	c.Run("systemctl start systemd-resolved")
-
-	printed := l.Waypoint("machine", "init", "root@a", "ubuntu@b", "-domain="+Domain)
-	wantAll(t, printed, "a: opening ports in ufw", "b: opening ports in firewalld", "fewer than three servers")
-	printed = l.Waypoint("machine", "add", "root@c", "ubuntu@d")
-	wantAll(t, printed, "c (root@c), server", "answer DNS only at "+c.Addr+":53", "d (ubuntu@d), worker", "c.ns."+Domain)
-	harness.Prints(t, l.Laptop("waypoint", "context", "inspect"), 0, c.Addr+":9701")
-	wantAll(t, a.Run(`docker node ls --format '{{.Hostname}} {{.Status}}'`), "a Ready", "b Ready", "c Ready", "d Ready")
-	harness.Prints(t, d.Command("systemctl is-active waypoint-server"), 3, "inactive")
-	l.Deploy()
-
-	l.Wipe(Ready, "d")
-	wantAll(t, refused(t, l, "machine", "add", "root@d"), "waypoint machine replace d root@d")
-	l.Waypoint("machine", "init", "root@d", "-context=second")
-	wantAll(t, refused(t, l, "machine", "init", "root@a", "root@d"), "d (root@d): its server belongs to the cluster")
 }
 
 func TestInitAdoptsAClusterWithoutRestartingAnything(t *testing.T) {
