@@ -119,8 +119,11 @@ func moveIntoMesh(l *Lab, m, manager *Machine) {
 	l.Until(time.Minute, func() error { return manager.Command("docker node rm --force " + m.Name).Run() })
 	m.Run(`addr=$(ip -brief address show waypoint0 | grep -o '10\.197\.0\.[0-9]*') &&
 		echo "swarm_addr = \"$addr\"" >>/etc/waypoint/runner.hcl && systemctl start waypoint-runner`)
-	l.Waypoint("machine", "resume", m.Name)
+	resume := l.Laptop("waypoint", "machine", "resume", m.Name)
+	must.NoError(l.t, resume.Start())
 	awaitSwarm(l, "")
+	l.Waypoint("database", "repair", "-remote")
+	must.NoError(l.t, resume.Wait())
 }
 
 func TestAnOrdinaryRebootDrains(t *testing.T) {
