@@ -2151,7 +2151,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x04mesh\x18\r \x01(\tR\x04mesh\x12\x1f\n" +
 	"\aproblem\x18\x0e \x01(\tB\x05\xf8\xe0\x18\x80\x10R\aproblem\x12$\n" +
 	"\n" +
-	"mesh_peers\x18\x0f \x03(\tB\x05\x80\xe1\x18\x80\x02R\tmeshPeers\"\xb7\x04\n" +
+	"mesh_peers\x18\x0f \x03(\tB\x05\x80\xe1\x18\x80\x02R\tmeshPeers\"\xbd\x04\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x123\n" +
@@ -2159,8 +2159,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\aboot_id\x18\x04 \x01(\tR\x06bootId\x129\n" +
 	"\n" +
 	"started_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
-	"\bphase_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aphaseAt\x12\x18\n" +
-	"\awaiting\x18\a \x03(\tR\awaiting\x12\x14\n" +
+	"\bphase_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aphaseAt\x12\x1e\n" +
+	"\awaiting\x18\a \x03(\tB\x04\x80\xe1\x18@R\awaiting\x12\x14\n" +
 	"\x05error\x18\b \x01(\tR\x05error\x12\x14\n" +
 	"\x05stays\x18\t \x01(\bR\x05stays\x12\x14\n" +
 	"\x05force\x18\n" +
