@@ -1,7 +1,6 @@
 package state
 
 import (
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -44,8 +43,9 @@ func (tx *Tx) RemoteAddr(node *clusterpb.Node) netip.Addr {
 		}
 	}
 	for _, hostPort := range []string{node.GetUrlAddr(), node.GetGossipAddr()} {
-		host, _, _ := net.SplitHostPort(hostPort)
-		candidates = append(candidates, host)
+		if addrPort, err := netip.ParseAddrPort(hostPort); err == nil {
+			candidates = append(candidates, addrPort.Addr().String())
+		}
 	}
 	for _, text := range candidates {
 		addr, err := netip.ParseAddr(text)
