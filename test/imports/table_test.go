@@ -207,6 +207,7 @@ func manyMethods() map[string]string {
 		"fsm/state.Tx":                  "one place to read all tables; each table's queries are in its own file",
 		"fsm/state.WriteTx":             "state.Tx, and its changes",
 		"fsm.op":                        "state.WriteTx, and the command that it applies",
+		"test/hosts.Lab":                "all that a test does with its machines, its laptop and its stranger",
 		"rpc/node.Service":              "a method for each call that nodes make to each other",
 		"rpc/rpctest.Fixture":           "what the tests of all services need of a node",
 		"rpc/session/instance.Registry": "one mutex guards all that a node knows of its instances; each job has its own file",
