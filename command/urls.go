@@ -36,8 +36,8 @@ func explainMissingURLs(env *cli.Env, apps []*deploymentpb.AppStatus) {
 }
 
 // explainLocalhost says what works instead of a URL below localhost, if the server is on another machine. A cluster
-// that was set up by hand does not know where its users are, and so sends such URLs. The function reports whether it has
-// printed anything.
+// that was set up by hand does not know where its users are, and so sends such URLs. The function reports whether it
+// has printed anything.
 func explainLocalhost(env *cli.Env, cc cli.Conn, urls ...string) bool {
 	server, _, _ := net.SplitHostPort(cc.Current())
 	for _, text := range urls {
