@@ -46,7 +46,7 @@ func (j *Job) Repair(ctx context.Context, name string, force bool) (string, erro
 			return "", err
 		}
 	}
-	if err := t.grow(ctx, len(old.GetMembers())); err != nil {
+	if err := t.grow(ctx); err != nil {
 		return "", err
 	}
 	status, err := t.synchronize(ctx)
@@ -116,8 +116,7 @@ func (t *target) continueAlone(ctx context.Context, last *databasepb.Member, for
 }
 
 // grow adds the members that the database may have, and starts all members that do not run although their machines do.
-// The proxies know as many members as the database had before the job.
-func (t *target) grow(ctx context.Context, had int) error {
+func (t *target) grow(ctx context.Context) error {
 	spec := t.db.GetSpec()
 	wanted := 0
 	if !spec.MayGrow() {
@@ -127,7 +126,8 @@ func (t *target) grow(ctx context.Context, had int) error {
 	if err != nil {
 		return err
 	}
-	if len(placement.GetMembers()) > len(spec.GetPlacement().GetMembers()) {
+	grows := len(placement.GetMembers()) > len(spec.GetPlacement().GetMembers())
+	if grows {
 		// New members can only copy their data from a primary.
 		hasPrimary := func(s *databasepb.Status) bool { return s.With(databasepb.Role_ROLE_PRIMARY) != nil }
 		if _, err := t.awaitBriefly(ctx, "it has a primary", hasPrimary); err != nil {
@@ -135,7 +135,9 @@ func (t *target) grow(ctx context.Context, had int) error {
 		}
 	}
 	spec.Placement = placement
-	if len(placement.GetMembers()) > had {
+	// Restarting the proxies cuts connections. It is needed only if a job of release 0.2 has last configured them, which
+	// lists just the members that there were.
+	if grows && spec.WantedMembers == nil {
 		if err := t.startProxy(ctx); err != nil {
 			return err
 		}
