@@ -26,7 +26,7 @@ type drainingCluster struct {
 	mu       sync.Mutex
 	machines []*machinepb.Status
 	drained  []string // the machines whose drains were asked for, in order
-	stuck    string   // the machine that does not return from its reboot
+	stuck    string   // the machine that an admin resumes before it has rebooted
 	failures int      // how many calls of List fail once a drain has begun
 }
 
@@ -82,7 +82,9 @@ func (c *drainingCluster) list(proto.Message) (proto.Message, error) {
 			drain.Phase, drain.Waiting = machinepb.Drain_PHASE_DRAINED, nil
 		case drain.GetPhase() == machinepb.Drain_PHASE_RESUMING:
 			m.Drain = nil
-		case drain.GetReason() == machinepb.Drain_REASON_REBOOT && m.GetName() != c.stuck:
+		case m.GetName() == c.stuck:
+			m.Drain = nil
+		case drain.GetReason() == machinepb.Drain_REASON_REBOOT:
 			m.Drain, m.Facts.BootId = nil, "new"
 		}
 	}
@@ -134,11 +136,11 @@ Rebooted 3 machines.
 `, "machine", "reboot", "-all")
 }
 
-func TestRebootStopsAtAMachineThatDoesNotReturn(t *testing.T) {
+func TestRebootStopsAtAMachineThatHasNotRebooted(t *testing.T) {
 	c := newDrainingCluster(t)
 	c.stuck = "c"
-	_, stderr := c.Exits(cli.ExitFailure, "machine", "reboot", "-all", "-timeout=2s")
-	if !strings.Contains(stderr, `run "waypoint machine reboot a b"`) || !strings.Contains(stderr, "machine c is not") {
+	_, stderr := c.Exits(cli.ExitFailure, "machine", "reboot", "-all")
+	if !strings.Contains(stderr, `run "waypoint machine reboot a b"`) || !strings.Contains(stderr, "machine c was resumed before") {
 		t.Error(stderr)
 	}
 	c.wantDrained("c")
