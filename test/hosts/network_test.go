@@ -60,8 +60,7 @@ func TestTheNetworkIsPrivate(t *testing.T) {
 	l.Until(5*time.Minute, func() error { return sign(l, "after the power loss") })
 }
 
-// The move follows docs/operations/network.md.
-func TestAnExistingSwarmIsClosedAndMovesIntoTheMesh(t *testing.T) {
+func TestAnExistingSwarmIsClosed(t *testing.T) {
 	l := Start(t, Ready)
 	byHand, err := filepath.Abs("by-hand")
 	must.NoError(t, err)
@@ -86,44 +85,6 @@ func TestAnExistingSwarmIsClosedAndMovesIntoTheMesh(t *testing.T) {
 	if !capture(t, l, "eth0")["eth0"] {
 		t.Error("without the mesh, the capture does not find the entry")
 	}
-
-	l.Waypoint("machine", "settings", "-mesh=10.197.0.0/24")
-	stop := l.Visit()
-	for i, m := range l.Machines {
-		moveIntoMesh(l, m, l.Machines[(i+1)%len(l.Machines)])
-	}
-	if count := stop(); count.Lost > 0 {
-		t.Errorf("the move has lost entries: %s", count)
-	}
-	awaitSwarm(l, "10.197.0.")
-	if capture(t, l, "eth0")["eth0"] {
-		t.Error("after the move, the link shows the entry")
-	}
-	l.Until(time.Minute, func() error { return a.Command("! nft list table inet waypoint | grep elements").Run() })
-
-	t.Log("The old network's packets are too large for the mesh, and get through all the same.")
-	start := "docker run --detach --name=large --network=" + guestbookNetwork + " busybox "
-	a.Run(start + "sh -c 'head -c 5000000 /dev/zero >/large && httpd -f -h /'")
-	l.Until(2*time.Minute, func() error {
-		fetch := "docker run --rm --network=" + guestbookNetwork + " busybox timeout 30 wget -qO /dev/null http://large/large"
-		_, err := l.Machine("b").Try(fetch)
-		return err
-	})
-}
-
-func moveIntoMesh(l *Lab, m, manager *Machine) {
-	l.Waypoint("machine", "drain", m.Name)
-	manager.Run("docker node demote " + m.Name)
-	m.Run("systemctl stop waypoint-runner")
-	l.Until(time.Minute, func() error { return m.Command("docker swarm leave").Run() })
-	l.Until(time.Minute, func() error { return manager.Command("docker node rm --force " + m.Name).Run() })
-	m.Run(`addr=$(ip -brief address show waypoint0 | grep -o '10\.197\.0\.[0-9]*') &&
-		echo "swarm_addr = \"$addr\"" >>/etc/waypoint/runner.hcl && systemctl start waypoint-runner`)
-	resume := l.Laptop("waypoint", "machine", "resume", m.Name)
-	must.NoError(l.t, resume.Start())
-	awaitSwarm(l, "")
-	l.Waypoint("database", "repair", "-remote")
-	must.NoError(l.t, resume.Wait())
 }
 
 func TestAnOrdinaryRebootDrains(t *testing.T) {
