@@ -27,7 +27,7 @@ type Host struct {
 	Conn   *ssh.Conn
 	System *System
 
-	staged *staged // It is nil until Stage has begun.
+	staged *staged // It is nil if Close need not remove stageDir.
 }
 
 // Connect connects to a machine and inspects it. It changes nothing. The caller closes the host.

@@ -178,6 +178,9 @@ func (s *Setup) examine(ctx context.Context, f *facts, given bool) error {
 	if f.platform.kernel != "Linux" {
 		return nil // checkMachines has said so.
 	}
+	if given {
+		l.staged = &staged{} // Close then also removes the copy of a run that was killed.
+	}
 	if given && (!f.inUse() || tooOld(f.Release)) {
 		if s.options.Programs == nil {
 			return errors.New(`it lacks the programs of this release: run "waypoint machine upgrade"`)
