@@ -80,7 +80,7 @@ func TestInitAndAddOpenFirewallsAndAvoidResolved(t *testing.T) {
 	a.Install("ufw")
 	a.Run("ufw allow 22/tcp && ufw --force enable")
 	b.Install("firewalld")
-	b.Run("systemctl start firewalld")
+	b.Run("systemctl start firewalld && systemctl restart docker") // The start of firewalld flushes the chains of Docker.
 	c.Install("systemd-resolved")
 	c.Run("systemctl start systemd-resolved")
 
