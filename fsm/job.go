@@ -19,13 +19,15 @@ import (
 
 // jobSubmit queues a job. Submitting the same id and spec again changes nothing.
 func jobSubmit(o *op, c *commandpb.JobSubmit) (*commandpb.Result, error) {
+	isRepair := c.GetSpec().GetOperation() == jobpb.Operation_OPERATION_DATABASE_REPAIR
 	switch {
 	case o.command.GetTokenId() != "":
 		return submit(o, c, actorOf(o))
-	case c.GetSpec().AboutVolume() || !o.active(nodeVersion5): // These are scheduled backups and their tests.
-		return submit(o, c, automaticActor(o, actorpb.Kind_KIND_SCHEDULE))
+	case o.active(nodeVersion5) && (c.GetSpec().AboutMachine() || isRepair):
+		return submit(o, c, automaticActor(o, actorpb.Kind_KIND_CLUSTER))
 	}
-	return submit(o, c, automaticActor(o, actorpb.Kind_KIND_CLUSTER))
+	// The leader's other jobs are scheduled backups and their tests.
+	return submit(o, c, automaticActor(o, actorpb.Kind_KIND_SCHEDULE))
 }
 
 func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Result, error) {
