@@ -130,10 +130,5 @@ Network         WireGuard mesh 100.97.0.0/24, on UDP port 9706
 	if got := w.Cluster.Request(set).(*machinepb.SetSettingsRequest); got.Remote == nil || got.GetRemote() {
 		t.Errorf("asked for %v", got)
 	}
-	w.Succeeds("machine", "settings", "-mesh=10.197.0.0/24")
-	got := w.Cluster.Request(set).(*machinepb.SetSettingsRequest)
-	if got.GetNetwork() != machinepb.Network_NETWORK_MESH || got.GetMeshPrefix() != "10.197.0.0/24" {
-		t.Errorf("asked for %v", got)
-	}
 	w.Fails(cli.ExitUsage, "odd number", "machine", "settings", "-servers=4")
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"math"
 
-	"github.com/posener/complete"
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/machinepb"
@@ -19,12 +18,9 @@ func SettingsCommand() *cli.Command {
 	f := cli.NewFlags()
 	var remote bool
 	var servers uint
-	var mesh string
 	f.Bool(&remote, "remote",
 		`run "waypoint up" and the other jobs on the cluster's runners by default; -remote=false ends that`)
 	f.Uint(&servers, "servers", 0, "the `number` of servers that the cluster should have: 3 or 5")
-	f.String(&mesh, "mesh", "", complete.PredictAnything,
-		"start the WireGuard mesh, with addresses from this unused private `network`, such as 10.197.0.0/24")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show or change the settings of all machines",
@@ -34,10 +30,7 @@ With -remote, every user's "waypoint up" sends the project to the cluster. Scrip
 own machine then need -local.
 
 "waypoint machine add" makes a new machine a server while the cluster has fewer than -servers, and otherwise a worker.
-Changing the number does not change the machines that the cluster has.
-
--mesh is the first step of moving an existing swarm into an encrypted network, and cannot be undone. The other steps are
-in docs/operations/network.md.`,
+Changing the number does not change the machines that the cluster has.`,
 		Examples: `waypoint machine settings
 			waypoint machine settings -remote
 			waypoint machine settings -servers=5`,
@@ -53,10 +46,6 @@ in docs/operations/network.md.`,
 			change := &machinepb.SetSettingsRequest{Servers: uint32(min(servers, math.MaxUint32))}
 			if f.IsSet("remote") {
 				change.Remote = &remote
-			}
-			if mesh != "" {
-				change.Network = machinepb.Network_NETWORK_MESH
-				change.MeshPrefix = mesh
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				settings, err := applySettings(ctx, machinepb.NewMachineServiceClient(cc), change)
