@@ -252,6 +252,9 @@ func showDrain(ctx context.Context, env *cli.Env, conn *cli.Connection, d *nodeD
 		}
 		p.print("Still connected, and %s: %s of %s\n", outcome, streamName(stream.GetMethod()), stream.GetUser())
 	}
+	if warning != "" {
+		p.print("%s\n", warning)
+	}
 	return p.err
 }
 
