@@ -128,7 +128,7 @@ func databaseRepairCommand() *cli.Command {
 	f.Bool(&force, "force", "let the last member go on alone although it may lack confirmed writes")
 	opts := newDatabaseJobFlags(f)
 	return &cli.Command{
-		Synopsis: "Give a database a member on each machine that should have one",
+		Synopsis: "Give a database the members that it lacks",
 		Args:     "[NAME]",
 		Help: `A member whose machine has left the swarm moves to a free machine, or is dropped if there is none.
 A database with fewer than three members gets more as soon as there are three machines, unless its block has

@@ -84,6 +84,7 @@ func TestMaintenanceCommands(t *testing.T) {
 func TestOpenStartsABrowserOnATerminal(t *testing.T) {
 	w := newTestEnv(t)
 	w.WriteProject("shop", "web")
+	w.Cluster.Addr = "127.0.0.1:9701"
 	var opened []string
 	w.OpenBrowser = func(_ context.Context, url string) error { opened = append(opened, url); return nil }
 	w.Cluster.Answer(hostnames+"GetURL", &hostnamepb.GetURLResponse{Url: "http://web.localhost:9704/"})

@@ -1,6 +1,7 @@
 package clitest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -45,7 +46,9 @@ type Cluster struct {
 	t       *testing.T
 	Answers map[string]func(ctx context.Context, request proto.Message) (proto.Message, error)
 	Streams map[string]func(stream grpc.ServerStream) error
-	conn    *grpc.ClientConn
+	// Addr is the address of the server that answers. The default is on another machine.
+	Addr string
+	conn *grpc.ClientConn
 
 	mu       sync.Mutex
 	Calls    []string
@@ -192,7 +195,7 @@ func (c fakeConn) NewStream(
 	return typedStream{stream}, nil
 }
 
-func (c fakeConn) Current() string { return "10.0.0.1:9701" }
+func (c fakeConn) Current() string { return cmp.Or(c.f.Addr, "10.0.0.1:9701") }
 
 func (c fakeConn) Avoid(string) {}
 
