@@ -21,7 +21,7 @@ const exampleNetwork = "203.0.113."
 
 var (
 	// repeatable matches the commands that a reader repeats while the cluster settles.
-	repeatable = regexp.MustCompile(`^(curl|waypoint( \w+)* (status|list|check))\b`)
+	repeatable     = regexp.MustCompile(`^(curl|waypoint( \w+)* (status|list|check))\b`)
 	dnsRecord      = regexp.MustCompile(`(?m)^ *(\S+\.example\.com) +(NS|A|CNAME) +(\S+)$`)
 	databaseBlock  = regexp.MustCompile(`(?ms)^database "db" \{.*?^\}\n`)
 	primaryMachine = regexp.MustCompile(`primary on (\w+)`)
