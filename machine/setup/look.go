@@ -206,7 +206,7 @@ func (s *Setup) examine(ctx context.Context, f *facts, given bool) error {
 		return err
 	}
 	// The machine has read its clock at some time during the request, so only a time outside of it is an offset.
-	f.clockAhead = max(timed.Time.Sub(time.Now()), 0) + min(timed.Time.Sub(before), 0)
+	f.clockAhead = max(time.Until(timed.Time), 0) + min(timed.Time.Sub(before), 0)
 	f.network = described.Network
 	return nil
 }
