@@ -164,7 +164,7 @@ func (l *Lab) wantOutput(pattern string, args ...string) error {
 func (l *Lab) wantWhole(names ...string) {
 	l.t.Helper()
 	l.Until(5*time.Minute, func() error { return l.wantOutput(`^\+ .* 3 of 3 members`, "database", "status") })
-	servers := `^.*\n. +` + strings.Join(names, ` .* alive +voter .*\n. +`) + ` .* alive +voter .*\s*$`
+	servers := `^.*\n. +` + strings.Join(names, ` .* alive +voter .*\n. +`) + ` .* alive +voter .*(\n\n|\s*$)`
 	l.Until(time.Minute, func() error { return l.wantOutput(servers, "operator", "members") })
 	l.Until(2*time.Minute, func() error {
 		nodes, err := l.Machine(names[0]).Try(`docker node ls --format '{{.Hostname}} {{.Status}} {{ne .ManagerStatus ""}}' | xargs`)
