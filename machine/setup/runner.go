@@ -127,7 +127,8 @@ launch restart waypoint-runner.service`
 func (s *Setup) runSwarmJob(ctx context.Context, host string) error {
 	var runner *runnerpb.Runner
 	err := s.await(ctx, func(c *clusterState) string {
-		if runner = c.runner(host); runner == nil {
+		runner = c.runner(host)
+		if runner == nil {
 			return "the runner of " + host + ` is not connected: see "journalctl -u waypoint-runner" there`
 		}
 		return ""
