@@ -22,6 +22,7 @@ import (
 	authpb "waypoint/api/authpb"
 	clusterpb "waypoint/api/clusterpb"
 	configpb "waypoint/api/configpb"
+	copiespb "waypoint/api/copiespb"
 	databasepb "waypoint/api/databasepb"
 	deploymentpb "waypoint/api/deploymentpb"
 	errpb "waypoint/api/errpb"
@@ -252,6 +253,15 @@ type Command struct {
 	//	*Command_MachineDrain
 	//	*Command_MachineResume
 	//	*Command_MachineProgress
+	//	*Command_CopiesProvide
+	//	*Command_CopiesReport
+	//	*Command_CopiesConfirmers
+	//	*Command_CopiesSnapshot
+	//	*Command_CopiesPlaced
+	//	*Command_CopiesMove
+	//	*Command_CopiesRestore
+	//	*Command_CopiesRemove
+	//	*Command_CopiesAdvance
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1152,6 +1162,87 @@ func (x *Command) GetMachineProgress() *MachineProgress {
 	return nil
 }
 
+func (x *Command) GetCopiesProvide() *CopiesProvide {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CopiesProvide); ok {
+			return x.CopiesProvide
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCopiesReport() *CopiesReport {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CopiesReport); ok {
+			return x.CopiesReport
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCopiesConfirmers() *CopiesConfirmers {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CopiesConfirmers); ok {
+			return x.CopiesConfirmers
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCopiesSnapshot() *CopiesSnapshot {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CopiesSnapshot); ok {
+			return x.CopiesSnapshot
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCopiesPlaced() *CopiesPlaced {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CopiesPlaced); ok {
+			return x.CopiesPlaced
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCopiesMove() *CopiesMove {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CopiesMove); ok {
+			return x.CopiesMove
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCopiesRestore() *CopiesRestore {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CopiesRestore); ok {
+			return x.CopiesRestore
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCopiesRemove() *CopiesRemove {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CopiesRemove); ok {
+			return x.CopiesRemove
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCopiesAdvance() *CopiesAdvance {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CopiesAdvance); ok {
+			return x.CopiesAdvance
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1528,6 +1619,42 @@ type Command_MachineProgress struct {
 	MachineProgress *MachineProgress `protobuf:"bytes,266,opt,name=machine_progress,json=machineProgress,proto3,oneof"` // 5
 }
 
+type Command_CopiesProvide struct {
+	CopiesProvide *CopiesProvide `protobuf:"bytes,270,opt,name=copies_provide,json=copiesProvide,proto3,oneof"` // 5
+}
+
+type Command_CopiesReport struct {
+	CopiesReport *CopiesReport `protobuf:"bytes,271,opt,name=copies_report,json=copiesReport,proto3,oneof"` // 5
+}
+
+type Command_CopiesConfirmers struct {
+	CopiesConfirmers *CopiesConfirmers `protobuf:"bytes,272,opt,name=copies_confirmers,json=copiesConfirmers,proto3,oneof"` // 5
+}
+
+type Command_CopiesSnapshot struct {
+	CopiesSnapshot *CopiesSnapshot `protobuf:"bytes,273,opt,name=copies_snapshot,json=copiesSnapshot,proto3,oneof"` // 5
+}
+
+type Command_CopiesPlaced struct {
+	CopiesPlaced *CopiesPlaced `protobuf:"bytes,274,opt,name=copies_placed,json=copiesPlaced,proto3,oneof"` // 5
+}
+
+type Command_CopiesMove struct {
+	CopiesMove *CopiesMove `protobuf:"bytes,275,opt,name=copies_move,json=copiesMove,proto3,oneof"` // 5
+}
+
+type Command_CopiesRestore struct {
+	CopiesRestore *CopiesRestore `protobuf:"bytes,276,opt,name=copies_restore,json=copiesRestore,proto3,oneof"` // 5
+}
+
+type Command_CopiesRemove struct {
+	CopiesRemove *CopiesRemove `protobuf:"bytes,277,opt,name=copies_remove,json=copiesRemove,proto3,oneof"` // 5
+}
+
+type Command_CopiesAdvance struct {
+	CopiesAdvance *CopiesAdvance `protobuf:"bytes,278,opt,name=copies_advance,json=copiesAdvance,proto3,oneof"` // 5
+}
+
 func (*Command_Bootstrap) isCommand_Kind() {}
 
 func (*Command_Noop) isCommand_Kind() {}
@@ -1714,6 +1841,24 @@ func (*Command_MachineResume) isCommand_Kind() {}
 
 func (*Command_MachineProgress) isCommand_Kind() {}
 
+func (*Command_CopiesProvide) isCommand_Kind() {}
+
+func (*Command_CopiesReport) isCommand_Kind() {}
+
+func (*Command_CopiesConfirmers) isCommand_Kind() {}
+
+func (*Command_CopiesSnapshot) isCommand_Kind() {}
+
+func (*Command_CopiesPlaced) isCommand_Kind() {}
+
+func (*Command_CopiesMove) isCommand_Kind() {}
+
+func (*Command_CopiesRestore) isCommand_Kind() {}
+
+func (*Command_CopiesRemove) isCommand_Kind() {}
+
+func (*Command_CopiesAdvance) isCommand_Kind() {}
+
 // Result is the outcome of a command. The state remembers it for retries,
 // without index and rows: it holds ids and numbers, never secrets.
 type Result struct {
@@ -1846,6 +1991,7 @@ type Rows struct {
 	Predecessor     *projectpb.Predecessor   `protobuf:"bytes,250,opt,name=predecessor,proto3" json:"predecessor,omitempty"`
 	Machine         *machinepb.Machine       `protobuf:"bytes,260,opt,name=machine,proto3" json:"machine,omitempty"`
 	MachineSettings *machinepb.Settings      `protobuf:"bytes,261,opt,name=machine_settings,json=machineSettings,proto3" json:"machine_settings,omitempty"`
+	Copies          []*copiespb.Volume       `protobuf:"bytes,270,rep,name=copies,proto3" json:"copies,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2002,6 +2148,13 @@ func (x *Rows) GetMachine() *machinepb.Machine {
 func (x *Rows) GetMachineSettings() *machinepb.Settings {
 	if x != nil {
 		return x.MachineSettings
+	}
+	return nil
+}
+
+func (x *Rows) GetCopies() []*copiespb.Volume {
+	if x != nil {
+		return x.Copies
 	}
 	return nil
 }
@@ -8087,6 +8240,456 @@ func (x *MachineProgress) GetSpreadBootId() string {
 	return ""
 }
 
+// CopiesProvide makes a volume with copies, or changes its options or its fill.
+type CopiesProvide struct {
+	state   protoimpl.MessageState   `protogen:"open.v1"`
+	Request *copiespb.ProvideRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	// id is a ULID, for a volume that is new.
+	Id            string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopiesProvide) Reset() {
+	*x = CopiesProvide{}
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopiesProvide) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopiesProvide) ProtoMessage() {}
+
+func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
+func (*CopiesProvide) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+}
+
+func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *CopiesProvide) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+// CopiesReport records what the machine whose token the command has holds of a volume.
+type CopiesReport struct {
+	state         protoimpl.MessageState  `protogen:"open.v1"`
+	Request       *copiespb.ReportRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopiesReport) Reset() {
+	*x = CopiesReport{}
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopiesReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopiesReport) ProtoMessage() {}
+
+func (x *CopiesReport) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
+func (*CopiesReport) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+}
+
+func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+// CopiesConfirmers sets the confirmers of a volume for its writer, whose token the command has.
+type CopiesConfirmers struct {
+	state         protoimpl.MessageState         `protogen:"open.v1"`
+	Request       *copiespb.SetConfirmersRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopiesConfirmers) Reset() {
+	*x = CopiesConfirmers{}
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopiesConfirmers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopiesConfirmers) ProtoMessage() {}
+
+func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
+func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+}
+
+func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+// CopiesSnapshot asks the writer of a volume for a snapshot.
+type CopiesSnapshot struct {
+	state         protoimpl.MessageState        `protogen:"open.v1"`
+	Request       *copiespb.TakeSnapshotRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopiesSnapshot) Reset() {
+	*x = CopiesSnapshot{}
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopiesSnapshot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopiesSnapshot) ProtoMessage() {}
+
+func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
+func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+}
+
+func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+// CopiesPlaced records that the apps of a volume run on its writer.
+type CopiesPlaced struct {
+	state         protoimpl.MessageState  `protogen:"open.v1"`
+	Request       *copiespb.PlacedRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopiesPlaced) Reset() {
+	*x = CopiesPlaced{}
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopiesPlaced) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopiesPlaced) ProtoMessage() {}
+
+func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
+func (*CopiesPlaced) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+}
+
+func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+// CopiesMove starts the handover of volumes to another writer.
+type CopiesMove struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       *copiespb.MoveRequest  `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopiesMove) Reset() {
+	*x = CopiesMove{}
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopiesMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopiesMove) ProtoMessage() {}
+
+func (x *CopiesMove) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
+func (*CopiesMove) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+}
+
+func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+// CopiesRestore starts the handover of a volume to one of its snapshots.
+type CopiesRestore struct {
+	state   protoimpl.MessageState   `protogen:"open.v1"`
+	Request *copiespb.RestoreRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	// snapshot_id is a ULID for the snapshot of the present files.
+	SnapshotId    string `protobuf:"bytes,2,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopiesRestore) Reset() {
+	*x = CopiesRestore{}
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopiesRestore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopiesRestore) ProtoMessage() {}
+
+func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
+func (*CopiesRestore) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+}
+
+func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *CopiesRestore) GetSnapshotId() string {
+	if x != nil {
+		return x.SnapshotId
+	}
+	return ""
+}
+
+// CopiesRemove asks the holders of a volume to delete it.
+type CopiesRemove struct {
+	state         protoimpl.MessageState  `protogen:"open.v1"`
+	Request       *copiespb.RemoveRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopiesRemove) Reset() {
+	*x = CopiesRemove{}
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopiesRemove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopiesRemove) ProtoMessage() {}
+
+func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
+func (*CopiesRemove) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+}
+
+func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+// CopiesAdvance lets the state machine take the next steps for the volumes of a workspace. The leader adds what only
+// it can know.
+type CopiesAdvance struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Project   string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	// down are the machines with which the cluster has no contact.
+	Down []string `protobuf:"bytes,3,rep,name=down,proto3" json:"down,omitempty"`
+	// lost are those of them that have been down for long enough for a takeover.
+	Lost          []string `protobuf:"bytes,4,rep,name=lost,proto3" json:"lost,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopiesAdvance) Reset() {
+	*x = CopiesAdvance{}
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopiesAdvance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopiesAdvance) ProtoMessage() {}
+
+func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
+func (*CopiesAdvance) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+}
+
+func (x *CopiesAdvance) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *CopiesAdvance) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *CopiesAdvance) GetDown() []string {
+	if x != nil {
+		return x.Down
+	}
+	return nil
+}
+
+func (x *CopiesAdvance) GetLost() []string {
+	if x != nil {
+		return x.Lost
+	}
+	return nil
+}
+
 type RestartGrant_Instance struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	InstanceId    string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
@@ -8098,7 +8701,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8110,7 +8713,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8151,10 +8754,10 @@ var File_api_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
+	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xf63\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\x939\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -8271,7 +8874,17 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x0emachine_report\x18\x87\x02 \x01(\v2\x1f.waypoint.command.MachineReportH\x00R\rmachineReport\x12F\n" +
 	"\rmachine_drain\x18\x88\x02 \x01(\v2\x1e.waypoint.command.MachineDrainH\x00R\fmachineDrain\x12I\n" +
 	"\x0emachine_resume\x18\x89\x02 \x01(\v2\x1f.waypoint.command.MachineResumeH\x00R\rmachineResume\x12O\n" +
-	"\x10machine_progress\x18\x8a\x02 \x01(\v2!.waypoint.command.MachineProgressH\x00R\x0fmachineProgressB\x06\n" +
+	"\x10machine_progress\x18\x8a\x02 \x01(\v2!.waypoint.command.MachineProgressH\x00R\x0fmachineProgress\x12I\n" +
+	"\x0ecopies_provide\x18\x8e\x02 \x01(\v2\x1f.waypoint.command.CopiesProvideH\x00R\rcopiesProvide\x12F\n" +
+	"\rcopies_report\x18\x8f\x02 \x01(\v2\x1e.waypoint.command.CopiesReportH\x00R\fcopiesReport\x12R\n" +
+	"\x11copies_confirmers\x18\x90\x02 \x01(\v2\".waypoint.command.CopiesConfirmersH\x00R\x10copiesConfirmers\x12L\n" +
+	"\x0fcopies_snapshot\x18\x91\x02 \x01(\v2 .waypoint.command.CopiesSnapshotH\x00R\x0ecopiesSnapshot\x12F\n" +
+	"\rcopies_placed\x18\x92\x02 \x01(\v2\x1e.waypoint.command.CopiesPlacedH\x00R\fcopiesPlaced\x12@\n" +
+	"\vcopies_move\x18\x93\x02 \x01(\v2\x1c.waypoint.command.CopiesMoveH\x00R\n" +
+	"copiesMove\x12I\n" +
+	"\x0ecopies_restore\x18\x94\x02 \x01(\v2\x1f.waypoint.command.CopiesRestoreH\x00R\rcopiesRestore\x12F\n" +
+	"\rcopies_remove\x18\x95\x02 \x01(\v2\x1e.waypoint.command.CopiesRemoveH\x00R\fcopiesRemove\x12I\n" +
+	"\x0ecopies_advance\x18\x96\x02 \x01(\v2\x1f.waypoint.command.CopiesAdvanceH\x00R\rcopiesAdvanceB\x06\n" +
 	"\x04kind\"\x9f\x02\n" +
 	"\x06Result\x12)\n" +
 	"\x05error\x18\x01 \x01(\v2\x13.waypoint.err.ErrorR\x05error\x12\x10\n" +
@@ -8282,7 +8895,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\tunchanged\x18\x06 \x01(\bR\tunchanged\x12*\n" +
 	"\x04rows\x18\a \x01(\v2\x16.waypoint.command.RowsR\x04rows\x12\x12\n" +
 	"\x04more\x18\b \x01(\bR\x04more\x12.\n" +
-	"\x04lock\x18\t \x01(\v2\x1a.waypoint.lock.TxnResponseR\x04lock\"\xf2\a\n" +
+	"\x04lock\x18\t \x01(\v2\x1a.waypoint.lock.TxnResponseR\x04lock\"\xa4\b\n" +
 	"\x04Rows\x12*\n" +
 	"\x05token\x18\x01 \x01(\v2\x14.waypoint.auth.TokenR\x05token\x123\n" +
 	"\aproject\x18\x02 \x01(\v2\x19.waypoint.project.ProjectR\aproject\x127\n" +
@@ -8304,7 +8917,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\rnotify_target\x18\x1e \x01(\v2\x17.waypoint.notify.TargetR\fnotifyTarget\x12@\n" +
 	"\vpredecessor\x18\xfa\x01 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\x124\n" +
 	"\amachine\x18\x84\x02 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x12F\n" +
-	"\x10machine_settings\x18\x85\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\x0fmachineSettings\"\xf0\x01\n" +
+	"\x10machine_settings\x18\x85\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\x0fmachineSettings\x120\n" +
+	"\x06copies\x18\x8e\x02 \x03(\v2\x17.waypoint.copies.VolumeR\x06copies\"\xf0\x01\n" +
 	"\rDatabaseApply\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x127\n" +
 	"\bdatabase\x18\x02 \x01(\v2\x1b.waypoint.database.DatabaseR\bdatabase\x12?\n" +
@@ -8744,7 +9358,32 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\awaiting\x18\x04 \x03(\tR\awaiting\x12\x14\n" +
 	"\x05error\x18\x05 \x01(\tR\x05error\x12\x12\n" +
 	"\x04done\x18\x06 \x01(\bR\x04done\x12$\n" +
-	"\x0espread_boot_id\x18\a \x01(\tR\fspreadBootIdB\x18Z\x16waypoint/api/commandpbb\x06proto3"
+	"\x0espread_boot_id\x18\a \x01(\tR\fspreadBootId\"Z\n" +
+	"\rCopiesProvide\x129\n" +
+	"\arequest\x18\x01 \x01(\v2\x1f.waypoint.copies.ProvideRequestR\arequest\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"H\n" +
+	"\fCopiesReport\x128\n" +
+	"\arequest\x18\x01 \x01(\v2\x1e.waypoint.copies.ReportRequestR\arequest\"S\n" +
+	"\x10CopiesConfirmers\x12?\n" +
+	"\arequest\x18\x01 \x01(\v2%.waypoint.copies.SetConfirmersRequestR\arequest\"P\n" +
+	"\x0eCopiesSnapshot\x12>\n" +
+	"\arequest\x18\x01 \x01(\v2$.waypoint.copies.TakeSnapshotRequestR\arequest\"H\n" +
+	"\fCopiesPlaced\x128\n" +
+	"\arequest\x18\x01 \x01(\v2\x1e.waypoint.copies.PlacedRequestR\arequest\"D\n" +
+	"\n" +
+	"CopiesMove\x126\n" +
+	"\arequest\x18\x01 \x01(\v2\x1c.waypoint.copies.MoveRequestR\arequest\"k\n" +
+	"\rCopiesRestore\x129\n" +
+	"\arequest\x18\x01 \x01(\v2\x1f.waypoint.copies.RestoreRequestR\arequest\x12\x1f\n" +
+	"\vsnapshot_id\x18\x02 \x01(\tR\n" +
+	"snapshotId\"H\n" +
+	"\fCopiesRemove\x128\n" +
+	"\arequest\x18\x01 \x01(\v2\x1e.waypoint.copies.RemoveRequestR\arequest\"o\n" +
+	"\rCopiesAdvance\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
+	"\x04down\x18\x03 \x03(\tR\x04down\x12\x12\n" +
+	"\x04lost\x18\x04 \x03(\tR\x04lostB\x18Z\x16waypoint/api/commandpbb\x06proto3"
 
 var (
 	file_api_commandpb_command_proto_rawDescOnce sync.Once
@@ -8759,173 +9398,191 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 109)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 118)
 var file_api_commandpb_command_proto_goTypes = []any{
-	(AuthorityStep_Step)(0),              // 0: waypoint.command.AuthorityStep.Step
-	(*Entry)(nil),                        // 1: waypoint.command.Entry
-	(*Command)(nil),                      // 2: waypoint.command.Command
-	(*Result)(nil),                       // 3: waypoint.command.Result
-	(*Rows)(nil),                         // 4: waypoint.command.Rows
-	(*DatabaseApply)(nil),                // 5: waypoint.command.DatabaseApply
-	(*DatabaseDelete)(nil),               // 6: waypoint.command.DatabaseDelete
-	(*DatabaseReplace)(nil),              // 7: waypoint.command.DatabaseReplace
-	(*DatabaseRequest)(nil),              // 8: waypoint.command.DatabaseRequest
-	(*DatabaseReport)(nil),               // 9: waypoint.command.DatabaseReport
-	(*DatabaseRelease)(nil),              // 10: waypoint.command.DatabaseRelease
-	(*VolumeConfigure)(nil),              // 11: waypoint.command.VolumeConfigure
-	(*VolumeSchedule)(nil),               // 12: waypoint.command.VolumeSchedule
-	(*VolumeReport)(nil),                 // 13: waypoint.command.VolumeReport
-	(*VolumeObserve)(nil),                // 14: waypoint.command.VolumeObserve
-	(*Bootstrap)(nil),                    // 15: waypoint.command.Bootstrap
-	(*Authority)(nil),                    // 16: waypoint.command.Authority
-	(*CA)(nil),                           // 17: waypoint.command.CA
-	(*AuthorityReplace)(nil),             // 18: waypoint.command.AuthorityReplace
-	(*AuthorityStep)(nil),                // 19: waypoint.command.AuthorityStep
-	(*Secret)(nil),                       // 20: waypoint.command.Secret
-	(*RootKeyReplace)(nil),               // 21: waypoint.command.RootKeyReplace
-	(*Reseal)(nil),                       // 22: waypoint.command.Reseal
-	(*Resealed)(nil),                     // 23: waypoint.command.Resealed
-	(*SecretReplace)(nil),                // 24: waypoint.command.SecretReplace
-	(*Recover)(nil),                      // 25: waypoint.command.Recover
-	(*Restore)(nil),                      // 26: waypoint.command.Restore
-	(*Noop)(nil),                         // 27: waypoint.command.Noop
-	(*NodeUpsert)(nil),                   // 28: waypoint.command.NodeUpsert
-	(*NodeRemove)(nil),                   // 29: waypoint.command.NodeRemove
-	(*NodeVersionRaise)(nil),             // 30: waypoint.command.NodeVersionRaise
-	(*NodeLost)(nil),                     // 31: waypoint.command.NodeLost
-	(*NodeDrain)(nil),                    // 32: waypoint.command.NodeDrain
-	(*NodeURLReport)(nil),                // 33: waypoint.command.NodeURLReport
-	(*TokenCreate)(nil),                  // 34: waypoint.command.TokenCreate
-	(*TokenRevoke)(nil),                  // 35: waypoint.command.TokenRevoke
-	(*SSOSet)(nil),                       // 36: waypoint.command.SSOSet
-	(*SSOLogin)(nil),                     // 37: waypoint.command.SSOLogin
-	(*JoinTokenUse)(nil),                 // 38: waypoint.command.JoinTokenUse
-	(*ProjectApply)(nil),                 // 39: waypoint.command.ProjectApply
-	(*ProjectDestroy)(nil),               // 40: waypoint.command.ProjectDestroy
-	(*AppDestroy)(nil),                   // 41: waypoint.command.AppDestroy
-	(*SourceReport)(nil),                 // 42: waypoint.command.SourceReport
-	(*SourceAsk)(nil),                    // 43: waypoint.command.SourceAsk
-	(*ConfigSet)(nil),                    // 44: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),              // 45: waypoint.command.ConfigPolicySet
-	(*BuildCreate)(nil),                  // 46: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                  // 47: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),             // 48: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),             // 49: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),            // 50: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),            // 51: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),              // 52: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                // 53: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                // 54: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),               // 55: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),               // 56: waypoint.command.InstanceUpdate
-	(*RestartGrant)(nil),                 // 57: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                    // 58: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                      // 59: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                 // 60: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                 // 61: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                     // 62: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                    // 63: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                    // 64: waypoint.command.JobAssign
-	(*JobStage)(nil),                     // 65: waypoint.command.JobStage
-	(*JobFinish)(nil),                    // 66: waypoint.command.JobFinish
-	(*JobCancel)(nil),                    // 67: waypoint.command.JobCancel
-	(*JobExpire)(nil),                    // 68: waypoint.command.JobExpire
-	(*Prune)(nil),                        // 69: waypoint.command.Prune
-	(*HostnameAdd)(nil),                  // 70: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),               // 71: waypoint.command.HostnameDelete
-	(*HostnameRedirect)(nil),             // 72: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                      // 73: waypoint.command.PathAdd
-	(*PathDelete)(nil),                   // 74: waypoint.command.PathDelete
-	(*RulesSet)(nil),                     // 75: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),               // 76: waypoint.command.MaintenanceSet
-	(*ScheduleDue)(nil),                  // 77: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                // 78: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                 // 79: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                // 80: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),               // 81: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),               // 82: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),               // 83: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),            // 84: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                 // 85: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                    // 86: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                 // 87: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                   // 88: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                 // 89: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                // 90: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                 // 91: waypoint.command.NotifyReport
-	(*LockTxn)(nil),                      // 92: waypoint.command.LockTxn
-	(*LockGrant)(nil),                    // 93: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                   // 94: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                   // 95: waypoint.command.LockExpire
-	(*Request)(nil),                      // 96: waypoint.command.Request
-	(*Meta)(nil),                         // 97: waypoint.command.Meta
-	(*Counters)(nil),                     // 98: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                  // 99: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                    // 100: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),           // 101: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),              // 102: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                // 103: waypoint.command.MachineRemove
-	(*MachineReport)(nil),                // 104: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                 // 105: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                // 106: waypoint.command.MachineResume
-	(*MachineProgress)(nil),              // 107: waypoint.command.MachineProgress
-	nil,                                  // 108: waypoint.command.SSOLogin.GenerationsEntry
-	(*RestartGrant_Instance)(nil),        // 109: waypoint.command.RestartGrant.Instance
-	(*errpb.Error)(nil),                  // 110: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),           // 111: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                 // 112: waypoint.auth.Token
-	(*projectpb.Project)(nil),            // 113: waypoint.project.Project
-	(*configpb.Variable)(nil),            // 114: waypoint.config.Variable
-	(*configpb.Policy)(nil),              // 115: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),           // 116: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),        // 117: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),      // 118: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),         // 119: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                    // 120: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),          // 121: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),          // 122: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),           // 123: waypoint.database.Backups
-	(*schedulepb.Run)(nil),               // 124: waypoint.schedule.Run
-	(*notifypb.Target)(nil),              // 125: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),        // 126: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),            // 127: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),           // 128: waypoint.machine.Settings
-	(*deploymentpb.Fence)(nil),           // 129: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),          // 130: waypoint.database.Database
-	(*apppb.Ref)(nil),                    // 131: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),            // 132: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),       // 133: waypoint.volume.ReportRequest
-	(*volumepb.ObserveRequest)(nil),      // 134: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),               // 135: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),        // 136: google.protobuf.Timestamp
-	(*configpb.Change)(nil),              // 137: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),       // 138: waypoint.hostname.Certificate
-	(*projectpb.Variable)(nil),           // 139: waypoint.project.Variable
-	(*gitpb.Source)(nil),                 // 140: waypoint.git.Source
-	(*gitpb.Report)(nil),                 // 141: waypoint.git.Report
-	(*deploymentpb.Instance)(nil),        // 142: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),      // 143: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),              // 144: waypoint.deployment.Phase
-	(*execpb.Session)(nil),               // 145: waypoint.exec.Session
-	(*execpb.Exit)(nil),                  // 146: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),              // 147: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                   // 148: waypoint.job.Spec
-	(*jobpb.Credential)(nil),             // 149: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                  // 150: waypoint.job.Stage
-	(jobpb.State)(0),                     // 151: waypoint.job.State
-	(*durationpb.Duration)(nil),          // 152: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),             // 153: waypoint.hostname.Rules
-	(schedulepb.State)(0),                // 154: waypoint.schedule.State
-	(*schedulepb.Output)(nil),            // 155: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),         // 156: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),               // 157: waypoint.notify.Event
-	(*notifypb.Alert)(nil),               // 158: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),            // 159: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                 // 160: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil), // 161: waypoint.machine.SetSettingsRequest
-	(*machinepb.Facts)(nil),              // 162: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),          // 163: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),           // 164: waypoint.machine.Drain.Phase
+	(AuthorityStep_Step)(0),               // 0: waypoint.command.AuthorityStep.Step
+	(*Entry)(nil),                         // 1: waypoint.command.Entry
+	(*Command)(nil),                       // 2: waypoint.command.Command
+	(*Result)(nil),                        // 3: waypoint.command.Result
+	(*Rows)(nil),                          // 4: waypoint.command.Rows
+	(*DatabaseApply)(nil),                 // 5: waypoint.command.DatabaseApply
+	(*DatabaseDelete)(nil),                // 6: waypoint.command.DatabaseDelete
+	(*DatabaseReplace)(nil),               // 7: waypoint.command.DatabaseReplace
+	(*DatabaseRequest)(nil),               // 8: waypoint.command.DatabaseRequest
+	(*DatabaseReport)(nil),                // 9: waypoint.command.DatabaseReport
+	(*DatabaseRelease)(nil),               // 10: waypoint.command.DatabaseRelease
+	(*VolumeConfigure)(nil),               // 11: waypoint.command.VolumeConfigure
+	(*VolumeSchedule)(nil),                // 12: waypoint.command.VolumeSchedule
+	(*VolumeReport)(nil),                  // 13: waypoint.command.VolumeReport
+	(*VolumeObserve)(nil),                 // 14: waypoint.command.VolumeObserve
+	(*Bootstrap)(nil),                     // 15: waypoint.command.Bootstrap
+	(*Authority)(nil),                     // 16: waypoint.command.Authority
+	(*CA)(nil),                            // 17: waypoint.command.CA
+	(*AuthorityReplace)(nil),              // 18: waypoint.command.AuthorityReplace
+	(*AuthorityStep)(nil),                 // 19: waypoint.command.AuthorityStep
+	(*Secret)(nil),                        // 20: waypoint.command.Secret
+	(*RootKeyReplace)(nil),                // 21: waypoint.command.RootKeyReplace
+	(*Reseal)(nil),                        // 22: waypoint.command.Reseal
+	(*Resealed)(nil),                      // 23: waypoint.command.Resealed
+	(*SecretReplace)(nil),                 // 24: waypoint.command.SecretReplace
+	(*Recover)(nil),                       // 25: waypoint.command.Recover
+	(*Restore)(nil),                       // 26: waypoint.command.Restore
+	(*Noop)(nil),                          // 27: waypoint.command.Noop
+	(*NodeUpsert)(nil),                    // 28: waypoint.command.NodeUpsert
+	(*NodeRemove)(nil),                    // 29: waypoint.command.NodeRemove
+	(*NodeVersionRaise)(nil),              // 30: waypoint.command.NodeVersionRaise
+	(*NodeLost)(nil),                      // 31: waypoint.command.NodeLost
+	(*NodeDrain)(nil),                     // 32: waypoint.command.NodeDrain
+	(*NodeURLReport)(nil),                 // 33: waypoint.command.NodeURLReport
+	(*TokenCreate)(nil),                   // 34: waypoint.command.TokenCreate
+	(*TokenRevoke)(nil),                   // 35: waypoint.command.TokenRevoke
+	(*SSOSet)(nil),                        // 36: waypoint.command.SSOSet
+	(*SSOLogin)(nil),                      // 37: waypoint.command.SSOLogin
+	(*JoinTokenUse)(nil),                  // 38: waypoint.command.JoinTokenUse
+	(*ProjectApply)(nil),                  // 39: waypoint.command.ProjectApply
+	(*ProjectDestroy)(nil),                // 40: waypoint.command.ProjectDestroy
+	(*AppDestroy)(nil),                    // 41: waypoint.command.AppDestroy
+	(*SourceReport)(nil),                  // 42: waypoint.command.SourceReport
+	(*SourceAsk)(nil),                     // 43: waypoint.command.SourceAsk
+	(*ConfigSet)(nil),                     // 44: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),               // 45: waypoint.command.ConfigPolicySet
+	(*BuildCreate)(nil),                   // 46: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                   // 47: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),              // 48: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),              // 49: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),             // 50: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),             // 51: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),               // 52: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                 // 53: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                 // 54: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                // 55: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                // 56: waypoint.command.InstanceUpdate
+	(*RestartGrant)(nil),                  // 57: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                     // 58: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                       // 59: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                  // 60: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                  // 61: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                      // 62: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                     // 63: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                     // 64: waypoint.command.JobAssign
+	(*JobStage)(nil),                      // 65: waypoint.command.JobStage
+	(*JobFinish)(nil),                     // 66: waypoint.command.JobFinish
+	(*JobCancel)(nil),                     // 67: waypoint.command.JobCancel
+	(*JobExpire)(nil),                     // 68: waypoint.command.JobExpire
+	(*Prune)(nil),                         // 69: waypoint.command.Prune
+	(*HostnameAdd)(nil),                   // 70: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                // 71: waypoint.command.HostnameDelete
+	(*HostnameRedirect)(nil),              // 72: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                       // 73: waypoint.command.PathAdd
+	(*PathDelete)(nil),                    // 74: waypoint.command.PathDelete
+	(*RulesSet)(nil),                      // 75: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                // 76: waypoint.command.MaintenanceSet
+	(*ScheduleDue)(nil),                   // 77: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                 // 78: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                  // 79: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                 // 80: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                // 81: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                // 82: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                // 83: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),             // 84: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                  // 85: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                     // 86: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                  // 87: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                    // 88: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                  // 89: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                 // 90: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                  // 91: waypoint.command.NotifyReport
+	(*LockTxn)(nil),                       // 92: waypoint.command.LockTxn
+	(*LockGrant)(nil),                     // 93: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                    // 94: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                    // 95: waypoint.command.LockExpire
+	(*Request)(nil),                       // 96: waypoint.command.Request
+	(*Meta)(nil),                          // 97: waypoint.command.Meta
+	(*Counters)(nil),                      // 98: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                   // 99: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                     // 100: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),            // 101: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),               // 102: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                 // 103: waypoint.command.MachineRemove
+	(*MachineReport)(nil),                 // 104: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                  // 105: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                 // 106: waypoint.command.MachineResume
+	(*MachineProgress)(nil),               // 107: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                 // 108: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                  // 109: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),              // 110: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                // 111: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                  // 112: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                    // 113: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                 // 114: waypoint.command.CopiesRestore
+	(*CopiesRemove)(nil),                  // 115: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                 // 116: waypoint.command.CopiesAdvance
+	nil,                                   // 117: waypoint.command.SSOLogin.GenerationsEntry
+	(*RestartGrant_Instance)(nil),         // 118: waypoint.command.RestartGrant.Instance
+	(*errpb.Error)(nil),                   // 119: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),            // 120: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                  // 121: waypoint.auth.Token
+	(*projectpb.Project)(nil),             // 122: waypoint.project.Project
+	(*configpb.Variable)(nil),             // 123: waypoint.config.Variable
+	(*configpb.Policy)(nil),               // 124: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),            // 125: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),         // 126: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),       // 127: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),          // 128: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                     // 129: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),           // 130: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),           // 131: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),            // 132: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                // 133: waypoint.schedule.Run
+	(*notifypb.Target)(nil),               // 134: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),         // 135: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),             // 136: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),            // 137: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),               // 138: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),            // 139: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),           // 140: waypoint.database.Database
+	(*apppb.Ref)(nil),                     // 141: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),             // 142: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),        // 143: waypoint.volume.ReportRequest
+	(*volumepb.ObserveRequest)(nil),       // 144: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                // 145: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),         // 146: google.protobuf.Timestamp
+	(*configpb.Change)(nil),               // 147: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),        // 148: waypoint.hostname.Certificate
+	(*projectpb.Variable)(nil),            // 149: waypoint.project.Variable
+	(*gitpb.Source)(nil),                  // 150: waypoint.git.Source
+	(*gitpb.Report)(nil),                  // 151: waypoint.git.Report
+	(*deploymentpb.Instance)(nil),         // 152: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),       // 153: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),               // 154: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                // 155: waypoint.exec.Session
+	(*execpb.Exit)(nil),                   // 156: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),               // 157: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                    // 158: waypoint.job.Spec
+	(*jobpb.Credential)(nil),              // 159: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                   // 160: waypoint.job.Stage
+	(jobpb.State)(0),                      // 161: waypoint.job.State
+	(*durationpb.Duration)(nil),           // 162: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),              // 163: waypoint.hostname.Rules
+	(schedulepb.State)(0),                 // 164: waypoint.schedule.State
+	(*schedulepb.Output)(nil),             // 165: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),          // 166: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                // 167: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                // 168: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),             // 169: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                  // 170: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),  // 171: waypoint.machine.SetSettingsRequest
+	(*machinepb.Facts)(nil),               // 172: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),           // 173: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),            // 174: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),       // 175: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),        // 176: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil), // 177: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),  // 178: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),        // 179: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),          // 180: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),       // 181: waypoint.copies.RestoreRequest
+	(*copiespb.RemoveRequest)(nil),        // 182: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -9022,138 +9679,156 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	105, // 91: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
 	106, // 92: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
 	107, // 93: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	110, // 94: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	4,   // 95: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	111, // 96: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	112, // 97: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	113, // 98: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	114, // 99: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	115, // 100: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	116, // 101: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	117, // 102: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	118, // 103: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	119, // 104: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	120, // 105: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	121, // 106: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	122, // 107: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	123, // 108: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	124, // 109: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	125, // 110: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	126, // 111: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	127, // 112: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	128, // 113: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	129, // 114: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	130, // 115: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	112, // 116: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	112, // 117: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	129, // 118: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	129, // 119: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	131, // 120: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	129, // 121: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	12,  // 122: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	132, // 123: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	133, // 124: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	134, // 125: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	135, // 126: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	20,  // 127: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	112, // 128: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	17,  // 129: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	17,  // 130: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	17,  // 131: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	17,  // 132: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	136, // 133: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 134: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	17,  // 135: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	23,  // 136: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	135, // 137: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	113, // 138: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	122, // 139: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	121, // 140: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	137, // 141: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	138, // 142: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	98,  // 143: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	116, // 144: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	117, // 145: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	135, // 146: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	112, // 147: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	112, // 148: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	108, // 149: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	135, // 150: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	139, // 151: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	140, // 152: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	141, // 153: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	137, // 154: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	115, // 155: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	116, // 156: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	129, // 157: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	117, // 158: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	118, // 159: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	112, // 160: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	129, // 161: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	129, // 162: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	129, // 163: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	119, // 164: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	129, // 165: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	142, // 166: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	143, // 167: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	144, // 168: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	109, // 169: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	145, // 170: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	136, // 171: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	146, // 172: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	147, // 173: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	129, // 174: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	148, // 175: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	149, // 176: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	129, // 177: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	150, // 178: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	129, // 179: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	151, // 180: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	129, // 181: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	152, // 182: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	131, // 183: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	121, // 184: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	121, // 185: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	131, // 186: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	131, // 187: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	129, // 188: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	153, // 189: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	131, // 190: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	152, // 191: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	131, // 192: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	136, // 193: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	136, // 194: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	131, // 195: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	131, // 196: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	154, // 197: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	155, // 198: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	122, // 199: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	138, // 200: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	156, // 201: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	125, // 202: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	157, // 203: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	158, // 204: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	136, // 205: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	136, // 206: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	136, // 207: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	159, // 208: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	160, // 209: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 210: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	136, // 211: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	131, // 212: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	136, // 213: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	100, // 214: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	161, // 215: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	127, // 216: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	112, // 217: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	162, // 218: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	163, // 219: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	164, // 220: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	221, // [221:221] is the sub-list for method output_type
-	221, // [221:221] is the sub-list for method input_type
-	221, // [221:221] is the sub-list for extension type_name
-	221, // [221:221] is the sub-list for extension extendee
-	0,   // [0:221] is the sub-list for field type_name
+	108, // 94: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	109, // 95: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	110, // 96: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	111, // 97: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	112, // 98: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	113, // 99: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	114, // 100: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	115, // 101: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	116, // 102: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	119, // 103: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	4,   // 104: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	120, // 105: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	121, // 106: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	122, // 107: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	123, // 108: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	124, // 109: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	125, // 110: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	126, // 111: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	127, // 112: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	128, // 113: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	129, // 114: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	130, // 115: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	131, // 116: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	132, // 117: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	133, // 118: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	134, // 119: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	135, // 120: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	136, // 121: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	137, // 122: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	138, // 123: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	139, // 124: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	140, // 125: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	121, // 126: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	121, // 127: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	139, // 128: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	139, // 129: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	141, // 130: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	139, // 131: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	12,  // 132: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	142, // 133: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	143, // 134: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	144, // 135: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	145, // 136: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	20,  // 137: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	121, // 138: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	17,  // 139: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	17,  // 140: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	17,  // 141: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	17,  // 142: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	146, // 143: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 144: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	17,  // 145: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	23,  // 146: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	145, // 147: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	122, // 148: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	131, // 149: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	130, // 150: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	147, // 151: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	148, // 152: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	98,  // 153: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	125, // 154: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	126, // 155: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	145, // 156: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	121, // 157: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	121, // 158: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	117, // 159: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	145, // 160: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	149, // 161: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	150, // 162: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	151, // 163: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	147, // 164: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	124, // 165: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	125, // 166: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	139, // 167: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	126, // 168: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	127, // 169: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	121, // 170: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	139, // 171: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	139, // 172: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	139, // 173: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	128, // 174: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	139, // 175: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	152, // 176: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	153, // 177: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	154, // 178: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	118, // 179: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	155, // 180: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	146, // 181: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	156, // 182: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	157, // 183: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	139, // 184: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	158, // 185: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	159, // 186: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	139, // 187: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	160, // 188: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	139, // 189: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	161, // 190: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	139, // 191: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	162, // 192: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	141, // 193: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	130, // 194: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	130, // 195: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	141, // 196: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	141, // 197: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	139, // 198: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	163, // 199: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	141, // 200: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	162, // 201: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	141, // 202: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	146, // 203: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	146, // 204: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	141, // 205: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	141, // 206: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	164, // 207: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	165, // 208: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	131, // 209: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	148, // 210: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	166, // 211: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	134, // 212: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	167, // 213: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	168, // 214: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	146, // 215: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	146, // 216: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	146, // 217: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	169, // 218: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	170, // 219: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 220: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	146, // 221: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	141, // 222: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	146, // 223: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	100, // 224: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	171, // 225: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	136, // 226: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	121, // 227: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	172, // 228: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	173, // 229: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	174, // 230: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	175, // 231: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	176, // 232: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	177, // 233: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	178, // 234: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	179, // 235: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	180, // 236: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	181, // 237: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	182, // 238: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	239, // [239:239] is the sub-list for method output_type
+	239, // [239:239] is the sub-list for method input_type
+	239, // [239:239] is the sub-list for extension type_name
+	239, // [239:239] is the sub-list for extension extendee
+	0,   // [0:239] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -9255,6 +9930,15 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_MachineDrain)(nil),
 		(*Command_MachineResume)(nil),
 		(*Command_MachineProgress)(nil),
+		(*Command_CopiesProvide)(nil),
+		(*Command_CopiesReport)(nil),
+		(*Command_CopiesConfirmers)(nil),
+		(*Command_CopiesSnapshot)(nil),
+		(*Command_CopiesPlaced)(nil),
+		(*Command_CopiesMove)(nil),
+		(*Command_CopiesRestore)(nil),
+		(*Command_CopiesRemove)(nil),
+		(*Command_CopiesAdvance)(nil),
 	}
 	file_api_commandpb_command_proto_msgTypes[80].OneofWrappers = []any{}
 	type x struct{}
@@ -9263,7 +9947,7 @@ func file_api_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   109,
+			NumMessages:   118,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1210,9 +1210,11 @@ func (x *ScheduleSpec) GetStartWithin() *durationpb.Duration {
 // Storage is what the instances of a deployment write to, apart from files of their own.
 type Storage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Shared        []string               `protobuf:"bytes,1,rep,name=shared,proto3" json:"shared,omitempty"`    // by all of them: "volume data", "directory /srv/db"
-	Writers       uint32                 `protobuf:"varint,2,opt,name=writers,proto3" json:"writers,omitempty"` // the project file allows so many instances to write at the same time
-	Volumes       []*Volume              `protobuf:"bytes,3,rep,name=volumes,proto3" json:"volumes,omitempty"`  // of the project; recorded when the deployment has succeeded
+	Shared        []string               `protobuf:"bytes,1,rep,name=shared,proto3" json:"shared,omitempty"`                                    // by all of them: "volume data", "directory /srv/db"
+	Writers       uint32                 `protobuf:"varint,2,opt,name=writers,proto3" json:"writers,omitempty"`                                 // the project file allows so many instances to write at the same time
+	Volumes       []*Volume              `protobuf:"bytes,3,rep,name=volumes,proto3" json:"volumes,omitempty"`                                  // of the project; recorded when the deployment has succeeded
+	MountedCopies []string               `protobuf:"bytes,4,rep,name=mounted_copies,json=mountedCopies,proto3" json:"mounted_copies,omitempty"` // IDs of the volumes with copies that it mounts, also read-only
+	TiedBy        string                 `protobuf:"bytes,5,opt,name=tied_by,json=tiedBy,proto3" json:"tied_by,omitempty"`                      // a plain volume or directory that keeps it on one machine, beside mounted_copies
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1268,6 +1270,20 @@ func (x *Storage) GetVolumes() []*Volume {
 	return nil
 }
 
+func (x *Storage) GetMountedCopies() []string {
+	if x != nil {
+		return x.MountedCopies
+	}
+	return nil
+}
+
+func (x *Storage) GetTiedBy() string {
+	if x != nil {
+		return x.TiedBy
+	}
+	return ""
+}
+
 // Volume is a volume that belongs to a project in a workspace. It outlives the deployments that use it.
 type Volume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1280,6 +1296,9 @@ type Volume struct {
 	RunnerHost    string                 `protobuf:"bytes,7,opt,name=runner_host,json=runnerHost,proto3" json:"runner_host,omitempty"`       // what runners there call the machine, if not host
 	Id            string                 `protobuf:"bytes,8,opt,name=id,proto3" json:"id,omitempty"`                                         // ULID that the volume carries on its machine; empty until a runner of release 0.3 has seen it there
 	MissingSince  *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=missing_since,json=missingSince,proto3" json:"missing_since,omitempty"` // set while its machine is known to lack it, or was removed
+	HasCopies     bool                   `protobuf:"varint,10,opt,name=has_copies,json=hasCopies,proto3" json:"has_copies,omitempty"`        // it is the waypoint.copies.Volume with this id, and host is its writer; since node version 5
+	PlainSource   string                 `protobuf:"bytes,11,opt,name=plain_source,json=plainSource,proto3" json:"plain_source,omitempty"`   // of a volume with copies: the plain volume whose place it has taken, which stays on plain_host
+	PlainHost     string                 `protobuf:"bytes,12,opt,name=plain_host,json=plainHost,proto3" json:"plain_host,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1375,6 +1394,27 @@ func (x *Volume) GetMissingSince() *timestamppb.Timestamp {
 		return x.MissingSince
 	}
 	return nil
+}
+
+func (x *Volume) GetHasCopies() bool {
+	if x != nil {
+		return x.HasCopies
+	}
+	return false
+}
+
+func (x *Volume) GetPlainSource() string {
+	if x != nil {
+		return x.PlainSource
+	}
+	return ""
+}
+
+func (x *Volume) GetPlainHost() string {
+	if x != nil {
+		return x.PlainHost
+	}
+	return ""
 }
 
 type Release struct {
@@ -4322,12 +4362,14 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x126\n" +
 	"\aoverlap\x18\x05 \x01(\x0e2\x1c.waypoint.deployment.OverlapR\aoverlap\x123\n" +
 	"\atimeout\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12<\n" +
-	"\fstart_within\x18\a \x01(\v2\x19.google.protobuf.DurationR\vstartWithin\"\x85\x01\n" +
+	"\fstart_within\x18\a \x01(\v2\x19.google.protobuf.DurationR\vstartWithin\"\xd3\x01\n" +
 	"\aStorage\x12\"\n" +
 	"\x06shared\x18\x01 \x03(\tB\n" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\x06shared\x12\x18\n" +
 	"\awriters\x18\x02 \x01(\rR\awriters\x12<\n" +
-	"\avolumes\x18\x03 \x03(\v2\x1b.waypoint.deployment.VolumeB\x05\x80\xe1\x18\x80\x02R\avolumes\"\xad\x02\n" +
+	"\avolumes\x18\x03 \x03(\v2\x1b.waypoint.deployment.VolumeB\x05\x80\xe1\x18\x80\x02R\avolumes\x12,\n" +
+	"\x0emounted_copies\x18\x04 \x03(\tB\x05\x80\xe1\x18\x80\x02R\rmountedCopies\x12\x1e\n" +
+	"\atied_by\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80 R\x06tiedBy\"\x8e\x03\n" +
 	"\x06Volume\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -4339,7 +4381,13 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\vrunner_host\x18\a \x01(\tR\n" +
 	"runnerHost\x12\x0e\n" +
 	"\x02id\x18\b \x01(\tR\x02id\x12?\n" +
-	"\rmissing_since\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\fmissingSince\"\x8a\x04\n" +
+	"\rmissing_since\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\fmissingSince\x12\x1d\n" +
+	"\n" +
+	"has_copies\x18\n" +
+	" \x01(\bR\thasCopies\x12!\n" +
+	"\fplain_source\x18\v \x01(\tR\vplainSource\x12\x1d\n" +
+	"\n" +
+	"plain_host\x18\f \x01(\tR\tplainHost\"\x8a\x04\n" +
 	"\aRelease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x1a\n" +

@@ -49,6 +49,7 @@ const (
 	Operation_OPERATION_DATABASE_REPLACE Operation = 230 // put another database in the place of one
 	Operation_OPERATION_DATABASE_REPAIR  Operation = 260 // give a database a member on each machine that should have one; needs no project file
 	Operation_OPERATION_MACHINE          Operation = 261 // move the swarm's instances off a machine or onto it; without a project, made by the cluster
+	Operation_OPERATION_VOLUME_PLACE     Operation = 270 // send the apps of a workspace to the writers of their volumes; without an app, made by the cluster
 )
 
 // Enum value maps for Operation.
@@ -73,6 +74,7 @@ var (
 		230: "OPERATION_DATABASE_REPLACE",
 		260: "OPERATION_DATABASE_REPAIR",
 		261: "OPERATION_MACHINE",
+		270: "OPERATION_VOLUME_PLACE",
 	}
 	Operation_value = map[string]int32{
 		"OPERATION_UNSPECIFIED":      0,
@@ -94,6 +96,7 @@ var (
 		"OPERATION_DATABASE_REPLACE": 230,
 		"OPERATION_DATABASE_REPAIR":  260,
 		"OPERATION_MACHINE":          261,
+		"OPERATION_VOLUME_PLACE":     270,
 	}
 )
 
@@ -1957,7 +1960,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\rCancelRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"5\n" +
 	"\x0eCancelResponse\x12#\n" +
-	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xed\x03\n" +
+	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\x8a\x04\n" +
 	"\tOperation\x12\x19\n" +
 	"\x15OPERATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOPERATION_NOOP\x10\x01\x12\x13\n" +
@@ -1978,7 +1981,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x1aOPERATION_DATABASE_DESTROY\x10\x10\x12\x1f\n" +
 	"\x1aOPERATION_DATABASE_REPLACE\x10\xe6\x01\x12\x1e\n" +
 	"\x19OPERATION_DATABASE_REPAIR\x10\x84\x02\x12\x16\n" +
-	"\x11OPERATION_MACHINE\x10\x85\x02*~\n" +
+	"\x11OPERATION_MACHINE\x10\x85\x02\x12\x1b\n" +
+	"\x16OPERATION_VOLUME_PLACE\x10\x8e\x02*~\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSTATE_QUEUED\x10\x01\x12\x11\n" +

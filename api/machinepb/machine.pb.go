@@ -16,6 +16,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 	apppb "waypoint/api/apppb"
+	copiespb "waypoint/api/copiespb"
 	_ "waypoint/api/policypb"
 	versionpb "waypoint/api/versionpb"
 )
@@ -416,7 +417,8 @@ type Facts struct {
 	Problem string `protobuf:"bytes,14,opt,name=problem,proto3" json:"problem,omitempty"`
 	// mesh_peers are the sorted names of the machines with which this one has had a WireGuard handshake in the last
 	// three minutes.
-	MeshPeers     []string `protobuf:"bytes,15,rep,name=mesh_peers,json=meshPeers,proto3" json:"mesh_peers,omitempty"`
+	MeshPeers     []string             `protobuf:"bytes,15,rep,name=mesh_peers,json=meshPeers,proto3" json:"mesh_peers,omitempty"`
+	Store         *copiespb.StoreFacts `protobuf:"bytes,16,opt,name=store,proto3" json:"store,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -552,6 +554,13 @@ func (x *Facts) GetProblem() string {
 func (x *Facts) GetMeshPeers() []string {
 	if x != nil {
 		return x.MeshPeers
+	}
+	return nil
+}
+
+func (x *Facts) GetStore() *copiespb.StoreFacts {
+	if x != nil {
+		return x.Store
 	}
 	return nil
 }
@@ -692,7 +701,9 @@ type Settings struct {
 	// mesh_port is the UDP port of WireGuard on each machine.
 	MeshPort uint32 `protobuf:"varint,4,opt,name=mesh_port,json=meshPort,proto3" json:"mesh_port,omitempty"`
 	// servers is how many servers the cluster should have. Further machines become workers.
-	Servers       uint32 `protobuf:"varint,5,opt,name=servers,proto3" json:"servers,omitempty"`
+	Servers uint32 `protobuf:"varint,5,opt,name=servers,proto3" json:"servers,omitempty"`
+	// volume_copies is how many machines keep a new volume whose block does not say. With 0 or 1, it is a plain volume.
+	VolumeCopies  uint32 `protobuf:"varint,6,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -758,6 +769,13 @@ func (x *Settings) GetMeshPort() uint32 {
 func (x *Settings) GetServers() uint32 {
 	if x != nil {
 		return x.Servers
+	}
+	return 0
+}
+
+func (x *Settings) GetVolumeCopies() uint32 {
+	if x != nil {
+		return x.VolumeCopies
 	}
 	return 0
 }
@@ -1161,6 +1179,7 @@ type SetSettingsRequest struct {
 	MeshPrefix    string                 `protobuf:"bytes,3,opt,name=mesh_prefix,json=meshPrefix,proto3" json:"mesh_prefix,omitempty"`
 	MeshPort      uint32                 `protobuf:"varint,4,opt,name=mesh_port,json=meshPort,proto3" json:"mesh_port,omitempty"`
 	Servers       uint32                 `protobuf:"varint,5,opt,name=servers,proto3" json:"servers,omitempty"`
+	VolumeCopies  uint32                 `protobuf:"varint,6,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1226,6 +1245,13 @@ func (x *SetSettingsRequest) GetMeshPort() uint32 {
 func (x *SetSettingsRequest) GetServers() uint32 {
 	if x != nil {
 		return x.Servers
+	}
+	return 0
+}
+
+func (x *SetSettingsRequest) GetVolumeCopies() uint32 {
+	if x != nil {
+		return x.VolumeCopies
 	}
 	return 0
 }
@@ -1970,7 +1996,11 @@ type WatchResponse struct {
 	Peers       []*Peer  `protobuf:"bytes,3,rep,name=peers,proto3" json:"peers,omitempty"`
 	ServerAddrs []string `protobuf:"bytes,4,rep,name=server_addrs,json=serverAddrs,proto3" json:"server_addrs,omitempty"`
 	// heartbeat is true, and the other fields are unset, if nothing has changed for some seconds.
-	Heartbeat     bool `protobuf:"varint,5,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
+	Heartbeat bool `protobuf:"varint,5,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
+	// volumes are those that the machine holds, sorted by ID.
+	Volumes []*copiespb.Volume `protobuf:"bytes,6,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// authorities are the certificates, in DER, that may sign the certificates of servers.
+	Authorities   [][]byte `protobuf:"bytes,7,rep,name=authorities,proto3" json:"authorities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2040,6 +2070,20 @@ func (x *WatchResponse) GetHeartbeat() bool {
 	return false
 }
 
+func (x *WatchResponse) GetVolumes() []*copiespb.Volume {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *WatchResponse) GetAuthorities() [][]byte {
+	if x != nil {
+		return x.Authorities
+	}
+	return nil
+}
+
 // Peer is another machine of the cluster.
 type Peer struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -2047,7 +2091,13 @@ type Peer struct {
 	Addr     string                 `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
 	MeshAddr string                 `protobuf:"bytes,3,opt,name=mesh_addr,json=meshAddr,proto3" json:"mesh_addr,omitempty"`
 	// public_key is empty until the peer's machine service has reported it.
-	PublicKey     []byte `protobuf:"bytes,4,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"`
+	PublicKey []byte `protobuf:"bytes,4,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"`
+	// store_key is the key of the peer's StoreFacts.
+	StoreKey []byte `protobuf:"bytes,5,opt,name=store_key,json=storeKey,proto3" json:"store_key,omitempty"`
+	// down is true while the cluster has no contact with the peer.
+	Down bool `protobuf:"varint,6,opt,name=down,proto3" json:"down,omitempty"`
+	// deposed is true while a volume lists the peer as deposed.
+	Deposed       bool `protobuf:"varint,7,opt,name=deposed,proto3" json:"deposed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2110,11 +2160,32 @@ func (x *Peer) GetPublicKey() []byte {
 	return nil
 }
 
+func (x *Peer) GetStoreKey() []byte {
+	if x != nil {
+		return x.StoreKey
+	}
+	return nil
+}
+
+func (x *Peer) GetDown() bool {
+	if x != nil {
+		return x.Down
+	}
+	return false
+}
+
+func (x *Peer) GetDeposed() bool {
+	if x != nil {
+		return x.Deposed
+	}
+	return false
+}
+
 var File_api_machinepb_machine_proto protoreflect.FileDescriptor
 
 const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd5\x03\n" +
+	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd5\x03\n" +
 	"\aMachine\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tsystem_id\x18\x02 \x01(\tR\bsystemId\x12\x10\n" +
@@ -2131,7 +2202,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x05drain\x18\v \x01(\v2\x17.waypoint.machine.DrainR\x05drain\x12$\n" +
 	"\x0espread_boot_id\x18\f \x01(\tR\fspreadBootId\x129\n" +
 	"\n" +
-	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"\x91\x04\n" +
+	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"\xc4\x04\n" +
 	"\x05Facts\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x127\n" +
 	"\tbooted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bbootedAt\x12-\n" +
@@ -2151,7 +2222,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x04mesh\x18\r \x01(\tR\x04mesh\x12\x1f\n" +
 	"\aproblem\x18\x0e \x01(\tB\x05\xf8\xe0\x18\x80\x10R\aproblem\x12$\n" +
 	"\n" +
-	"mesh_peers\x18\x0f \x03(\tB\x05\x80\xe1\x18\x80\x02R\tmeshPeers\"\xbd\x04\n" +
+	"mesh_peers\x18\x0f \x03(\tB\x05\x80\xe1\x18\x80\x02R\tmeshPeers\x121\n" +
+	"\x05store\x18\x10 \x01(\v2\x1b.waypoint.copies.StoreFactsR\x05store\"\xbd\x04\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x123\n" +
@@ -2175,14 +2247,15 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePHASE_DRAINING\x10\x01\x12\x11\n" +
 	"\rPHASE_DRAINED\x10\x02\x12\x12\n" +
-	"\x0ePHASE_RESUMING\x10\x03\"\xaf\x01\n" +
+	"\x0ePHASE_RESUMING\x10\x03\"\xd4\x01\n" +
 	"\bSettings\x12\x16\n" +
 	"\x06remote\x18\x01 \x01(\bR\x06remote\x123\n" +
 	"\anetwork\x18\x02 \x01(\x0e2\x19.waypoint.machine.NetworkR\anetwork\x12\x1f\n" +
 	"\vmesh_prefix\x18\x03 \x01(\tR\n" +
 	"meshPrefix\x12\x1b\n" +
 	"\tmesh_port\x18\x04 \x01(\rR\bmeshPort\x12\x18\n" +
-	"\aservers\x18\x05 \x01(\rR\aservers\"\xda\x02\n" +
+	"\aservers\x18\x05 \x01(\rR\aservers\x12#\n" +
+	"\rvolume_copies\x18\x06 \x01(\rR\fvolumeCopies\"\xda\x02\n" +
 	"\x06Status\x123\n" +
 	"\amachine\x18\x01 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x12\x1e\n" +
 	"\n" +
@@ -2218,14 +2291,15 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\bfindings\x18\x02 \x03(\v2\x19.waypoint.machine.FindingR\bfindings\"\x14\n" +
 	"\x12GetSettingsRequest\"M\n" +
 	"\x13GetSettingsResponse\x126\n" +
-	"\bsettings\x18\x01 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\"\xc9\x01\n" +
+	"\bsettings\x18\x01 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\"\xee\x01\n" +
 	"\x12SetSettingsRequest\x12\x1b\n" +
 	"\x06remote\x18\x01 \x01(\bH\x00R\x06remote\x88\x01\x01\x123\n" +
 	"\anetwork\x18\x02 \x01(\x0e2\x19.waypoint.machine.NetworkR\anetwork\x12\x1f\n" +
 	"\vmesh_prefix\x18\x03 \x01(\tR\n" +
 	"meshPrefix\x12\x1b\n" +
 	"\tmesh_port\x18\x04 \x01(\rR\bmeshPort\x12\x18\n" +
-	"\aservers\x18\x05 \x01(\rR\aserversB\t\n" +
+	"\aservers\x18\x05 \x01(\rR\aservers\x12#\n" +
+	"\rvolume_copies\x18\x06 \x01(\rR\fvolumeCopiesB\t\n" +
 	"\a_remote\"M\n" +
 	"\x13SetSettingsResponse\x126\n" +
 	"\bsettings\x18\x01 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\"m\n" +
@@ -2261,19 +2335,24 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\rReportRequest\x12-\n" +
 	"\x05facts\x18\x01 \x01(\v2\x17.waypoint.machine.FactsR\x05facts\"\x10\n" +
 	"\x0eReportResponse\"\x0e\n" +
-	"\fWatchRequest\"\xeb\x01\n" +
+	"\fWatchRequest\"\xc0\x02\n" +
 	"\rWatchResponse\x123\n" +
 	"\amachine\x18\x01 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\x12,\n" +
 	"\x05peers\x18\x03 \x03(\v2\x16.waypoint.machine.PeerR\x05peers\x12!\n" +
 	"\fserver_addrs\x18\x04 \x03(\tR\vserverAddrs\x12\x1c\n" +
-	"\theartbeat\x18\x05 \x01(\bR\theartbeat\"j\n" +
+	"\theartbeat\x18\x05 \x01(\bR\theartbeat\x121\n" +
+	"\avolumes\x18\x06 \x03(\v2\x17.waypoint.copies.VolumeR\avolumes\x12 \n" +
+	"\vauthorities\x18\a \x03(\fR\vauthorities\"\xb5\x01\n" +
 	"\x04Peer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x1b\n" +
 	"\tmesh_addr\x18\x03 \x01(\tR\bmeshAddr\x12\x1d\n" +
 	"\n" +
-	"public_key\x18\x04 \x01(\fR\tpublicKey*F\n" +
+	"public_key\x18\x04 \x01(\fR\tpublicKey\x12\x1b\n" +
+	"\tstore_key\x18\x05 \x01(\fR\bstoreKey\x12\x12\n" +
+	"\x04down\x18\x06 \x01(\bR\x04down\x12\x18\n" +
+	"\adeposed\x18\a \x01(\bR\adeposed*F\n" +
 	"\aNetwork\x12\x17\n" +
 	"\x13NETWORK_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fNETWORK_NONE\x10\x01\x12\x10\n" +
@@ -2351,7 +2430,9 @@ var file_api_machinepb_machine_proto_goTypes = []any{
 	nil,                           // 33: waypoint.machine.Status.ReleasesEntry
 	(*timestamppb.Timestamp)(nil), // 34: google.protobuf.Timestamp
 	(*versionpb.Build)(nil),       // 35: waypoint.version.Build
-	(*apppb.Ref)(nil),             // 36: waypoint.app.Ref
+	(*copiespb.StoreFacts)(nil),   // 36: waypoint.copies.StoreFacts
+	(*apppb.Ref)(nil),             // 37: waypoint.app.Ref
+	(*copiespb.Volume)(nil),       // 38: waypoint.copies.Volume
 }
 var file_api_machinepb_machine_proto_depIdxs = []int32{
 	5,  // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
@@ -2360,59 +2441,61 @@ var file_api_machinepb_machine_proto_depIdxs = []int32{
 	34, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
 	34, // 4: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
 	35, // 5: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
-	1,  // 6: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
-	2,  // 7: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
-	34, // 8: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
-	34, // 9: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
-	0,  // 10: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
-	4,  // 11: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
-	33, // 12: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
-	9,  // 13: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
-	36, // 14: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
-	3,  // 15: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
-	36, // 16: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
-	10, // 17: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
-	7,  // 18: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	0,  // 19: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
-	7,  // 20: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	4,  // 21: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
-	4,  // 22: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
-	8,  // 23: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
-	7,  // 24: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
-	11, // 25: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
-	10, // 26: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
-	1,  // 27: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
-	4,  // 28: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
-	4,  // 29: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
-	5,  // 30: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
-	4,  // 31: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
-	7,  // 32: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
-	32, // 33: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
-	12, // 34: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
-	14, // 35: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
-	16, // 36: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
-	18, // 37: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
-	20, // 38: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
-	22, // 39: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
-	24, // 40: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
-	26, // 41: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
-	28, // 42: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
-	30, // 43: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
-	13, // 44: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
-	15, // 45: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
-	17, // 46: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
-	19, // 47: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
-	21, // 48: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
-	23, // 49: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
-	25, // 50: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
-	27, // 51: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
-	29, // 52: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
-	31, // 53: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
-	44, // [44:54] is the sub-list for method output_type
-	34, // [34:44] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	36, // 6: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
+	1,  // 7: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
+	2,  // 8: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
+	34, // 9: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
+	34, // 10: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
+	0,  // 11: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
+	4,  // 12: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
+	33, // 13: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
+	9,  // 14: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
+	37, // 15: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
+	3,  // 16: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
+	37, // 17: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
+	10, // 18: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
+	7,  // 19: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	0,  // 20: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
+	7,  // 21: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	4,  // 22: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
+	4,  // 23: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
+	8,  // 24: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
+	7,  // 25: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
+	11, // 26: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
+	10, // 27: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
+	1,  // 28: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
+	4,  // 29: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
+	4,  // 30: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
+	5,  // 31: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
+	4,  // 32: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
+	7,  // 33: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
+	32, // 34: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
+	38, // 35: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
+	12, // 36: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
+	14, // 37: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
+	16, // 38: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
+	18, // 39: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
+	20, // 40: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
+	22, // 41: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
+	24, // 42: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
+	26, // 43: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
+	28, // 44: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
+	30, // 45: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
+	13, // 46: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
+	15, // 47: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
+	17, // 48: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
+	19, // 49: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
+	21, // 50: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
+	23, // 51: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
+	25, // 52: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
+	27, // 53: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
+	29, // 54: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
+	31, // 55: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
+	46, // [46:56] is the sub-list for method output_type
+	36, // [36:46] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_api_machinepb_machine_proto_init() }

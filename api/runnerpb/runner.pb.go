@@ -1816,6 +1816,7 @@ type Registration struct {
 	BackedUp         []*apppb.Ref           `protobuf:"bytes,10,rep,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`                             // apps whose volumes have schedules
 	Predecessor      *projectpb.Predecessor `protobuf:"bytes,250,opt,name=predecessor,proto3" json:"predecessor,omitempty"`                                      // unset: no project of this name was destroyed
 	Deployed         *Deployed              `protobuf:"bytes,251,opt,name=deployed,proto3" json:"deployed,omitempty"`                                            // nodes before release 0.3 send none
+	VolumeCopies     uint32                 `protobuf:"varint,270,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`               // of the machines' settings: how many machines keep a new volume whose block does not say
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1897,6 +1898,13 @@ func (x *Registration) GetDeployed() *Deployed {
 		return x.Deployed
 	}
 	return nil
+}
+
+func (x *Registration) GetVolumeCopies() uint32 {
+	if x != nil {
+		return x.VolumeCopies
+	}
+	return 0
 }
 
 // Deployed is what a project runs in the workspace of a job.
@@ -2358,7 +2366,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\fregistration\x18\x06 \x01(\v2\x1d.waypoint.runner.RegistrationR\fregistration\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdb\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x81\x03\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
 	"\avolumes\x18\x02 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12'\n" +
@@ -2367,7 +2375,8 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\tbacked_up\x18\n" +
 	" \x03(\v2\x11.waypoint.app.RefR\bbackedUp\x12@\n" +
 	"\vpredecessor\x18\xfa\x01 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\x126\n" +
-	"\bdeployed\x18\xfb\x01 \x01(\v2\x19.waypoint.runner.DeployedR\bdeployed\"Z\n" +
+	"\bdeployed\x18\xfb\x01 \x01(\v2\x19.waypoint.runner.DeployedR\bdeployed\x12$\n" +
+	"\rvolume_copies\x18\x8e\x02 \x01(\rR\fvolumeCopies\"Z\n" +
 	"\bDeployed\x120\n" +
 	"\x04apps\x18\x01 \x03(\v2\x1c.waypoint.runner.DeployedAppR\x04apps\x12\x1c\n" +
 	"\tdatabases\x18\x02 \x03(\tR\tdatabases\"Y\n" +

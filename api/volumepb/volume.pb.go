@@ -19,6 +19,7 @@ import (
 	unsafe "unsafe"
 	apppb "waypoint/api/apppb"
 	backuppb "waypoint/api/backuppb"
+	copiespb "waypoint/api/copiespb"
 	deploymentpb "waypoint/api/deploymentpb"
 	_ "waypoint/api/policypb"
 )
@@ -345,6 +346,7 @@ type Volume struct {
 	Volume        *deploymentpb.Volume   `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
 	Backups       *Backups               `protobuf:"bytes,3,opt,name=backups,proto3" json:"backups,omitempty"` // unset: it never had any
 	Problem       string                 `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"` // why it or its backups need attention, and what to do; empty: they do not
+	Copies        *copiespb.Volume       `protobuf:"bytes,5,opt,name=copies,proto3" json:"copies,omitempty"`   // unset: it is a plain volume
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -405,6 +407,13 @@ func (x *Volume) GetProblem() string {
 		return x.Problem
 	}
 	return ""
+}
+
+func (x *Volume) GetCopies() *copiespb.Volume {
+	if x != nil {
+		return x.Copies
+	}
+	return nil
 }
 
 type ListRequest struct {
@@ -1288,7 +1297,7 @@ var File_api_volumepb_volume_proto protoreflect.FileDescriptor
 
 const file_api_volumepb_volume_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/volumepb/volume.proto\x12\x0fwaypoint.volume\x1a\x13api/apppb/app.proto\x1a\x19api/backuppb/backup.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcd\x01\n" +
+	"\x19api/volumepb/volume.proto\x12\x0fwaypoint.volume\x1a\x13api/apppb/app.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/copiespb/copies.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcd\x01\n" +
 	"\bSchedule\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x12,\n" +
 	"\x05store\x18\x02 \x01(\v2\x16.waypoint.backup.StoreR\x05store\x12/\n" +
@@ -1316,12 +1325,13 @@ const file_api_volumepb_volume_proto_rawDesc = "" +
 	"\x06Keeper\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12<\n" +
 	"\fbacked_up_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"backedUpAt\"\xa5\x01\n" +
+	"backedUpAt\"\xd6\x01\n" +
 	"\x06Volume\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x123\n" +
 	"\x06volume\x18\x02 \x01(\v2\x1b.waypoint.deployment.VolumeR\x06volume\x122\n" +
 	"\abackups\x18\x03 \x01(\v2\x18.waypoint.volume.BackupsR\abackups\x12\x18\n" +
-	"\aproblem\x18\x04 \x01(\tR\aproblem\"u\n" +
+	"\aproblem\x18\x04 \x01(\tR\aproblem\x12/\n" +
+	"\x06copies\x18\x05 \x01(\v2\x17.waypoint.copies.VolumeR\x06copies\"u\n" +
 	"\vListRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12$\n" +
@@ -1448,7 +1458,8 @@ var file_api_volumepb_volume_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
 	(*backuppb.Status)(nil),       // 25: waypoint.backup.Status
 	(*deploymentpb.Volume)(nil),   // 26: waypoint.deployment.Volume
-	(*deploymentpb.Fence)(nil),    // 27: waypoint.deployment.Fence
+	(*copiespb.Volume)(nil),       // 27: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),    // 28: waypoint.deployment.Fence
 }
 var file_api_volumepb_volume_proto_depIdxs = []int32{
 	21, // 0: waypoint.volume.Schedule.store:type_name -> waypoint.backup.Store
@@ -1464,43 +1475,44 @@ var file_api_volumepb_volume_proto_depIdxs = []int32{
 	24, // 10: waypoint.volume.Keeper.backed_up_at:type_name -> google.protobuf.Timestamp
 	26, // 11: waypoint.volume.Volume.volume:type_name -> waypoint.deployment.Volume
 	1,  // 12: waypoint.volume.Volume.backups:type_name -> waypoint.volume.Backups
-	23, // 13: waypoint.volume.ListRequest.app:type_name -> waypoint.app.Ref
-	4,  // 14: waypoint.volume.ListResponse.volumes:type_name -> waypoint.volume.Volume
-	23, // 15: waypoint.volume.ConfigureRequest.app:type_name -> waypoint.app.Ref
-	27, // 16: waypoint.volume.ConfigureRequest.fence:type_name -> waypoint.deployment.Fence
-	0,  // 17: waypoint.volume.ConfigureRequest.schedules:type_name -> waypoint.volume.Schedule
-	21, // 18: waypoint.volume.GetStoreResponse.store:type_name -> waypoint.backup.Store
-	26, // 19: waypoint.volume.GetWorkResponse.volume:type_name -> waypoint.deployment.Volume
-	1,  // 20: waypoint.volume.GetWorkResponse.backups:type_name -> waypoint.volume.Backups
-	27, // 21: waypoint.volume.ReportRequest.fence:type_name -> waypoint.deployment.Fence
-	2,  // 22: waypoint.volume.ReportRequest.contents:type_name -> waypoint.volume.Contents
-	26, // 23: waypoint.volume.ObserveRequest.recorded:type_name -> waypoint.deployment.Volume
-	26, // 24: waypoint.volume.ObserveRequest.found:type_name -> waypoint.deployment.Volume
-	5,  // 25: waypoint.volume.VolumeService.List:input_type -> waypoint.volume.ListRequest
-	9,  // 26: waypoint.volume.VolumeService.GetPassword:input_type -> waypoint.volume.GetPasswordRequest
-	7,  // 27: waypoint.volume.VolumeService.Configure:input_type -> waypoint.volume.ConfigureRequest
-	11, // 28: waypoint.volume.VolumeService.GetStore:input_type -> waypoint.volume.GetStoreRequest
-	13, // 29: waypoint.volume.VolumeService.GetWork:input_type -> waypoint.volume.GetWorkRequest
-	15, // 30: waypoint.volume.VolumeService.Report:input_type -> waypoint.volume.ReportRequest
-	17, // 31: waypoint.volume.VolumeService.ListOnHost:input_type -> waypoint.volume.ListOnHostRequest
-	18, // 32: waypoint.volume.VolumeService.Observe:input_type -> waypoint.volume.ObserveRequest
-	20, // 33: waypoint.volume.VolumeService.Connect:input_type -> waypoint.volume.Chunk
-	20, // 34: waypoint.volume.VolumeService.Accept:input_type -> waypoint.volume.Chunk
-	6,  // 35: waypoint.volume.VolumeService.List:output_type -> waypoint.volume.ListResponse
-	10, // 36: waypoint.volume.VolumeService.GetPassword:output_type -> waypoint.volume.GetPasswordResponse
-	8,  // 37: waypoint.volume.VolumeService.Configure:output_type -> waypoint.volume.ConfigureResponse
-	12, // 38: waypoint.volume.VolumeService.GetStore:output_type -> waypoint.volume.GetStoreResponse
-	14, // 39: waypoint.volume.VolumeService.GetWork:output_type -> waypoint.volume.GetWorkResponse
-	16, // 40: waypoint.volume.VolumeService.Report:output_type -> waypoint.volume.ReportResponse
-	6,  // 41: waypoint.volume.VolumeService.ListOnHost:output_type -> waypoint.volume.ListResponse
-	19, // 42: waypoint.volume.VolumeService.Observe:output_type -> waypoint.volume.ObserveResponse
-	20, // 43: waypoint.volume.VolumeService.Connect:output_type -> waypoint.volume.Chunk
-	20, // 44: waypoint.volume.VolumeService.Accept:output_type -> waypoint.volume.Chunk
-	35, // [35:45] is the sub-list for method output_type
-	25, // [25:35] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	27, // 13: waypoint.volume.Volume.copies:type_name -> waypoint.copies.Volume
+	23, // 14: waypoint.volume.ListRequest.app:type_name -> waypoint.app.Ref
+	4,  // 15: waypoint.volume.ListResponse.volumes:type_name -> waypoint.volume.Volume
+	23, // 16: waypoint.volume.ConfigureRequest.app:type_name -> waypoint.app.Ref
+	28, // 17: waypoint.volume.ConfigureRequest.fence:type_name -> waypoint.deployment.Fence
+	0,  // 18: waypoint.volume.ConfigureRequest.schedules:type_name -> waypoint.volume.Schedule
+	21, // 19: waypoint.volume.GetStoreResponse.store:type_name -> waypoint.backup.Store
+	26, // 20: waypoint.volume.GetWorkResponse.volume:type_name -> waypoint.deployment.Volume
+	1,  // 21: waypoint.volume.GetWorkResponse.backups:type_name -> waypoint.volume.Backups
+	28, // 22: waypoint.volume.ReportRequest.fence:type_name -> waypoint.deployment.Fence
+	2,  // 23: waypoint.volume.ReportRequest.contents:type_name -> waypoint.volume.Contents
+	26, // 24: waypoint.volume.ObserveRequest.recorded:type_name -> waypoint.deployment.Volume
+	26, // 25: waypoint.volume.ObserveRequest.found:type_name -> waypoint.deployment.Volume
+	5,  // 26: waypoint.volume.VolumeService.List:input_type -> waypoint.volume.ListRequest
+	9,  // 27: waypoint.volume.VolumeService.GetPassword:input_type -> waypoint.volume.GetPasswordRequest
+	7,  // 28: waypoint.volume.VolumeService.Configure:input_type -> waypoint.volume.ConfigureRequest
+	11, // 29: waypoint.volume.VolumeService.GetStore:input_type -> waypoint.volume.GetStoreRequest
+	13, // 30: waypoint.volume.VolumeService.GetWork:input_type -> waypoint.volume.GetWorkRequest
+	15, // 31: waypoint.volume.VolumeService.Report:input_type -> waypoint.volume.ReportRequest
+	17, // 32: waypoint.volume.VolumeService.ListOnHost:input_type -> waypoint.volume.ListOnHostRequest
+	18, // 33: waypoint.volume.VolumeService.Observe:input_type -> waypoint.volume.ObserveRequest
+	20, // 34: waypoint.volume.VolumeService.Connect:input_type -> waypoint.volume.Chunk
+	20, // 35: waypoint.volume.VolumeService.Accept:input_type -> waypoint.volume.Chunk
+	6,  // 36: waypoint.volume.VolumeService.List:output_type -> waypoint.volume.ListResponse
+	10, // 37: waypoint.volume.VolumeService.GetPassword:output_type -> waypoint.volume.GetPasswordResponse
+	8,  // 38: waypoint.volume.VolumeService.Configure:output_type -> waypoint.volume.ConfigureResponse
+	12, // 39: waypoint.volume.VolumeService.GetStore:output_type -> waypoint.volume.GetStoreResponse
+	14, // 40: waypoint.volume.VolumeService.GetWork:output_type -> waypoint.volume.GetWorkResponse
+	16, // 41: waypoint.volume.VolumeService.Report:output_type -> waypoint.volume.ReportResponse
+	6,  // 42: waypoint.volume.VolumeService.ListOnHost:output_type -> waypoint.volume.ListResponse
+	19, // 43: waypoint.volume.VolumeService.Observe:output_type -> waypoint.volume.ObserveResponse
+	20, // 44: waypoint.volume.VolumeService.Connect:output_type -> waypoint.volume.Chunk
+	20, // 45: waypoint.volume.VolumeService.Accept:output_type -> waypoint.volume.Chunk
+	36, // [36:46] is the sub-list for method output_type
+	26, // [26:36] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_api_volumepb_volume_proto_init() }
