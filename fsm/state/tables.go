@@ -10,6 +10,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
+	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
@@ -32,7 +33,7 @@ type Row interface {
 		*jobpb.Job | *jobpb.Output | *execpb.Session | *notifypb.Target | *notifypb.Alert |
 		*lockpb.Key | *lockpb.Lease | *lockpb.Change | *databasepb.Database |
 		*schedulepb.Schedule | *schedulepb.Run | *projectpb.Predecessor |
-		*machinepb.Machine | *machinepb.Settings |
+		*machinepb.Machine | *machinepb.Settings | *copiespb.Volume |
 		*hostnamepb.Hostname | *hostnamepb.Settings | *hostnamepb.Certificate | *hostnamepb.Challenge | *hostnamepb.Site
 	proto.Message
 }
@@ -80,6 +81,7 @@ type tables struct {
 
 	machines        *table[*machinepb.Machine]
 	machineSettings *table[*machinepb.Settings]
+	copies          *table[*copiespb.Volume]
 
 	// byRow finds a table by the name of its rows' message type.
 	byRow map[protoreflect.FullName]rows
@@ -121,6 +123,7 @@ func newTables() *tables {
 
 		machines:        machineTable(),
 		machineSettings: machineSettingsTable(),
+		copies:          copiesTable(),
 	}
 	t.byRow = map[protoreflect.FullName]rows{
 		rowName[*commandpb.Meta]():          t.meta,
@@ -156,6 +159,7 @@ func newTables() *tables {
 		rowName[*projectpb.Predecessor]():   t.predecessors,
 		rowName[*machinepb.Machine]():       t.machines,
 		rowName[*machinepb.Settings]():      t.machineSettings,
+		rowName[*copiespb.Volume]():         t.copies,
 	}
 	next := 0
 	for _, table := range t.inOrder() {
@@ -184,7 +188,7 @@ func (t *tables) inOrder() []rows {
 		t.jobs, t.outputs, t.requests, t.execSessions,
 		t.hostnames, t.urlSettings, t.certificates, t.challenges, t.authority,
 		t.lockKeys, t.lockLeases, t.lockChanges, t.databases, t.sites, t.schedules, t.runs,
-		t.targets, t.alerts, t.predecessors, t.machines, t.machineSettings,
+		t.targets, t.alerts, t.predecessors, t.machines, t.machineSettings, t.copies,
 	}
 }
 

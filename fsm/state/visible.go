@@ -5,6 +5,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
+	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
@@ -53,6 +54,8 @@ func ObjectOf(row proto.Message) access.Object {
 		return access.Object{Project: row.GetProject()}
 	case *databasepb.Database: // A database concerns all apps in its workspace.
 		return access.Object{Project: row.GetApp().GetProject(), Workspace: row.GetApp().GetWorkspace()}
+	case *copiespb.Volume:
+		return access.Object{Project: row.GetProject(), Workspace: row.GetWorkspace()}
 	case *deploymentpb.Deployment:
 		return objectOfApp(row.GetApp(), row.GetId())
 	case interface { // instances, releases, exec sessions

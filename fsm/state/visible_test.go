@@ -10,6 +10,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/configpb"
+	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/notifypb"
@@ -29,7 +30,7 @@ func TestRowsOfOtherProjectsAreHidden(t *testing.T) {
 		"alerts",  // read by the leader only
 		"outputs"} // read with their job only
 	ofProjects := []string{"projects", "counters", "config", "builds", "artifacts", "deployments", "releases", "instances", "jobs", "exec_sessions", "hostnames", "databases", "sites",
-		"schedules", "schedule_runs", "notify_targets", "predecessors"}
+		"schedules", "schedule_runs", "notify_targets", "predecessors", "copies"}
 	shop := &Tx{scope: new(scopeFor("shop"))}
 	for name, table := range newTables().byRow {
 		if slices.Contains(ofCluster, table.tableName()) {
@@ -51,6 +52,8 @@ func rowOf(t *testing.T, name protoreflect.FullName, project string) proto.Messa
 		return &projectpb.Project{Name: project}
 	case rowName[*projectpb.Predecessor]():
 		return &projectpb.Predecessor{Name: project}
+	case rowName[*copiespb.Volume]():
+		return &copiespb.Volume{Project: project}
 	case rowName[*configpb.Variable]():
 		return &configpb.Variable{Scope: &configpb.Scope{Project: project}}
 	case rowName[*notifypb.Target]():
