@@ -631,7 +631,9 @@ type Holding struct {
 	// taken has the id and the round of each snapshot that the volume lists without a round.
 	Taken []*Snapshot `protobuf:"bytes,10,rep,name=taken,proto3" json:"taken,omitempty"`
 	// filled_pass is the last pass of the volume's fill that is complete and confirmed.
-	FilledPass    uint32 `protobuf:"varint,11,opt,name=filled_pass,json=filledPass,proto3" json:"filled_pass,omitempty"`
+	FilledPass uint32 `protobuf:"varint,11,opt,name=filled_pass,json=filledPass,proto3" json:"filled_pass,omitempty"`
+	// lost_snapshots are the IDs of the snapshots whose rounds had not reached this machine before it took over.
+	LostSnapshots []string `protobuf:"bytes,12,rep,name=lost_snapshots,json=lostSnapshots,proto3" json:"lost_snapshots,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -741,6 +743,13 @@ func (x *Holding) GetFilledPass() uint32 {
 		return x.FilledPass
 	}
 	return 0
+}
+
+func (x *Holding) GetLostSnapshots() []string {
+	if x != nil {
+		return x.LostSnapshots
+	}
+	return nil
 }
 
 // Lag says that a copy lacks changes.
@@ -2086,7 +2095,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x06Holder\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x122\n" +
 	"\aholding\x18\x02 \x01(\v2\x18.waypoint.copies.HoldingR\aholding\x12\x18\n" +
-	"\aleaving\x18\x03 \x01(\bR\aleaving\"\x98\x03\n" +
+	"\aleaving\x18\x03 \x01(\bR\aleaving\"\xc6\x03\n" +
 	"\aHolding\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -2102,7 +2111,8 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x05taken\x18\n" +
 	" \x03(\v2\x19.waypoint.copies.SnapshotB\x04\x80\xe1\x18@R\x05taken\x12\x1f\n" +
 	"\vfilled_pass\x18\v \x01(\rR\n" +
-	"filledPass\"r\n" +
+	"filledPass\x12,\n" +
+	"\x0elost_snapshots\x18\f \x03(\tB\x05\x80\xe1\x18\x80\x02R\rlostSnapshots\"r\n" +
 	"\x03Lag\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1f\n" +

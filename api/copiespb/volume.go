@@ -1,0 +1,47 @@
+package copiespb
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Dir is the directory in which a machine shows the volumes that it writes to. It is empty after a boot.
+const Dir = "/run/waypoint-volumes"
+
+// Path returns where containers find the files of the volume with an ID. The path exists only on the writer.
+func Path(id string) string { return Dir + "/" + id }
+
+// SnapshotPath returns where the writer shows a snapshot of a volume, read-only.
+func SnapshotPath(id, snapshotID string) string { return Path(id) + "." + snapshotID }
+
+// Source returns the name of the Docker volume through which containers mount the volume, such as "shop_uploads.ID".
+func (v *Volume) Source() string {
+	allowed := func(r rune) rune {
+		isLetter := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
+		if isLetter || ('0' <= r && r <= '9') || strings.ContainsRune("_.-", r) {
+			return r
+		}
+		return '-'
+	}
+	return strings.Map(allowed, v.GetProject()+"_"+v.GetName()) + "." + v.GetId()
+}
+
+// Holder returns the holder on a machine, or nil.
+func (v *Volume) Holder(machine string) *Holder {
+	at := slices.IndexFunc(v.GetHolders(), func(h *Holder) bool { return h.GetMachine() == machine })
+	if at < 0 {
+		return nil
+	}
+	return v.GetHolders()[at]
+}
+
+// Compare orders rounds from old to new. A nil round is older than all others.
+func (r *Round) Compare(other *Round) int {
+	return cmp.Or(
+		cmp.Compare(r.GetGeneration(), other.GetGeneration()), cmp.Compare(r.GetSequence(), other.GetSequence()))
+}
+
+// Time returns when the round was taken, by its writer's clock.
+func (r *Round) Time() time.Time { return time.UnixMicro(int64(r.GetSequence())) }
