@@ -8619,7 +8619,7 @@ func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
 }
 
 // CopiesAdvance lets the state machine take the next steps for the volumes of a workspace. The leader adds what only
-// it can know.
+// it can know, and the rows of the machines record it. Without a project, the command does only that.
 type CopiesAdvance struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Project   string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`

@@ -262,8 +262,13 @@ type Machine struct {
 	// drain is set from the start of a drain until the machine has its work back.
 	Drain *Drain `protobuf:"bytes,11,opt,name=drain,proto3" json:"drain,omitempty"`
 	// spread_boot_id is the boot in which the machine last got its share of instances and database members.
-	SpreadBootId  string                 `protobuf:"bytes,12,opt,name=spread_boot_id,json=spreadBootId,proto3" json:"spread_boot_id,omitempty"`
-	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	SpreadBootId string                 `protobuf:"bytes,12,opt,name=spread_boot_id,json=spreadBootId,proto3" json:"spread_boot_id,omitempty"`
+	CreatedAt    *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	// down_since is set while the leader has no contact with the machine. The leader only looks while there are volumes
+	// with copies.
+	DownSince *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=down_since,json=downSince,proto3" json:"down_since,omitempty"`
+	// lost is true if the machine has been down for long enough for a takeover.
+	Lost          bool `protobuf:"varint,15,opt,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -387,6 +392,20 @@ func (x *Machine) GetCreatedAt() *timestamppb.Timestamp {
 		return x.CreatedAt
 	}
 	return nil
+}
+
+func (x *Machine) GetDownSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DownSince
+	}
+	return nil
+}
+
+func (x *Machine) GetLost() bool {
+	if x != nil {
+		return x.Lost
+	}
+	return false
 }
 
 // Facts are what a machine service reports about its machine.
@@ -2185,7 +2204,7 @@ var File_api_machinepb_machine_proto protoreflect.FileDescriptor
 
 const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd5\x03\n" +
+	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa4\x04\n" +
 	"\aMachine\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tsystem_id\x18\x02 \x01(\tR\bsystemId\x12\x10\n" +
@@ -2202,7 +2221,10 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x05drain\x18\v \x01(\v2\x17.waypoint.machine.DrainR\x05drain\x12$\n" +
 	"\x0espread_boot_id\x18\f \x01(\tR\fspreadBootId\x129\n" +
 	"\n" +
-	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"\xc4\x04\n" +
+	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x129\n" +
+	"\n" +
+	"down_since\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tdownSince\x12\x12\n" +
+	"\x04lost\x18\x0f \x01(\bR\x04lost\"\xc4\x04\n" +
 	"\x05Facts\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x127\n" +
 	"\tbooted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bbootedAt\x12-\n" +
@@ -2439,63 +2461,64 @@ var file_api_machinepb_machine_proto_depIdxs = []int32{
 	34, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
 	6,  // 2: waypoint.machine.Machine.drain:type_name -> waypoint.machine.Drain
 	34, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
-	34, // 4: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
-	35, // 5: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
-	36, // 6: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
-	1,  // 7: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
-	2,  // 8: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
-	34, // 9: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
-	34, // 10: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
-	0,  // 11: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
-	4,  // 12: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
-	33, // 13: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
-	9,  // 14: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
-	37, // 15: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
-	3,  // 16: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
-	37, // 17: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
-	10, // 18: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
-	7,  // 19: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	0,  // 20: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
-	7,  // 21: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	4,  // 22: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
-	4,  // 23: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
-	8,  // 24: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
-	7,  // 25: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
-	11, // 26: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
-	10, // 27: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
-	1,  // 28: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
-	4,  // 29: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
-	4,  // 30: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
-	5,  // 31: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
-	4,  // 32: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
-	7,  // 33: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
-	32, // 34: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
-	38, // 35: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
-	12, // 36: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
-	14, // 37: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
-	16, // 38: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
-	18, // 39: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
-	20, // 40: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
-	22, // 41: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
-	24, // 42: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
-	26, // 43: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
-	28, // 44: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
-	30, // 45: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
-	13, // 46: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
-	15, // 47: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
-	17, // 48: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
-	19, // 49: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
-	21, // 50: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
-	23, // 51: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
-	25, // 52: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
-	27, // 53: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
-	29, // 54: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
-	31, // 55: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
-	46, // [46:56] is the sub-list for method output_type
-	36, // [36:46] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	34, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
+	34, // 5: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
+	35, // 6: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
+	36, // 7: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
+	1,  // 8: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
+	2,  // 9: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
+	34, // 10: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
+	34, // 11: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
+	0,  // 12: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
+	4,  // 13: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
+	33, // 14: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
+	9,  // 15: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
+	37, // 16: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
+	3,  // 17: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
+	37, // 18: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
+	10, // 19: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
+	7,  // 20: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	0,  // 21: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
+	7,  // 22: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	4,  // 23: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
+	4,  // 24: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
+	8,  // 25: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
+	7,  // 26: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
+	11, // 27: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
+	10, // 28: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
+	1,  // 29: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
+	4,  // 30: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
+	4,  // 31: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
+	5,  // 32: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
+	4,  // 33: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
+	7,  // 34: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
+	32, // 35: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
+	38, // 36: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
+	12, // 37: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
+	14, // 38: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
+	16, // 39: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
+	18, // 40: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
+	20, // 41: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
+	22, // 42: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
+	24, // 43: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
+	26, // 44: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
+	28, // 45: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
+	30, // 46: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
+	13, // 47: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
+	15, // 48: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
+	17, // 49: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
+	19, // 50: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
+	21, // 51: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
+	23, // 52: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
+	25, // 53: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
+	27, // 54: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
+	29, // 55: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
+	31, // 56: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
+	47, // [47:57] is the sub-list for method output_type
+	37, // [37:47] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_api_machinepb_machine_proto_init() }
