@@ -27,9 +27,12 @@ const (
 
 // Ref names a volume, and the generation in which the caller acts.
 type Ref struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	// boot_id is only for Confirm. It is the writer's boot from before the write began, since a power loss drops what
+	// the writer has not synced yet.
+	BootId        string `protobuf:"bytes,3,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -76,6 +79,13 @@ func (x *Ref) GetGeneration() uint64 {
 		return x.Generation
 	}
 	return 0
+}
+
+func (x *Ref) GetBootId() string {
+	if x != nil {
+		return x.BootId
+	}
+	return ""
 }
 
 // Piece is a part of a round. Only the first piece has a header.
@@ -286,12 +296,13 @@ var File_api_linkpb_link_proto protoreflect.FileDescriptor
 
 const file_api_linkpb_link_proto_rawDesc = "" +
 	"\n" +
-	"\x15api/linkpb/link.proto\x12\rwaypoint.link\x1a\x19api/copiespb/copies.proto\"5\n" +
+	"\x15api/linkpb/link.proto\x12\rwaypoint.link\x1a\x19api/copiespb/copies.proto\"N\n" +
 	"\x03Ref\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\"J\n" +
+	"generation\x12\x17\n" +
+	"\aboot_id\x18\x03 \x01(\tR\x06bootId\"J\n" +
 	"\x05Piece\x12-\n" +
 	"\x06header\x18\x01 \x01(\v2\x15.waypoint.link.HeaderR\x06header\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"\xbe\x01\n" +
