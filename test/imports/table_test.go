@@ -122,13 +122,14 @@ func bans() []ban {
 		},
 		{"runner agent/web/ui", "agent/leader cluster fsm rpc", "it is a client, with the rights of its token"},
 		{"machine", "cluster -cluster/datadir database fsm rpc -rpc/names", "it reaches the cluster only as a client"},
+		{"machine/btrfs", "* -errs -internal -machine/btrfs", "the store knows files, not the cluster"},
 		{"* -cmd -command -machine -test", "machine", "servers and runners must not do what needs root or ssh"},
 
 		{"* -agent -cmd -command -runner -test", "agent command runner", "processes use the parts, not the other way around"},
 		{serverParts, "agent" + notServerParts + "command runner", "a server uses its parts, not the other way around"},
 		{"runner", "agent command", "a runner is a process of its own"},
 		{"* -cmd -entrypoint -test", "entrypoint", "the entrypoint is a program of its own"},
-		{"* -rpc/rpctest -scripts -test", "internal/git/gittest internal/protofuzz internal/wait rpc/rpctest test", "it is for tests"},
+		{"* -rpc/rpctest -scripts -test", "internal/git/gittest internal/protofuzz internal/wait machine/btrfs/btrfstest rpc/rpctest test", "it is for tests"},
 	}
 }
 
@@ -207,6 +208,7 @@ func manyMethods() map[string]string {
 		"fsm/state.Tx":                  "one place to read all tables; each table's queries are in its own file",
 		"fsm/state.WriteTx":             "state.Tx, and its changes",
 		"fsm.op":                        "state.WriteTx, and the command that it applies",
+		"machine/btrfs.Volume":          "one place knows the directory of a volume: its live files, snapshots and asides",
 		"test/hosts.Lab":                "all that a test does with its machines, its laptop and its stranger",
 		"rpc/node.Service":              "a method for each call that nodes make to each other",
 		"rpc/rpctest.Fixture":           "what the tests of all services need of a node",

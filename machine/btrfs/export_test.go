@@ -1,0 +1,33 @@
+package btrfs
+
+import "bytes"
+
+// FlushesOne reports whether the store can flush a single subvolume.
+func (s *Store) FlushesOne() bool { return s.flushesOne }
+
+// SyncTogether makes the store act as if it could not.
+func (s *Store) SyncTogether() { s.flushesOne = false }
+
+// PretendOldProgram makes the store act as if "btrfs receive" could not make holes.
+func (s *Store) PretendOldProgram() { s.punchesHoles = false }
+
+// StreamThatWrites returns a stream that makes a symbolic link to target, and then writes to path.
+func StreamThatWrites(path, link, target string) []byte {
+	const cmdSymlink, attrTransaction, attrTarget = 8, 2, 17
+	id := uuid{1}
+	return encode(
+		command{cmdSubvolume, []attribute{{attrPath, []byte("s")}, {attrUUID, id[:]}, {attrTransaction, make([]byte, 8)}}},
+		command{cmdSymlink, []attribute{{attrPath, []byte(link)}, {attrTarget, []byte(target)}}},
+		writeCommand(path, 0, []byte("lost")),
+		command{kind: cmdEnd},
+	)
+}
+
+func encode(commands ...command) []byte {
+	var stream bytes.Buffer
+	w := newStreamWriter(&stream)
+	for _, c := range commands {
+		_ = w.write(c) // a bytes.Buffer does not fail
+	}
+	return stream.Bytes()
+}

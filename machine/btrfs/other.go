@@ -1,0 +1,38 @@
+//go:build !linux
+
+package btrfs
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+)
+
+// Supported returns why this machine cannot have a store.
+func Supported() error { return errors.New("volumes with copies need Linux") }
+
+// Open fails before it calls any of the following.
+
+type image struct{}
+
+func openImage(context.Context, Config) (*image, error)    { return nil, Supported() }
+func (*image) grow(*os.File) error                         { return Supported() }
+func (*image) close() error                                { return Supported() }
+func checkOperatorsDir(Config) error                       { return Supported() }
+func createSubvolume(*os.File, string) error               { return Supported() }
+func destroySubvolume(*os.File, string) error              { return Supported() }
+func createSnapshot(_, _ *os.File, _ string, _ bool) error { return Supported() }
+func setReadOnly(*os.File, bool) error                     { return Supported() }
+func setReceived(*os.File, uuid) error                     { return Supported() }
+func describe(*os.File) (subvolume, error)                 { return subvolume{}, Supported() }
+func hasNested(*os.File) (bool, error)                     { return false, Supported() }
+func commit(*os.File) (uint64, error)                      { return 0, Supported() }
+func syncAll(*os.File) error                               { return Supported() }
+func wakeCleaner(*os.File) error                           { return Supported() }
+func isReadOnly(*os.File) bool                             { return false }
+func compress(string) error                                { return Supported() }
+func sendPipe() (r, w *os.File, err error)                 { return nil, nil, Supported() }
+func sendSnapshot(*os.File, uint64, bool, *os.File) error  { return Supported() }
+func nextData(_ *os.File, _, _ uint64) (uint64, error)     { return 0, Supported() }
+func inodeOf(fs.FileInfo) inode                            { return inode{} }

@@ -1,0 +1,153 @@
+package btrfs
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path"
+	"slices"
+	"strings"
+)
+
+// maxOutline bounds the bytes of memory that an outline takes.
+const maxOutline = 16 * mib
+
+// outline is a stream that says where files have changed, without their data.
+//
+// The kernel's own stream is slow for files that have room to grow into, such as the log of InnoDB. After a small
+// write, it has the whole rest of a preallocated extent, or the whole hole at the end of a file, as zeros. So this
+// package asks only for the places, and reads what is not a hole from the snapshot.
+type outline struct {
+	commands []command
+	// files has, for the index of each command that stands for data, the path of its file in the snapshot.
+	files map[int]string
+}
+
+// readOutline returns the outline of the difference between the snapshot at dir and the subvolume with the ID parent.
+// It returns nil if the difference is too large for that, or if it cannot find a file.
+func readOutline(ctx context.Context, dir string, parent uint64) (*outline, error) {
+	tooLarge := errors.New("the outline is too large")
+	var commands []command
+	var size int
+	err := kernelStream(ctx, dir, parent, false, func(c command) error {
+		for _, a := range c.attributes {
+			size += len(a.value) + 48 // with the attribute's share of slices
+		}
+		if size > maxOutline {
+			return tooLarge
+		}
+		commands = append(commands, c.clone())
+		return nil
+	})
+	if errors.Is(err, tooLarge) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return newOutline(commands), nil
+}
+
+// newOutline finds the files of the commands. A command has the path that its file has at that point of the stream,
+// and later commands may rename the file or a directory above it. It returns nil if a file loses its path.
+func newOutline(commands []command) *outline {
+	// changes has the indexes of the commands that take a path away from what has it.
+	changes := map[string][]int{}
+	for i, c := range commands {
+		if c.kind == cmdRename || c.kind == cmdUnlink {
+			changes[c.text(attrPath)] = append(changes[c.text(attrPath)], i)
+		}
+		if c.kind == cmdRename {
+			changes[c.text(attrPathTo)] = append(changes[c.text(attrPathTo)], i)
+		}
+	}
+	o := &outline{commands: commands, files: map[int]string{}}
+	for i, c := range commands {
+		if c.kind != cmdUpdateExtent {
+			continue
+		}
+		file := c.text(attrPath)
+		for next := nextChange(changes, file, i); next >= 0; next = nextChange(changes, file, next) {
+			change := commands[next]
+			below, isMoved := strings.CutPrefix(file+"/", change.text(attrPath)+"/")
+			if change.kind != cmdRename || !isMoved {
+				return nil
+			}
+			file = path.Join(change.text(attrPathTo), below)
+		}
+		o.files[i] = file
+	}
+	return o
+}
+
+// nextChange returns the first index after the given one that changes a file's path, or -1.
+func nextChange(changes map[string][]int, file string, after int) int {
+	first := -1
+	for ; file != "." && file != "/"; file = path.Dir(file) {
+		indexes := changes[file]
+		i, _ := slices.BinarySearch(indexes, after+1)
+		if i < len(indexes) && (first < 0 || indexes[i] < first) {
+			first = indexes[i]
+		}
+	}
+	return first
+}
+
+// fill writes the stream with the data from the snapshot at dir.
+func (o *outline) fill(ctx context.Context, dir string, out *holeWriter) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	buffer := make([]byte, maxData)
+	for i, c := range o.commands {
+		if c.kind == cmdUpdateExtent {
+			err = inRoot(root, o.files[i], func(file *os.File) error { return fillExtent(ctx, c, file, buffer, out) })
+		} else {
+			err = out.write(c)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fillExtent writes the part of a file that a command stands for.
+func fillExtent(ctx context.Context, c command, file *os.File, buffer []byte, out *holeWriter) error {
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	name, size, offset := c.text(attrPath), uint64(info.Size()), c.number(attrOffset)
+	end := min(offset+c.number(attrSize), size)
+	for offset < size {
+		// A hole is sent up to its end, even beyond that of the command. The kernel gives only the lower 32 bits of a
+		// hole's size.
+		data, err := nextData(file, offset, size)
+		if err != nil {
+			return err
+		}
+		if data > offset {
+			if err := out.zeros(name, offset, data-offset); err != nil {
+				return err
+			}
+		}
+		if data >= end {
+			break
+		}
+		piece := buffer[:min(end-data, maxData)]
+		if _, err := file.ReadAt(piece, int64(data)); err != nil {
+			return err
+		}
+		if err := out.write(writeCommand(name, data, piece)); err != nil {
+			return err
+		}
+		offset = data + uint64(len(piece))
+		if offset == end || ctx.Err() != nil {
+			break
+		}
+	}
+	return ctx.Err()
+}

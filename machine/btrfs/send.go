@@ -1,0 +1,124 @@
+package btrfs
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"waypoint/internal/task"
+)
+
+// blockSize is the smallest hole that a file can have.
+const blockSize = 4096
+
+// Send writes the difference between the snapshot name and its parent to w, or all files if parent is empty. The parent
+// may be any snapshot of the volume that the receiver has. Runs of zeros take no room in the stream.
+func (v *Volume) Send(ctx context.Context, name, parent string, w io.Writer) error {
+	if err := v.check(name); err != nil {
+		return err
+	}
+	if err := v.send(ctx, v.SnapshotPath(name), parent, &holeWriter{stream: newStreamWriter(w)}); err != nil {
+		return fmt.Errorf("send the snapshot %s: %w", name, err)
+	}
+	return nil
+}
+
+func (v *Volume) send(ctx context.Context, path, parent string, out *holeWriter) error {
+	if parent == "" {
+		return kernelStream(ctx, path, 0, true, out.write)
+	}
+	if err := v.check(parent); err != nil {
+		return err
+	}
+	older, err := withDir(v.SnapshotPath(parent), describe)
+	if err != nil {
+		return err
+	}
+	outline, err := readOutline(ctx, path, older.id)
+	if err != nil {
+		return err
+	}
+	if outline == nil {
+		return kernelStream(ctx, path, older.id, true, out.write)
+	}
+	return outline.fill(ctx, path, out)
+}
+
+// kernelStream visits the commands that the kernel sends for the snapshot at path. See sendSnapshot.
+func kernelStream(ctx context.Context, path string, parent uint64, withData bool, visit func(command) error) error {
+	r, w, err := sendPipe()
+	if err != nil {
+		return err
+	}
+	// The kernel stops when nobody can read the pipe.
+	stop := context.AfterFunc(ctx, func() { r.Close() })
+	defer stop()
+	var sendError error
+	var sender task.WaitGroup
+	sender.Go(func() {
+		defer w.Close()
+		sendError = inDir(path, func(dir *os.File) error { return sendSnapshot(dir, parent, withData, w) })
+	})
+	err = readStream(r, visit)
+	r.Close()
+	sender.Wait()
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return ctx.Err()
+	case sendError != nil && (err == nil || errors.Is(err, io.ErrUnexpectedEOF)):
+		return sendError
+	}
+	return err
+}
+
+// holeWriter writes a stream in which each run of zeros is one command that makes a hole.
+type holeWriter struct {
+	stream *streamWriter
+	// The run that has not been written yet is in the file path, from start to end.
+	path       string
+	start, end uint64
+}
+
+func (h *holeWriter) write(c command) error {
+	data := c.get(attrData)
+	if c.kind == cmdWrite && len(data) >= blockSize && isZero(data) {
+		return h.zeros(c.text(attrPath), c.number(attrOffset), uint64(len(data)))
+	}
+	if err := h.endRun(); err != nil {
+		return err
+	}
+	return h.stream.write(c)
+}
+
+func isZero(data []byte) bool {
+	return len(data) == 0 || data[0] == 0 && bytes.Equal(data[1:], data[:len(data)-1])
+}
+
+// zeros has the effect of a command that writes zeros.
+func (h *holeWriter) zeros(path string, offset, size uint64) error {
+	continuesRun := path == h.path && h.start <= offset && offset <= h.end
+	if !continuesRun {
+		if err := h.endRun(); err != nil {
+			return err
+		}
+		h.path, h.start = path, offset
+	}
+	h.end = max(h.end, offset+size)
+	return nil
+}
+
+func (h *holeWriter) endRun() error {
+	path, start, end := h.path, h.start, h.end
+	h.path, h.start, h.end = "", 0, 0
+	if start == end {
+		return nil
+	}
+	// A hole does not make a file longer, as the writes would have.
+	if err := h.stream.write(writeCommand(path, end-1, []byte{0})); err != nil {
+		return err
+	}
+	return h.stream.write(holeCommand(path, start, end-start))
+}

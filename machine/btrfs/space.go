@@ -1,0 +1,92 @@
+package btrfs
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"waypoint/internal/amount"
+	"waypoint/internal/diskspace"
+)
+
+const (
+	mib = 1 << 20
+	gib = 1 << 30
+
+	// smallestImage leaves btrfs enough room for its own records.
+	smallestImage = 256 * mib
+	// growStep is the unit in which an image grows.
+	growStep = 64 * mib
+	// warnPercent is the use from which a store is reported as filling up.
+	warnPercent = 80
+)
+
+// Usage says how full a store is.
+type Usage struct {
+	// Used and Limit are bytes. Limit includes what the image may still grow by.
+	Used, Limit uint64
+	// Problem says what the operator should mend, and how. It is empty if all is well.
+	Problem string
+}
+
+// Usage measures the store. It is cheap.
+func (s *Store) Usage() Usage {
+	inner, err := diskspace.Measure(s.cfg.Dir)
+	if err != nil {
+		return Usage{Problem: fmt.Sprintf("the store in %s cannot be measured: %v", s.cfg.Dir, err)}
+	}
+	usage := Usage{Used: inner.Size - inner.Free, Limit: inner.Size}
+	disk := s.cfg.Dir
+	if s.image != nil {
+		disk = filepath.Dir(s.cfg.File)
+		host, err := diskspace.Measure(disk)
+		if err == nil {
+			usage.Limit = largestSize(inner.Size, s.cfg.Limit, host)
+		}
+	}
+	s.mu.Lock()
+	growError := s.growError
+	s.mu.Unlock()
+	switch {
+	case isReadOnly(s.top):
+		usage.Problem = fmt.Sprintf(`the store in %s has become read-only: look for the cause with "journalctl -k", `+
+			"and then reboot the machine", s.cfg.Dir)
+	case growError != nil:
+		usage.Problem = "the store cannot grow: " + growError.Error()
+	case usage.Used >= usage.Limit/100*warnPercent:
+		usage.Problem = fmt.Sprintf("the store is over %d%% full, and writes to its volumes fail when it is full: "+
+			"delete files, or make room on the disk of %s", warnPercent, disk)
+	}
+	return usage
+}
+
+// hostReserve is the part of the host's disk that an image leaves to everything else.
+func hostReserve(host diskspace.Usage) uint64 { return min(max(host.Size/10, gib), 10*gib) }
+
+// largestSize returns the size that an image may reach. A limit of 0 is none.
+func largestSize(size, limit uint64, host diskspace.Usage) uint64 {
+	room := host.Free - min(host.Free, hostReserve(host))
+	largest := size + room/growStep*growStep
+	if limit != 0 {
+		largest = min(largest, limit)
+	}
+	return max(largest, size)
+}
+
+// wantedSize returns the size that an image should have when btrfs has given assigned bytes of it to data or metadata.
+//
+// The bytes in use would be the wrong measure. They do not include what is still in the page cache, and btrfs can run
+// out of room for metadata while the parts for data are half empty.
+func wantedSize(size, assigned uint64) uint64 {
+	// Btrfs assigns up to 1 GiB at a time, and the rest is for what apps write until the image has grown.
+	spare := min(gib+assigned/2, 3*gib)
+	if size >= assigned+spare {
+		return size
+	}
+	return (assigned + spare + spare/2) / growStep * growStep
+}
+
+// errHostIsFull explains why an image does not get the size that it should have.
+func errHostIsFull(file string, host diskspace.Usage) error {
+	return fmt.Errorf("it leaves the last %s of the disk of %s to the system: make room there",
+		amount.Bytes(hostReserve(host)), filepath.Dir(file))
+}

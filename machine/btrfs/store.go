@@ -1,0 +1,241 @@
+// Package btrfs keeps the files of volumes in a btrfs file system, the store. It takes snapshots of them, and turns the
+// difference between two snapshots into a stream and back. It must not know the cluster, nor who may write.
+//
+// A store has this layout, in which each line but the first two is a subvolume:
+//
+//	volumes/                    only root may enter it
+//	  ID/
+//	    live-GENERATION         the files that apps write
+//	    aside-GENERATION-TIME   what was once live
+//	    snapshots/              all that "btrfs receive" can reach
+//	      NAME
+//
+// A name that begins with a dot belongs to unfinished work, and Open removes it.
+package btrfs
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"waypoint/internal/task"
+)
+
+const (
+	// growInterval is short, because an app can write several hundred MB into the page cache in this time.
+	growInterval = 200 * time.Millisecond
+	// cleanInterval is how long deleted snapshots wait at most until the kernel is asked to free them.
+	cleanInterval = 2 * time.Second
+)
+
+// Config says where a store is.
+type Config struct {
+	// Dir is a directory on btrfs that the operator names, or the mount point of File.
+	Dir string
+	// File is the image that has the file system. It is empty if Dir is on the operator's btrfs.
+	File string
+	// Limit is the size in bytes beyond which File does not grow. With 0, only the host's disk limits it.
+	Limit  uint64
+	Logger hclog.Logger
+}
+
+func (c Config) volumes() string { return filepath.Join(c.Dir, "volumes") }
+
+// Store is an open store. Its methods are safe for concurrent use.
+type Store struct {
+	cfg   Config
+	top   *os.File // the directory of the volumes
+	image *image   // nil on the operator's btrfs
+
+	receiver string // the path of the program btrfs
+	// punchesHoles is false if the program is too old for the command that makes a hole.
+	punchesHoles bool
+	// flushesOne says whether flushSubvolume works with this kernel.
+	flushesOne bool
+	// openedIn is the last transaction before the store was opened.
+	openedIn uint64
+
+	hasTrash atomic.Bool // whether a subvolume was deleted since the kernel was last asked to free them
+
+	mu        sync.Mutex
+	growError error
+}
+
+// Exists reports whether a store was made before.
+func Exists(cfg Config) bool {
+	path := cfg.File
+	if path == "" {
+		path = cfg.volumes()
+	}
+	_, err := os.Stat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// Open makes and mounts the store if that is needed, or takes over its mount. It removes what interrupted work has
+// left. Only one Store at a time may use a directory.
+func Open(ctx context.Context, cfg Config) (*Store, error) {
+	if cfg.Logger == nil {
+		cfg.Logger = hclog.NewNullLogger()
+	}
+	s := &Store{cfg: cfg}
+	if err := s.open(ctx); err != nil {
+		return nil, errors.Join(fmt.Errorf("open the store in %s: %w", cfg.Dir, err), s.Close())
+	}
+	return s, nil
+}
+
+func (s *Store) open(ctx context.Context) (err error) {
+	if err := Supported(); err != nil {
+		return err
+	}
+	s.receiver, s.punchesHoles, err = findReceiver(ctx)
+	if err != nil {
+		return err
+	}
+	if s.cfg.File == "" {
+		err = checkOperatorsDir(s.cfg)
+	} else {
+		s.image, err = openImage(ctx, s.cfg)
+	}
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(s.cfg.volumes(), 0o700); err != nil {
+		return err
+	}
+	s.top, err = os.Open(s.cfg.volumes())
+	if err != nil {
+		return err
+	}
+	s.grow()
+	if err := s.removeUnfinished(); err != nil {
+		return err
+	}
+	s.flushesOne = s.canFlushOne()
+	s.openedIn, err = commit(s.top)
+	return err
+}
+
+// removeUnfinished removes half-received rounds and the like.
+func (s *Store) removeUnfinished() error {
+	ids, err := s.Volumes()
+	if err != nil {
+		return err
+	}
+	dirs := []string{s.cfg.volumes()}
+	for _, id := range ids {
+		dirs = append(dirs, s.Volume(id).Dir(), s.Volume(id).snapshots())
+	}
+	for _, dir := range dirs {
+		names, err := namesIn(dir)
+		if err != nil {
+			return err
+		}
+		for _, name := range names {
+			if !isUnfinished(name) {
+				continue
+			}
+			if err := s.remove(filepath.Join(dir, name)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Run grows the image ahead of need, and has the kernel free deleted snapshots. It returns when ctx ends, and the
+// store stays mounted.
+func (s *Store) Run(ctx context.Context) error {
+	return task.Run(ctx,
+		func(ctx context.Context) error { return every(ctx, growInterval, s.grow) },
+		func(ctx context.Context) error { return every(ctx, cleanInterval, s.clean) },
+	)
+}
+
+func every(ctx context.Context, interval time.Duration, work func()) error {
+	for {
+		if err := task.Sleep(ctx, interval); err != nil {
+			return err
+		}
+		work()
+	}
+}
+
+func (s *Store) grow() {
+	if s.image == nil {
+		return
+	}
+	err := s.image.grow(s.top)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil && s.growError == nil {
+		s.cfg.Logger.Warn("the store cannot grow", "error", err)
+	}
+	s.growError = err
+}
+
+// clean wakes the kernel's cleaner. By itself that runs twice a minute, and the hundreds of deleted snapshots that
+// gather in this time slow down all rounds.
+func (s *Store) clean() {
+	if !s.hasTrash.Swap(false) {
+		return
+	}
+	if err := wakeCleaner(s.top); err != nil {
+		s.cfg.Logger.Warn("cannot free deleted snapshots", "error", err)
+	}
+}
+
+// Close closes the store's files, after Run has returned. The store stays mounted, so apps can go on.
+func (s *Store) Close() error {
+	var err error
+	if s.top != nil {
+		err = s.top.Close()
+	}
+	if s.image != nil {
+		err = errors.Join(err, s.image.close())
+	}
+	return err
+}
+
+// Volumes returns the IDs of the volumes that have files in the store, sorted.
+func (s *Store) Volumes() ([]string, error) { return finishedIn(s.cfg.volumes()) }
+
+// Volume returns the volume with an ID, which need not exist. It touches nothing.
+func (s *Store) Volume(id string) *Volume { return &Volume{store: s, id: id} }
+
+// namesIn lists the directories in a directory, in order. A directory that is missing is empty.
+func namesIn(dir string) ([]string, error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var names []string
+	for _, entry := range entries {
+		if entry.IsDir() {
+			names = append(names, entry.Name())
+		}
+	}
+	return names, err
+}
+
+// finishedIn lists a directory without unfinished work.
+func finishedIn(dir string) ([]string, error) {
+	names, err := namesIn(dir)
+	return slices.DeleteFunc(names, isUnfinished), err
+}
+
+func isUnfinished(name string) bool { return strings.HasPrefix(name, ".") }
+
+// unfinishedName returns a new name for unfinished work.
+func unfinishedName() string { return "." + rand.Text() }
