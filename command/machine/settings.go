@@ -17,10 +17,12 @@ import (
 func SettingsCommand() *cli.Command {
 	f := cli.NewFlags()
 	var remote bool
-	var servers uint
+	var servers, copies uint
 	f.Bool(&remote, "remote",
 		`run "waypoint up" and the other jobs on the cluster's runners by default; -remote=false ends that`)
 	f.Uint(&servers, "servers", 0, "the `number` of servers that the cluster should have: 3 or 5")
+	f.Uint(&copies, "volume-copies", 0,
+		"the `number` of machines that keep a new volume whose block does not say; with 1, it is a plain volume")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show or change the settings of all machines",
@@ -30,10 +32,13 @@ With -remote, every user's "waypoint up" sends the project to the cluster. Scrip
 own machine then need -local.
 
 "waypoint machine add" makes a new machine a server while the cluster has fewer than -servers, and otherwise a worker.
-Changing the number does not change the machines that the cluster has.`,
+Changing the number does not change the machines that the cluster has.
+
+-volume-copies changes no existing volume. For copies, the machines must reach each other at port 9707/tcp.`,
 		Examples: `waypoint machine settings
 			waypoint machine settings -remote
-			waypoint machine settings -servers=5`,
+			waypoint machine settings -servers=5
+			waypoint machine settings -volume-copies=3`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if err := cli.NoArgs(args); err != nil {
@@ -43,7 +48,13 @@ Changing the number does not change the machines that the cluster has.`,
 				return cli.Usagef("-servers must be an odd number, such as 3 or 5: " +
 					"an even number survives no more failures than one server less")
 			}
-			change := &machinepb.SetSettingsRequest{Servers: uint32(min(servers, math.MaxUint32))}
+			if f.IsSet("volume-copies") && copies == 0 {
+				return cli.Usagef("-volume-copies must be at least 1, which makes new volumes plain ones")
+			}
+			change := &machinepb.SetSettingsRequest{
+				Servers:      uint32(min(servers, math.MaxUint32)),
+				VolumeCopies: uint32(min(copies, math.MaxUint32)),
+			}
 			if f.IsSet("remote") {
 				change.Remote = &remote
 			}
@@ -90,9 +101,14 @@ func showSettings(w io.Writer, s *machinepb.Settings) error {
 	if s.GetNetwork() == machinepb.Network_NETWORK_MESH {
 		network = fmt.Sprintf("WireGuard mesh %s, on UDP port %d", s.GetMeshPrefix(), s.GetMeshPort())
 	}
+	volumes := "plain, on one machine"
+	if s.GetVolumeCopies() > 1 {
+		volumes = fmt.Sprintf("kept on up to %d machines", s.GetVolumeCopies())
+	}
 	fields := &output.Fields{}
 	fields.Add("Jobs run", jobs)
 	fields.Add("Servers wanted", servers)
 	fields.Add("Network", network)
+	fields.Add("New volumes", volumes)
 	return fields.Write(w, "")
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"path"
+	"regexp"
 	"sync"
 
 	"github.com/posener/complete"
@@ -56,6 +58,7 @@ type addOptions struct {
 	ssh                *sshOptions
 	from               *fromOptions
 	addrs, publicAddrs map[string]string
+	volumeDir          string
 }
 
 // addFlags adds the flags of the commands that set up machines.
@@ -65,6 +68,8 @@ func addFlags(f *cli.Flags) *addOptions {
 		"`name=address` at which the other machines reach a machine; may be repeated; default: one that works")
 	f.Map(&a.publicAddrs, "public-addr",
 		"`name=address` at which visitors reach a machine; may be repeated; default: its public address")
+	f.String(&a.volumeDir, "volume-dir", "", complete.PredictAnything,
+		"`directory` on btrfs in which these machines keep volumes with copies; default: a file in /var/lib")
 	return a
 }
 
@@ -83,11 +88,26 @@ func (a *addOptions) options(env *cli.Env, destinations []string) (o setup.Optio
 	if o.PublicAddrs, err = parseAddrs("public-addr", a.publicAddrs); err != nil {
 		return o, err
 	}
+	if o.VolumeDir, err = parseVolumeDir(a.volumeDir); err != nil {
+		return o, err
+	}
 	if o.Programs, err = a.from.open(env); err != nil {
 		return o, err
 	}
 	o.Local, err = setup.OpenLocal(env.Getenv)
 	return o, err
+}
+
+func parseVolumeDir(text string) (string, error) {
+	if text == "" {
+		return "", nil
+	}
+	dir := path.Clean(text)
+	if !regexp.MustCompile(`^/[\w./@+-]{1,200}$`).MatchString(dir) {
+		return "", cli.Usagef("-volume-dir=%s: use an absolute path without spaces or special characters, "+
+			"such as /srv/waypoint", text)
+	}
+	return dir, nil
 }
 
 func parseAddrs(flag string, texts map[string]string) (map[string]netip.Addr, error) {

@@ -130,6 +130,7 @@ func (s *Setup) configureCluster(ctx context.Context) error {
 		request.Network, request.Servers = p.network, uint32(p.servers)
 		if p.fresh {
 			request.Remote = new(true)
+			request.VolumeCopies = uint32(p.volumeCopies)
 		}
 		if p.mesh() {
 			request.MeshPrefix, request.MeshPort = p.meshPrefix.String(), uint32(p.meshPort)

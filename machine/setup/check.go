@@ -145,13 +145,14 @@ func checkPlan(s *survey, p *Plan) (problems Problems) {
 		case p.AwaitsUpgrade:
 		default:
 			problems = append(problems, checkSoftware(s, p, m)...)
+			problems = append(problems, checkVolumeDir(m)...)
 		}
 	}
 	return slices.Concat(problems, checkSwarms(s, p), checkClocks(s.all()))
 }
 
 // optionalPackages are those that only some features need.
-func optionalPackages() []string { return []string{"git", "ca-certificates"} }
+func optionalPackages() []string { return []string{"rsync", "git", "ca-certificates"} }
 
 func checkSoftware(s *survey, p *Plan, m *Machine) (problems Problems) {
 	f := m.facts

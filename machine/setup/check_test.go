@@ -48,7 +48,7 @@ func TestEachProblemNamesItsMachineAndRemedy(t *testing.T) {
 			b.holders[port{"udp", "", 53, forDNS, false}] = "named"
 			b.holders[port{"udp", "203.0.113.2", 53, forLocalDNS, false}] = "named"
 		})},
-		{b, "a cannot reach it at 203.0.113.2, on 9701/tcp, 9702/tcp, 9703/tcp, 9703/udp, 9706/udp (no answer)",
+		{b, "a cannot reach it at 203.0.113.2, on 9701/tcp, 9702/tcp, 9703/tcp, 9703/udp, 9706/udp, 9707/tcp (no answer)",
 			three(func(_ *survey, a, _ *facts) { block(a, "203.0.113.2") })},
 		{b, "belongs to the cluster other", three(func(s *survey, a, b *facts) {
 			withServer(t, s, a, "", release)

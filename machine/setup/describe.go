@@ -24,6 +24,9 @@ func (p *Plan) describe(s *survey) {
 	if p.fresh {
 		step(`run "waypoint up" and its like on the machines`)
 	}
+	if p.fresh && p.volumeCopies > 1 {
+		step("keep each new volume on up to %d machines", p.volumeCopies)
+	}
 	if domain := s.wishes.URLs.GetDomain(); domain != "" {
 		step("serve apps at APP.%s", domain)
 	}
@@ -65,6 +68,7 @@ func (p *Plan) stepsOf(s *survey, m *Machine) []string {
 	step(f.Node != nil && !f.Server.Active, "start the server")
 	step(f.Node != nil && f.serverConfig.values["bootstrap"] == "true",
 		"remove bootstrap from server.hcl, which could create a second cluster")
+	step(m.volumeDir != f.volumeDir, "keep volumes with copies in %s", m.volumeDir)
 	step(m.newService || !f.Service.Active, "start the machine service")
 	step(m.newRunner && p.swarm, "start a runner, and put Docker into the swarm")
 	step(m.newRunner && !p.swarm || !m.newRunner && !f.Runner.Active, "start the runner")
@@ -90,7 +94,9 @@ func (p *Plan) notes(s *survey) (notes []string) {
 			servers++
 		}
 		note(len(m.packages) > 0 && !f.platform.has("apt-get") && !p.AwaitsUpgrade,
-			"%s lacks %s, which some builds need.", m.Name, strings.Join(m.packages, " and "))
+			"%s lacks %s, which some builds and volumes need.", m.Name, strings.Join(m.packages, " and "))
+		note(f.platform.lacksBtrfs && s.registered(m.Name) == nil,
+			"The kernel of %s has no btrfs, or is older than 5.10, so the machine can keep only plain volumes.", m.Name)
 	}
 	note(servers < 3, "With fewer than three servers, the cluster stops when one of them is off. "+
 		`"waypoint machine add" adds more.`)

@@ -33,7 +33,7 @@ func (p *Plan) firewallRules(s *survey, m *Machine) (rules []rule) {
 		sources = append(sources, parseAddr(other.GetMachine().GetAddr()))
 	}
 	sources = filter(sources, func(addr netip.Addr) bool { return addr.IsValid() && addr != m.Addr })
-	for _, needed := range slices.Concat(m.serverPorts(), p.meshPorts(), p.swarmPorts()) {
+	for _, needed := range slices.Concat(m.serverPorts(), p.meshPorts(), p.swarmPorts(), []port{copiesPort()}) {
 		isServers := slices.Contains(m.serverPorts(), needed)
 		switch {
 		case isServers && m.firstStart != "" && needed.purpose != "gossip":

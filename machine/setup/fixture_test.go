@@ -78,7 +78,7 @@ func finished(t *testing.T, machines ...*facts) *survey {
 	for _, f := range machines {
 		withServer(t, s, f, configHeading, release)
 		withRunner(s, f, runnerpb.SwarmRole_SWARM_ROLE_MANAGER)
-		f.platform.commands = append(f.platform.commands, "btrfs", "nft", "git")
+		f.platform.commands = append(f.platform.commands, "btrfs", "rsync", "nft", "git")
 		f.Service.Active = true
 		f.serviceLogin = storedLogin{present: true, ca: "sha256:ca", tokenID: "machine-" + f.Name}
 		s.cluster.tokens = append(s.cluster.tokens, &authpb.Token{Id: f.serviceLogin.tokenID})
@@ -136,7 +136,7 @@ func roles(p *Plan) string {
 
 // block makes all that from sends to an address get lost.
 func block(from *facts, addr string) {
-	for _, port := range []string{"9701", "9702", "9703", "9706"} {
+	for _, port := range []string{"9701", "9702", "9703", "9706", "9707"} {
 		for _, network := range []string{"tcp", "udp"} {
 			from.failures[probe.Endpoint{Network: network, Addr: addr + ":" + port}] = "no answer"
 		}

@@ -196,6 +196,9 @@ func (s *Setup) examine(ctx context.Context, f *facts, given bool) error {
 				f.newRelease)
 		}
 	}
+	if err := s.examineVolumeDir(ctx, f); err != nil {
+		return err
+	}
 	described, err := l.ask(ctx, probe.Request{Describe: true})
 	if err != nil {
 		return err

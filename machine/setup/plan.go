@@ -37,6 +37,8 @@ type Plan struct {
 	meshPrefix netip.Prefix
 	meshPort   int
 	servers    int // how many the cluster should have
+	// volumeCopies is the cluster's setting after Apply.
+	volumeCopies int
 }
 
 // Machine is the part of a plan that is about one machine.
@@ -60,7 +62,8 @@ type Machine struct {
 	// serverSettings are those of a new server that do not depend on the machine's addresses.
 	serverSettings []setting
 	newRunner      bool // the runner gets a token and its settings
-	newService     bool // the machine service gets a token
+	newService     bool // the machine service gets a token and its settings
+	volumeDir      string
 }
 
 func (p *Plan) mesh() bool { return p.network == machinepb.Network_NETWORK_MESH }
@@ -78,8 +81,10 @@ func newPlan(s *survey) *Plan {
 	isOld := func(f *facts) bool { return f.inUse() && tooOld(f.Release) }
 	p.AwaitsUpgrade = s.cluster != nil && (!s.cluster.knowsMachines() || slices.ContainsFunc(s.machines, isOld))
 	p.chooseNetwork(s)
+	p.chooseVolumeCopies(s)
 	for _, f := range s.machines {
 		isCurrent := s.registered(f.Name) != nil && s.registered(f.Name).GetTokenId() == f.serviceLogin.tokenID
+		volumeDir := cmp.Or(s.wishes.VolumeDir, f.volumeDir)
 		p.Machines = append(p.Machines, &Machine{
 			Name:        f.Name,
 			Destination: f.destination,
@@ -87,7 +92,8 @@ func newPlan(s *survey) *Plan {
 			candidates:  candidates(s, f),
 			packages:    missingPackages(f.System, p.swarm),
 			newRunner:   !s.cluster.accepts(f.runnerLogin),
-			newService:  !isCurrent || !s.cluster.accepts(f.serviceLogin),
+			newService:  !isCurrent || !s.cluster.accepts(f.serviceLogin) || volumeDir != f.volumeDir,
+			volumeDir:   volumeDir,
 		})
 	}
 	p.chooseServers(s)
@@ -189,7 +195,8 @@ func missingPackages(s *System, swarm bool) (names []string) {
 		present bool
 	}{
 		{"docker.io", s.docker.unit.Installed || s.docker.substitute != "" || !swarm},
-		{"btrfs-progs", s.platform.has("btrfs")},
+		{"btrfs-progs", s.platform.has("btrfs") || s.platform.lacksBtrfs},
+		{"rsync", s.platform.has("rsync") || s.platform.lacksBtrfs},
 		{"nftables", s.platform.has("nft")},
 		{"procps", s.platform.has("ps")},
 		{"git", s.platform.has("git")},

@@ -19,7 +19,7 @@ func TestEmptyMachinesBecomeANewCluster(t *testing.T) {
 	wantEqual(t, roles(p), "a:bootstrap b:join c:join d:worker")
 	wantEqual(t, p.fresh && p.mesh() && p.swarm, true)
 	wantEqual(t, p.meshPrefix.String(), "10.197.0.0/24")
-	wantEqual(t, strings.Join(p.Machines[0].packages, " "), "docker.io btrfs-progs nftables git")
+	wantEqual(t, strings.Join(p.Machines[0].packages, " "), "docker.io btrfs-progs rsync nftables git")
 	server := configOf(t, p.serverConfigOf(p.Machines[1]))
 	wantEqual(t, fmt.Sprint(server.values), "map[advertise:203.0.113.2:9701 archive_dir:/var/lib/waypoint-archives "+
 		"data_dir:/var/lib/waypoint dns_addr::53 gossip_advertise:203.0.113.2:9703 log_history:7d name:b "+
@@ -203,7 +203,7 @@ func TestFirewallOpensClusterPortsOnlyToMachines(t *testing.T) {
 	}
 	wantEqual(t, strings.Join(opened, " "),
 		"9701/tcp<any 9702/tcp<any 9703/tcp<2 9703/udp<2 443/tcp<any 80/tcp<any 53/tcp<any 53/udp<any "+
-			"2377/tcp<2 7946/tcp<2 7946/udp<2 4789/udp<2")
+			"2377/tcp<2 7946/tcp<2 7946/udp<2 4789/udp<2 9707/tcp<2")
 }
 
 func TestNetworkIsReadyWhenAllLiveMachinesAreConnected(t *testing.T) {

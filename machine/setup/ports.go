@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	linkport "waypoint/internal/link"
 	"waypoint/machine/probe"
 )
 
@@ -95,6 +96,9 @@ func (p *Plan) meshPorts() []port {
 	return []port{{"udp", "", p.meshPort, "the private network", true}}
 }
 
+// copiesPort returns the port at which the machine service gets the copies of volumes.
+func copiesPort() port { return port{"tcp", "", linkport.Port, "the copies of volumes", true} }
+
 // portsToOpen returns the ports that the plan newly needs on a machine. They must be free.
 func (p *Plan) portsToOpen(m *Machine) (ports []port) {
 	f := m.facts
@@ -111,6 +115,10 @@ func (p *Plan) portsToOpen(m *Machine) (ports []port) {
 	}
 	if !f.Service.Active {
 		ports = append(ports, p.meshPorts()...)
+	}
+	// A cluster that has only plain volumes must not be refused for a port that it does not use.
+	if !f.Service.Active && p.volumeCopies > 1 && !f.platform.lacksBtrfs {
+		ports = append(ports, copiesPort())
 	}
 	if !f.docker.inSwarm() && !f.Runner.Active {
 		for _, swarmPort := range p.swarmPorts() {

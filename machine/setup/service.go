@@ -73,7 +73,11 @@ func (s *Setup) register(ctx context.Context, m *Machine) (string, error) {
 	if err != nil || !m.newService {
 		return "", err
 	}
-	return s.environmentFor(secret.Text(reply.GetMachine().GetTokenId())), nil
+	environment := s.environmentFor(secret.Text(reply.GetMachine().GetTokenId()))
+	if m.volumeDir != "" {
+		environment += fmt.Sprintf("%s=%s\n", volumeDirSetting, m.volumeDir)
+	}
+	return environment, nil
 }
 
 // networkPending says what keeps the machines of the plan from having their firewall and their mesh. It waits for no

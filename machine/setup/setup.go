@@ -55,6 +55,9 @@ type Wishes struct {
 	URLs *hostnamepb.Settings
 	// Addrs and PublicAddrs override the addresses that are found, by the names of machines.
 	Addrs, PublicAddrs map[string]netip.Addr
+	// VolumeDir is the directory on btrfs in which the machines keep volumes with copies. It needs no quotes in a unit's
+	// environment file.
+	VolumeDir string
 }
 
 // Cluster is an admin's connection to a cluster.

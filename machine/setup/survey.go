@@ -41,6 +41,8 @@ type facts struct {
 	network *probe.Network
 	// clockAhead is how far the machine's clock is ahead of this computer's.
 	clockAhead time.Duration
+	// volumeDirSystem is the file system of Wishes.VolumeDir. It is "" if the directory does not exist.
+	volumeDirSystem string
 	// holders has what holds each port that is taken.
 	holders map[port]string
 	// failures has why addresses that this machine has dialed did not answer.

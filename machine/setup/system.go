@@ -28,6 +28,8 @@ type System struct {
 	Node    *datadir.Node // It is nil if the data directory holds no server.
 
 	Server, Runner, Service Unit
+	// Store is the directory that holds the machine's volumes with copies. It is "" if the machine never had any.
+	Store string
 
 	platform platform
 	docker   engine
@@ -37,6 +39,8 @@ type System struct {
 	runnerLogin, serviceLogin  storedLogin
 	// firstStart is "bootstrap" or "join" if an earlier run has begun the server's first start, and not finished it.
 	firstStart string
+	// volumeDir is the machine service's directory on btrfs, or "".
+	volumeDir string
 }
 
 // Unit is the state of a systemd unit.
@@ -53,6 +57,7 @@ type platform struct {
 	systemd      bool
 	commands     []string // those of inspectScript that are installed
 	certificates bool     // the system has the certificates of public authorities
+	lacksBtrfs   bool     // the kernel has no btrfs, or is too old for a store of volumes
 	// unfinishedPackages is true if dpkg was interrupted, or is running.
 	unfinishedPackages bool
 	firewall           string // "ufw" or "firewalld" if that is active
@@ -138,7 +143,11 @@ uname -n | show name
 file id /etc/machine-id
 (. /etc/os-release && echo "distribution=$PRETTY_NAME")
 [ -d /run/systemd/system ] && echo systemd=yes
-for command in apt-get btrfs dpkg git gzip nft ps; do command -v $command >/dev/null && echo "command=$command"; done
+for command in apt-get btrfs dpkg git gzip nft ps rsync; do
+	command -v $command >/dev/null && echo "command=$command"
+done
+grep -qw btrfs /proc/filesystems || [ -e /dev/btrfs-control ] || echo lacksBtrfs=yes
+case $(uname -r) in [2-4].* | 5.[0-9].*) echo lacksBtrfs=yes ;; esac
 [ -s /etc/ssl/certs/ca-certificates.crt ] || [ -s /etc/pki/tls/certs/ca-bundle.crt ] || [ -s /etc/ssl/ca-bundle.pem ] &&
 	echo certificates=yes
 [ -n "$(ls /var/lib/dpkg/updates)" ] || grep -Eq '^Status: .* (half-|unpacked|triggers-)' /var/lib/dpkg/status &&
@@ -161,6 +170,10 @@ file serverConfig "$1"
 file runnerConfig "$2"
 login runnerLogin "$3"
 login serviceLogin "$4"
+volumes=$(sed -n 's/^` + volumeDirSetting + `=//p' "$4" | tr -d "\"'" | tail -n 1)
+echo "volumeDir=$volumes"
+volumes=${volumes:-/var/lib/waypoint-volumes}
+[ -n "$(ls -A "$volumes")" ] && echo "store=$volumes"
 for program in $(systemctl show -p ExecStart waypoint-server.service waypoint-runner.service |
 	sed -n 's|^ExecStart={ path=\([^ ]*/waypoint\) .*|\1|p') /usr/local/bin/waypoint /usr/bin/waypoint; do
 	[ -x "$program" ] || continue
@@ -241,6 +254,7 @@ func parseSystem(output string) (*System, error) {
 			systemd:            v.has("systemd"),
 			commands:           v["command"],
 			certificates:       v.has("certificates"),
+			lacksBtrfs:         v.has("lacksBtrfs"),
 			unfinishedPackages: v.has("unfinishedPackages"),
 			firewall:           v.text("firewall"),
 			freeForData:        v.kibibytes("freeForData"),
@@ -252,6 +266,8 @@ func parseSystem(output string) (*System, error) {
 		runnerLogin:  v.login("runnerLogin"),
 		serviceLogin: v.login("serviceLogin"),
 		firstStart:   v.text("firstStart"),
+		volumeDir:    v.text("volumeDir"),
+		Store:        v.text("store"),
 	}
 	v.decode("dockerInfo", &s.docker.info)
 	var build struct{ Release string }

@@ -14,6 +14,8 @@ import (
 const (
 	// maxServers is the most servers that a cluster may want. More only make each write slower.
 	maxServers = 9
+	// maxVolumeCopies is the most machines that may keep a volume.
+	maxVolumeCopies = 5
 	// The mesh's network has room for all machines that a cluster may have, and hides few other addresses from them.
 	shortestMeshPrefix = 16
 	longestMeshPrefix  = 24
@@ -55,6 +57,9 @@ func checkSettings(req *machinepb.SetSettingsRequest) error {
 		return errs.New(errs.Invalid, "the mesh's port %d is too high: give at most %d", req.GetMeshPort(), math.MaxUint16)
 	case req.GetServers() > maxServers:
 		return errs.New(errs.Invalid, "%d servers are too many: give 3 or 5, and at most %d", req.GetServers(), maxServers)
+	case req.GetVolumeCopies() > maxVolumeCopies:
+		return errs.New(errs.Invalid, "%d copies of a volume are too many: give 3, and at most %d",
+			req.GetVolumeCopies(), maxVolumeCopies)
 	case req.GetMeshPrefix() != "" && !isMeshPrefix(req.GetMeshPrefix()):
 		return errs.New(errs.Invalid, "%q cannot be the mesh's network: give a private IPv4 network from /%d to /%d, "+
 			"such as 10.197.0.0/24", names.Short(req.GetMeshPrefix()), shortestMeshPrefix, longestMeshPrefix)
