@@ -28,7 +28,7 @@ func DrainCommand() *cli.Command {
 		Args:     "NAME",
 		Help: `It moves the primaries of databases, the instances of apps, and the work of the machine's server and
 runner to the other machines. New instances are ready before the old ones stop. It refuses if something would stop,
-such as an app with a volume on the machine: "waypoint machine check" says what.
+such as an app with a plain volume on the machine: "waypoint machine check" says what.
 
 The machine stays drained, also after a reboot, until "waypoint machine resume". Only one machine is drained at a
 time. The cluster does the work, and goes on if the command is interrupted. Without -timeout, the command waits up

@@ -87,9 +87,13 @@ func (r *lifecycleRun) moveVolume(ctx context.Context, move lifecycle.Move) erro
 			return err
 		}
 	}
+	target, err := r.targetOf(ctx, move)
+	if err != nil {
+		return err
+	}
 	restore := newSpec(jobpb.Operation_OPERATION_VOLUME_RESTORE)
 	restore.BackupAt = move.BackupAt
-	return r.jobOn(ctx, move.To, restore)
+	return r.jobOn(ctx, target, restore)
 }
 
 // restoreData repairs databases, and restores the volumes of lost machines. One failure does not keep the others down.

@@ -40,8 +40,9 @@ func RecoverCommand(runJob JobRunner) *cli.Command {
 		Args:     "DESTINATION",
 		Help: `Use it if most machines are lost for good, so that commands fail with "no quorum". It makes the
 server of the remaining machine a cluster of its own, and its Docker engine the only manager of the swarm. It
-removes the lost machines, and restores their volumes from backups. A database whose remaining member has all
-confirmed writes serves again. For any other database, it prints the commands between which you choose.
+removes the lost machines, and restores their plain volumes from backups. A database whose remaining member has all
+confirmed writes serves again. For any other database, and for a volume whose writer is lost, it prints the commands
+that bring them back.
 
 It refuses while the cluster has a quorum, or another machine with a server responds. A recovery cannot be
 undone: the lost machines must stay off. Afterward, add new ones with "waypoint machine add".
@@ -216,6 +217,7 @@ func (r *recovery) carryOut(ctx context.Context, c *lifecycle.Cluster, lost []st
 		r.todos = append(r.todos, c.Redeployments()...)
 		plan.Repairs = nil // Only a deployment moves a database into another swarm.
 	}
+	r.todos = append(r.todos, c.StrandedVolumes()...)
 	if err := r.restoreData(ctx, plan.Moves, plan.Repairs); err != nil {
 		return err
 	}

@@ -27,9 +27,9 @@ func RemoveCommand(runJob JobRunner) *cli.Command {
 	return &cli.Command{
 		Synopsis: "Take a machine out of the cluster",
 		Args:     "NAME",
-		Help: `It drains the machine, and moves its volumes to another machine through their backups. Then it
-removes the machine from the servers, the swarm and the private network, revokes its tokens, and stops its
-services. Databases get a member on another machine, if one is free. No data is deleted from the machine.
+		Help: `It drains the machine, which hands over its volumes with copies, and moves its plain volumes through their
+backups. Then it removes the machine from the servers, the swarm and the private network, revokes its tokens, and
+stops its services. Databases get a member on another machine, if one is free. No data is deleted from the machine.
 
 It refuses while the machine has the only copy of some data, or the other servers would have no quorum. A
 machine that is off can be removed too. To put another one in its place, use "waypoint machine replace".
@@ -65,6 +65,7 @@ func (r *removal) remove(ctx context.Context) error {
 	}
 	name := r.request.Name
 	if r.request.Removed && len(r.plan.Steps) == 0 {
+		r.todos = c.StrandedVolumes()
 		return r.finish(r.plan.Summary, fmt.Sprintf("Machine %s was removed already.", name))
 	}
 	if err := r.confirm(ctx, r.plan.Summary, fmt.Sprintf("Remove %s?", name)); err != nil {
@@ -131,7 +132,15 @@ func (r *removal) carryOut(ctx context.Context, addSuccessor func() error) error
 			return err
 		}
 	}
-	return unfinished(r.restoreData(ctx, restores, r.plan.Repairs))
+	if err := r.restoreData(ctx, restores, r.plan.Repairs); err != nil {
+		return unfinished(err)
+	}
+	c, err := r.readAll(ctx)
+	if err != nil {
+		return unfinished(err)
+	}
+	r.todos = append(r.todos, c.StrandedVolumes()...)
+	return nil
 }
 
 // drain returns when the machine is drained.
@@ -154,7 +163,10 @@ func (r *removal) drain(ctx context.Context) error {
 
 // evacuate drains the machine, and moves its volumes.
 func (r *removal) evacuate(ctx context.Context) error {
-	if err := r.drain(ctx); err != nil || len(r.plan.Moves) == 0 {
+	if err := r.drain(ctx); err != nil {
+		return err
+	}
+	if err := r.handOver(ctx); err != nil || len(r.plan.Moves) == 0 {
 		return err
 	}
 	if err := r.checkNoWriters(ctx); err != nil {
@@ -264,7 +276,8 @@ if [ "$(swarm ControlAvailable)" = true ]; then
 fi
 within docker swarm leave`
 
-// stopServicesScript also removes the machine from the private network, which outlives the machine service.
+// stopServicesScript also removes the machine from the private network, and the links to volumes with copies.
+// Both outlive the machine service.
 const stopServicesScript = `
 for unit in waypoint-server waypoint-runner waypoint-shutdown waypoint-machine; do
 	if systemctl cat $unit >/dev/null 2>&1; then
@@ -274,7 +287,7 @@ for unit in waypoint-server waypoint-runner waypoint-shutdown waypoint-machine; 
 done
 ip link delete waypoint0 2>/dev/null || true
 nft delete table inet waypoint 2>/dev/null || true
-rm -rf /var/lib/waypoint-machine /etc/waypoint/machine.env /etc/waypoint/runner.env`
+rm -rf /run/waypoint-volumes /var/lib/waypoint-machine /etc/waypoint/machine.env /etc/waypoint/runner.env`
 
 // describeDisk says what is left on the machine.
 func (r *removal) describeDisk() string {
@@ -283,6 +296,9 @@ func (r *removal) describeDisk() string {
 		return "If you can reach its disk, wipe it: it holds the cluster's keys." + dns
 	}
 	text := "Its volumes and its members' data stay in Docker's volumes, and backups in /var/lib/waypoint-runner."
+	if store := r.host.System.Store; store != "" {
+		text += " Its copies of volumes stay in " + store + "."
+	}
 	if r.host.System.Node != nil {
 		text += fmt.Sprintf(" %s holds the cluster's keys: wipe it before you give the machine away.",
 			r.host.System.DataDir)

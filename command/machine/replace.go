@@ -23,11 +23,11 @@ func ReplaceCommand(runJob JobRunner) *cli.Command {
 		Args:     "NAME DESTINATION",
 		Help: `It checks the new machine first, as "waypoint machine add" does. If the old machine is gone, the
 command removes it from the servers, the swarm and the private network, and revokes its tokens. Then it sets up
-the new machine, which may have the old name and address. Volumes are restored there from their backups, and
-databases get their members back. Nothing starts with empty data.
+the new machine, which may have the old name and address. It gets copies of volumes and members of databases,
+and plain volumes are restored there from their backups. Nothing starts with empty data.
 
 If the old machine still runs, the new one is set up first. The old one is then drained, and its volumes are
-moved through new backups, so that nothing is lost.
+handed over or moved through new backups, so that nothing is lost.
 
 ` + lifecycleHelp,
 		Examples: `waypoint machine replace b root@e`,

@@ -49,6 +49,8 @@ type Todo struct {
 type Move struct {
 	Volume *volumepb.Volume
 	To     string
+	// Beside is the ID of a volume with copies of the same app, or "". Its new writer takes the place of To.
+	Beside string
 	// BackupAt is the time of the backup to restore. If it is nil, the volume's machine makes a new backup first.
 	BackupAt *timestamppb.Timestamp
 }
@@ -61,14 +63,20 @@ type departure struct {
 	// removed means that an earlier run has removed the machines. A new machine may have one of their names by now, so
 	// only what is known to be missing counts as theirs.
 	removed bool
-	to      string // This machine gets the volumes. It is empty if no machine can take them.
-	now     time.Time
+	// hasSuccessor means that a new machine joins. Stale means that the cluster's state may lack its last changes.
+	hasSuccessor, stale bool
+	to                  string // This machine gets the volumes. It is empty if no machine can take them.
+	now                 time.Time
 }
 
 // planVolumes adds the steps and the losses of the machines' volumes to a summary.
 func (d departure) planVolumes(s *Summary) []Move {
 	var moves []Move
 	for _, record := range d.cluster.Volumes {
+		hasCopy := d.planCopies(s, record)
+		if hasCopy {
+			continue
+		}
 		v := record.GetVolume()
 		if !slices.Contains(d.hosts, v.Agent()) || d.removed && !v.Missing() {
 			continue
@@ -76,14 +84,20 @@ func (d departure) planVolumes(s *Summary) []Move {
 		name := "volume " + path(VolumeRef(record))
 		hasFiles := d.alive && !v.Missing()
 		backupAt := d.newestBackup(record.GetBackups())
+		move := Move{Volume: record, To: d.to, Beside: d.cluster.copiesBeside(record)}
+		target := d.to
+		if move.Beside != "" {
+			target = "the new writer of its app's other volumes"
+		}
 		switch {
 		case d.to != "" && hasFiles && record.GetBackups().On():
-			moves = append(moves, Move{Volume: record, To: d.to})
+			moves = append(moves, move)
 			s.step("Move %s to %s through a new backup. Its apps are down from the drain until it is there.",
-				name, d.to)
+				name, target)
 		case d.to != "" && !hasFiles && backupAt != nil:
-			moves = append(moves, Move{Volume: record, To: d.to, BackupAt: backupAt})
-			s.step("Restore %s on %s from its backup of %s.", name, d.to, d.describeTime(backupAt))
+			move.BackupAt = backupAt
+			moves = append(moves, move)
+			s.step("Restore %s on %s from its backup of %s.", name, target, d.describeTime(backupAt))
 			s.Losses = append(s.Losses, Loss{Text: fmt.Sprintf("what was written to %s after its backup", name)})
 		default:
 			s.Losses = append(s.Losses, lostVolume(record, hasFiles))

@@ -56,7 +56,7 @@ func PlanRecovery(c *Cluster, req RecoveryRequest) (*Recovery, error) {
 		p.step("Make %s the only manager of the swarm, or of a new swarm if it is a worker.", req.Survivor)
 	}
 	p.step("Remove %s from the swarm and the private network, and revoke the tokens.", lost)
-	data := departure{cluster: c, hosts: p.Lost, to: req.Survivor, now: req.Now}
+	data := departure{cluster: c, hosts: p.Lost, to: req.Survivor, stale: !req.Quorum, now: req.Now}
 	p.Moves = data.planVolumes(&p.Summary)
 	p.Repairs = data.planDatabases(&p.Summary)
 	for _, status := range p.Repairs {

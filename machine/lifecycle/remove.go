@@ -59,6 +59,7 @@ func PlanRemoval(c *Cluster, req RemovalRequest) (*Removal, error) {
 	}
 	data := departure{
 		cluster: c, hosts: []string{req.Name}, alive: p.Alive, removed: req.Removed, to: p.Heir, now: req.Now,
+		hasSuccessor: req.Successor != "",
 	}
 	switch {
 	case p.Alive:
