@@ -1,0 +1,162 @@
+// Package docker is the machine service's access to Docker. It stops the containers of a volume with copies, and reads
+// the plain volume from which one is filled.
+//
+// It must not know the swarm's services, nor why a volume moves.
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/volume"
+	"github.com/moby/moby/client"
+
+	"waypoint/api/copiespb"
+	"waypoint/errs"
+	"waypoint/internal/task"
+)
+
+const (
+	// pidFile exists while Docker runs. Without this check, a call would make systemd start a stopped engine.
+	pidFile = "/var/run/docker.pid"
+	// projectLabel is the label with which runners mark the plain volumes of a project.
+	projectLabel = "waypoint.project"
+)
+
+// ErrStopped says that Docker does not run.
+var ErrStopped = errors.New("the Docker engine does not run")
+
+// Engine is a Docker engine on this machine.
+type Engine struct {
+	// Host is the address of an engine that runs. If it is empty, the engine is the machine's own, which may be stopped.
+	Host string
+}
+
+// Connect returns a client. It fails with ErrStopped if the engine is stopped. The caller closes the client.
+func (e Engine) Connect() (*client.Client, error) {
+	if e.Host != "" {
+		return client.New(client.WithHost(e.Host))
+	}
+	_, err := os.Stat(pidFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, ErrStopped
+	}
+	return client.New()
+}
+
+// StopUsers stops the containers that mount a volume, and returns when none runs. A container gets its own grace period
+// if it has a shorter one than grace. The caller has removed the volume's path.
+func (e Engine) StopUsers(ctx context.Context, v *copiespb.Volume, grace time.Duration) error {
+	engine, err := e.Connect()
+	if errors.Is(err, ErrStopped) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer engine.Close()
+	// Docker shares one mount among the users of a volume. So the swarm can start a container without the path for as
+	// long as another one runs, and a single look could miss both.
+	const looks = 2
+	for emptyLooks := 0; emptyLooks < looks; {
+		stopped, err := stopRunning(ctx, engine, v.Source(), grace)
+		if err != nil {
+			return fmt.Errorf("stop the containers of volume %s: %w", v.GetName(), err)
+		}
+		emptyLooks++
+		if stopped > 0 {
+			emptyLooks = 0
+		}
+	}
+	return nil
+}
+
+// stopRunning stops the containers that run with a volume now, and returns their number. Source is the name of its
+// Docker volume, with which the names of the Docker volumes for its subdirectories begin.
+func stopRunning(ctx context.Context, engine *client.Client, source string, grace time.Duration) (int, error) {
+	isOwn := func(m container.MountPoint) bool { return m.Name == source || strings.HasPrefix(m.Name, source+".") }
+	listed, err := engine.ContainerList(ctx, client.ContainerListOptions{All: true})
+	if err != nil {
+		return 0, err
+	}
+	var stops []func(context.Context) error
+	for _, c := range listed.Items {
+		if !slices.ContainsFunc(c.Mounts, isOwn) {
+			continue
+		}
+		// The list shows a container that is just starting as created. This call waits until the start has ended.
+		found, err := engine.ContainerInspect(ctx, c.ID, client.ContainerInspectOptions{})
+		switch {
+		case errdefs.IsNotFound(err):
+			continue
+		case err != nil:
+			return 0, err
+		case !found.Container.State.Running:
+			continue
+		}
+		seconds := int(math.Ceil(grace.Seconds()))
+		if own := found.Container.Config.StopTimeout; own != nil && *own >= 0 {
+			seconds = min(seconds, *own)
+		}
+		stops = append(stops, func(ctx context.Context) error {
+			_, err := engine.ContainerStop(ctx, c.ID, client.ContainerStopOptions{Timeout: &seconds})
+			if errdefs.IsNotFound(err) {
+				return nil
+			}
+			return err
+		})
+	}
+	failures := make([]error, len(stops))
+	var stopping task.WaitGroup
+	for i, stop := range stops {
+		stopping.Go(func() { failures[i] = stop(ctx) })
+	}
+	stopping.Wait()
+	return len(stops), errors.Join(failures...)
+}
+
+// Fill makes dir equal to the plain volume that v's fill names. It copies only the files that may differ.
+func (e Engine) Fill(ctx context.Context, v *copiespb.Volume, dir string) error {
+	name := v.GetFill().GetSource()
+	engine, err := e.Connect()
+	if err != nil {
+		return fmt.Errorf("read the plain volume %s: %w", name, err)
+	}
+	defer engine.Close()
+	found, err := engine.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
+	if err != nil {
+		return fmt.Errorf("read the plain volume %s: %w", name, err)
+	}
+	if err := checkFillSource(v, found.Volume); err != nil {
+		return err
+	}
+	if err := mirror(ctx, found.Volume.Mountpoint, dir, v.GetCreatedAt().AsTime()); err != nil {
+		return fmt.Errorf("copy the plain volume %s: %w", name, err)
+	}
+	return nil
+}
+
+// checkFillSource refuses a volume whose files are not in its own directory, or that belongs to another project.
+func checkFillSource(v *copiespb.Volume, source volume.Volume) error {
+	name := v.GetFill().GetSource()
+	owner := source.Labels[projectLabel]
+	switch {
+	case source.Name != name:
+		return errs.New(errs.Invalid, "%q is not the name of a Docker volume", name)
+	case source.Driver != "local" || len(source.Options) > 0 || source.Mountpoint == "":
+		return errs.New(errs.Invalid, "the Docker volume %s has a driver or options, so it cannot get copies: "+
+			"set copies = 1 in its block", name)
+	case owner != "" && owner != v.GetProject():
+		return errs.New(errs.PermissionDenied, "the Docker volume %s belongs to another project", name)
+	}
+	return nil
+}
