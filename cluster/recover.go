@@ -193,7 +193,7 @@ func (r *Recovery) Commit() error {
 	now := later(clock.Now(), meta.Time)
 	m.Node.NodeID = ids.New()
 	m.Node.Epoch = nextEpoch(meta, now)
-	m.Trusted = secrets.Trusted(r.cfg.Store.Read().Authority())
+	m.Trusted = state.Trusted(r.cfg.Store.Read().Authority())
 	r.self.Id = m.Node.NodeID
 	r.self.BootId = ""
 	if err := certify(authority, &m, r.self, clock.Now()); err != nil {

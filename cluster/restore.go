@@ -120,7 +120,7 @@ func (a *Archived) create(cfg *Config, dir *datadir.Dir) error {
 			Name:      cfg.Name,
 			Epoch:     nextEpoch(meta, now),
 		},
-		Trusted:   secrets.Trusted(a.Store.Read().Authority()),
+		Trusted:   state.Trusted(a.Store.Read().Authority()),
 		Keyring:   a.keyring,
 		GossipKey: a.gossipKey,
 	}

@@ -139,7 +139,7 @@ func (c *Certificate) follow(tx *state.Tx, now time.Time, changed func()) error 
 		}
 		c.ca = ca
 	}
-	trusted := secrets.Trusted(row)
+	trusted := state.Trusted(row)
 	if !bytes.Equal(c.identity.CA(), ca.Chain[0]) {
 		// Until the certificate is replaced, the node needs the CA that has signed it.
 		if err := c.trust(append(trusted, c.identity.CA())); err != nil {

@@ -11,8 +11,8 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/versionpb"
 	"waypoint/cluster/pki"
-	"waypoint/cluster/secrets"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/protocol"
 )
@@ -154,7 +154,7 @@ func (a *Admission) response(certs [][]byte) (*clusterpb.JoinResponse, error) {
 	return &clusterpb.JoinResponse{
 		ClusterId:         a.cfg.Identity.ClusterID,
 		Certificates:      certs,
-		Trusted:           secrets.Trusted(tx.Authority()),
+		Trusted:           state.Trusted(tx.Authority()),
 		RootKeyring:       keys,
 		GossipKey:         gossipKey,
 		Nodes:             tx.Nodes(),

@@ -139,18 +139,6 @@ func Chain(row *commandpb.Authority) (chain [][]byte) {
 	return chain
 }
 
-// Trusted returns the certificates, in DER, of the authorities whose nodes are accepted.
-func Trusted(row *commandpb.Authority) [][]byte {
-	trusted := [][]byte{row.GetCurrent().GetCertificate()}
-	if row.GetCurrent().GetSince() == nil && len(row.GetOlder()) > 0 {
-		trusted = append(trusted, row.GetOlder()[0].GetCertificate())
-	}
-	if row.GetNext() != nil {
-		trusted = append(trusted, row.GetNext().GetCertificate())
-	}
-	return trusted
-}
-
 func errNoState() error {
 	return errs.New(errs.Unavailable, "this node has not received the cluster's secrets yet")
 }

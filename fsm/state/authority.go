@@ -30,6 +30,18 @@ func Pinned(authority *commandpb.Authority) *commandpb.CA {
 	return authority.GetCurrent()
 }
 
+// Trusted returns the certificates, in DER, of the authorities whose nodes are accepted.
+func Trusted(row *commandpb.Authority) [][]byte {
+	trusted := [][]byte{row.GetCurrent().GetCertificate()}
+	if row.GetCurrent().GetSince() == nil && len(row.GetOlder()) > 0 {
+		trusted = append(trusted, row.GetOlder()[0].GetCertificate())
+	}
+	if row.GetNext() != nil {
+		trusted = append(trusted, row.GetNext().GetCertificate())
+	}
+	return trusted
+}
+
 // PinnedAt returns the certificate authority that new clients pinned at the given time. For a time
 // before all known authorities, it returns the oldest authority.
 func PinnedAt(authority *commandpb.Authority, at time.Time) *commandpb.CA {
