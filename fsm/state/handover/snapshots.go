@@ -1,0 +1,79 @@
+package handover
+
+import (
+	"slices"
+
+	"waypoint/api/copiespb"
+)
+
+const (
+	// deploymentSnapshots is how many snapshots from before deployments a volume keeps for each app.
+	deploymentSnapshots = 3
+	// restoreSnapshots is how many snapshots from before restores a volume keeps.
+	restoreSnapshots = 2
+	// keptSnapshots bounds both kinds together, because an app leaves its snapshots behind when it is renamed.
+	keptSnapshots = 48
+)
+
+// FindSnapshot returns the snapshot of a volume that has the ID, or nil.
+func FindSnapshot(v *copiespb.Volume, id string) *copiespb.Snapshot {
+	at := slices.IndexFunc(v.GetSnapshots(), func(s *copiespb.Snapshot) bool { return s.GetId() == id })
+	if at < 0 {
+		return nil
+	}
+	return v.GetSnapshots()[at]
+}
+
+// pruneSnapshots drops the old snapshots of a volume. A snapshot that is not taken yet pushes out no other, and none
+// is dropped before the writer has its files, because a restore may be about to read it.
+func pruneSnapshots(v *copiespb.Volume) {
+	if v.GetPhase() != starting && v.GetPhase() != active {
+		return
+	}
+	var kept []*copiespb.Snapshot
+	var restores, total int
+	byApp := map[string]int{}
+	for _, s := range slices.Backward(v.GetSnapshots()) {
+		keep := true
+		switch {
+		case s.GetRound() == nil || s.GetKind() == copiespb.Snapshot_KIND_BACKUP:
+		case s.GetKind() == copiespb.Snapshot_KIND_RESTORE:
+			restores++
+			keep = restores <= restoreSnapshots
+		default:
+			byApp[s.GetApp()]++
+			keep = byApp[s.GetApp()] <= deploymentSnapshots && total < keptSnapshots-restoreSnapshots
+			if keep {
+				total++
+			}
+		}
+		if keep {
+			kept = append(kept, s)
+		}
+	}
+	slices.Reverse(kept)
+	v.Snapshots = kept
+}
+
+// awaitsLastRound reports whether a snapshot is the one that gets the writer's last round before a restore.
+func awaitsLastRound(s *copiespb.Snapshot) bool {
+	return s.GetKind() == copiespb.Snapshot_KIND_RESTORE && s.GetRound() == nil && s.GetJobId() == ""
+}
+
+// restoreRound keeps the writer's last round, which is the round of the volume's handover, as a snapshot. The round
+// of the snapshot that is to be restored takes its place.
+func restoreRound(v *copiespb.Volume) {
+	h := v.GetHandover()
+	for _, s := range v.GetSnapshots() {
+		if awaitsLastRound(s) {
+			s.Round = h.GetRound()
+		}
+	}
+	h.Round = FindSnapshot(v, h.GetSnapshotId()).GetRound()
+}
+
+// abandonRestore gives up a restore whose writer has failed. The volume keeps its present files.
+func abandonRestore(v *copiespb.Volume) {
+	v.Handover.SnapshotId = ""
+	v.Snapshots = slices.DeleteFunc(v.Snapshots, awaitsLastRound)
+}

@@ -1,0 +1,153 @@
+// Package handover decides about volumes with copies: which machine writes, when another one takes over and from which
+// copy, and which machines keep a volume. All decisions are pure functions of the volumes' rows and of a World.
+//
+// No confirmed write is lost even if a World is wrong about which machines are up. That rests on three rules: a
+// generation has one writer, only that writer sets the confirmers, and the next writer begins either with the old
+// writer's last round or with the newest round of all confirmers after these have refused the old generation.
+//
+// It must not know the state's tables, nor how machines take and send rounds.
+package handover
+
+import (
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/copiespb"
+)
+
+// Short names for the phases of a volume and the reasons of a handover.
+const (
+	handingOver = copiespb.Volume_PHASE_HANDOVER
+	opening     = copiespb.Volume_PHASE_OPENING
+	starting    = copiespb.Volume_PHASE_STARTING
+	active      = copiespb.Volume_PHASE_ACTIVE
+
+	forMove     = copiespb.Handover_REASON_MOVE
+	forTakeover = copiespb.Handover_REASON_TAKEOVER
+	forForced   = copiespb.Handover_REASON_FORCED
+	forRestore  = copiespb.Handover_REASON_RESTORE
+	forRecovery = copiespb.Handover_REASON_RECOVERY
+)
+
+// World is what the decisions depend on besides the volumes.
+type World struct {
+	Now time.Time
+	// Machines are the registered machines, sorted by name.
+	Machines []Machine
+	// Mounted has the IDs of the volumes that a deployment mounts.
+	Mounted map[string]bool
+	// TiedBy says by volume ID which plain volume or directory keeps an app of that volume on its machine.
+	TiedBy map[string]string
+}
+
+// Machine is a registered machine.
+type Machine struct {
+	Name     string
+	Storable bool // it can have a store
+	Down     bool // the leader has no contact with it
+	Lost     bool // it has been down for long enough for a takeover
+	Emptied  bool // its drain asks all containers to leave
+	Working  bool // it can take work: it is not drained, and its runner is attached
+	Holds    int  // how many volumes it keeps
+	Writes   int  // how many volumes it writes to
+}
+
+// machine returns a machine by its name. One that is not registered is lost.
+func (w World) machine(name string) Machine {
+	at := slices.IndexFunc(w.Machines, func(m Machine) bool { return m.Name == name })
+	if at < 0 {
+		return Machine{Name: name, Down: true, Lost: true}
+	}
+	return w.Machines[at]
+}
+
+// Down reports whether a machine cannot answer for a volume. A machine that is no holder never can, even if it has the
+// name of a removed holder.
+func (w World) Down(v *copiespb.Volume, name string) bool {
+	return v.Holder(name) == nil || w.machine(name).Down
+}
+
+// Lost reports whether nobody waits any longer for a machine to answer for a volume.
+func (w World) Lost(v *copiespb.Volume, name string) bool {
+	return v.Holder(name) == nil || w.machine(name).Lost
+}
+
+func (w World) now() *timestamppb.Timestamp { return timestamppb.New(w.Now) }
+
+// age returns how long a volume has been in its phase.
+func (w World) age(v *copiespb.Volume) time.Duration { return w.Now.Sub(v.GetPhaseAt().AsTime()) }
+
+func (w World) enter(v *copiespb.Volume, phase copiespb.Volume_Phase) {
+	v.Phase = phase
+	v.PhaseAt = w.now()
+}
+
+// Home returns the machine that writes to a volume, or that will write when the volume's handover is over.
+func Home(v *copiespb.Volume) string {
+	if v.GetPhase() == handingOver {
+		return v.GetHandover().GetTo()
+	}
+	return v.GetWriter()
+}
+
+// Group returns the volumes that move together with v, including v. The list must have the volumes of v's workspace.
+// A volume that is being filled or removed is in no group.
+func Group(volumes []*copiespb.Volume, v *copiespb.Volume) []*copiespb.Volume {
+	movable := func(v *copiespb.Volume) bool { return v.GetFill() == nil && !v.GetRemoved() }
+	if !movable(v) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(volumes), func(other *copiespb.Volume) bool {
+		sameProject := other.GetProjectGeneration() == v.GetProjectGeneration()
+		return !movable(other) || !sameProject || Home(other) != Home(v)
+	})
+}
+
+// Tie returns what keeps a group on its machine, or "".
+func (w World) Tie(group []*copiespb.Volume) string {
+	for _, v := range group {
+		if tie := w.TiedBy[v.GetId()]; tie != "" {
+			return tie
+		}
+	}
+	return ""
+}
+
+// Current returns what a machine has reported in a volume's present generation, or nil.
+func Current(v *copiespb.Volume, machine string) *copiespb.Holding {
+	holding := v.Holder(machine).GetHolding()
+	if holding.GetGeneration() != v.GetGeneration() {
+		return nil
+	}
+	return holding
+}
+
+// Broken reports whether the writer of a volume has said that it cannot write.
+func Broken(v *copiespb.Volume) bool { return Current(v, v.GetWriter()).GetBroken() }
+
+// hasRound reports whether a machine has the round with which the next writer of a volume begins.
+func hasRound(v *copiespb.Volume, machine string) bool {
+	round := v.GetHandover().GetRound()
+	return round != nil && Current(v, machine).GetRound().Compare(round) == 0
+}
+
+// isUnused reports whether a volume is so new that no app can have written to it, and no copy has a round.
+func isUnused(v *copiespb.Volume) bool {
+	hasAnyRound := func(h *copiespb.Holder) bool { return h.GetHolding().GetRound() != nil }
+	return v.GetPhase() == opening && v.GetBase() == nil && !slices.ContainsFunc(v.GetHolders(), hasAnyRound)
+}
+
+func cloneAll(volumes []*copiespb.Volume) []*copiespb.Volume {
+	clones := make([]*copiespb.Volume, len(volumes))
+	for i, v := range volumes {
+		clones[i] = proto.CloneOf(v)
+	}
+	return clones
+}
+
+func without(names []string, name string) []string {
+	return slices.DeleteFunc(names, func(other string) bool { return other == name })
+}
