@@ -115,6 +115,7 @@ func endJob(o *op, row *jobpb.Job, to jobpb.State, failure string) {
 	row.EndedAt = o.now
 	row.Credential = nil
 	state.Put(o.WriteTx, row)
+	dropSnapshotsOf(o, row)
 }
 
 // endAttempt fails the unfinished operations of the job's current attempt.

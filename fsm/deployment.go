@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/authpb"
@@ -58,7 +60,7 @@ func checkDeployment(o *op, d *deploymentpb.Deployment) error {
 	if d.GetId() == "" || o.Deployment(d.GetId()) != nil {
 		return errs.New(errs.AlreadyExists, "deployment id %q is empty or already in use", d.GetId())
 	}
-	if err := checkStorage(o, d); err != nil {
+	if err := cmp.Or(checkNewWithCopies(o, d), checkStorage(o, d)); err != nil {
 		return err
 	}
 	if d.GetArtifactId() == "" {

@@ -119,6 +119,15 @@ func allKinds() kinds {
 	add(k, nodeVersion5, machineDrain, aboutMachine)
 	add(k, nodeVersion5, machineResume, aboutCluster)
 	add(k, nodeVersion5, machineProgress, aboutCluster)
+	add(k, nodeVersion5, copiesProvide, aboutCallingJob)
+	add(k, nodeVersion5, copiesReport, aboutMachine)
+	add(k, nodeVersion5, copiesConfirmers, aboutMachine)
+	add(k, nodeVersion5, copiesSnapshot, aboutCallingJob)
+	add(k, nodeVersion5, copiesPlaced, aboutCallingJob)
+	add(k, nodeVersion5, copiesMove, aboutMove)
+	add(k, nodeVersion5, copiesRestore, aboutRestoredCopies)
+	add(k, nodeVersion5, copiesRemove, aboutRemovedCopies)
+	add(k, nodeVersion5, copiesAdvance, aboutCluster)
 	return k
 }
 

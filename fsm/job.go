@@ -23,7 +23,7 @@ func jobSubmit(o *op, c *commandpb.JobSubmit) (*commandpb.Result, error) {
 	switch {
 	case o.command.GetTokenId() != "":
 		return submit(o, c, actorOf(o))
-	case o.active(nodeVersion5) && (c.GetSpec().AboutMachine() || isRepair):
+	case o.active(nodeVersion5) && (c.GetSpec().AboutMachine() || c.GetSpec().PlacesVolumes() || isRepair):
 		return submit(o, c, automaticActor(o, actorpb.Kind_KIND_CLUSTER))
 	}
 	// The leader's other jobs are scheduled backups and their tests.
@@ -124,7 +124,10 @@ func checkSpec(o *op, c *commandpb.JobSubmit) error {
 	if err := o.checkApp(spec.GetProject(), spec.GetApp()); err != nil {
 		return err
 	}
-	return cmp.Or(checkScale(o, spec), checkVolumeJob(o, spec))
+	if spec.PlacesVolumes() && o.active(nodeVersion5) {
+		return o.leaderOnly()
+	}
+	return cmp.Or(checkScale(o, spec), checkVolumeJob(o, spec), checkStartsOnItsVolumes(o, spec))
 }
 
 // checkScale refuses to let more instances write to the same volumes, unless the user has allowed it. The command
@@ -210,6 +213,7 @@ func checkRunner(o *op, id string, job *jobpb.Job) error {
 		return errs.New(errs.Conflict, "runner %s is not attached", id)
 	case !matchesTarget(runner, job.GetSpec().GetTarget()) && !(o.active(nodeVersion3) && o.RestoresHere(runner, job)):
 		return errs.New(errs.Conflict, "the job is not for runner %s", id)
+	case job.GetSpec().PlacesVolumes() && o.active(nodeVersion5): // It needs no free slot.
 	case runner.GetSlots() > 0 && len(o.JobsWorkedOn(id)) >= int(runner.GetSlots()):
 		return errs.New(errs.Conflict, "runner %s has all the work it can take", id)
 	}

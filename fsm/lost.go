@@ -41,7 +41,8 @@ func restoreAfter(o *op, lost *jobpb.Job, id string) {
 	default:
 		return
 	}
-	if serving.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED && serving.GetHost() == host {
+	canStart := serving.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED && checkMountsCopies(o, serving) == nil
+	if canStart && serving.GetHost() == host {
 		spec.DeploymentIds = []string{serving.GetId()}
 	}
 	if len(spec.GetDeploymentIds())+len(spec.GetLost().GetDeploymentIds()) == 0 {

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 
 	"google.golang.org/protobuf/proto"
 
@@ -108,6 +109,7 @@ func machineRemove(o *op, c *commandpb.MachineRemove) (*commandpb.Result, error)
 	if machine := o.Machine(name); machine != nil {
 		revokeMachineToken(o, machine)
 		state.Delete(o.WriteTx, machine)
+		forgetHolder(o, name)
 		found = true
 	}
 	if !found {
@@ -151,7 +153,8 @@ func machineReport(o *op, c *commandpb.MachineReport) (*commandpb.Result, error)
 	if len(row.GetFacts().GetPublicKey()) == 0 {
 		row.Facts.PublicKey = old.GetFacts().GetPublicKey()
 	}
-	if err := checkPublicKey(o, row); err != nil {
+	keepStoreKey(row.GetFacts(), old.GetFacts())
+	if err := cmp.Or(checkPublicKey(o, row), checkStoreKey(o, row)); err != nil {
 		return nil, err
 	}
 	noteBoot(o, row)
@@ -171,6 +174,29 @@ func checkPublicKey(o *op, machine *machinepb.Machine) error {
 			return errs.New(errs.Conflict, "machine %s has the WireGuard key that %s reports: if %s is a copy of it, "+
 				"delete the copied key, and restart the machine service", other.GetName(), machine.GetName(),
 				machine.GetName())
+		}
+	}
+	return nil
+}
+
+// keepStoreKey completes facts that a machine service has reported before it has read the key of its store.
+func keepStoreKey(facts, old *machinepb.Facts) {
+	switch {
+	case facts.GetStore() == nil:
+		facts.Store = old.GetStore()
+	case len(facts.GetStore().GetKey()) == 0:
+		facts.Store.Key = old.GetStore().GetKey()
+	}
+}
+
+// checkStoreKey refuses the key of another machine's store, because machines know the senders of rounds by these keys.
+func checkStoreKey(o *op, machine *machinepb.Machine) error {
+	key := machine.GetFacts().GetStore().GetKey()
+	for _, other := range o.Machines() {
+		isSame := len(key) > 0 && bytes.Equal(other.GetFacts().GetStore().GetKey(), key)
+		if isSame && other.GetName() != machine.GetName() {
+			return errs.New(errs.Conflict, "machine %s has the key for volumes that %s reports: if %[2]s is a copy of it, "+
+				"delete the copied key, and restart the machine service", other.GetName(), machine.GetName())
 		}
 	}
 	return nil

@@ -28,6 +28,7 @@ func machineSettingsSet(o *op, c *commandpb.MachineSettingsSet) (*commandpb.Resu
 		row.Remote = change.GetRemote()
 	}
 	row.Servers = cmp.Or(change.GetServers(), old.GetServers())
+	row.VolumeCopies = cmp.Or(change.GetVolumeCopies(), old.GetVolumeCopies())
 	row.Network = cmp.Or(change.GetNetwork(), old.GetNetwork())
 	row.MeshPrefix = cmp.Or(change.GetMeshPrefix(), old.GetMeshPrefix())
 	row.MeshPort = cmp.Or(change.GetMeshPort(), old.GetMeshPort())

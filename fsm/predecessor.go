@@ -164,6 +164,7 @@ func inherit(o *op, project *projectpb.Project, c *commandpb.ProjectApply) error
 			since = p.GetFormerInheritance().GetVolumesSince()
 		}
 		inheritVolumes(p, project, since)
+		adoptCopies(o, project, p)
 	}
 	state.Put(o.WriteTx, p)
 	return nil
@@ -210,9 +211,12 @@ func recordRestoredProject(o *op, project *projectpb.Project) {
 	p := proto.CloneOf(o.Predecessor(project.GetName()))
 	if p == nil || !proto.Equal(p.GetCreatedAt(), project.GetCreatedAt()) {
 		recordCreated(o, project.GetName())
+		adoptCopies(o, project, p)
 		return
 	}
 	inheritTokens(o, p)
+	forgetOutdatedRecords(project, p)
 	inheritVolumes(p, project, p.GetFormerInheritance().GetVolumesSince())
+	adoptCopies(o, project, p)
 	state.Put(o.WriteTx, p)
 }

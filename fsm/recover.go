@@ -23,6 +23,7 @@ func recoverCluster(o *op, c *commandpb.Recover) (*commandpb.Result, error) {
 		revokeLease(o, lease.GetNamespace(), lease.GetId())
 	}
 	recoverSchedules(o)
+	recoverCopies(o)
 	recoverDrain(o, c.GetNode().GetName())
 	o.SetCluster(meta.ClusterID, c.GetEpoch(), meta.NodeVersion)
 	if err := addMember(o, c.GetNode()); err != nil {

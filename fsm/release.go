@@ -55,6 +55,9 @@ func releasable(o *op, release *deploymentpb.Release) (*deploymentpb.Deployment,
 		return nil, errs.New(errs.Conflict, "v%d cannot be released: %s",
 			deployment.GetSequence(), statusText(deployment.GetStatus()))
 	}
+	if err := checkMountsCopies(o, deployment); err != nil {
+		return nil, err
+	}
 	return deployment, nil
 }
 

@@ -56,6 +56,8 @@ func needOf(command *commandpb.Command) need {
 		switch c.JobSubmit.GetSpec().GetOperation() {
 		case jobpb.Operation_OPERATION_BUILD, jobpb.Operation_OPERATION_DEPLOY, jobpb.Operation_OPERATION_UP:
 			return needsRoom
+		case jobpb.Operation_OPERATION_VOLUME_PLACE: // Apps are down until this job has run.
+			return needsNothing
 		}
 		return needsReserve
 	case *commandpb.Command_ScheduleReport:
@@ -68,7 +70,8 @@ func needOf(command *commandpb.Command) need {
 		}
 	case *commandpb.Command_VolumeConfigure, *commandpb.Command_RulesSet, *commandpb.Command_ScheduleStart,
 		*commandpb.Command_NotifyAdd, *commandpb.Command_ReleaseCreate, *commandpb.Command_ExecStart,
-		*commandpb.Command_TokenCreate, *commandpb.Command_SsoLogin, *commandpb.Command_MachineRegister:
+		*commandpb.Command_TokenCreate, *commandpb.Command_SsoLogin, *commandpb.Command_MachineRegister,
+		*commandpb.Command_CopiesProvide, *commandpb.Command_CopiesSnapshot:
 		return needsReserve
 	case *commandpb.Command_ProjectApply, *commandpb.Command_BuildCreate, *commandpb.Command_DeploymentCreate,
 		*commandpb.Command_HostnameAdd, *commandpb.Command_HostnameRedirect, *commandpb.Command_PathAdd:

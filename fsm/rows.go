@@ -75,7 +75,7 @@ func Rows(tx *state.Tx, kind commandpb.Kind) *commandpb.Rows {
 	case *commandpb.Command_MachineResume:
 		return &commandpb.Rows{Machine: tx.Machine(kind.MachineResume.GetName())}
 	}
-	return nil
+	return copiesRows(tx, kind)
 }
 
 // variablesOf returns the variables that the changes have set, without their

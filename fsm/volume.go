@@ -82,6 +82,10 @@ func recordVolumes(o *op, d *deploymentpb.Deployment) {
 		v.Workspace = ref.GetWorkspace()
 		v.CreatedAt = o.now
 		at := volumeIndex(row.GetVolumes(), v.GetWorkspace(), v.GetName())
+		hasCopies := used.GetHasCopies() || o.CopiesOf(row.Volume(v.GetWorkspace(), v.GetName())) != nil
+		if hasCopies && o.active(nodeVersion5) {
+			continue // The record follows the volume's writer, which may have changed since the deployment began.
+		}
 		switch {
 		case at < 0:
 			row.Volumes = append(row.Volumes, v)

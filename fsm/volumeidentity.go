@@ -43,6 +43,9 @@ func volumeObserve(o *op, c *commandpb.VolumeObserve) (*commandpb.Result, error)
 	case v == nil || !proto.Equal(v, seen):
 		// A deployment or a restore has changed the record since the caller read it.
 		return unchanged(), nil
+	case v.GetHasCopies():
+		// No single machine knows whether such a volume exists.
+		return unchanged(), nil
 	case found == nil:
 		if !v.Missing() {
 			v.MissingSince = o.now
@@ -70,9 +73,14 @@ func checkNotMissing(o *op, d *deploymentpb.Deployment, wanted *deploymentpb.Vol
 	if !o.active(nodeVersion5) || !recorded.Missing() || o.Job(d.GetFence().GetJobId()).GetSpec().GetVolumesHere() {
 		return nil
 	}
-	if wanted.GetId() != "" && wanted.GetId() == recorded.GetId() {
+	if wanted.GetId() != "" && wanted.GetId() == recorded.GetId() && !recorded.GetHasCopies() {
 		return nil // The runner has found it again.
 	}
+	return missingError(recorded)
+}
+
+// missingError refuses to put another volume in the place of a missing one.
+func missingError(recorded *deploymentpb.Volume) error {
 	return errs.New(errs.Conflict, "volume %s is missing on %s, so the app would start without its data: "+
 		"restore a backup with \"waypoint volume restore -host=HOST %[1]s\", "+
 		"or add -volumes-here to go on without that data", recorded.GetName(), recorded.GetHost())
@@ -119,6 +127,9 @@ func updatedVolume(old, used *deploymentpb.Volume) *deploymentpb.Volume {
 
 // recordRestoredVolume updates the record of a volume whose backup was restored on a runner's machine.
 func recordRestoredVolume(o *op, v *deploymentpb.Volume, report *volumepb.ReportRequest, runnerHost string) {
+	if v.GetHasCopies() {
+		return // The files have gone into the volume with copies, whose record follows its writer.
+	}
 	moved := v.GetMachine() != report.GetMachine()
 	if o.active(nodeVersion5) {
 		moved = moved || v.Missing()

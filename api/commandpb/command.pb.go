@@ -8618,8 +8618,8 @@ func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
 	return nil
 }
 
-// CopiesAdvance lets the state machine take the next steps for the volumes of a workspace. The leader adds what only
-// it can know, and the rows of the machines record it. Without a project, the command does only that.
+// CopiesAdvance lets the state machine take the next steps for the volumes of a workspace. Without a project, it
+// records down and lost in the rows of the machines, and takes the next steps for all volumes.
 type CopiesAdvance struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Project   string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`

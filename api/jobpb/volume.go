@@ -9,3 +9,6 @@ func (x *Spec) AboutVolume() bool {
 func (x *Spec) BesideApps() bool {
 	return x.GetOperation() == Operation_OPERATION_VOLUME_BACKUP || x.GetOperation() == Operation_OPERATION_VOLUME_TEST
 }
+
+// PlacesVolumes reports whether the job sends the apps of a workspace to the writers of their volumes with copies.
+func (x *Spec) PlacesVolumes() bool { return x.GetOperation() == Operation_OPERATION_VOLUME_PLACE }

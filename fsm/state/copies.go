@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"waypoint/api/copiespb"
+	"waypoint/api/deploymentpb"
 )
 
 func copiesTable() *table[*copiespb.Volume] {
@@ -23,10 +24,23 @@ func (tx *Tx) Copies(id string) *copiespb.Volume {
 	return tx.tables.copies.get(tx, key{}.str(id))
 }
 
+// CopiesOf returns the volume with copies that a project's record stands for, or nil for a plain or missing volume.
+func (tx *Tx) CopiesOf(record *deploymentpb.Volume) *copiespb.Volume {
+	if !record.GetHasCopies() || record.Missing() {
+		return nil
+	}
+	return tx.Copies(record.GetId())
+}
+
 // AllCopies lists all volumes with copies, sorted by ID. It includes those that are removed, and those of destroyed
 // projects.
 func (tx *Tx) AllCopies() []*copiespb.Volume {
 	return slices.Collect(tx.tables.copies.ascend(tx, primary, nil))
+}
+
+// HasCopies reports whether there is any volume with copies.
+func (tx *Tx) HasCopies() bool {
+	return len(first(tx.tables.copies.ascend(tx, primary, nil), 1, all)) > 0
 }
 
 // CopiesOfWorkspace lists the volumes with copies that the present project has made or inherited in a workspace, sorted

@@ -84,9 +84,10 @@ func endState(s jobpb.State) bool {
 }
 
 // Exclusive reports whether a job needs exclusive use of its app in its workspace, or of all apps of its
-// project in that workspace. Jobs about the swarm have no project, so they exclude each other.
+// project in that workspace. Jobs about the swarm have no project, so they exclude each other. A job that
+// places volumes waits for no other job, because apps are down until it has run.
 func Exclusive(spec *jobpb.Spec) bool {
-	return spec.GetOperation() != jobpb.Operation_OPERATION_NOOP
+	return spec.GetOperation() != jobpb.Operation_OPERATION_NOOP && !spec.PlacesVolumes()
 }
 
 func (k key) operation(spec *jobpb.Spec, state jobpb.State) key {

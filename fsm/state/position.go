@@ -8,6 +8,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/configpb"
+	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
@@ -44,6 +45,8 @@ func Position(row any) string {
 		return string(key{}.str(r.GetName()).num(uint64(breadth(r))).scope(r.GetScope()))
 	case *runnerpb.Runner:
 		return string(key{}.str(r.GetName()).str(r.GetId()))
+	case *copiespb.Volume:
+		return r.GetId()
 	case *authpb.Token:
 		return r.GetId()
 	case *projectpb.Project:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"strings"
 	"time"
 
 	"waypoint/api/apppb"
@@ -103,7 +104,9 @@ func (tx *Tx) BackupObstacle(v *deploymentpb.Volume, b *volumepb.Backups) string
 	switch {
 	case v.Missing(): // Backups of an empty volume in its place would push out the good backups.
 		return missingText(v, b)
-	case !hasAgent && b.GetStatus().GetBackedUpAt() != nil:
+	case v.GetHasCopies() && !tx.isInUse(tx.CopiesOf(v)):
+		return "scheduled backups wait until the volume has a writer again"
+	case !hasAgent && !v.GetHasCopies() && b.GetStatus().GetBackedUpAt() != nil:
 		return fmt.Sprintf("scheduled backups cannot run: no runner is connected on %s. "+
 			"If that machine is lost, move the volume with \"waypoint volume restore -host=HOST %s\"; "+
 			"otherwise start \"waypoint runner agent\" there", v.Agent(), v.GetName())
@@ -120,6 +123,9 @@ func (tx *Tx) BackupObstacle(v *deploymentpb.Volume, b *volumepb.Backups) string
 // missingText says that a volume is missing, and what to do.
 func missingText(v *deploymentpb.Volume, b *volumepb.Backups) string {
 	what := fmt.Sprintf("missing on %s: that machine was removed or replaced, or the volume was deleted", v.GetHost())
+	if v.GetHasCopies() {
+		what = "missing: it was removed, or all machines with its copies were"
+	}
 	if b.GetStatus().GetBackedUpAt() == nil {
 		return what + `. It has no backup; to go on without its data, run "waypoint up -volumes-here"`
 	}
@@ -131,7 +137,14 @@ func missingText(v *deploymentpb.Volume, b *volumepb.Backups) string {
 func (tx *Tx) VolumeProblem(p *projectpb.Project, v *deploymentpb.Volume, now time.Time) string {
 	b := p.BackupsOf(v.GetWorkspace(), v.GetName())
 	if !v.Missing() {
-		return tx.BackupProblem(v, b, now)
+		var problems []string
+		for _, trouble := range tx.CopiesTroubles(tx.CopiesOf(v), now) {
+			problems = append(problems, trouble.String())
+		}
+		if problem := tx.BackupProblem(v, b, now); problem != "" {
+			problems = append(problems, problem)
+		}
+		return strings.Join(problems, "; ")
 	}
 	writes := func(d *deploymentpb.Deployment) bool { return d.GetStorage().Has(v.GetName()) }
 	for _, app := range p.GetApps() {
