@@ -61,7 +61,7 @@ func (s *Service) Status(ctx context.Context, req *deploymentpb.StatusRequest) (
 	return answer, nil
 }
 
-// volumeWarnings says which of an app's volumes are missing, and which of its backups need attention.
+// volumeWarnings says which of an app's volumes, or of their copies or backups, need attention.
 func volumeWarnings(tx *state.Tx, status *deploymentpb.AppStatus, now time.Time) (warnings []string) {
 	ref := status.GetApp()
 	project := tx.Project(ref.GetProject())
@@ -71,7 +71,8 @@ func volumeWarnings(tx *state.Tx, status *deploymentpb.AppStatus, now time.Time)
 		}
 		backsUp := project.BackupsOf(v.GetWorkspace(), v.GetName()).GetApp().GetApp() == ref.GetApp()
 		lacks := v.Missing() && status.GetDeployment().GetStorage().Has(v.GetName())
-		if !backsUp && !lacks {
+		hasCopies := slices.Contains(status.GetDeployment().GetStorage().GetMountedCopies(), v.GetId())
+		if !backsUp && !lacks && !hasCopies {
 			continue
 		}
 		if problem := tx.VolumeProblem(project, v, now); problem != "" {

@@ -76,6 +76,9 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 	if spec.AboutMachine() || spec.GetMachine() != nil {
 		return errs.New(errs.Invalid, `only the cluster makes jobs about machines: use "waypoint machine drain"`)
 	}
+	if spec.PlacesVolumes() {
+		return errs.New(errs.Invalid, `only the cluster makes jobs that place volumes: use "waypoint volume move"`)
+	}
 	if op == jobpb.Operation_OPERATION_SWARM {
 		return nil
 	}

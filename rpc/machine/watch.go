@@ -2,6 +2,7 @@ package machine
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -11,6 +12,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/internal/task"
 	"waypoint/rpc/call"
 )
@@ -18,8 +20,8 @@ import (
 const (
 	// heartbeat is the longest time between two responses of Watch.
 	heartbeat = 5 * time.Second
-	// watchPause is the shortest time between two responses of Watch.
-	watchPause = 50 * time.Millisecond
+	// watchPause is the shortest time between two looks of Watch at the state.
+	watchPause = 20 * time.Millisecond
 	// keySize is the length of a WireGuard key, in bytes.
 	keySize = 32
 )
@@ -47,8 +49,7 @@ func (s *Service) Watch(_ *machinepb.WatchRequest, stream grpc.ServerStreamingSe
 		if err != nil {
 			return err
 		}
-		changes := state.NewWatchSet()
-		wanted, err := s.wanted(tx.Watch(changes), call.From(ctx).TokenID)
+		wanted, err := s.wanted(tx, call.From(ctx).TokenID)
 		if err != nil {
 			return err
 		}
@@ -60,11 +61,23 @@ func (s *Service) Watch(_ *machinepb.WatchRequest, stream grpc.ServerStreamingSe
 			return err
 		}
 		sent = wanted
-		if task.Sleep(ctx, watchPause) == nil {
-			changes.WaitTimeout(ctx, heartbeat)
-		}
+		s.awaitNews(ctx, sent)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
+		}
+	}
+}
+
+// awaitNews returns when this server's state has other wishes than those that were sent, or a heartbeat is due. The
+// changes that concern only other machines cost no round of the servers.
+func (s *Service) awaitNews(ctx context.Context, sent *machinepb.WatchResponse) {
+	ctx, cancel := context.WithTimeout(ctx, heartbeat)
+	defer cancel()
+	for task.Sleep(ctx, watchPause) == nil {
+		changes := state.NewWatchSet()
+		wanted, err := s.wanted(s.cfg.State.ReadLocal(ctx).Watch(changes), call.From(ctx).TokenID)
+		if err != nil || !proto.Equal(wanted, sent) || changes.Wait(ctx) != nil {
+			return
 		}
 	}
 }
@@ -80,6 +93,17 @@ func (s *Service) wanted(tx *state.Tx, tokenID string) (*machinepb.WatchResponse
 	own.Facts = nil
 	own.ReportedAt = nil
 	response := &machinepb.WatchResponse{Machine: own, Settings: tx.MachineSettings(), ServerAddrs: s.cfg.Servers()}
+	if authority := tx.Authority(); authority != nil {
+		response.Authorities = state.Trusted(authority)
+	}
+	var deposed []string
+	// A machine service sees no project, but it sees the volumes that its machine holds.
+	for _, v := range tx.For(access.Everything()).AllCopies() {
+		deposed = append(deposed, v.GetDeposed()...)
+		if v.Holder(own.GetName()) != nil {
+			response.Volumes = append(response.Volumes, v)
+		}
+	}
 	for _, other := range tx.Machines() {
 		if other.GetName() == own.GetName() {
 			continue
@@ -89,6 +113,9 @@ func (s *Service) wanted(tx *state.Tx, tokenID string) (*machinepb.WatchResponse
 			Addr:      other.GetAddr(),
 			MeshAddr:  other.GetMeshAddr(),
 			PublicKey: other.GetFacts().GetPublicKey(),
+			StoreKey:  other.GetFacts().GetStore().GetKey(),
+			Down:      other.GetDownSince() != nil,
+			Deposed:   slices.Contains(deposed, other.GetName()),
 		})
 	}
 	return response, nil

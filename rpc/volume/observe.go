@@ -8,7 +8,7 @@ import (
 	"waypoint/rpc/call"
 )
 
-// ListOnHost lists the volumes that a machine should have.
+// ListOnHost lists the plain volumes that a machine should have.
 func (s *Service) ListOnHost(ctx context.Context, req *volumepb.ListOnHostRequest) (*volumepb.ListResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
@@ -17,7 +17,7 @@ func (s *Service) ListOnHost(ctx context.Context, req *volumepb.ListOnHostReques
 	var list []*volumepb.Volume
 	for _, p := range tx.Projects() {
 		for _, v := range p.GetVolumes() {
-			if v.Agent() != req.GetHost() {
+			if v.Agent() != req.GetHost() || v.GetHasCopies() {
 				continue
 			}
 			status := p.BackupsOf(v.GetWorkspace(), v.GetName()).GetStatus()

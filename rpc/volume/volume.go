@@ -79,6 +79,7 @@ func (s *Service) List(ctx context.Context, req *volumepb.ListRequest) (*volumep
 					Project: p.GetName(),
 					Volume:  v,
 					Backups: b.Public(),
+					Copies:  tx.CopiesOf(v),
 					Problem: tx.VolumeProblem(p, v, s.cfg.Now()),
 				})
 			}
@@ -100,7 +101,7 @@ func selects(tx *state.Tx, filter, ref *apppb.Ref, v *deploymentpb.Volume, b *vo
 		return true
 	}
 	return slices.ContainsFunc(tx.Deployments(ref, false, 0), func(d *deploymentpb.Deployment) bool {
-		return d.GetStorage().Has(v.GetName())
+		return d.GetStorage().Has(v.GetName()) || slices.Contains(d.GetStorage().GetMountedCopies(), v.GetId())
 	})
 }
 

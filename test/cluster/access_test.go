@@ -137,6 +137,18 @@ var admitted = map[string]string{
 	"waypoint.machine.MachineService/Report":      "machine",
 	"waypoint.machine.MachineService/Watch":       "machine",
 
+	"waypoint.copies.CopiesService/Get":           "user job",
+	"waypoint.copies.CopiesService/List":          "user job",
+	"waypoint.copies.CopiesService/Move":          "user job",
+	"waypoint.copies.CopiesService/Restore":       "user",
+	"waypoint.copies.CopiesService/Remove":        "user",
+	"waypoint.copies.CopiesService/Provide":       "job",
+	"waypoint.copies.CopiesService/TakeSnapshot":  "job",
+	"waypoint.copies.CopiesService/Placed":        "job",
+	"waypoint.copies.CopiesService/GetHeld":       "machine",
+	"waypoint.copies.CopiesService/Report":        "machine",
+	"waypoint.copies.CopiesService/SetConfirmers": "machine",
+
 	"waypoint.upload.UploadService/Put": "user node",
 	"waypoint.upload.UploadService/Get": "user job node",
 

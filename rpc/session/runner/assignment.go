@@ -67,6 +67,7 @@ func registration(tx *state.Tx, name string) *runnerpb.Registration {
 		Volumes:          project.GetVolumes(),
 		RecordsVolumes:   nodeVersion >= 3,
 		RecordsVolumeIds: nodeVersion >= 5,
+		VolumeCopies:     tx.MachineSettings().GetVolumeCopies(),
 		Predecessor:      tx.Predecessor(name),
 	}
 	for _, app := range project.GetApps() {
