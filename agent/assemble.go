@@ -27,6 +27,7 @@ import (
 	"waypoint/rpc/call"
 	rpccluster "waypoint/rpc/cluster"
 	rpcconfig "waypoint/rpc/config"
+	rpccopies "waypoint/rpc/copies"
 	rpcdatabase "waypoint/rpc/database"
 	rpcdeployment "waypoint/rpc/deployment"
 	rpcentrypoint "waypoint/rpc/entrypoint"
@@ -176,6 +177,8 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 	backups := volumes.Scheduler{Store: store, Now: now, Logger: a.logger.Named("volumes")}
 	a.whileLeader("volumes", backups.Run)
 
+	a.lookAfterCopies(store)
+
 	scheduler := schedules.Scheduler{Store: store, Now: now, Logger: a.logger.Named("schedules")}
 	a.whileLeader("schedules", scheduler.Run)
 
@@ -242,6 +245,7 @@ func (a *Agent) stateServices(replicated *call.State) []service {
 		rpcrunner.New(rpcrunner.Config{Keyring: keyring, State: replicated, Runners: a.runners}),
 		rpcschedule.New(rpcschedule.Config{State: replicated, Now: now}),
 		rpcnotify.New(rpcnotify.Config{State: replicated, Sealer: keyring, ParseURL: send.Describe}),
+		rpccopies.New(rpccopies.Config{State: replicated}),
 		usage,
 		machines,
 		rpcentrypoint.New(a.instances, a.execs),

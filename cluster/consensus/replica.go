@@ -153,6 +153,15 @@ func (r *Replica) InContact(id string, now time.Time) bool {
 	return ok && now.Sub(c.At) < r.ContactWindow()
 }
 
+// Silence returns for how long a peer has not answered this leader. It is 0 for the node itself.
+func (r *Replica) Silence(id string, now time.Time) time.Duration {
+	if id == r.id {
+		return 0
+	}
+	c, _ := r.Transport.Contact(raft.ServerID(id)) // A peer that has never answered has the zero time.
+	return now.Sub(c.At)
+}
+
 // Majority returns how many voters are a quorum among the given number of voters.
 func Majority(voters int) int { return voters/2 + 1 }
 

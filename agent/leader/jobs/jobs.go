@@ -119,6 +119,9 @@ func (j *Jobs) match(ctx context.Context, term leader.Term) error {
 
 		free := freeSlots(tx, running, assigning)
 		free.silent = j.leases.silentRunners(tx)
+		for _, a := range assignPlacing(free, assigning) {
+			commands.assign(ctx, a)
+		}
 		for _, a := range assign(tx.QueuedJobs(), free, newOperations(running, assigning), assigning) {
 			commands.assign(ctx, a)
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"waypoint/api/jobpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
 	"waypoint/fsm/state"
 )
@@ -58,7 +59,7 @@ func assign(
 		return nil
 	}
 	for job := range queued {
-		if assigning[job.GetId()].job != nil {
+		if assigning[job.GetId()].job != nil || job.GetSpec().PlacesVolumes() {
 			continue
 		}
 		runner := c.best(job)
@@ -73,6 +74,37 @@ func assign(
 		}
 	}
 	return selected
+}
+
+// assignPlacing selects runners for the queued jobs that place volumes. Apps are down until these have run, so they
+// need no free slot. A runner is passed over if its machine or its server's is down, although it is still attached.
+func assignPlacing(c capacity, assigning map[string]assignment) (selected []assignment) {
+	if !c.tx.HasCopies() {
+		return nil
+	}
+	for job := range c.tx.QueuedJobs() {
+		if !job.GetSpec().PlacesVolumes() || assigning[job.GetId()].job != nil {
+			continue
+		}
+		able := slices.DeleteFunc(slices.Clone(c.runners), func(r *runnerpb.Runner) bool {
+			return !mayTake(r, job) || isCutOff(c.tx, r)
+		})
+		isWilling := func(r *runnerpb.Runner) bool { return !c.silent[r.GetId()] && !c.tx.Drained(r.GetHost()) }
+		if len(able) > 0 {
+			first := max(slices.IndexFunc(able, isWilling), 0)
+			selected = append(selected, assignment{job, able[first].GetId()})
+		}
+	}
+	return selected
+}
+
+// isCutOff reports whether the machine of a runner, or that of its home node, is down.
+func isCutOff(tx *state.Tx, runner *runnerpb.Runner) bool {
+	home := tx.Node(runner.GetNodeId())
+	return slices.ContainsFunc(tx.Machines(), func(m *machinepb.Machine) bool {
+		isConcerned := m.GetName() == runner.GetHost() || (home != nil && m.GetServer() == home.GetName())
+		return isConcerned && m.GetDownSince() != nil
+	})
 }
 
 // best returns the ID of the runner with the most free slots that may take the job, or
@@ -122,7 +154,7 @@ func heldByDrain(tx *state.Tx, runner *runnerpb.Runner, job *jobpb.Job, attached
 // inSwarm reports whether the runner's role in the swarm allows it to take a job. A runner whose Docker engine
 // would have to create services but is no manager takes only jobs whose target names a runner or a host.
 func inSwarm(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
-	if spec.AboutMachine() {
+	if spec.AboutMachine() || spec.PlacesVolumes() {
 		return runner.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER
 	}
 	target := spec.GetTarget()

@@ -86,6 +86,9 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 		return fmt.Sprintf(`waiting for a runner of release %s or newer: see "waypoint runner list"`,
 			state.FirstRelease(job.GetSpec()))
 	}
+	if job.GetSpec().PlacesVolumes() {
+		return ""
+	}
 	capable := slices.Clone(attached)
 	attached = slices.DeleteFunc(attached, func(r *runnerpb.Runner) bool { return heldByDrain(tx, r, job, capable) })
 	if len(attached) == 0 {

@@ -1,0 +1,82 @@
+// Package copies looks after the volumes with copies, as a task of the leader. It records which machines are down or
+// lost, lets the state machine take the steps that only time or a drain makes due, and submits the jobs that send apps
+// to the writers of their volumes. Without such volumes it only watches their table.
+//
+// It must not know how commands reach the cluster, nor decide which machine may write.
+package copies
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/agent/leader"
+	"waypoint/api/commandpb"
+	"waypoint/api/copiespb"
+	"waypoint/api/machinepb"
+	"waypoint/fsm/state"
+	"waypoint/fsm/state/handover"
+	"waypoint/internal/task"
+)
+
+// Task is the task. Every node has one, and the leader runs it.
+type Task struct {
+	Store *state.Store
+	// Silence returns for how long a server, which may be this one, has not answered. It is long if it never has.
+	Silence func(nodeID string) time.Duration
+	// Answers reports whether the machine service of a machine answers before ctx ends.
+	Answers func(ctx context.Context, machine *machinepb.Machine) bool
+	Now     func() time.Time // the cluster's time
+	Logger  hclog.Logger
+}
+
+const (
+	// busyWait is the longest time between two plans while a volume is not active, since some steps only need time.
+	busyWait = 500 * time.Millisecond
+	// idleWait is the longest time between two plans while there are volumes.
+	idleWait = time.Hour
+)
+
+// Run works as the leader until ctx ends.
+func (t Task) Run(ctx context.Context, term leader.Term) error {
+	loop := leader.Loop{Store: t.Store, Now: t.Now, Logger: t.Logger}
+	return task.Run(ctx,
+		func(ctx context.Context) error { return t.watchMachines(ctx, term) },
+		func(ctx context.Context) error { return loop.Run(ctx, term, plan) },
+	)
+}
+
+// plan returns the commands that are due for all workspaces.
+func plan(tx *state.Tx, now time.Time) (due []commandpb.Kind, wait time.Duration) {
+	wait = state.NoTimeout
+	seen := map[[2]string]bool{}
+	for _, v := range tx.AllCopies() {
+		project, workspace := v.GetProject(), v.GetWorkspace()
+		if seen[[2]string{project, workspace}] {
+			continue
+		}
+		seen[[2]string{project, workspace}] = true
+		volumes := tx.CopiesEverOfWorkspace(project, workspace)
+		world := tx.CopiesWorld(project, workspace, now)
+		isSame := func(a, b *copiespb.Volume) bool { return proto.Equal(a, b) }
+		if !slices.EqualFunc(handover.Next(world, volumes), volumes, isSame) {
+			advance := &commandpb.CopiesAdvance{Project: project, Workspace: workspace}
+			due = append(due, &commandpb.Command_CopiesAdvance{CopiesAdvance: advance})
+			continue
+		}
+		placing, placeWait := planPlacing(tx, world, tx.CopiesOfWorkspace(project, workspace))
+		due = append(due, placing...)
+		wait = min(wait, placeWait)
+		if slices.ContainsFunc(volumes, isChanging) {
+			wait = min(wait, busyWait)
+		}
+	}
+	return due, wait
+}
+
+func isChanging(v *copiespb.Volume) bool {
+	return v.GetPhase() != copiespb.Volume_PHASE_ACTIVE && !v.GetRemoved()
+}
