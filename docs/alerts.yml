@@ -123,6 +123,50 @@ groups:
           summary: The restore test of the {{ $labels.kind }} {{ $labels.name }} ({{ $labels.project }}, {{ $labels.workspace }}) has failed or is overdue.
           description: Its backups may be unusable. "waypoint status" says why.
 
+      - alert: WaypointVolumeStopped
+        expr: max by (project, workspace, name) (waypoint_volume_stopped) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The volume {{ $labels.name }} ({{ $labels.project }}, {{ $labels.workspace }}) has no writer.
+          description: Its apps are down. "waypoint volume list" says why, and what to do.
+
+      - alert: WaypointVolumeAlone
+        expr: max by (project, workspace, name) (waypoint_volume_alone) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: New writes to the volume {{ $labels.name }} ({{ $labels.project }}, {{ $labels.workspace }}) are on one machine only.
+          description: No copy would take over. "waypoint volume list" says why.
+
+      - alert: WaypointVolumeCopyBehind
+        expr: max by (project, workspace, name) (waypoint_volume_behind) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: A copy of the volume {{ $labels.name }} ({{ $labels.project }}, {{ $labels.workspace }}) is behind.
+          description: '"waypoint volume list" says which one, and why.'
+
+      - alert: WaypointVolumeTakenOver
+        expr: time() - max by (project, workspace, name) (waypoint_volume_takeover_timestamp_seconds > 0) < 900
+        labels:
+          severity: warning
+        annotations:
+          summary: A copy has taken over the volume {{ $labels.name }} ({{ $labels.project }}, {{ $labels.workspace }}).
+          description: Its former writer was lost. "waypoint machine list" shows that machine.
+
+      - alert: WaypointVolumeStoreFilling
+        expr: max by (machine) (waypoint_volume_store_used_bytes / waypoint_volume_store_limit_bytes) > 0.85
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The store of volumes on {{ $labels.machine }} is nearly full.
+          description: Make room on that machine's disk, or remove volumes.
+
       - alert: WaypointScheduleFailing
         expr: max by (project, app, workspace, name) (waypoint_schedule_failing) > 0
         for: 1m

@@ -12,6 +12,7 @@ const (
 	TypeDatabase   = "database"
 	TypeSchedule   = "schedule"
 	TypeBackup     = "backup"
+	TypeVolume     = "volume"
 	TypeServer     = "server"
 	TypeRunner     = "runner"
 	TypeQuorum     = "quorum"
@@ -25,7 +26,7 @@ const TestWait = 25 * time.Second
 
 // ProjectTypes lists the types of events that projects have.
 func ProjectTypes() []string {
-	return []string{TypeDeployment, TypeApp, TypeDatabase, TypeSchedule, TypeBackup}
+	return []string{TypeDeployment, TypeApp, TypeDatabase, TypeSchedule, TypeBackup, TypeVolume}
 }
 
 // Types lists the types of events that a target can choose.

@@ -130,6 +130,7 @@ func (w *watcher) scan(ctx context.Context) *scan {
 	s.checkDeployments()
 	s.checkApps()
 	s.checkProjects()
+	s.checkCopies()
 	s.closeRest()
 	w.streaks = s.seen
 	return s

@@ -61,7 +61,7 @@ func New(cfg Config) (http.Handler, error) {
 	}
 	families := slices.Concat(
 		cfg.raft(), cfg.peers(), cfg.sessions(), usageOfApps(cfg.Instances.Usage), cfg.jobs(), cfg.node(),
-		cfg.archives(), cfg.logs(), cfg.backups(), cfg.databases(), cfg.schedules(),
+		cfg.archives(), cfg.logs(), cfg.backups(), cfg.databases(), cfg.copies(), cfg.schedules(),
 	)
 	for _, f := range families {
 		all = append(all, f)
