@@ -24,6 +24,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm"
 	"waypoint/fsm/state"
+	"waypoint/internal/link"
 	"waypoint/internal/logfile"
 	"waypoint/internal/logs/collect"
 	"waypoint/internal/task"
@@ -47,6 +48,7 @@ type Agent struct {
 	server    *serve.Server // serves the gRPC API
 	jobs      *jobs.Jobs
 	edge      *edge.Edge
+	links     *link.Pool // connects the edge to the writers of volumes
 	hostnames *rpchostname.Service
 	uploads   *uploads.Store
 	images    *rpcimage.Service
@@ -233,6 +235,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.server.Stop()
 		endLogging() // There are no more calls to audit.
 		edgeErr := a.edge.Close()
+		a.links.Close()
 		a.lock.server.EndWatches()
 		return errors.Join(edgeErr, a.http.stop(context.WithoutCancel(ctx)))
 	})

@@ -10,7 +10,10 @@ import (
 
 	"waypoint/agent/edge"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/linkpb"
+	"waypoint/api/machinepb"
 	"waypoint/fsm/state"
+	"waypoint/internal/link"
 	"waypoint/internal/task"
 )
 
@@ -62,6 +65,7 @@ func (a *Agent) newEdge(store *state.Store) (*edge.Edge, error) {
 	if err != nil {
 		return nil, err
 	}
+	a.links = link.NewPool(a.cluster.Identity.Certificate)
 	return edge.New(edge.Config{
 		Store:     store,
 		Open:      a.cluster.Secrets.Keyring.Open,
@@ -78,10 +82,21 @@ func (a *Agent) newEdge(store *state.Store) (*edge.Edge, error) {
 			}
 			return a.tunnels.Connect(ctx, instance, 0)
 		},
+		Confirm:  a.confirmWrites,
 		Webhooks: a.webhooks(store),
 		Collect:  a.appLogs.Add,
 		CaughtUp: a.cluster.Consensus.Clock.WhenSynced(),
 	}), nil
+}
+
+// confirmWrites implements edge.Config.Confirm.
+func (a *Agent) confirmWrites(ctx context.Context, writer *machinepb.Machine, volume *linkpb.Ref) error {
+	client, err := a.links.Client(link.Target{Addr: writer.GetAddr(), Key: writer.GetFacts().GetStore().GetKey()})
+	if err != nil {
+		return err
+	}
+	_, err = client.Confirm(ctx, volume)
+	return err
 }
 
 // serveURLs answers requests until the edge is shut down. Requests that are still running end with ctx.

@@ -27,7 +27,7 @@ const (
 
 // appConn is an HTTP/1.1 connection to an instance. It belongs to one request, or to the pool.
 type appConn struct {
-	net.Conn
+	*listedConn
 	stall   time.Duration // see Config.Stall
 	buffers *buffers
 	in      *bufio.Reader
@@ -44,8 +44,8 @@ type appConn struct {
 	watched   chan struct{} // closed when pool.watch has ended; nil if pool.watch has not begun
 }
 
-func (d *dialer) newAppConn(conn net.Conn) *appConn {
-	c := &appConn{Conn: conn, stall: d.cfg.Stall, buffers: d.buffers, left: math.MaxInt64}
+func (d *dialer) newAppConn(conn *listedConn) *appConn {
+	c := &appConn{listedConn: conn, stall: d.cfg.Stall, buffers: d.buffers, left: math.MaxInt64}
 	c.in = bufio.NewReader(c)
 	c.out = bufio.NewWriter(c)
 	return c

@@ -33,6 +33,7 @@ type backend struct {
 	id       string
 	instance atomic.Pointer[deploymentpb.Instance] // the newest row of the instance
 	conns    pool
+	open     connSet
 
 	requests  atomic.Int64  // the number of requests in flight
 	stopping  atomic.Bool   // the instance gets no new requests

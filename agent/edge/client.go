@@ -67,6 +67,19 @@ func (c *clientConn) CloseWrite() error {
 	return c.Close()
 }
 
+// resetIfHTTP10 resets the connection of a client that speaks HTTP/1.0. Such a client knows no chunks, so it would
+// take an orderly close for the end of the body.
+func resetIfHTTP10(r *http.Request) {
+	client, known := r.Context().Value(clientKey{}).(*clientConn)
+	if !known || r.ProtoAtLeast(1, 1) {
+		return
+	}
+	if tcp, ok := client.raw.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // It fails only if the client has left.
+	}
+	client.raw.Close()
+}
+
 // maxIdleClients returns a limit of idle connections that leaves most file descriptors to the rest of the node.
 func maxIdleClients() int {
 	var files syscall.Rlimit

@@ -54,7 +54,7 @@ func (d *dialer) await(ctx context.Context, b *backend, w *waiter) {
 			fail(err)
 			return
 		}
-		c := d.newAppConn(conn)
+		c := d.newAppConn(b.open.add(conn))
 		if !b.conns.finish(w, c, nil) {
 			b.conns.put(c)
 		}

@@ -1,6 +1,7 @@
 // Package edge is a node's URL service: it accepts HTTP requests for the hostnames of
 // apps and passes them on to ready instances, whichever nodes the instances are attached to. Where
-// requests go follows from the replicated state, so any node serves any app.
+// requests go follows from the replicated state, so any node serves any app. An answer to a request that may have
+// written to a volume with copies waits until a second machine has the write.
 //
 // It must not know how instances are reached, gRPC, or Raft.
 package edge
@@ -22,7 +23,9 @@ import (
 
 	"waypoint/agent/edge/accesslog"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/linkpb"
 	"waypoint/api/logspb"
+	"waypoint/api/machinepb"
 	"waypoint/api/nodepb"
 	"waypoint/fsm/state"
 	"waypoint/internal/connlimit"
@@ -48,6 +51,10 @@ type Config struct {
 	CaughtUp <-chan struct{}
 	// Connect connects to the port that the app of an instance listens on.
 	Connect func(ctx context.Context, instance *deploymentpb.Instance) (net.Conn, error)
+	// Confirm returns nil when all that was written to a volume with copies before the call is safe from a takeover.
+	// It fails if the machine does not write to the volume in that generation and boot, and
+	// otherwise waits until ctx ends.
+	Confirm func(ctx context.Context, writer *machinepb.Machine, volume *linkpb.Ref) error
 	// Open opens the sealed key of a certificate.
 	Open func(envelope, aad []byte) ([]byte, error)
 	// AccessKey returns the key that signs tickets and cookies for private URLs.
@@ -175,10 +182,11 @@ func (e *Edge) dispatch(w http.ResponseWriter, r *http.Request, handler http.Han
 // Requests that are still running after Shutdown end with ctx.
 func (e *Edge) Run(ctx context.Context, listener net.Listener) error {
 	running, cancel := context.WithCancel(ctx)
-	var sweeping task.WaitGroup
-	defer sweeping.Wait()
+	var background task.WaitGroup
+	defer background.Wait()
 	defer cancel()
-	sweeping.Go(func() { e.sweep(running) })
+	background.Go(func() { e.sweep(running) })
+	background.Go(func() { e.disconnectDeposed(running) })
 	return e.listen(ctx, e.server, listener)
 }
 

@@ -49,7 +49,7 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 	sends := 0 // attempts that count toward maxSends
 	stale := 0 // attempts on idle connections that had ended
 	for {
-		if err := x.choose(ctx); err != nil {
+		if err := x.choose(ctx, out.Method); err != nil {
 			return nil, err
 		}
 		response, err := x.send(out, body)
@@ -58,6 +58,9 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 			// progress within one large Write.
 			if out.ProtoMajor == 1 {
 				x.length = response.ContentLength
+			}
+			if awaitsCopies(out.Method) {
+				return x.hold(out, response)
 			}
 			return response, nil
 		}
@@ -112,8 +115,8 @@ func idempotent(r *http.Request) bool {
 	return r.Header.Get("Idempotency-Key") != ""
 }
 
-// choose finds a backend for the request. If none is ready, it waits for one.
-func (x *exchange) choose(ctx context.Context) error {
+// choose finds a backend for the request. If none is ready, or while volumes change their writer, it waits.
+func (x *exchange) choose(ctx context.Context, method string) error {
 	failed := x.backend
 	x.leave()
 	for {
@@ -121,13 +124,19 @@ func (x *exchange) choose(ctx context.Context) error {
 		if p := x.follow(r); p != nil {
 			return p
 		}
+		if hold := x.holdTime(r, method); hold > 0 {
+			if err := x.wait(ctx, r, hold); err != nil {
+				return err
+			}
+			continue
+		}
 		now := time.Now()
 		b := r.choose(now, failed)
 		if other := r.dueForRetry(now); other != nil && other != b {
 			x.edge.dialer.tryAgain(ctx, other)
 		}
 		if b == nil {
-			if err := x.wait(ctx, r); err != nil {
+			if err := x.wait(ctx, r, r.untilRetry(now)); err != nil {
 				return err
 			}
 			continue
@@ -142,8 +151,8 @@ func (x *exchange) choose(ctx context.Context) error {
 	}
 }
 
-// wait returns when a backend of the route may be ready.
-func (x *exchange) wait(ctx context.Context, r *route) error {
+// wait returns when a backend of the route may be ready, and at the latest after limit.
+func (x *exchange) wait(ctx context.Context, r *route, limit time.Duration) error {
 	defer r.app.waiting.Add(-1)
 	if r.app.waiting.Add(1) > maxWaiting {
 		return tooBusy(x.host)
@@ -152,7 +161,7 @@ func (x *exchange) wait(ctx context.Context, r *route) error {
 	if !now.Before(x.deadline) {
 		return notReady(x.host)
 	}
-	timeout := min(x.deadline.Sub(now), r.untilRetry(now))
+	timeout := min(x.deadline.Sub(now), limit)
 	changed := r.changed.WaitTimeout(ctx, timeout)
 	if !changed && ctx.Err() != nil {
 		return errs.New(errs.Canceled, "the client has left: %w", context.Cause(ctx))

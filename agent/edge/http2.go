@@ -33,7 +33,11 @@ func (e *Edge) http2Transport() *http.Transport {
 			if b == nil {
 				return nil, errs.New(errs.Unavailable, "instance %s has ended", id)
 			}
-			return e.dialer.dial(ctx, b, demandOf(ctx).over())
+			conn, err := e.dialer.dial(ctx, b, demandOf(ctx).over())
+			if err != nil {
+				return nil, err
+			}
+			return b.open.add(conn), nil
 		},
 		Protocols:          &protocols,
 		IdleConnTimeout:    idleTimeout,

@@ -1,6 +1,8 @@
 package edge
 
 import (
+	"sync"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"waypoint/api/apppb"
@@ -15,6 +17,7 @@ const (
 	noInstanceReady = "no_instance_ready"
 	tooManyWaiting  = "too_many_waiting"
 	noAnswer        = "no_answer"
+	notCopied       = "not_copied"  // The app has answered, but no copy of a volume has confirmed its writes.
 	refused         = "refused"     // An instance could not be connected to, and the request was tried elsewhere.
 	maintenance     = "maintenance" // Only access logs have this reason, because nothing has failed.
 )
@@ -24,6 +27,7 @@ type metrics struct {
 	requests *prometheus.CounterVec
 	failures *prometheus.CounterVec
 	latency  *prometheus.HistogramVec
+	copyWait *prometheus.HistogramVec
 	others   *appMetrics // shared by the apps beyond maxMeasured
 }
 
@@ -32,6 +36,7 @@ type appMetrics struct {
 	codes    [6]prometheus.Counter // by the status's first digit; 0 counts clients that left before the answer
 	failures map[string]prometheus.Counter
 	latency  prometheus.Observer
+	copyWait func() prometheus.Observer // Only the apps whose answers wait get this metric.
 }
 
 func newMetrics() *metrics {
@@ -49,6 +54,11 @@ func newMetrics() *metrics {
 			Help:    "Time from a request at an app's URLs until its answer began.",
 			Buckets: []float64{.005, .025, .1, .25, .5, 1, 2.5, 10},
 		}, []string{"project", "app", "workspace"}),
+		copyWait: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name:    "waypoint_url_copy_wait_seconds",
+			Help:    "Time for which an answer at an app's URLs has waited for the copies of volumes.",
+			Buckets: []float64{.005, .025, .05, .1, .25, .5, 1, 2.5, 5, 10},
+		}, []string{"project", "app", "workspace"}),
 	}
 }
 
@@ -57,6 +67,7 @@ func (m *metrics) Describe(descs chan<- *prometheus.Desc) {
 	m.requests.Describe(descs)
 	m.failures.Describe(descs)
 	m.latency.Describe(descs)
+	m.copyWait.Describe(descs)
 }
 
 // Collect implements prometheus.Collector.
@@ -64,6 +75,7 @@ func (m *metrics) Collect(samples chan<- prometheus.Metric) {
 	m.requests.Collect(samples)
 	m.failures.Collect(samples)
 	m.latency.Collect(samples)
+	m.copyWait.Collect(samples)
 }
 
 // add returns the metrics of a new app. The edge already knows knownApps other apps.
@@ -82,11 +94,14 @@ func (m *metrics) newApp(ref *apppb.Ref) *appMetrics {
 	a := &appMetrics{
 		failures: map[string]prometheus.Counter{},
 		latency:  m.latency.WithLabelValues(project, app, workspace),
+		copyWait: sync.OnceValue(func() prometheus.Observer {
+			return m.copyWait.WithLabelValues(project, app, workspace)
+		}),
 	}
 	for i, code := range []string{"none", "1xx", "2xx", "3xx", "4xx", "5xx"} {
 		a.codes[i] = m.requests.WithLabelValues(project, app, workspace, code)
 	}
-	for _, reason := range []string{noInstanceReady, tooManyWaiting, noAnswer, refused} {
+	for _, reason := range []string{noInstanceReady, tooManyWaiting, noAnswer, notCopied, refused} {
 		a.failures[reason] = m.failures.WithLabelValues(project, app, workspace, reason)
 	}
 	return a
@@ -98,6 +113,7 @@ func (m *metrics) remove(ref *apppb.Ref) {
 	m.requests.DeletePartialMatch(labels)
 	m.failures.DeletePartialMatch(labels)
 	m.latency.DeletePartialMatch(labels)
+	m.copyWait.DeletePartialMatch(labels)
 }
 
 // observe counts an answered request. The failure says why no app has answered, and is empty if an app has.
@@ -105,6 +121,9 @@ func (a *appMetrics) observe(answer *answer, failure string) {
 	a.codes[min(answer.status/100, 5)].Inc()
 	if answer.status != 0 {
 		a.latency.Observe(answer.began.Sub(answer.started).Seconds())
+	}
+	if answer.copyWait > 0 {
+		a.copyWait().Observe(answer.copyWait.Seconds())
 	}
 	if failure != "" && failure != maintenance {
 		a.failures[failure].Inc()

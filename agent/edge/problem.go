@@ -86,6 +86,16 @@ func brokenAnswer(host string) *problem {
 	}
 }
 
+func unconfirmed(host string) *problem {
+	return &problem{
+		status: http.StatusServiceUnavailable,
+		title:  fmt.Sprintf("The outcome of your request to %s is unknown.", host),
+		text: "The app has answered, but its data could not be saved on a second machine. " +
+			`Check whether the request took effect before you repeat it. "waypoint status" tells its developers why.`,
+		reason: notCopied,
+	}
+}
+
 func invalidBody() *problem {
 	return &problem{
 		status: http.StatusBadRequest,
@@ -168,7 +178,8 @@ func (p *problem) setHeader(header http.Header) {
 	header.Set("Cache-Control", "no-store")
 	header.Set("X-Content-Type-Options", "nosniff")
 	temporary := p.status == http.StatusServiceUnavailable || p.status == http.StatusTooManyRequests
-	if temporary && header.Get("Retry-After") == "" {
+	// Some clients repeat any request whose answer has this header, also one that may have taken effect.
+	if temporary && p.reason != notCopied && header.Get("Retry-After") == "" {
 		header.Set("Retry-After", "5")
 	}
 }

@@ -24,6 +24,8 @@ type answer struct {
 	began   time.Time    // when the answer began; zero if there is no answer yet
 	status  int
 	bytes   uint64 // how much of the body has been written
+	// copyWait is how long the answer has waited for the copies of volumes.
+	copyWait time.Duration
 }
 
 // Unwrap is for http.ResponseController.
@@ -84,6 +86,7 @@ func (x *exchange) end(r *http.Request) {
 		Status:     uint32(x.answer.status),
 		Bytes:      x.answer.bytes,
 		DurationNs: int64(time.Since(x.answer.started)),
+		CopyWaitNs: int64(x.answer.copyWait),
 		InstanceId: instance,
 		Failure:    x.failure,
 	})

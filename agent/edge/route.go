@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"waypoint/agent/edge/accesslog"
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
@@ -27,6 +29,10 @@ type route struct {
 	problem  *problem              // why there can be no backends
 	private  bool                  // clients need a ticket
 	changed  *state.WatchSet       // fires when the route may be outdated
+
+	volumes       volumes           // of the app's workspace, from the same view of the state as backends
+	boots         map[string]string // the boot IDs of their writers, by machine
+	changingSince time.Time         // the result of volumes.changingSince
 }
 
 // app is what an edge remembers of an app in a workspace.
@@ -35,6 +41,8 @@ type app struct {
 	waiting atomic.Int32 // requests that wait for a ready instance
 	metrics *appMetrics
 	site    *site // outlives routes, because it caches the passwords that have matched; guarded by Edge.mu
+	// unconfirmed limits the warnings about answers that no copy has confirmed.
+	unconfirmed rate.Sometimes
 }
 
 // route returns the current route of a host. The host may be followed by one of its paths: "example.com/api".
@@ -112,10 +120,16 @@ func (e *Edge) findRoute(name string) *route {
 	}
 	r.log = e.log.Deployment(d.GetId())
 	r.private = r.numbered && d.GetService().GetPrivate()
+	r.volumes = volumesOf(tx, ref)
+	r.boots = r.volumes.boots(tx)
+	r.changingSince = r.volumes.changingSince()
 	instances := tx.InstancesOfDeployment(d.GetId())
 	// Each report of a machine outdates a route that has read the machine, so most routes do not read it.
 	hasSurplus := len(instances) > int(d.GetInstances())
 	for _, instance := range instances {
+		if r.volumes.depose(instance.GetMachine()) {
+			continue
+		}
 		if ready(instance) && !(hasSurplus && tx.Replaced(instance)) {
 			r.backends = append(r.backends, e.backend(instance))
 		}
@@ -141,6 +155,7 @@ func (e *Edge) app(ref *apppb.Ref) *app {
 	a := e.apps[name]
 	if a == nil {
 		a = &app{ref: ref, metrics: e.metrics.add(ref, len(e.apps))}
+		a.unconfirmed.Interval = time.Minute
 		e.apps[name] = a
 	}
 	return a

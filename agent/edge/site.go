@@ -128,7 +128,9 @@ func (x *exchange) follow(newest *route) *problem {
 // refuse answers with a problem, or with the app's own page for it.
 func (x *exchange) refuse(w http.ResponseWriter, r *http.Request, p *problem) {
 	page := ""
-	if s := x.route.site; s != nil && !s.broken && p.status >= http.StatusInternalServerError {
+	// The app's page would not tell the visitor that a request may have taken effect.
+	takesPage := p.status >= http.StatusInternalServerError && p.reason != notCopied
+	if s := x.route.site; s != nil && !s.broken && takesPage {
 		page = s.row.GetRules().GetErrorPage()
 		if p.reason == maintenance {
 			page = s.row.GetRules().GetMaintenancePage()

@@ -22,6 +22,9 @@ func AppendRequest(b []byte, r *logspb.Request) []byte {
 	b = appendWord(b, roundDuration(time.Duration(r.GetDurationNs())).String())
 	b = appendWord(b, amount.Bytes(r.GetBytes()))
 	b = appendWord(b, r.GetClient())
+	if wait := time.Duration(r.GetCopyWaitNs()); wait > 0 {
+		b = appendWord(b, "("+roundDuration(wait).String()+" for copies)")
+	}
 	if r.GetFailure() != "" {
 		b = appendWord(b, "("+strings.ReplaceAll(r.GetFailure(), "_", " ")+")")
 	}

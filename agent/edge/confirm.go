@@ -1,0 +1,208 @@
+package edge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"waypoint/api/copiespb"
+	"waypoint/api/linkpb"
+	"waypoint/api/machinepb"
+	"waypoint/fsm/state"
+	"waypoint/internal/task"
+)
+
+const (
+	// confirmTimeout is how long an answer waits for a volume. If the volume moves as planned, the answer waits for
+	// Config.Wait, as new requests do.
+	confirmTimeout = 10 * time.Second
+	// confirmPause is the time until a writer that has failed to confirm is asked again.
+	confirmPause = 100 * time.Millisecond
+)
+
+var (
+	errWritesLost = errors.New("the volume may lack what was written before its last handover")
+	errRebooted   = errors.New("the writer has rebooted, which drops what it had not synced")
+	errNoWriter   = errors.New("the volume has no writer")
+	errDeposed    = errors.New("the instance that has answered is on a deposed machine")
+)
+
+// claim is what an answer needs of one volume: that all writes since a generation are safe from a takeover.
+type claim struct {
+	id     string
+	since  uint64 // the oldest generation to which the request can have written; 0 if that is unknown
+	writer string // of that generation; empty if the volume has appeared since
+	boot   string // the ID of that writer's boot
+}
+
+// claimsOf returns what an answer needs. The request was sent while the workspace had the volumes noted, whose
+// writers had the boots, and now the workspace has the volumes current.
+func claimsOf(noted volumes, boots map[string]string, current volumes) []claim {
+	var claims []claim
+	for _, v := range current {
+		if !synchronous(v) {
+			continue
+		}
+		c := claim{id: v.GetId(), since: 1} // A volume that has appeared meanwhile counts from its beginning.
+		at := slices.IndexFunc(noted, func(n *copiespb.Volume) bool { return n.GetId() == c.id })
+		if at >= 0 {
+			c.since = noted[at].GetGeneration()
+			c.writer = noted[at].GetWriter()
+			c.boot = boots[c.writer]
+		}
+		if at >= 0 && noted[at].GetPhase() == copiespb.Volume_PHASE_HANDOVER {
+			c.since = 0 // The volume was not synchronous yet, and a former writer may have taken the write.
+		}
+		claims = append(claims, c)
+	}
+	return claims
+}
+
+// step is what an answer does next about a claim.
+type step int
+
+const (
+	askWriter   step = iota // The volume's writer can confirm the claim.
+	awaitWriter             // The next writer may be able to.
+	giveUp                  // Nobody ever can.
+	skip                    // A user has removed the volume.
+)
+
+// next decides what to do about a claim, given the volume's row, which is nil if the state has none.
+func (c claim) next(v *copiespb.Volume) step {
+	switch {
+	case v.GetRemoved():
+		return skip
+	case v == nil || c.since == 0 || v.GetWholeSince() > c.since:
+		return giveUp
+	case v.GetGeneration() < c.since:
+		return giveUp // The servers were restored from a snapshot.
+	case v.GetPhase() == copiespb.Volume_PHASE_HANDOVER:
+		return awaitWriter
+	}
+	return askWriter
+}
+
+// rebooted reports whether a machine that may have taken the write has rebooted since the request arrived. The claim
+// has the boot of the first such machine. Of a later writer, only the time of its boot can tell.
+func (c claim) rebooted(tx *state.Tx, writer *machinepb.Machine, arrived time.Time) bool {
+	if c.writer != "" && tx.Machine(c.writer).GetFacts().GetBootId() != c.boot {
+		return true
+	}
+	return writer.GetName() != c.writer && writer.GetFacts().GetBootedAt().AsTime().After(arrived)
+}
+
+// movesAsPlanned reports whether a planned move of the volume has begun since the claim's generation, or has not ended.
+func (c claim) movesAsPlanned(v *copiespb.Volume) bool {
+	moving := v.GetGeneration() > c.since || v.GetPhase() != copiespb.Volume_PHASE_ACTIVE
+	return moving && v.GetHandover().GetReason() == copiespb.Handover_REASON_MOVE
+}
+
+// currentVolumes returns the volumes that the request's workspace has now.
+func (x *exchange) currentVolumes() volumes {
+	if !x.route.changed.Fired() {
+		return x.route.volumes
+	}
+	return volumesOf(x.edge.cfg.Store.Read(), x.route.app.ref)
+}
+
+// confirm returns nil when all that the app has written until now is safe from a takeover. The request's route is the
+// one by which its instance was chosen, so the route's volumes are those from before the request was sent.
+func (x *exchange) confirm(ctx context.Context) error {
+	claims := claimsOf(x.route.volumes, x.route.boots, x.currentVolumes())
+	if len(claims) == 0 {
+		return nil
+	}
+	began := time.Now()
+	arrived := x.edge.cfg.Now().Add(-began.Sub(x.answer.started)) // by the cluster's clock
+	asking := task.NewGroup(ctx)
+	for _, c := range claims {
+		asking.Go("volume "+c.id, func(ctx context.Context) error { return c.await(ctx, &x.edge.cfg, arrived) })
+	}
+	err := asking.Wait()
+	x.answer.copyWait += time.Since(began)
+	if err == nil && x.currentVolumes().depose(x.backend.instance.Load().GetMachine()) {
+		err = errDeposed
+	}
+	if err == nil {
+		return nil
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	x.failure = notCopied
+	x.route.app.unconfirmed.Do(func() {
+		ref := x.route.app.ref
+		x.edge.cfg.Logger.Warn("no copy has confirmed an answer, so the visitor gets an error",
+			"project", ref.GetProject(), "app", ref.GetApp(), "workspace", ref.GetWorkspace(), "error", err)
+	})
+	return unconfirmed(x.host)
+}
+
+// await returns nil when a writer has confirmed the claim. It follows the volume through handovers that lose nothing.
+func (c claim) await(ctx context.Context, cfg *Config, arrived time.Time) error {
+	began := time.Now()
+	timeout := confirmTimeout
+	failure := errNoWriter
+	for ctx.Err() == nil {
+		changed := state.NewWatchSet()
+		tx := cfg.Store.Read().Watch(changed)
+		v := tx.Copies(c.id)
+		next := c.next(v)
+		if next == skip {
+			return nil
+		}
+		if next == giveUp {
+			return errWritesLost
+		}
+		writer := tx.Machine(v.GetWriter())
+		if c.rebooted(tx, writer, arrived) {
+			return errRebooted
+		}
+		if c.movesAsPlanned(v) {
+			timeout = max(timeout, cfg.Wait)
+		}
+		deadline := began.Add(timeout)
+		if !time.Now().Before(deadline) {
+			return fmt.Errorf("no confirmation within %s: %w", timeout, failure)
+		}
+		pause := state.NoTimeout
+		if next == askWriter && writer != nil {
+			failure = askUntil(ctx, cfg, writer, v, deadline)
+			if failure == nil {
+				return nil
+			}
+			// The writer may have heard of a handover before this node, or the other way around.
+			pause = confirmPause
+		}
+		changed.WaitTimeout(ctx, min(pause, time.Until(deadline)))
+	}
+	return ctx.Err()
+}
+
+// askUntil asks the writer of a volume once. It stops when the volume gets another generation or is removed, because
+// a writer that is dead would never answer.
+func askUntil(ctx context.Context, cfg *Config, writer *machinepb.Machine, v *copiespb.Volume, end time.Time) error {
+	ctx, cancel := context.WithDeadline(ctx, end)
+	var watching task.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	watching.Go(func() {
+		defer cancel()
+		for {
+			changed := state.NewWatchSet()
+			current := cfg.Store.Read().Watch(changed).Copies(v.GetId())
+			outdated := current.GetGeneration() != v.GetGeneration() || current.GetRemoved()
+			if outdated || changed.Wait(ctx) != nil {
+				return
+			}
+		}
+	})
+	ref := &linkpb.Ref{Id: v.GetId(), Generation: v.GetGeneration(), BootId: writer.GetFacts().GetBootId()}
+	if err := cfg.Confirm(ctx, writer, ref); err != nil {
+		return fmt.Errorf("ask %s: %w", v.GetWriter(), err)
+	}
+	return nil
+}
