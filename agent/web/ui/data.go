@@ -1,8 +1,10 @@
 package ui
 
 import (
+	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"waypoint/api/databasepb"
 	"waypoint/api/volumepb"
@@ -29,8 +31,11 @@ type databaseRow struct {
 // volumeRow is a volume.
 type volumeRow struct {
 	*volumepb.Volume
-	State state
-	Size  string // the size of the newest backup
+	State    state  // of the volume, its copies and its backups
+	Host     string // the machine that writes to it
+	CopiesOn string // the other machines that keep it
+	Backed   string // how often and where it is backed up
+	Size     string // of its files; for a plain volume, of those in the newest backup
 }
 
 func loadData(v *view) (any, error) {
@@ -48,12 +53,8 @@ func loadData(v *view) (any, error) {
 		p.Databases = append(p.Databases, databaseRow{status, databaseState(status), databaseBackups(status)})
 	}
 	for _, volume := range answer.GetVolumes() {
-		row := volumeRow{Volume: volume, State: volumeState(volume)}
-		if contents := volume.GetBackups().GetContents(); contents != nil {
-			row.Size = amount.Bytes(contents.GetBytes())
-		}
 		p := page.project(volume.GetProject())
-		p.Volumes = append(p.Volumes, row)
+		p.Volumes = append(p.Volumes, newVolumeRow(volume, v.now))
 	}
 	return page, nil
 }
@@ -68,16 +69,24 @@ func (d *dataPage) project(name string) *projectData {
 	return d.Projects[at]
 }
 
-func volumeState(v *volumepb.Volume) state {
-	b := v.GetBackups()
-	switch {
-	case v.GetProblem() != "":
-		return warning(v.GetProblem())
-	case !b.On():
-		return usual("Not backed up")
-	default:
-		return usual("Every " + amount.Span(b.GetSchedule().GetEvery().AsDuration()) + " to " + b.Location())
+func newVolumeRow(v *volumepb.Volume, now time.Time) volumeRow {
+	row := volumeRow{Volume: v, Host: v.GetVolume().GetHost(), CopiesOn: "None", Backed: "Not backed up"}
+	if b := v.GetBackups(); b.On() {
+		row.Backed = "Every " + amount.Span(b.GetSchedule().GetEvery().AsDuration()) + " to " + b.Location()
 	}
+	if contents := v.GetBackups().GetContents(); contents != nil {
+		row.Size = amount.Bytes(contents.GetBytes())
+	}
+	if copies := v.GetCopies(); copies != nil {
+		row.Host = copies.DescribeWriter()
+		row.CopiesOn = cmp.Or(copies.DescribeCopies(now, amount.Span), row.CopiesOn)
+		row.Size = amount.Bytes(copies.Bytes())
+	}
+	row.State = usual("OK")
+	if v.GetProblem() != "" {
+		row.State = warning(v.GetProblem())
+	}
+	return row
 }
 
 func listDatabases(v *view) ([]*databasepb.Status, error) {

@@ -1,0 +1,59 @@
+package copiespb
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Lag returns the writer's last report that the copy on a machine lacks changes, or nil.
+func (v *Volume) Lag(machine string) *Lag {
+	lags := v.Holder(v.GetWriter()).GetHolding().GetLags()
+	at := slices.IndexFunc(lags, func(l *Lag) bool { return l.GetMachine() == machine })
+	if at < 0 {
+		return nil
+	}
+	return lags[at]
+}
+
+// Bytes returns the size of the volume's files, as its writer has last reported it.
+func (v *Volume) Bytes() uint64 { return v.Holder(v.GetWriter()).GetHolding().GetBytes() }
+
+// DescribeWriter says which machine writes, and what keeps its apps from running: "a", or "a (moving to b)".
+func (v *Volume) DescribeWriter() string {
+	restoring := v.GetHandover().GetReason() == Handover_REASON_RESTORE
+	switch {
+	case v.GetPhase() == Volume_PHASE_ACTIVE:
+		return v.GetWriter()
+	case restoring:
+		return v.GetWriter() + " (restoring)"
+	case v.GetPhase() != Volume_PHASE_HANDOVER:
+		return v.GetWriter() + " (starting)"
+	case v.GetHandover().GetTo() == "":
+		return v.GetWriter() + " (moving)"
+	}
+	return fmt.Sprintf("%s (moving to %s)", v.GetWriter(), v.GetHandover().GetTo())
+}
+
+// DescribeCopies lists the machines with a copy, and how far behind they are: "b, c (2m behind)". It returns "" if
+// there are no copies. The function span formats durations.
+func (v *Volume) DescribeCopies(now time.Time, span func(time.Duration) string) string {
+	var copies []string
+	for _, holder := range v.GetHolders() {
+		machine := holder.GetMachine()
+		lag := v.Lag(machine)
+		switch {
+		case machine == v.GetWriter():
+			continue
+		case holder.GetLeaving():
+			machine += " (leaving)"
+		case lag != nil:
+			machine += " (" + span(max(now.Sub(lag.GetSince().AsTime()), time.Second)) + " behind)"
+		case !slices.Contains(v.GetConfirmers(), machine):
+			machine += " (behind)"
+		}
+		copies = append(copies, machine)
+	}
+	return strings.Join(copies, ", ")
+}
