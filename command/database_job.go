@@ -190,8 +190,7 @@ project file has its block, "waypoint up" creates an empty one again. ` + databa
 	}
 }
 
-// confirmDatabase has the user confirm that a database is destroyed, by typing its name. It does not ask if -confirm
-// has given a name.
+// confirmDatabase has the user confirm that a database is destroyed.
 func confirmDatabase(env *cli.Env, db *databasepb.Database, given string) error {
 	backups := ", and all its backups."
 	if db.GetSpec().Location() != "" {
@@ -199,16 +198,22 @@ func confirmDatabase(env *cli.Env, db *databasepb.Database, given string) error 
 	}
 	warning := fmt.Sprintf("This deletes all data of %s in workspace %s%s",
 		output.AppPath(db.GetApp()), db.GetApp().GetWorkspace(), backups)
+	return confirmName(env, warning, "database", db.Name(), given)
+}
+
+// confirmName has the user confirm a warning about a database or a volume, by typing its name. It does not ask if
+// -confirm has given a name.
+func confirmName(env *cli.Env, warning, kind, name, given string) error {
 	if given == "" {
 		if !env.Terminal.Is(env.Stdin) {
-			return cli.Usagef("%s There is no terminal to confirm on: pass -confirm=%s", warning, db.Name())
+			return cli.Usagef("%s There is no terminal to confirm on: pass -confirm=%s", warning, name)
 		}
 		fmt.Fprintf(env.Stderr, "%s\nType its name to go on: ", warning)
 		given, _ = bufio.NewReader(env.Stdin).ReadString('\n') // A missing answer fails the check below.
 	}
 	given = strings.TrimSpace(given)
-	if given != db.Name() {
-		return fmt.Errorf("%q is not the name of database %s: nothing was destroyed", given, db.Name())
+	if given != name {
+		return fmt.Errorf("%q is not the name of %s %s: nothing was destroyed", given, kind, name)
 	}
 	return nil
 }

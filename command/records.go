@@ -264,7 +264,7 @@ func instanceTable(
 			fmt.Sprint(i.GetChildStarts()),
 			formatConfigState(i),
 			output.Ago(env.Now(), i.GetStartedAt()),
-			formatVolumes(i.GetVolumes()),
+			formatVolumes(i.GetVolumes(), nil, env.Now()),
 			i.GetPhaseReason(),
 		)
 	}

@@ -7,12 +7,15 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"waypoint/api/apppb"
+	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/internal/amount"
 )
 
 func statusCommand() *cli.Command {
@@ -39,10 +42,14 @@ line says whether any one of them can go off.`,
 					if err != nil && !errs.Is(err, errs.Unimplemented) { // Servers of release 0.1 have no databases.
 						return err
 					}
+					copies, err := copiesOfApps(ctx, cc, workspace, reply.GetApps())
+					if err != nil {
+						return err
+					}
 					defer showMachineCheck(w, reply.GetMachineCheck())
 					defer showDatabaseLines(w, databases)
 					defer explainLocalhost(env, cc, urlsOf(reply.GetApps())...)
-					return showStatus(w, env, reply.GetApps())
+					return showStatus(w, env, reply.GetApps(), copies)
 				})
 			})
 		},
@@ -60,7 +67,7 @@ func showMachineCheck(w io.Writer, check *deploymentpb.MachineCheck) {
 	}
 }
 
-func showStatus(w io.Writer, env *cli.Env, apps []*deploymentpb.AppStatus) error {
+func showStatus(w io.Writer, env *cli.Env, apps []*deploymentpb.AppStatus, copies []*copiespb.Volume) error {
 	table := output.NewTable("", "APP", "WORKSPACE", "DEPLOYMENT", "RELEASED", "INSTANCES", "CHANGED", "STATUS",
 		"MACHINES", "VOLUMES")
 	var warnings []string
@@ -95,7 +102,7 @@ func showStatus(w io.Writer, env *cli.Env, apps []*deploymentpb.AppStatus) error
 			output.Ago(env.Now(), changed),
 			a.GetSummary(),
 			strings.Join(a.GetMachines(), ", "),
-			formatVolumes(a.GetVolumes()),
+			formatVolumes(a.GetVolumes(), copies, env.Now()),
 		)
 	}
 	if table.Len() == 0 {
@@ -120,13 +127,35 @@ func formatInstances(a *deploymentpb.AppStatus) string {
 	return fmt.Sprint(a.GetConnected())
 }
 
-// formatVolumes says where volumes are: "data on m1, uploads on m1".
-func formatVolumes(volumes []*deploymentpb.Volume) string {
+// copiesOfApps returns the volumes with copies of a workspace. It makes no call if the apps have none.
+func copiesOfApps(
+	ctx context.Context, cc cli.Conn, workspace *apppb.Ref, apps []*deploymentpb.AppStatus,
+) ([]*copiespb.Volume, error) {
+	for _, a := range apps {
+		if slices.ContainsFunc(a.GetVolumes(), (*deploymentpb.Volume).GetHasCopies) {
+			return listCopies(ctx, cc, workspace)
+		}
+	}
+	return nil, nil
+}
+
+// formatVolumes says where volumes are: "data on m1, logs on m1", or "uploads on m1, copied to m2, m3".
+func formatVolumes(volumes []*deploymentpb.Volume, copies []*copiespb.Volume, now time.Time) string {
+	separator := ", "
 	places := make([]string, len(volumes))
 	for i, v := range volumes {
 		places[i] = v.Place()
+		at := slices.IndexFunc(copies, func(c *copiespb.Volume) bool { return c.GetId() == v.GetId() })
+		if at < 0 {
+			continue
+		}
+		separator = "; " // The lists of copies have commas.
+		places[i] = v.GetName() + " on " + copies[at].DescribeWriter()
+		if others := copies[at].DescribeCopies(now, amount.Span); others != "" {
+			places[i] += ", copied to " + others
+		}
 	}
-	return strings.Join(places, ", ")
+	return strings.Join(places, separator)
 }
 
 // released returns the version that gets the app's traffic, "" if that deployment

@@ -83,11 +83,14 @@ func appCommands() cli.Table {
 		{Name: "schedule history", New: scheduleHistoryCommand},
 		{Name: "schedule logs", New: scheduleLogsCommand},
 		{Name: "schedule stop", New: scheduleStopCommand},
-		group(headingRunning, "volume", "List, back up and restore volumes", "waypoint volume list"),
+		group(headingRunning, "volume", "List, move, back up and restore volumes", "waypoint volume list"),
 		{Name: "volume list", New: volumeListCommand},
+		{Name: "volume move", New: volumeMoveCommand},
+		{Name: "volume snapshots", New: volumeSnapshotsCommand},
 		{Name: "volume backup", New: volumeBackupCommand},
 		{Name: "volume restore", New: volumeRestoreCommand},
 		{Name: "volume password", New: volumePasswordCommand},
+		{Name: "volume remove", New: volumeRemoveCommand},
 	}
 }
 

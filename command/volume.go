@@ -9,72 +9,13 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
-	"waypoint/internal/amount"
+	"waypoint/errs"
 )
 
-func volumeListCommand() *cli.Command {
-	f, list := newListFlags()
-	list.conn = cli.ReadFlags(f)
-	return &cli.Command{
-		Synopsis: "List volumes and their backups",
-		Help: filterHelp + ` BACKUP is the age of the newest backup, TESTED that of the last restore test,
-and SIZE that of the files in the newest backup. Volumes that are missing and backups that need attention are
-marked with "!" and explained below the table.`,
-		Examples: `waypoint volume list
-			waypoint volume list -workspace=staging -json`,
-		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
-				reply, err := volumepb.NewVolumeServiceClient(cc).List(ctx, &volumepb.ListRequest{App: ref})
-				if err != nil {
-					return fmt.Errorf("list volumes: %w", err)
-				}
-				return list.conn.Show(env, reply, func(w io.Writer) error {
-					return showVolumes(w, env, reply.GetVolumes())
-				})
-			})
-		},
-	}
-}
-
-func showVolumes(w io.Writer, env *cli.Env, volumes []*volumepb.Volume) error {
-	table := output.NewTable("", "VOLUME", "WORKSPACE", "HOST", "EVERY", "BACKUP", "TESTED", "SIZE", "KEPT", "TO")
-	var warnings []string
-	for _, v := range volumes {
-		name := v.GetProject() + "/" + v.GetVolume().GetName()
-		workspace := v.GetVolume().GetWorkspace()
-		backups := v.GetBackups()
-		mark := " "
-		every := "never"
-		if backups.On() {
-			mark = "+"
-			every = amount.Span(backups.GetSchedule().GetEvery().AsDuration())
-		}
-		var size, kept, location string
-		if backups != nil {
-			location = backups.Location()
-		}
-		if contents := backups.GetContents(); contents != nil {
-			size = amount.Bytes(contents.GetBytes())
-			kept = fmt.Sprintf("%d, oldest %s", contents.GetCount(), output.Ago(env.Now(), contents.GetOldestAt()))
-		}
-		if v.GetProblem() != "" {
-			mark = "!"
-			warnings = append(warnings, inWorkspace(name, workspace)+": "+v.GetProblem())
-		}
-		host := v.GetVolume().GetHost()
-		if v.GetVolume().Missing() {
-			host += " (missing)"
-		}
-		backedUp := output.Ago(env.Now(), backups.GetStatus().GetBackedUpAt())
-		tested := output.Ago(env.Now(), backups.GetStatus().GetTestedAt())
-		table.Row(mark, name, workspace, host, every, backedUp, tested, size, kept, location)
-	}
-	const hint = `No volumes. Apps get them with "volumes" in their use "docker" block.`
-	if err := output.TableOrHint(table, hint)(w); err != nil {
-		return err
-	}
-	return showWarnings(w, warnings)
+// noVolume returns the error for a name that no volume has.
+func noVolume(sel *cli.Selection, name string) error {
+	return errs.New(errs.NotFound, `project %s has no volume %q in workspace %s: see "waypoint volume list"`,
+		sel.Project, name, sel.Workspace)
 }
 
 // inWorkspace adds a workspace to a name, unless it is the default workspace.

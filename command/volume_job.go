@@ -76,14 +76,16 @@ is all that have one. Their apps keep running.
 
 func volumeRestoreCommand() *cli.Command {
 	f := cli.NewFlags()
-	var at, host string
+	var at, host, before string
 	atFlag(f, &at, "use the last backup until this `time`")
 	f.String(&host, "host", "", f.FromCluster(agentHostNames),
 		"move the volume to this `host`, as when its machine is lost")
+	f.String(&before, "before", "", f.FromCluster(snapshotNames),
+		"use the snapshot from before this `version`, or from before the last \"restore\", instead of a backup")
 	approve := cli.AutoApproveFlag(f)
 	opts := newVolumeJobFlags(f)
 	return &cli.Command{
-		Synopsis: "Restore volumes from their backups",
+		Synopsis: "Restore volumes from their backups or snapshots",
 		Args:     "VOLUME...",
 		Help: `The backup is downloaded and verified first. Then the apps with the volume stop, its files are
 copied to a new Docker volume and replaced, and the apps start again. Remove that copy with "docker volume rm"
@@ -92,16 +94,28 @@ when you no longer need it.
 With -host, apps in a swarm follow the volume to that machine once all of their volumes are there; others need
 "waypoint up". The old machine keeps its files.
 
-` + volumeJobHelp,
+` + volumeJobHelp + `
+
+With -before, a volume with copies goes back within seconds to the snapshot from before a deployment, such as v12
+or web/v12. Its apps restart in their present versions. Its present files become a snapshot too, to which
+-before=restore returns. "waypoint volume snapshots" lists the snapshots.`,
 		Examples: `waypoint volume restore uploads
 			waypoint volume restore -at="2026-03-01 10:30" uploads
-			waypoint volume restore -host=n2 uploads`,
+			waypoint volume restore -host=n2 uploads
+			waypoint volume restore -before=v12 uploads`,
 		Flags:    f,
-		Complete: f.FromCluster(volumeNames),
+		Complete: f.FromCluster(restorableNames),
 		Signals:  true,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if len(args) == 0 {
 				return cli.Usagef("the name of the volume is missing: see \"waypoint volume list\"")
+			}
+			// An empty -before, as from an unset variable in a script, must not restore a backup instead.
+			if f.IsSet("before") {
+				if before == "" || at != "" || host != "" {
+					return cli.Usagef(`-before needs a version such as v12, and cannot be combined with -at or -host`)
+				}
+				return restoreSnapshots(ctx, env, opts, args, before, approve)
 			}
 			until, err := parseBackupTime(at, env.Now())
 			if err != nil {
@@ -125,10 +139,17 @@ With -host, apps in a swarm follow the volume to that machine once all of their 
 	}
 }
 
+// restorableNames lists the names of volumes that have backups or snapshots. After an error there are none.
+func restorableNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) []string {
+	names := slices.Concat(volumeNames(ctx, cc, ref), copiesNames(ctx, cc, ref))
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 func restoreQuestion(v *volumepb.Volume, host string, until *timestamppb.Timestamp, now time.Time) string {
 	from := "its newest backup"
 	if until != nil {
-		from = "its last backup until " + until.AsTime().In(now.Location()).Format(time.DateTime+" MST")
+		from = "its last backup until " + localTime(until.AsTime(), now)
 	} else if newest := v.GetBackups().GetStatus().GetBackedUpAt(); newest != nil {
 		from += ", which is " + amount.Span(now.Sub(newest.AsTime())) + " old"
 	}
@@ -193,9 +214,7 @@ func chooseVolumes(all []*volumepb.Volume, names []string, sel *cli.Selection) (
 	for _, name := range names {
 		at := slices.IndexFunc(all, func(v *volumepb.Volume) bool { return v.GetVolume().GetName() == name })
 		if at < 0 {
-			return nil, errs.New(errs.NotFound,
-				`project %s has no volume %q in workspace %s: see "waypoint volume list"`,
-				sel.Project, name, sel.Workspace)
+			return nil, noVolume(sel, name)
 		}
 		if all[at].GetBackups() == nil {
 			return nil, errs.New(errs.NotFound, "volume %s has no backups: "+remedy, name, name)

@@ -19,6 +19,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/clusterpb"
 	"waypoint/api/configpb"
+	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
@@ -68,6 +69,7 @@ func newFakeCluster(t *testing.T) *Cluster {
 	nodepb.RegisterNodeServiceServer(server, nodepb.UnimplementedNodeServiceServer{})
 	notifypb.RegisterNotifyServiceServer(server, notifypb.UnimplementedNotifyServiceServer{})
 	configpb.RegisterConfigServer(server, configpb.UnimplementedConfigServer{})
+	copiespb.RegisterCopiesServiceServer(server, copiespb.UnimplementedCopiesServiceServer{})
 	databasepb.RegisterDatabaseServiceServer(server, databasepb.UnimplementedDatabaseServiceServer{})
 	deploymentpb.RegisterDeploymentServiceServer(server, deploymentpb.UnimplementedDeploymentServiceServer{})
 	deploymentpb.RegisterInstanceServiceServer(server, deploymentpb.UnimplementedInstanceServiceServer{})

@@ -1,0 +1,259 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/posener/complete"
+
+	"waypoint/api/apppb"
+	"waypoint/api/copiespb"
+	"waypoint/api/machinepb"
+	"waypoint/api/volumepb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+	"waypoint/internal/amount"
+)
+
+func volumeMoveCommand() *cli.Command {
+	f := cli.NewFlags()
+	request := &copiespb.MoveRequest{}
+	scope := cli.ProjectScopeFlags(f)
+	f.String(&request.To, "to", "", f.FromCluster(machineNames),
+		"the `host` that writes next; default: the cluster chooses")
+	f.Bool(&request.AcceptLoss, "accept-loss", "take a copy that may lack confirmed writes, because the writer is lost")
+	approve := cli.AutoApproveFlag(f)
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Synopsis: "Move a volume and its apps to another machine",
+		Args:     "VOLUME",
+		Help: `It is for volumes with copies. The apps stop, the last changes are copied, and the apps start on the
+other machine. Nothing is lost, and requests wait meanwhile. All volumes of the workspace that are written on the
+same machine move together.
+
+If the volume's machine is lost, the cluster moves the volume by itself, unless no copy is known to have every
+confirmed write. In that case, -accept-loss takes the newest copy that answers. It first says what is lost, and asks.
+
+` + handoverHelp,
+		Examples: `waypoint volume move uploads -to=n2
+			waypoint volume move uploads -accept-loss`,
+		Flags:    f,
+		Complete: f.FromCluster(copiesNames),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			name, sel, err := selectVolume(env, scope, args)
+			if err != nil {
+				return err
+			}
+			request.Project, request.Workspace, request.Name = sel.Project, sel.Workspace, name
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				h, err := newHandovers(ctx, env, conn, cc, sel)
+				if err != nil {
+					return err
+				}
+				return h.move(ctx, request, approve)
+			})
+		},
+	}
+}
+
+// selectVolume returns the one volume that the arguments name, and its project and workspace.
+func selectVolume(env *cli.Env, scope *cli.Scope, args []string) (string, *cli.Selection, error) {
+	name, err := cli.OneArg(args, "name of the volume")
+	if err != nil {
+		return "", nil, err
+	}
+	sel, err := scope.Select(env)
+	return name, sel, err
+}
+
+// move moves a volume, and returns when its apps run again.
+func (h *handovers) move(ctx context.Context, request *copiespb.MoveRequest, approve *cli.Approval) error {
+	v, err := findCopies(h.before, request.GetName(), h.sel)
+	if err != nil {
+		return err
+	}
+	if request.GetAcceptLoss() {
+		fmt.Fprint(output.Escaping(h.env.Stderr), describeLoss(h.before, v.GetWriter(), h.env.Now()))
+		if err := approve.Confirm(h.env, "Go on with the newest copy that answers?"); err != nil {
+			return err
+		}
+	}
+	reply, err := copiespb.NewCopiesServiceClient(h.cc).Move(ctx, request)
+	if err != nil {
+		return fmt.Errorf("move volume %s: %w", v.GetName(), err)
+	}
+	moved, err := h.follow(ctx, reply.GetVolumes())
+	if err != nil {
+		return err
+	}
+	var lines []string
+	for i, v := range moved {
+		if to := request.GetTo(); to != "" && v.GetWriter() != to {
+			return errs.New(errs.Conflict,
+				`volume %s is on %s, because %s could not take it: see "waypoint machine list"`,
+				v.GetName(), v.GetWriter(), to)
+		}
+		line := fmt.Sprintf("Volume %s is on %s.", v.GetName(), v.GetWriter())
+		if !request.GetAcceptLoss() && v.GetWholeSince() > reply.GetVolumes()[i].GetWholeSince() {
+			line += " Its old machine was lost meanwhile, so it may lack the last writes that were not confirmed."
+		}
+		lines = append(lines, line)
+	}
+	return h.conn.Show(h.env, &copiespb.MoveResponse{Volumes: moved}, output.Linef("%s", strings.Join(lines, "\n")))
+}
+
+// describeLoss says what the copies lack of the volumes that a machine writes to.
+func describeLoss(volumes []*volumepb.Volume, writer string, now time.Time) string {
+	var text strings.Builder
+	for _, listed := range volumes {
+		v := listed.GetCopies()
+		if v.GetWriter() != writer {
+			continue
+		}
+		for _, holder := range v.GetHolders() {
+			if holder.GetMachine() != writer {
+				lack := describeLack(v, holder, now)
+				fmt.Fprintf(&text, "%s: the copy on %s %s.\n", v.GetName(), holder.GetMachine(), lack)
+			}
+		}
+	}
+	fmt.Fprintf(&text, "What the chosen copy lacks is lost, even if visitors saw it confirmed. "+
+		"If %s returns, its files are kept aside for a week.\n", writer)
+	return text.String()
+}
+
+func describeLack(v *copiespb.Volume, holder *copiespb.Holder, now time.Time) string {
+	when := func(t time.Time) string {
+		return fmt.Sprintf("%s (%s ago)", localTime(t, now), amount.Span(now.Sub(t)))
+	}
+	lag := v.Lag(holder.GetMachine())
+	round := holder.GetHolding().GetRound()
+	switch {
+	case lag != nil:
+		return "lacks the changes since " + when(lag.GetSince().AsTime())
+	case slices.Contains(v.GetConfirmers(), holder.GetMachine()):
+		return "was up to date, but may lack the last seconds"
+	case round != nil:
+		return "may lack the changes since " + when(round.Time())
+	}
+	return "has not reported any files"
+}
+
+func volumeRemoveCommand() *cli.Command {
+	f := cli.NewFlags()
+	var confirmed string
+	scope := cli.ProjectScopeFlags(f)
+	f.String(&confirmed, "confirm", "", complete.PredictNothing,
+		"the volume's `name` again, instead of the question; required without a terminal")
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Synopsis: "Delete a volume with all of its copies",
+		Args:     "VOLUME",
+		Help: `It asks for the volume's name, and then deletes the volume's files and snapshots on all machines. A
+machine that is off deletes its copy when it returns. Backups stay. It refuses while a deployment mounts the volume.
+While the project file has the volume, "waypoint up" creates an empty one again.
+
+VOLUME is a name, or the ID that "waypoint volume list" gives for a volume of a destroyed project. To delete a
+plain volume, run "docker volume rm" on its machine.`,
+		Examples: `waypoint volume remove cache
+			waypoint volume remove -project=shop -confirm=cache cache`,
+		Flags:    f,
+		Complete: f.FromCluster(copiesNames),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			name, sel, err := selectVolume(env, scope, args)
+			if err != nil {
+				return err
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				v, err := findRemovable(ctx, cc, sel, name)
+				if err != nil {
+					return err
+				}
+				warning := fmt.Sprintf("This deletes all files of volume %s/%s in workspace %s (%s), with all copies "+
+					"and snapshots.", v.GetProject(), v.GetName(), v.GetWorkspace(), amount.Bytes(v.Bytes()))
+				if err := confirmName(env, output.Escape(warning), "volume", v.GetName(), confirmed); err != nil {
+					return err
+				}
+				request := &copiespb.RemoveRequest{Project: v.GetProject(), Id: v.GetId()}
+				reply, err := copiespb.NewCopiesServiceClient(cc).Remove(ctx, request)
+				if err != nil {
+					return fmt.Errorf("remove volume %s: %w", v.GetName(), err)
+				}
+				done := output.Linef("Removed volume %s. Its machines delete its files.", v.GetName())
+				return conn.Show(env, reply, done)
+			})
+		},
+	}
+}
+
+// findRemovable returns the volume with copies that has a name or an ID. It may belong to a destroyed project.
+func findRemovable(ctx context.Context, cc cli.Conn, sel *cli.Selection, name string) (*copiespb.Volume, error) {
+	all, err := listCopies(ctx, cc, &apppb.Ref{Project: sel.Project})
+	if err != nil {
+		return nil, err
+	}
+	matches := slices.DeleteFunc(all, func(v *copiespb.Volume) bool {
+		named := v.GetName() == name && v.GetWorkspace() == sel.Workspace
+		return v.GetRemoved() || !named && v.GetId() != name
+	})
+	if len(matches) == 1 {
+		return matches[0], nil
+	}
+	if len(matches) > 1 {
+		var choices []string
+		for _, v := range matches {
+			created := v.GetCreatedAt().AsTime().Format(time.DateTime + " MST")
+			choices = append(choices, fmt.Sprintf("%s (created %s)", v.GetId(), created))
+		}
+		return nil, errs.New(errs.Conflict, "a destroyed project has left a volume %s too: give the ID %s",
+			name, strings.Join(choices, " or "))
+	}
+	listed, err := listVolumes(ctx, cc, sel.Ref())
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range listed {
+		if plain := v.GetVolume(); plain.GetName() == name && !plain.GetHasCopies() {
+			return nil, errs.New(errs.Conflict, `volume %s is a plain volume: run "docker volume rm %s" on %s`,
+				name, plain.GetSource(), plain.GetHost())
+		}
+	}
+	return nil, noVolume(sel, name)
+}
+
+// findCopies returns the volume with copies that has a name.
+func findCopies(all []*volumepb.Volume, name string, sel *cli.Selection) (*copiespb.Volume, error) {
+	at := slices.IndexFunc(all, func(v *volumepb.Volume) bool { return v.GetVolume().GetName() == name })
+	if at < 0 {
+		return nil, noVolume(sel, name)
+	}
+	if all[at].GetCopies() == nil {
+		return nil, errs.New(errs.Conflict, `volume %s is a plain volume, which has no copies and no snapshots: `+
+			`add volume %[1]q { copies = 3 } to the project file, and run "waypoint up"`, name)
+	}
+	return all[at].GetCopies(), nil
+}
+
+// copiesNames lists the names of volumes with copies. After an error there are none.
+func copiesNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []string) {
+	volumes, _ := listVolumes(ctx, cc, ref)
+	for _, v := range volumes {
+		if v.GetCopies() != nil {
+			names = append(names, v.GetVolume().GetName())
+		}
+	}
+	return names
+}
+
+// machineNames lists the names of the registered machines. After an error there are none.
+func machineNames(ctx context.Context, cc cli.Conn, _ *apppb.Ref) (names []string) {
+	reply, _ := machinepb.NewMachineServiceClient(cc).List(ctx, &machinepb.ListRequest{})
+	for _, status := range reply.GetMachines() {
+		names = append(names, status.GetMachine().GetName())
+	}
+	return names
+}

@@ -1,0 +1,210 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"waypoint/api/apppb"
+	"waypoint/api/copiespb"
+	"waypoint/api/deploymentpb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+)
+
+// beforeRestore is the value of -before for the files from before the last restore.
+const beforeRestore = "restore"
+
+func volumeSnapshotsCommand() *cli.Command {
+	f := cli.NewFlags()
+	scope := cli.ProjectScopeFlags(f)
+	conn := cli.ReadFlags(f)
+	return &cli.Command{
+		Synopsis: "List the snapshots of a volume",
+		Args:     "VOLUME",
+		Help: `A volume with copies gets a snapshot before each deployment that mounts it, and before each restore.
+The last few are kept, and the list begins with the newest. "waypoint volume restore -before" takes a value of the
+column BEFORE, or an ID.`,
+		Examples: `waypoint volume snapshots uploads`,
+		Flags:    f,
+		Complete: f.FromCluster(copiesNames),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			name, sel, err := selectVolume(env, scope, args)
+			if err != nil {
+				return err
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				all, err := listVolumes(ctx, cc, sel.Ref())
+				if err != nil {
+					return err
+				}
+				v, err := findCopies(all, name, sel)
+				if err != nil {
+					return err
+				}
+				return conn.Show(env, &copiespb.VolumeResponse{Volume: v}, func(w io.Writer) error {
+					table := output.NewTable("BEFORE", "TAKEN", "AGE", "ID")
+					for _, s := range restorable(v) {
+						taken := localTime(s.GetCreatedAt().AsTime(), env.Now())
+						table.Row(snapshotName(s), taken, output.Ago(env.Now(), s.GetCreatedAt()), s.GetId())
+					}
+					return output.TableOrHint(table, "No snapshots. The next deployment takes one.")(w)
+				})
+			})
+		},
+	}
+}
+
+// restorable returns the snapshots to which a volume can go back, newest first.
+func restorable(v *copiespb.Volume) (list []*copiespb.Snapshot) {
+	for _, s := range slices.Backward(v.GetSnapshots()) {
+		if s.GetKind() != copiespb.Snapshot_KIND_BACKUP && s.GetRound() != nil {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// snapshotName returns the value of -before for a snapshot: "web/v12", or "restore".
+func snapshotName(s *copiespb.Snapshot) string {
+	if s.GetKind() == copiespb.Snapshot_KIND_RESTORE {
+		return beforeRestore
+	}
+	return s.GetApp() + "/" + output.Version(s.GetVersion())
+}
+
+// snapshotNames lists the values of -before. After an error there are none.
+func snapshotNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []string) {
+	volumes, _ := listVolumes(ctx, cc, ref)
+	for _, v := range volumes {
+		for _, s := range restorable(v.GetCopies()) {
+			names = append(names, snapshotName(s))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// findSnapshot returns the newest snapshot that a value of -before names.
+func findSnapshot(v *copiespb.Volume, before string) (*copiespb.Snapshot, error) {
+	matches := slices.DeleteFunc(restorable(v), func(s *copiespb.Snapshot) bool {
+		name := snapshotName(s)
+		return before != name && before != s.GetId() && !strings.HasSuffix(name, "/"+before)
+	})
+	if len(matches) == 0 {
+		return nil, errs.New(errs.NotFound,
+			`volume %s has no snapshot from before %q: see "waypoint volume snapshots %[1]s"`, v.GetName(), before)
+	}
+	newest := matches[0]
+	for _, other := range matches {
+		if other.GetApp() != newest.GetApp() {
+			return nil, cli.Usagef("several apps with volume %s have a %s: use -before=%s or -before=%s",
+				v.GetName(), before, snapshotName(newest), snapshotName(other))
+		}
+	}
+	return newest, nil
+}
+
+// restoreSnapshots takes volumes back to the snapshots that a value of -before names.
+func restoreSnapshots(
+	ctx context.Context, env *cli.Env, opts *jobFlags, names []string, before string, approve *cli.Approval,
+) error {
+	sel, err := opts.scope.Select(env)
+	if err != nil {
+		return err
+	}
+	// The command leaves signals to its jobs, and this kind of restore has none.
+	ctx, stop := env.Interruptible(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	err = opts.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+		h, err := newHandovers(ctx, env, opts.conn, cc, sel)
+		if err != nil {
+			return err
+		}
+		return h.restore(ctx, slices.Compact(slices.Sorted(slices.Values(names))), before, approve)
+	})
+	if errs.Is(err, errs.Canceled) && errors.Is(context.Cause(ctx), cli.ErrInterrupted) {
+		return cli.ErrInterrupted
+	}
+	return err
+}
+
+// restore checks all volumes and asks once, so that a mistake in the last name leaves the first volume as it is.
+func (h *handovers) restore(ctx context.Context, names []string, before string, approve *cli.Approval) error {
+	var volumes []*copiespb.Volume
+	var requests []*copiespb.RestoreRequest
+	var question strings.Builder
+	for _, name := range names {
+		v, err := findCopies(h.before, name, h.sel)
+		if err != nil {
+			return err
+		}
+		snapshot, err := findSnapshot(v, before)
+		if err != nil {
+			return err
+		}
+		volumes = append(volumes, v)
+		requests = append(requests, &copiespb.RestoreRequest{
+			Project: v.GetProject(), Workspace: v.GetWorkspace(), Name: name, SnapshotId: snapshot.GetId(),
+		})
+		question.WriteString(describeRestore(v, snapshot, h.env.Now()))
+	}
+	apps, err := h.appsMounting(ctx, volumes)
+	if err != nil {
+		return err
+	}
+	question.WriteString(describeRestarts(apps) + "The present files are kept as a snapshot. Restore?")
+	if err := approve.Confirm(h.env, output.Escape(question.String())); err != nil {
+		return err
+	}
+	for i, request := range requests {
+		reply, err := copiespb.NewCopiesServiceClient(h.cc).Restore(ctx, request)
+		if err != nil && i > 0 {
+			err = fmt.Errorf("%w (the restore of %s has begun, and goes on)", err, strings.Join(names[:i], " and "))
+		}
+		if err != nil {
+			return fmt.Errorf("restore volume %s: %w", request.GetName(), err)
+		}
+		volumes[i] = reply.GetVolume()
+	}
+	restored, err := h.follow(ctx, volumes)
+	if err != nil {
+		return err
+	}
+	for i, v := range restored {
+		if v.GetHandover().GetSnapshotId() != requests[i].GetSnapshotId() {
+			return errs.New(errs.Conflict, "volume %s has changed its writer during the restore, so it may not have "+
+				"the snapshot's files: check them, and repeat the command if needed", v.GetName())
+		}
+	}
+	done := output.Linef(`Restored %s. To undo that, run "waypoint volume restore -before=%s %s".`,
+		strings.Join(names, " and "), beforeRestore, strings.Join(names, " "))
+	return h.conn.Show(h.env, &copiespb.MoveResponse{Volumes: restored}, done)
+}
+
+func describeRestore(v *copiespb.Volume, s *copiespb.Snapshot, now time.Time) string {
+	event := snapshotName(s)
+	if event == beforeRestore {
+		event = "a restore"
+	}
+	return fmt.Sprintf("Volume %s goes back to its files of %s (%s), from before %s. ",
+		v.GetName(), localTime(s.GetCreatedAt().AsTime(), now), output.Ago(now, s.GetCreatedAt()), event)
+}
+
+func describeRestarts(apps []*deploymentpb.AppStatus) string {
+	var names []string
+	for _, a := range apps {
+		names = append(names, a.GetApp().GetApp())
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "This restarts " + strings.Join(names, " and ") + ". "
+}
