@@ -59,6 +59,8 @@ func (g *group) refreshNames(tx *state.Tx) {
 type version struct {
 	*deploymentpb.Deployment
 	instances []*deploymentpb.Instance
+	// hasDeposed says that further instances are on a deposed machine. They may still run, but must not be called.
+	hasDeposed bool
 }
 
 // namesFor returns the addresses to which the names of apps resolve for the instances of a deployment in a network.
@@ -69,12 +71,19 @@ func namesFor(tx *state.Tx, own *deploymentpb.Deployment, network string) *entry
 	}
 	apps := map[string][]version{}
 	workspace := &apppb.Ref{Project: own.GetApp().GetProject(), Workspace: own.GetApp().GetWorkspace()}
+	var deposed []string
+	for _, v := range tx.CopiesOfWorkspace(workspace.GetProject(), workspace.GetWorkspace()) {
+		deposed = append(deposed, v.GetDeposed()...)
+	}
+	isDeposed := func(i *deploymentpb.Instance) bool { return slices.Contains(deposed, i.GetMachine()) }
 	for _, d := range tx.AppDeployments(workspace, false, 0) {
 		if d.GetHost() != own.GetHost() {
 			continue // On another engine, a network of the same name is another network.
 		}
 		app := d.GetApp().GetApp()
-		apps[app] = append(apps[app], version{d, tx.Instances(d.GetApp(), d.GetId(), false)})
+		all := tx.Instances(d.GetApp(), d.GetId(), false)
+		reachable := slices.DeleteFunc(slices.Clone(all), isDeposed)
+		apps[app] = append(apps[app], version{d, reachable, len(reachable) < len(all)})
 	}
 	for _, app := range slices.Sorted(maps.Keys(apps)) {
 		serving := tx.ServingDeployment(apps[app][0].GetApp())
@@ -103,7 +112,7 @@ func nameOf(released version, others []version, network string) *entrypointpb.Na
 	name := &entrypointpb.Name{
 		Name:      released.GetApp().GetApp(),
 		Addresses: ready,
-		Override:  len(others) > 0 || len(ready) < len(running),
+		Override:  len(others) > 0 || len(ready) < len(running) || released.hasDeposed,
 	}
 	onSwarm := released.GetHost() == "" // Only the DNS of a swarm can lose names.
 	switch {
