@@ -143,6 +143,8 @@ func (opts *jobFlags) checkFile(
 		Environ:   env.Environ,
 		Name:      sel.Project,
 		Temporary: opts.remote,
+		// Only the runner knows whether it can keep directories. If it can, it needs those that are only read.
+		KeepsDirectories: true,
 	}
 	if missing, err = projectfile.MissingVariables(sel.File.Path, options); err != nil {
 		return nil, err

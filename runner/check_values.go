@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"waypoint/api/jobpb"
+	"waypoint/errs"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/projectfile/eval"
@@ -15,6 +16,8 @@ type CheckOptions struct {
 	Operation jobpb.Operation // only the stages of this operation are checked
 	Unknown   eval.Unknown    // the values that are not known yet; CheckValues sets its Objects for each stage
 	Temporary bool            // the project's folder is removed when the job has ended
+	// KeepsDirectories is as in plugin.App.
+	KeepsDirectories bool
 }
 
 // CheckValues returns the errors that the stages of apps would have because of values that are known before anything is
@@ -32,10 +35,39 @@ func CheckValues(
 			Workspace: project.Workspace,
 			Dir:       app.Dir,
 			Temporary: options.Temporary,
+
+			KeepsDirectories: options.KeepsDirectories,
 		}
 		c := &valueCheck{unknown: unknown, req: plugin.CheckRequest{App: described, FinalFiles: !unknown.Files}}
 		c.checkApp(app, table, options.Operation)
 		found = append(found, c.found...)
+	}
+	return append(found, checkVolumeBlocks(project, table, unknown)...)
+}
+
+// checkVolumeBlocks returns an error for each volume block that names no volume of any app. A misspelled name would
+// leave the volume without the copies that the user counts on.
+func checkVolumeBlocks(project *projectfile.Project, table *plugin.Table, unknown eval.Unknown) []error {
+	unused := slices.Clone(project.Volumes)
+	for _, app := range project.Apps {
+		if len(unused) == 0 {
+			return nil
+		}
+		c := &valueCheck{unknown: unknown, req: plugin.CheckRequest{App: plugin.App{Name: app.Name, Dir: app.Dir}}}
+		body := checkValues(c, app.Deploy, table.Platform, "artifact", "deployment")
+		if body == nil && len(c.found) > 0 {
+			return nil // The app's own mistake is reported when it is deployed, and it may have any volume.
+		}
+		if mounter, ok := body.(plugin.Mounter); ok {
+			unused = slices.DeleteFunc(unused, func(v projectfile.Volume) bool {
+				return mounter.MayMount(&c.req, project.Dir, v.Name)
+			})
+		}
+	}
+	var found []error
+	for _, v := range unused {
+		found = append(found, errs.New(errs.Invalid, `%s: no app has a volume %q: `+
+			`name one of "volumes" in a use "docker" block, or remove this block`, v.Position, v.Name))
 	}
 	return found
 }

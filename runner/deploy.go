@@ -75,9 +75,10 @@ func (s *deployStage) findArtifact(ctx context.Context) (*deploymentpb.Artifact,
 	return answer.GetArtifact(), err
 }
 
-// plan returns the app's platform, the request for it, and what the platform will do to deploy an artifact.
+// plan returns the app's platform, the request for it, and what the platform will do to deploy an artifact. For dryRun,
+// see plugin.DeployRequest.
 func (s *deployStage) plan(
-	ctx context.Context, record *deploymentpb.Artifact,
+	ctx context.Context, record *deploymentpb.Artifact, dryRun bool,
 ) (plugin.Platform, *plugin.DeployRequest, *plugin.Plan, error) {
 	platform, body, err := findPlugin(s.app.Deploy, s.config.Plugins.Platform)
 	if err != nil {
@@ -97,6 +98,7 @@ func (s *deployStage) plan(
 		Output:     s.attempt,
 		Known:      s.known,
 		Siblings:   s.siblings(),
+		DryRun:     dryRun,
 		ShareData:  s.spec.GetShareData(),
 		Hosts:      s.hosts,
 		Entrypoint: plugin.Entrypoint{Binary: s.config.entrypoint(s.app)},
@@ -112,7 +114,7 @@ func (s *deployStage) plan(
 func (s *deployStage) deployArtifact(
 	ctx context.Context, record *deploymentpb.Artifact,
 ) (*deploymentpb.Deployment, error) {
-	platform, req, plan, err := s.plan(ctx, record)
+	platform, req, plan, err := s.plan(ctx, record, false)
 	if err != nil {
 		return nil, err
 	}
@@ -246,9 +248,15 @@ func (s *deployStage) fromRecord(record *deploymentpb.Artifact) (*plugin.Artifac
 
 // storageRecord returns what the cluster records of a plan's volumes.
 func storageRecord(plan *plugin.Plan, withIDs bool) *deploymentpb.Storage {
-	record := &deploymentpb.Storage{Shared: plan.Shared, Writers: uint32(plan.Instances)}
+	record := &deploymentpb.Storage{
+		Shared:        plan.Shared,
+		Writers:       uint32(plan.Instances),
+		MountedCopies: plan.Copies,
+		TiedBy:        plan.TiedBy,
+	}
 	for _, v := range plan.Volumes {
 		used := &deploymentpb.Volume{Name: v.Name, Source: v.Source, Host: v.Host, Machine: v.Machine}
+		used.HasCopies = v.HasCopies()
 		if withIDs {
 			used.Id = v.ID
 		}
@@ -264,7 +272,7 @@ func (s *deployStage) siblings() []plugin.Sibling {
 		if app.Name == s.app.Name || app.Deploy == nil {
 			continue
 		}
-		sibling := plugin.Sibling{App: appPipeline{s.pipeline, app}.pluginApp()}
+		sibling := plugin.Sibling{App: appPipeline{s.pipeline, app}.pluginApp(), InJob: s.spec.GetApp() == ""}
 		if app.Deploy.Use != nil && pluginName(app.Deploy) == pluginName(s.app.Deploy) {
 			sibling.Body = app.Deploy.Use
 		}

@@ -31,6 +31,7 @@ func (d deployment) describe() *plugin.Deployment {
 		ID:       d.row.GetId(),
 		Sequence: d.row.GetSequence(),
 		Data:     d.row.GetData(),
+		Copies:   d.copies(d.row.GetApp()),
 	}
 }
 

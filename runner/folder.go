@@ -54,8 +54,11 @@ func localFolder(ctx context.Context, spec *jobpb.Spec) (*projectFolder, error) 
 	return f, err
 }
 
-// load evaluates the project file for a job, with the cluster's values for variables.
-func (f *projectFolder) load(spec *jobpb.Spec, stored map[string]string) (*projectfile.Project, error) {
+// load evaluates the project file for a job, with the cluster's values for variables. For keepsDirectories, see
+// projectfile.Options.
+func (f *projectFolder) load(
+	spec *jobpb.Spec, stored map[string]string, keepsDirectories bool,
+) (*projectfile.Project, error) {
 	options := projectfile.Options{
 		Name:      spec.GetProject(),
 		Workspace: spec.GetWorkspace(),
@@ -63,6 +66,8 @@ func (f *projectFolder) load(spec *jobpb.Spec, stored map[string]string) (*proje
 		Given:     spec.GetVariables(),
 		Environ:   subprocess.Environ(nil),
 		Temporary: f.temp != nil,
+
+		KeepsDirectories: keepsDirectories,
 	}
 	if s := f.source; s != nil {
 		options.Commit = &eval.Commit{Hash: s.GetCommit(), Tag: s.GetRef(), URL: s.GetUrl(), Modified: s.GetModified()}

@@ -28,3 +28,14 @@ func (r *Runner) openImages() (serve func(context.Context) error, err error) {
 	}
 	return registry.Run, nil
 }
+
+// prefetchImages runs engine.PrefetchImages once the runner has attached, because the images come through the cluster.
+func (r *Runner) prefetchImages(ctx context.Context) {
+	if !r.awaitAttached(ctx) {
+		return
+	}
+	engine.PrefetchImages(ctx, func(image string, err error) {
+		r.config.Logger.Warn("cannot pull an image that this machine needs for a takeover, retrying",
+			"image", image, "error", err)
+	})
+}

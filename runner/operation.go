@@ -10,6 +10,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
+	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/logspb"
@@ -40,6 +41,7 @@ type operation struct {
 	deployments deploymentpb.DeploymentServiceClient
 	jobs        jobpb.JobServiceClient
 	logs        logspb.LogsClient
+	copiesAPI   copiespb.CopiesServiceClient
 }
 
 func newOperation(a *attempt) *operation {
@@ -54,6 +56,7 @@ func newOperation(a *attempt) *operation {
 		deployments: deploymentpb.NewDeploymentServiceClient(conn),
 		jobs:        jobpb.NewJobServiceClient(conn),
 		logs:        logspb.NewLogsClient(conn),
+		copiesAPI:   copiespb.NewCopiesServiceClient(conn),
 	}
 	o.hide(a.token, a.git.GetCredentials().GetPassword(), a.git.GetCredentials().GetSshKey())
 	o.setSecrets(a.stored)
@@ -80,6 +83,8 @@ func (o *operation) run(ctx context.Context) error {
 		return swarmStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_MACHINE:
 		return machineStage{o}.run(ctx)
+	case jobpb.Operation_OPERATION_VOLUME_PLACE:
+		return placeStage{o}.run(ctx)
 	}
 	if o.spec.AboutDatabase() {
 		return databaseStage{o}.run(ctx)

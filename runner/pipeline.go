@@ -47,7 +47,7 @@ func (p *pipeline) run(ctx context.Context) error {
 	if p.folder.unchanged {
 		return nil
 	}
-	p.project, err = p.folder.load(p.spec, p.attempt.stored)
+	p.project, err = p.folder.load(p.spec, p.attempt.stored, p.keepsDirectories())
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (p *pipeline) runProject(ctx context.Context) error {
 		return err
 	}
 	op := p.spec.GetOperation()
-	options := CheckOptions{Operation: op, Temporary: p.folder.temp != nil}
+	options := CheckOptions{Operation: op, Temporary: p.folder.temp != nil, KeepsDirectories: p.keepsDirectories()}
 	if err := errors.Join(CheckValues(p.project, apps, p.config.Plugins, options)...); err != nil {
 		return err
 	}
@@ -173,7 +173,11 @@ func (p *pipeline) register(ctx context.Context) error {
 		recordsVolumes = answer.GetRecordsVolumes()
 	}
 	predecessor := registration.GetPredecessor()
+	copies := p.copies(p.appRef(""))
+	copies.Blocks = p.project.Volumes
 	p.known = plugin.KnownVolumes{
+		Copies:        copies,
+		ProjectDir:    p.project.Dir,
 		Recorded:      recordsVolumes,
 		Here:          p.spec.GetVolumesHere(),
 		Volumes:       p.inWorkspace(records),
@@ -290,6 +294,7 @@ func (p appPipeline) pluginApp() plugin.App {
 	app := p.appOf(p.ref())
 	app.Dir = p.app.Dir
 	app.Temporary = p.folder.temp != nil
+	app.KeepsDirectories = p.keepsDirectories()
 	if s := p.folder.source; s != nil {
 		app.Source = &plugin.Source{
 			URL:      s.GetUrl(),

@@ -27,7 +27,7 @@ func LoadProject(ctx context.Context, spec *jobpb.Spec) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	project, err := folder.load(spec, nil)
+	project, err := folder.load(spec, nil, false)
 	if err != nil {
 		return nil, err
 	}

@@ -197,6 +197,7 @@ func (r *Runner) Run(ctx context.Context) error {
 			usesRealEngine := r.config.Swarm.Engine == nil
 			if usesRealEngine {
 				background.Go(func() { engine.PrepareTasks(running) })
+				background.Go(func() { r.prefetchImages(running) })
 			}
 			background.Go(func() { databases.Watch(running, r.config.Client.Conn(), r.config.Logger) })
 		}

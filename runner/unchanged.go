@@ -47,7 +47,7 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 			return nil
 		}
 	}
-	platform, req, plan, err := s.plan(ctx, record)
+	platform, req, plan, err := s.plan(ctx, record, true)
 	if err != nil || plan.Instances != int(d.GetInstances()) || !bytes.Equal(plan.Data, d.GetData()) {
 		return nil
 	}

@@ -22,6 +22,7 @@ func (s volumeStage) run(ctx context.Context) error {
 		Spec:       s.spec,
 		AssignedAt: s.attempt.job.GetAssignedAt().AsTime(),
 		Host:       s.config.Host,
+		Copies:     s.copies(s.appRef("")),
 		App:        s.appOf(s.appRef("")),
 		Entrypoint: s.config.findEntrypoint,
 		Output:     s.attempt,

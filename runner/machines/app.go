@@ -79,7 +79,8 @@ func (a *app) isMoving() bool { return a.label(engine.LabelMoving) != "" }
 func (a *app) mayBeDoubled() bool {
 	isStorage := func(m mount.Mount) bool { return m.Type != mount.TypeTmpfs && !m.ReadOnly }
 	hasStorage := slices.ContainsFunc(a.service.Mounts(), isStorage)
-	return !hasStorage && a.service.PinnedNode() == "" && a.label(engine.LabelExclusive) == ""
+	isBound := a.service.PinnedNode() != "" || len(a.service.Copies()) > 0
+	return !hasStorage && !isBound && a.label(engine.LabelExclusive) == ""
 }
 
 // wanted returns how many instances the service has when none of them moves. A stopped service has none.

@@ -53,3 +53,10 @@ func (r *CheckRequest) Knows(attributes ...string) bool {
 func (r *CheckRequest) LacksImage() bool {
 	return r.Artifact == PathArtifact || r.Artifact == NoArtifact
 }
+
+// Mounter is the body of a platform with volumes.
+type Mounter interface {
+	// MayMount reports whether the app may have a volume that the project file calls by this name. The project's
+	// directory is as in KnownVolumes.
+	MayMount(req *CheckRequest, projectDir, volume string) bool
+}

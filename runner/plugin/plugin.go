@@ -39,8 +39,8 @@ type Registry interface {
 
 // Platform runs instances of an artifact ("deploy").
 type Platform interface {
-	// Plan returns what Deploy will do. It changes nothing. The cluster records the plan
-	// before Deploy is called.
+	// Plan returns what Deploy will do. It changes nothing, except that it provides the volumes
+	// with copies, whose IDs the plan needs. The cluster records the plan before Deploy is called.
 	Plan(ctx context.Context, req *DeployRequest) (*Plan, error)
 	// Deploy starts the planned instances. It does not wait until they are ready, and
 	// leaves it to Destroy to clean up after a failure.
@@ -66,6 +66,9 @@ type App struct {
 	Dir string
 	// Temporary says that Dir is removed when the job has ended.
 	Temporary bool
+	// KeepsDirectories says that the platform may keep what the app mounts of a temporary Dir, because the cluster has
+	// volumes with copies.
+	KeepsDirectories bool
 	// Source is the commit that Dir was taken from. It is nil if that is not known.
 	Source *Source
 	// Secrets are the values of the project's sensitive variables, by name. They are masked in all output.
@@ -148,6 +151,11 @@ type Plan struct {
 	Shared []string
 	// Volumes are the project's volumes that the instances write to.
 	Volumes []Volume
+	// Copies has the IDs of the volumes with copies that the instances mount, also if they only read them.
+	Copies []string
+	// TiedBy describes storage that keeps the instances on one machine, such as "volume data". It is set only if Copies
+	// is not empty.
+	TiedBy string
 	// PrintsToken says that Deploy writes the entrypoint's token to its output, for the user. The servers then hide
 	// the token from viewers.
 	PrintsToken bool
@@ -179,6 +187,8 @@ type DeployRequest struct {
 	Volumes  []Volume
 	Known    KnownVolumes
 	Siblings []Sibling
+	// DryRun makes Plan return an error instead of creating or converting a volume.
+	DryRun bool
 	// ShareData lets the instances write to volumes and directories that another program is writing to.
 	ShareData bool
 	// Hosts maps names to the addresses that they must have in the instances, such as the names of databases in a
@@ -194,6 +204,8 @@ type DeployRequest struct {
 type Sibling struct {
 	App  App
 	Body Body // nil if the sibling has another platform
+	// InJob says that the job deploys the sibling too.
+	InJob bool
 }
 
 // Serving is the app's released deployment, if the same plugin has made it; otherwise it is zero.
@@ -212,6 +224,11 @@ type KnownVolumes struct {
 	// Here says to use the volumes of the machine that deploys, or to create new ones there, although the project's
 	// volumes are on another machine.
 	Here bool
+	// Copies has the volumes with copies. If it is nil, all volumes are plain.
+	Copies Copies
+	// ProjectDir is the absolute path of the project's directory. Volumes that take the place of directories are named
+	// after their paths in it.
+	ProjectDir string
 
 	// Since is the oldest App.Generation whose volumes belong to the project. Older volumes belong to a destroyed
 	// project.
@@ -231,6 +248,7 @@ type Volume struct {
 	Machine string // the ID by which the platform knows that machine
 	ID      string // the ID that the volume carries on its machine; empty if none is known yet
 	Missing bool   // whether the machine is known to lack the volume, or was removed
+	Path    string // the directory in which the writer shows a volume with copies; empty for a plain volume
 }
 
 // Deployed is the result of a deployment.
@@ -251,6 +269,7 @@ type Deployment struct {
 	ID       string
 	Sequence uint64
 	Data     []byte // the data of the deployment's plan
+	Copies   Copies // may be nil if the deployment mounts no volume with copies
 }
 
 // DestroyRequest is the input of Destroy.

@@ -38,6 +38,8 @@ type rootBlock struct {
 	Pipelines []namedBlock `hcl:"pipeline,block"`
 	// Each `database` block declares a database for the apps of the project.
 	Databases []databaseHeader `hcl:"database,block"`
+	// Each `volume` block says how a volume of the apps is kept.
+	Volumes []volumeHeader `hcl:"volume,block"`
 	// Each `app` block declares an application.
 	Apps []appHeader `hcl:"app,block"`
 }

@@ -172,6 +172,8 @@ func (l *loader) readCompose() ([]byte, error) {
 		Name:         original.Name,
 		Temporary:    original.Temporary,
 		Placeholders: original.Placeholders,
+
+		KeepsDirectories: original.KeepsDirectories,
 	})
 	if err != nil {
 		return nil, err

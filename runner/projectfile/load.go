@@ -108,6 +108,9 @@ func (l *loader) load(src []byte) hcl.Diagnostics {
 	for _, block := range root.Databases {
 		diags = append(diags, l.addDatabase(block, scope)...)
 	}
+	for _, block := range root.Volumes {
+		diags = append(diags, l.addVolume(block, scope)...)
+	}
 	return diags
 }
 

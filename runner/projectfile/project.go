@@ -29,9 +29,10 @@ type Project struct {
 	Dir       string // the directory of the file
 	Name      string
 	Workspace string
-	// Apps and Databases are in the order of the file.
+	// Apps, Databases and Volumes are in the order of the file.
 	Apps      []*App
 	Databases []*Database
+	Volumes   []Volume
 	// Disabled are the services of Compose files whose profiles are not selected. They are not among the apps, but
 	// must not be treated as apps that were removed.
 	Disabled []string
@@ -202,6 +203,8 @@ type Options struct {
 	Name string
 	// Temporary says that the directory is removed after the job, so that Compose files cannot mount its files.
 	Temporary bool
+	// KeepsDirectories says that they can mount its directories all the same, because the platform keeps these.
+	KeepsDirectories bool
 }
 
 // LoadProject reads the project file at path and evaluates it. If the file is invalid, the

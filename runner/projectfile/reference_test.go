@@ -81,7 +81,7 @@ func pluginsText(t *testing.T) string {
 func blockSections(t *testing.T) []section {
 	types := structsIn(t, ".")
 	// The top level decodes these blocks later, so its fields have other types.
-	decodedLater := map[string]string{"app": "appBlock", "database": "databaseBlock", "runner": "runnerBlock"}
+	decodedLater := map[string]string{"app": "appBlock", "database": "databaseBlock", "volume": "volumeBlock", "runner": "runnerBlock"}
 
 	order := []string{"rootBlock"}
 	names := map[string][]string{} // the names of the blocks, by their type

@@ -6,9 +6,73 @@ import (
 	"strconv"
 
 	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/gohcl"
 
 	"waypoint/internal/hclfile"
 )
+
+// maxCopies is the largest number of machines that can keep a volume.
+const maxCopies = 5
+
+// volumeHeader is the part of a volume's block that is decoded first, before any expression is evaluated.
+type volumeHeader struct {
+	Name      string    `hcl:"name,label"`
+	NameRange hcl.Range `hcl:"name,label_range"`
+	Body      hcl.Body  `hcl:",remain"`
+}
+
+// volumeBlock says how a volume is kept. The label of the block is the volume's name, as in `volumes` of an app's
+// deploy stage. A volume needs no block. See [volumes with copies](../guides/copies.md).
+type volumeBlock struct {
+	// Copies is the number of machines that keep the volume, from 1 to 5. With 1, a new volume is a plain Docker
+	// volume, and a volume that has copies keeps only that of its writer. With more, an existing plain volume is
+	// converted. By default, the cluster's setting applies, and a plain volume stays plain.
+	Copies      *int      `hcl:"copies,optional"`
+	CopiesRange hcl.Range `hcl:"copies,attr_value_range"`
+	// Synchronous makes the answers to POST, PUT, PATCH and DELETE wait until a second machine has what was written.
+	// With false, a takeover can lose the writes of the last seconds. The default is true.
+	Synchronous *bool `hcl:"synchronous,optional"`
+	// Shared lets the versions of an app write to the volume side by side, so that a deployment stops nothing. Do not
+	// set it for the files of a database. The default is false, except for an app with several replicas and a volume
+	// with copies.
+	Shared bool `hcl:"shared,optional"`
+}
+
+// Volume is an evaluated volume block.
+type Volume struct {
+	Name         string
+	Copies       int // 0 for the default
+	Asynchronous bool
+	Shared       bool
+	Position     hclfile.Position // the position of the name
+}
+
+// addVolume evaluates the block of a volume and adds it to the project.
+func (l *loader) addVolume(header volumeHeader, scope *hcl.EvalContext) hcl.Diagnostics {
+	if slices.ContainsFunc(l.project.Volumes, func(other Volume) bool { return other.Name == header.Name }) {
+		return hcl.Diagnostics{hclfile.Invalid(header.NameRange, "Duplicate volume",
+			"This file already has a block for the volume "+strconv.Quote(header.Name)+".")}
+	}
+	var block volumeBlock
+	if diags := gohcl.DecodeBody(header.Body, scope, &block); diags.HasErrors() {
+		return diags
+	}
+	v := Volume{
+		Name:         header.Name,
+		Asynchronous: block.Synchronous != nil && !*block.Synchronous,
+		Shared:       block.Shared,
+		Position:     hclfile.PositionOf(header.NameRange, l.dir),
+	}
+	if block.Copies != nil {
+		v.Copies = *block.Copies
+		if v.Copies < 1 || v.Copies > maxCopies {
+			return hcl.Diagnostics{hclfile.Invalid(block.CopiesRange, "Invalid number",
+				"A volume is kept on 1 to "+strconv.Itoa(maxCopies)+" machines.")}
+		}
+	}
+	l.project.Volumes = append(l.project.Volumes, v)
+	return nil
+}
 
 // defaultResticImage is the official image of restic.
 const defaultResticImage = "restic/restic:0.18.1"

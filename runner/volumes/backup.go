@@ -22,7 +22,7 @@ const keepersPerBackup = 2
 
 // backup implements Job.Backup. It succeeds if at least one place has got the backup.
 func (j *openJob) backup(ctx context.Context) (string, error) {
-	if !j.isHere() {
+	if !j.hasCopies() && !j.isHere() {
 		return "", j.explainAbsence(ctx)
 	}
 	places := j.places(j.work.GetMachines())
@@ -30,7 +30,7 @@ func (j *openJob) backup(ctx context.Context) (string, error) {
 		return "", errs.New(errs.Conflict, `no other machine can keep the backups: set "to" in the backup block, `+
 			`or start "waypoint runner agent" on another machine`)
 	}
-	toolbox, err := j.volume.Reader(ctx, j.image())
+	toolbox, err := j.reader(ctx)
 	if err != nil {
 		return "", err
 	}

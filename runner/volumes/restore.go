@@ -83,6 +83,9 @@ func (j *openJob) restore(ctx context.Context) (string, error) {
 	for _, d := range serving {
 		servingIDs = append(servingIDs, d.GetId())
 	}
+	if j.hasCopies() {
+		return j.restoreCopies(ctx, servingIDs)
+	}
 	elsewhere, err := j.volumesElsewhere(ctx)
 	if err != nil {
 		return "", err
@@ -134,9 +137,13 @@ func (j *openJob) restore(ctx context.Context) (string, error) {
 func (j *openJob) reportRestored(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
-	id, err := j.volume.Identify(ctx)
-	if err != nil {
-		return err
+	id := j.work.GetVolume().GetId()
+	if !j.hasCopies() {
+		var err error
+		id, err = j.volume.Identify(ctx)
+		if err != nil {
+			return err
+		}
 	}
 	return j.report(ctx, &volumepb.ReportRequest{Host: j.volume.Host, Machine: j.volume.Machine, VolumeId: id})
 }

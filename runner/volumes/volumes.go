@@ -1,5 +1,6 @@
 // Package volumes is what a runner does for the volumes of apps: it backs them up with restic, to a bucket or to other
-// machines, tests and restores these backups, and tells the cluster which volumes its machine has.
+// machines, tests and restores these backups, and tells the cluster which volumes its machine has. It also gives
+// deployments their volumes with copies, and sends the apps after these when they change their writer.
 //
 // It must not know how jobs reach a runner, nor when backups are due: the leader decides that.
 package volumes
@@ -43,6 +44,7 @@ type Job struct {
 	Host       string        // the name of the runner's machine
 	App        plugin.App    // the project and workspace of the volume; it names no app
 	Entrypoint plugin.Binary // finds the program that copies restored files
+	Copies     *Copies       // is used if the volume has copies
 
 	Output   io.Writer
 	Hide     func(secrets ...string) // keeps secrets out of the job's output and errors

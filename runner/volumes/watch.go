@@ -3,10 +3,12 @@ package volumes
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/volumepb"
 	"waypoint/runner/plugin"
@@ -16,11 +18,12 @@ import (
 const (
 	watchInterval  = 15 * time.Second // the time between two comparisons of the records with the engine
 	observeTimeout = 30 * time.Second // the limit for one comparison
+	pruneInterval  = 10 * time.Minute // the time between two calls of engine.PruneCopies
 )
 
 // ForPlugin describes a recorded volume to plugins.
 func ForPlugin(v *deploymentpb.Volume) plugin.Volume {
-	return plugin.Volume{
+	described := plugin.Volume{
 		Name:    v.GetName(),
 		Source:  v.GetSource(),
 		Host:    v.GetHost(),
@@ -28,13 +31,18 @@ func ForPlugin(v *deploymentpb.Volume) plugin.Volume {
 		ID:      v.GetId(),
 		Missing: v.Missing(),
 	}
+	if v.GetHasCopies() {
+		described.Path = copiespb.Path(v.GetId())
+	}
+	return described
 }
 
 // Watch keeps telling the cluster which of the volumes that this machine should have are there, until ctx ends. Host is
-// the name of the runner's machine.
+// the name of the runner's machine. Now and then, it also removes what volumes with copies have left in the engine.
 func Watch(ctx context.Context, api volumepb.VolumeServiceClient, host string, logger hclog.Logger) {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
+	prunedAt := time.Now()
 	for ctx.Err() == nil {
 		answer, err := api.ListOnHost(ctx, &volumepb.ListOnHostRequest{Host: host})
 		if err == nil {
@@ -43,6 +51,12 @@ func Watch(ctx context.Context, api volumepb.VolumeServiceClient, host string, l
 		if err != nil {
 			// Errors are usual while a server has release 0.2, and for a runner that may not use Docker.
 			logger.Debug("cannot report the volumes of this machine, retrying", "error", err)
+		}
+		if time.Since(prunedAt) >= pruneInterval {
+			prunedAt = time.Now()
+			if err := engine.PruneCopies(ctx); err != nil {
+				logger.Debug("cannot remove the unused Docker volumes of volumes with copies", "error", err)
+			}
 		}
 		select {
 		case <-tick.C:
@@ -54,6 +68,9 @@ func Watch(ctx context.Context, api volumepb.VolumeServiceClient, host string, l
 // Observe compares records with the Docker engine of this machine, and reports each outdated record to the cluster.
 // Host is the name of the runner's machine.
 func Observe(ctx context.Context, api volumepb.VolumeServiceClient, host string, records []*volumepb.Volume) error {
+	// The machine services report on the volumes with copies.
+	hasCopies := func(record *volumepb.Volume) bool { return record.GetVolume().GetHasCopies() }
+	records = slices.DeleteFunc(slices.Clone(records), hasCopies)
 	if len(records) == 0 {
 		return nil
 	}

@@ -30,8 +30,8 @@ type Body struct {
 	// Entrypoint replaces both the ENTRYPOINT and the CMD of the image. By default, those of the image apply.
 	Entrypoint []string `hcl:"entrypoint,optional"`
 	// Volumes lists the [volumes](../guides/docker.md#volumes) to mount, each as `"NAME:/path"`, or as
-	// `"NAME:/path:ro"` to only read it. Only one version of the app at a time can write to a volume. A swarm runs all
-	// instances on the machine that has the volume. There are none by default.
+	// `"NAME:/path:ro"` to only read it. Only one version of the app at a time can write to a volume, unless the volume
+	// is `shared`. A swarm runs all instances on the machine that writes to the volume. There are none by default.
 	Volumes []string `hcl:"volumes,optional"`
 	// ExternalVolumes is like `volumes`, for volumes of another project or volumes that were made by hand. Each is
 	// given by its name in the Docker engine. There are none by default.
@@ -78,6 +78,10 @@ type findings struct {
 	node       string   // the ID of the swarm's node on which the instances must run; empty if any node will do
 	shares     []byte   // the value of labelShares
 	otherNames []string // the names under which other versions of the app write to the same files
+
+	copies map[string]copiesSource // as in deploymentData
+	shared []string                // as in deploymentData
+	baked  []string                // the entries of Body.Binds whose files are added to the image
 }
 
 // maxReplicas limits the damage of a typo.
@@ -146,6 +150,8 @@ func (b *Body) check(app plugin.App) error {
 // applyPlan applies what Plan has found out about the volumes. Afterward, Volumes has the engine's names.
 func (b *Body) applyPlan(data *deploymentData) {
 	b.node = data.Node
+	b.copies = data.Copies
+	b.shared = data.Shared
 	b.Volumes = slices.Concat(b.Volumes, data.ImageVolumes)
 	for i, text := range b.Volumes {
 		name, target, _ := strings.Cut(text, ":")
@@ -153,6 +159,7 @@ func (b *Body) applyPlan(data *deploymentData) {
 			b.Volumes[i] = source + ":" + target
 		}
 	}
+	b.replaceBinds(data.Binds)
 }
 
 // mounts returns the volumes and the bind mounts. Relative paths are in the app's directory.
@@ -173,6 +180,9 @@ func (b *Body) mounts(app plugin.App) ([]mount.Mount, error) {
 			// Another machine of the swarm gives the volume these labels if it creates the volume.
 			m.VolumeOptions = &mount.VolumeOptions{Labels: engine.VolumeLabels(app)}
 		}
+		if source, hasCopies := b.copies[m.Source]; hasCopies && belongsToProject {
+			m = engine.WithCopies(m, source.ID, source.Dir)
+		}
 		all = append(all, m)
 	}
 	for _, text := range b.Binds {
@@ -181,9 +191,8 @@ func (b *Body) mounts(app plugin.App) ([]mount.Mount, error) {
 			return nil, err
 		}
 		if !filepath.IsAbs(m.Source) {
-			if app.Temporary {
-				return nil, errs.New(errs.Invalid, `use "docker": binds: %q is in the project's directory, which `+
-					`this machine has only during the job: use an absolute path, or copy it into the image`, text)
+			if app.Temporary && !app.KeepsDirectories {
+				return nil, errTemporaryBind(text)
 			}
 			m.Source = filepath.Join(app.Dir, m.Source)
 		}
@@ -200,6 +209,11 @@ func (b *Body) mounts(app plugin.App) ([]mount.Mount, error) {
 		all = append(all, mount.Mount{Type: mount.TypeTmpfs, Target: path})
 	}
 	return all, nil
+}
+
+func errTemporaryBind(text string) error {
+	return errs.New(errs.Invalid, `use "docker": binds: %q is in the project's directory, which `+
+		`this machine has only during the job: use an absolute path, or copy it into the image`, text)
 }
 
 // parseMount parses "source:/target" with an optional ":ro" or ":rw". The attribute is named in the error.

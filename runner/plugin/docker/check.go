@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"path"
 	"slices"
 	"strings"
 
@@ -28,4 +29,23 @@ func (b *Body) Check(req *plugin.CheckRequest) error {
 		}
 	}
 	return nil
+}
+
+// MayMount implements plugin.Mounter.
+func (b *Body) MayMount(req *plugin.CheckRequest, projectDir, volume string) bool {
+	if !req.Knows("volumes", "binds", "keep_image_volumes") {
+		return true
+	}
+	// Which volumes an image has is not known before it is built, but their names begin with that of the app.
+	if b.KeepImageVolumes && strings.HasPrefix(volume, notInName.ReplaceAllString(req.App.Name+"/", "-")) {
+		return true
+	}
+	for _, bind := range projectBinds(req.App, projectDir, b.Binds) {
+		for dir := bind.path; bind.canBeVolume() && dir != "."; dir = path.Dir(dir) {
+			if directoryVolume(dir) == volume {
+				return true
+			}
+		}
+	}
+	return slices.ContainsFunc(b.Volumes, func(text string) bool { return strings.HasPrefix(text, volume+":") })
 }

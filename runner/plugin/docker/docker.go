@@ -45,10 +45,16 @@ func (Platform) NewBody() any { return &Body{} }
 type deploymentData struct {
 	Engine  string            `json:"engine,omitempty"`  // the address of the engine that has the containers
 	Swarm   string            `json:"swarm,omitempty"`   // the ID of the swarm that has the service
-	Node    string            `json:"node,omitempty"`    // the ID of the swarm's node that has the volumes
+	Node    string            `json:"node,omitempty"`    // the ID of the swarm's node that has the plain volumes
 	Volumes map[string]string `json:"volumes,omitempty"` // the engine's names of volumes, by their names in the file
 	// ImageVolumes are added to Body.Volumes for the paths that the image declares: see Body.KeepImageVolumes.
 	ImageVolumes []string `json:"image_volumes,omitempty"`
+	// Copies has the volumes with copies, by the engine's names. It does not name their writer, which can change.
+	Copies map[string]copiesSource `json:"copies,omitempty"`
+	// Shared has the engine's names of the volumes to which versions may write side by side.
+	Shared []string `json:"shared,omitempty"`
+	// Binds says what takes the place of some entries of Body.Binds: see directories.go.
+	Binds map[string]bindPlan `json:"binds,omitempty"`
 }
 
 func decodeData(encoded []byte) (*deploymentData, error) {
@@ -137,7 +143,9 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 	if err != nil {
 		return nil, err
 	}
-	if err := checkDeploy(ctx, l.Inventory, req, body); err != nil {
+	planned := *req
+	planned.Volumes = volumes
+	if err := checkDeploy(ctx, l.Inventory, &planned, body); err != nil {
 		return nil, err
 	}
 	mounts, err := body.mounts(req.App)
@@ -153,8 +161,10 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 		Entrypoint: req.Entrypoint.Binary != nil,
 		HostBound:  !inSwarm,
 		Data:       encoded,
-		Shared:     writtenStorage(mounts),
+		Shared:     unsharedStorage(mounts, volumes, req.Known),
 		Volumes:    volumes,
+		Copies:     engine.CopiesIn(mounts),
+		TiedBy:     tiedBy(mounts),
 	}, nil
 }
 
@@ -209,6 +219,11 @@ func (Platform) Destroy(ctx context.Context, req *plugin.DestroyRequest) error {
 			return err
 		}
 	}
+	if s, isService := found.(service); isService {
+		if err := e.UnlabelUnused(ctx, s.Copies()); err != nil {
+			return err
+		}
+	}
 	if err := (relay{e, req.ID}).remove(ctx); err != nil {
 		return err
 	}
@@ -260,6 +275,11 @@ func (Platform) Restore(ctx context.Context, req *plugin.RestoreRequest) error {
 			if err := found.checkStart(ctx, req.ShareData); err != nil {
 				return err
 			}
+		}
+		if s, isService := found.(service); isService && !req.Undo && s.Replicas() == 0 {
+			// A rollback starts another version on the data, just as a deployment does.
+			_, err := s.run(ctx, req.Output, s.snapshot)
+			return err
 		}
 		return found.start(ctx, req.Output)
 	})

@@ -123,7 +123,7 @@ func possibleClaims(labels map[string]string) string {
 // conflictBetween returns the volume, directory or port that keeps the next deployment from starting beside a running
 // deployment, or "". Both are given by their labels.
 func conflictBetween(running, next map[string]string) string {
-	if item := firstCommon(running[labelExclusive], possibleClaims(next)); item != "" {
+	if item := firstCommon(withoutShared(running, next), possibleClaims(next)); item != "" {
 		return item
 	}
 	// A port that the running app only may have opened is a conflict if it is in use.
@@ -131,6 +131,15 @@ func conflictBetween(running, next map[string]string) string {
 		return port
 	}
 	return ""
+}
+
+// withoutShared returns the labelExclusive of a running deployment, without the volumes that both it and the next
+// deployment share with other versions.
+func withoutShared(running, next map[string]string) string {
+	isShared := func(item string) bool {
+		return firstCommon(item, running[labelShared]) != "" && firstCommon(item, next[labelShared]) != ""
+	}
+	return strings.Join(slices.DeleteFunc(strings.Split(running[labelExclusive], ","), isShared), ",")
 }
 
 // firstCommon returns the first item that two comma-separated lists have in common, or "".

@@ -163,7 +163,7 @@ func testServiceOfATag(b *fixture) {
 	publish(b, repository, "1")
 	dockerd.Docker(b, "pull", repository)
 	publish(b, repository, "2")
-	_, err := shareImage(b.Context(), b.engine(), b.request(ref, nil))
+	_, err := shareImage(b.Context(), b.engine(), b.request(ref, nil), &Body{})
 	must.NoError(b, err)
 	if b.checkSaid("as its registry has it now"); b.othersImages() != 1 {
 		b.Errorf("the engine has %d images after the tag has moved", b.othersImages())
@@ -182,7 +182,7 @@ func testLoginThatExpires(b *fixture) {
 	pushed.Image.Login = base64.StdEncoding.EncodeToString([]byte(`{"username":"AWS","password":"for 12 hours"}`))
 	req := b.request(pushed, nil)
 	req.Entrypoint.Binary = nil // which would be another reason for a copy
-	shared, err := shareImage(b.Context(), b.engine(), req)
+	shared, err := shareImage(b.Context(), b.engine(), req, &Body{})
 	must.NoError(b, err)
 	b.checkSaid("expires: the machines get the image from each other")
 	stop()

@@ -15,6 +15,7 @@ import (
 // These labels are on the containers and services of deployments, besides those of package engine.
 const (
 	labelExclusive  = engine.LabelExclusive
+	labelShared     = "waypoint.shared"      // the items of labelExclusive that versions may use side by side
 	labelOtherPorts = "waypoint.other-ports" // the machine's ports that the app may open instead of PORT: "80,3000"
 	labelAliases    = "waypoint.aliases"     // more names of a container in its networks: "db,mysql"
 	labelHostname   = "waypoint.hostname"    // the hostname of a container, if the project file sets one
@@ -194,6 +195,9 @@ func instanceLabels(req *plugin.DeployRequest, body *Body) map[string]string {
 	}
 	if len(external) > 0 {
 		all[labelExternal] = strings.Join(external, ",")
+	}
+	if len(body.shared) > 0 {
+		all[labelShared] = "volume " + strings.Join(body.shared, ",volume ")
 	}
 	if body.shares != nil {
 		all[labelShares] = string(body.shares)

@@ -40,6 +40,11 @@ func writtenLocations(i *engine.Inventory, mounts []mount.Mount, labels map[stri
 			l.external = hasExternalVolume(labels, m.Source)
 		}
 		l.path = canonicalPath(l.path)
+		if id, dir := engine.CopiesOf(m); id != "" {
+			// The directory is not resolved, because it must be the same whichever machine looks at it.
+			l.path = dir
+			l.byUser = true
+		}
 		all = append(all, l)
 	}
 	return all

@@ -16,9 +16,9 @@ import (
 )
 
 // chooseNode returns the node of the swarm on which a deployment with these mounts must run. It chooses the node that
-// has the volumes and directories, or else the engine's own node. The cluster's records say where the recorded volumes
-// are. Where other storage is follows from the services that mount it already.
-func (l *locator) chooseNode(mounts []mount.Mount, recorded []plugin.Volume) (*swarm.Node, error) {
+// has the volumes and directories, or else that of the named writer, or else the engine's own node. The cluster's
+// records say where the recorded volumes are. Where other storage is follows from the services that mount it already.
+func (l *locator) chooseNode(mounts []mount.Mount, recorded []plugin.Volume, writer string) (*swarm.Node, error) {
 	var choice nodeChoice
 	for _, v := range recorded {
 		node := l.nodeOf(v)
@@ -40,10 +40,13 @@ func (l *locator) chooseNode(mounts []mount.Mount, recorded []plugin.Volume) (*s
 			return nil, err
 		}
 	}
-	if choice.node == nil {
-		return l.node(l.Settings.Swarm.NodeID), nil
+	switch {
+	case choice.node != nil:
+		return choice.node, nil
+	case writer != "":
+		return l.writerNode(writer)
 	}
-	return choice.node, nil
+	return l.node(l.Settings.Swarm.NodeID), nil
 }
 
 // followServices requires the node of each pinned service that has one of these mounts too.
@@ -101,11 +104,7 @@ func writable(mounts []mount.Mount) []mount.Mount {
 // the volume.
 func checkNode(node *swarm.Node, storage, name string) error {
 	host := node.Description.Hostname
-	// A new leader of the swarm takes half a minute to declare a machine down, but it knows at once which managers it
-	// can reach.
-	isLostManager := node.ManagerStatus != nil && node.ManagerStatus.Reachability == swarm.ReachabilityUnreachable
-	isDown := node.Status.State == swarm.NodeStateDown || (isLostManager && node.Status.State != swarm.NodeStateReady)
-	if isDown {
+	if isDown(node) {
 		return errs.New(errs.Conflict, "%s is on %s, which is down: start that machine, %s",
 			storage, host, lostVolumeRemedy(name))
 	}
@@ -120,6 +119,13 @@ func checkNode(node *swarm.Node, storage, name string) error {
 			`run "docker node update --availability=active %[2]s", %s`, storage, host, lostVolumeRemedy(name))
 	}
 	return nil
+}
+
+// isDown reports whether a node is down. A new leader of the swarm takes half a minute to declare that, but it knows at
+// once which managers it can reach.
+func isDown(node *swarm.Node) bool {
+	isLostManager := node.ManagerStatus != nil && node.ManagerStatus.Reachability == swarm.ReachabilityUnreachable
+	return node.Status.State == swarm.NodeStateDown || (isLostManager && node.Status.State != swarm.NodeStateReady)
 }
 
 // usableNode returns the node that a service is pinned to, or an error if that node cannot start tasks.

@@ -60,7 +60,7 @@ func TestDeploymentsFollowTheirVolumes(t *testing.T) {
 					ContainerSpec: &swarm.ContainerSpec{Mounts: mounts}, Placement: &swarm.Placement{Constraints: engine.PinnedTo(test.other)},
 				}}}}}
 			}
-			node, err := l.chooseNode(mounts, test.known.Volumes)
+			node, err := l.chooseNode(mounts, test.known.Volumes, "")
 			switch {
 			case test.wrong == "" && (err != nil || node.ID != test.want):
 				t.Errorf("placed on %v, %v; want %s", node, err, test.want)

@@ -25,7 +25,7 @@ func (l *locator) checkInheritance(name, source string) error {
 	left := l.req.Known.Left[at]
 	// If the old volume was on this machine, checkOwner has found that it is gone. A volume that checkOwner has
 	// accepted is the project's own.
-	if left.Missing || l.Expects(left) || l.Contains(source) {
+	if left.Missing || (l.Expects(left) && !left.HasCopies()) || l.Contains(source) {
 		return nil
 	}
 	return errs.New(errs.Conflict, "volume %s on %s has the data of a destroyed project %s. To use that data, %s; "+

@@ -26,14 +26,14 @@ const (
 	probeTimeout = 2 * time.Minute
 )
 
-// provideVolumes creates the new volumes of a deployment on the machine that is to run it, and returns an error if an
-// older volume is missing there. It is called before anything is stopped for the deployment.
+// provideVolumes creates the new plain volumes of a deployment on the machine that is to run it, and returns an error
+// if an older one is missing there. It is called before anything is stopped for the deployment.
 func provideVolumes(ctx context.Context, i *engine.Inventory, req *plugin.DeployRequest, body *Body) error {
 	mounts, err := body.mounts(req.App)
 	if err != nil {
 		return err
 	}
-	mounts = slices.DeleteFunc(mounts, func(m mount.Mount) bool { return m.Type != mount.TypeVolume })
+	mounts = slices.DeleteFunc(mounts, func(m mount.Mount) bool { return m.Type != mount.TypeVolume || hasCopies(m) })
 	if body.node != "" && body.node != i.Settings.Swarm.NodeID {
 		return probe{i.Engine, req.ID}.run(ctx, req, body.node, mounts)
 	}

@@ -17,7 +17,10 @@ import (
 
 // service is a deployment that the swarm runs. While the service is stopped it has no replicas, and
 // engine.LabelReplicas says how many it gets when it starts.
-type service struct{ *engine.Service }
+type service struct {
+	*engine.Service
+	copies plugin.Copies
+}
 
 func (s service) String() string { return "service " + s.Spec.Name }
 
@@ -29,7 +32,7 @@ func findService(ctx context.Context, e *engine.Engine, d *plugin.Deployment, da
 		return nil, err
 	}
 	if len(found) > 0 {
-		return service{found[0]}, nil
+		return service{found[0], d.Copies}, nil
 	}
 	id, err := e.SwarmID(ctx)
 	if err != nil {
@@ -51,7 +54,7 @@ func deployService(
 		return false, errs.New(errs.Invalid, `use "docker": the servers have only loopback addresses, `+
 			`which the other machines of the swarm cannot reach: %s`, engine.AddrRemedy)
 	}
-	image, err := shareImage(ctx, e, req)
+	image, err := shareImage(ctx, e, req, body)
 	if err != nil {
 		return false, err
 	}
@@ -97,13 +100,18 @@ func deployService(
 	if err != nil {
 		return false, errs.New(errs.Invalid, "create service %s: %w", spec.Name, err)
 	}
-	s := service{&engine.Service{Engine: e, Service: swarm.Service{ID: created.ID, Spec: *spec}}}
-	return s.run(ctx, req.Output)
+	s := service{&engine.Service{Engine: e, Service: swarm.Service{ID: created.ID, Spec: *spec}}, req.Known.Copies}
+	if err := s.gatherCopies(ctx); err != nil {
+		return false, err
+	}
+	return s.run(ctx, req.Output, s.snapshot)
 }
 
 // run gives the service as many instances as its label says. It first stops the app's versions that cannot run at the
-// same time, and reports whether there were any.
-func (s service) run(ctx context.Context, output io.Writer) (replaced bool, err error) {
+// same time, and reports whether there were any. Unless beforeStart is nil, it is called between these steps.
+func (s service) run(
+	ctx context.Context, output io.Writer, beforeStart func(context.Context) error,
+) (replaced bool, err error) {
 	replicas, err := strconv.Atoi(s.Spec.Labels[engine.LabelReplicas])
 	if err != nil {
 		return false, errs.New(errs.Invalid, "service %s has lost its label %s: deploy it again with \"waypoint up\"",
@@ -112,16 +120,32 @@ func (s service) run(ctx context.Context, output io.Writer) (replaced bool, err 
 	if replicas == 0 {
 		return false, s.Resize(ctx, 0)
 	}
-	labels := exclusiveLabels(s.Spec.Labels, s.Mounts())
-	replaced, err = replaceRivals(ctx, s.Engine, labels, output, func() error { return s.Resize(ctx, replicas) })
-	if err == nil {
-		fmt.Fprintf(output, "service %s: %d instances in the swarm\n", s.Spec.Name, replicas)
+	writer, err := s.followCopies(ctx)
+	if err != nil {
+		return false, err
 	}
-	return replaced, err
+	labels := exclusiveLabels(s.Spec.Labels, s.Mounts())
+	replaced, err = replaceRivals(ctx, s.Engine, labels, output, func() error {
+		if beforeStart != nil {
+			if err := beforeStart(ctx); err != nil {
+				return err
+			}
+		}
+		return s.Resize(ctx, replicas)
+	})
+	if err != nil {
+		return replaced, err
+	}
+	fmt.Fprintf(output, "service %s: %d instances in the swarm\n", s.Spec.Name, replicas)
+	if writer != "" && replicas > 1 {
+		fmt.Fprintf(output, "all %d instances run on %s, because only one machine can mount their volumes\n",
+			replicas, writer)
+	}
+	return replaced, nil
 }
 
 func (s service) start(ctx context.Context, output io.Writer) error {
-	_, err := s.run(ctx, output)
+	_, err := s.run(ctx, output, nil)
 	return err
 }
 

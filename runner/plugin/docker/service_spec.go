@@ -33,10 +33,7 @@ func newServiceSpec(
 	if err != nil {
 		return nil, err
 	}
-	placement := &swarm.Placement{}
-	if body.node != "" {
-		placement.Constraints = engine.PinnedTo(body.node)
-	}
+	placement := &swarm.Placement{Constraints: engine.Constraints(body.node, task.Mounts)}
 	labels := maps.Clone(l.labels)
 	labels[engine.LabelReplicas] = strconv.Itoa(*body.Replicas)
 	restartDelay := engine.RestartDelay

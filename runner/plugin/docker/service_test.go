@@ -312,7 +312,7 @@ func testServiceAfterContainers(b *fixture, older plugin.Deployment, req *plugin
 	l, err := newLocator(b.Context(), b.engine(), req, true)
 	must.NoError(b, err)
 	l.Settings.Swarm.NodeID = "other"
-	node, err := l.chooseNode([]mount.Mount{{Type: mount.TypeVolume, Source: volumeOf(b)}}, nil)
+	node, err := l.chooseNode([]mount.Mount{{Type: mount.TypeVolume, Source: volumeOf(b)}}, nil, "")
 	if want := dockerd.Docker(b, "info", "--format={{.Swarm.NodeID}}"); err != nil || node == nil || node.ID != want {
 		b.Errorf("the volume's machine is %+v, %v; want %s", node, err, want)
 	}

@@ -20,7 +20,10 @@ type swarmImage struct {
 }
 
 // shareImage returns the image of a deployment under a name by which all machines of the swarm get it.
-func shareImage(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest) (swarmImage, error) {
+func shareImage(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body) (swarmImage, error) {
+	if len(body.baked) > 0 {
+		return shareBaked(ctx, e, req, body)
+	}
 	if engine.HasOnlyTag(req.Artifact) {
 		return shareTag(ctx, e, req)
 	}

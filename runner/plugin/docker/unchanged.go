@@ -37,7 +37,7 @@ func (Platform) Unchanged(ctx context.Context, current *plugin.Deployment, req *
 		return false, nil
 	}
 	labels := found.allLabels()
-	if labels[labelExclusive] == "" {
+	if withoutShared(labels, labels) == "" {
 		return false, nil // A new version would not interrupt the current one.
 	}
 	// The output of the pull is held back, because the deployment that follows a change would print it again.
@@ -65,7 +65,7 @@ func (s service) allLabels() map[string]string { return s.Spec.Labels }
 func settingsDigest(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, id string) string {
 	image := imageIdentity(ctx, e, req.Artifact)
 	mounts, err := body.mounts(req.App)
-	if image == "" || err != nil {
+	if image == "" || err != nil || len(body.baked) > 0 {
 		return ""
 	}
 	for _, m := range mounts {

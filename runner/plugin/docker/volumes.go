@@ -41,6 +41,7 @@ type locator struct {
 	req      *plugin.DeployRequest
 	services []*engine.Service // all services of the swarm; empty if the engine is in no swarm
 	nodes    []swarm.Node      // all nodes of the swarm; empty if the engine is in no swarm
+	declined []string          // the names of the new volumes that were to have copies by default, but cannot
 }
 
 func newLocator(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, inSwarm bool) (*locator, error) {
@@ -62,55 +63,125 @@ func newLocator(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest
 	return &locator{Inventory: inventory, req: req, services: services, nodes: nodes.Items}, nil
 }
 
-// locate returns the volumes of the project that a deployment writes to. It adds to data the engine's names of all
-// volumes, and their node if the engine is in a swarm. Afterward the body has the engine's names too.
+// usedVolume is a volume of the project that a deployment mounts.
+type usedVolume struct {
+	plugin.Volume
+	written  bool
+	recorded bool // it is the plain volume that the cluster has recorded under its name
+	isNew    bool // it is a plain volume that no machine is known to have
+	// getsCopies says that the volume is to be created with copies, or to be converted.
+	getsCopies bool
+}
+
+// layout is where the storage of a deployment is.
+type layout struct {
+	volumes []usedVolume
+	node    *swarm.Node // the node that has the plain volumes and directories; nil if there are none, or no swarm
+}
+
+// locate returns the volumes of the project that a deployment writes to, after it has provided those with copies. It
+// adds to data the engine's names of all volumes, and the node of the plain ones if the engine is in a swarm. Afterward
+// the body has the engine's names too.
 func (l *locator) locate(ctx context.Context, body *Body, data *deploymentData) ([]plugin.Volume, error) {
+	if err := l.checkExternal(body.ExternalVolumes); err != nil {
+		return nil, err
+	}
+	directories, err := l.planDirectories(ctx, body, data)
+	if err != nil {
+		return nil, err
+	}
+	found, err := l.survey(ctx, *body, data, directories)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(found.volumes, func(v usedVolume) bool { return v.getsCopies }) {
+		if err := l.provideCopies(ctx, found); err != nil {
+			return nil, err
+		}
+		found, err = l.survey(ctx, *body, data, directories)
+		if err != nil {
+			return nil, err
+		}
+	}
+	var written []plugin.Volume
+	for _, v := range found.volumes {
+		if v.getsCopies {
+			return nil, errs.New(errs.Conflict, `volume %s has changed meanwhile: run "waypoint up" again`, v.Name)
+		}
+		if v.isNew && v.Source != v.Name {
+			fmt.Fprintf(l.req.Output, "volume %s is new: %s\n", v.Name, v.Source)
+		}
+		if v.written {
+			written = append(written, l.onNode(v, found.node))
+		}
+	}
+	if found.node != nil {
+		data.Node = found.node.ID
+	}
+	data.Shared = l.sharedSources(found.volumes, data, *body.Replicas)
+	body.applyPlan(data)
+	return written, nil
+}
+
+// survey finds the storage of a deployment, and notes the volumes in data. The directories are the volumes that take
+// the place of binds. It gets a copy of the body, which it changes.
+func (l *locator) survey(
+	ctx context.Context, body Body, data *deploymentData, directories []usedVolume,
+) (found layout, err error) {
 	data.Volumes = map[string]string{}
-	var written, recorded []plugin.Volume
+	found.volumes = slices.Clone(directories)
 	for _, text := range slices.Concat(body.Volumes, data.ImageVolumes) {
 		m, err := parseMount("volumes", text)
 		if err != nil {
-			return nil, err
+			return layout{}, err
 		}
-		v, isRecorded, err := l.find(ctx, m)
+		v, err := l.findAny(ctx, m)
 		if err != nil {
-			return nil, err
+			return layout{}, err
 		}
+		v.written = !m.ReadOnly
 		data.Volumes[m.Source] = v.Source
-		if isRecorded {
-			recorded = append(recorded, v)
+		if v.HasCopies() {
+			data.addCopies(v.Volume, "")
 		}
-		if !m.ReadOnly {
-			written = append(written, v)
-		}
-	}
-	if err := l.checkExternal(body.ExternalVolumes); err != nil {
-		return nil, err
+		found.volumes = append(found.volumes, v)
 	}
 	body.applyPlan(data)
 	mounts, err := body.mounts(l.req.App)
 	if err != nil {
-		return nil, err
+		return layout{}, err
 	}
-	mounts = slices.DeleteFunc(mounts, func(m mount.Mount) bool { return m.Type == mount.TypeTmpfs })
+	mounts = found.tying(mounts)
 	if len(l.nodes) == 0 || len(mounts) == 0 {
-		return written, nil
+		return found, nil
 	}
-	node, err := l.chooseNode(mounts, recorded)
-	if err != nil {
-		return nil, err
-	}
-	data.Node = node.ID
-	for i := range written {
-		v := &written[i]
-		v.Host = node.Description.Hostname
-		v.Machine = node.ID
-		if node.ID != l.Machine() {
-			// The ID of a volume on another machine is known only from its record.
-			v.ID = bySource(recorded, v.Source).ID
+	var recorded []plugin.Volume
+	for _, v := range found.volumes {
+		if v.recorded {
+			recorded = append(recorded, v.Volume)
 		}
 	}
-	return written, nil
+	found.node, err = l.chooseNode(mounts, recorded, found.writer())
+	return found, err
+}
+
+// onNode describes a volume as the cluster is to record it. The node is that of the plain volumes, or nil.
+func (l *locator) onNode(v usedVolume, node *swarm.Node) plugin.Volume {
+	if v.HasCopies() {
+		if writer := engine.NodeNamed(l.nodes, v.Host); writer != nil {
+			v.Machine = writer.ID
+		}
+		return v.Volume
+	}
+	if node == nil {
+		return v.Volume
+	}
+	v.Host = node.Description.Hostname
+	v.Machine = node.ID
+	if node.ID != l.Machine() && !v.recorded {
+		v.ID = "" // The ID of a volume on another machine is known only from its record.
+	}
+	return v.Volume
 }
 
 // checkExternal returns an error if an entry of external_volumes does not exist, or was left by a destroyed project.
@@ -130,7 +201,7 @@ func (l *locator) checkExternal(entries []string) error {
 	return nil
 }
 
-// find returns the volume for a mount whose source is a name in the project file. It reports whether the result is the
+// find returns the plain volume for a mount whose source is a name in the project file. It reports whether that is the
 // volume that the cluster has recorded under that name.
 func (l *locator) find(ctx context.Context, m mount.Mount) (v plugin.Volume, recorded bool, err error) {
 	at := slices.IndexFunc(l.req.Known.Volumes, func(v plugin.Volume) bool { return v.Name == m.Source })
@@ -157,9 +228,6 @@ func (l *locator) find(ctx context.Context, m mount.Mount) (v plugin.Volume, rec
 	}
 	if err := l.checkInheritance(m.Source, source); err != nil {
 		return v, false, err
-	}
-	if !l.Contains(source) && source != m.Source {
-		fmt.Fprintf(l.req.Output, "volume %s is new: %s\n", m.Source, source)
 	}
 	return l.Describe(m.Source, source), false, nil
 }

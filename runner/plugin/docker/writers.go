@@ -43,12 +43,17 @@ func newWriter(i *engine.Inventory, name string, labels map[string]string, mount
 	w := writer{name: name, labels: labels, runs: runs, locations: writtenLocations(i, mounts, labels)}
 	switch {
 	case w.isApp():
-		w.name = "app " + w.project() + "/" + w.workspace() + "/" + w.app()
+		w.name = appWriterName(labels)
 	case labels[labelService] != "":
 		w.name = "service " + labels[labelService]
 	}
 	_ = json.Unmarshal([]byte(labels[labelShares]), &w.shares) // Without the label, shares stays nil.
 	return w
+}
+
+// appWriterName returns writer.name for the app with these labels.
+func appWriterName(labels map[string]string) string {
+	return "app " + labels[engine.LabelProject] + "/" + labels[engine.LabelWorkspace] + "/" + labels[engine.LabelApp]
 }
 
 func (w writer) project() string { return w.labels[engine.LabelProject] }
@@ -74,7 +79,7 @@ func (w writer) share(other string, l location) {
 }
 
 // findWriters returns the writers on a node of the swarm, or on the engine's machine if node is empty. On other
-// machines the engine knows only the services.
+// machines the engine knows only the services. Services with volumes with copies can come to any node.
 func findWriters(ctx context.Context, i *engine.Inventory, node string) ([]writer, error) {
 	services, err := i.Engine.Services(ctx, nil)
 	if err != nil {
@@ -86,7 +91,8 @@ func findWriters(ctx context.Context, i *engine.Inventory, node string) ([]write
 	var all []writer
 	for _, s := range services {
 		isProbe := s.Spec.Labels[labelProbe] != ""
-		if s.PinnedNode() == node && !isProbe {
+		followsCopies := s.PinnedNode() == "" && len(s.Copies()) > 0
+		if (s.PinnedNode() == node || followsCopies) && !isProbe {
 			all = append(all, newWriter(i, "service "+s.Spec.Name, s.Spec.Labels, s.Mounts(), s.Replicas() > 0))
 		}
 	}
@@ -169,6 +175,7 @@ func checkDeploy(ctx context.Context, i *engine.Inventory, req *plugin.DeployReq
 	for _, sibling := range req.Siblings {
 		shareWithSibling(i, w, req, sibling)
 	}
+	shareDirectories(w, req, body)
 	for _, version := range all {
 		if version.name == w.name {
 			w.inheritShares(version)
@@ -211,7 +218,7 @@ func shareWithSibling(i *engine.Inventory, w writer, req *plugin.DeployRequest, 
 // sourceOf returns the engine's name for a volume of the project file. The result is exact only if w writes to that
 // volume, and no other volume matters to the caller.
 func sourceOf(req *plugin.DeployRequest, w writer, name string) string {
-	for _, v := range req.Known.Volumes {
+	for _, v := range slices.Concat(req.Volumes, req.Known.Volumes) {
 		if v.Name == name && w.writesTo(location{name: "volume " + v.Source}) {
 			return v.Source
 		}
@@ -255,11 +262,13 @@ func (s containerSet) checkStart(ctx context.Context, shareData bool) error {
 
 func (s service) checkStart(ctx context.Context, shareData bool) error {
 	node := s.PinnedNode()
-	if node == "" {
+	if node == "" && len(s.Copies()) == 0 {
 		return nil // The service has no volumes or directories.
 	}
-	if _, err := usableNode(ctx, s.Service); err != nil {
-		return err
+	if node != "" {
+		if _, err := usableNode(ctx, s.Service); err != nil {
+			return err
+		}
 	}
 	if shareData {
 		return nil

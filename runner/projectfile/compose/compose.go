@@ -33,6 +33,8 @@ type Options struct {
 	Name string
 	// Temporary says that the directory will be gone when instances run, so that they cannot mount its files.
 	Temporary bool
+	// KeepsDirectories says that they can mount its directories all the same, because the platform keeps these.
+	KeepsDirectories bool
 	// Placeholders gives missing variables the value "1" if the files cannot be read without them.
 	Placeholders bool
 }
@@ -139,6 +141,7 @@ func (t *translator) translate() *Translation {
 	w.line("# Apps start in this order. Run \"waypoint up\" to build, deploy and release them.")
 	w.line("project = %s", quote(result.Name))
 	result.Values = t.vars.declare(&w, t.input)
+	t.writeVolumes(&w)
 	w.append(&apps)
 
 	result.Text = w.format()

@@ -176,7 +176,16 @@ func (s *service) addBind(st *storage, v types.ServiceVolumeConfig, where []stri
 		}
 		return
 	}
-	// The source will be gone when instances run, so they can only get a copy of it from the cluster.
+	// The source will be gone when instances run. They get a copy of a small text file from the cluster. The platform
+	// can keep a directory in a volume, and add what is only read to the image.
+	canBeKept := filepath.IsLocal(relative) && (v.ReadOnly || mayBeDirectory(v.Source))
+	if !isDeliverable(v.Source) && canBeKept && s.options.KeepsDirectories {
+		st.binds = append(st.binds, mountText(source, v))
+		if _, err := os.Stat(v.Source); err == nil && v.ReadOnly {
+			s.needs[v.Source] = true
+		}
+		return
+	}
 	if !isDeliverable(v.Source) {
 		s.refuse(source+" is in the project's directory, which a runner has only during the job: "+
 			"use a volume or an absolute path, or copy it into the image", where...)

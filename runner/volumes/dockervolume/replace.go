@@ -19,11 +19,12 @@ import (
 )
 
 // swapScript copies the files of a volume to /before, and then replaces them by the restored files. It goes on even if
-// the runner ends. Its argument is the command that copies. If it exits with swapUndone, the volume is as it was.
+// the runner ends. Its first argument is the command that copies. With a second argument, /before has the files
+// already. If it exits with swapUndone, the volume is as it was.
 const (
 	swapScript = `touch /tmp/busy; trap 'rm /tmp/busy' EXIT
 		clear() { find /data -mindepth 1 -maxdepth 1 -exec rm -rf {} +; }
-		$1 /data/. /before/ && sync || exit 20
+		[ -n "$2" ] || { $1 /data/. /before/ && sync; } || exit 20
 		clear && $1 /restore/data/. /data/ && sync && exit
 		clear && $1 /before/. /data/ && sync && exit 20
 		exit 1`
@@ -44,6 +45,17 @@ type Replacement struct {
 	Done func() error
 	// Entrypoint finds the program that copies the files.
 	Entrypoint plugin.Binary
+	// Copies is set for a volume with copies, of which this machine is the writer. Before is then not used.
+	Copies *Copies
+}
+
+// Copies is what a Replacement needs for a volume with copies.
+type Copies struct {
+	plugin.Volume
+	// Keep is called when the volume's users have stopped. It returns a directory with a snapshot of the files.
+	Keep func() (dir string, err error)
+	// Confirm is called when the volume has a complete set of files again. It returns once a copy has these files.
+	Confirm func() error
 }
 
 // volumeUser is a container or a service that has a volume.
@@ -71,7 +83,7 @@ func (v *Volume) Replace(ctx context.Context, r Replacement) (started []string, 
 	if err != nil {
 		return nil, err
 	}
-	services, err := v.servicesToRestart(ctx, r.Elsewhere)
+	services, err := v.servicesToRestart(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +99,11 @@ func (v *Volume) Replace(ctx context.Context, r Replacement) (started []string, 
 	ctx = context.WithoutCancel(ctx)
 	if err == nil {
 		var intact bool
-		intact, err = v.swap(ctx, r)
+		if r.Copies != nil {
+			intact, err = v.swapCopies(ctx, r)
+		} else {
+			intact, err = v.swap(ctx, r)
+		}
 		if !intact {
 			return nil, err
 		}
@@ -97,7 +113,9 @@ func (v *Volume) Replace(ctx context.Context, r Replacement) (started []string, 
 	}
 	toStart := running
 	if err == nil {
-		err = engine.Each(services, func(s *engine.Service) error { return s.Pin(ctx, v.Machine) })
+		if r.Copies == nil {
+			err = engine.Each(services, func(s *engine.Service) error { return s.Pin(ctx, v.Machine) })
+		}
 		if len(running) == 0 {
 			toStart = slices.DeleteFunc(users, func(u volumeUser) bool {
 				return !slices.Contains(r.Serving, u.labels[engine.LabelDeployment])
@@ -162,17 +180,21 @@ func (v *Volume) containerUsers(ctx context.Context, serving []string) ([]volume
 
 // servicesToRestart returns the services of deployments that mount the volume, and that are on this machine or can move
 // here.
-func (v *Volume) servicesToRestart(ctx context.Context, elsewhere []string) ([]*engine.Service, error) {
+func (v *Volume) servicesToRestart(ctx context.Context, r Replacement) ([]*engine.Service, error) {
 	all, err := v.engine.Services(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
 	var found []*engine.Service
 	for _, s := range all {
+		if r.Copies != nil && slices.Contains(s.Copies(), r.Copies.ID) {
+			found = append(found, s)
+			continue
+		}
 		if !s.UsesVolume(v.name) {
 			continue
 		}
-		movable, err := v.canMoveHere(ctx, s, elsewhere)
+		movable, err := v.canMoveHere(ctx, s, r.Elsewhere)
 		if err != nil {
 			return nil, err
 		}
@@ -185,10 +207,13 @@ func (v *Volume) servicesToRestart(ctx context.Context, elsewhere []string) ([]*
 }
 
 // canMoveHere reports whether a service belongs to the volume's workspace, mounts no directory, and finds all its other
-// volumes on this machine.
+// volumes on this machine. Only a deployment moves volumes with copies after a plain volume.
 func (v *Volume) canMoveHere(ctx context.Context, s *engine.Service, elsewhere []string) (bool, error) {
 	labels := s.Spec.Labels
 	if labels[engine.LabelProject] != v.app.Project || labels[engine.LabelWorkspace] != v.app.Workspace {
+		return false, nil
+	}
+	if len(s.Copies()) > 0 {
 		return false, nil
 	}
 	for _, m := range s.Mounts() {
@@ -260,4 +285,39 @@ func (v *Volume) swap(ctx context.Context, r Replacement) (intact bool, err erro
 	}
 	return false, errs.New(errs.Conflict,
 		"volume %s is incomplete, and its apps stay stopped until it is restored again: %w", v.name, err)
+}
+
+// swapCopies is swap for a volume with copies. Such a volume is intact only if a copy has its files too.
+func (v *Volume) swapCopies(ctx context.Context, r Replacement) (intact bool, err error) {
+	snapshot, err := r.Copies.Keep()
+	if err != nil {
+		return true, err
+	}
+	data := engine.WithCopies(volumeAt(r.Copies.Source, DataDir, nil), r.Copies.ID, r.Copies.Path)
+	data.VolumeOptions.NoCopy = true
+	before := mount.Mount{Type: mount.TypeBind, Source: snapshot, Target: "/before", ReadOnly: true}
+	host := container.HostConfig{VolumesFrom: []string{r.From.id}, Mounts: []mount.Mount{data, before}}
+	t, err := v.startToolbox(ctx, r.Image, host)
+	if err != nil {
+		return true, err
+	}
+	command := []string{"sh", "-c", swapScript, "sh", v.copyCommand(ctx, t, r.Entrypoint), "kept"}
+	code, err := t.exec(ctx, command, nil, v.output, v.output)
+	t.Close(ctx)
+	switch {
+	case err != nil:
+	case code == 0 || code == swapUndone:
+		err = r.Copies.Confirm()
+	default:
+		err = fmt.Errorf("exit code %d", code)
+	}
+	if err != nil {
+		return false, errs.New(errs.Conflict, "volume %s may be incomplete, and its apps stay stopped until it is "+
+			"restored again: %w; its earlier files are in its newest snapshot", v.name, err)
+	}
+	if code == swapUndone {
+		return true, errs.New(errs.Conflict,
+			"cannot copy the files, so volume %s is as it was: check the free space of %s", v.name, v.Host)
+	}
+	return true, nil
 }

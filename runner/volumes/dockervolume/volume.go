@@ -93,7 +93,15 @@ func (v *Volume) Identify(ctx context.Context) (string, error) {
 // Reader starts a toolbox with CacheDir and a read-only DataDir. The volume must exist, or the engine would create an
 // empty volume.
 func (v *Volume) Reader(ctx context.Context, image string) (*Toolbox, error) {
-	data := volumeAt(v.name, DataDir, nil)
+	return v.startReader(ctx, image, volumeAt(v.name, DataDir, nil))
+}
+
+// SnapshotReader is like Reader, but DataDir has the snapshot in a directory of the machine.
+func (v *Volume) SnapshotReader(ctx context.Context, image, dir string) (*Toolbox, error) {
+	return v.startReader(ctx, image, mount.Mount{Type: mount.TypeBind, Source: dir, Target: DataDir})
+}
+
+func (v *Volume) startReader(ctx context.Context, image string, data mount.Mount) (*Toolbox, error) {
 	data.ReadOnly = true
 	cache := volumeAt(cacheVolume, CacheDir, nil)
 	return v.startToolbox(ctx, image, container.HostConfig{Mounts: []mount.Mount{data, cache}})

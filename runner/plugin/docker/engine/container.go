@@ -81,7 +81,11 @@ func (e *Engine) CreateContainer(
 		}
 		_, err := e.VolumeInspect(ctx, m.Source, client.VolumeInspectOptions{})
 		if errdefs.IsNotFound(err) {
-			_, err = e.VolumeCreate(ctx, client.VolumeCreateOptions{Name: m.Source, Labels: m.VolumeOptions.Labels})
+			create := client.VolumeCreateOptions{Name: m.Source, Labels: m.VolumeOptions.Labels}
+			if driver := m.VolumeOptions.DriverConfig; driver != nil {
+				create.DriverOpts = driver.Options
+			}
+			_, err = e.VolumeCreate(ctx, create)
 		}
 		if err != nil {
 			return client.ContainerCreateResult{}, fmt.Errorf("create volume %s: %w", m.Source, err)

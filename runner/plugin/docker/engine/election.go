@@ -40,10 +40,15 @@ func withLeader[T any](ctx context.Context, call func() (T, error)) (T, error) {
 			return result, err
 		}
 		if time.Since(begun) > electionTimeout || pause.Wait(ctx) != nil {
-			// The error is not wrapped, so that no caller takes its HTTP status for the answer of a worker.
-			return result, errs.New(errs.Unavailable, `the swarm has no leader (see "docker node ls"): %s`, err.Error())
+			return result, errNoLeader(err)
 		}
 	}
+}
+
+// errNoLeader returns the error for a call that no leader has answered. It does not wrap the call's last error, so that
+// no caller takes its HTTP status for the answer of a worker.
+func errNoLeader(last error) error {
+	return errs.New(errs.Unavailable, `the swarm has no leader (see "docker node ls"): %s`, last.Error())
 }
 
 // Managers has the calls of Docker's client that go to the leader of a swarm. Each method repeats its call while the
@@ -141,16 +146,20 @@ func (m Managers) ChangeNode(ctx context.Context, id string, change func(*swarm.
 }
 
 // readAndUpdate repeats a call that reads an object and updates it, if the swarm itself has changed the object's
-// status in between. Only the error's text tells that.
+// status in between.
 func readAndUpdate[T any](ctx context.Context, call func() (T, error)) error {
 	const maxTries = 10
 	for try := 1; ; try++ {
 		_, err := withLeader(ctx, call)
-		if err == nil || try == maxTries || !strings.Contains(err.Error(), "update out of sequence") {
+		if err == nil || try == maxTries || !isOutdated(err) {
 			return err
 		}
 	}
 }
+
+// isOutdated reports whether an update has failed because its object has changed since it was read. Only the error's
+// text tells that.
+func isOutdated(err error) bool { return strings.Contains(err.Error(), "update out of sequence") }
 
 // SwarmID returns the ID of the engine's swarm, or "" if the engine is in no swarm. It waits for an election, and
 // returns an error if the engine cannot change its swarm.

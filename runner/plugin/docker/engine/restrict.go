@@ -29,18 +29,23 @@ func (s *Service) Restrict(ctx context.Context, r Restriction, replicas int) err
 		count := uint64(replicas)
 		spec.Mode = swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &count}}
 		spec.Labels[LabelMoving] = "true"
-		// By default the swarm replaces one task after the other, and would wait forever for the first replacement.
-		spec.UpdateConfig = &swarm.UpdateConfig{
-			Parallelism:   0,
-			FailureAction: swarm.UpdateFailureActionContinue,
-			Order:         swarm.UpdateOrderStopFirst,
-		}
+		spec.UpdateConfig = updateAllAtOnce()
 		r.applyTo(spec)
 	})
 	if err != nil {
 		return errs.New(errs.Unavailable, "move the instances of service %s: %w", s.Spec.Name, err)
 	}
 	return nil
+}
+
+// updateAllAtOnce returns the setting with which the swarm replaces all outdated tasks together. By default it replaces
+// one task after the other, and would wait forever for a first replacement that cannot start.
+func updateAllAtOnce() *swarm.UpdateConfig {
+	return &swarm.UpdateConfig{
+		Parallelism:   0,
+		FailureAction: swarm.UpdateFailureActionContinue,
+		Order:         swarm.UpdateOrderStopFirst,
+	}
 }
 
 // applyTo replaces the restriction that a service has.

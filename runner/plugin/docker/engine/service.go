@@ -63,7 +63,8 @@ func (s *Service) UsesVolume(volume string) bool {
 	})
 }
 
-// PinnedNode returns the ID of the node that the service must run on, or "".
+// PinnedNode returns the ID of the node that the service must run on because of its plain volumes and directories, or
+// "". Volumes with copies do not pin a service.
 func (s *Service) PinnedNode() string {
 	if s.Spec.TaskTemplate.Placement != nil {
 		for _, constraint := range s.Spec.TaskTemplate.Placement.Constraints {
@@ -84,7 +85,7 @@ func (s *Service) Pin(ctx context.Context, node string) error {
 		if spec.TaskTemplate.Placement == nil {
 			spec.TaskTemplate.Placement = &swarm.Placement{}
 		}
-		spec.TaskTemplate.Placement.Constraints = PinnedTo(node)
+		spec.TaskTemplate.Placement.Constraints = Constraints(node, s.Mounts())
 	})
 	if err != nil {
 		return errs.New(errs.Unavailable, "move service %s to this machine: %w; run \"waypoint up\"", s.Spec.Name, err)

@@ -1,0 +1,351 @@
+package docker
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
+)
+
+// This file has what a deployment does differently for volumes with copies. Package engine says how they are mounted.
+
+// copiesSource is a Docker volume that leads to a volume with copies, or to a directory in it.
+type copiesSource struct {
+	ID  string `json:"id"`
+	Dir string `json:"dir"`
+}
+
+// addCopies notes that the deployment mounts a directory in a volume with copies, or all of it if inner is "". It
+// returns the engine's name for that.
+func (d *deploymentData) addCopies(v plugin.Volume, inner string) (source string) {
+	source = v.Source
+	if inner != "" {
+		source += "." + shortHash(inner)
+	}
+	if d.Copies == nil {
+		d.Copies = map[string]copiesSource{}
+	}
+	d.Copies[source] = copiesSource{ID: v.ID, Dir: path.Join(v.Path, inner)}
+	return source
+}
+
+func shortHash(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return fmt.Sprintf("%x", sum[:4])
+}
+
+func hasCopies(m mount.Mount) bool {
+	id, _ := engine.CopiesOf(m)
+	return id != ""
+}
+
+// wishOf returns what kind of volume the user wants under a name.
+func wishOf(known plugin.KnownVolumes, name string) plugin.VolumeWish {
+	if known.Copies == nil {
+		return plugin.VolumeWish{}
+	}
+	return known.Copies.Wish(name)
+}
+
+// findAny returns the volume, with copies or plain, for a mount whose source is a name in the project file.
+func (l *locator) findAny(ctx context.Context, m mount.Mount) (usedVolume, error) {
+	v, found, err := l.findCopies(ctx, m.Source)
+	if err != nil || found {
+		return usedVolume{Volume: v}, err
+	}
+	if l.recordOf(m.Source).HasCopies() {
+		// The user has given up a removed volume. A plain one of that name may still have files from long ago.
+		v = plugin.Volume{Name: m.Source, Source: ownName(l.req.App, m.Source)}
+		return usedVolume{Volume: v, isNew: true, getsCopies: true}, nil
+	}
+	v, recorded, err := l.find(ctx, m)
+	if err != nil {
+		return usedVolume{}, err
+	}
+	used := usedVolume{Volume: v, recorded: recorded, isNew: !recorded && !l.exists(v.Source)}
+	wish := wishOf(l.req.Known, v.Name)
+	// What takes the place of a plain volume that the user has given up with -volumes-here is a plain volume too.
+	replacesPlain := !recorded && l.recordOf(v.Name).Name != ""
+	switch {
+	case replacesPlain || slices.Contains(l.declined, v.Name):
+	case used.isNew:
+		used.getsCopies = wish.Copies
+	default:
+		used.getsCopies = wish.Asked
+	}
+	return used, nil
+}
+
+// recordOf returns the cluster's record of a volume, or the zero value.
+func (l *locator) recordOf(name string) plugin.Volume {
+	for _, v := range l.req.Known.Volumes {
+		if v.Name == name {
+			return v
+		}
+	}
+	return plugin.Volume{}
+}
+
+// findCopies returns the volume with copies that has a name. It returns an error if the engine cannot mount it.
+func (l *locator) findCopies(ctx context.Context, name string) (v plugin.Volume, found bool, err error) {
+	if l.req.Known.Copies != nil {
+		v, found, err = l.req.Known.Copies.Find(ctx, name)
+	}
+	switch {
+	case err != nil:
+		return v, false, err
+	case found && len(l.nodes) == 0:
+		return v, false, errs.New(errs.Conflict, "volume %s has copies on the machines of the cluster, and the Docker "+
+			"engine on %s is not in their swarm: add -remote", name, l.Settings.Name)
+	case !found && l.recordOf(name).HasCopies() && !l.req.Known.Here:
+		return v, false, errs.New(errs.Conflict, "volume %s was removed, and the app would start without its data: %s",
+			name, lostVolumeRemedy(name))
+	}
+	return v, found, nil
+}
+
+// errDryRun is the error of a dry run that would have to change a volume.
+func errDryRun() error {
+	return errs.New(errs.Conflict, "a volume has to be created or converted first")
+}
+
+// provideCopies converts the plain volumes that are to get copies, and creates the new ones.
+func (l *locator) provideCopies(ctx context.Context, found layout) error {
+	if l.req.DryRun {
+		return errDryRun()
+	}
+	writer := found.writer()
+	if found.node != nil {
+		writer = found.node.Description.Hostname
+	}
+	var plain []plugin.Volume
+	seen := map[string]bool{} // An app can mount a volume at several paths.
+	for _, v := range found.volumes {
+		if !v.getsCopies || seen[v.Name] {
+			continue
+		}
+		seen[v.Name] = true
+		if !v.isNew {
+			plain = append(plain, l.onNode(v, found.node))
+			continue
+		}
+		if err := l.createCopies(ctx, v.Name, writer); err != nil {
+			return err
+		}
+	}
+	if len(plain) == 0 {
+		return nil
+	}
+	if len(l.nodes) == 0 {
+		return errNoCopies(plain[0].Name, l.errNoSwarm())
+	}
+	return l.convert(ctx, plain)
+}
+
+// createCopies creates an empty volume with copies. If that is impossible, and was only the default, the volume is
+// noted as one that stays plain.
+func (l *locator) createCopies(ctx context.Context, name, writer string) error {
+	err := l.errNoSwarm()
+	if len(l.nodes) > 0 {
+		_, err = l.req.Known.Copies.Create(ctx, name, writer)
+	}
+	if !errs.Is(err, errs.Unimplemented) {
+		return err
+	}
+	if l.recordOf(name).HasCopies() {
+		return fmt.Errorf("create volume %s again: %w", name, err)
+	}
+	if wishOf(l.req.Known, name).Asked {
+		return errNoCopies(name, err)
+	}
+	fmt.Fprintf(l.req.Output, "volume %s gets no copies, and is lost with its machine: %v\n", name, err)
+	l.declined = append(l.declined, name)
+	return nil
+}
+
+func (l *locator) errNoSwarm() error {
+	return errs.New(errs.Unimplemented, "the Docker engine on %s is not in the swarm of the cluster's machines",
+		l.Settings.Name)
+}
+
+func errNoCopies(name string, why error) error {
+	return errs.New(errs.Invalid, "volume %s cannot have the copies that its block asks for: %w. "+
+		"For a plain volume, set copies = 1", name, why)
+}
+
+// writer returns the writer of the deployment's oldest volume with copies, or "". The other volumes move there.
+func (found layout) writer() string {
+	var oldest plugin.Volume
+	for _, v := range found.volumes {
+		if v.HasCopies() && (oldest.ID == "" || v.ID < oldest.ID) { // IDs begin with the time.
+			oldest = v.Volume
+		}
+	}
+	return oldest.Host
+}
+
+// tying returns those mounts of the deployment that keep it on one machine.
+func (found layout) tying(mounts []mount.Mount) []mount.Mount {
+	followsCopies := slices.ContainsFunc(found.volumes, func(v usedVolume) bool { return v.HasCopies() || v.getsCopies })
+	return slices.DeleteFunc(mounts, func(m mount.Mount) bool {
+		isCreated := func(v usedVolume) bool { return v.isNew && v.getsCopies && v.Source == m.Source }
+		isFree := !ties(m) || slices.ContainsFunc(found.volumes, isCreated)
+		return m.Type == mount.TypeTmpfs || (followsCopies && isFree)
+	})
+}
+
+// ties reports whether a mount keeps an app from following its volumes with copies to another machine.
+func ties(m mount.Mount) bool {
+	if m.Type != mount.TypeBind {
+		return m.Type == mount.TypeVolume && !hasCopies(m)
+	}
+	onEachMachine := []string{
+		"/etc/localtime", "/etc/timezone", "/usr/share/zoneinfo", "/etc/ssl/certs",
+		"/var/run/docker.sock", "/run/docker.sock", "/proc", "/sys", "/dev/null", "/dev/random", "/dev/urandom",
+	}
+	return !slices.Contains(onEachMachine, path.Clean(m.Source))
+}
+
+// tiedBy returns plugin.Plan.TiedBy for instances with these mounts.
+func tiedBy(mounts []mount.Mount) string {
+	at := slices.IndexFunc(mounts, ties)
+	switch {
+	case at < 0 || !slices.ContainsFunc(mounts, hasCopies):
+		return ""
+	case mounts[at].Type == mount.TypeVolume:
+		return "volume " + mounts[at].Source
+	case isDirectory(mounts[at].Source):
+		return "directory " + mounts[at].Source
+	}
+	return "file " + mounts[at].Source
+}
+
+// sharedSources returns deploymentData.Shared. Instances that share a volume with copies with each other can share it
+// with another version too.
+func (l *locator) sharedSources(volumes []usedVolume, data *deploymentData, replicas int) []string {
+	var sources []string
+	for _, v := range volumes {
+		isShared := wishOf(l.req.Known, v.Name).Shared || (v.HasCopies() && replicas > 1)
+		if !v.written || !isShared {
+			continue
+		}
+		sources = append(sources, v.Source)
+		for source, copies := range data.Copies {
+			if copies.ID == v.ID {
+				sources = append(sources, source)
+			}
+		}
+	}
+	slices.Sort(sources)
+	return slices.Compact(sources)
+}
+
+// unsharedStorage returns plugin.Plan.Shared: what instances with these mounts write to, except for the volumes that
+// the project file allows them to share. The volumes are those of the plan.
+func unsharedStorage(mounts []mount.Mount, volumes []plugin.Volume, known plugin.KnownVolumes) []string {
+	var all []string
+	for _, m := range mounts {
+		id, _ := engine.CopiesOf(m)
+		at := slices.IndexFunc(volumes, func(v plugin.Volume) bool {
+			return v.Source == m.Source || (id != "" && v.ID == id)
+		})
+		if at >= 0 && wishOf(known, volumes[at].Name).Shared {
+			continue
+		}
+		if at >= 0 && id != "" {
+			m.Source = volumes[at].Name // The engine's name is long, and users never need it.
+		}
+		all = append(all, writtenStorage([]mount.Mount{m})...)
+	}
+	return all
+}
+
+// writerNode returns the node of a writer, or an error if it cannot start tasks.
+func (l *locator) writerNode(host string) (*swarm.Node, error) {
+	node := engine.NodeNamed(l.nodes, host)
+	if node == nil {
+		return nil, engine.ErrNoWriterNode(host)
+	}
+	return node, checkWriterNode(node)
+}
+
+// checkWriterNode is checkNode for the writer of a volume with copies.
+func checkWriterNode(node *swarm.Node) error {
+	state := "takes no tasks"
+	if isDown(node) {
+		state = "is down"
+	} else if node.Spec.Availability == swarm.NodeAvailabilityActive {
+		return nil
+	}
+	return errs.New(errs.Conflict, `%s writes to the app's volumes, and %s: `+
+		`try again when "waypoint volume list" shows another writer, or choose one with "waypoint volume move"`,
+		node.Description.Hostname, state)
+}
+
+// gatherCopies moves the service's volumes with copies to one machine: to the machine that the service is pinned to,
+// or else to the writer of the oldest volume.
+func (s service) gatherCopies(ctx context.Context) error {
+	ids := s.Copies()
+	if len(ids) == 0 {
+		return nil
+	}
+	writers, err := s.copies.Writers(ctx, ids)
+	if err != nil {
+		return err
+	}
+	host := writers[ids[0]] // IDs begin with the time.
+	if s.PinnedNode() != "" {
+		node, err := usableNode(ctx, s.Service)
+		if err != nil {
+			return err
+		}
+		host = node.Description.Hostname
+	}
+	return s.copies.Move(ctx, ids, host)
+}
+
+// followCopies lets the swarm start the service's tasks on the writer of its volumes with copies. It returns the name
+// of that machine, or "" for a service without such volumes.
+func (s service) followCopies(ctx context.Context) (writer string, err error) {
+	ids := s.Copies()
+	if len(ids) == 0 {
+		return "", nil
+	}
+	writers := func(ctx context.Context) (map[string]string, error) { return s.copies.Writers(ctx, ids) }
+	nodes, err := s.Engine.Managers.LabelWriters(ctx, writers)
+	if err != nil {
+		return "", err
+	}
+	first := nodes[ids[0]]
+	for _, node := range nodes {
+		isElsewhere := node.ID != first.ID || (s.PinnedNode() != "" && node.ID != s.PinnedNode())
+		if isElsewhere {
+			return "", errs.New(errs.Conflict, `the volumes and directories of v%s are on different machines: `+
+				`bring them together with "waypoint volume move", or run "waypoint up"`,
+				s.Spec.Labels[engine.LabelVersion])
+		}
+	}
+	if err := checkWriterNode(first); err != nil {
+		return "", err
+	}
+	return first.Description.Hostname, s.copies.Placed(ctx, ids, first.Description.Hostname, first.ID)
+}
+
+// snapshot keeps the files of the volumes with copies that the service is about to write to.
+func (s service) snapshot(ctx context.Context) error {
+	ids := engine.CopiesIn(writable(s.Mounts()))
+	if len(ids) == 0 {
+		return nil
+	}
+	version, _ := strconv.ParseUint(s.Spec.Labels[engine.LabelVersion], 10, 64) // Each deployment has the label.
+	return s.copies.Snapshot(ctx, ids, s.Spec.Labels[engine.LabelApp], version)
+}

@@ -1,0 +1,75 @@
+package compose
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// extension is the key under which Compose files have what only Waypoint reads.
+const extension = "x-waypoint"
+
+// writeVolumes writes a volume block for each volume that has the extension, and for each entry of "volumes" in the
+// extension of the top level. The latter is for the volumes that Compose files do not name.
+func (t *translator) writeVolumes(w *writer) {
+	for _, name := range slices.Sorted(maps.Keys(t.project.Volumes)) {
+		settings, found := t.project.Volumes[name].Extensions[extension]
+		onlyForOtherProfiles := mountsVolume(t.project.DisabledServices, name) && !mountsVolume(t.project.Services, name)
+		if found && !onlyForOtherProfiles {
+			t.writeVolume(w, name, settings, "volumes", name, extension)
+		}
+	}
+	top := t.mapping(t.project.Extensions[extension], extension)
+	for _, key := range slices.Sorted(maps.Keys(top)) {
+		if key != "volumes" {
+			t.refuseAt("", t.files.find(extension, key), extension+" has no key "+key+": it can have volumes")
+		}
+	}
+	volumes := t.mapping(top["volumes"], extension, "volumes")
+	for _, name := range slices.Sorted(maps.Keys(volumes)) {
+		t.writeVolume(w, name, volumes[name], extension, "volumes", name)
+	}
+}
+
+func mountsVolume(services types.Services, name string) bool {
+	isVolume := func(v types.ServiceVolumeConfig) bool { return v.Type == types.VolumeTypeVolume && v.Source == name }
+	for _, s := range services {
+		if slices.ContainsFunc(s.Volumes, isVolume) {
+			return true
+		}
+	}
+	return false
+}
+
+// writeVolume writes the block of a volume from the settings at a path of the Compose files. The evaluation of the
+// block checks the values.
+func (t *translator) writeVolume(w *writer, name string, settings any, path ...string) {
+	values := t.mapping(settings, path...)
+	w.at = t.files.find(path...)
+	w.block("volume "+quote(name), func() {
+		for _, key := range slices.Sorted(maps.Keys(values)) {
+			w.at = t.files.find(append(slices.Clone(path), key)...)
+			if !slices.Contains([]string{"copies", "synchronous", "shared"}, key) {
+				t.refuseAt("", w.at, "volume "+name+" has no setting "+key+": use copies, synchronous or shared")
+				continue
+			}
+			switch value := values[key].(type) {
+			case bool, int:
+				w.set(key, fmt.Sprint(value))
+			default:
+				w.set(key, quote(t.vars.value(fmt.Sprint(value))))
+			}
+		}
+	})
+}
+
+// mapping returns the entries of the value at a path of the Compose files. It refuses a value that is no mapping.
+func (t *translator) mapping(value any, path ...string) map[string]any {
+	entries, isMapping := value.(map[string]any)
+	if !isMapping && value != nil {
+		t.refuseAt("", t.files.find(path...), path[len(path)-1]+" must be a mapping, with a key on each line")
+	}
+	return entries
+}
