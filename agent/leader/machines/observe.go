@@ -37,6 +37,7 @@ type view struct {
 
 	work      []string // the jobs and scheduled commands that run on the machine
 	databases []string // what its members of databases must still do in the current phase
+	volumes   []string // what its volumes with copies must still do in the current phase
 	rejoining []string // its members that should not be stopped just now
 }
 
@@ -74,6 +75,7 @@ func (t Task) observe(ctx context.Context, tx *state.Tx, m *machinepb.Machine) (
 		if !keepsContainers {
 			v.work = append(v.work, runningCommands(tx, name)...)
 			v.databases = members.Leaving(tx, name, v.now)
+			v.volumes = leavingVolumes(tx, name)
 			v.rejoining = members.Rejoining(tx, name, v.now)
 		}
 		if node := v.server.node; node != nil {
@@ -83,6 +85,7 @@ func (t Task) observe(ctx context.Context, tx *state.Tx, m *machinepb.Machine) (
 		if !keepsContainers {
 			v.databases = members.Returning(tx, name, v.now)
 		}
+		v.volumes = returningVolumes(tx, name)
 		v.server.caughtUp, err = t.isCaughtUp(ctx, tx, v.server.node)
 	case machinepb.Drain_PHASE_UNSPECIFIED:
 		v.hasServices = lacksShare(m) && len(tx.Deployments(nil, false, 1)) > 0

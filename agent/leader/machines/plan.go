@@ -3,6 +3,7 @@ package machines
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,9 +28,9 @@ const (
 
 	// rejoinPatience is how long a drain waits for a former primary to become a replica. The member may be broken.
 	rejoinPatience = 5 * time.Minute
-	// databasePatience is how long a machine that resumes waits for its members of databases. A member that is broken
-	// must not hold the lock forever, and the check refuses the next drain if a database could not bear it.
-	databasePatience = 15 * time.Minute
+	// dataPatience is how long a machine that resumes waits for its members of databases and its copies of volumes. One
+	// that is broken must not hold the lock forever, and the check refuses the next drain if the data could not bear it.
+	dataPatience = 15 * time.Minute
 
 	// settleTime is how long the runner of a machine that has returned by itself must be attached before the machine
 	// gets instances. A machine that keeps crashing gets none.
@@ -103,14 +104,16 @@ func (v view) draining() (s steps) {
 	overdue := v.elapsed() - patience(drain)
 	patient := overdue < 0
 	if patient {
-		s.waiting = append(append(s.waiting, v.databases...), v.work...)
+		s.waiting = slices.Concat(v.databases, v.volumes, v.work)
 	}
 	if v.hasSwarm && drain.GetReason() != machinepb.Drain_REASON_UPGRADE && overdue < lastJobPatience {
 		v.emptySwarmNode(&s, patient)
 	}
-	// A server switches the primaries whose streams it has, so its clients stay until the databases are done.
+	// A server switches the primaries whose streams it has, so its clients stay until the databases are done. A
+	// change of the leader would prolong the pause of a volume that moves.
+	dataHasMoved := len(v.databases)+len(v.volumes) == 0
 	isShutdown := drain.GetReason() == machinepb.Drain_REASON_SHUTDOWN
-	mayDrainServer := len(v.databases) == 0 || !patient || (isShutdown && v.elapsed() > shutdownServerPatience)
+	mayDrainServer := dataHasMoved || !patient || (isShutdown && v.elapsed() > shutdownServerPatience)
 	s.drainServer = mayDrainServer && v.server.takesClients() && !v.server.status.GetStopped()
 	if patient && (s.drainServer || v.server.isDrained()) {
 		s.waiting = append(s.waiting, v.server.remaining()...)
@@ -180,8 +183,8 @@ func (v view) resuming() (s steps) {
 	case needsSwarm:
 		v.fillSwarmNode(&s)
 	}
-	if v.elapsed() < databasePatience {
-		s.waiting = append(s.waiting, v.databases...)
+	if v.elapsed() < dataPatience {
+		s.waiting = slices.Concat(s.waiting, v.databases, v.volumes)
 	}
 	s.done = len(s.waiting) == 0
 	s.spread = s.done && v.attempts(jobpb.MachineWork_ACTION_SPREAD).succeeded

@@ -159,7 +159,7 @@ func TestResuming(t *testing.T) {
 		{"instances follow", []change{active}, "SPREAD", "share"},
 		{"the server lags", []change{active, hasShare, func(v *view) { v.server.caughtUp = false }}, "", "its server"},
 		{"a member lags", []change{active, hasShare, hasPrimary}, "", "database db"},
-		{"a member is broken", []change{active, hasShare, hasPrimary, after(databasePatience)}, "done has-share", ""},
+		{"a member is broken", []change{active, hasShare, hasPrimary, after(dataPatience)}, "done has-share", ""},
 		{"an app is broken", []change{active, job(spread, failed), job(spread, failed)}, "done", ""},
 		{"all is back", []change{active, hasShare}, "done has-share", ""},
 		{"an upgrade needs no job", []change{upgrade}, "done", ""},
@@ -210,4 +210,18 @@ func TestRepairsBackOffAndEnd(t *testing.T) {
 			t.Errorf("%s: due is %v", name, got)
 		}
 	}
+}
+
+func TestDrainsWaitForVolumesWithCopies(t *testing.T) {
+	hasVolume := func(v *view) { v.volumes = []string{"volume uploads"} }
+	prepared := job(prepare, succeeded)
+	checkPlans(t, machinepb.Drain_PHASE_DRAINING, []planCase{
+		{"the containers and the server stay", []change{hasVolume, prepared}, "", "volume uploads"},
+		{"a forced drain gives up", []change{hasVolume, prepared, forced, after(forcedPatience)}, "drain-server DRAIN forced", ""},
+	})
+	filled := []change{hasVolume, job(activate, succeeded), job(spread, succeeded)}
+	checkPlans(t, machinepb.Drain_PHASE_RESUMING, []planCase{
+		{"a copy catches up", filled, "", "volume uploads"},
+		{"a copy is broken", append(filled, after(dataPatience)), "done has-share", ""},
+	})
 }
