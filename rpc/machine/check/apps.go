@@ -22,6 +22,8 @@ func (k *checker) checkApps() {
 	for _, app := range k.Apps {
 		switch {
 		case app.Replicas == 0:
+		case app.Platform == inventory.OnCopies:
+			k.checkAppOnCopies(app)
 		case app.Platform != inventory.Swarm && app.Home != "":
 			k.checkBoundApp(app)
 		case app.Platform != inventory.Swarm || app.Untracked:
@@ -44,7 +46,10 @@ func (k *checker) checkBoundApp(app inventory.App) {
 		remedy = "deploy it again with a runner that is in the swarm"
 	default:
 		why = "it can only run where its volumes or directories are"
-		remedy = "keep its data in a database or a bucket, so that it can run anywhere"
+		remedy = "keep its data in volumes with copies, a database or a bucket, so that it can run elsewhere"
+	}
+	if app.TiedBy != "" {
+		why = "its volumes have copies, but " + app.TiedBy + " ties it to this machine"
 	}
 	k.add(app.Home, outage(BoundApp, app.Ref, title("app", app.Ref)+" stops: "+why, remedy))
 }
@@ -77,10 +82,7 @@ func (k *checker) checkService(app inventory.App, targets []*inventory.Machine) 
 	}
 	name := title("app", app.Ref)
 	if only == "" {
-		// Nothing shows that such an app survives a machine, but it must not keep every machine from being patched.
-		down := outage(AlreadyDown, app.Ref, name+" has no ready instance now", `see "waypoint status"`)
-		down.BlocksDrain = false
-		k.addGeneral(down)
+		k.addAlreadyDown(app)
 		return
 	}
 	f := outage(SingleReplica, app.Ref, name+" has one replica", moreReplicas)
@@ -98,6 +100,14 @@ func (k *checker) checkService(app inventory.App, targets []*inventory.Machine) 
 		f.Remedy = `bring the other machines back, or add one with "waypoint machine add"`
 	}
 	k.add(only, f)
+}
+
+// addAlreadyDown is for an app without a ready instance. Nothing shows that it survives a machine, but it must not keep
+// every machine from being patched.
+func (k *checker) addAlreadyDown(app inventory.App) {
+	down := outage(AlreadyDown, app.Ref, title("app", app.Ref)+" has no ready instance now", `see "waypoint status"`)
+	down.BlocksDrain = false
+	k.addGeneral(down)
 }
 
 // freeElsewhere returns the memory that is available on the machines that can take a machine's instances. It returns
@@ -142,7 +152,7 @@ func NeedsMemory(c *inventory.Cluster) bool {
 func (k *checker) checkMemory() {
 	used := map[string]uint64{}
 	for _, app := range k.Apps {
-		if app.Platform != inventory.Swarm {
+		if app.Platform != inventory.Swarm && app.Platform != inventory.OnCopies {
 			continue
 		}
 		for _, instance := range app.Instances {

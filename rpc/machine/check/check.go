@@ -24,6 +24,10 @@ const (
 	ReplicasTogether = "replicas-together"
 	BoundApp         = "bound-app"
 	Volume           = "volume"
+	NoCurrentCopy    = "no-current-copy"
+	NoTakeover       = "no-takeover"
+	CopyBehind       = "copy-behind"
+	Store            = "store"
 	SingleMember     = "single-member"
 	NoSyncReplica    = "no-sync-replica"
 	AsyncReplication = "async-replication"
@@ -56,8 +60,13 @@ func Run(c *inventory.Cluster) *machinepb.CheckResponse {
 		k.checkDatabase(db)
 	}
 	for _, volume := range c.Volumes {
-		k.checkVolume(volume)
+		if volume.Copies != nil {
+			k.checkCopies(volume)
+		} else {
+			k.checkVolume(volume)
+		}
 	}
+	k.checkStores()
 	Conclude(k.result)
 	return k.result
 }

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -64,26 +65,41 @@ func (k *checker) databaseFallback(db inventory.Database) string {
 		db.Backup.Bucket, k.age(db.Backup))
 }
 
+// checkVolume is for a plain volume.
 func (k *checker) checkVolume(volume inventory.Volume) {
 	name := title("volume", volume.Ref)
-	backup := volume.Backup
-	keepers := slices.DeleteFunc(slices.Clone(backup.Keepers), func(host string) bool { return host == volume.Machine })
-	if backup.At.IsZero() || (backup.Bucket == "" && len(keepers) == 0) {
-		remedy := useBucket
-		if backup.Problem != "" {
-			remedy = backup.Problem
-		}
-		k.add(volume.Machine, loss(Volume, volume.Ref, name+" has one copy, and no backup elsewhere", remedy))
+	text := name + " has one copy" + k.volumeFallback(volume)
+	if backupPlace(volume) == "" {
+		k.add(volume.Machine, loss(Volume, volume.Ref, text, cmp.Or(volume.Backup.Problem, useBucket)))
 		return
 	}
-	place := "in " + backup.Bucket
-	if backup.Bucket == "" {
-		place = "on " + enumerate(keepers, "and")
+	remedy := "set copies = 3 in its block, back it up more often, or keep the data in a database"
+	k.add(volume.Machine, loss(Volume, volume.Ref, text, remedy))
+	k.checkBackup(name, volume.Ref, volume.Backup)
+}
+
+// volumeFallback ends a sentence with what is left of a volume without its machine.
+func (k *checker) volumeFallback(volume inventory.Volume) string {
+	place := backupPlace(volume)
+	if place == "" {
+		return ", and no backup elsewhere"
 	}
-	text := fmt.Sprintf("%s has one copy: what was written since its backup %s ago, which is %s, is lost",
-		name, k.age(backup), place)
-	k.add(volume.Machine, loss(Volume, volume.Ref, text, "back it up more often, or keep the data in a database"))
-	k.checkBackup(name, volume.Ref, backup)
+	return fmt.Sprintf(": what was written since its backup %s ago, which is %s, is lost", k.age(volume.Backup), place)
+}
+
+// backupPlace says where a volume's newest backup is. It returns "" if there is none beside the volume's machine.
+func backupPlace(volume inventory.Volume) string {
+	backup := volume.Backup
+	keepers := slices.DeleteFunc(slices.Clone(backup.Keepers), func(host string) bool { return host == volume.Machine })
+	switch {
+	case backup.At.IsZero():
+		return ""
+	case backup.Bucket != "":
+		return "in " + backup.Bucket
+	case len(keepers) > 0:
+		return "on " + enumerate(keepers, "and")
+	}
+	return ""
 }
 
 // checkBackup notes what makes backups useless when all machines are lost.

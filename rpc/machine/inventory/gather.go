@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/clusterpb"
+	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/projectpb"
@@ -43,6 +44,7 @@ func Gather(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *Cluster {
 	for _, db := range tx.Databases(nil) {
 		g.addDatabase(db)
 	}
+	g.cluster.UsesCopies = tx.MachineSettings().GetVolumeCopies() > 1 || len(tx.AllCopies()) > 0
 	settings := tx.URLSettings()
 	if !settings.GetOff() && settings.GetDomain() != "localhost" && len(tx.Hostnames(nil)) > 0 {
 		g.cluster.Domain = settings.GetDomain()
@@ -143,6 +145,7 @@ func (g *gatherer) addApp(project *projectpb.Project, ref *apppb.Ref) {
 		return
 	}
 	app := App{Ref: ref, Platform: platform, Home: g.nameOf(d.GetHost()), Untracked: !d.GetEntrypoint()}
+	app.TiedBy = d.GetStorage().GetTiedBy()
 	if d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
 		app.Replicas = int(d.GetInstances())
 	}
@@ -162,12 +165,32 @@ func (g *gatherer) addApp(project *projectpb.Project, ref *apppb.Ref) {
 		ready := i.GetPhase() == deploymentpb.Phase_PHASE_READY
 		app.Instances = append(app.Instances, Instance{ID: i.GetId(), Machine: machine, Serves: serving && ready})
 	}
+	if platform == OnCopies {
+		g.addCopiesTo(&app, d.GetStorage().GetMountedCopies())
+	}
 	if volumes := d.GetStorage().GetVolumes(); app.Home == "" && len(volumes) > 0 {
 		// The project's record comes first, because a restore can move a volume.
 		volume := cmp.Or(project.Volume(ref.GetWorkspace(), volumes[0].GetName()), volumes[0])
 		app.Home = g.nameOf(volume.Agent())
 	}
 	g.cluster.Apps = append(g.cluster.Apps, app)
+}
+
+// addCopiesTo says where an app runs that mounts the volumes with these IDs, and whether it could leave.
+func (g *gatherer) addCopiesTo(app *App, ids []string) {
+	for _, id := range ids {
+		v := g.tx.Copies(id)
+		if v == nil {
+			continue
+		}
+		app.Home = v.GetWriter()
+		app.Obstacle = cmp.Or(app.Obstacle, g.tx.TakeoverObstacle(v))
+		moving, _ := g.tx.WritersToMove(v.GetWriter())
+		if !slices.ContainsFunc(moving, func(other *copiespb.Volume) bool { return other.GetId() == id }) {
+			app.Stuck = true
+			app.Obstacle = cmp.Or(app.Obstacle, "no machine that can take work has a current copy")
+		}
+	}
 }
 
 // platformOf returns what runs a deployment, and false if the cluster's machines do not run it.
@@ -179,6 +202,8 @@ func platformOf(d *deploymentpb.Deployment) (Platform, bool) {
 		return 0, false
 	case d.GetHost() != "":
 		return Containers, true
+	case len(d.GetStorage().GetMountedCopies()) > 0 && d.GetStorage().GetTiedBy() == "":
+		return OnCopies, true
 	}
 	// Only the plugin's own data says that a service is pinned for the sake of a directory that it merely reads.
 	var data struct {
@@ -208,11 +233,15 @@ func (g *gatherer) addVolumes(project *projectpb.Project) {
 				backup.Keepers = append(backup.Keepers, g.nameOf(host))
 			}
 		}
-		g.cluster.Volumes = append(g.cluster.Volumes, Volume{
+		volume := Volume{
 			Ref:     &apppb.Ref{Project: project.GetName(), App: v.GetName(), Workspace: v.GetWorkspace()},
 			Machine: g.nameOf(v.Agent()),
 			Backup:  backup,
-		})
+		}
+		if v.GetHasCopies() {
+			volume.Copies = g.tx.Copies(v.GetId())
+		}
+		g.cluster.Volumes = append(g.cluster.Volumes, volume)
 	}
 }
 

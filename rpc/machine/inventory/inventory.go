@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"waypoint/api/apppb"
+	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
+	"waypoint/fsm/state"
 )
 
 // FactsLifetime is how long the report of a machine service counts as current. The service reports every few minutes.
@@ -28,8 +30,24 @@ type Cluster struct {
 	Apps      []App
 	Databases []Database
 	Volumes   []Volume
+	// UsesCopies is true if there is a volume with copies, or if new volumes get copies.
+	UsesCopies bool
 	// Memory has the bytes that instances use, by their IDs. Gather leaves it empty, because the state lacks it.
 	Memory map[string]uint64
+}
+
+// StoreProblem says why a machine cannot keep volumes with copies, or soon no more. It is "" if nothing is wrong.
+func (c *Cluster) StoreProblem(m *Machine) string {
+	store := m.Row.GetFacts().GetStore()
+	switch {
+	case !c.UsesCopies:
+		return ""
+	case store.GetUnsupported() != "":
+		return "it cannot keep volumes with copies: " + store.GetUnsupported()
+	case state.StoreProblem(store) != "":
+		return "its store of volumes " + state.StoreProblem(store)
+	}
+	return ""
 }
 
 // Machine is a registered machine, or a machine that only its server or its runner makes known.
@@ -93,6 +111,8 @@ const (
 	Swarm Platform = iota
 	// Pinned is a service of the swarm that must run on the machine with its volumes or directories.
 	Pinned
+	// OnCopies is a service of the swarm that runs on the writer of its volumes with copies, and moves with them.
+	OnCopies
 	// Containers are plain containers on one machine.
 	Containers
 	// Processes are those of the platform "local".
@@ -105,8 +125,14 @@ type App struct {
 	Ref      *apppb.Ref
 	Platform Platform
 	Replicas int // how many instances the app should have
-	// Home is the only machine that can run the app. It is empty for the platform Swarm, and if it is not known.
+	// Home is the only machine that can run the app now. It is empty for the platform Swarm, and if it is not known.
 	Home string
+	// Obstacle says why no other machine would take over the volumes of an app on the platform OnCopies. Stuck is true
+	// if not even a drain would move them.
+	Obstacle string
+	Stuck    bool
+	// TiedBy is the plain volume or the directory that keeps an app with volumes with copies on the platform Pinned.
+	TiedBy string
 	// Untracked is true if the instances do not say on which machines they are, such as without the entrypoint.
 	Untracked bool
 	// Instances are the connected instances on known hosts, also those of deployments that do not serve.
@@ -151,8 +177,9 @@ func (d Database) HasPrimary() bool {
 // Volume is a volume that exists on its machine.
 type Volume struct {
 	Ref     *apppb.Ref // with the name of the volume in place of that of an app
-	Machine string
+	Machine string     // of a volume with copies: its writer
 	Backup  Backup
+	Copies  *copiespb.Volume // nil for a plain volume
 }
 
 // Backup describes the backups of a database or a volume.

@@ -6,9 +6,11 @@ package list
 import (
 	"fmt"
 	"net"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
 	"waypoint/internal/amount"
@@ -103,6 +105,9 @@ func problems(c *inventory.Cluster, m *inventory.Machine) (all []string) {
 	case m.Row.GetFacts().GetProblem() != "":
 		all = append(all, m.Row.GetFacts().GetProblem())
 	}
+	if problem := c.StoreProblem(m); problem != "" {
+		all = append(all, problem)
+	}
 	return all
 }
 
@@ -135,7 +140,25 @@ func workloadsByMachine(c *inventory.Cluster) map[string][]*machinepb.Workload {
 		}
 	}
 	for _, volume := range c.Volumes {
-		all[volume.Machine] = append(all[volume.Machine], &machinepb.Workload{Kind: "volume", App: volume.Ref})
+		if volume.Copies == nil {
+			all[volume.Machine] = append(all[volume.Machine], &machinepb.Workload{Kind: "volume", App: volume.Ref})
+		}
+		for _, holder := range volume.Copies.GetHolders() {
+			workload := &machinepb.Workload{Kind: "volume", App: volume.Ref, Role: holderRole(volume.Copies, holder)}
+			all[holder.GetMachine()] = append(all[holder.GetMachine()], workload)
+		}
 	}
 	return all
+}
+
+func holderRole(v *copiespb.Volume, holder *copiespb.Holder) string {
+	switch {
+	case holder.GetMachine() == v.GetWriter():
+		return "writer"
+	case holder.GetLeaving():
+		return "copy to delete"
+	case slices.Contains(v.GetConfirmers(), holder.GetMachine()):
+		return "copy"
+	}
+	return "copy that is behind"
 }
