@@ -13,6 +13,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/runnerpb"
 	"waypoint/api/volumepb"
 	"waypoint/command/cli"
 	"waypoint/errs"
@@ -216,6 +217,18 @@ web/v12  2026-03-01 09:00:00 UTC  3h ago  S1
 		t.Errorf("sent %v", got)
 	}
 	w.Fails(cli.ExitFailure, "may not have the snapshot's files", "volume", "restore", "-before=S2", "-auto-approve", "uploads")
+}
+
+func TestABackupOfAVolumeWithCopiesIsRestoredOnItsWriter(t *testing.T) {
+	w := answerCopies(t, "a", uploadsWith(nil))
+	w.Cluster.Answer(volumeService+"List", &volumepb.ListResponse{Volumes: []*volumepb.Volume{{
+		Project: "shop", Volume: &deploymentpb.Volume{Name: "uploads", Host: "a"}, Copies: uploadsWith(nil), Backups: &volumepb.Backups{},
+	}}})
+	w.Cluster.Answer("waypoint.runner.RunnerService/List", &runnerpb.ListResponse{})
+	w.Fails(cli.ExitFailure, `use "waypoint volume move uploads -to=b"`, "volume", "restore", "-host=b", "uploads")
+	w.Fails(cli.ExitFailure, "a copy must take over first", "volume", "restore", "uploads")
+	w.Host = "a"
+	w.Fails(cli.ExitUsage, "its present files are kept as a snapshot", "volume", "restore", "uploads")
 }
 
 func TestVolumeRemoveNeedsTheName(t *testing.T) {

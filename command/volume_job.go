@@ -89,9 +89,9 @@ func volumeRestoreCommand() *cli.Command {
 		Args:     "VOLUME...",
 		Help: `The backup is downloaded and verified first. Then the apps with the volume stop, its files are
 copied to a new Docker volume and replaced, and the apps start again. Remove that copy with "docker volume rm"
-when you no longer need it.
+when you no longer need it. A volume with copies keeps its present files as a snapshot instead.
 
-With -host, apps in a swarm follow the volume to that machine once all of their volumes are there; others need
+With -host, apps in a swarm follow a plain volume to that machine once all of their volumes are there; others need
 "waypoint up". The old machine keeps its files.
 
 ` + volumeJobHelp + `
@@ -123,6 +123,11 @@ or web/v12. Its apps restart in their present versions. Its present files become
 			}
 			run := func(ctx context.Context, jobs *volumeJobs, v *volumepb.Volume) error {
 				target := cmp.Or(host, v.GetVolume().Agent())
+				hasWriter := v.GetCopies() != nil && !v.GetVolume().Missing()
+				if hasWriter && target != v.GetVolume().Agent() {
+					return errs.New(errs.Conflict, `volume %s has copies, so -host does not move it: `+
+						`use "waypoint volume move %[1]s -to=%s"`, v.GetVolume().GetName(), target)
+				}
 				if !jobs.reaches(target) {
 					return jobs.unreachable(v, target)
 				}
@@ -163,6 +168,9 @@ func restoreQuestion(v *volumepb.Volume, host string, until *timestamppb.Timesta
 	case host != oldHost:
 		effect = fmt.Sprintf("Volume %s moves to %s, with the files of %s. Newer ones stay on %s.",
 			name, host, from, oldHost)
+	case v.GetCopies() != nil:
+		effect = fmt.Sprintf("Volume %s gets the files of %s. "+
+			"Its apps stop meanwhile, and its present files are kept as a snapshot.", name, from)
 	default:
 		effect = fmt.Sprintf("Volume %s on %s gets the files of %s. "+
 			"Its apps stop meanwhile, and its present files are kept in another volume.", name, host, from)
@@ -268,6 +276,11 @@ func (j *volumeJobs) unreachable(v *volumepb.Volume, host string) error {
 	if host != v.GetVolume().Agent() {
 		return errs.New(errs.NotFound, "no runner is connected on %s: set -host to %s",
 			host, strings.Join(others, " or "))
+	}
+	if v.GetCopies() != nil && !v.GetVolume().Missing() {
+		return errs.New(errs.Conflict, "volume %s is written on %s, where no runner is connected. "+
+			`If that machine is lost, a copy must take over first: see "waypoint volume list"`,
+			v.GetVolume().GetName(), host)
 	}
 	return errs.New(errs.Conflict,
 		"volume %s is on %s, where no runner is connected. "+
