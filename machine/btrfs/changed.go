@@ -57,15 +57,15 @@ func differs(live, older subvolume, openedIn uint64) bool {
 // flush writes what a subvolume has in the page cache, and waits until btrfs has noted it.
 func (s *Store) flush(path string) error {
 	if s.flushesOne {
-		return flushSubvolume(path)
+		return s.flushSubvolume(path)
 	}
 	return syncAll(s.top)
 }
 
 // flushSubvolume flushes one subvolume, without a commit. No call is made for that, but a request for a snapshot does it
 // before it finds that the snapshot's name is taken.
-func flushSubvolume(path string) error {
-	err := snapshot(path, path, true)
+func (s *Store) flushSubvolume(path string) error {
+	err := s.snapshot(path, path, true)
 	if errors.Is(err, fs.ErrExist) {
 		return nil
 	}
@@ -75,7 +75,7 @@ func flushSubvolume(path string) error {
 // canFlushOne tries whether flushSubvolume works, because no kernel promises that.
 func (s *Store) canFlushOne() bool {
 	path := filepath.Join(s.cfg.volumes(), unfinishedName())
-	works, err := tryFlush(path)
+	works, err := s.tryFlush(path)
 	err = errors.Join(err, s.remove(path))
 	if !works {
 		s.cfg.Logger.Warn("a busy volume will slow down the others, since they are synced together", "error", err)
@@ -83,8 +83,8 @@ func (s *Store) canFlushOne() bool {
 	return works
 }
 
-func tryFlush(path string) (bool, error) {
-	if err := create(path); err != nil {
+func (s *Store) tryFlush(path string) (bool, error) {
+	if err := s.create(path); err != nil {
 		return false, err
 	}
 	file, err := os.Create(filepath.Join(path, "file"))
@@ -103,7 +103,7 @@ func tryFlush(path string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if err := flushSubvolume(path); err != nil {
+	if err := s.flushSubvolume(path); err != nil {
 		return false, err
 	}
 	after, err := describe(file)

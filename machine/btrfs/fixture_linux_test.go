@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"waypoint/internal/diskspace"
 	"waypoint/machine/btrfs"
 	"waypoint/machine/btrfs/btrfstest"
 	"waypoint/test/must"
@@ -185,6 +186,14 @@ func attributesOf(t *testing.T, path string) (text string) {
 		text += fmt.Sprintf("%s=%x ", name, buffer[:size])
 	}
 	return text
+}
+
+// used returns the bytes of data and metadata in a store, without what btrfs has only set aside for them.
+func used(t *testing.T, cfg btrfs.Config) int64 {
+	t.Helper()
+	usage, err := diskspace.Measure(cfg.Dir)
+	must.NoError(t, err)
+	return int64(usage.Used)
 }
 
 func noise(size int) []byte {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -80,6 +81,8 @@ type image struct {
 	cfg  Config
 	file *os.File
 	loop *os.File
+
+	growing sync.Mutex
 }
 
 // openImage makes the image if there is none, and mounts it if it is not mounted.
@@ -193,6 +196,8 @@ func (m *image) mount(ctx context.Context) (err error) {
 // grow gives the file, the loop device and the file system the size that they should have. It also finishes a growth
 // that was interrupted. top is any open file in the store.
 func (m *image) grow(top *os.File) error {
+	m.growing.Lock()
+	defer m.growing.Unlock()
 	device, err := deviceOf(top)
 	if err != nil {
 		return err
@@ -230,6 +235,27 @@ func (m *image) grow(top *os.File) error {
 		return m.resize(top)
 	}
 	return shortage
+}
+
+// rescue grows the image by rescueStep, even where grow has stopped.
+func (m *image) rescue(top *os.File) error {
+	m.growing.Lock()
+	defer m.growing.Unlock()
+	device, err := deviceOf(top)
+	if err != nil {
+		return err
+	}
+	host, err := diskspace.Measure(filepath.Dir(m.cfg.File))
+	if err != nil {
+		return err
+	}
+	if !mayRescue(device.size, m.cfg.Limit, host) {
+		return errHostIsFull(m.cfg.File, host)
+	}
+	if err := allocate(m.file, device.size+rescueStep); err != nil {
+		return err
+	}
+	return m.resize(top)
 }
 
 // resize lets the file system use all of the file.

@@ -18,6 +18,7 @@ type image struct{}
 
 func openImage(context.Context, Config) (*image, error)    { return nil, Supported() }
 func (*image) grow(*os.File) error                         { return Supported() }
+func (*image) rescue(*os.File) error                       { return Supported() }
 func (*image) close() error                                { return Supported() }
 func checkOperatorsDir(Config) error                       { return Supported() }
 func createSubvolume(*os.File, string) error               { return Supported() }

@@ -91,11 +91,12 @@ func (in *reception) run(ctx context.Context, r io.Reader) error {
 	case in.isRepeated:
 		return err
 	case hasFailed:
+		in.volume.store.makeRoomForMetadata()
 		return fmt.Errorf("btrfs receive: %s", cmp.Or(complaint(output), errors.Join(exit, err).Error()))
 	case err != nil:
 		return err
 	}
-	return snapshot(in.volume.SnapshotPath(in.unfinished), in.volume.SnapshotPath(in.name), true)
+	return in.volume.store.snapshot(in.volume.SnapshotPath(in.unfinished), in.volume.SnapshotPath(in.name), true)
 }
 
 // pass checks a command and passes it on.
@@ -177,7 +178,7 @@ func (in *reception) findParent() error {
 		// This machine took the parent itself, when it was the writer. Older programs look for the data that files share
 		// with a parent only in received snapshots, so they get a stand-in that is marked as one.
 		in.standIn = in.volume.SnapshotPath(unfinishedName())
-		if err := snapshot(path, in.standIn, false); err != nil {
+		if err := in.volume.store.snapshot(path, in.standIn, false); err != nil {
 			return err
 		}
 		return inDir(in.standIn, func(dir *os.File) error { return setReceived(dir, in.parent) })

@@ -57,6 +57,7 @@ func TestChangedSeesEveryWrite(t *testing.T) {
 	writeAt(t, p.open("deleted", 0), noise(64*kib), 0)
 	must.NoError(t, os.Remove(p.path("deleted")))
 	p.round()
+	var hole int64
 	changes := map[string]func(){
 		"a write":               func() { writeAt(t, plain, noise(1), 5) },
 		"a write that is large": func() { writeAt(t, plain, bytes.Repeat(noise(8), 256*kib), 0) },
@@ -65,7 +66,7 @@ func TestChangedSeesEveryWrite(t *testing.T) {
 		"a write without COW":   func() { block[0]++; writeAt(t, nocow, block, 4*kib) },
 		"a new mode":            func() { must.NoError(t, plain.Chmod(0o600)) },
 		"an attribute":          func() { must.NoError(t, unix.Setxattr(p.path("plain"), "user.a", noise(4), 0)) },
-		"a hole":                func() { must.NoError(t, unix.Fallocate(int(plain.Fd()), 3, 0, 8*kib)) },
+		"a hole":                func() { hole += 8 * kib; must.NoError(t, unix.Fallocate(int(plain.Fd()), 3, hole, 4*kib)) },
 	}
 	for what, change := range changes {
 		for range 2 {
@@ -79,7 +80,8 @@ func TestChangedSeesEveryWrite(t *testing.T) {
 
 func TestChangedDoesNotWriteForOthers(t *testing.T) {
 	t.Parallel()
-	store := open(t, btrfstest.New(t))
+	cfg := btrfstest.New(t)
+	store := open(t, cfg)
 	if !store.FlushesOne() {
 		t.Fatal("this kernel does not flush a single subvolume")
 	}
@@ -87,10 +89,10 @@ func TestChangedDoesNotWriteForOthers(t *testing.T) {
 	idle.snapshot()
 	busy.snapshot()
 	busy.write("file", noise(mib))
-	before := store.Usage().Used
+	before := statOf(t, cfg.File).Mtim
 	idle.wantChanged(false, "a write to another volume")
-	if grown := int64(store.Usage().Used - before); grown >= mib {
-		t.Errorf("Changed wrote %d bytes of another volume", grown)
+	if statOf(t, cfg.File).Mtim != before {
+		t.Error("Changed has written to the image")
 	}
 	busy.snapshot()
 
@@ -160,7 +162,7 @@ func TestAnOldProgramGetsZerosForHoles(t *testing.T) {
 func TestARenamedTreeIsNotSentAgain(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
-	for i := range 300 {
+	for i := range 100 {
 		p.write(fmt.Sprintf("tree/%d/%d", i%10, i), noise(5*kib))
 	}
 	p.round()

@@ -1,8 +1,10 @@
 package btrfs
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
+	"syscall"
 
 	"waypoint/internal/amount"
 	"waypoint/internal/diskspace"
@@ -16,6 +18,10 @@ const (
 	smallestImage = 256 * mib
 	// growStep is the unit in which an image grows.
 	growStep = 64 * mib
+	// rescueStep is what an image that is full grows by for its metadata, and maxRescue how far that may take it beyond
+	// its limit. The step is so small that btrfs gives it to metadata at once, instead of counting on it for later.
+	rescueStep = 32 * mib
+	maxRescue  = 4 * rescueStep
 	// warnPercent is the use from which a store is reported as filling up.
 	warnPercent = 80
 )
@@ -70,6 +76,33 @@ func largestSize(size, limit uint64, host diskspace.Usage) uint64 {
 		largest = min(largest, limit)
 	}
 	return max(largest, size)
+}
+
+// mayRescue reports whether an image may grow by rescueStep. That can take up to half of the host's reserve.
+func mayRescue(size, limit uint64, host diskspace.Usage) bool {
+	withinLimit := limit == 0 || size+rescueStep <= limit+maxRescue
+	return withinLimit && host.Free >= hostReserve(host)/2+rescueStep
+}
+
+// withRoom makes a change that needs only metadata. If files have taken all room, the image grows a little for it.
+// Otherwise a full store could take no snapshot, and the last one would keep deleted files forever.
+func (s *Store) withRoom(change func() error) error {
+	err := change()
+	if !errors.Is(err, syscall.ENOSPC) || s.image == nil {
+		return err
+	}
+	if rescueError := s.image.rescue(s.top); rescueError != nil {
+		return fmt.Errorf("%w, and the store cannot grow: %w", err, rescueError)
+	}
+	return change()
+}
+
+// makeRoomForMetadata does for another program what withRoom does, so that its next attempt can succeed.
+func (s *Store) makeRoomForMetadata() {
+	path := filepath.Join(s.cfg.volumes(), unfinishedName())
+	if err := errors.Join(s.create(path), s.remove(path)); err != nil {
+		s.cfg.Logger.Warn("the store has no room for metadata", "error", err)
+	}
 }
 
 // wantedSize returns the size that an image should have when btrfs has given assigned bytes of it to data or metadata.

@@ -45,7 +45,7 @@ type Config struct {
 	Dir string
 	// File is the image that has the file system. It is empty if Dir is on the operator's btrfs.
 	File string
-	// Limit is the size in bytes beyond which File does not grow. With 0, only the host's disk limits it.
+	// Limit is the size in bytes up to which File grows for files. With 0, only the host's disk limits it.
 	Limit  uint64
 	Logger hclog.Logger
 }

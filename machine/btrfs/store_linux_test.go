@@ -261,12 +261,12 @@ func TestAStoreOnTheOperatorsBtrfs(t *testing.T) {
 
 	store, other := open(t, cfg), open(t, btrfstest.New(t))
 	for _, p := range []*pair{pairOf(t, store, other, "out"), pairOf(t, other, store, "in")} {
-		before := store.Usage().Used
+		before := used(t, cfg)
 		for i := range 2 {
 			p.write(fmt.Sprint(i), bytes.Repeat([]byte("text"), mib))
 			p.round()
 		}
-		if grown := int64(store.Usage().Used - before); grown > 2*mib {
+		if grown := used(t, cfg) - before; grown > 2*mib {
 			t.Errorf("8 MiB of text take %d bytes", grown)
 		}
 	}

@@ -66,15 +66,17 @@ func inDir(path string, change func(*os.File) error) error {
 }
 
 // create makes an empty subvolume.
-func create(path string) error {
-	return inDir(filepath.Dir(path), func(dir *os.File) error { return createSubvolume(dir, filepath.Base(path)) })
+func (s *Store) create(path string) error {
+	return inDir(filepath.Dir(path), func(dir *os.File) error {
+		return s.withRoom(func() error { return createSubvolume(dir, filepath.Base(path)) })
+	})
 }
 
 // snapshot makes a snapshot, which has all that was written before and is durable.
-func snapshot(from, to string, readOnly bool) error {
+func (s *Store) snapshot(from, to string, readOnly bool) error {
 	return inDir(from, func(source *os.File) error {
 		return inDir(filepath.Dir(to), func(dir *os.File) error {
-			return createSnapshot(source, dir, filepath.Base(to), readOnly)
+			return s.withRoom(func() error { return createSnapshot(source, dir, filepath.Base(to), readOnly) })
 		})
 	})
 }

@@ -68,7 +68,7 @@ func (v *Volume) prepare() error {
 	if err := os.MkdirAll(v.Dir(), 0o700); err != nil {
 		return err
 	}
-	if err := create(v.snapshots()); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := v.store.create(v.snapshots()); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	v.store.askToCompress(v.snapshots())
@@ -119,7 +119,7 @@ func (v *Volume) MakeLive(generation uint64, base string) error {
 	if err := v.check(base); err != nil {
 		return err
 	}
-	return snapshot(v.SnapshotPath(base), v.LivePath(generation), false)
+	return v.store.snapshot(v.SnapshotPath(base), v.LivePath(generation), false)
 }
 
 func (v *Volume) makeEmpty(generation uint64) (err error) {
@@ -127,7 +127,7 @@ func (v *Volume) makeEmpty(generation uint64) (err error) {
 		return err
 	}
 	path := filepath.Join(v.Dir(), unfinishedName())
-	if err := create(path); err != nil {
+	if err := v.store.create(path); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, v.store.remove(path)) }()
@@ -162,7 +162,7 @@ func (v *Volume) Snapshot(generation uint64, name string) error {
 		return errs.New(errs.Conflict, "an app has made a btrfs subvolume in the volume, whose files cannot be copied: "+
 			`find it with "btrfs subvolume list -o %s", and replace it by a directory`, live)
 	}
-	return snapshot(live, v.SnapshotPath(name), true)
+	return v.store.snapshot(live, v.SnapshotPath(name), true)
 }
 
 // Snapshots returns the names of the snapshots, sorted. Each is complete and durable.
