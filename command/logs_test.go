@@ -151,7 +151,7 @@ func TestLogsShowRequests(t *testing.T) {
 	stdout, _ := w.Succeeds("logs", "-json")
 	want := `{"node":"n1","app":{"project":"shop","app":"web","workspace":"default"},"seq":1,"time":"1970-01-01T00:00:01Z","source":"SOURCE_EDGE","partial":false,` +
 		`"text":"GET /cart 200 3.1ms 1.2 KiB 192.0.2.7","request":{"method":"GET","host":"","path":"/cart","status":200,"bytes":1229,` +
-		`"durationNs":3141592,"client":"192.0.2.7","instanceId":"` + idA + `","failure":""}}`
+		`"durationNs":3141592,"client":"192.0.2.7","instanceId":"` + idA + `","failure":"","copyWaitNs":0}}`
 	if lines := strings.Split(stdout, "\n"); len(lines) != 5 || lines[1] != want {
 		t.Errorf("got %s\nwant %s", stdout, want)
 	}

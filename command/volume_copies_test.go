@@ -196,9 +196,6 @@ cron/v2  2026-03-01 10:00:00 UTC  2h ago  S3
 web/v2   2026-03-01 10:00:00 UTC  2h ago  S2
 web/v12  2026-03-01 09:00:00 UTC  3h ago  S1
 `, "volume", "snapshots", "uploads")
-	if got := completes(w, "waypoint volume restore -before c"); got != "cron/v2" {
-		t.Errorf("-before is completed with %q", got)
-	}
 	w.Fails(cli.ExitUsage, "of 2026-03-01 09:00:00 UTC (3h ago), from before web/v12. This restarts web.", "volume", "restore", "-before=v12", "uploads")
 	w.Fails(cli.ExitUsage, "(1h ago), from before a restore.", "volume", "restore", "-before=restore", "uploads")
 	w.Fails(cli.ExitUsage, "use -before=cron/v2 or -before=web/v2", "volume", "restore", "-before=v2", "uploads")
@@ -217,6 +214,13 @@ web/v12  2026-03-01 09:00:00 UTC  3h ago  S1
 		t.Errorf("sent %v", got)
 	}
 	w.Fails(cli.ExitFailure, "may not have the snapshot's files", "volume", "restore", "-before=S2", "-auto-approve", "uploads")
+}
+
+func TestSnapshotsAreCompleted(t *testing.T) {
+	w := answerCopies(t, "a", uploadsWith(nil))
+	if got := completes(w, "waypoint volume restore -before c"); got != "cron/v2" {
+		t.Errorf("-before is completed with %q", got)
+	}
 }
 
 func TestABackupOfAVolumeWithCopiesIsRestoredOnItsWriter(t *testing.T) {
