@@ -75,7 +75,7 @@ func TestAnswersDoNotWaitForOtherVolumes(t *testing.T) {
 		}
 		b.has(b.send(http.MethodPost), saved)
 		b.askedNothing()
-		if got := b.metrics(); strings.Contains(got, "copy_wait") {
+		if got := b.metrics(); strings.Contains(got, `copy_wait_seconds_count{app="web"`) {
 			t.Errorf("the metrics are\n%s", got)
 		}
 	})

@@ -40,7 +40,7 @@ type appMetrics struct {
 }
 
 func newMetrics() *metrics {
-	return &metrics{
+	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "waypoint_url_requests_total",
 			Help: "Requests at an app's URLs, by the answer's status; `none` if the client left before there was one.",
@@ -60,6 +60,9 @@ func newMetrics() *metrics {
 			Buckets: []float64{.005, .025, .05, .1, .25, .5, 1, 2.5, 5, 10},
 		}, []string{"project", "app", "workspace"}),
 	}
+	// An app gets its own series when an answer first waits. The shared series shows the metric before that.
+	m.copyWait.WithLabelValues("", "", "")
+	return m
 }
 
 // Describe implements prometheus.Collector.
