@@ -1,0 +1,180 @@
+package copies
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+
+	"waypoint/api/copiespb"
+	"waypoint/api/linkpb"
+	"waypoint/errs"
+	"waypoint/internal/backoff"
+	"waypoint/internal/task"
+	"waypoint/machine/btrfs"
+)
+
+// receiver is a machine's work for a volume in a role in which it takes the rounds of one sender.
+type receiver struct {
+	*holder
+	role  role
+	files *btrfs.Volume
+	ctx   context.Context // ends with the role
+
+	// busy is held while the stored rounds are read or changed. A role ends only when nobody holds it, so the report of
+	// the next role counts every round that this one has confirmed.
+	busy sync.Mutex
+	// interrupt ends the newest call. A sender makes one call at a time, so it has given up the earlier ones.
+	interrupt shared[context.CancelFunc]
+}
+
+// copy takes the rounds of the role's sender until ctx ends. The source of a handover sends instead.
+func (h *holder) copy(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume, r role) error {
+	stored, err := storedRounds(files)
+	if err != nil {
+		return err
+	}
+	h.resetReport(&copiespb.Holding{Generation: r.generation, Round: r.offer(stored).proto()})
+	self := h.keeper.cluster.get().self
+	switch {
+	case stored.newest().generation > r.generation:
+		<-ctx.Done() // The servers were restored from an older snapshot, and learn that from the report.
+		return ctx.Err()
+	case r.isHandover && r.sender == self:
+		return h.handOver(ctx, files, v, r, stored)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	rc := &receiver{holder: h, role: r, files: files, ctx: ctx}
+	h.keeper.setReceiver(h.id, rc)
+	defer rc.close(cancel)
+	if r.isHandover {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	return h.tendAsides(files)(ctx)
+}
+
+// offer returns the round that a machine with these rounds reports.
+func (r role) offer(stored rounds) round {
+	if stored.has(r.handed) {
+		return r.handed
+	}
+	return stored.newest()
+}
+
+// close returns when no call can confirm anything any more.
+func (r *receiver) close(cancel context.CancelFunc) {
+	r.keeper.setReceiver(r.id, nil)
+	cancel()
+	r.busy.Lock()
+	defer r.busy.Unlock()
+}
+
+// serve runs fn for a call of the sender, and answers with the stored rounds.
+func (r *receiver) serve(ctx context.Context, fn func(context.Context) error) (*linkpb.RoundsResponse, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(r.ctx, cancel)()
+	r.interrupt.update(func(earlier *context.CancelFunc) {
+		if *earlier != nil {
+			(*earlier)()
+		}
+		*earlier = cancel
+	})
+	r.busy.Lock()
+	defer r.busy.Unlock()
+	if r.ctx.Err() != nil {
+		return nil, errs.New(errs.Conflict, "the volume has another sender now")
+	}
+	if err := fn(ctx); err != nil {
+		return nil, err
+	}
+	stored, err := storedRounds(r.files)
+	if err != nil {
+		return nil, errs.New(errs.Unavailable, "%w", err)
+	}
+	if r.role.isHandover {
+		r.report(func(h *copiespb.Holding) { h.Round = r.role.offer(stored).proto() })
+	}
+	return &linkpb.RoundsResponse{Rounds: stored.proto()}, nil
+}
+
+// receive stores the round of a stream, and deletes the rounds that no holder needs any more.
+func (r *receiver) receive(ctx context.Context, first *linkpb.Piece, stream linkpb.LinkService_ReceiveServer) error {
+	header := first.GetHeader()
+	arriving := roundOf(header.GetRound())
+	if arriving.isZero() || arriving.generation > r.role.generation {
+		return errs.New(errs.Conflict, "the round is not one of this generation")
+	}
+	stored, err := storedRounds(r.files)
+	if err != nil {
+		return errs.New(errs.Unavailable, "%w", err)
+	}
+	parent := roundOf(header.GetParent())
+	if !parent.isZero() && !stored.has(parent) {
+		return errs.New(errs.NotFound, "the copy lacks the round %s", parent.name())
+	}
+	// Old rounds go first, or a full store would never get room again.
+	keep := roundsOf(header.GetKeep()).with(stored.newest(), parent, arriving)
+	if surplus := stored.without(keep); len(surplus) > 0 && !r.role.isHandover {
+		r.warn(ctx, "failed to delete old rounds", r.files.Delete(surplus.names()...))
+	}
+	if stored.has(arriving) {
+		return nil
+	}
+	in, out := io.Pipe()
+	defer in.Close()
+	defer context.AfterFunc(ctx, func() { _ = out.CloseWithError(ctx.Err()) })()
+	// The goroutine ends with the call, since only that ends its wait for a piece.
+	fail := func(err error) { _ = out.CloseWithError(err) }
+	task.Start(func() { fail(copyPieces(out, first, stream)) }, fail)
+	err = r.files.Receive(ctx, arriving.name(), in)
+	if ctx.Err() == nil {
+		r.report(func(h *copiespb.Holding) { h.Problem = describe(err) })
+	}
+	if err == nil || ctx.Err() != nil || errs.Is(err, errs.Exhausted) {
+		return errs.ToStatus(err)
+	}
+	return errs.New(errs.Invalid, "store the round: %w", err) // All files may succeed where differences fail.
+}
+
+// handOver sends the round of a handover, and the volume's snapshots, to the other holders. It returns when ctx ends.
+func (h *holder) handOver(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume, r role, stored rounds) error {
+	if !stored.has(r.handed) {
+		return errors.New("this machine lacks the round that the next writer should get")
+	}
+	// The handover ends with the arrival of its own round, so that goes last.
+	wanted := append(namedRounds(v).shared(stored).without(rounds{r.handed}), r.handed)
+	group := task.NewGroup(ctx)
+	for _, machine := range otherHolders(v, r.sender) {
+		group.Go(machine, func(ctx context.Context) error {
+			pause := backoff.New(retryPause/5, maxRetryPause)
+			for {
+				err := sendAll(ctx, h.remote(machine, r.generation), files, stored, wanted)
+				if err == nil {
+					return nil
+				}
+				h.warn(ctx, "failed to hand the volume over to "+machine, err)
+				if err := pause.Wait(ctx); err != nil {
+					return err
+				}
+			}
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// sendAll sends those of the wanted rounds that a copy lacks, in their order.
+func sendAll(ctx context.Context, to remote, files *btrfs.Volume, stored rounds, wanted []round) error {
+	has, err := to.rounds(ctx)
+	for _, r := range wanted {
+		if err == nil && !has.has(r) {
+			has, err = to.send(ctx, files, transfer{round: r, parent: stored.shared(has).newest()})
+		}
+	}
+	return err
+}

@@ -1,0 +1,269 @@
+// Package copies keeps a machine's part of the volumes with copies. As a volume's writer, the machine sends rounds to
+// the copies and confirms writes. As a copy, it stores the rounds. In a handover, it stops writing and says what it has.
+// Package waypoint.copies in api/copiespb states the invariant that all of this keeps.
+//
+// It must not know how the cluster chooses writers and holders, how btrfs is driven, or Docker.
+package copies
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/copiespb"
+	"waypoint/api/linkpb"
+	"waypoint/api/machinepb"
+	"waypoint/internal/link"
+	"waypoint/internal/task"
+	"waypoint/machine/btrfs"
+)
+
+// Config is what a Keeper needs.
+type Config struct {
+	Store btrfs.Config
+	// KeyFile has the key by which servers and other machines know this one. It is made if it is missing.
+	KeyFile string
+	// BootID is the kernel's ID of the running boot, as the machine's facts have it.
+	BootID string
+	// Links is copiespb.Dir.
+	Links string
+	// API calls with the machine's token.
+	API    copiespb.CopiesServiceClient
+	Engine Engine
+	// Listen opens link.Port. It is called again after a failure.
+	Listen func() (net.Listener, error)
+	Logger hclog.Logger
+}
+
+// Engine is the machine's container engine.
+type Engine interface {
+	// StopUsers stops the containers that mount a volume, each within its own grace period but at most grace. It
+	// returns when none of them runs.
+	StopUsers(ctx context.Context, v *copiespb.Volume, grace time.Duration) error
+	// Fill makes a directory equal to the plain volume that the volume's fill names.
+	Fill(ctx context.Context, v *copiespb.Volume, dir string) error
+}
+
+// Keeper keeps the volumes that the cluster lists for its machine. It does nothing until a server has answered, so no
+// app starts on files that were left behind while the machine was off.
+type Keeper struct {
+	cfg     Config
+	paths   paths
+	cluster shared[cluster]
+	pool    *link.Pool
+
+	opening sync.Mutex // held while the store is opened
+	own     shared[own]
+}
+
+// own is what a keeper has got hold of on its machine.
+type own struct {
+	certificate *tls.Certificate
+	store       *btrfs.Store // nil until a volume needs it
+	linkError   error
+	storeError  error
+}
+
+// New returns a keeper. It changes nothing but its key file.
+func New(cfg Config) *Keeper {
+	k := &Keeper{cfg: cfg, paths: paths(cfg.Links)}
+	k.pool = link.NewPool(func() *tls.Certificate { return k.own.get().certificate })
+	k.loadCertificate()
+	return k
+}
+
+// Follow takes an answer of a server. It does not block.
+func (k *Keeper) Follow(wish *machinepb.WatchResponse) {
+	k.cluster.update(func(c *cluster) { c.follow(wish) })
+}
+
+// Run keeps the volumes until ctx ends. No failure ends it. Apps keep their files when it returns.
+func (k *Keeper) Run(ctx context.Context) error {
+	defer k.pool.Close()
+	err := task.Run(ctx, k.serve, k.runHolders, k.runStore)
+	if store := k.own.get().store; store != nil {
+		err = errors.Join(err, store.Close())
+	}
+	return err
+}
+
+// Facts returns what the cluster should know of the machine's store.
+func (k *Keeper) Facts() *copiespb.StoreFacts {
+	o := k.own.get()
+	facts := &copiespb.StoreFacts{Problem: describe(errors.Join(o.linkError, o.storeError))}
+	if o.certificate != nil {
+		facts.Key = link.KeyOf(o.certificate.Leaf)
+	}
+	if o.store == nil {
+		facts.Unsupported = describe(btrfs.Supported())
+		return facts
+	}
+	usage := o.store.Usage()
+	facts.UsedBytes = usage.Used
+	facts.LimitBytes = usage.Limit
+	if facts.Problem == "" && usage.Problem != "" {
+		facts.Problem = describe(errors.New(usage.Problem))
+	}
+	ids, _ := o.store.Volumes() // A store that cannot be read fails its volumes, which report that.
+	c := k.cluster.get()
+	for _, id := range ids {
+		if c.self != "" && c.volumes[id] == nil && len(facts.Strays) < maxListed {
+			facts.Strays = append(facts.Strays, o.store.Volume(id).Dir())
+		}
+	}
+	slices.Sort(facts.Strays)
+	return facts
+}
+
+func (k *Keeper) loadCertificate() {
+	certificate, err := loadCertificate(k.cfg.KeyFile)
+	k.own.update(func(o *own) {
+		o.linkError = err
+		if err == nil {
+			o.certificate = certificate
+		}
+	})
+}
+
+// serve answers on the machine's port until ctx ends.
+func (k *Keeper) serve(ctx context.Context) error {
+	for {
+		if k.own.get().certificate == nil {
+			k.loadCertificate()
+		}
+		if certificate := k.own.get().certificate; certificate != nil {
+			err := k.listen(ctx, certificate)
+			k.own.update(func(o *own) { o.linkError = err })
+		}
+		if err := task.Sleep(ctx, lateLimit); err != nil {
+			return err
+		}
+	}
+}
+
+func (k *Keeper) listen(ctx context.Context, certificate *tls.Certificate) error {
+	listener, err := k.cfg.Listen()
+	if err != nil {
+		return fmt.Errorf("open the port for the copies of volumes: %w", err)
+	}
+	k.own.update(func(o *own) { o.linkError = nil })
+	s := link.NewServer(certificate, func(client *x509.Certificate) error { return k.cluster.get().admit(client) })
+	linkpb.RegisterLinkServiceServer(s, server{keeper: k})
+	defer s.Stop()
+	defer context.AfterFunc(ctx, s.Stop)()
+	return s.Serve(listener)
+}
+
+// dial returns a client for the service of another machine.
+func (k *Keeper) dial(machine string) (linkpb.LinkServiceClient, error) {
+	if o := k.own.get(); o.certificate == nil {
+		return nil, o.linkError
+	}
+	peer := k.cluster.get().peer(machine)
+	return k.pool.Client(link.Target{Addr: peer.GetAddr(), Key: peer.GetStoreKey()})
+}
+
+// runStore looks after the store once it is open. A store that exists is opened at once, so that it is ready when a
+// server answers, and its strays are reported.
+func (k *Keeper) runStore(ctx context.Context) error {
+	if btrfs.Exists(k.cfg.Store) {
+		_, _ = k.openStore(ctx) // The facts have the failure.
+	}
+	for k.own.await(ctx, func(o *own) bool { return o.store != nil }) {
+		err := k.own.get().store.Run(ctx)
+		if task.Sleep(ctx, lateLimit) != nil {
+			break
+		}
+		k.cfg.Logger.Error("failed to look after the store of volumes; retrying", "error", err)
+	}
+	return ctx.Err()
+}
+
+func (k *Keeper) openStore(ctx context.Context) (*btrfs.Store, error) {
+	k.opening.Lock()
+	defer k.opening.Unlock()
+	if store := k.own.get().store; store != nil {
+		return store, nil
+	}
+	store, err := btrfs.Open(ctx, k.cfg.Store)
+	if err != nil {
+		err = fmt.Errorf("open the store of volumes: %w", err)
+		k.own.update(func(o *own) { o.storeError = err })
+		return nil, err
+	}
+	k.own.update(func(o *own) {
+		o.store = store
+		o.storeError = nil
+	})
+	return store, nil
+}
+
+// files returns a volume in the store. It makes the store if this is the machine's first volume.
+func (k *Keeper) files(ctx context.Context, id string) (*btrfs.Volume, error) {
+	store, err := k.openStore(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return store.Volume(id), nil
+}
+
+// running is a holder at work.
+type running struct {
+	*holder
+	stop func()
+}
+
+// runHolders runs a holder for each volume that the cluster lists.
+func (k *Keeper) runHolders(ctx context.Context) error {
+	group := task.NewGroup(ctx)
+	holders := map[string]running{} // by ID
+	for ctx.Err() == nil {
+		var volumes map[string]*copiespb.Volume
+		changed := k.cluster.read(func(c *cluster) { volumes = c.volumes })
+		for id, v := range volumes {
+			if holders[id].holder == nil {
+				h := k.newHolder(v)
+				holders[id] = running{holder: h, stop: start(ctx, group, h.run)}
+			} else if !proto.Equal(holders[id].volume(), v) {
+				holders[id].last.set(v)
+			}
+		}
+		for id, h := range holders {
+			if volumes[id] == nil {
+				// The files stay, because servers that were restored from an older snapshot do not list them either.
+				h.stop()
+				h.warn(ctx, "failed to give up the volume", k.paths.removeExcept(id))
+				delete(holders, id)
+			}
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	return errors.Join(group.Wait(), ctx.Err())
+}
+
+func (k *Keeper) newHolder(v *copiespb.Volume) *holder {
+	name := v.GetProject() + "/" + v.GetWorkspace() + "/" + v.GetName()
+	h := &holder{keeper: k, id: v.GetId(), logger: k.cfg.Logger.With("volume", name), warnedAt: map[string]time.Time{}}
+	h.last.set(v)
+	return h
+}
+
+func (k *Keeper) setWriter(id string, w *writer) {
+	k.cluster.update(func(c *cluster) { c.writers = replaced(c.writers, id, w) })
+}
+
+func (k *Keeper) setReceiver(id string, r *receiver) {
+	k.cluster.update(func(c *cluster) { c.receivers = replaced(c.receivers, id, r) })
+}

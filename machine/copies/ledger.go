@@ -1,0 +1,205 @@
+package copies
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"time"
+)
+
+const (
+	// A confirmer is dropped when it has owed an answer for lateLimit. A copy becomes a confirmer when it answers
+	// within promptLimit. The gap keeps a slow copy from changing the cluster's state all the time.
+	lateLimit   = 5 * time.Second
+	promptLimit = 2 * time.Second
+	// hopelessLimit is how long the last confirmers may be late while no write waits for them. A takeover is automatic
+	// as long as there are confirmers, and so can lose the unconfirmed writes of this much time.
+	hopelessLimit = time.Minute
+)
+
+// ticket numbers the requests for a confirmation. A ticket is covered by a copy once the copy has said, after the ticket
+// was issued, that it has all that was written before.
+type ticket uint64
+
+// ledger is what a writer knows of its copies. It decides which writes are confirmed, and which copies should be the
+// confirmers. It does no I/O, and reads no clock.
+type ledger struct {
+	copies map[string]*copyState // by machine
+
+	// confirmers and version are what the cluster has recorded, as far as the writer knows.
+	confirmers []string
+	version    uint64
+	// proposed are the sets that the cluster may record in place of confirmers at any moment.
+	proposed [][]string
+	// isCertain is false until version has changed once, because an earlier process may have proposed unknown sets.
+	isCertain bool
+
+	issued   ticket // the newest ticket
+	demanded ticket // the newest ticket of a write
+	urgent   ticket // all copies cover this ticket at once; only the preferred copy does that for the others
+	alone    ticket // covered by the writer's own disk, while the cluster said that it was the writer
+
+	preferred    string    // the confirmer that has covered the newest ticket
+	stalledSince time.Time // since when writes wait and none is confirmed; zero if none waits
+}
+
+// copyState is what a writer knows of one copy.
+type copyState struct {
+	isDown    bool // the cluster has no contact with the copy's machine
+	covered   ticket
+	owesSince time.Time // since when the writer waits for an answer; zero if it has got all answers
+	isPrompt  bool      // the last answer came within promptLimit
+	problem   string    // why the last attempt has failed
+}
+
+func newLedger(confirmers []string, version uint64) ledger {
+	return ledger{copies: map[string]*copyState{}, confirmers: confirmers, version: version}
+}
+
+// demand issues a ticket for all that was written so far.
+func (l *ledger) demand(now time.Time) ticket {
+	l.issued++
+	l.demanded = l.issued
+	if l.stalledSince.IsZero() {
+		l.stalledSince = now
+	}
+	return l.issued
+}
+
+// confirmed returns the newest ticket whose writes no takeover can lose, whichever set the cluster has recorded.
+func (l *ledger) confirmed() ticket {
+	if !l.isCertain {
+		return 0
+	}
+	if l.isAlone() {
+		return l.alone
+	}
+	oldest := ticket(math.MaxUint64)
+	for _, set := range l.possibleSets() {
+		if len(set) > 0 {
+			oldest = min(oldest, l.coveredByAny(set))
+		}
+	}
+	return oldest
+}
+
+func (l *ledger) possibleSets() [][]string { return append([][]string{l.confirmers}, l.proposed...) }
+
+// isAlone reports whether the cluster is known to have no confirmers.
+func (l *ledger) isAlone() bool {
+	return l.isCertain && !slices.ContainsFunc(l.possibleSets(), func(set []string) bool { return len(set) > 0 })
+}
+
+func (l *ledger) covered(machine string) ticket {
+	if c := l.copies[machine]; c != nil {
+		return c.covered
+	}
+	return 0
+}
+
+func (l *ledger) coveredByAny(set []string) (newest ticket) {
+	for _, machine := range set {
+		newest = max(newest, l.covered(machine))
+	}
+	return newest
+}
+
+func (l *ledger) isCoveredByAll(set []string, t ticket) bool {
+	return !slices.ContainsFunc(set, func(machine string) bool { return l.covered(machine) < t })
+}
+
+// isDue reports whether a copy must be asked at once. One copy is enough for a write, so the others get fewer rounds.
+func (l *ledger) isDue(machine string) bool {
+	covered := l.covered(machine)
+	isFirstChoice := machine == l.preferred || !slices.Contains(l.confirmers, l.preferred)
+	return covered < l.urgent || (isFirstChoice && covered < l.demanded)
+}
+
+// ask notes that the writer begins to bring a copy up to date.
+func (l *ledger) ask(machine string, now time.Time) {
+	if c := l.copies[machine]; c.owesSince.IsZero() {
+		c.owesSince = now
+	}
+}
+
+// cover notes that a copy has covered a ticket.
+func (l *ledger) cover(machine string, t ticket, now time.Time) {
+	defer l.noteProgress(l.confirmed(), now)
+	c := l.copies[machine]
+	c.covered = max(c.covered, t)
+	c.isPrompt = c.lateBy(now) < promptLimit
+	c.owesSince = time.Time{}
+	c.problem = ""
+	isAhead := c.covered > l.covered(l.preferred) || !slices.Contains(l.confirmers, l.preferred)
+	if isAhead && slices.Contains(l.confirmers, machine) {
+		l.preferred = machine
+	}
+}
+
+// coverAlone notes that the writer has covered a ticket without a copy.
+func (l *ledger) coverAlone(t ticket, now time.Time) {
+	defer l.noteProgress(l.confirmed(), now)
+	l.alone = max(l.alone, t)
+}
+
+func (l *ledger) noteProgress(before ticket, now time.Time) {
+	switch confirmed := l.confirmed(); {
+	case confirmed >= l.demanded:
+		l.stalledSince = time.Time{}
+	case confirmed > before:
+		l.stalledSince = now
+	}
+}
+
+func (c *copyState) lateBy(now time.Time) time.Duration {
+	if c.owesSince.IsZero() {
+		return 0
+	}
+	return now.Sub(c.owesSince)
+}
+
+// wanted returns the set that should be the confirmers, and whether the writer should propose it.
+func (l *ledger) wanted(now time.Time) (set []string, isChange bool) {
+	hasHope := false
+	for _, machine := range slices.Sorted(maps.Keys(l.copies)) {
+		c := l.copies[machine]
+		late := c.lateBy(now)
+		isConfirmer := slices.Contains(l.confirmers, machine)
+		mayStay := isConfirmer && late < lateLimit
+		mayJoin := c.isPrompt && c.problem == "" && late < promptLimit
+		if !c.isDown && (mayStay || mayJoin) {
+			set = append(set, machine)
+		}
+		hasHope = hasHope || late < hopelessLimit
+	}
+	// To go on alone ends automatic takeovers, so the writer does it only when it must.
+	isStalled := !l.stalledSince.IsZero() && now.Sub(l.stalledSince) >= lateLimit
+	if len(set) == 0 && hasHope && !isStalled && (len(l.confirmers) > 0 || !l.isCertain) {
+		return l.confirmers, false
+	}
+	return set, !l.isCertain || len(l.proposed) > 0 || !slices.Equal(set, l.confirmers)
+}
+
+// prepare makes all later writes wait for a set too. The writer may propose the set once a member has covered the
+// returned ticket, because the set then has every confirmed write.
+func (l *ledger) prepare(set []string) ticket {
+	l.proposed = append(l.proposed, set)
+	l.issued++
+	l.urgent = l.issued
+	return l.issued
+}
+
+// withdraw undoes the last prepare, whose set was not proposed.
+func (l *ledger) withdraw() { l.proposed = l.proposed[:len(l.proposed)-1] }
+
+// learn notes what the cluster has recorded. A change of the version voids all proposals, since each names a version.
+func (l *ledger) learn(confirmers []string, version uint64, now time.Time) {
+	if version == l.version {
+		return
+	}
+	defer l.noteProgress(l.confirmed(), now)
+	l.confirmers = confirmers
+	l.version = version
+	l.proposed = nil
+	l.isCertain = true
+}

@@ -1,0 +1,155 @@
+package copies
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+// proposal is a call of SetConfirmers that is on its way.
+type proposal struct {
+	set     []string
+	version uint64
+}
+
+// ledgerWorld is a writer's ledger with the cluster's record, and with what the copies really have. A write is named by
+// the number of writes up to it.
+type ledgerWorld struct {
+	random *rand.Rand
+	now    time.Time
+	ledger ledger
+
+	recorded  proposal
+	inFlight  []proposal
+	prepared  *proposal
+	readyAt   ticket
+	writes    int
+	before    map[ticket]int // how many writes there were when a ticket was issued
+	has       map[string]int
+	confirmed int
+}
+
+func (w *ledgerWorld) restart() {
+	w.ledger = newLedger(w.recorded.set, w.recorded.version)
+	w.ledger.setCopies([]string{"b", "c"}, func(string) bool { return false }, w.now)
+	w.before = map[ticket]int{}
+	w.prepared = nil
+}
+
+func (w *ledgerWorld) step() {
+	l := &w.ledger
+	machine := []string{"b", "c"}[w.random.IntN(2)]
+	switch w.random.IntN(12) {
+	case 0, 1, 2:
+		w.writes++
+		w.before[l.demand(w.now)] = w.writes
+	case 3, 4:
+		l.ask(machine, w.now)
+		w.has[machine] = max(w.has[machine], w.before[l.issued])
+		l.cover(machine, l.issued, w.now)
+	case 5:
+		l.ask(machine, w.now)
+		w.now = w.now.Add(time.Duration(w.random.IntN(6000)) * time.Millisecond)
+	case 6:
+		if l.isAlone() {
+			l.coverAlone(l.issued, w.now)
+		}
+	case 7, 8:
+		w.propose()
+	case 9:
+		w.deliver()
+	case 10:
+		if w.prepared == nil {
+			l.learn(w.recorded.set, w.recorded.version, w.now)
+		}
+	case 11:
+		l.copies[machine].isDown = w.random.IntN(4) == 0
+		if w.random.IntN(6) == 0 {
+			w.restart()
+		}
+	}
+	w.confirmed = max(w.confirmed, w.before[l.confirmed()])
+}
+
+func (w *ledgerWorld) propose() {
+	l := &w.ledger
+	set, isChange := l.wanted(w.now)
+	switch {
+	case w.prepared == nil && isChange:
+		w.prepared = &proposal{set: set, version: l.version}
+		w.readyAt = l.prepare(set)
+		w.before[w.readyAt] = w.writes
+	case w.prepared != nil && l.isCoveredByAll(w.prepared.set, w.readyAt):
+		w.inFlight = append(w.inFlight, *w.prepared)
+		w.prepared = nil
+	case w.prepared != nil && w.random.IntN(3) == 0:
+		l.withdraw()
+		w.prepared = nil
+	}
+}
+
+// deliver lets any of the calls arrive, however old it is.
+func (w *ledgerWorld) deliver() {
+	if len(w.inFlight) == 0 {
+		return
+	}
+	at := w.random.IntN(len(w.inFlight))
+	if p := w.inFlight[at]; p.version == w.recorded.version {
+		w.recorded = proposal{set: p.set, version: p.version + 1}
+	}
+	w.inFlight = slices.Delete(w.inFlight, at, at+1)
+}
+
+func TestTheRecordedConfirmersHaveEveryConfirmedWrite(t *testing.T) {
+	var confirmed, changes int
+	for seed := range uint64(500) {
+		w := &ledgerWorld{random: rand.New(rand.NewPCG(seed, 0)), now: time.Unix(1, 0), has: map[string]int{}}
+		w.restart()
+		for step := range 600 {
+			w.step()
+			hasAll := func(machine string) bool { return w.has[machine] >= w.confirmed }
+			if len(w.recorded.set) > 0 && !slices.ContainsFunc(w.recorded.set, hasAll) {
+				t.Fatalf("seed %d, step %d: write %d is confirmed, but the confirmers %v have %v",
+					seed, step, w.confirmed, w.recorded.set, w.has)
+			}
+		}
+		confirmed += w.confirmed
+		changes += int(w.recorded.version)
+	}
+	if confirmed < 10000 || changes < 2000 {
+		t.Errorf("the runs have confirmed only %d writes, and changed the confirmers %d times", confirmed, changes)
+	}
+}
+
+func TestWhichCopiesShouldConfirm(t *testing.T) {
+	now := time.Unix(1000, 0)
+	prompt := copyState{isPrompt: true}
+	late := func(by time.Duration) copyState { return copyState{isPrompt: true, owesSince: now.Add(-by)} }
+	for name, c := range map[string]struct {
+		confirmers []string
+		b, c       copyState
+		stalled    time.Duration
+		want       []string
+	}{
+		"prompt copies join":               {nil, prompt, prompt, 0, []string{"b", "c"}},
+		"a slow copy does not join":        {[]string{"b"}, prompt, late(3 * time.Second), 0, []string{"b"}},
+		"a slow confirmer stays":           {[]string{"b", "c"}, prompt, late(3 * time.Second), 0, []string{"b", "c"}},
+		"a late confirmer is dropped":      {[]string{"b", "c"}, prompt, late(lateLimit), 0, []string{"b"}},
+		"one that is down is dropped":      {[]string{"b", "c"}, copyState{isDown: true}, prompt, 0, []string{"c"}},
+		"the last stays if nobody waits":   {[]string{"b"}, late(20 * time.Second), late(time.Hour), 0, []string{"b"}},
+		"the last goes when writes stall":  {[]string{"b"}, late(lateLimit), late(time.Hour), lateLimit, nil},
+		"the last goes when it is too old": {[]string{"b"}, late(hopelessLimit), late(time.Hour), 0, nil},
+	} {
+		l := newLedger(nil, 0)
+		l.learn(c.confirmers, 1, now)
+		l.copies = map[string]*copyState{"b": &c.b, "c": &c.c}
+		if c.stalled > 0 {
+			l.demand(now.Add(-c.stalled))
+		}
+		got, isChange := l.wanted(now)
+		if !slices.Equal(got, c.want) || isChange == slices.Equal(c.want, c.confirmers) {
+			t.Errorf("%s: got %v (a change: %t), want %v", name, got, isChange, c.want)
+		}
+	}
+}

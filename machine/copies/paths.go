@@ -1,0 +1,50 @@
+package copies
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// paths is the directory with the symbolic links through which containers reach volumes. Docker cannot start a
+// container whose link is missing, and the directory is empty after a boot.
+type paths string
+
+// add makes the link of a volume, or of one of its snapshots. The names are those of copiespb.Path and
+// copiespb.SnapshotPath.
+func (p paths) add(id, snapshotID, target string) error {
+	path := filepath.Join(string(p), strings.TrimSuffix(id+"."+snapshotID, "."))
+	if present, _ := os.Readlink(path); present == target {
+		return nil
+	}
+	if err := os.MkdirAll(string(p), 0o700); err != nil {
+		return fmt.Errorf("show the volume: %w", err)
+	}
+	_ = os.Remove(path) // If the link stays, the next call says so.
+	if err := os.Symlink(target, path); err != nil {
+		return fmt.Errorf("show the volume: %w", err)
+	}
+	return nil
+}
+
+// removeExcept removes the links of a volume, apart from those of some snapshots. The ID "" is the volume's own link.
+func (p paths) removeExcept(id string, snapshotIDs ...string) error {
+	entries, err := os.ReadDir(string(p))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, entry := range entries {
+		volumeID, snapshotID, _ := strings.Cut(entry.Name(), ".")
+		if volumeID == id && !slices.Contains(snapshotIDs, snapshotID) {
+			err = errors.Join(err, os.Remove(filepath.Join(string(p), entry.Name())))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("hide the volume: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,89 @@
+package copies
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/copiespb"
+	"waypoint/internal/shorten"
+	"waypoint/internal/task"
+)
+
+// The cluster's limits for a report.
+const (
+	maxProblem = 1000 // bytes
+	maxListed  = 64
+)
+
+// report changes what the cluster is told about this machine's part of the volume.
+func (h *holder) report(change func(*copiespb.Holding)) {
+	recorded := h.recorded()
+	h.holding.update(func(holding **copiespb.Holding) {
+		next := &copiespb.Holding{Generation: recorded.GetGeneration()} // for a failure before the first role begins
+		proto.Merge(next, *holding)
+		change(next)
+		if !proto.Equal(next, *holding) {
+			*holding = next
+		}
+	})
+}
+
+// recorded returns the report that the cluster has.
+func (h *holder) recorded() *copiespb.Holding {
+	return h.volume().Holder(h.keeper.cluster.get().self).GetHolding()
+}
+
+// resetReport begins the report of a new role. The volume's size is kept until it has been measured again.
+func (h *holder) resetReport(first *copiespb.Holding) {
+	if first.GetWriting() {
+		v := h.volume()
+		for _, holder := range v.GetHolders() {
+			first.Bytes = max(first.Bytes, holder.GetHolding().GetBytes())
+		}
+	}
+	h.holding.set(first)
+}
+
+// sendReports sends each new report, and repeats one that the cluster does not have.
+func (h *holder) sendReports(ctx context.Context) error {
+	var sent *copiespb.Holding
+	var sentAt time.Time
+	for ctx.Err() == nil {
+		h.holding.awaitFor(ctx, lateLimit, func(holding **copiespb.Holding) bool { return *holding != sent })
+		holding := h.holding.get()
+		// A call that has timed out can take effect after a later one.
+		isOverwritten := !agrees(h.recorded(), holding) && time.Since(sentAt) >= lateLimit
+		if holding == nil || (holding == sent && !isOverwritten) {
+			continue
+		}
+		call, cancel := context.WithTimeout(ctx, callTimeout)
+		_, err := h.keeper.cfg.API.Report(call, &copiespb.ReportRequest{Id: h.id, Holding: holding})
+		cancel()
+		if err != nil {
+			h.warn(ctx, "failed to report about the volume", err)
+			_ = task.Sleep(ctx, retryPause)
+			continue
+		}
+		sent = holding
+		sentAt = time.Now()
+	}
+	return ctx.Err()
+}
+
+// agrees reports whether two reports are equal in all that the cluster's decisions depend on.
+func agrees(a, b *copiespb.Holding) bool {
+	return a.GetGeneration() == b.GetGeneration() && a.GetRound().Compare(b.GetRound()) == 0 &&
+		a.GetWriting() == b.GetWriting() && a.GetBroken() == b.GetBroken() && a.GetDeleted() == b.GetDeleted()
+}
+
+// describe returns an error as one line that fits a report, or "" for nil.
+func describe(err error) string {
+	if err == nil {
+		return ""
+	}
+	line := strings.ReplaceAll(err.Error(), "\n", "; ")
+	return shorten.Bytes(strings.ToValidUTF8(line, "?"), maxProblem)
+}

@@ -1,0 +1,168 @@
+package copies
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"waypoint/errs"
+	"waypoint/internal/backoff"
+	"waypoint/internal/task"
+)
+
+const (
+	// recheckInterval is how often an idle copy is asked whether it still has its rounds.
+	recheckInterval = time.Minute
+	// maxRefusals is how often a copy may fail to apply differences before it gets all files again.
+	maxRefusals = 5
+	// maxRetryPause is the longest pause between two attempts to reach a copy.
+	maxRetryPause = 2 * time.Second
+)
+
+// runSenders runs one sender for each copy that the volume has at the time.
+func (w *writer) runSenders(ctx context.Context) error {
+	group := task.NewGroup(ctx)
+	stops := map[string]func(){} // by machine
+	for ctx.Err() == nil {
+		var wish cluster
+		changed := w.keeper.cluster.read(func(c *cluster) { wish = *c })
+		machines := otherHolders(wish.volumes[w.id], wish.self)
+		for machine, stop := range stops {
+			if !slices.Contains(machines, machine) {
+				stop()
+				delete(stops, machine)
+			}
+		}
+		w.note(func(l *ledger) { l.setCopies(machines, wish.isDown, time.Now()) })
+		for _, machine := range machines {
+			if stops[machine] == nil {
+				s := &sender{writer: w, copy: w.remote(machine, w.generation)}
+				stops[machine] = start(ctx, group, s.run)
+			}
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	return group.Wait()
+}
+
+// setCopies notes which machines have copies, and which of them are down.
+func (l *ledger) setCopies(machines []string, isDown func(machine string) bool, now time.Time) {
+	maps.DeleteFunc(l.copies, func(machine string, _ *copyState) bool { return !slices.Contains(machines, machine) })
+	for _, machine := range machines {
+		if l.copies[machine] == nil {
+			l.copies[machine] = &copyState{owesSince: now}
+		}
+		l.copies[machine].isDown = isDown(machine)
+	}
+}
+
+// start runs fn in a group. The returned function ends fn, and waits for it.
+func start(ctx context.Context, group *task.Group, fn func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	group.Go("", func(context.Context) error {
+		defer close(done)
+		fn(ctx)
+		return nil
+	})
+	return func() {
+		cancel()
+		<-done
+	}
+}
+
+// sender keeps one copy up to date, with one round at a time.
+type sender struct {
+	*writer
+	copy       remote
+	answeredAt time.Time // when the copy last said what it has; zero after a failure
+	refusals   int       // rounds in a row that have arrived, and that the copy could not apply
+}
+
+func (s *sender) run(ctx context.Context) {
+	machine := s.copy.machine
+	pause := backoff.New(retryPause, maxRetryPause)
+	for ctx.Err() == nil {
+		began := time.Now()
+		s.note(func(l *ledger) { l.ask(machine, began) })
+		if err := s.update(ctx); err != nil {
+			s.answeredAt = time.Time{}
+			s.note(func(l *ledger) { l.copies[machine].problem = describe(err) })
+			s.warn(ctx, "failed to update the copy on "+machine, err)
+			_ = pause.Wait(ctx)
+			continue
+		}
+		pause.Reset()
+		s.warn(ctx, "failed to delete old rounds", s.history.prune())
+		s.ledger.awaitFor(ctx, pollInterval-time.Since(began), func(l *ledger) bool { return l.isDue(machine) })
+	}
+}
+
+// update covers the newest ticket. If nothing has changed and nobody waits, it does not use the network.
+func (s *sender) update(ctx context.Context) error {
+	machine := s.copy.machine
+	if time.Since(s.answeredAt) > recheckInterval {
+		if err := s.ask(ctx); err != nil {
+			return err
+		}
+	}
+	t, r, release, err := s.look()
+	if err != nil {
+		return err
+	}
+	defer release()
+	var covered ticket
+	s.ledger.read(func(l *ledger) { covered = l.covered(machine) })
+	if covered < t && s.history.has(machine, r) {
+		// The question shows that the copy has not heard of a takeover.
+		if err := s.ask(ctx); err != nil {
+			return err
+		}
+	}
+	if !s.history.has(machine, r) {
+		if err := s.send(ctx, r); err != nil {
+			return err
+		}
+	}
+	s.note(func(l *ledger) { l.cover(machine, t, time.Now()) })
+	if named := s.history.missing(machine); !named.isZero() {
+		s.note(func(l *ledger) { l.ask(machine, time.Now()) })
+		return s.send(ctx, named)
+	}
+	return nil
+}
+
+func (s *sender) ask(ctx context.Context) error {
+	has, err := s.copy.rounds(ctx)
+	if err == nil {
+		s.learn(has)
+	}
+	return err
+}
+
+func (s *sender) send(ctx context.Context, r round) error {
+	t, release := s.history.plan(s.copy.machine, r)
+	defer release()
+	if s.refusals >= maxRefusals {
+		s.refusals = 0
+		t.parent = round{} // The copy's own parent may be damaged.
+	}
+	has, err := s.copy.send(ctx, s.files, t)
+	if errs.Is(err, errs.Invalid) {
+		s.refusals++
+	}
+	if err == nil {
+		s.refusals = 0
+		s.learn(has)
+	}
+	return err
+}
+
+func (s *sender) learn(has rounds) {
+	s.answeredAt = time.Now()
+	s.history.learn(s.copy.machine, has)
+}

@@ -1,0 +1,115 @@
+package copies
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"waypoint/api/linkpb"
+	"waypoint/errs"
+	"waypoint/machine/btrfs"
+)
+
+// pieceSize is the most bytes of a round in one message.
+const pieceSize = 256 << 10
+
+// transfer is the sending of one round to one copy.
+type transfer struct {
+	round  round
+	parent round  // both sides have it; without one, all files are sent
+	keep   rounds // the copy deletes all other old rounds
+}
+
+// remote is the copy of a volume on another machine, as a sender of one generation reaches it.
+type remote struct {
+	keeper  *Keeper
+	machine string
+	ref     *linkpb.Ref
+}
+
+// rounds asks the copy what it has.
+func (r remote) rounds(ctx context.Context) (rounds, error) {
+	client, err := r.keeper.dial(r.machine)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	answer, err := client.Rounds(ctx, r.ref)
+	return roundsOf(answer.GetRounds()), errs.FromStatus(err)
+}
+
+// send carries out a transfer, and returns what the copy has on its disk afterward.
+func (r remote) send(ctx context.Context, files *btrfs.Volume, t transfer) (rounds, error) {
+	client, err := r.keeper.dial(r.machine)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // A stream that is canceled, and not closed, cannot pass for a whole round.
+	stream, err := client.Receive(ctx)
+	if err != nil {
+		return nil, errs.FromStatus(err)
+	}
+	pieces := &pieceWriter{
+		stream: stream,
+		header: &linkpb.Header{Volume: r.ref, Round: t.round.proto(), Parent: t.parent.proto(), Keep: t.keep.proto()},
+	}
+	buffer := bufio.NewWriterSize(pieces, pieceSize)
+	err = files.Send(ctx, t.round.name(), t.parent.name(), buffer)
+	if err == nil {
+		err = buffer.Flush()
+	}
+	if err != nil && !pieces.isRefused {
+		return nil, fmt.Errorf("read the round: %w", err)
+	}
+	answer, err := stream.CloseAndRecv()
+	if err != nil {
+		return nil, errs.FromStatus(err)
+	}
+	has := roundsOf(answer.GetRounds())
+	if !has.has(t.round) {
+		return nil, errors.New("the copy has not kept the round")
+	}
+	return has, nil
+}
+
+// pieceWriter writes a round to a stream. The header goes with the first piece.
+type pieceWriter struct {
+	stream    linkpb.LinkService_ReceiveClient
+	header    *linkpb.Header
+	isRefused bool // the stream has ended, and its answer says why
+}
+
+func (w *pieceWriter) Write(data []byte) (int, error) {
+	for sent := 0; sent < len(data); sent += pieceSize {
+		// gRPC may read a message after Send has returned.
+		piece := bytes.Clone(data[sent:min(sent+pieceSize, len(data))])
+		if err := w.stream.Send(&linkpb.Piece{Header: w.header, Data: piece}); err != nil {
+			w.isRefused = errors.Is(err, io.EOF)
+			return sent, err
+		}
+		w.header = nil
+	}
+	return len(data), nil
+}
+
+// copyPieces writes the data of a stream to w, beginning with a piece that was received already.
+func copyPieces(w io.Writer, piece *linkpb.Piece, stream linkpb.LinkService_ReceiveServer) error {
+	for {
+		_, err := w.Write(piece.GetData())
+		if err != nil {
+			return err
+		}
+		piece, err = stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,270 @@
+package copies
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"waypoint/api/copiespb"
+	"waypoint/errs"
+	"waypoint/internal/task"
+	"waypoint/machine/btrfs"
+)
+
+const (
+	// pollInterval is the time between two looks for changes that no answer waits for.
+	pollInterval = time.Second
+	// hedgeDelay is how long a write waits for the preferred copy before the other copies get its round too.
+	hedgeDelay = 300 * time.Millisecond
+	// callTimeout limits a call that carries no files.
+	callTimeout = 3 * time.Second
+	// retryPause is the pause after a failure.
+	retryPause = 250 * time.Millisecond
+)
+
+// writer is a machine's work for a volume in one generation in which it writes.
+type writer struct {
+	*holder
+	generation uint64
+	files      *btrfs.Volume
+	ended      <-chan struct{} // closed when the machine stops being this writer
+
+	history *history
+	ledger  shared[ledger] // changed only with note
+	// confirmed follows the ledger's newest confirmed ticket. Writes wait for this, since it changes less often.
+	confirmed shared[ticket]
+	// fillFailure says why the last attempt to fill the volume has failed.
+	fillFailure shared[error]
+}
+
+// write opens the volume's files for its apps, and keeps the copies up to date until ctx ends.
+func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume) error {
+	stored, err := h.open(ctx, files, v)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	w := &writer{
+		holder:     h,
+		generation: v.GetGeneration(),
+		files:      files,
+		ended:      ctx.Done(),
+		history:    newHistory(files, v.GetGeneration(), stored, h.volume),
+	}
+	w.ledger.set(newLedger(v.GetConfirmers(), v.GetConfirmersVersion()))
+	// The first round marks the generation as begun on this machine's disk, before any app can write.
+	if !w.canTakeRounds() && stored.newest().generation < w.generation {
+		_, err := w.history.trouble()
+		return err
+	}
+	if err := w.show(v); err != nil {
+		return err
+	}
+	h.resetReport(&copiespb.Holding{Generation: w.generation, Writing: true})
+	h.keeper.setWriter(h.id, w)
+	defer h.keeper.setWriter(h.id, nil)
+	h.logger.Info("this machine writes to the volume", "generation", w.generation)
+	return task.Run(ctx, w.runSenders, w.keepConfirmers, w.confirmAlone,
+		w.publish, w.takeSnapshots, w.fill, w.measure, h.tendAsides(files))
+}
+
+// errLacking means that a machine is the writer, but does not have the files that it should continue with.
+var errLacking = errors.New("this machine lacks the files with which it should go on")
+
+// open makes the writable files of a volume's generation unless they exist, and returns the stored rounds.
+func (h *holder) open(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume) (rounds, error) {
+	live, err := files.Live()
+	if err != nil {
+		return nil, err
+	}
+	if live != 0 && live != v.GetGeneration() {
+		if err := h.stopWriting(ctx, files, v); err != nil {
+			return nil, err
+		}
+	}
+	stored, err := storedRounds(files)
+	if err != nil {
+		return nil, err
+	}
+	if newest := stored.newest(); newest.generation > v.GetGeneration() {
+		h.report(func(holding *copiespb.Holding) { holding.Round = newest.proto() })
+		return nil, errLacking // The servers were restored from an older snapshot.
+	}
+	if live == v.GetGeneration() {
+		return stored, nil
+	}
+	// A round of this generation shows that its files have existed. New ones would lack what was written to them.
+	base := roundOf(v.GetBase())
+	hasBase := stored.has(base) || (base.isZero() && len(stored) == 0)
+	isFirstTime := v.GetPhase() == copiespb.Volume_PHASE_OPENING && stored.newest().generation < v.GetGeneration()
+	if !hasBase || !isFirstTime {
+		return nil, errLacking
+	}
+	if err := files.MakeLive(v.GetGeneration(), base.name()); err != nil {
+		return nil, fmt.Errorf("make the writable files: %w", err)
+	}
+	return stored, nil
+}
+
+// note changes the ledger, and wakes the writes that this confirms.
+func (w *writer) note(change func(*ledger)) {
+	w.ledger.update(func(l *ledger) {
+		change(l)
+		if confirmed := l.confirmed(); confirmed > w.confirmed.get() {
+			w.confirmed.set(confirmed)
+		}
+	})
+}
+
+// confirm returns when no takeover can lose what was written before the call.
+func (w *writer) confirm(ctx context.Context) error {
+	var t ticket
+	w.note(func(l *ledger) { t = l.demand(time.Now()) })
+	hedge := time.NewTimer(hedgeDelay)
+	defer hedge.Stop()
+	for {
+		var confirmed ticket
+		changed := w.confirmed.read(func(newest *ticket) { confirmed = *newest })
+		if confirmed >= t {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-hedge.C:
+			w.note(func(l *ledger) { l.urgent = max(l.urgent, t) })
+		case <-w.ended:
+			return errWriterEnded
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+var errWriterEnded = errors.New("the machine has stopped writing")
+
+func (w *writer) hasEnded() bool {
+	select {
+	case <-w.ended:
+		return true
+	default:
+		return false
+	}
+}
+
+// look returns the newest ticket, and a round with all that was written before that ticket. The round is kept until
+// release is called.
+func (w *writer) look() (t ticket, r round, release func(), err error) {
+	t = w.ledger.get().issued
+	r, release, err = w.history.take(t)
+	return t, r, release, err
+}
+
+// keepConfirmers tells the cluster which copies confirm writes.
+func (w *writer) keepConfirmers(ctx context.Context) error {
+	agreedAt := time.Now() // when the cluster's last wish had the version that the writer knows
+	for ctx.Err() == nil {
+		v := w.volume()
+		now := time.Now()
+		var set []string
+		var isChange bool
+		w.note(func(l *ledger) {
+			if v.GetGeneration() == w.generation && v.GetConfirmersVersion() >= l.version {
+				l.learn(v.GetConfirmers(), v.GetConfirmersVersion(), now)
+				agreedAt = now
+			}
+			set, isChange = l.wanted(now)
+		})
+		// The version stays lower if the servers were restored from a snapshot. The answer to a proposal shows that.
+		if isChange || now.Sub(agreedAt) > lateLimit {
+			agreedAt = now
+			w.propose(ctx, set)
+		}
+		w.ledger.awaitFor(ctx, pollInterval, func(l *ledger) bool {
+			_, isDue := l.wanted(time.Now())
+			return isDue
+		})
+	}
+	return ctx.Err()
+}
+
+// propose asks the cluster to record a set of confirmers, once these have all confirmed writes.
+func (w *writer) propose(ctx context.Context, set []string) {
+	if len(set) == 0 && !w.canTakeRounds() {
+		_ = task.Sleep(ctx, pollInterval) // The fault is the writer's own, and the copies may have to take over.
+		return
+	}
+	var t ticket
+	var before ledger
+	w.note(func(l *ledger) {
+		before = *l
+		t = l.prepare(set)
+	})
+	isReady := w.ledger.awaitFor(ctx, promptLimit, func(l *ledger) bool { return l.isCoveredByAll(set, t) })
+	isRepeated := slices.ContainsFunc(before.proposed, func(p []string) bool { return slices.Equal(p, set) })
+	if !isReady || isRepeated {
+		w.note((*ledger).withdraw)
+	}
+	if !isReady {
+		return
+	}
+	call, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	answer, err := w.keeper.cfg.API.SetConfirmers(call, &copiespb.SetConfirmersRequest{
+		Id: w.id, Generation: w.generation, ConfirmersVersion: before.version, Confirmers: set,
+	})
+	v := answer.GetVolume()
+	if err != nil || v.GetGeneration() != w.generation {
+		w.warn(ctx, "failed to record which copies confirm writes", err)
+		_ = task.Sleep(ctx, retryPause)
+		return
+	}
+	w.note(func(l *ledger) { l.learn(v.GetConfirmers(), v.GetConfirmersVersion(), time.Now()) })
+	if !slices.Equal(before.confirmers, v.GetConfirmers()) {
+		w.logger.Info("other copies confirm writes now", "before", before.confirmers, "now", v.GetConfirmers())
+	}
+}
+
+func (w *writer) canTakeRounds() bool {
+	w.note(func(l *ledger) { l.issued++ })
+	_, _, release, err := w.look()
+	if err == nil {
+		release()
+	}
+	return err == nil
+}
+
+// confirmAlone confirms writes while the volume has no confirmers.
+func (w *writer) confirmAlone(ctx context.Context) error {
+	for w.ledger.await(ctx, func(l *ledger) bool { return l.isAlone() && l.alone < l.demanded }) {
+		t, _, release, err := w.look()
+		if err == nil {
+			release()
+			err = w.checkGeneration(ctx)
+		}
+		if err != nil {
+			w.warn(ctx, "failed to confirm a write without a copy", err)
+			if err := task.Sleep(ctx, retryPause); err != nil {
+				return err
+			}
+			continue
+		}
+		w.note(func(l *ledger) { l.coverAlone(t, time.Now()) })
+		w.warn(ctx, "failed to delete old rounds", w.history.prune())
+	}
+	return ctx.Err()
+}
+
+// checkGeneration asks the cluster whether this machine still writes. Without a copy, nobody else would tell it that a
+// user has forced a takeover.
+func (w *writer) checkGeneration(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	answer, err := w.keeper.cfg.API.GetHeld(ctx, &copiespb.GetRequest{Id: w.id})
+	if err == nil && answer.GetVolume().GetGeneration() != w.generation {
+		return errs.New(errs.Conflict, "the volume has the generation %d now", answer.GetVolume().GetGeneration())
+	}
+	return err
+}

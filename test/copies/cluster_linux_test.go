@@ -1,0 +1,265 @@
+package copies
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/copiespb"
+	"waypoint/api/linkpb"
+	"waypoint/api/machinepb"
+	"waypoint/errs"
+	"waypoint/fsm/state/handover"
+	"waypoint/internal/link"
+	"waypoint/internal/wait"
+	"waypoint/machine/btrfs/btrfstest"
+	"waypoint/machine/copies"
+	"waypoint/test/must"
+	"waypoint/test/testcert"
+)
+
+const (
+	volumeID = "01VOLUME"
+	bootID   = "boot"
+	patience = time.Minute
+)
+
+// cluster has one volume on the machines a, b and c. It stands in for the servers, and for an edge.
+type cluster struct {
+	t        *testing.T
+	ca       *testcert.CA
+	edge     *link.Pool
+	machines []*machine
+
+	mu     sync.Mutex // also guards the fields of the machines that change
+	volume *copiespb.Volume
+}
+
+// machine runs a keeper. It is that keeper's connection to the servers, and its container engine.
+type machine struct {
+	copiespb.CopiesServiceClient
+	cluster *cluster
+	name    string
+	config  copies.Config
+
+	addr   string
+	key    []byte
+	keeper *copies.Keeper // nil while the machine is off
+	stop   func()
+	isAway bool // it has no contact with the servers
+	isLost bool // the servers have given it up
+	stops  int  // how often its apps were stopped
+}
+
+// start returns a cluster whose volume has the writer a, and the confirmers b and c.
+func start(t *testing.T) *cluster {
+	c := &cluster{t: t, ca: testcert.NewCA(t)}
+	certificate := c.ca.Issue(t, "server")
+	c.edge = link.NewPool(func() *tls.Certificate { return &certificate })
+	t.Cleanup(c.edge.Close)
+	for _, name := range []string{"a", "b", "c"} {
+		dir := t.TempDir()
+		m := &machine{cluster: c, name: name}
+		m.config = copies.Config{
+			Store: btrfstest.New(t), KeyFile: filepath.Join(dir, "key"), Links: filepath.Join(dir, "run"),
+			BootID: bootID, API: m, Engine: m, Logger: hclog.New(&hclog.LoggerOptions{Name: name, Output: t.Output()}),
+		}
+		c.machines = append(c.machines, m)
+	}
+	c.volume = &copiespb.Volume{Id: volumeID, Writer: "a", Options: &copiespb.Options{Copies: 3}}
+	must.NoError(t, c.world().Create(c.volume, nil))
+	for _, m := range c.machines {
+		m.on()
+		t.Cleanup(m.off)
+	}
+	c.awaitWriter("a", "b", "c")
+	return c
+}
+
+func (c *cluster) machine(name string) *machine { return c.machines[name[0]-'a'] }
+
+// on starts the machine's keeper, at a new port and without the paths of an earlier boot.
+func (m *machine) on() {
+	c := m.cluster
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must.NoError(c.t, err)
+	must.NoError(c.t, os.RemoveAll(m.config.Links))
+	config := m.config
+	config.Listen = func() (net.Listener, error) { return listener, nil }
+	keeper := copies.New(config)
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { _ = keeper.Run(ctx) })
+	c.do(func(handover.World) {
+		m.keeper = keeper
+		m.addr = listener.Addr().String()
+		m.key = keeper.Facts().GetKey()
+		m.stop = func() { cancel(); running.Wait() }
+	})
+}
+
+func (m *machine) off() {
+	stop := func() {}
+	m.cluster.do(func(handover.World) {
+		if m.keeper != nil {
+			stop = m.stop
+		}
+		m.keeper = nil
+	})
+	stop()
+}
+
+func (c *cluster) world() handover.World {
+	w := handover.World{Now: time.Now()}
+	for _, m := range c.machines {
+		w.Machines = append(w.Machines,
+			handover.Machine{Name: m.name, Storable: true, Down: m.isLost, Lost: m.isLost, Working: !m.isLost})
+	}
+	return w
+}
+
+// do changes the cluster, takes the steps that are then due, and tells the machines.
+func (c *cluster) do(change func(handover.World)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change(c.world())
+	c.volume = handover.Next(c.world(), []*copiespb.Volume{c.volume})[0]
+	for _, m := range c.machines {
+		wish := &machinepb.WatchResponse{Machine: &machinepb.Machine{Name: m.name}, Authorities: [][]byte{c.ca.Cert.Raw}}
+		if c.volume.Holder(m.name) != nil {
+			wish.Volumes = []*copiespb.Volume{proto.CloneOf(c.volume)}
+		}
+		for _, p := range c.machines {
+			if p != m {
+				wish.Peers = append(wish.Peers, &machinepb.Peer{Name: p.name, Addr: p.addr, StoreKey: p.key, Down: p.isLost})
+			}
+		}
+		if m.keeper != nil && !m.isAway {
+			m.keeper.Follow(wish)
+		}
+	}
+}
+
+func (c *cluster) state() *copiespb.Volume {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return proto.CloneOf(c.volume)
+}
+
+// call is a call of the machine to the servers.
+func (m *machine) call(fn func(handover.World, *copiespb.Volume) error) (answer *copiespb.VolumeResponse, err error) {
+	m.cluster.do(func(w handover.World) {
+		if m.isAway {
+			err = errs.New(errs.Unavailable, "no server answers")
+			return
+		}
+		err = fn(w, m.cluster.volume)
+		answer = &copiespb.VolumeResponse{Volume: proto.CloneOf(m.cluster.volume)}
+	})
+	return answer, err
+}
+
+func (m *machine) Report(
+	_ context.Context, req *copiespb.ReportRequest, _ ...grpc.CallOption,
+) (*copiespb.ReportResponse, error) {
+	_, err := m.call(func(w handover.World, v *copiespb.Volume) error {
+		return w.Report(v, m.name, proto.CloneOf(req.GetHolding()))
+	})
+	return &copiespb.ReportResponse{}, err
+}
+
+func (m *machine) SetConfirmers(
+	_ context.Context, req *copiespb.SetConfirmersRequest, _ ...grpc.CallOption,
+) (*copiespb.VolumeResponse, error) {
+	return m.call(func(_ handover.World, v *copiespb.Volume) error { return handover.SetConfirmers(v, m.name, req) })
+}
+
+func (m *machine) GetHeld(context.Context, *copiespb.GetRequest, ...grpc.CallOption) (*copiespb.VolumeResponse, error) {
+	return m.call(func(handover.World, *copiespb.Volume) error { return nil })
+}
+
+func (m *machine) StopUsers(context.Context, *copiespb.Volume, time.Duration) error {
+	m.cluster.do(func(handover.World) { m.stops++ })
+	return nil
+}
+
+func (m *machine) Fill(_ context.Context, v *copiespb.Volume, dir string) error {
+	return os.WriteFile(filepath.Join(dir, v.GetFill().GetSource()), nil, 0o600)
+}
+
+func (c *cluster) await(what string, holds func(*copiespb.Volume) bool) {
+	c.t.Helper()
+	defer func() {
+		if c.t.Failed() {
+			c.t.Log(c.state())
+		}
+	}()
+	wait.For(c.t, patience, what, func() bool { return holds(c.state()) })
+}
+
+// awaitWriter waits until a machine writes, with exactly these confirmers.
+func (c *cluster) awaitWriter(writer string, confirmers ...string) {
+	c.t.Helper()
+	c.await("the writer "+writer+" and its confirmers", func(v *copiespb.Volume) bool {
+		_, err := os.Stat(c.machine(writer).path(""))
+		return err == nil && v.GetWriter() == writer && v.GetPhase() == copiespb.Volume_PHASE_ACTIVE &&
+			slices.Equal(v.GetConfirmers(), confirmers)
+	})
+}
+
+// path returns where an app on the machine finds a file of the volume.
+func (m *machine) path(name string) string { return filepath.Join(m.config.Links, volumeID, name) }
+
+// client returns a client for the machine's service.
+func (m *machine) client(pool *link.Pool) linkpb.LinkServiceClient {
+	m.cluster.mu.Lock()
+	target := link.Target{Addr: m.addr, Key: m.key}
+	m.cluster.mu.Unlock()
+	client, err := pool.Client(target)
+	if err != nil {
+		m.cluster.t.Error(err)
+	}
+	return client
+}
+
+// post writes a file on the machine without syncing it, and asks for a confirmation as an edge does.
+func (m *machine) post(name string, generation uint64, limit time.Duration) error {
+	if err := os.WriteFile(m.path(name), []byte(name), 0o600); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(m.cluster.t.Context(), limit)
+	defer cancel()
+	_, err := m.client(m.cluster.edge).Confirm(ctx, &linkpb.Ref{Id: volumeID, Generation: generation, BootId: bootID})
+	return errs.FromStatus(err)
+}
+
+// post writes a file on the present writer, and waits for its confirmation.
+func (c *cluster) post(name string) {
+	c.t.Helper()
+	v := c.state()
+	must.NoError(c.t, c.machine(v.GetWriter()).post(name, v.GetGeneration(), patience))
+}
+
+// wantFiles fails the test unless a directory has exactly these files.
+func wantFiles(t *testing.T, dir string, want ...string) {
+	t.Helper()
+	entries, err := os.ReadDir(dir)
+	must.NoError(t, err)
+	var got []string
+	for _, entry := range entries {
+		got = append(got, entry.Name())
+	}
+	if !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+		t.Fatalf("%s has %q, want %q", dir, got, want)
+	}
+}
