@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
 	"waypoint/errs"
 	"waypoint/internal/backoff"
@@ -16,7 +17,14 @@ import (
 
 const (
 	// silenceLimit is how long a server may send nothing, not even a heartbeat, before the service asks another one.
-	silenceLimit = 20 * time.Second
+	// It is for a server that hangs, and must end before a takeover begins. The client notices a machine that is off
+	// after protocol.ProbeTimeout.
+	silenceLimit = 10 * time.Second
+	// hastyLimit and hastyPause pace a writer of volumes that has lost the cluster. It may have been deposed, and its
+	// own server answers last when the network returns. Every few tries it is patient, in case the servers are slow.
+	hastyLimit = time.Second
+	hastyPause = 300 * time.Millisecond
+	hastyTries = 8
 	// reportInterval is the longest time between two reports.
 	reportInterval = time.Minute
 
@@ -29,30 +37,50 @@ const (
 // follow passes on what the cluster wants of this machine, from whichever server answers.
 func (s *Service) follow(ctx context.Context) error {
 	retry := s.newRetrier("failed to follow the cluster; the network stays as it is")
-	for {
-		err := s.watch(ctx, func(wish *machinepb.WatchResponse) bool {
+	isWriter := false
+	for try := 1; ; try++ {
+		firstLimit := silenceLimit
+		if isWriter && try%hastyTries != 0 {
+			firstLimit = hastyLimit
+		}
+		err := s.watch(ctx, firstLimit, func(wish *machinepb.WatchResponse) bool {
 			retry.succeeded()
 			s.wishes.put(wish)
+			s.cfg.Volumes.Follow(wish)
+			isWriter = writesVolumes(wish)
 			return true
 		})
-		if err := retry.after(ctx, err); err != nil {
+		longestPause := maxPause
+		if isWriter {
+			longestPause = hastyPause
+		}
+		if err := retry.after(ctx, err, longestPause); err != nil {
 			return err
 		}
 	}
 }
 
-// watch calls receive with each wish of one stream, until the stream fails or receive returns false.
-func (s *Service) watch(ctx context.Context, receive func(*machinepb.WatchResponse) bool) error {
+func writesVolumes(wish *machinepb.WatchResponse) bool {
+	isOwn := func(v *copiespb.Volume) bool { return v.GetWriter() == wish.GetMachine().GetName() }
+	return slices.ContainsFunc(wish.GetVolumes(), isOwn)
+}
+
+// watch calls receive with each wish of one stream, until the stream fails or receive returns false. A server that has
+// accepted the stream must send the first wish within firstLimit.
+func (s *Service) watch(
+	ctx context.Context, firstLimit time.Duration, receive func(*machinepb.WatchResponse) bool,
+) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(silenceLimit, func() {
-		cancel(errs.New(errs.Unavailable, "the server has sent nothing for %s", silenceLimit))
+		cancel(errs.New(errs.Unavailable, "the server has not answered in time"))
 		if server := s.cfg.Cluster.Current(); server != "" {
 			s.cfg.Cluster.Avoid(server)
 		}
 	})
 	defer silence.Stop()
 	stream, err := s.api.Watch(ctx, &machinepb.WatchRequest{})
+	silence.Reset(firstLimit)
 	for err == nil {
 		var wish *machinepb.WatchResponse
 		wish, err = stream.Recv()
@@ -93,7 +121,7 @@ func (s *Service) report(ctx context.Context) error {
 			continue
 		}
 		sent = nil // The cluster may have got the facts all the same.
-		if err := retry.after(ctx, err); err != nil {
+		if err := retry.after(ctx, err, maxPause); err != nil {
 			return err
 		}
 	}
@@ -105,7 +133,18 @@ func hasNews(before, now *machinepb.Facts) bool {
 		slices.Equal(before.GetPublicKey(), now.GetPublicKey()) &&
 		slices.Equal(before.GetMeshPeers(), now.GetMeshPeers())
 	return !isSameMesh || before.GetProblem() != now.GetProblem() ||
-		before.GetRebootRequired() != now.GetRebootRequired()
+		before.GetRebootRequired() != now.GetRebootRequired() || hasStoreNews(before.GetStore(), now.GetStore())
+}
+
+// hasStoreNews reports whether the facts of a store differ, apart from small changes of its use and its limit.
+func hasStoreNews(before, now *copiespb.StoreFacts) bool {
+	isSame := slices.Equal(before.GetKey(), now.GetKey()) && slices.Equal(before.GetStrays(), now.GetStrays()) &&
+		before.GetUnsupported() == now.GetUnsupported() && before.GetProblem() == now.GetProblem()
+	const steps = 20
+	step := max(before.GetLimitBytes(), now.GetLimitBytes()) / steps
+	differs := func(a, b uint64) bool { return max(a, b)-min(a, b) > step }
+	return !isSame || differs(before.GetUsedBytes(), now.GetUsedBytes()) ||
+		differs(before.GetLimitBytes(), now.GetLimitBytes())
 }
 
 // retrier paces the tries of a call, and logs each cause of failure once.
@@ -125,8 +164,8 @@ func (r *retrier) succeeded() {
 	r.causes.Reset()
 }
 
-// after waits after a failure. It returns an error only if ctx ends.
-func (r *retrier) after(ctx context.Context, failure error) error {
+// after waits after a failure, for at most longest unless the token is refused. It returns an error only if ctx ends.
+func (r *retrier) after(ctx context.Context, failure error, longest time.Duration) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -135,7 +174,7 @@ func (r *retrier) after(ctx context.Context, failure error) error {
 		if isNew {
 			r.logger.Warn(r.message, "error", failure)
 		}
-		return r.pause.Wait(ctx)
+		return task.Sleep(ctx, min(r.pause.Next(), longest))
 	}
 	if isNew {
 		r.logger.Error(r.message, "error", failure,

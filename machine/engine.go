@@ -3,10 +3,8 @@ package machine
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"maps"
 	"net/netip"
-	"os"
 	"slices"
 	"time"
 
@@ -14,12 +12,10 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/internal/task"
+	"waypoint/machine/docker"
 )
 
 const (
-	// dockerPIDFile exists while Docker runs. Without this check, a call would make systemd start a stopped engine.
-	dockerPIDFile = "/var/run/docker.pid"
-
 	surveyInterval = 15 * time.Second
 	surveyTimeout  = 10 * time.Second
 	// memberMemory is how long a member may be missing from incomplete surveys. It covers a reboot.
@@ -53,12 +49,12 @@ func (s *Service) watchEngine(ctx context.Context) error {
 
 // surveyEngine returns what it has found out, also with an error.
 func surveyEngine(ctx context.Context) (survey, error) {
-	if _, err := os.Stat(dockerPIDFile); errors.Is(err, fs.ErrNotExist) {
-		return survey{}, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	engine, err := client.New()
+	engine, err := docker.Engine{}.Connect()
+	if errors.Is(err, docker.ErrStopped) {
+		return survey{}, nil
+	}
 	if err != nil {
 		return survey{}, err
 	}

@@ -27,7 +27,7 @@ func readFacts(dockerDir string) *machinepb.Facts {
 	const kibibyte = 1024
 	memory := readText("/proc/meminfo")
 	facts := &machinepb.Facts{
-		BootId:               strings.TrimSpace(readText("/proc/sys/kernel/random/boot_id")),
+		BootId:               BootID(),
 		Build:                version.Build(),
 		System:               systemName(cmp.Or(readText("/etc/os-release"), readText("/usr/lib/os-release"))),
 		Arch:                 runtime.GOARCH,
@@ -46,6 +46,9 @@ func readFacts(dockerDir string) *machinepb.Facts {
 	facts.RebootRequired = err == nil
 	return facts
 }
+
+// BootID returns the kernel's ID of the running boot, or "".
+func BootID() string { return strings.TrimSpace(readText("/proc/sys/kernel/random/boot_id")) }
 
 // readText returns the content of a file, or nothing if it cannot be read.
 func readText(path string) string {

@@ -57,7 +57,7 @@ func runService(dir string) error {
 		return err
 	}
 	system := fakeSystem{reboot: func() error { return errors.New("this test does not reboot") }}
-	s := New(Config{Dir: dir, Cluster: connection{conn}, System: system, Logger: hclog.Default()})
+	s := New(Config{Dir: dir, Cluster: connection{conn}, System: system, Volumes: &fakeVolumes{}, Logger: hclog.Default()})
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() {
@@ -145,8 +145,9 @@ type host struct {
 	stop    func() // stops the service
 
 	// The cluster's mutex guards these fields.
-	facts *machinepb.Facts
-	drain *machinepb.Drain
+	facts   *machinepb.Facts
+	drain   *machinepb.Drain
+	deposed bool
 }
 
 // fakeCluster stands in for the servers.
@@ -292,6 +293,7 @@ func (h *host) wish() (*machinepb.WatchResponse, error) {
 	for _, other := range c.hosts {
 		if other != h {
 			peer := &machinepb.Peer{Name: other.name(), Addr: other.addr(), MeshAddr: other.meshAddr(), PublicKey: other.facts.GetPublicKey()}
+			peer.Deposed = other.deposed
 			wish.Peers = append(wish.Peers, peer)
 		}
 	}

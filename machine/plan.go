@@ -20,6 +20,7 @@ type plan struct {
 	network machinepb.Network
 	mesh    mesh.Config  // unset unless network is NETWORK_MESH; it lacks the peers that have no key yet
 	addrs   []netip.Addr // the addresses of all machines, outside of the mesh
+	deposed []netip.Addr // the addresses of the deposed peers, outside of the mesh and in it
 }
 
 // planFor validates what the cluster wants. The service runs as root, so it trusts no text to be what it should be.
@@ -35,6 +36,13 @@ func planFor(wish *machinepb.WatchResponse) (plan, error) {
 			return plan{}, fmt.Errorf("machine %q: %w", peer.GetName(), err)
 		}
 		p.addrs = append(p.addrs, addr)
+		if peer.GetDeposed() {
+			p.deposed = append(p.deposed, addr)
+		}
+		inMesh, err := parseAddr(peer.GetMeshAddr())
+		if err == nil && peer.GetDeposed() {
+			p.deposed = append(p.deposed, inMesh)
+		}
 	}
 	switch p.network {
 	case machinepb.Network_NETWORK_UNSPECIFIED, machinepb.Network_NETWORK_NONE:
@@ -114,7 +122,7 @@ func parsePrefix(text string) (netip.Prefix, error) {
 // rules returns the firewall rules. Members are the addresses outside of the mesh that the swarm uses today. As long as
 // it uses any, it is a swarm from before the mesh or is moving into it, and needs the machines' own addresses.
 func (p plan) rules(members []netip.Addr) firewall.Rules {
-	var rules firewall.Rules
+	rules := firewall.Rules{Deposed: p.deposed}
 	hasMesh := p.network == machinepb.Network_NETWORK_MESH
 	if hasMesh {
 		rules.Interface = mesh.Interface

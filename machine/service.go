@@ -1,9 +1,8 @@
 // Package machine is the machine service, which runs as root on each machine. It does what a server and a runner must
-// not be able to do: it keeps the mesh and the firewall rules as the cluster wants them, and reboots its machine when
-// that is drained for a reboot. It also reports facts about the machine.
+// not be able to do: it keeps the mesh, the firewall rules and the volumes with copies as the cluster wants them, and
+// reboots its machine when that is drained for a reboot. It also reports facts about the machine.
 //
-// The service accepts no connections and takes no orders but the answers to its own calls. It must not know how the
-// cluster decides what it wants.
+// The service takes no orders but the answers to its own calls. It must not know how the cluster decides what it wants.
 package machine
 
 import (
@@ -18,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
 	"waypoint/internal/task"
 	"waypoint/machine/firewall"
@@ -31,6 +31,8 @@ type Config struct {
 	// Cluster calls with the machine's token.
 	Cluster Cluster
 	System  System
+	// Volumes may be nil if Run is not called.
+	Volumes Volumes
 	Logger  hclog.Logger
 }
 
@@ -46,6 +48,13 @@ type Cluster interface {
 type System interface {
 	Reboot(ctx context.Context) error
 	IsShuttingDown(ctx context.Context) bool
+}
+
+// Volumes keeps the volumes with copies of the machine. Package copies implements it, and documents the methods.
+type Volumes interface {
+	Run(ctx context.Context) error
+	Follow(wish *machinepb.WatchResponse)
+	Facts() *copiespb.StoreFacts
 }
 
 const (
@@ -121,7 +130,7 @@ func (s *Service) Run(ctx context.Context) error {
 	s.restore()
 	s.repair(ctx)
 	close(s.ready)
-	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules)
+	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.cfg.Volumes.Run)
 }
 
 // restore reads what the service has kept on disk. If that is lost, the cluster and the engine tell it again.
@@ -210,6 +219,7 @@ func (s *Service) repair(ctx context.Context) time.Duration {
 	}
 	facts.Mesh = status.Kind
 	facts.MeshPeers = status.Reached
+	facts.Store = s.cfg.Volumes.Facts()
 	facts.Problem = s.noteProblem(errors.Join(k.refusal, saveErr, keyErr, rulesErr, meshErr, k.rebootError))
 	s.facts.put(facts)
 	if status.Kind != "" && len(status.Reached) < len(k.plan.mesh.Peers) {

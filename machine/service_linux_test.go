@@ -83,6 +83,37 @@ func TestWithoutAMeshThePortsAreOpenOnlyToMembers(t *testing.T) {
 	container.wantClosed(swarmPorts(), a.addr(), b.addr())
 }
 
+func TestADeposedPeerLosesOnlyTheOverlayNetworks(t *testing.T) {
+	t.Parallel()
+	for network, addrOf := range map[machinepb.Network]func(*host) string{
+		machinepb.Network_NETWORK_MESH: (*host).meshAddr,
+		machinepb.Network_NETWORK_NONE: (*host).addr,
+	} {
+		t.Run(network.String(), func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, network)
+			a, b := c.register(1), c.register(2)
+			for _, h := range []*host{a, b} {
+				h.echo()
+				h.start()
+			}
+			overlay := port{"udp", "4789"}
+			b.wantOpen(addrOf(a), overlay)
+
+			c.change(func() { b.deposed = true })
+			wait.For(t, patience, "the rules", func() bool { return strings.Contains(a.sh("nft list ruleset"), "deposed") })
+			b.wantClosed([]port{overlay}, addrOf(a))
+			a.wantClosed([]port{overlay}, addrOf(b))
+			b.wantOpen(addrOf(a), port{"tcp", "2377"}, port{"udp", "7946"})
+			b.wantOpen(a.addr(), otherPort())
+
+			c.change(func() { b.deposed = false })
+			b.wantOpen(addrOf(a), overlay)
+			a.wantOpen(addrOf(b), overlay)
+		})
+	}
+}
+
 func TestRulesAndInterfaceComeBack(t *testing.T) {
 	t.Parallel()
 	_, hosts := startMesh(t, 2)

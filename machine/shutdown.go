@@ -76,7 +76,7 @@ func (s *Service) awaitDrained(ctx context.Context, id string) bool {
 		return drain.GetId() != id || drain.GetPhase() != machinepb.Drain_PHASE_DRAINED
 	}
 	// A stream fails if the drain has reached the server that it uses.
-	for s.watch(ctx, isPending) != nil {
+	for s.watch(ctx, silenceLimit, isPending) != nil {
 		if task.Sleep(ctx, minPause) != nil {
 			return false
 		}

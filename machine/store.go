@@ -104,10 +104,16 @@ func (s *store) write(name string, marshal func() ([]byte, error)) error {
 // lasting returns the parts of a wish that still hold after a reboot.
 func lasting(wish *machinepb.WatchResponse) *machinepb.WatchResponse {
 	m := wish.GetMachine()
+	var peers []*machinepb.Peer
+	for _, p := range wish.GetPeers() {
+		peers = append(peers, &machinepb.Peer{
+			Name: p.GetName(), Addr: p.GetAddr(), MeshAddr: p.GetMeshAddr(), PublicKey: p.GetPublicKey(),
+		})
+	}
 	return &machinepb.WatchResponse{
 		Machine:     &machinepb.Machine{Name: m.GetName(), Addr: m.GetAddr(), MeshAddr: m.GetMeshAddr()},
 		Settings:    wish.GetSettings(),
-		Peers:       wish.GetPeers(),
+		Peers:       peers,
 		ServerAddrs: wish.GetServerAddrs(),
 	}
 }

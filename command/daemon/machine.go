@@ -3,32 +3,45 @@ package daemon
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/posener/complete"
 
+	"waypoint/api/copiespb"
 	"waypoint/client"
 	"waypoint/command/cli"
 	"waypoint/errs"
+	"waypoint/internal/link"
 	"waypoint/machine"
+	"waypoint/machine/btrfs"
+	"waypoint/machine/copies"
+	"waypoint/machine/docker"
 )
+
+// defaultStoreDir is not in the service's data directory, which "waypoint machine remove" deletes.
+const defaultStoreDir = "/var/lib/waypoint-volumes"
 
 // machineSettings are the settings of a machine service.
 type machineSettings struct {
 	*settings
-	dataDir  string
-	shutdown bool
-	log      *cli.Logging
-	conn     *cli.Connection
+	dataDir   string
+	volumeDir string
+	shutdown  bool
+	log       *cli.Logging
+	conn      *cli.Connection
 }
 
 func newMachineSettings() *machineSettings {
 	s := &machineSettings{settings: newSettings()}
 	s.String(&s.dataDir, "data-dir", "/var/lib/waypoint-machine", complete.PredictDirs("*"),
-		"`directory` for the machine's WireGuard key and the last configuration of its network")
+		"`directory` for the machine's keys and the last configuration of its network")
+	s.String(&s.volumeDir, "volume-dir", "", complete.PredictDirs("*"),
+		"`directory` on btrfs for volumes with copies; default: a file system in a file, in "+defaultStoreDir)
 	s.Bool(&s.shutdown, "shutdown",
 		"instead of running the service: if the machine is shutting down, have it drained, and wait for at most 90s")
 	s.log = cli.LogFlags(s.Flags, "info")
@@ -50,14 +63,14 @@ func (s *machineSettings) load(env *cli.Env) (*machineSettings, error) {
 func MachineAgentCommand() *cli.Command {
 	given := newMachineSettings()
 	return &cli.Command{
-		Synopsis: "Run the machine service, which keeps a machine's network",
-		Help: `It keeps the WireGuard mesh between the machines, closes the swarm's ports to everybody else, reports facts
-about this machine, and reboots the machine once "waypoint machine reboot" has drained it. It needs Linux, root, the
-program nft and the token of this machine.
+		Synopsis: "Run the machine service, which keeps a machine's network and volumes",
+		Help: `It keeps the WireGuard mesh between the machines, closes the swarm's ports to everybody else, keeps
+volumes with copies, reports facts about this machine, and reboots the machine once "waypoint machine reboot" has
+drained it. It needs Linux, root, the program nft and the token of this machine. Copies need btrfs and rsync.
 
 "waypoint machine init" and "waypoint machine add" start it as the unit waypoint-machine, with the settings in
 /etc/waypoint/machine.env. It starts from the configuration that it has kept on disk, so the mesh returns without a
-server. When it stops, the firewall rules and the mesh's interface stay.
+server. When it stops, the firewall rules, the mesh's interface and the mounted volumes stay.
 
 ` + settingsHelp,
 		Examples: `waypoint machine agent
@@ -90,13 +103,15 @@ func (s *machineSettings) run(ctx context.Context, env *cli.Env) error {
 		return errs.New(errs.Invalid, "the machine service changes the network, so it must run as root on Linux")
 	}
 	dir := env.Path(s.dataDir)
-	service := machine.New(machine.Config{Dir: dir, Cluster: cluster, System: machine.Systemd{}, Logger: logger})
+	cfg := machine.Config{Dir: dir, Cluster: cluster, System: machine.Systemd{}, Logger: logger}
 	if s.shutdown {
-		return service.DrainForShutdown(ctx)
+		return machine.New(cfg).DrainForShutdown(ctx)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create the data directory: %w", err)
 	}
+	cfg.Volumes = s.newKeeper(env, cluster, logger.Named("volumes"))
+	service := machine.New(cfg)
 	const ready = "The machine service is running."
 	p := process{
 		run:    service.Run,
@@ -116,6 +131,25 @@ func (s *machineSettings) run(ctx context.Context, env *cli.Env) error {
 		},
 	}
 	return p.serve(ctx, env)
+}
+
+// newKeeper returns the part of the service that keeps volumes with copies. The data directory must exist.
+func (s *machineSettings) newKeeper(env *cli.Env, cluster *client.Client, logger hclog.Logger) *copies.Keeper {
+	store := btrfs.Config{Dir: defaultStoreDir + "/store", File: defaultStoreDir + "/store.img", Logger: logger}
+	if s.volumeDir != "" {
+		store = btrfs.Config{Dir: env.Path(s.volumeDir), Logger: logger}
+	}
+	return copies.New(copies.Config{
+		Store:   store,
+		KeyFile: filepath.Join(env.Path(s.dataDir), "link.key"),
+		BootID:  machine.BootID(),
+		Links:   copiespb.Dir,
+		API:     copiespb.NewCopiesServiceClient(cluster.Conn()),
+		Engine:  docker.Engine{},
+		// Behind NAT, the address at which the others reach the machine is none of its own.
+		Listen: func() (net.Listener, error) { return net.Listen("tcp", fmt.Sprintf(":%d", link.Port)) },
+		Logger: logger,
+	})
 }
 
 // connect returns a client for the configured cluster. It does not wait for a server.

@@ -23,6 +23,9 @@ type Rules struct {
 	Prefix    netip.Prefix
 	// Members are the addresses of machines that take part in the swarm outside of the mesh. They have no zones.
 	Members []netip.Addr
+	// Deposed are the addresses of machines whose containers must not talk to those of this machine. The swarm's
+	// managers and the cluster's servers still reach them.
+	Deposed []netip.Addr
 }
 
 const (
@@ -78,7 +81,29 @@ func (r Rules) script() string {
 	}
 }
 `, trusted)
+	if len(r.Deposed) > 0 {
+		b.WriteString(r.isolation())
+	}
 	return b.String()
+}
+
+// isolation adds the chains to the table that drop the overlay networks' packets from and to the deposed machines.
+func (r Rules) isolation() string {
+	const chains = `
+	chain deposed_input {
+		type filter hook input priority filter - 20; policy accept;
+		ip saddr @deposed4 udp dport 4789 counter drop
+		ip6 saddr @deposed6 udp dport 4789 counter drop
+	}
+	chain deposed_output {
+		type filter hook output priority filter - 20; policy accept;
+		ip daddr @deposed4 udp dport 4789 counter drop
+		ip6 daddr @deposed6 udp dport 4789 counter drop
+	}
+`
+	sets := addressSet("deposed4", "ipv4_addr", r.Deposed, netip.Addr.Is4) +
+		addressSet("deposed6", "ipv6_addr", r.Deposed, netip.Addr.Is6)
+	return fmt.Sprintf("table %s {\n%s%s}\n", table, sets, chains)
 }
 
 // addressSet declares a set with those of the addresses that belong to its family.
