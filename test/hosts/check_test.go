@@ -4,6 +4,8 @@ package hosts
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -53,6 +55,19 @@ func TestCheckSaysWhatADrillAndAPowerLossShow(t *testing.T) {
 	check(1, "something stops without a or b")
 	harness.Prints(t, l.Laptop("waypoint", "machine", "list"), 0, "its server does not respond")
 	harness.Prints(t, l.Laptop("waypoint", "machine", "drain", "a"), 1, "first bring back c")
+
+	t.Log("The machine gets its share of the instances when it is back.")
+	l.Until(4*time.Minute, func() error {
+		machines, err := machinesNow(l)
+		if names := machinesWith(machines, "web", ""); len(names) != 3 || slices.Contains(names, "c") {
+			return errors.Join(err, fmt.Errorf("the guestbook is on %v", names))
+		}
+		return nil
+	})
+	stop := l.Visit()
+	l.PowerOn("c")
+	awaitSpread(l)
+	stop().WantNoLoss(t)
 }
 
 // checkFinds returns an error unless the check fails with a text.

@@ -63,9 +63,7 @@ func TestPowerLossOfAllMachinesNeedsNoHuman(t *testing.T) {
 	l.PowerOff("a", "b", "c")
 	l.PowerOn("a", "b", "c")
 
-	if count := stop(); count.Lost > 0 {
-		t.Errorf("confirmed writes are lost: %s", count)
-	}
+	stop().WantNoLoss(t)
 	l.awaitMembers("db", "3 of 3 members")
 	l.Until(5*time.Minute, func() error {
 		_, err := Output(l.Laptop("waypoint", "machine", "check"))

@@ -144,21 +144,3 @@ func TestDrainMovesWhatItCanAndStopsTheRestGracefully(t *testing.T) {
 	}
 	stop().WantUnnoticed(t)
 }
-
-func TestMachineGetsItsShareAfterAPowerLoss(t *testing.T) {
-	l := StartCluster(t)
-	l.PowerOff("b")
-	l.Until(4*time.Minute, func() error {
-		machines, err := machinesNow(l)
-		if names := machinesWith(machines, "web", ""); len(names) != 3 || slices.Contains(names, "b") {
-			return errors.Join(err, fmt.Errorf("the guestbook is on %v", names))
-		}
-		return nil
-	})
-	stop := l.Visit()
-	l.PowerOn("b")
-	awaitSpread(l)
-	if count := stop(); count.Lost > 0 {
-		t.Errorf("the visitor has counted %s", count)
-	}
-}

@@ -218,7 +218,7 @@ func (l *Lab) show(cmd *exec.Cmd) string {
 func (l *Lab) logJournals() {
 	const journals = `systemctl --failed --no-legend
 		for unit in waypoint-server waypoint-runner waypoint-machine waypoint-shutdown docker; do
-			echo "--- $unit"; journalctl --quiet --no-hostname --output=short-precise --lines=40 --unit=$unit
+			echo "--- $unit"; journalctl --quiet --no-hostname --output=short-precise --lines=300 --unit=$unit
 		done
 		timeout 10 docker ps --all --format='{{.Names}} {{.Status}}'`
 	for _, m := range l.Machines {

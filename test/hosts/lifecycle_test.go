@@ -25,6 +25,7 @@ func TestUpgradeFromReleasedIsUnnoticed(t *testing.T) {
 	l.Waypoint("machine", "init", "root@a", "root@b", "ubuntu@c")
 
 	stop := l.Visit()
+	failUpgradeAndGoBack(t, l)
 	l.interruptAt("restarting waypoint-server", "machine", "upgrade", approve)
 	l.Waypoint("machine", "upgrade", approve)
 	stop().WantUnnoticed(t)
@@ -37,24 +38,26 @@ func TestUpgradeFromReleasedIsUnnoticed(t *testing.T) {
 	harness.Prints(t, l.Laptop("waypoint", "machine", "upgrade"), 0, "already")
 }
 
-func TestUpgradeStopsAtAMachineThatDoesNotComeBack(t *testing.T) {
-	l := StartReleased(t)
-	l.Waypoint("machine", "init", "root@a", "root@b", "ubuntu@c")
-	for _, name := range []string{"a", "b", "c"} {
-		l.Machine(name).Run(`dir=/etc/systemd/system/waypoint-server.service.d
+// failUpgradeAndGoBack lets the upgrade meet a server that does not come back, and takes the way back that it prints.
+func failUpgradeAndGoBack(t *testing.T, l *Lab) {
+	const dropIn, restore = "/etc/systemd/system/waypoint-server.service.d", "/var/lib/waypoint-previous/restore"
+	for _, m := range l.Machines {
+		m.Run(`dir=` + dropIn + `
 			mkdir -p $dir
 			printf '[Service]\nExecStartPre=/bin/sh -c "waypoint version -client | grep -qF 0.2."\n' >$dir/only-old.conf
 			systemctl daemon-reload`)
 	}
-	stop := l.Visit()
-	printed := harness.Prints(t, l.Laptop("waypoint", "machine", "upgrade", approve), 1, "/var/lib/waypoint-previous/restore")
+	printed := refused(t, l, "machine", "upgrade", approve)
+	wantAll(t, printed, restore)
 	if n := strings.Count(printed, ": installing "); n != 1 {
 		t.Fatalf("%d machines were changed", n)
 	}
 	failed := regexp.MustCompile(`stopped at (\w)`).FindStringSubmatch(printed)[1]
-	l.Machine(failed).Run("/var/lib/waypoint-previous/restore")
+	l.Machine(failed).Run(restore)
 	l.Until(time.Minute, func() error { return l.wantOutput(`(?s)(alive +voter +0\.2\..*){3}`, "operator", "members") })
-	stop().WantUnnoticed(t)
+	for _, m := range l.Machines {
+		m.Run("rm " + dropIn + "/only-old.conf && systemctl daemon-reload")
+	}
 }
 
 // TestMachinesAreReplacedAndRemoved moves a volume and a member of a database from machine to machine.
@@ -95,9 +98,7 @@ func TestMachinesAreReplacedAndRemoved(t *testing.T) {
 	l.wantFiles("backed-up", "newest")
 	harness.Prints(t, l.Laptop("waypoint", "machine", "remove", "d"), 0, "removed already")
 	harness.Prints(t, l.Laptop("waypoint", "machine", "remove", "c", approve), 1, "-force")
-	if count := stop(); count.Lost > 0 {
-		t.Errorf("confirmed writes are lost: %s", count)
-	}
+	stop().WantNoLoss(t)
 }
 
 func TestRecoveryFromTheLastMachine(t *testing.T) {
@@ -116,9 +117,7 @@ func TestRecoveryFromTheLastMachine(t *testing.T) {
 	l.Until(2*time.Minute, func() error { return l.wantOutput(`(?s)(dead.*){2}`, "operator", "members", "-stale") })
 	l.interruptAt("recovering the swarm", command[1:]...)
 	l.Waypoint(command[1:]...)
-	if count := stop(); count.Lost > 0 { // This waits for a confirmed write.
-		t.Errorf("confirmed writes are lost: %s", count)
-	}
+	stop().WantNoLoss(t) // This waits for a confirmed write.
 	l.wantFiles("backed-up")
 	harness.Prints(t, l.Laptop(command...), 1, "has a quorum")
 

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -58,33 +57,6 @@ func TestTheNetworkIsPrivate(t *testing.T) {
 		m.Run("systemctl enable --now --no-block waypoint-server")
 	}
 	l.Until(5*time.Minute, func() error { return sign(l, "after the power loss") })
-}
-
-func TestAnExistingSwarmIsClosed(t *testing.T) {
-	l := Start(t, Ready)
-	byHand, err := filepath.Abs("by-hand")
-	must.NoError(t, err)
-	l.show(l.Laptop(byHand, Programs(), "a", "b", "c"))
-	l.Deploy("-remote")
-	for _, m := range l.Machines {
-		m.Install("tcpdump")
-	}
-	a := l.Machine("a")
-	must.NoError(t, connectAsStranger(l, a, "2377"))
-
-	t.Log("The rules of the first machine let in the nodes whose machines are not adopted yet.")
-	l.Waypoint("machine", "init", "root@a")
-	if connectAsStranger(l, a, "2377") == nil {
-		t.Error("the stranger reaches the swarm's port on the adopted machine")
-	}
-	for _, m := range l.Machines[1:] {
-		m.Run("timeout 30 bash -c ': >/dev/tcp/" + a.Addr + "/2377'")
-	}
-	l.Waypoint("machine", "init", "root@a", "root@b", "ubuntu@c")
-	wantSwarmClosed(t, l)
-	if !capture(t, l, "eth0")["eth0"] {
-		t.Error("without the mesh, the capture does not find the entry")
-	}
 }
 
 func TestAnOrdinaryRebootDrains(t *testing.T) {

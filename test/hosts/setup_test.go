@@ -178,7 +178,7 @@ func TestInitGoesOnAfterAnInterruptAtEachStep(t *testing.T) {
 	l.Deploy()
 }
 
-func TestInitAdoptsAClusterWithoutRestartingAnything(t *testing.T) {
+func TestInitAdoptsAndClosesAClusterWithoutRestartingAnything(t *testing.T) {
 	l := Start(t, Ready)
 	byHand, err := filepath.Abs("by-hand")
 	must.NoError(t, err)
@@ -190,7 +190,19 @@ func TestInitAdoptsAClusterWithoutRestartingAnything(t *testing.T) {
 		grep -v '^bootstrap' /etc/waypoint/server.hcl; cat /etc/waypoint/runner.hcl /etc/waypoint/runner.env`
 	var before []string
 	for _, m := range l.Machines {
+		m.Install("tcpdump")
 		before = append(before, m.Run(running))
+	}
+	a := l.Machine("a")
+	must.NoError(t, connectAsStranger(l, a, "2377"))
+
+	t.Log("The rules of the first machine let in the nodes whose machines are not adopted yet.")
+	l.Waypoint("machine", "init", "root@a")
+	if connectAsStranger(l, a, "2377") == nil {
+		t.Error("the stranger reaches the swarm's port on the adopted machine")
+	}
+	for _, m := range l.Machines[1:] {
+		m.Run("timeout 30 bash -c ': >/dev/tcp/" + a.Addr + "/2377'")
 	}
 
 	printed := l.Waypoint("machine", "init", "root@a", "root@b", "ubuntu@c")
@@ -204,6 +216,8 @@ func TestInitAdoptsAClusterWithoutRestartingAnything(t *testing.T) {
 	if printed := l.Waypoint("machine", "list", "-json"); !strings.Contains(printed, "NETWORK_NONE") || strings.Contains(printed, `"remote": true`) {
 		t.Errorf("the settings are not those of an adopted cluster:\n%s", printed)
 	}
-	_, err = l.Get(l.URL)
-	must.NoError(t, err)
+	wantSwarmClosed(t, l)
+	if !capture(t, l, "eth0")["eth0"] {
+		t.Error("without the mesh, the capture does not find the entry")
+	}
 }

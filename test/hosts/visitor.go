@@ -27,6 +27,7 @@ const (
 	pace           = 100 * time.Millisecond // between two reads, and between two writes
 	connectTimeout = 2 * time.Second        // after which a visitor tries the next address
 	requestTimeout = 30 * time.Second
+	firstWrites    = 36 // so that a test has something to lose
 )
 
 // DialFunc opens a connection from the laptop to an IP address and port.
@@ -71,13 +72,21 @@ func (c Count) WantUnnoticed(t testing.TB) {
 	}
 }
 
-// Visit starts a Visitor of the guestbook at URL, and returns when it has signed. The function that it returns ends the
-// visit as Visitor.Stop does, and logs the count.
+// WantNoLoss fails a test if a confirmed write is lost, which not even a failure of machines may cause.
+func (c Count) WantNoLoss(t testing.TB) {
+	t.Helper()
+	if c.Lost > 0 {
+		t.Errorf("confirmed writes are lost: %s", c)
+	}
+}
+
+// Visit starts a Visitor of the guestbook at URL, and returns when it has signed some dozen times. The function that it
+// returns ends the visit as Visitor.Stop does, and logs the count.
 func (l *Lab) Visit() (stop func() Count) {
 	l.t.Helper()
 	v := StartVisitor(l.t.Context(), l.URL, l.Dial)
 	l.t.Cleanup(v.running.Wait)
-	must.NoError(l.t, v.awaitWrite(l.t.Context()))
+	must.NoError(l.t, v.awaitWrites(l.t.Context(), firstWrites))
 	return func() Count {
 		l.t.Helper()
 		count, err := v.Stop(l.t.Context())
@@ -106,7 +115,7 @@ func StartVisitor(ctx context.Context, url string, dial DialFunc) *Visitor {
 // Stop waits until one more write is confirmed, so that the last pause counts in full. Then it ends the visit, and
 // looks for the confirmed writes in the guestbook.
 func (v *Visitor) Stop(ctx context.Context) (Count, error) {
-	err := v.awaitWrite(ctx)
+	err := v.awaitWrites(ctx, 1)
 	v.stop()
 	v.running.Wait()
 	if err != nil {
@@ -128,12 +137,15 @@ func (v *Visitor) Stop(ctx context.Context) (Count, error) {
 	return v.count, nil
 }
 
-func (v *Visitor) awaitWrite(ctx context.Context) error {
-	since := time.Now()
+// awaitWrites waits until n more writes are confirmed.
+func (v *Visitor) awaitWrites(ctx context.Context, n int) error {
+	v.mu.Lock()
+	want := v.count.Writes + n
+	v.mu.Unlock()
 	return harness.Until(ctx, 5*time.Minute, func() error {
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		if v.lastWrite.Before(since) {
+		if v.count.Writes < want {
 			return fmt.Errorf("the guestbook confirms no write: %s", v.count)
 		}
 		return nil
