@@ -26,7 +26,10 @@ its plan, and asks before it changes anything. It then installs Docker and Waypo
 network for its containers, and logs you in.
 
 After an interrupt or a failure, the same command goes on. Machines that were set up by hand are adopted with their
-data and settings: name all of them.`
+data and settings: name all of them.
+
+With -network=mesh, it moves an adopted swarm into the private network. That keeps all data, but stops the apps until
+you have deployed them again. The command then prints how, and exits with code 3.`
 
 // initFlags are the flags that describe a new cluster.
 type initFlags struct {

@@ -320,10 +320,7 @@ func (r *lifecycleRun) finish(plan lifecycle.Summary, result string) error {
 			todos = append(todos, loss.Todo)
 		}
 	}
-	text := "\n" + output.Wrap(result, "", planWidth)
-	for _, todo := range todos {
-		text += "\n" + output.Wrap(todo.Text, "", planWidth) + "\n  " + strings.Join(todo.Commands, "\n  ") + "\n"
-	}
+	text := "\n" + output.Wrap(result, "", planWidth) + todoText(todos)
 	_, err := io.WriteString(output.Escaping(r.text()), text)
 	if err == nil && r.conn.JSON {
 		err = output.Value(r.env.Stdout, lifecycleOutput{Summary: plan, Todo: todos})
@@ -332,6 +329,13 @@ func (r *lifecycleRun) finish(plan lifecycle.Summary, result string) error {
 		return cli.ExitCode(exitTodo)
 	}
 	return err
+}
+
+func todoText(todos []*lifecycle.Todo) (text string) {
+	for _, todo := range todos {
+		text += "\n" + output.Wrap(todo.Text, "", planWidth) + "\n  " + strings.Join(todo.Commands, "\n  ") + "\n"
+	}
+	return text
 }
 
 // unfinished adds what to do to the error of a command that has begun to change the cluster. It returns nil for nil.

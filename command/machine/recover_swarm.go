@@ -28,9 +28,6 @@ listen=0.0.0.0
 case $addr in *:*) listen='[::]' ;; esac
 docker swarm init --force-new-cluster --advertise-addr "$addr" --listen-addr "$listen:2377" >/dev/null`
 
-// newSwarmSetting lets the runner make a new swarm. It is below /run, so that it cannot outlive a reboot.
-const newSwarmSetting = "/run/systemd/system/waypoint-runner.service.d/recover.conf"
-
 // restartRunner makes the runner look at its engine at once. A runner that has found its swarm broken waits for up to
 // an hour before it tries again.
 const restartRunner = `
@@ -70,7 +67,7 @@ func (r *recovery) recoverSwarm(ctx context.Context, c *lifecycle.Cluster, lost 
 [ -f "$1" ] || exit 0
 echo new
 rm -f "$2"` + restartRunner
-	answer, err := r.host.Conn.Run(ctx, script, newSwarmFile, newSwarmSetting)
+	answer, err := r.host.Conn.Run(ctx, script, newSwarmFile, setup.NewSwarmSetting)
 	if err != nil {
 		return fmt.Errorf("%s: restart the runner: %w", survivor, err)
 	}
@@ -82,9 +79,8 @@ rm -f "$2"` + restartRunner
 func (r *recovery) makeNewSwarm(ctx context.Context, hosts map[string]*setup.Host) error {
 	survivor := r.request.Survivor
 	r.progress(survivor, "no manager is left: making a new swarm")
-	const leave = `[ "$(docker info --format '{{.Swarm.LocalNodeState}}')" = inactive ] || docker swarm leave --force`
 	for name, h := range hosts {
-		if _, err := h.Conn.Run(ctx, leave); err != nil {
+		if _, err := h.Conn.Run(ctx, setup.LeaveSwarmScript); err != nil {
 			return fmt.Errorf("%s: leave the old swarm: %w", name, err)
 		}
 	}
@@ -92,7 +88,7 @@ func (r *recovery) makeNewSwarm(ctx context.Context, hosts map[string]*setup.Hos
 : >"$1"
 mkdir -p "${2%/*}"
 printf '[Service]\nEnvironment=WAYPOINT_SWARM_NEW=true\n' >"$2"` + restartRunner
-	if _, err := r.host.Conn.Run(ctx, script, newSwarmFile, newSwarmSetting); err != nil {
+	if _, err := r.host.Conn.Run(ctx, script, newSwarmFile, setup.NewSwarmSetting); err != nil {
 		return fmt.Errorf("%s: let the runner make a swarm: %w", survivor, err)
 	}
 	return nil

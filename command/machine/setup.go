@@ -110,7 +110,7 @@ type applyFlags struct {
 
 func newApplyFlags(f *cli.Flags) *applyFlags {
 	a := &applyFlags{}
-	f.Bool(&a.approved, "auto-approve", "do not ask for confirmation; without a terminal, the command never asks")
+	f.Bool(&a.approved, "auto-approve", "do not ask for confirmation; without a terminal, only a plan that stops apps needs this")
 	f.Bool(&a.planOnly, "plan", "only check the machines and show the plan")
 	return a
 }
@@ -127,8 +127,9 @@ func (a *applyFlags) apply(ctx context.Context, env *cli.Env, s *setup.Setup, as
 	fmt.Fprintln(env.Stderr)
 	showPlan(env.Stderr, s.Plan)
 	fmt.Fprintln(env.Stderr)
-	// A plan deletes nothing, so a script need not approve it.
-	approval := &cli.Approval{Given: a.approved || !env.Terminal.Is(env.Stdin)}
+	// No other plan stops or deletes anything, so a script need not approve it.
+	needsAnswer := s.Plan.MovesSwarm || env.Terminal.Is(env.Stdin)
+	approval := &cli.Approval{Flag: "auto-approve", Given: a.approved || !needsAnswer}
 	if err := askUser(ctx, env, approval, "Carry out this plan?"); err != nil {
 		return nil, err
 	}

@@ -45,6 +45,7 @@ func showPlan(w io.Writer, plan *setup.Plan) {
 	for _, note := range plan.Notes {
 		fmt.Fprint(w, "\n"+output.Wrap("Note: "+note, "", noteWidth))
 	}
+	fmt.Fprint(w, todoText(plan.Todo))
 }
 
 // dnsRecord is a record that the user must create.
@@ -126,7 +127,8 @@ func showResult(w io.Writer, result *setup.Result) {
 		paragraph("Warning: this computer cannot reach %s, which all other commands need. "+
 			"Allow that in the firewall of your provider.", strings.Join(result.Addrs, ", "))
 	}
-	if !hasServer || result.Plan.AwaitsUpgrade {
+	fmt.Fprint(w, todoText(result.Plan.Todo))
+	if !hasServer || result.Plan.AwaitsUpgrade || result.Plan.MovesSwarm {
 		return
 	}
 	records := output.NewTable("NAME", "TYPE", "VALUE")
@@ -157,9 +159,9 @@ type setupOutput struct {
 }
 
 // reportSetup prints a result. savedContext is "" unless the command has selected a context.
-func reportSetup(env *cli.Env, result *setup.Result, savedContext string, asJSON bool) error {
+func reportSetup(env *cli.Env, result *setup.Result, savedContext string, asJSON bool) (err error) {
 	if asJSON {
-		return output.Value(env.Stdout, setupOutput{
+		err = output.Value(env.Stdout, setupOutput{
 			Plan:       result.Plan,
 			Context:    savedContext,
 			Addrs:      result.Addrs,
@@ -168,10 +170,14 @@ func reportSetup(env *cli.Env, result *setup.Result, savedContext string, asJSON
 			DNSRecords: dnsRecords(result),
 			URL:        uiURL(result),
 		})
+	} else {
+		if savedContext != "" {
+			fmt.Fprintf(env.Stdout, "\nLogged in as an admin. Selected context %q.\n", savedContext)
+		}
+		showResult(env.Stdout, result)
 	}
-	if savedContext != "" {
-		fmt.Fprintf(env.Stdout, "\nLogged in as an admin. Selected context %q.\n", savedContext)
+	if err == nil && len(result.Plan.Todo) > 0 {
+		return cli.ExitCode(exitTodo)
 	}
-	showResult(env.Stdout, result)
-	return nil
+	return err
 }

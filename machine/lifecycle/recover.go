@@ -117,29 +117,3 @@ func (p *Recovery) planSurvivingMember(status *databasepb.Status, staying []*dat
 	p.Losses = append(p.Losses, Loss{Text: fmt.Sprintf("perhaps the newest writes to %s, "+
 		"whose member on %s was not known to have all of them", name, staying[0].GetMember().GetHost())})
 }
-
-// Redeployments returns what brings the apps and their databases into a new swarm.
-func (c *Cluster) Redeployments() []*Todo {
-	var todos []*Todo
-	seen := map[string]bool{}
-	for _, app := range c.Apps {
-		ref := app.GetDeployment().GetApp()
-		scope := scopeFlags(ref)
-		if ref == nil || seen[scope] {
-			continue
-		}
-		seen[scope] = true
-		commands := []string{"waypoint up -remote -force -workspace=" + ref.GetWorkspace()}
-		for _, status := range c.Databases {
-			if db := status.GetDatabase(); scopeFlags(db.GetApp()) == scope {
-				commands = append(commands, fmt.Sprintf("waypoint database repair %s %s", db.Name(), scope))
-			}
-		}
-		todos = append(todos, &Todo{
-			Text: fmt.Sprintf("The new swarm has no apps yet. Run this in the directory of project %s, "+
-				"with the version that is in production:", ref.GetProject()),
-			Commands: commands,
-		})
-	}
-	return todos
-}

@@ -40,8 +40,9 @@ func (s *Setup) Apply(ctx context.Context) (*Result, error) {
 	result := &Result{Plan: s.Plan}
 	remember := func(ctx context.Context) error { return s.remember(ctx, result) }
 	steps := []func(context.Context) error{
-		s.prepareMachines, s.openFirewalls, s.createCluster, s.saveLogin, s.configureCluster, s.configureURLs, remember,
-		s.startServers, s.startServices, s.startRunners, s.awaitVoters,
+		s.prepareMachines, s.openFirewalls, s.createCluster, s.saveLogin, s.beginMove, s.configureCluster,
+		s.configureURLs, remember, s.startServers, s.startServices, s.leaveSwarm, s.makeSwarm, s.startRunners,
+		s.awaitVoters, s.finishMove,
 	}
 	if s.Plan.AwaitsUpgrade {
 		steps = []func(context.Context) error{s.saveLogin, s.configureURLs, remember}
@@ -131,9 +132,12 @@ func (s *Setup) configureCluster(ctx context.Context) error {
 		if p.fresh {
 			request.Remote = new(true)
 		}
-		if p.mesh() {
-			request.MeshPrefix, request.MeshPort = p.meshPrefix.String(), uint32(p.meshPort)
-		}
+	}
+	if p.addsMesh {
+		request.Network = p.network
+	}
+	if request.Network == machinepb.Network_NETWORK_MESH {
+		request.MeshPrefix, request.MeshPort = p.meshPrefix.String(), uint32(p.meshPort)
 	}
 	if proto.Size(request) == 0 {
 		return nil

@@ -126,9 +126,14 @@ func (s *survey) hasOtherRunner(host string) bool {
 
 // checkPlan returns the problems that are not about the network.
 func checkPlan(s *survey, p *Plan) (problems Problems) {
-	if s.wishes.Network != machinepb.Network_NETWORK_UNSPECIFIED && s.wishes.Network != p.network {
-		problems.addf("", "the network of an existing cluster or swarm cannot be changed here: leave out -network, "+
-			"and see docs/operations/network.md")
+	switch {
+	case s.wishes.Network == machinepb.Network_NETWORK_UNSPECIFIED || s.wishes.Network == p.network:
+	case p.mesh():
+		problems.addf("", "a cluster cannot give up its mesh: leave out -network")
+	case !p.swarm:
+		problems.addf("", "the runners use no swarm, which a mesh would be for: leave out -network")
+	default:
+		problems.addf("", "only a swarm that was adopted can move into the mesh: run this command without -network first")
 	}
 	named := slices.AppendSeq(slices.Sorted(maps.Keys(s.wishes.Addrs)), maps.Keys(s.wishes.PublicAddrs))
 	for _, name := range named {
@@ -147,7 +152,7 @@ func checkPlan(s *survey, p *Plan) (problems Problems) {
 			problems = append(problems, checkSoftware(s, p, m)...)
 		}
 	}
-	return slices.Concat(problems, checkSwarms(s, p), checkClocks(s.all()))
+	return slices.Concat(problems, checkSwarms(s, p), checkMove(s, p), checkClocks(s.all()))
 }
 
 // optionalPackages are those that only some features need.

@@ -62,7 +62,7 @@ func TestEachProblemNamesItsMachineAndRemedy(t *testing.T) {
 			withSwarm(a, "one")
 			withSwarm(b, "another")
 		})},
-		{"", "cannot be changed here", three(func(s *survey, a, _ *facts) {
+		{"", "without -network first", three(func(s *survey, a, _ *facts) {
 			withServer(t, s, a, "", release)
 			withRunner(s, a, runnerpb.SwarmRole_SWARM_ROLE_MANAGER)
 			s.wishes.Network = machinepb.Network_NETWORK_MESH

@@ -15,6 +15,9 @@ func (p *Plan) describe(s *survey) {
 	switch {
 	case p.AwaitsUpgrade:
 		step("remember on this computer how ssh reaches the machines")
+	case p.MovesSwarm:
+		step("connect the machines by the encrypted network %s", p.meshPrefix)
+		step("stop all apps and databases of the swarm, and replace it by an empty swarm in that network")
 	case s.cluster.configured():
 	case p.mesh():
 		step("connect the containers by the encrypted network %s, and close the swarm's ports to others", p.meshPrefix)
@@ -66,6 +69,7 @@ func (p *Plan) stepsOf(s *survey, m *Machine) []string {
 	step(f.Node != nil && f.serverConfig.values["bootstrap"] == "true",
 		"remove bootstrap from server.hcl, which could create a second cluster")
 	step(m.newService || !f.Service.Active, "start the machine service")
+	step(p.moves(m), "take Docker out of the old swarm, and put it into the new one")
 	step(m.newRunner && p.swarm, "start a runner, and put Docker into the swarm")
 	step(m.newRunner && !p.swarm || !m.newRunner && !f.Runner.Active, "start the runner")
 	return steps
@@ -74,7 +78,7 @@ func (p *Plan) stepsOf(s *survey, m *Machine) []string {
 // addsTo reports whether a machine gets anything that other machines must reach, or any new machine to talk to.
 func (p *Plan) addsTo(s *survey, m *Machine) bool {
 	isNew := func(m *Machine) bool { return m.newRunner || m.firstStart != "" || s.registered(m.Name) == nil }
-	return isNew(m) || slices.ContainsFunc(p.Machines, isNew)
+	return p.addsMesh || isNew(m) || slices.ContainsFunc(p.Machines, isNew)
 }
 
 func (p *Plan) notes(s *survey) (notes []string) {
@@ -104,5 +108,8 @@ func (p *Plan) notes(s *survey) (notes []string) {
 	note(!settled && p.swarm && !p.mesh() && s.wishes.Network != p.network,
 		"The existing swarm keeps its addresses, so the traffic between its containers is not encrypted. "+
 			"docs/operations/network.md says how to move it to the private network.")
+	note(p.MovesSwarm, "The apps stay down until you have run the commands below. Databases, volumes, images and "+
+		"configuration are kept. Earlier deployments cannot be rolled back to, and services, networks and secrets "+
+		"that you have created in the swarm yourself are lost.")
 	return notes
 }

@@ -98,6 +98,11 @@ func (s *Setup) look(ctx context.Context) (problems Problems) {
 	s.Plan.chooseAddresses(s.survey)
 	problems = append(problems, checkPlan(s.survey, s.Plan)...)
 	problems = append(problems, checkNetwork(s.survey, s.Plan, false)...)
+	if s.Plan.MovesSwarm {
+		if err := s.planRestarts(ctx); err != nil {
+			problems.addf("", "%v", err)
+		}
+	}
 	s.Plan.describe(s.survey)
 	return problems
 }

@@ -7,6 +7,7 @@ import (
 
 	"waypoint/api/machinepb"
 	"waypoint/cluster/datadir"
+	"waypoint/machine/lifecycle"
 )
 
 const (
@@ -28,6 +29,9 @@ type Plan struct {
 	Steps []string `json:"steps"`
 	// Notes are sentences that the user should read.
 	Notes []string `json:"notes"`
+	// MovesSwarm is true if the swarm is replaced by one in the mesh. That stops all apps until the user has done Todo.
+	MovesSwarm bool              `json:"movesSwarm"`
+	Todo       []*lifecycle.Todo `json:"todo,omitempty"`
 
 	// fresh is true if this command, or an interrupted one, creates the cluster. Other clusters keep their behavior.
 	fresh   bool
@@ -36,7 +40,8 @@ type Plan struct {
 	// meshPrefix is invalid without a mesh, and if no network is free.
 	meshPrefix netip.Prefix
 	meshPort   int
-	servers    int // how many the cluster should have
+	addsMesh   bool // the machine services run already, but without a mesh
+	servers    int  // how many the cluster should have
 }
 
 // Machine is the part of a plan that is about one machine.
@@ -94,7 +99,7 @@ func newPlan(s *survey) *Plan {
 	return p
 }
 
-// chooseNetwork gives a mesh to a cluster that has no swarm yet. An existing swarm cannot change its addresses.
+// chooseNetwork gives a mesh to a cluster that has no swarm yet, and to an adopted one whose user asks for it.
 func (p *Plan) chooseNetwork(s *survey) {
 	kept := filter(s.machines, func(f *facts) bool { return s.cluster.accepts(f.runnerLogin) })
 	wantsSwarm := func(f *facts) bool { return f.runnerConfig.values["swarm"] == "true" }
@@ -104,7 +109,12 @@ func (p *Plan) chooseNetwork(s *survey) {
 	engineInSwarm := slices.ContainsFunc(s.machines, func(f *facts) bool { return f.docker.inSwarm() })
 
 	settings := s.cluster.machineSettings()
+	wantsMesh := s.wishes.Network == machinepb.Network_NETWORK_MESH
+	p.addsMesh = wantsMesh && usesSwarm && settings.GetNetwork() == machinepb.Network_NETWORK_NONE
+	p.MovesSwarm = p.addsMesh || wantsMesh && s.unfinishedMove() != nil
 	switch {
+	case p.MovesSwarm:
+		p.network = machinepb.Network_NETWORK_MESH
 	case s.cluster.configured():
 		p.network = settings.GetNetwork()
 	case usesSwarm || engineInSwarm || !p.swarm:

@@ -109,10 +109,10 @@ func (p *Plan) portsToOpen(m *Machine) (ports []port) {
 			ports = append(ports, port{wide.network, local.String(), wide.number, forLocalDNS, false})
 		}
 	}
-	if !f.Service.Active {
+	if !f.Service.Active || p.addsMesh {
 		ports = append(ports, p.meshPorts()...)
 	}
-	if !f.docker.inSwarm() && !f.Runner.Active {
+	if !f.docker.inSwarm() && !f.Runner.Active && !p.MovesSwarm {
 		for _, swarmPort := range p.swarmPorts() {
 			// A machine service that runs already drops the packets of machines that it does not know yet.
 			swarmPort.dialed = swarmPort.dialed && !f.Service.Active

@@ -116,6 +116,7 @@ func (s *Setup) installRunner(ctx context.Context, m *Machine) error {
 	const script = `
 rewrite "$1" "$2"
 if [ "$5" = true ] && ! id -nG waypoint-runner | grep -qw docker; then usermod -aG docker waypoint-runner; fi
+rm -f ` + moveFile + `
 write 600 root "$3" "$4"
 launch restart waypoint-runner.service`
 	config := s.Plan.runnerConfigOf(m, s.survey.cluster.machine(m.Name).GetMeshAddr())

@@ -37,6 +37,7 @@ type System struct {
 	runnerLogin, serviceLogin  storedLogin
 	// firstStart is "bootstrap" or "join" if an earlier run has begun the server's first start, and not finished it.
 	firstStart string
+	moveTodo   string // the content of moveFile
 }
 
 // Unit is the state of a systemd unit.
@@ -159,6 +160,7 @@ unit runner waypoint-runner.service
 unit service waypoint-machine.service
 file serverConfig "$1"
 file runnerConfig "$2"
+file moveTodo ` + moveFile + `
 login runnerLogin "$3"
 login serviceLogin "$4"
 for program in $(systemctl show -p ExecStart waypoint-server.service waypoint-runner.service |
@@ -252,6 +254,7 @@ func parseSystem(output string) (*System, error) {
 		runnerLogin:  v.login("runnerLogin"),
 		serviceLogin: v.login("serviceLogin"),
 		firstStart:   v.text("firstStart"),
+		moveTodo:     v.text("moveTodo"),
 	}
 	v.decode("dockerInfo", &s.docker.info)
 	var build struct{ Release string }
