@@ -278,7 +278,7 @@ rm -rf /var/lib/waypoint-machine /etc/waypoint/machine.env /etc/waypoint/runner.
 
 // describeDisk says what is left on the machine.
 func (r *removal) describeDisk() string {
-	const dns = " If your DNS host lists its address, remove that record."
+	const dns = " If no other machine has taken its address, remove that address from your DNS records."
 	if r.host == nil {
 		return "If you can reach its disk, wipe it: it holds the cluster's keys." + dns
 	}

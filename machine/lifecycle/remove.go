@@ -168,7 +168,7 @@ func (p *Removal) addRemovalStep(req RemovalRequest) {
 	if req.Reachable {
 		p.step("Stop and disable the services on %s. Its data stays on its disk.", req.Name)
 	} else {
-		p.note("Make sure that %s stays off. It cannot come back as it is.", req.Name)
+		p.note("Make sure that the old %s stays off. It cannot come back as it is.", req.Name)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/amount"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
@@ -115,7 +116,7 @@ func (s service) run(ctx context.Context, output io.Writer) (replaced bool, err 
 	labels := exclusiveLabels(s.Spec.Labels, s.Mounts())
 	replaced, err = replaceRivals(ctx, s.Engine, labels, output, func() error { return s.Resize(ctx, replicas) })
 	if err == nil {
-		fmt.Fprintf(output, "service %s: %d instances in the swarm\n", s.Spec.Name, replicas)
+		fmt.Fprintf(output, "service %s: %s in the swarm\n", s.Spec.Name, amount.Count(replicas, "instance"))
 	}
 	return replaced, err
 }
