@@ -86,8 +86,8 @@ type Engine interface {
 	Settings(spec *databasepb.Spec, synchronous bool) string
 	// Setup returns a bash script for a step of a job, or "" if there is nothing to do.
 	Setup(step Step, spec *databasepb.Spec) string
-	// Proxy returns the section "backend primary" of HAProxy for members with these host names. Only the primary
-	// may pass its checks.
+	// Proxy returns the section "backend primary" of HAProxy for members with these host names. Its servers are
+	// named member-1, member-2 and so on, and only the primary may pass its checks.
 	Proxy(db *databasepb.Database, hosts []string) string
 	// URL returns how apps, or an administrator, connect through host:port.
 	URL(secrets *databasepb.Secrets, addr string, admin bool) string

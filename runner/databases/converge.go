@@ -79,7 +79,8 @@ func (t *target) startProxy(ctx context.Context) error {
 	if p.GetSwarm() == "" {
 		return nil
 	}
-	addr, err := t.containers().StartProxy(ctx, t.db.GetSpec().GetImage(), t.proxyConfig())
+	state := database.ProxyState(t.engine, t.memberHosts())
+	addr, err := t.containers().StartProxy(ctx, t.db.GetSpec().GetImage(), t.proxyConfig(), state)
 	if err != nil || addr == p.GetProxyIp() {
 		return err
 	}

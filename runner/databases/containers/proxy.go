@@ -24,22 +24,23 @@ const proxyTimeout = 5 * time.Minute
 const addressTimeout = time.Minute
 
 // proxyScript adds the address $1 to the container, tells the machine's other containers, which may remember the
-// last proxy, and runs HAProxy with the configuration $2.
+// last proxy, and runs HAProxy with the configuration $2 and the server state file $3.
 const proxyScript = `set -e
 device=$(ip -o route get "$1" | sed 's/.* dev \([^ ]*\).*/\1/')
 ip address add "$1/32" dev "$device"
 arping -q -U -c 1 -I "$device" "$1" &
 echo "$2" >/tmp/haproxy.cfg
+echo "$3" >/tmp/haproxy.state
 exec haproxy -db -f /tmp/haproxy.cfg`
 
-// StartProxy runs HAProxy with a configuration on each machine of the swarm, unless HAProxy runs with that
-// configuration already. It returns the one address that all these proxies share.
+// StartProxy runs HAProxy with a configuration and a first state on each machine of the swarm, unless HAProxy runs
+// like that already. It returns the one address that all these proxies share.
 //
 // An app must use the proxy on its own machine: connections to a proxy on a machine that has lost power would hang for
 // a quarter of an hour, whatever becomes of the database. Overlay networks keep broadcasts within a machine, so only
 // the nearest proxy answers for that address. The address needs neither the swarm's names nor its virtual addresses to
 // work. Containers that do not know the address find all proxies under the database's name.
-func (d *Database) StartProxy(ctx context.Context, image, config string) (addr string, err error) {
+func (d *Database) StartProxy(ctx context.Context, image, config, state string) (addr string, err error) {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return "", err
@@ -60,7 +61,7 @@ func (d *Database) StartProxy(ctx context.Context, image, config string) (addr s
 	if err != nil {
 		return "", err
 	}
-	command := []string{"sh", "-c", proxyScript, "proxy", addr, config}
+	command := []string{"sh", "-c", proxyScript, "proxy", addr, config, state}
 	labels[engine.LabelSettings] = digest([]any{image, command})
 	spec := d.serviceSpec(d.App.Name+"-proxy", labels, engine.LogLimits(settings), &swarm.ContainerSpec{
 		Image:         image,

@@ -21,7 +21,7 @@ func TestAProxyThatDoesNotRunIsReported(t *testing.T) {
 	d := &containers.Database{App: plugin.App{Project: "proxies", Name: "db", Workspace: "default"}, ID: ids.New(), Swarm: true, Output: &output}
 
 	// The image has no entrypoint, so it runs the proxy's script, and no HAProxy.
-	_, err := d.StartProxy(t.Context(), "busybox", "global")
+	_, err := d.StartProxy(t.Context(), "busybox", "global", "1")
 	must.NoError(t, err)
 	err = d.AwaitProxies(t.Context())
 	if !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "docker service ps") || !strings.Contains(output.String(), "haproxy") {
