@@ -25,7 +25,7 @@ func hostnameAddCommand() *cli.Command {
 		Synopsis: "Serve an app under your own domain",
 		Args:     "DOMAIN[/PATH]",
 		Help: `Point the domain to the servers with a DNS record: "waypoint operator url check" says which.
-Every server serves the domain.
+Every server serves the domain. If the cluster orders certificates, the printed URL works once it has got one.
 
 With a path, the app gets the requests for that path and all below it, unchanged. The host must belong to an app
 of the same project and workspace, which keeps the rest.

@@ -17,6 +17,11 @@ const NeedsDomain = "no URL, because the cluster has no domain, and its address 
 // IsLocalHost reports whether a host leads to the visitor's own machine.
 func IsLocalHost(host string) bool { return strings.HasSuffix(host, "."+localDomain) }
 
+// IsPrivateName reports whether a host has no public name, so that no ACME server can reach it.
+func IsPrivateName(host string) bool {
+	return IsLocalHost(host) || strings.HasSuffix(host, ".local") || strings.HasSuffix(host, ".internal")
+}
+
 // isRemote reports whether the cluster's users work on other machines than its servers.
 func (tx *Tx) isRemote() bool { return tx.MachineSettings().GetRemote() || len(tx.Machines()) > 0 }
 

@@ -5,6 +5,7 @@ package hostname
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"strings"
 	"time"
@@ -76,7 +77,29 @@ func (s *Service) AddHostname(
 	if rows.GetHostname() == nil {
 		return nil, errs.New(errs.NotFound, "%s was added but has been deleted since", req.GetName())
 	}
-	return &hostnamepb.AddHostnameResponse{Hostname: s.withURL(s.cfg.State.ReadLocal(ctx), rows.GetHostname())}, nil
+	tx := s.cfg.State.ReadLocal(ctx)
+	added := s.withURL(tx, rows.GetHostname())
+	if added.GetUrl() != "" && getsCertificate(tx, added.GetName()) {
+		added.Url = tx.URLOf(added, func(host string) string { return s.secureURL(tx, host) })
+	}
+	return &hostnamepb.AddHostnameResponse{Hostname: added}, nil
+}
+
+// getsCertificate reports whether visitors will reach a host by HTTPS once the cluster has ordered its certificate.
+func getsCertificate(tx *state.Tx, host string) bool {
+	settings := tx.URLSettings()
+	fixedScheme, _ := state.SplitPublic(settings.GetPublic())
+	return settings.GetAcmeDirectory() != "" && fixedScheme == "" && !state.IsPrivateName(host)
+}
+
+// secureURL returns the URL that a host has with a certificate.
+func (s *Service) secureURL(tx *state.Tx, host string) string {
+	_, port, _ := net.SplitHostPort(tx.URLNode(s.cfg.NodeID).GetUrlAddr())
+	_, port = tx.PublicSide(host, port)
+	if port == "" || port == "443" {
+		return "https://" + host + "/"
+	}
+	return "https://" + net.JoinHostPort(host, port) + "/"
 }
 
 // domain returns a domain in the form in which browsers send it: lower case, with

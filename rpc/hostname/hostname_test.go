@@ -95,6 +95,25 @@ func TestDomainsAreStoredAsBrowsersSendThem(t *testing.T) {
 	}
 }
 
+func TestAnAddedDomainHasTheURLOfItsComingCertificate(t *testing.T) {
+	f := start(t)
+	for _, c := range []struct{ public, name, want string }{
+		{":443", "shop.example.com", "https://shop.example.com/"},
+		{":8443", "shop.example.com/api", "https://shop.example.com:8443/api"},
+		{":443", "shop.internal", "http://shop.internal:9704/"},
+		{"http://:80", "plain.example.com", "http://plain.example.com:9704/"},
+	} {
+		settings := &hostnamepb.Settings{AcmeDirectory: new("https://acme.example.com/directory"), Public: &c.public}
+		if _, err := f.SetSettings(t.Context(), &hostnamepb.SetSettingsRequest{Settings: settings}); err != nil {
+			t.Fatal(err)
+		}
+		answer, err := f.AddHostname(t.Context(), &hostnamepb.AddHostnameRequest{Name: c.name, App: web})
+		if got := answer.GetHostname().GetUrl(); err != nil || got != c.want {
+			t.Errorf("%s: got %q and %v, want %q", c.name, got, err, c.want)
+		}
+	}
+}
+
 func TestURLsOfAppsAndDeployments(t *testing.T) {
 	f := start(t)
 	url := func(req *hostnamepb.GetURLRequest) string {

@@ -108,7 +108,7 @@ func (p *planner) plan(tx *state.Tx, name string, now time.Time) (action, time.T
 	own := tx.Certificate(name)        // the row with exactly this name
 	serving := tx.CertificateFor(name) // the certificate that visitors get, which may be a wildcard
 	addedByUser := own != nil && !own.GetOrdered()
-	if local(name) || addedByUser {
+	if state.IsPrivateName(name) || addedByUser {
 		return idle, now // A user who has added a certificate also renews it.
 	}
 	needsNew := serving == nil || p.fromOtherServer(tx, serving)
@@ -183,13 +183,6 @@ func later(a, b time.Time) time.Time {
 		return b
 	}
 	return a
-}
-
-// local reports whether a host has no public name, so that no ACME server can reach it.
-func local(host string) bool {
-	return strings.HasSuffix(host, ".localhost") ||
-		strings.HasSuffix(host, ".local") ||
-		strings.HasSuffix(host, ".internal")
 }
 
 // allChallenges reports whether all nodes answer other challenges than HTTP-01. Release 0.3 may
