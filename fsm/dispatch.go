@@ -26,6 +26,17 @@ type kinds map[protoreflect.FieldNumber]kind
 // that applies it, and the function that returns its subjects for the check of the caller's rights.
 func allKinds() kinds {
 	k := kinds{}
+	addClusterKinds(k)
+	addAppKinds(k)
+	addJobKinds(k)
+	addHostnameKinds(k)
+	addDataKinds(k)
+	addNotifyKinds(k)
+	addMachineKinds(k)
+	return k
+}
+
+func addClusterKinds(k kinds) {
 	add(k, 1, bootstrap, aboutCluster)
 	add(k, 1, noop, aboutCluster)
 	add(k, 1, nodeUpsert, aboutCluster)
@@ -46,6 +57,9 @@ func allKinds() kinds {
 	add(k, 1, joinTokenUse, aboutToken)
 	add(k, nodeVersion4, ssoSet, aboutCluster)
 	add(k, nodeVersion4, ssoLogin, aboutCluster)
+}
+
+func addAppKinds(k kinds) {
 	add(k, 1, projectApply, aboutApps)
 	add(k, 1, projectDestroy, aboutProject)
 	add(k, nodeVersion4, appDestroy, aboutAppOfProject)
@@ -67,6 +81,9 @@ func allKinds() kinds {
 	add(k, 1, restartGrant, aboutCluster)
 	add(k, 1, execStart, aboutCluster)
 	add(k, 1, execEnd, aboutCluster)
+}
+
+func addJobKinds(k kinds) {
 	add(k, 1, runnerAttach, aboutRunners)
 	add(k, 1, runnerDetach, aboutRunners)
 	add(k, 1, swarmSet, aboutRunners)
@@ -76,10 +93,15 @@ func allKinds() kinds {
 	add(k, 1, jobFinish, aboutRunners)
 	add(k, 1, jobCancel, aboutJob)
 	add(k, 1, jobExpire, aboutCluster)
+	add(k, nodeVersion4, scheduleDue, aboutCluster)
+	add(k, nodeVersion4, scheduleStart, aboutApp)
+	add(k, nodeVersion4, scheduleStop, aboutApp)
+	add(k, nodeVersion4, scheduleClaim, aboutCluster)
+	add(k, nodeVersion4, scheduleReport, aboutCluster)
 	add(k, 1, prune, aboutCluster)
-	add(k, nodeVersion4, volumeConfigure, aboutApp)
-	add(k, nodeVersion4, volumeReport, aboutVolumeJob)
-	add(k, nodeVersion5, volumeObserve, aboutObservation)
+}
+
+func addHostnameKinds(k kinds) {
 	add(k, 1, hostnameAdd, aboutNewHostname)
 	add(k, 1, hostnameDelete, aboutHostname)
 	add(k, 1, urlSettingsSet, aboutCluster)
@@ -91,11 +113,12 @@ func allKinds() kinds {
 	add(k, nodeVersion4, pathDelete, aboutPath)
 	add(k, nodeVersion4, rulesSet, aboutApp)
 	add(k, nodeVersion4, maintenanceSet, aboutApp)
-	add(k, nodeVersion4, scheduleDue, aboutCluster)
-	add(k, nodeVersion4, scheduleStart, aboutApp)
-	add(k, nodeVersion4, scheduleStop, aboutApp)
-	add(k, nodeVersion4, scheduleClaim, aboutCluster)
-	add(k, nodeVersion4, scheduleReport, aboutCluster)
+}
+
+func addDataKinds(k kinds) {
+	add(k, nodeVersion4, volumeConfigure, aboutApp)
+	add(k, nodeVersion4, volumeReport, aboutVolumeJob)
+	add(k, nodeVersion5, volumeObserve, aboutObservation)
 	add(k, nodeVersion4, lockTxn, aboutToken)
 	add(k, nodeVersion4, lockGrant, aboutToken)
 	add(k, nodeVersion4, lockRevoke, aboutToken)
@@ -106,12 +129,18 @@ func allKinds() kinds {
 	add(k, nodeVersion4, databaseReport, aboutCluster)
 	add(k, nodeVersion4, databaseRelease, aboutRunners)
 	add(k, nodeVersion5, databaseReplace, aboutDatabase)
+}
+
+func addNotifyKinds(k kinds) {
 	add(k, nodeVersion4, notifyAdd, aboutNewTarget)
 	add(k, nodeVersion4, notifyRemove, aboutTarget)
 	add(k, nodeVersion4, notifyTest, aboutTarget)
 	add(k, nodeVersion4, notifyAlerts, aboutCluster)
 	add(k, nodeVersion4, notifyAttempt, aboutCluster)
 	add(k, nodeVersion4, notifyReport, aboutCluster)
+}
+
+func addMachineKinds(k kinds) {
 	add(k, nodeVersion5, machineSettingsSet, aboutCluster)
 	add(k, nodeVersion5, machineRegister, aboutCluster)
 	add(k, nodeVersion5, machineRemove, aboutCluster)
@@ -119,7 +148,6 @@ func allKinds() kinds {
 	add(k, nodeVersion5, machineDrain, aboutMachine)
 	add(k, nodeVersion5, machineResume, aboutCluster)
 	add(k, nodeVersion5, machineProgress, aboutCluster)
-	return k
 }
 
 // add registers the functions for the kind of command whose message is of type M.
