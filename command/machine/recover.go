@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	// recoveryFile on the survivor lists the lost machines while a recovery is unfinished. It tells a repeated command
+	// recoveryFile on the remaining machine lists the lost machines while a recovery is unfinished. It tells a repeated command
 	// that the cluster has its quorum from that recovery.
 	recoveryFile = "/var/lib/waypoint-recovery"
-	// newSwarmFile on the survivor says that the unfinished recovery has given up the old swarm.
+	// newSwarmFile on the remaining machine says that the unfinished recovery has given up the old swarm.
 	newSwarmFile = recoveryFile + "-new-swarm"
 	// quorumLimit is longer than an election takes.
 	quorumLimit = 8 * time.Second
@@ -70,7 +70,7 @@ type recovery struct {
 }
 
 func (r *recovery) recover(ctx context.Context, destination string) error {
-	if err := r.connectSurvivor(ctx, destination); err != nil {
+	if err := r.connectRemaining(ctx, destination); err != nil {
 		return err
 	}
 	c, err := r.look(ctx)
@@ -81,7 +81,7 @@ func (r *recovery) recover(ctx context.Context, destination string) error {
 	if err != nil {
 		return err
 	}
-	name := r.request.Survivor
+	name := r.request.Remaining
 	question := fmt.Sprintf("Give up %s, and go on with %s?", strings.Join(plan.Lost, ", "), name)
 	if err := r.confirm(ctx, plan.Summary, question); err != nil {
 		return err
@@ -93,13 +93,13 @@ func (r *recovery) recover(ctx context.Context, destination string) error {
 		`"waypoint machine add". If your DNS host lists the lost addresses, remove those records.`, name))
 }
 
-// connectSurvivor connects to the machine, and makes sure that its server runs, which alone knows the cluster.
-func (r *recovery) connectSurvivor(ctx context.Context, destination string) (err error) {
+// connectRemaining connects to the machine, and makes sure that its server runs, which alone knows the cluster.
+func (r *recovery) connectRemaining(ctx context.Context, destination string) (err error) {
 	if r.host, err = r.connect(ctx, destination); err != nil {
 		return err
 	}
 	system := r.host.System
-	r.request.Survivor = system.Name
+	r.request.Remaining = system.Name
 	if system.Node == nil {
 		return errs.New(errs.Conflict, "%s has no server in %s: name the machine whose server is left. "+
 			"If none is left, restore a snapshot as docs/operations/backups.md says", destination, system.DataDir)
@@ -136,7 +136,7 @@ if [ -n "$3" ] && [ -f "$2/pending.json" ]; then
 fi
 systemctl start --no-block waypoint-server`
 
-// look returns what the survivor's server knows, and finds out whether there is a quorum and which machines are on.
+// look returns what the remaining server knows, and finds out whether there is a quorum and which machines are on.
 func (r *recovery) look(ctx context.Context) (*lifecycle.Cluster, error) {
 	system := r.host.System
 	r.progress(system.Name, "asking its server")
@@ -207,7 +207,7 @@ func (r *recovery) carryOut(ctx context.Context, c *lifecycle.Cluster, lost []st
 		return err
 	}
 	plan, err := lifecycle.PlanRecovery(c, lifecycle.RecoveryRequest{
-		Survivor: r.request.Survivor, Quorum: true, Begun: lost, Now: r.env.Now(),
+		Remaining: r.request.Remaining, Quorum: true, Begun: lost, Now: r.env.Now(),
 	})
 	if err != nil {
 		return err

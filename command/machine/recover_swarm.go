@@ -36,11 +36,11 @@ timeout 120 systemctl restart waypoint-runner`
 
 // recoverSwarm returns when a runner on one of the remaining machines manages a swarm.
 func (r *recovery) recoverSwarm(ctx context.Context, c *lifecycle.Cluster, lost []string) error {
-	survivor := r.request.Survivor
-	hosts := map[string]*setup.Host{survivor: r.host}
+	remaining := r.request.Remaining
+	hosts := map[string]*setup.Host{remaining: r.host}
 	maps.Copy(hosts, r.workers)
 	hasManager := false
-	for _, name := range slices.Concat([]string{survivor}, r.request.Reachable) {
+	for _, name := range slices.Concat([]string{remaining}, r.request.Reachable) {
 		m := c.Machine(name).GetMachine()
 		r.progress(name, "recovering the swarm")
 		role, err := hosts[name].Conn.Run(ctx, recoverSwarmScript, cmp.Or(m.GetMeshAddr(), m.GetAddr()))
@@ -69,7 +69,7 @@ echo new
 rm -f "$2"` + restartRunner
 	answer, err := r.host.Conn.Run(ctx, script, newSwarmFile, setup.NewSwarmSetting)
 	if err != nil {
-		return fmt.Errorf("%s: restart the runner: %w", survivor, err)
+		return fmt.Errorf("%s: restart the runner: %w", remaining, err)
 	}
 	r.newSwarm = answer == "new"
 	return nil
@@ -77,8 +77,8 @@ rm -f "$2"` + restartRunner
 
 // makeNewSwarm gives up the old swarm, all of whose managers are lost.
 func (r *recovery) makeNewSwarm(ctx context.Context, hosts map[string]*setup.Host) error {
-	survivor := r.request.Survivor
-	r.progress(survivor, "no manager is left: making a new swarm")
+	remaining := r.request.Remaining
+	r.progress(remaining, "no manager is left: making a new swarm")
 	for name, h := range hosts {
 		if _, err := h.Conn.Run(ctx, setup.LeaveSwarmScript); err != nil {
 			return fmt.Errorf("%s: leave the old swarm: %w", name, err)
@@ -89,7 +89,7 @@ func (r *recovery) makeNewSwarm(ctx context.Context, hosts map[string]*setup.Hos
 mkdir -p "${2%/*}"
 printf '[Service]\nEnvironment=WAYPOINT_SWARM_NEW=true\n' >"$2"` + restartRunner
 	if _, err := r.host.Conn.Run(ctx, script, newSwarmFile, setup.NewSwarmSetting); err != nil {
-		return fmt.Errorf("%s: let the runner make a swarm: %w", survivor, err)
+		return fmt.Errorf("%s: let the runner make a swarm: %w", remaining, err)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 
 // RecoveryRequest says which machine is left.
 type RecoveryRequest struct {
-	Survivor string
+	Remaining string
 	// Reachable are the other machines that ssh reaches.
 	Reachable []string
 	// Quorum means that the servers confirm changes.
@@ -31,7 +31,7 @@ type Recovery struct {
 	Repairs []*databasepb.Status
 }
 
-// PlanRecovery plans the recovery from what the survivor's server knew last. A refusal is errs.Conflict.
+// PlanRecovery plans the recovery from what the remaining server knew last. A refusal is errs.Conflict.
 func PlanRecovery(c *Cluster, req RecoveryRequest) (*Recovery, error) {
 	if err := checkRecovery(c, req); err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func PlanRecovery(c *Cluster, req RecoveryRequest) (*Recovery, error) {
 	if !req.Quorum {
 		for _, status := range c.Machines {
 			name := status.GetMachine().GetName()
-			if name != req.Survivor && !slices.Contains(req.Reachable, name) {
+			if name != req.Remaining && !slices.Contains(req.Reachable, name) {
 				p.Lost = append(p.Lost, name)
 			}
 		}
@@ -49,18 +49,18 @@ func PlanRecovery(c *Cluster, req RecoveryRequest) (*Recovery, error) {
 	p.Lost = slices.Compact(p.Lost)
 	lost := strings.Join(p.Lost, ", ")
 	if !req.Quorum {
-		p.step("Make the server on %s a cluster of its own.", req.Survivor)
-		p.Losses = append(p.Losses, Loss{Text: "any change to its own state that had not reached " + req.Survivor})
+		p.step("Make the server on %s a cluster of its own.", req.Remaining)
+		p.Losses = append(p.Losses, Loss{Text: "any change to its own state that had not reached " + req.Remaining})
 	}
 	if c.HasSwarm() {
-		p.step("Make %s the only manager of the swarm, or of a new swarm if it is a worker.", req.Survivor)
+		p.step("Make %s the only manager of the swarm, or of a new swarm if it is a worker.", req.Remaining)
 	}
 	p.step("Remove %s from the swarm and the private network, and revoke the tokens.", lost)
-	data := departure{cluster: c, hosts: p.Lost, to: req.Survivor, now: req.Now}
+	data := departure{cluster: c, hosts: p.Lost, to: req.Remaining, now: req.Now}
 	p.Moves = data.planVolumes(&p.Summary)
 	p.Repairs = data.planDatabases(&p.Summary)
 	for _, status := range p.Repairs {
-		p.planSurvivingMember(status, data.staying(status))
+		p.planRemainingMember(status, data.staying(status))
 	}
 	for _, name := range p.Lost {
 		p.addDirectories(c, name)
@@ -71,18 +71,18 @@ func PlanRecovery(c *Cluster, req RecoveryRequest) (*Recovery, error) {
 
 // checkRecovery refuses a recovery while the cluster can still be repaired without a loss.
 func checkRecovery(c *Cluster, req RecoveryRequest) error {
-	own := c.Member(c.Machine(req.Survivor).GetMachine().GetServer())
+	own := c.Member(c.Machine(req.Remaining).GetMachine().GetServer())
 	isUnfinished := len(req.Begun) > 0 && len(c.Members) == 1
 	switch {
 	case own == nil:
 		return errs.New(errs.Conflict, "%s has no server of this cluster: name the machine whose server is left. "+
-			"If none is left, restore a snapshot as docs/operations/backups.md says", req.Survivor)
+			"If none is left, restore a snapshot as docs/operations/backups.md says", req.Remaining)
 	case req.Quorum && !isUnfinished:
 		return errs.New(errs.Conflict, `the cluster has a quorum, so there is nothing to recover: `+
 			`for a machine that is gone, use "waypoint machine replace" or "waypoint machine remove"`)
 	case len(c.Members) == 1 && !isUnfinished:
 		return errs.New(errs.Conflict, `%s has the only server, which needs no other one: `+
-			`see "journalctl -u waypoint-server" there`, req.Survivor)
+			`see "journalctl -u waypoint-server" there`, req.Remaining)
 	}
 	for _, member := range c.Members {
 		if member != own && (isAlive(member) || member.GetSelf()) {
@@ -102,8 +102,8 @@ func checkRecovery(c *Cluster, req RecoveryRequest) error {
 	return nil
 }
 
-// planSurvivingMember says what the roles that were recorded last mean for a database. The repair decides anew.
-func (p *Recovery) planSurvivingMember(status *databasepb.Status, staying []*databasepb.MemberStatus) {
+// planRemainingMember says what the roles that were recorded last mean for a database. The repair decides anew.
+func (p *Recovery) planRemainingMember(status *databasepb.Status, staying []*databasepb.MemberStatus) {
 	name := "database " + path(status.GetDatabase().GetApp())
 	for _, m := range staying {
 		role := m.GetRole()

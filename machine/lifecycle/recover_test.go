@@ -42,7 +42,7 @@ func TestRecovery(t *testing.T) {
 			c := three()
 			c.switchOff("b", "c")
 			tt.change(c)
-			tt.request.Survivor = "a"
+			tt.request.Remaining = "a"
 			tt.request.Now = now()
 			plan, err := PlanRecovery(c, tt.request)
 			if err != nil {
