@@ -137,6 +137,7 @@ func (l *loader) config(app *App, block *configBlock, scope *hcl.EvalContext) hc
 		app.lacks(selector.Range, l.dir, "Labels cannot select configuration: use a workspace block.")
 	}
 	applyWorkspace := func(target *App, workspace *configBlock, inner *hcl.EvalContext) hcl.Diagnostics {
+		l.warnOfSignal(workspace)
 		return append(refusePolicy(workspace), l.config(target, workspace, inner)...)
 	}
 	return append(diags, override(l, app, block.Workspaces, scope, applyWorkspace)...)

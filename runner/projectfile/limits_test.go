@@ -32,3 +32,16 @@ func TestWhatServersWouldRefuseIsAMistake(t *testing.T) {
 		}
 	}
 }
+
+func TestASignalInAWorkspaceGetsOneWarning(t *testing.T) {
+	const file = "project = \"p\"\nconfig {\nworkspace \"prod\" {\nfile_change_signal = \"HUP\"\n}\n}\n" +
+		"app \"x\" {}\napp \"y\" {}\n"
+	project, err := LoadProject(write(t, file), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer project.Close()
+	if len(project.Warnings) != 1 || !strings.Contains(project.Warnings.Error(), "waypoint.hcl:4,22: file_change_signal") {
+		t.Errorf("the warnings are %v", project.Warnings)
+	}
+}

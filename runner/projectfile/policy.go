@@ -69,3 +69,17 @@ func refusePolicy(block *configBlock) hcl.Diagnostics {
 	}
 	return diags
 }
+
+// warnOfSignal notes a file_change_signal in a config block that belongs to a workspace. Unlike the other attributes of
+// a policy, it is no error there, because earlier releases have accepted it.
+func (l *loader) warnOfSignal(block *configBlock) {
+	if block.FileChangeSignalRange.Empty() {
+		return
+	}
+	warning := mistakeAt(block.FileChangeSignalRange, l.dir, "file_change_signal has no effect in a workspace, because "+
+		"an app has the same policy in all workspaces. Move it to the config block of the app.")
+	// A block at the top level is evaluated once for each app.
+	if !slices.Contains(l.project.Warnings, warning) {
+		l.project.Warnings = append(l.project.Warnings, warning)
+	}
+}

@@ -42,7 +42,7 @@ type Project struct {
 	Unsupported hclfile.Mistakes
 	// Missing are the names of the variables that have a placeholder instead of a value. See Options.Placeholders.
 	Missing []string
-	// Warnings say where Compose files mean something else here than in Docker Compose.
+	// Warnings say what has no effect, and where Compose files mean something else here than in Docker Compose.
 	Warnings hclfile.Mistakes
 	// Needs are the absolute paths that must be uploaded to a runner even if ignore files exclude them: .env files,
 	// and the files that Compose files name.
