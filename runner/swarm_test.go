@@ -88,6 +88,10 @@ func (e *engine) Join(_ context.Context, _ string, managers []string, token stri
 	return errs.New(errs.Unavailable, "no manager responds")
 }
 
+func (e *engine) Stranded(context.Context) ([]swarm.Stranded, error) { return nil, nil }
+
+func (e *engine) Pin(context.Context, swarm.Stranded, string) error { return nil }
+
 func (e *engine) SetManager(_ context.Context, node string, manager bool) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

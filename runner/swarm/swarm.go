@@ -1,7 +1,8 @@
 // Package swarm puts the Docker engine of a runner's machine into the swarm of the cluster's
-// machines, and keeps enough of them as its managers.
+// machines, and keeps enough of them as its managers. A manager also moves the
+// services whose volumes have been restored on a worker.
 //
-// It must not know how the jobs that call it are queued, nor what runs in the swarm.
+// It must not know how the jobs that call it are queued, nor how apps are deployed.
 package swarm
 
 import (
@@ -19,6 +20,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/runnerpb"
+	"waypoint/api/volumepb"
 	"waypoint/errs"
 )
 
@@ -42,6 +44,8 @@ type Engine interface {
 	Join(ctx context.Context, addr string, managers []string, token string) error
 	SetManager(ctx context.Context, node string, manager bool) error
 	Remove(ctx context.Context, node string) error
+	Stranded(ctx context.Context) ([]Stranded, error)
+	Pin(ctx context.Context, service Stranded, node string) error
 }
 
 const (
@@ -62,6 +66,7 @@ const (
 type Member struct {
 	config  Config
 	cluster runnerpb.RunnerServiceClient
+	volumes volumepb.VolumeServiceClient
 	servers func() []string // returns the addresses of the cluster's servers
 
 	mu        sync.Mutex
@@ -77,6 +82,7 @@ func New(config Config, cluster grpc.ClientConnInterface, servers func() []strin
 	return &Member{
 		config:    config,
 		cluster:   runnerpb.NewRunnerServiceClient(cluster),
+		volumes:   volumepb.NewVolumeServiceClient(cluster),
 		servers:   servers,
 		downSince: map[string]time.Time{},
 	}
@@ -108,7 +114,11 @@ func (m *Member) Look(ctx context.Context) (role runnerpb.SwarmRole, due bool, e
 	default:
 		role = runnerpb.SwarmRole_SWARM_ROLE_WORKER
 	}
-	return role, next.action != nothing, nil
+	if next.action != nothing {
+		return role, true, nil
+	}
+	followers, err := m.followers(ctx, v.engine)
+	return role, len(followers) > 0, err
 }
 
 // view asks the engine and the cluster what they know about the swarm. The fence is nil outside of a job.
@@ -162,7 +172,7 @@ func (m *Member) Run(ctx context.Context, fence *deploymentpb.Fence, output io.W
 			return "", err
 		}
 		if next.action == nothing {
-			return describeRole(v.engine), nil
+			return describeRole(v.engine), m.follow(ctx, v.engine, output)
 		}
 		if err := m.do(ctx, job{fence, output}, v, next); err != nil {
 			return "", err

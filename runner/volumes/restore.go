@@ -119,10 +119,15 @@ func (j *openJob) restore(ctx context.Context) (string, error) {
 	}
 	hasMoved := !j.isHere() && recorded.GetHost() != j.volume.Host
 	if hasMoved && !recorded.Missing() {
-		message += "; newer files stay on " + recorded.GetHost()
+		message += "; any newer files stay on " + recorded.GetHost()
 	}
 	for _, d := range serving {
-		if d.GetStorage().Has(j.Spec.GetVolume()) && !slices.Contains(started, d.GetId()) {
+		switch {
+		case !d.GetStorage().Has(j.Spec.GetVolume()) || slices.Contains(started, d.GetId()):
+		case j.volume.OnWorker() && recorded.GetMachine() != j.volume.Machine:
+			message += fmt.Sprintf("; %s follows when all its volumes are here and its old machine is off or drained",
+				d.GetApp().GetApp())
+		default:
 			message += fmt.Sprintf("; %s does not run here yet: restore its other volumes, if it has any, "+
 				"or run \"waypoint up\"", d.GetApp().GetApp())
 		}
