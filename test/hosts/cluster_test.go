@@ -11,7 +11,7 @@ import (
 	"waypoint/test/must"
 )
 
-func TestFromEmptyMachinesToARebootThatNobodyNotices(t *testing.T) {
+func TestFromEmptyMachinesToARebootAndAPowerLoss(t *testing.T) {
 	l := Start(t, Empty)
 
 	began := time.Now()
@@ -42,6 +42,9 @@ func TestFromEmptyMachinesToARebootThatNobodyNotices(t *testing.T) {
 		}
 	}
 	l.Waypoint("machine", "check")
+
+	t.Log("A power loss of all machines needs no human.")
+	powerLossOfAll(t, l)
 }
 
 // longestInstallation returns how long APT has installed packages on the slowest machine.
@@ -56,8 +59,8 @@ func longestInstallation(t *testing.T, l *Lab) (longest time.Duration) {
 	return longest
 }
 
-func TestPowerLossOfAllMachinesNeedsNoHuman(t *testing.T) {
-	l := StartCluster(t)
+// powerLossOfAll cuts the power of all machines under load, after which the cluster must come back by itself.
+func powerLossOfAll(t *testing.T, l *Lab) {
 	stop := l.Visit()
 
 	l.PowerOff("a", "b", "c")

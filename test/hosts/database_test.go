@@ -77,7 +77,7 @@ func TestDatabasesLeaveADrainedMachine(t *testing.T) {
 	lost := slices.DeleteFunc([]string{"a", "b", "c"}, func(name string) bool { return name == survivor })
 	l.PowerOff(lost...)
 	l.Until(2*time.Minute, func() error { return l.wantOutput(`(?s)(dead.*){2}`, "operator", "members", "-stale") })
-	harness.Prints(t, l.Laptop("waypoint", "machine", "recover", "root@"+survivor, approve), 1, "may lack confirmed writes")
+	harness.Prints(t, l.Laptop("waypoint", "machine", "recover", "root@"+survivor, approve), 3, "may lack confirmed writes")
 	l.Waypoint("database", "repair", "cache", "-force")
 	l.redis("append", "word", " alone")
 	l.Waypoint("database", "repair", "db", "-force")

@@ -197,7 +197,7 @@ func TestInitAdoptsAndClosesAClusterWithoutRestartingAnything(t *testing.T) {
 	must.NoError(t, connectAsStranger(l, a, "2377"))
 
 	t.Log("The rules of the first machine let in the nodes whose machines are not adopted yet.")
-	l.Waypoint("machine", "init", "root@a")
+	wantAll(t, l.Waypoint("machine", "init", "root@a"), "The existing swarm keeps its addresses")
 	if connectAsStranger(l, a, "2377") == nil {
 		t.Error("the stranger reaches the swarm's port on the adopted machine")
 	}
@@ -206,7 +206,7 @@ func TestInitAdoptsAndClosesAClusterWithoutRestartingAnything(t *testing.T) {
 	}
 
 	printed := l.Waypoint("machine", "init", "root@a", "root@b", "ubuntu@c")
-	wantAll(t, printed, "adopt it with its data and settings", "The existing swarm keeps its addresses")
+	wantAll(t, printed, "adopt it with its data and settings")
 	for i, m := range l.Machines {
 		if m.Run(running) != before[i] {
 			t.Errorf("the processes or settings of %s have changed", m.Name)
