@@ -99,7 +99,7 @@ func (s *Setup) look(ctx context.Context) (problems Problems) {
 	problems = append(problems, checkPlan(s.survey, s.Plan)...)
 	problems = append(problems, checkNetwork(s.survey, s.Plan, false)...)
 	if s.Plan.MovesSwarm {
-		if err := s.planRestarts(ctx); err != nil {
+		if err := (swarmMove{s}).planRestarts(ctx); err != nil {
 			problems.addf("", "%v", err)
 		}
 	}

@@ -75,8 +75,12 @@ func (p *Plan) moves(m *Machine) bool {
 	return p.MovesSwarm && (m.facts.docker.inSwarm() || m.facts.runnerConfig.values["swarm"] == "true")
 }
 
+// swarmMove has the steps of a move. They do nothing unless the plan moves the swarm.
+type swarmMove struct{ setup *Setup }
+
 // planRestarts finds out what the user must run after a move.
-func (s *Setup) planRestarts(ctx context.Context) error {
+func (mv swarmMove) planRestarts(ctx context.Context) error {
+	s := mv.setup
 	if begun := s.survey.unfinishedMove(); begun != nil {
 		if err := json.Unmarshal([]byte(begun.moveTodo), &s.Plan.Todo); err != nil {
 			return fmt.Errorf("read %s on %s: %w", moveFile, begun.Name, err)
@@ -98,19 +102,21 @@ func (s *Setup) planRestarts(ctx context.Context) error {
 }
 
 // onMoving runs a script on each machine that moves.
-func (s *Setup) onMoving(ctx context.Context, purpose, script string, args ...string) error {
+func (mv swarmMove) onMoving(ctx context.Context, purpose, script string, args ...string) error {
+	s := mv.setup
 	return onEach(filter(s.Plan.Machines, s.Plan.moves), func(m *Machine) error {
 		return s.run(ctx, m.facts, purpose, script, args...)
 	})
 }
 
-// beginMove leaves word on the machines that they move, before the cluster gets its mesh.
-func (s *Setup) beginMove(ctx context.Context) error {
+// begin leaves word on the machines that they move, before the cluster gets its mesh.
+func (mv swarmMove) begin(ctx context.Context) error {
+	s := mv.setup
 	todo, err := json.Marshal(s.Plan.Todo)
 	if err != nil {
 		return err
 	}
-	return s.onMoving(ctx, "write "+moveFile, `write 600 root "$1" "$2"`, moveFile, string(todo))
+	return mv.onMoving(ctx, "write "+moveFile, `write 600 root "$1" "$2"`, moveFile, string(todo))
 }
 
 // drainSwarmScript lets the swarm stop its containers gracefully, because leaving a swarm kills them. Workers cannot do
@@ -135,7 +141,8 @@ const LeaveSwarmScript = `
 [ "$(docker info --format '{{.Swarm.LocalNodeState}}')" = inactive ] || docker swarm leave --force >/dev/null`
 
 // leaveSwarm ends the old swarm, once the mesh works. A repeated run also ends a new swarm that is incomplete.
-func (s *Setup) leaveSwarm(ctx context.Context) (err error) {
+func (mv swarmMove) leaveSwarm(ctx context.Context) (err error) {
+	s := mv.setup
 	if !s.Plan.MovesSwarm {
 		return nil
 	}
@@ -158,18 +165,19 @@ systemctl stop waypoint-runner.service`
 		return err
 	}
 	s.options.Progress("", "stopping all apps and databases")
-	if err := s.onMoving(ctx, "drain the swarm", drainSwarmScript); err != nil {
+	if err := mv.onMoving(ctx, "drain the swarm", drainSwarmScript); err != nil {
 		return err
 	}
-	if err := s.onMoving(ctx, "stop the swarm's containers", stopTasksScript); err != nil {
+	if err := mv.onMoving(ctx, "stop the swarm's containers", stopTasksScript); err != nil {
 		return err
 	}
 	s.options.Progress("", "leaving the old swarm")
-	return s.onMoving(ctx, "leave the old swarm", LeaveSwarmScript)
+	return mv.onMoving(ctx, "leave the old swarm", LeaveSwarmScript)
 }
 
 // makeSwarm lets the first machine make the swarm that startRunners has the others join.
-func (s *Setup) makeSwarm(ctx context.Context) (err error) {
+func (mv swarmMove) makeSwarm(ctx context.Context) (err error) {
+	s := mv.setup
 	first := find(s.Plan.Machines, s.Plan.moves)
 	if first == nil {
 		return nil
@@ -209,8 +217,9 @@ launch restart waypoint-runner.service`
 	})
 }
 
-// finishMove makes sure that the new swarm uses the mesh, and waits until the projects can be deployed into it.
-func (s *Setup) finishMove(ctx context.Context) error {
+// finish makes sure that the new swarm uses the mesh, and waits until the projects can be deployed into it.
+func (mv swarmMove) finish(ctx context.Context) error {
+	s := mv.setup
 	moved := filter(s.Plan.Machines, s.Plan.moves)
 	if len(moved) == 0 {
 		return nil
@@ -237,16 +246,17 @@ func (s *Setup) finishMove(ctx context.Context) error {
 rm -f "$@"
 sync
 systemctl daemon-reload`
-	if err := s.onMoving(ctx, "remove "+moveFile, script, moveFile, NewSwarmSetting); err != nil {
+	if err := mv.onMoving(ctx, "remove "+moveFile, script, moveFile, NewSwarmSetting); err != nil {
 		return err
 	}
-	s.awaitVolumes(ctx, nodes)
+	mv.awaitVolumes(ctx, nodes)
 	return nil
 }
 
 // awaitVolumes waits for a while until the runners have recorded that their volumes are on the nodes with these IDs.
 // It does not fail, because a deployment says what is wrong with its volume.
-func (s *Setup) awaitVolumes(ctx context.Context, nodes []string) {
+func (mv swarmMove) awaitVolumes(ctx context.Context, nodes []string) {
+	s := mv.setup
 	isOutdated := func(record *volumepb.Volume) bool {
 		v := record.GetVolume()
 		hasMoved := slices.ContainsFunc(s.Plan.Machines, func(m *Machine) bool {
