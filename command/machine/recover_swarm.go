@@ -28,9 +28,6 @@ listen=0.0.0.0
 case $addr in *:*) listen='[::]' ;; esac
 docker swarm init --force-new-cluster --advertise-addr "$addr" --listen-addr "$listen:2377" >/dev/null`
 
-// newSwarmSetting lets the runner make a new swarm. It is below /run, so that it cannot outlive a reboot.
-const newSwarmSetting = "/run/systemd/system/waypoint-runner.service.d/recover.conf"
-
 // restartRunner makes the runner look at its engine at once. A runner that has found its swarm broken waits for up to
 // an hour before it tries again.
 const restartRunner = `
@@ -39,11 +36,11 @@ timeout 120 systemctl restart waypoint-runner`
 
 // recoverSwarm returns when a runner on one of the remaining machines manages a swarm.
 func (r *recovery) recoverSwarm(ctx context.Context, c *lifecycle.Cluster, lost []string) error {
-	survivor := r.request.Survivor
-	hosts := map[string]*setup.Host{survivor: r.host}
+	remaining := r.request.Remaining
+	hosts := map[string]*setup.Host{remaining: r.host}
 	maps.Copy(hosts, r.workers)
 	hasManager := false
-	for _, name := range slices.Concat([]string{survivor}, r.request.Reachable) {
+	for _, name := range slices.Concat([]string{remaining}, r.request.Reachable) {
 		m := c.Machine(name).GetMachine()
 		r.progress(name, "recovering the swarm")
 		role, err := hosts[name].Conn.Run(ctx, recoverSwarmScript, cmp.Or(m.GetMeshAddr(), m.GetAddr()))
@@ -70,9 +67,9 @@ func (r *recovery) recoverSwarm(ctx context.Context, c *lifecycle.Cluster, lost 
 [ -f "$1" ] || exit 0
 echo new
 rm -f "$2"` + restartRunner
-	answer, err := r.host.Conn.Run(ctx, script, newSwarmFile, newSwarmSetting)
+	answer, err := r.host.Conn.Run(ctx, script, newSwarmFile, setup.NewSwarmSetting)
 	if err != nil {
-		return fmt.Errorf("%s: restart the runner: %w", survivor, err)
+		return fmt.Errorf("%s: restart the runner: %w", remaining, err)
 	}
 	r.newSwarm = answer == "new"
 	return nil
@@ -80,11 +77,10 @@ rm -f "$2"` + restartRunner
 
 // makeNewSwarm gives up the old swarm, all of whose managers are lost.
 func (r *recovery) makeNewSwarm(ctx context.Context, hosts map[string]*setup.Host) error {
-	survivor := r.request.Survivor
-	r.progress(survivor, "no manager is left: making a new swarm")
-	const leave = `[ "$(docker info --format '{{.Swarm.LocalNodeState}}')" = inactive ] || docker swarm leave --force`
+	remaining := r.request.Remaining
+	r.progress(remaining, "no manager is left: making a new swarm")
 	for name, h := range hosts {
-		if _, err := h.Conn.Run(ctx, leave); err != nil {
+		if _, err := h.Conn.Run(ctx, setup.LeaveSwarmScript); err != nil {
 			return fmt.Errorf("%s: leave the old swarm: %w", name, err)
 		}
 	}
@@ -92,8 +88,8 @@ func (r *recovery) makeNewSwarm(ctx context.Context, hosts map[string]*setup.Hos
 : >"$1"
 mkdir -p "${2%/*}"
 printf '[Service]\nEnvironment=WAYPOINT_SWARM_NEW=true\n' >"$2"` + restartRunner
-	if _, err := r.host.Conn.Run(ctx, script, newSwarmFile, newSwarmSetting); err != nil {
-		return fmt.Errorf("%s: let the runner make a swarm: %w", survivor, err)
+	if _, err := r.host.Conn.Run(ctx, script, newSwarmFile, setup.NewSwarmSetting); err != nil {
+		return fmt.Errorf("%s: let the runner make a swarm: %w", remaining, err)
 	}
 	return nil
 }

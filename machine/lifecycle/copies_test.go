@@ -65,7 +65,7 @@ func TestRecoveryNeverTrustsTheRemainingCopy(t *testing.T) {
 	c := three()
 	v := c.addCopies("b a", "a")
 	c.switchOff("b", "c")
-	plan, err := PlanRecovery(c, RecoveryRequest{Survivor: "a", Now: now()})
+	plan, err := PlanRecovery(c, RecoveryRequest{Remaining: "a", Now: now()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -39,9 +39,11 @@ type Result struct {
 func (s *Setup) Apply(ctx context.Context) (*Result, error) {
 	result := &Result{Plan: s.Plan}
 	remember := func(ctx context.Context) error { return s.remember(ctx, result) }
+	move := swarmMove{s}
 	steps := []func(context.Context) error{
-		s.prepareMachines, s.openFirewalls, s.createCluster, s.saveLogin, s.configureCluster, s.configureURLs, remember,
-		s.startServers, s.startServices, s.startRunners, s.awaitVoters,
+		s.prepareMachines, s.openFirewalls, s.createCluster, s.saveLogin, move.begin, s.configureCluster,
+		s.configureURLs, remember, s.startServers, s.startServices, move.leaveSwarm, move.makeSwarm, s.startRunners,
+		s.awaitVoters, move.finish,
 	}
 	if s.Plan.AwaitsUpgrade {
 		steps = []func(context.Context) error{s.saveLogin, s.configureURLs, remember}
@@ -132,9 +134,12 @@ func (s *Setup) configureCluster(ctx context.Context) error {
 			request.Remote = new(true)
 			request.VolumeCopies = uint32(p.volumeCopies)
 		}
-		if p.mesh() {
-			request.MeshPrefix, request.MeshPort = p.meshPrefix.String(), uint32(p.meshPort)
-		}
+	}
+	if p.addsMesh {
+		request.Network = p.network
+	}
+	if request.Network == machinepb.Network_NETWORK_MESH {
+		request.MeshPrefix, request.MeshPort = p.meshPrefix.String(), uint32(p.meshPort)
 	}
 	if proto.Size(request) == 0 {
 		return nil

@@ -39,6 +39,7 @@ type System struct {
 	runnerLogin, serviceLogin  storedLogin
 	// firstStart is "bootstrap" or "join" if an earlier run has begun the server's first start, and not finished it.
 	firstStart string
+	moveTodo   string // the content of moveFile
 	// volumeDir is the machine service's directory on btrfs, or "".
 	volumeDir string
 }
@@ -168,6 +169,7 @@ unit runner waypoint-runner.service
 unit service waypoint-machine.service
 file serverConfig "$1"
 file runnerConfig "$2"
+file moveTodo ` + moveFile + `
 login runnerLogin "$3"
 login serviceLogin "$4"
 volumes=$(sed -n 's/^` + volumeDirSetting + `=//p' "$4" | tr -d "\"'" | tail -n 1)
@@ -266,6 +268,7 @@ func parseSystem(output string) (*System, error) {
 		runnerLogin:  v.login("runnerLogin"),
 		serviceLogin: v.login("serviceLogin"),
 		firstStart:   v.text("firstStart"),
+		moveTodo:     v.text("moveTodo"),
 		volumeDir:    v.text("volumeDir"),
 		Store:        v.text("store"),
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/amount"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
@@ -136,7 +137,7 @@ func (s service) run(
 	if err != nil {
 		return replaced, err
 	}
-	fmt.Fprintf(output, "service %s: %d instances in the swarm\n", s.Spec.Name, replicas)
+	fmt.Fprintf(output, "service %s: %s in the swarm\n", s.Spec.Name, amount.Count(replicas, "instance"))
 	if writer != "" && replicas > 1 {
 		fmt.Fprintf(output, "all %d instances run on %s, because only one machine can mount their volumes\n",
 			replicas, writer)
