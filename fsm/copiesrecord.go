@@ -149,6 +149,10 @@ func convertDeployments(o *op, v *copiespb.Volume) {
 		row := proto.CloneOf(d)
 		storage := row.GetStorage()
 		used := storage.GetVolumes()[at]
+		// Runners call a plain volume by its source here, and a volume with copies by its name.
+		if shared := slices.Index(storage.GetShared(), "volume "+used.GetSource()); shared >= 0 {
+			storage.Shared[shared] = "volume " + v.GetName()
+		}
 		used.Source, used.Id, used.HasCopies = v.Source(), v.GetId(), true
 		storage.MountedCopies = append(storage.MountedCopies, v.GetId())
 		storage.TiedBy = ""
