@@ -124,3 +124,15 @@ func TestUpBuildsNothingForWrongValues(t *testing.T) {
 		t.Errorf("the build's file: %v; the job's error: %s", err, job.GetError())
 	}
 }
+
+func TestAVolumeBlockMustNameAVolumeOfAnApp(t *testing.T) {
+	deploy := stage("deploy", "docker", `volumes = ["data:/data"]; binds = ["./files/db:/db"]; keep_image_volumes = true`)
+	for name, isKnown := range map[string]bool{"data": true, "dir-files": true, "web-var-lib": true, "dat": false} {
+		// The text ends the app's block, and checkValues ends that of the volume.
+		err := checkValues(t, deploy+"}\nvolume \""+name+"\" {\ncopies = 3", runner.CheckOptions{})
+		refused := err != nil && strings.HasPrefix(err.Error(), `waypoint.hcl:12,8: no app has a volume "`+name)
+		if (isKnown && err != nil) || (!isKnown && !refused) {
+			t.Errorf("volume %s: the error is %v", name, err)
+		}
+	}
+}

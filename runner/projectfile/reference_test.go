@@ -243,7 +243,7 @@ func TestExamplesOfTheReferenceAreValid(t *testing.T) {
 	for _, found := range examples {
 		text := found[1]
 		if !strings.Contains(text, "project =") {
-			if !regexp.MustCompile(`(?m)^(app|variable|database) `).MatchString(text) {
+			if !regexp.MustCompile(`(?m)^(app|variable|database|volume) `).MatchString(text) {
 				text = "app \"web\" {\n" + text + "}\n"
 			}
 			text = "project = \"p\"\n" + text

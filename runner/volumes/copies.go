@@ -329,10 +329,12 @@ func (c *Copies) takeSnapshot(
 		return nil, fmt.Errorf("take a snapshot of a volume: %w", err)
 	}
 	return c.await(ctx, id, limit, func(v *copiespb.Volume) (string, error) {
-		at := slices.IndexFunc(v.GetSnapshots(), func(s *copiespb.Snapshot) bool { return s.GetId() == snapshot.GetId() })
+		isOwn := func(s *copiespb.Snapshot) bool { return s.GetId() == snapshot.GetId() }
+		at := slices.IndexFunc(v.GetSnapshots(), isOwn)
 		switch {
 		case at < 0:
-			return "", errs.New(errs.Conflict, "volume %s has changed its writer during a snapshot: try again", v.GetName())
+			return "", errs.New(errs.Conflict, "volume %s has changed its writer during a snapshot: try again",
+				v.GetName())
 		case v.GetSnapshots()[at].GetRound() == nil:
 			return v.GetWriter() + " to take a snapshot", nil
 		}
@@ -352,7 +354,8 @@ func (c *Copies) await(
 		answer, err := c.API.Get(ctx, &copiespb.GetRequest{Id: id})
 		v := answer.GetVolume()
 		if errs.Is(err, errs.NotFound) || v.GetRemoved() {
-			return nil, errs.New(errs.NotFound, `a volume of this version was removed: deploy the app with "waypoint up"`)
+			return nil, errs.New(errs.NotFound,
+				`a volume of this version was removed: deploy the app with "waypoint up"`)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read the state of a volume: %w", err)

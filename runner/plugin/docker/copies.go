@@ -146,7 +146,7 @@ func (l *locator) provideCopies(ctx context.Context, found layout) error {
 		return nil
 	}
 	if len(l.nodes) == 0 {
-		return errNoCopies(plain[0].Name, l.errNoSwarm())
+		return errNoCopies(plain[0].Name, errNoSwarm(l.Settings.Name))
 	}
 	return l.convert(ctx, plain)
 }
@@ -154,7 +154,7 @@ func (l *locator) provideCopies(ctx context.Context, found layout) error {
 // createCopies creates an empty volume with copies. If that is impossible, and was only the default, the volume is
 // noted as one that stays plain.
 func (l *locator) createCopies(ctx context.Context, name, writer string) error {
-	err := l.errNoSwarm()
+	err := errNoSwarm(l.Settings.Name)
 	if len(l.nodes) > 0 {
 		_, err = l.req.Known.Copies.Create(ctx, name, writer)
 	}
@@ -172,9 +172,8 @@ func (l *locator) createCopies(ctx context.Context, name, writer string) error {
 	return nil
 }
 
-func (l *locator) errNoSwarm() error {
-	return errs.New(errs.Unimplemented, "the Docker engine on %s is not in the swarm of the cluster's machines",
-		l.Settings.Name)
+func errNoSwarm(host string) error {
+	return errs.New(errs.Unimplemented, "the Docker engine on %s is not in the swarm of the cluster's machines", host)
 }
 
 func errNoCopies(name string, why error) error {
@@ -195,7 +194,8 @@ func (found layout) writer() string {
 
 // tying returns those mounts of the deployment that keep it on one machine.
 func (found layout) tying(mounts []mount.Mount) []mount.Mount {
-	followsCopies := slices.ContainsFunc(found.volumes, func(v usedVolume) bool { return v.HasCopies() || v.getsCopies })
+	withCopies := func(v usedVolume) bool { return v.HasCopies() || v.getsCopies }
+	followsCopies := slices.ContainsFunc(found.volumes, withCopies)
 	return slices.DeleteFunc(mounts, func(m mount.Mount) bool {
 		isCreated := func(v usedVolume) bool { return v.isNew && v.getsCopies && v.Source == m.Source }
 		isFree := !ties(m) || slices.ContainsFunc(found.volumes, isCreated)

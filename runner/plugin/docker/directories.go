@@ -147,7 +147,8 @@ func rootOf(b projectBind, all []projectBind, hasVolume func(dir string) bool, a
 
 // directoryPlanner decides what becomes of the relative binds of one deployment.
 type directoryPlanner struct {
-	*locator
+	locator *locator
+	req     *plugin.DeployRequest
 	data    *deploymentData
 	user    string                   // Body.User
 	all     []projectBind            // the binds of all apps in the project file
@@ -163,7 +164,8 @@ func (l *locator) planDirectories(ctx context.Context, body *Body, data *deploym
 	if len(own) == 0 || l.req.Known.Copies == nil {
 		return nil, nil
 	}
-	p := &directoryPlanner{locator: l, data: data, user: body.User, all: slices.Concat(own, l.siblingBinds())}
+	p := &directoryPlanner{locator: l, req: l.req, data: data, user: body.User}
+	p.all = slices.Concat(own, l.siblingBinds())
 	mounts, err := body.mounts(l.req.App)
 	if err != nil {
 		return nil, err
@@ -210,7 +212,7 @@ func (p *directoryPlanner) findVolumes(ctx context.Context) error {
 	for _, b := range p.all {
 		for dir := b.path; b.canBeVolume() && !seen[dir]; dir = path.Dir(dir) {
 			seen[dir] = true
-			v, found, err := p.findCopies(ctx, directoryVolume(dir))
+			v, found, err := p.locator.findCopies(ctx, directoryVolume(dir))
 			if err != nil {
 				return err
 			}
@@ -226,7 +228,7 @@ func (p *directoryPlanner) findVolumes(ctx context.Context) error {
 // again, also not by a job that runs in the user's own directory, because the files there are outdated.
 func (p *directoryPlanner) rootOf(b projectBind) string {
 	hasVolume := func(dir string) bool { return p.volumes[dir].HasCopies() }
-	allowNew := p.req.App.Temporary && len(p.nodes) > 0 && p.earlierProjectDir(b) == ""
+	allowNew := p.req.App.Temporary && len(p.locator.nodes) > 0 && p.earlierProjectDir(b) == ""
 	return rootOf(b, p.all, hasVolume, allowNew)
 }
 
@@ -239,8 +241,8 @@ func (p *directoryPlanner) earlierProjectDir(b projectBind) string {
 		if other.readOnly || !other.canBeVolume() || (!contains && (!isInside || b.readOnly)) {
 			continue
 		}
-		for _, s := range p.services {
-			if !p.isOfWorkspace(s.Spec.Labels) || s.Spec.Labels[engine.LabelApp] != other.app {
+		for _, s := range p.locator.services {
+			if !p.locator.isOfWorkspace(s.Spec.Labels) || s.Spec.Labels[engine.LabelApp] != other.app {
 				continue
 			}
 			for _, m := range s.Mounts() {
@@ -271,7 +273,7 @@ func (p *directoryPlanner) plan(ctx context.Context, b projectBind) (plan bindPl
 	case earlier != "":
 		plan.Bind = b.mountText(earlier+b.path, "")
 		p.printf("./%s stays the directory %s, in which earlier deployments have their data\n", b.path, earlier+b.path)
-	case !b.readOnly || len(p.nodes) == 0 || !filepath.IsLocal(b.path):
+	case !b.readOnly || len(p.locator.nodes) == 0 || !filepath.IsLocal(b.path):
 		return plan, errTemporaryBind(b.text)
 	default:
 		if _, err := os.Stat(filepath.Join(p.req.Known.ProjectDir, b.path)); err != nil {

@@ -32,7 +32,7 @@ func (p *directoryPlanner) createDirectory(ctx context.Context, dir string) (plu
 		return plugin.Volume{}, errDryRun()
 	}
 	name := directoryVolume(dir)
-	if err := p.checkInheritance(name, ownName(p.req.App, name)); err != nil {
+	if err := p.locator.checkInheritance(name, ownName(p.req.App, name)); err != nil {
 		return plugin.Volume{}, err
 	}
 	project, err := os.OpenRoot(p.req.Known.ProjectDir)
@@ -53,7 +53,8 @@ func (p *directoryPlanner) createDirectory(ctx context.Context, dir string) (plu
 		return plugin.Volume{}, errs.New(errs.Invalid, "read ./%s: %w", dir, err)
 	}
 	if len(entries) == 0 {
-		p.printf("./%s becomes the volume %s, which starts empty: the directory is empty, missing or ignored\n", dir, name)
+		p.printf("./%s becomes the volume %s, which starts empty: the directory is empty, missing or ignored\n",
+			dir, name)
 		return p.req.Known.Copies.Create(ctx, name, "")
 	}
 	p.printf("./%s becomes the volume %s, which gets the directory's files this once\n", dir, name)
@@ -62,9 +63,10 @@ func (p *directoryPlanner) createDirectory(ctx context.Context, dir string) (plu
 
 // fillDirectory creates a volume with the files of a directory. They get there through a plain volume of this machine.
 func (p *directoryPlanner) fillDirectory(ctx context.Context, project fs.FS, dir, name string) (plugin.Volume, error) {
-	plain := plugin.Volume{Name: name, Source: ownName(p.req.App, name) + ".waypoint-fill", Host: p.Settings.Name}
+	source := ownName(p.req.App, name) + ".waypoint-fill"
+	plain := plugin.Volume{Name: name, Source: source, Host: p.locator.Settings.Name}
 	remove := func(ctx context.Context) error {
-		_, err := p.Engine.VolumeRemove(ctx, plain.Source, client.VolumeRemoveOptions{})
+		_, err := p.locator.Engine.VolumeRemove(ctx, plain.Source, client.VolumeRemoveOptions{})
 		if err != nil && !errdefs.IsNotFound(err) {
 			return errs.New(errs.Unavailable, "remove volume %s: %w", plain.Source, err)
 		}
@@ -88,15 +90,16 @@ func (p *directoryPlanner) fillDirectory(ctx context.Context, project fs.FS, dir
 // does not get their owners.
 func (p *directoryPlanner) upload(ctx context.Context, project fs.FS, dir, source string) error {
 	const target = "waypoint-fill"
-	image, err := p.Engine.Images.Provide(ctx, p.req.Artifact, p.req.Output)
+	image, err := p.locator.Engine.Images.Provide(ctx, p.req.Artifact, p.req.Output)
 	if err != nil {
 		return err
 	}
 	options := &mount.VolumeOptions{NoCopy: true, Labels: engine.VolumeLabels(p.req.App)}
 	volume := mount.Mount{Type: mount.TypeVolume, Source: source, Target: "/" + target, VolumeOptions: options}
-	return withContainer(ctx, p.Engine, image, []mount.Mount{volume}, func(id string) error {
-		owner := findOwner(ctx, p.Engine, id, cmp.Or(p.user, image.Config.User))
-		return copyFiles(ctx, p.Engine, id, func(w *tar.Writer) error { return writeTree(w, project, dir, target, owner) })
+	return withContainer(ctx, p.locator.Engine, image, []mount.Mount{volume}, func(id string) error {
+		owner := findOwner(ctx, p.locator.Engine, id, cmp.Or(p.user, image.Config.User))
+		write := func(w *tar.Writer) error { return writeTree(w, project, dir, target, owner) }
+		return copyFiles(ctx, p.locator.Engine, id, write)
 	})
 }
 

@@ -16,7 +16,8 @@ const extension = "x-waypoint"
 func (t *translator) writeVolumes(w *writer) {
 	for _, name := range slices.Sorted(maps.Keys(t.project.Volumes)) {
 		settings, found := t.project.Volumes[name].Extensions[extension]
-		onlyForOtherProfiles := mountsVolume(t.project.DisabledServices, name) && !mountsVolume(t.project.Services, name)
+		isMounted := mountsVolume(t.project.Services, name)
+		onlyForOtherProfiles := !isMounted && mountsVolume(t.project.DisabledServices, name)
 		if found && !onlyForOtherProfiles {
 			t.writeVolume(w, name, settings, "volumes", name, extension)
 		}

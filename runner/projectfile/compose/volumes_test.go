@@ -1,0 +1,56 @@
+package compose_test
+
+import (
+	"strings"
+	"testing"
+
+	"waypoint/runner/projectfile"
+)
+
+const withSettings = `services:
+  web:
+    image: shop
+    volumes: ["cache:/cache", "./uploads:/uploads"]
+  tool:
+    image: tool
+    profiles: [tools]
+    volumes: ["scratch:/scratch"]
+volumes:
+  cache:
+    x-waypoint: { copies: "${COPIES:-2}", synchronous: false }
+  scratch:
+    x-waypoint: { copies: 1 }
+x-waypoint:
+  volumes:
+    dir-uploads: { shared: true }
+`
+
+func TestTheExtensionBecomesVolumeBlocks(t *testing.T) {
+	bothWays(t, files{"compose.yaml": withSettings}, nil, func(t *testing.T, p *projectfile.Project) {
+		var got []projectfile.Volume
+		for _, v := range p.Volumes {
+			got = append(got, projectfile.Volume{Name: v.Name, Copies: v.Copies, Asynchronous: v.Asynchronous, Shared: v.Shared})
+		}
+		equal(t, "volumes", got, []projectfile.Volume{
+			{Name: "cache", Copies: 2, Asynchronous: true}, {Name: "dir-uploads", Shared: true},
+		})
+	})
+}
+
+func TestWrongSettingsOfAVolumeAreReportedAtTheirLine(t *testing.T) {
+	for wrong, want := range map[string]string{"sharde: true": "has no setting sharde", "copies: 0": "kept on 1 to"} {
+		dir := folder(t, files{"compose.yaml": strings.Replace(withSettings, "shared: true", wrong, 1)})
+		_, err := projectfile.LoadProject(dir, projectfile.Options{})
+		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "compose.yaml:16") {
+			t.Errorf("%s: the error is %v", wrong, err)
+		}
+	}
+}
+
+func TestARunnerMountsDirectoriesOnlyIfItKeepsThem(t *testing.T) {
+	dir := folder(t, files{"compose.yaml": withSettings})
+	for _, keeps := range []bool{false, true} {
+		p := load(t, dir, projectfile.Options{Temporary: true, KeepsDirectories: keeps})
+		equal(t, "accepted", len(p.App("web").Unsupported) == 0, keeps)
+	}
+}
