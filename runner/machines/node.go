@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -31,15 +30,12 @@ func (j *job) nodes(ctx context.Context) ([]swarm.Node, error) {
 	return found.Items, nil
 }
 
-// findNode returns the ID of a machine's node, or "". A machine that has joined again has left older nodes behind.
+// findNode returns the ID of a machine's node, or "".
 func findNode(nodes []swarm.Node, host string) string {
-	var newest swarm.Node
-	for _, n := range nodes {
-		if strings.EqualFold(n.Description.Hostname, host) && !n.CreatedAt.Before(newest.CreatedAt) {
-			newest = n
-		}
+	if node := engine.NodeNamed(nodes, host); node != nil {
+		return node.ID
 	}
-	return newest.ID
+	return ""
 }
 
 func takesTasks(n swarm.Node) bool {

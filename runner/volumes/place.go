@@ -37,7 +37,7 @@ type placement struct {
 	volumes  map[string]*copiespb.Volume // the volumes that were read last, by ID
 	nodes    map[string]*swarm.Node      // the nodes that have the labels, by the IDs of the volumes
 	revived  map[string]bool             // the IDs of the services that this job has started again
-	finished map[string]bool             // the services that need no more waiting, by their IDs and those of their nodes
+	finished map[string]bool             // the services that are ready, by their ID and that of their node
 }
 
 // Place sends the apps of the workspace to the writers of their volumes, waits until they are ready, and tells the
