@@ -111,9 +111,8 @@ func createCopies(o *op, c *commandpb.CopiesProvide, options *copiespb.Options) 
 	if err := cmp.Or(checkTakesNoPlace(o, v), checkRoomForCopies(o, v)); err != nil {
 		return nil, err
 	}
-	others := slices.DeleteFunc(o.CopiesOfWorkspace(v.GetProject(), v.GetWorkspace()), func(other *copiespb.Volume) bool {
-		return other.GetFill() != nil
-	})
+	isFilling := func(other *copiespb.Volume) bool { return other.GetFill() != nil }
+	others := slices.DeleteFunc(o.CopiesOfWorkspace(v.GetProject(), v.GetWorkspace()), isFilling)
 	if err := world(o, v).Create(v, others); err != nil {
 		return nil, err
 	}
@@ -179,7 +178,8 @@ func checkNoneLeft(o *op, v *copiespb.Volume) error {
 func endFill(o *op, v *copiespb.Volume) error {
 	complete := handover.Current(v, v.GetWriter()).GetFilledPass() == v.GetFill().GetPass()
 	if !complete || v.GetPhase() != copiespb.Volume_PHASE_ACTIVE {
-		return errs.New(errs.Conflict, "pass %d of the fill of volume %s is not complete", v.GetFill().GetPass(), v.GetName())
+		return errs.New(errs.Conflict, "pass %d of the fill of volume %s is not complete",
+			v.GetFill().GetPass(), v.GetName())
 	}
 	if err := checkTakesNoPlace(o, v); err != nil {
 		return err
@@ -197,13 +197,14 @@ func copiesSnapshot(o *op, c *commandpb.CopiesSnapshot) (*commandpb.Result, erro
 		return nil, err
 	}
 	asked := c.GetRequest().GetSnapshot()
-	knownKind := asked.GetKind() >= copiespb.Snapshot_KIND_DEPLOYMENT && asked.GetKind() <= copiespb.Snapshot_KIND_BACKUP
+	kind := asked.GetKind()
+	knownKind := kind >= copiespb.Snapshot_KIND_DEPLOYMENT && kind <= copiespb.Snapshot_KIND_BACKUP
 	switch {
 	case asked.GetId() == "" || !knownKind:
 		return nil, errs.New(errs.Invalid, "a snapshot needs an ID and a known kind")
 	case handover.FindSnapshot(v, asked.GetId()) != nil:
 		return unchanged(v.GetId()), nil
-	case asked.GetKind() == copiespb.Snapshot_KIND_DEPLOYMENT && !hasApp(o.Project(v.GetProject()), asked.GetApp()):
+	case kind == copiespb.Snapshot_KIND_DEPLOYMENT && !hasApp(o.Project(v.GetProject()), asked.GetApp()):
 		return nil, errs.New(errs.NotFound, "project %q has no app %q", v.GetProject(), asked.GetApp())
 	case len(v.GetSnapshots()) >= maxSnapshots:
 		return nil, errs.New(errs.Exhausted, "volume %s has %d snapshots, and gets no more until a job has ended",

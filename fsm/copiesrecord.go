@@ -111,7 +111,9 @@ func adoptCopies(o *op, project *projectpb.Project, p *projectpb.Predecessor) {
 			continue
 		}
 		v := proto.CloneOf(o.Copies(record.GetId()))
-		isLeft := slices.ContainsFunc(p.LeftVolumes(), func(left *deploymentpb.Volume) bool { return standsFor(left, v) })
+		isLeft := slices.ContainsFunc(p.LeftVolumes(), func(left *deploymentpb.Volume) bool {
+			return standsFor(left, v)
+		})
 		if v == nil || isLeft || v.GetProject() != project.GetName() {
 			updateRecord(o, record, nil)
 			continue
@@ -129,7 +131,8 @@ func forgetOutdatedRecords(project *projectpb.Project, p *projectpb.Predecessor)
 		newer := left.GetVolume()
 		if left.GetGeneration() == p.GetGeneration() && newer.GetHasCopies() {
 			saved := project.Volume(newer.GetWorkspace(), newer.GetName())
-			project.Volumes = slices.DeleteFunc(project.Volumes, func(v *deploymentpb.Volume) bool { return v == saved })
+			isSaved := func(v *deploymentpb.Volume) bool { return v == saved }
+			project.Volumes = slices.DeleteFunc(project.Volumes, isSaved)
 		}
 	}
 }

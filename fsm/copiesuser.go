@@ -139,14 +139,16 @@ func checkRemovable(o *op, v *copiespb.Volume) error {
 	for _, d := range o.Deployments(&apppb.Ref{Project: v.GetProject(), Workspace: v.GetWorkspace()}, false, 0) {
 		if mounts(d, v.GetId()) {
 			return errs.New(errs.Conflict, "v%d of app %s mounts volume %s: destroy it first with "+
-				"\"waypoint deployment destroy\" or \"waypoint destroy\"", d.GetSequence(), d.GetApp().GetApp(), v.GetName())
+				"\"waypoint deployment destroy\" or \"waypoint destroy\"",
+				d.GetSequence(), d.GetApp().GetApp(), v.GetName())
 		}
 	}
 	for _, job := range o.JobsOfProject(v.GetProject()) {
 		spec := job.GetSpec()
 		isAboutIt := spec.AboutVolume() && spec.GetWorkspace() == v.GetWorkspace() && spec.GetVolume() == v.GetName()
 		if isAboutIt && !state.JobEnded(job) {
-			return errs.New(errs.Conflict, "job %s works on volume %s: wait for it, or cancel it", job.GetId(), v.GetName())
+			return errs.New(errs.Conflict, "job %s works on volume %s: wait for it, or cancel it",
+				job.GetId(), v.GetName())
 		}
 	}
 	return nil

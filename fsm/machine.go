@@ -195,8 +195,9 @@ func checkStoreKey(o *op, machine *machinepb.Machine) error {
 	for _, other := range o.Machines() {
 		isSame := len(key) > 0 && bytes.Equal(other.GetFacts().GetStore().GetKey(), key)
 		if isSame && other.GetName() != machine.GetName() {
-			return errs.New(errs.Conflict, "machine %s has the key for volumes that %s reports: if %[2]s is a copy of it, "+
-				"delete the copied key, and restart the machine service", other.GetName(), machine.GetName())
+			return errs.New(errs.Conflict, "machine %s has the key for volumes that %s reports: "+
+				"if %[2]s is a copy of it, delete the copied key, and restart the machine service",
+				other.GetName(), machine.GetName())
 		}
 	}
 	return nil

@@ -36,7 +36,7 @@ func TestSameLogResultsInSameState(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		steady, restored := newOldShop(t), emptyMachine(t)
 		if rapid.Bool().Draw(r, "upgraded") {
-			steady = newShop(t).withMachines("m0", "m1")
+			steady = newShop(t).withMachines("m0", "m1").withStores("m0", "m1")
 		}
 		steady.withLocks().withVolume().serveSchedules("cron", reportSpec(pick[deploymentpb.Overlap](drawer{r, steady}, "overlap", 1, 2, 3)))
 		steady.restoreTo(restored)
@@ -133,6 +133,7 @@ func (d drawer) command(earlier []*commandpb.Command) *commandpb.Command {
 		command.Term = pick[uint64](d, "term", term, term, term, term, term-1, 0)
 	}
 	d.setMachineCaller(command)
+	d.setCopiesCaller(command)
 	return command
 }
 
@@ -181,6 +182,9 @@ func (d drawer) kind() proto.Message {
 	}
 	if rapid.IntRange(0, 11).Draw(d.T, "of machines") == 11 {
 		return d.machines()
+	}
+	if rapid.IntRange(0, 7).Draw(d.T, "of volumes with copies") == 7 {
+		return d.copies()
 	}
 	switch rapid.IntRange(0, 3).Draw(d.T, "group") {
 	case 0:

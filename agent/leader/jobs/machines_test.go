@@ -13,6 +13,7 @@ import (
 	"waypoint/api/versionpb"
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/rpc/rpctest"
 )
 
 func (b *bench) attachInSwarm(host, release string, role runnerpb.SwarmRole) string {
@@ -93,4 +94,24 @@ func TestDrainedMachineGetsItsJobsWhenItResumes(t *testing.T) {
 	}
 	b.Do(&commandpb.Command_MachineResume{MachineResume: &commandpb.MachineResume{Name: "b"}})
 	b.running(up)
+}
+
+func TestAJobThatPlacesVolumesWaitsForNothing(t *testing.T) {
+	b := newShop(t)
+	rpctest.Copies(b.Fixture) // Its job goes on running, and has all apps of the workspace.
+	b.attachInSwarm("a", "0.3.0", runnerpb.SwarmRole_SWARM_ROLE_MANAGER)
+	b.attachInSwarm("b", "0.3.0", runnerpb.SwarmRole_SWARM_ROLE_WORKER)
+	c := b.attach("c", func(r *runnerpb.Runner) {
+		r.Host, r.Slots, r.SwarmRole, r.Build = "c", 1, runnerpb.SwarmRole_SWARM_ROLE_MANAGER, &versionpb.Build{Release: "0.3.0"}
+	})
+	b.Lead(&commandpb.Command_CopiesAdvance{CopiesAdvance: &commandpb.CopiesAdvance{Down: []string{"a"}}})
+	busy := aboutMachine("b")
+	b.Lead(busy)
+	b.Lead(&commandpb.Command_JobAssign{JobAssign: &commandpb.JobAssign{Id: busy.JobSubmit.GetId(), RunnerId: c}})
+	b.term(new(atomic.Int64))
+	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_VOLUME_PLACE, Project: "shop", Workspace: "default"}
+	id := b.Lead(&commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: ids.New(), Spec: spec}}).GetIds()[0]
+	if job := b.running(id); job.GetRunnerId() != c {
+		t.Errorf("the job is not on the manager that is up: %v", job)
+	}
 }

@@ -58,7 +58,12 @@ func (s *scan) checkVolumeWithCopies(v *copiespb.Volume) {
 		switch {
 		case at >= 0:
 			s.reportProblem(c.hold, &notifypb.Event{
-				Key: key(c.kind), App: ref, Title: what + c.title, Detail: troubles[at].Text, Impact: c.impact, Next: next,
+				Key:    key(c.kind),
+				App:    ref,
+				Title:  what + c.title,
+				Detail: troubles[at].Text,
+				Impact: c.impact,
+				Next:   next,
 			})
 		case len(troubles) > 0 && troubles[0].Kind == state.TroubleStopped:
 			s.reportUnknown(key(c.kind)) // Only a writer knows how its copies are.

@@ -36,9 +36,12 @@ func (c Config) copies() []family {
 		}, "machine")
 	}
 	return []family{
-		each("waypoint_volume_stopped", "1 if a volume with copies has no writer that can write.", has(state.TroubleStopped)),
-		each("waypoint_volume_alone", "1 if the writer of a volume confirms writes without a copy.", has(state.TroubleAlone)),
-		each("waypoint_volume_behind", "1 if a copy of a volume is behind or does not answer.", has(state.TroubleBehind)),
+		each("waypoint_volume_stopped", "1 if a volume with copies has no writer that can write.",
+			has(state.TroubleStopped)),
+		each("waypoint_volume_alone", "1 if the writer of a volume confirms writes without a copy.",
+			has(state.TroubleAlone)),
+		each("waypoint_volume_behind", "1 if a copy of a volume is behind or does not answer.",
+			has(state.TroubleBehind)),
 		each("waypoint_volume_takeover_timestamp_seconds",
 			"Start of a volume's last handover if that was a takeover, and otherwise 0.", takeoverTime),
 		store("waypoint_volume_store_used_bytes", "Space that a machine's store of volumes uses.",

@@ -16,7 +16,8 @@ func (w World) Create(v *copiespb.Volume, others []*copiespb.Volume) error {
 	isStorable := func(m Machine) bool { return m.Storable }
 	switch {
 	case !slices.ContainsFunc(w.Machines, isStorable):
-		return errs.New(errs.Invalid, "no machine of the cluster can keep volume %s with copies: %s", v.GetName(), remedy)
+		return errs.New(errs.Invalid, "no machine of the cluster can keep volume %s with copies: %s",
+			v.GetName(), remedy)
 	case v.GetWriter() != "" && !w.machine(v.GetWriter()).Storable:
 		return errs.New(errs.Invalid, "volume %s belongs on machine %s, which cannot keep volumes with copies: %s",
 			v.GetName(), v.GetWriter(), remedy)
@@ -61,8 +62,8 @@ func (w World) Move(group []*copiespb.Volume, to string) error {
 	for _, v := range group {
 		switch {
 		case w.Down(v, v.GetWriter()) || Broken(v):
-			return errs.New(errs.Conflict, "the writer %s of volume %s is down or broken, so it cannot hand the volume "+
-				"over: \"waypoint volume list\" says whether a copy takes over by itself; "+
+			return errs.New(errs.Conflict, "the writer %s of volume %s is down or broken, so it cannot hand it over: "+
+				"\"waypoint volume list\" says whether a copy takes over by itself; "+
 				"if none does, add -accept-loss", v.GetWriter(), v.GetName())
 		case v.GetPhase() != active:
 			return errs.New(errs.Conflict, "volume %s is still on its way to %s: wait for that", v.GetName(), home)

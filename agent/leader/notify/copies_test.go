@@ -1,0 +1,39 @@
+package notify
+
+import (
+	"testing"
+	"time"
+
+	"waypoint/api/commandpb"
+	"waypoint/api/copiespb"
+	"waypoint/api/machinepb"
+	"waypoint/rpc/rpctest"
+)
+
+func TestTheTroubleOfAVolumeWithCopiesIsTold(t *testing.T) {
+	simulate(t, func(w *world) {
+		id, _ := rpctest.Copies(w.Fixture)
+		lose := func(names ...string) {
+			w.Lead(&commandpb.Command_CopiesAdvance{CopiesAdvance: &commandpb.CopiesAdvance{Down: names, Lost: names}})
+		}
+		w.addTarget("good")
+		w.hears(soon)
+		lose("a", "b")
+		w.says(w.hears(soon, "Volume data of shop has no writer")[0], "b does not answer", "volume list -project=shop")
+		lose("a")
+		for _, name := range []string{"c", "b"} {
+			rpctest.Hold(w.Fixture, id, name, &copiespb.Holding{Generation: 2, Round: &copiespb.Round{Generation: 1}})
+		}
+		rpctest.Hold(w.Fixture, id, "b", &copiespb.Holding{Generation: 2, Writing: true})
+		w.hears(55*time.Second, "Volume data of shop was taken over by b", "Volume data of shop has a writer again")
+	})
+}
+
+func TestAStoreThatFillsIsTold(t *testing.T) {
+	simulate(t, func(w *world) {
+		rpctest.Copies(w.Fixture)
+		w.addTarget("good")
+		w.Report("b", &machinepb.Facts{BootId: "boot1", Store: &copiespb.StoreFacts{UsedBytes: 90, LimitBytes: 100}})
+		w.says(w.hears(soon, "The store of volumes on b needs attention")[0], "nearly full")
+	})
+}
