@@ -4,8 +4,9 @@
 // 	protoc        (unknown)
 // source: api/linkpb/link.proto
 
-// Package waypoint.link is what the machine service answers on its own port, about volumes with copies. Callers have
-// no tokens: machines are known by their keys, and servers by their certificates.
+// Package machinelink is what the machine service answers on its own port, about volumes with copies. It is not below
+// "waypoint", because no server answers it, and its methods have no policies: machines are known by their keys, and
+// servers by their certificates.
 
 package linkpb
 
@@ -296,28 +297,28 @@ var File_api_linkpb_link_proto protoreflect.FileDescriptor
 
 const file_api_linkpb_link_proto_rawDesc = "" +
 	"\n" +
-	"\x15api/linkpb/link.proto\x12\rwaypoint.link\x1a\x19api/copiespb/copies.proto\"N\n" +
+	"\x15api/linkpb/link.proto\x12\vmachinelink\x1a\x19api/copiespb/copies.proto\"N\n" +
 	"\x03Ref\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x17\n" +
-	"\aboot_id\x18\x03 \x01(\tR\x06bootId\"J\n" +
-	"\x05Piece\x12-\n" +
-	"\x06header\x18\x01 \x01(\v2\x15.waypoint.link.HeaderR\x06header\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"\xbe\x01\n" +
-	"\x06Header\x12*\n" +
-	"\x06volume\x18\x01 \x01(\v2\x12.waypoint.link.RefR\x06volume\x12,\n" +
+	"\aboot_id\x18\x03 \x01(\tR\x06bootId\"H\n" +
+	"\x05Piece\x12+\n" +
+	"\x06header\x18\x01 \x01(\v2\x13.machinelink.HeaderR\x06header\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"\xbc\x01\n" +
+	"\x06Header\x12(\n" +
+	"\x06volume\x18\x01 \x01(\v2\x10.machinelink.RefR\x06volume\x12,\n" +
 	"\x05round\x18\x02 \x01(\v2\x16.waypoint.copies.RoundR\x05round\x12.\n" +
 	"\x06parent\x18\x03 \x01(\v2\x16.waypoint.copies.RoundR\x06parent\x12*\n" +
 	"\x04keep\x18\x04 \x03(\v2\x16.waypoint.copies.RoundR\x04keep\"@\n" +
 	"\x0eRoundsResponse\x12.\n" +
 	"\x06rounds\x18\x01 \x03(\v2\x16.waypoint.copies.RoundR\x06rounds\"\x11\n" +
-	"\x0fConfirmResponse2\xcb\x01\n" +
-	"\vLinkService\x12;\n" +
-	"\x06Rounds\x12\x12.waypoint.link.Ref\x1a\x1d.waypoint.link.RoundsResponse\x12@\n" +
-	"\aReceive\x12\x14.waypoint.link.Piece\x1a\x1d.waypoint.link.RoundsResponse(\x01\x12=\n" +
-	"\aConfirm\x12\x12.waypoint.link.Ref\x1a\x1e.waypoint.link.ConfirmResponseB\x15Z\x13waypoint/api/linkpbb\x06proto3"
+	"\x0fConfirmResponse2\xbf\x01\n" +
+	"\vLinkService\x127\n" +
+	"\x06Rounds\x12\x10.machinelink.Ref\x1a\x1b.machinelink.RoundsResponse\x12<\n" +
+	"\aReceive\x12\x12.machinelink.Piece\x1a\x1b.machinelink.RoundsResponse(\x01\x129\n" +
+	"\aConfirm\x12\x10.machinelink.Ref\x1a\x1c.machinelink.ConfirmResponseB\x15Z\x13waypoint/api/linkpbb\x06proto3"
 
 var (
 	file_api_linkpb_link_proto_rawDescOnce sync.Once
@@ -333,26 +334,26 @@ func file_api_linkpb_link_proto_rawDescGZIP() []byte {
 
 var file_api_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_api_linkpb_link_proto_goTypes = []any{
-	(*Ref)(nil),             // 0: waypoint.link.Ref
-	(*Piece)(nil),           // 1: waypoint.link.Piece
-	(*Header)(nil),          // 2: waypoint.link.Header
-	(*RoundsResponse)(nil),  // 3: waypoint.link.RoundsResponse
-	(*ConfirmResponse)(nil), // 4: waypoint.link.ConfirmResponse
+	(*Ref)(nil),             // 0: machinelink.Ref
+	(*Piece)(nil),           // 1: machinelink.Piece
+	(*Header)(nil),          // 2: machinelink.Header
+	(*RoundsResponse)(nil),  // 3: machinelink.RoundsResponse
+	(*ConfirmResponse)(nil), // 4: machinelink.ConfirmResponse
 	(*copiespb.Round)(nil),  // 5: waypoint.copies.Round
 }
 var file_api_linkpb_link_proto_depIdxs = []int32{
-	2, // 0: waypoint.link.Piece.header:type_name -> waypoint.link.Header
-	0, // 1: waypoint.link.Header.volume:type_name -> waypoint.link.Ref
-	5, // 2: waypoint.link.Header.round:type_name -> waypoint.copies.Round
-	5, // 3: waypoint.link.Header.parent:type_name -> waypoint.copies.Round
-	5, // 4: waypoint.link.Header.keep:type_name -> waypoint.copies.Round
-	5, // 5: waypoint.link.RoundsResponse.rounds:type_name -> waypoint.copies.Round
-	0, // 6: waypoint.link.LinkService.Rounds:input_type -> waypoint.link.Ref
-	1, // 7: waypoint.link.LinkService.Receive:input_type -> waypoint.link.Piece
-	0, // 8: waypoint.link.LinkService.Confirm:input_type -> waypoint.link.Ref
-	3, // 9: waypoint.link.LinkService.Rounds:output_type -> waypoint.link.RoundsResponse
-	3, // 10: waypoint.link.LinkService.Receive:output_type -> waypoint.link.RoundsResponse
-	4, // 11: waypoint.link.LinkService.Confirm:output_type -> waypoint.link.ConfirmResponse
+	2, // 0: machinelink.Piece.header:type_name -> machinelink.Header
+	0, // 1: machinelink.Header.volume:type_name -> machinelink.Ref
+	5, // 2: machinelink.Header.round:type_name -> waypoint.copies.Round
+	5, // 3: machinelink.Header.parent:type_name -> waypoint.copies.Round
+	5, // 4: machinelink.Header.keep:type_name -> waypoint.copies.Round
+	5, // 5: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
+	0, // 6: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
+	1, // 7: machinelink.LinkService.Receive:input_type -> machinelink.Piece
+	0, // 8: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
+	3, // 9: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
+	3, // 10: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
+	4, // 11: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
 	9, // [9:12] is the sub-list for method output_type
 	6, // [6:9] is the sub-list for method input_type
 	6, // [6:6] is the sub-list for extension type_name

@@ -4,8 +4,9 @@
 // - protoc             (unknown)
 // source: api/linkpb/link.proto
 
-// Package waypoint.link is what the machine service answers on its own port, about volumes with copies. Callers have
-// no tokens: machines are known by their keys, and servers by their certificates.
+// Package machinelink is what the machine service answers on its own port, about volumes with copies. It is not below
+// "waypoint", because no server answers it, and its methods have no policies: machines are known by their keys, and
+// servers by their certificates.
 
 package linkpb
 
@@ -22,9 +23,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	LinkService_Rounds_FullMethodName  = "/waypoint.link.LinkService/Rounds"
-	LinkService_Receive_FullMethodName = "/waypoint.link.LinkService/Receive"
-	LinkService_Confirm_FullMethodName = "/waypoint.link.LinkService/Confirm"
+	LinkService_Rounds_FullMethodName  = "/machinelink.LinkService/Rounds"
+	LinkService_Receive_FullMethodName = "/machinelink.LinkService/Receive"
+	LinkService_Confirm_FullMethodName = "/machinelink.LinkService/Confirm"
 )
 
 // LinkServiceClient is the client API for LinkService service.
@@ -179,7 +180,7 @@ func _LinkService_Confirm_Handler(srv interface{}, ctx context.Context, dec func
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
 var LinkService_ServiceDesc = grpc.ServiceDesc{
-	ServiceName: "waypoint.link.LinkService",
+	ServiceName: "machinelink.LinkService",
 	HandlerType: (*LinkServiceServer)(nil),
 	Methods: []grpc.MethodDesc{
 		{

@@ -21,6 +21,7 @@ import (
 	_ "waypoint/api/hostnamepb"
 	_ "waypoint/api/imagepb"
 	_ "waypoint/api/jobpb"
+	_ "waypoint/api/linkpb"
 	_ "waypoint/api/lockpb"
 	_ "waypoint/api/loghistorypb"
 	_ "waypoint/api/logspb"
