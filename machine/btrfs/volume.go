@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"waypoint/errs"
+	"waypoint/internal/clock"
 )
 
 const (
@@ -196,7 +197,7 @@ func (v *Volume) SetAside(generation uint64) error {
 		return err
 	}
 	// The name changes first, so that a power cut cannot leave a live subvolume that is read-only.
-	path := filepath.Join(v.Dir(), fmt.Sprintf(asideFormat, generation, time.Now().Unix()))
+	path := filepath.Join(v.Dir(), fmt.Sprintf(asideFormat, generation, clock.Now().Unix()))
 	if err := os.Rename(v.LivePath(generation), path); err != nil {
 		return err
 	}

@@ -85,7 +85,8 @@ func bans() []ban {
 		{"api", "* -api", "messages know no code"},
 		{"errs internal protocol version" + notFeatures, aboveBase, "a package that every layer uses knows no layer"},
 		{
-			"internal -internal/access -internal/backup -internal/bulk -internal/logs -internal/sockopt -internal/token" + notFeatures,
+			"internal -internal/access -internal/backup -internal/bulk -internal/link -internal/logs " +
+				"-internal/sockopt -internal/token" + notFeatures,
 			"* -internal internal/access internal/backup internal/logs" + features,
 			"the small tools know nothing of Waypoint",
 		},
@@ -188,10 +189,11 @@ func longFunctions() map[string]string {
 // manyFields are types that may have more fields than others, and why.
 func manyFields() map[string]string {
 	return map[string]string{
-		"agent.Agent":      "a field for each part of a server",
-		"agent.Config":     "a field for each setting of a server",
-		"cluster.Config":   "the settings of a node, and what its caller plugs in",
-		"fsm/state.tables": "a field for each table",
+		"agent.Agent":          "a field for each part of a server",
+		"agent.Config":         "a field for each setting of a server",
+		"cluster.Config":       "the settings of a node, and what its caller plugs in",
+		"fsm/state.tables":     "a field for each table",
+		"machine/setup.System": "a field for each fact that one script finds on a machine",
 	}
 }
 
