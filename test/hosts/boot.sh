@@ -1,5 +1,5 @@
 # The part of the script "lab" that boots a machine. All machines share the kernel of the real one, so they can write
-# only the kernel settings of their own network, and have no devices but the harmless ones.
+# only the kernel settings of their own network, and have no devices but the harmless ones and their own loop devices.
 # shellcheck disable=SC2154 # the script "lab" sets the variables
 
 # withheld lists the capabilities that would reach the real machine's clock, modules, devices and logs. A machine keeps
@@ -32,17 +32,13 @@ boot() {
 	mount -t tmpfs -o mode=755 tmpfs "$root/dev"
 	mkdir "$root"/dev/{net,pts,shm}
 	cp --archive /dev/{null,zero,full,random,urandom,tty} "$root/dev"
+	# There is no udev, so the machine service makes the node of the loop device that it gets.
+	mknod --mode=600 "$root/dev/btrfs-control" c 10 234
+	mknod --mode=600 "$root/dev/loop-control" c 10 237
 	mknod --mode=666 "$root/dev/net/tun" c 10 200
 	mount -t devpts -o newinstance,ptmxmode=666,mode=620,gid=5 devpts "$root/dev/pts"
 	ln -s pts/ptmx "$root/dev/ptmx"
 	cat /proc/sys/kernel/random/uuid >"$root/run/boot_id"
-	# systemd mounts /proc anew for a unit with a sandbox, which would undo what start_systemd does there.
-	install -D --mode=644 /dev/stdin "$root/run/systemd/system/waypoint-machine.service.d/lab.conf" <<-EOS
-		[Service]
-		BindReadOnlyPaths=/run/boot_id:/proc/sys/kernel/random/boot_id
-		ReadOnlyPaths=/proc/sys
-		ReadWritePaths=/proc/sys/net
-	EOS
 	echo $$ >"$LAB/$1.pid"
 	exec unshare --pid --mount --fork --kill-child "$here/lab" start_systemd "$1"
 }

@@ -48,9 +48,12 @@ fill_disk() {
 # loop_of NAME prints the device of a machine's disk, if that is mounted.
 loop_of() { losetup --noheadings --output=NAME --associated="$LAB/$1.disk"; }
 
+# disk_is_free NAME succeeds once nothing holds a machine's disk. Then the loop device of its store of volumes is gone
+# too, and the kernel has forgotten that btrfs, which it could not mount a second time.
 disk_is_free() { [[ -z $(loop_of "$1") ]]; }
 
-# cut_disk NAME keeps a disk from taking any more writes, including those that wait in the cache.
+# cut_disk NAME keeps a disk from taking any more writes, including those that wait in the cache. This also holds
+# for a store of volumes, which is a file on that disk.
 cut_disk() { stopped "$1/os" || unshare --mount "$here/lab" shut_down_disk "$1"; }
 
 shut_down_disk() {
