@@ -22,6 +22,9 @@ func (l *Lab) Dial(ctx context.Context, network, addr string) (net.Conn, error) 
 	return l.dialFrom(ctx, "laptop", network, addr)
 }
 
+// Dialer returns the function Dial for a lab that the script "lab" has started in a directory.
+func Dialer(dir string) DialFunc { return (&Lab{dir: dir}).Dial }
+
 // DialAsStranger is like Dial for the host at StrangerAddr.
 func (l *Lab) DialAsStranger(ctx context.Context, network, addr string) (net.Conn, error) {
 	return l.dialFrom(ctx, "stranger", network, addr)

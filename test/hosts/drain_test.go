@@ -22,6 +22,9 @@ import (
 // drainProject has the apps that a drain treats differently. The app "single" is ready only after some seconds, and
 // "files" writes to its volume when it is stopped.
 const drainProject = `project = "mix"
+volume "uploads" {
+  copies = 1
+}
 app "single" {
   build {
     use "docker" {}

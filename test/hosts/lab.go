@@ -32,6 +32,8 @@ const (
 
 	// envPrograms names a folder with the programs under test. Main builds them if it is not set.
 	envPrograms = "WAYPOINT_TEST_PROGRAMS"
+	// envTags has build tags that put bugs into those programs, to show that the tests find them.
+	envTags = "FAULTS_TAGS"
 )
 
 // Main is for TestMain. It builds the programs under test, and returns the exit code of run.
@@ -39,9 +41,10 @@ func Main(run func() int) int {
 	if os.Getenv(envPrograms) != "" {
 		return run()
 	}
+	tags := strings.Fields(os.Getenv(envTags))
 	programs, err := filepath.Abs("../../bin/hosts")
 	if err == nil {
-		err = errors.Join(os.RemoveAll(programs), harness.Build(programs), os.Setenv(envPrograms, programs))
+		err = errors.Join(os.RemoveAll(programs), harness.Build(programs, tags...), os.Setenv(envPrograms, programs))
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -58,9 +61,9 @@ type Image string
 
 const (
 	// Empty has systemd, sshd and sudo. Its APT source has Docker, nftables, Git, the tools of btrfs and WireGuard,
-	// ufw, firewalld, systemd-resolved, curl, tcpdump, iperf3 and ping.
+	// rsync, ufw, firewalld, systemd-resolved, curl, tcpdump, iperf3 and ping.
 	Empty Image = "empty"
-	// Ready also has Docker, nftables, Git and the tools of btrfs installed, which saves a test much time.
+	// Ready also has Docker, nftables, Git, rsync and the tools of btrfs installed, which saves a test much time.
 	Ready Image = "ready"
 )
 
@@ -68,7 +71,8 @@ const (
 //
 // The laptop has waypoint and ssh, but neither Docker nor Go. It knows the machines as the hosts a to i of its ssh
 // configuration. Its key is good for the users root, ubuntu, who may use sudo, and guest, who may not. The Docker
-// engine of each machine has stand-ins for the images busybox, golang, postgres, redis and restic.
+// engine of each machine has stand-ins for the images busybox, golang, postgres, redis, restic, php, wordpress and
+// mariadb.
 //
 // The methods of a Lab and its machines end the test if they fail, unless they return an error or a command.
 type Lab struct {
@@ -139,11 +143,14 @@ func Output(cmd *exec.Cmd) (string, error) {
 func (l *Lab) Add(image Image, names ...string) {
 	l.t.Helper()
 	for _, name := range names {
-		l.Machines = append(l.Machines, &Machine{Name: name, Addr: fmt.Sprint(network, name[0]-'a'+1), lab: l})
+		l.Machines = append(l.Machines, &Machine{Name: name, Addr: Addr(name), lab: l})
 	}
 	l.do(append([]string{"new", string(image)}, names...)...)
 	l.PowerOn(names...)
 }
+
+// Addr returns the IP address of the machine with a name.
+func Addr(name string) string { return fmt.Sprint(network, name[0]-'a'+1) }
 
 // Machine returns the machine with a name.
 func (l *Lab) Machine(name string) *Machine {

@@ -198,6 +198,11 @@ func request(ctx context.Context, client *http.Client, method, url, form string,
 		return "", err
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	return Send(client, req, status)
+}
+
+// Send sends a request, and returns the whole body of the response, which must have the status.
+func Send(client *http.Client, req *http.Request, status int) (string, error) {
 	resp, err := client.Do(req)
 	if err != nil {
 		return "", err
@@ -205,7 +210,7 @@ func request(ctx context.Context, client *http.Client, method, url, form string,
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode != status {
-		err = fmt.Errorf("%s %s: %s: %.100q", method, url, resp.Status, body)
+		err = fmt.Errorf("%s %s: %s: %.200q", req.Method, req.URL, resp.Status, body)
 	}
 	return string(body), err
 }

@@ -1,5 +1,9 @@
 project = "files"
 
+volume "uploads" {
+  copies = 1
+}
+
 app "store" {
   build {
     use "docker" {}

@@ -1,0 +1,134 @@
+//go:build hosts
+
+package hosts
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"waypoint/test/harness"
+	"waypoint/test/must"
+)
+
+// TestCostOfCopies measures the figures of docs/reference/performance.md, and fails if one misses its target. The same
+// app runs twice on one machine, with a plain volume and with one that has copies, and the two take turns.
+func TestCostOfCopies(t *testing.T) {
+	l := Start(t, Ready)
+	l.Init()
+	testCost(l)
+}
+
+func testCost(l *Lab) {
+	writer := l.Machine("a")
+	plain := deployNotes(l, "without", "copies = 1", "", "-host=a")
+	cpuWithout := idleCPU(l, writer)
+	if _, err := writer.Try("findmnt " + store); err == nil {
+		l.t.Error("a cluster without volumes with copies has a store")
+	}
+	copied := deployNotes(l, "with", "", "")
+	moveTo(l, copied.project, writer.Name)
+
+	with, without := compare(l, "ms for a GET", plain, copied, func(s *site, client *http.Client) float64 {
+		return latency(l, 300, func() error {
+			_, err := get(l.t.Context(), client, urlOf(s.project))
+			return err
+		})
+	})
+	if with > 1.25*without {
+		l.t.Error("a GET must be as fast as with a plain volume")
+	}
+	with, without = compare(l, "ms for a POST", plain, copied, func(s *site, client *http.Client) float64 {
+		return latency(l, 40, func() error { return s.write(l.t.Context(), client) })
+	})
+	if with > without+150 {
+		l.t.Error("a POST may wait 150 ms longer than with a plain volume")
+	}
+	with, without = compare(l, "POSTs a second of 32 writers", plain, copied, func(s *site, client *http.Client) float64 {
+		return rate(l, 32, func() error { return s.write(l.t.Context(), client) })
+	})
+	if with < min(without/2, 200) {
+		l.t.Error("32 writers must reach half of their rate with a plain volume, or 200 a second")
+	}
+	copied.wantAll(l)
+
+	// btrfs cleans up after the deleted snapshots for a while.
+	const written = `cat /sys/block/$(basename $(findmnt -no SOURCE ` + store + `))/stat | awk '{ print $7 }'`
+	var cpuWith float64
+	l.Until(5*time.Minute, func() error {
+		before := writer.Run(written)
+		cpuWith = idleCPU(l, writer)
+		if writer.Run(written) != before {
+			return errors.New("the store of an idle volume is written to")
+		}
+		return nil
+	})
+	l.t.Logf("%% of a core for an idle machine service: %.2f without a store, %.2f with a volume", cpuWithout, cpuWith)
+	if cpuWith > cpuWithout+0.5 {
+		l.t.Error("an idle volume must cost no CPU time")
+	}
+}
+
+// compare measures two sites in turns, through the edge of the writer's machine. It returns the medians with
+// copies and without.
+func compare(l *Lab, unit string, plain, copied *site, measure func(*site, *http.Client) float64) (float64, float64) {
+	client := DialFunc(l.Dial).clientOf(l.Machine("a").Addr)
+	transport := client.Transport.(*http.Transport)
+	transport.DisableKeepAlives, transport.MaxIdleConnsPerHost = false, 32
+	defer client.CloseIdleConnections()
+
+	var ofPlain, ofCopied, ratios []float64
+	for turn := range 4 {
+		without, with := measure(plain, client), measure(copied, client)
+		if turn > 0 { // In the first turn, Apache starts its processes.
+			ofPlain, ofCopied, ratios = append(ofPlain, without), append(ofCopied, with), append(ratios, with/without)
+		}
+	}
+	with, without := median(ofCopied), median(ofPlain)
+	l.t.Logf("%s: %.1f with a plain volume, %.1f with copies; ratio %.2f (%.2f to %.2f)",
+		unit, without, with, median(ratios), slices.Min(ratios), slices.Max(ratios))
+	return with, without
+}
+
+// latency sends n requests one after the other, and returns their median time in milliseconds.
+func latency(l *Lab, n int, send func() error) float64 {
+	var times []float64
+	for range n {
+		began := time.Now()
+		must.NoError(l.t, send())
+		times = append(times, time.Since(began).Seconds()*1000)
+	}
+	return median(times)
+}
+
+// rate returns how many requests some clients complete in a second.
+func rate(l *Lab, clients int, send func() error) float64 {
+	var running sync.WaitGroup
+	var completed atomic.Int64
+	began := time.Now()
+	for range clients {
+		running.Go(func() {
+			for time.Since(began) < 5*time.Second {
+				if err := send(); err != nil {
+					l.t.Error(err)
+					return
+				}
+				completed.Add(1)
+			}
+		})
+	}
+	running.Wait()
+	return float64(completed.Load()) / time.Since(began).Seconds()
+}
+
+// idleCPU returns the percentage of a core that a machine's service and its children use, while the test waits.
+func idleCPU(l *Lab, m *Machine) float64 {
+	const used, span = "cat /sys/fs/cgroup/system.slice/waypoint-machine.service/cpu.stat", 20 * time.Second
+	before := measure(l.t, m, used, `usage_usec (\d+)`)
+	must.NoError(l.t, harness.Pause(l.t.Context(), span))
+	return (measure(l.t, m, used, `usage_usec (\d+)`) - before) / float64(span.Microseconds()) * 100
+}
