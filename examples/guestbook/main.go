@@ -1,4 +1,5 @@
 // Guestbook is a web app that keeps its entries in the PostgreSQL at DATABASE_URL, and listens on PORT.
+// If the directory /pictures exists, an entry can have a picture, which is a file there.
 // It knows nothing about replicas or failover. Like any app whose database may restart, it tries again when it has lost
 // its connection, unless that could make an entry twice.
 package main
@@ -9,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"html/template"
+	"io"
 	"log"
 	"net/http"
 	"os"
@@ -28,6 +30,9 @@ const (
 	timeout      = 5 * time.Second  // for one attempt at a request
 	retryTimeout = 10 * time.Second // after which no further attempt begins
 	retryPause   = 100 * time.Millisecond
+
+	pictures = "/pictures" // has a file for each picture, named by the ID of its entry
+	maxForm  = 4 << 20     // bytes
 )
 
 // errCommit marks a commit without an answer. The entry may exist, so the request must not be repeated.
@@ -56,17 +61,20 @@ const page = `<!doctype html>
   button { justify-self: start; margin: .5rem 0 1.5rem }
   article { border-top: 1px solid #8886; padding: .8rem 0 }
   article p { margin: 0 }
+  img { max-width: 100%; max-height: 12rem }
   time { float: right; opacity: .7 }
 </style>
 <h1>Guestbook</h1>
 <p>{{.Count}} {{if eq .Count 1}}entry{{else}}entries{{end}}</p>
-<form method="post">
+<form method="post" enctype="multipart/form-data">
   <label>Name <input name="name" maxlength="80" required></label>
   <label>Message <input name="message" maxlength="500"></label>
+  {{if .TakesPictures}}<label>Picture <input name="picture" type="file" accept="image/*"></label>{{end}}
   <button>Sign</button>
 </form>
 {{range .Newest -}}
-<article><b>{{.Name}}</b> <time>{{.Created.UTC.Format "2 Jan 15:04:05 MST"}}</time><p>{{.Message}}</p></article>
+<article><b>{{.Name}}</b> <time>{{.Created.UTC.Format "2 Jan 15:04:05 MST"}}</time><p>{{.Message}}</p>
+{{- if .HasPicture}}<img src="/pictures/{{.ID}}" alt="A picture from {{.Name}}">{{end}}</article>
 {{end -}}
 </html>
 `
@@ -75,6 +83,15 @@ type entry struct {
 	ID            int64
 	Name, Message string
 	Created       time.Time
+}
+
+func (e entry) HasPicture() bool { return exists(picturePath(e.ID)) }
+
+func picturePath(id int64) string { return fmt.Sprintf("%s/%d", pictures, id) }
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
 }
 
 type guestbook struct {
@@ -106,6 +123,7 @@ func run(ctx context.Context) error {
 	mux.Handle("GET /{$}", g.withDatabase(g.show))
 	mux.Handle("POST /{$}", g.withDatabase(g.sign))
 	mux.Handle("GET /entries", g.withDatabase(g.list))
+	mux.Handle("GET /pictures/{id}", http.StripPrefix("/pictures", http.FileServer(http.Dir(pictures))))
 	// Restarting the app would not bring the database back.
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 
@@ -127,8 +145,9 @@ type handler func(http.ResponseWriter, *http.Request) error
 // withDatabase repeats a handler while the database is away, and responds to its last error.
 func (g *guestbook) withDatabase(handle handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		r.Body = http.MaxBytesReader(w, r.Body, 16<<10)
-		_ = r.ParseForm() // The body can be read only once. A form that is broken has no name, and is refused for that.
+		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
+		// The body can be read only once. A form that is broken has no name, and is refused for that.
+		_ = r.ParseMultipartForm(maxForm)
 		deadline := time.Now().Add(retryTimeout)
 		err := g.attempt(w, r, handle)
 		for err != nil && !errors.Is(err, errCommit) && r.Context().Err() == nil && time.Now().Before(deadline) {
@@ -172,7 +191,8 @@ func (g *guestbook) show(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	_ = g.page.Execute(w, map[string]any{"Count": count, "Newest": newest}) // It fails only if the visitor has left.
+	data := map[string]any{"Count": count, "Newest": newest, "TakesPictures": exists(pictures)}
+	_ = g.page.Execute(w, data) // It fails only if the visitor has left.
 	return nil
 }
 
@@ -183,12 +203,17 @@ func (g *guestbook) sign(w http.ResponseWriter, r *http.Request) error {
 		http.Error(w, "Give a name of at most 80 characters and a message of at most 500, each on one line.", http.StatusBadRequest)
 		return nil
 	}
-	err := g.db.AcquireFunc(r.Context(), func(conn *pgxpool.Conn) error {
+	picture, err := readPicture(r)
+	if err != nil {
+		http.Error(w, "The picture is refused: "+err.Error(), http.StatusBadRequest)
+		return nil
+	}
+	err = g.db.AcquireFunc(r.Context(), func(conn *pgxpool.Conn) error {
 		// A canceled query costs its connection. After an outage, the requests that have waited longest are about to be
 		// given up, and would cost one after the other.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), timeout)
 		defer cancel()
-		return insert(ctx, conn, name, message)
+		return insert(ctx, conn, name, message, picture)
 	})
 	if err != nil {
 		return err
@@ -197,15 +222,44 @@ func (g *guestbook) sign(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+// readPicture returns the picture in a form, or nil if the form has none.
+func readPicture(r *http.Request) ([]byte, error) {
+	file, _, err := r.FormFile("picture")
+	if errors.Is(err, http.ErrMissingFile) || errors.Is(err, http.ErrNotMultipart) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	picture, err := io.ReadAll(file)
+	switch {
+	case err != nil:
+		return nil, err
+	case !exists(pictures):
+		return nil, errors.New("this guestbook has no directory for pictures")
+	case !strings.HasPrefix(http.DetectContentType(picture), "image/"):
+		return nil, errors.New("the file is not an image")
+	}
+	return picture, nil
+}
+
 // insert uses a transaction, so that a failure before its commit certainly leaves no entry.
-func insert(ctx context.Context, conn *pgxpool.Conn, name, message string) error {
+func insert(ctx context.Context, conn *pgxpool.Conn, name, message string, picture []byte) error {
 	tx, err := conn.Begin(ctx)
 	if err != nil {
 		return err
 	}
 	defer tx.Rollback(ctx)
-	if _, err := tx.Exec(ctx, "INSERT INTO entries (name, message) VALUES ($1, $2)", name, message); err != nil {
+	var id int64
+	row := tx.QueryRow(ctx, "INSERT INTO entries (name, message) VALUES ($1, $2) RETURNING id", name, message)
+	if err := row.Scan(&id); err != nil {
 		return err
+	}
+	if picture != nil {
+		if err := os.WriteFile(picturePath(id), picture, 0o644); err != nil {
+			return err
+		}
 	}
 	if err := tx.Commit(ctx); err != nil {
 		return fmt.Errorf("%w: %w", errCommit, err)
