@@ -62,12 +62,14 @@ demo-upgrade: setup-demo build ## the same, but upgrade the servers one after th
 	@exec bin/tools/demo upgrade
 
 .PHONY: demo-machines
-demo-machines: setup-machines build ## as root: three machines with Docker run an app and its database, and the primary's is switched off
+demo-machines: setup-hosts build ## as root: three machines run an app with a database and a volume, and the one that writes is switched off
+	@test/hosts/setup
 	@go build -o bin/tools/demo ./scripts/demo
 	@exec bin/tools/demo machines
 
 .PHONY: record
-record: setup-machines build ## as root: record "make demo-machines" for the README
+record: setup-hosts build ## as root: record "make demo-machines" for the README
+	test/hosts/setup
 	go build -o bin/tools/demo ./scripts/demo
 	go run ./scripts/record bin/tools/demo machines >bin/demo.svg
 	mv bin/demo.svg docs/images/demo.svg
@@ -195,6 +197,12 @@ bench-%: setup-bench build bench-tools
 bench-data: setup-machines build
 	$(bench) data
 
+# It needs machines with their own systemd, and no peer.
+.PHONY: bench-volume
+bench-volume: setup-hosts
+	@test/hosts/setup
+	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfCopies$$' ./test/hosts
+
 # It needs DNS servers and a browser, and no peer.
 .PHONY: bench-visitor
 bench-visitor: setup-internet build
@@ -222,10 +230,11 @@ long_tests = $(shell grep -hoP '^func \KTest\w+' $(long_files) | paste -sd'|')
 faults: export FAULTS_SEED := $(SEED)
 faults: export FAULTS_DURATION := $(DURATION)
 faults: export FAULTS_NODES := $(NODES)
-faults: setup-test setup-internet build ## as root, for two hours: inject faults, run long tests, fuzz. SEED=n repeats a run, DURATION=5m, NODES=5, FAULTS=kill,loss
+faults: setup-test setup-internet setup-hosts build ## as root, for two and a half hours: inject faults, run long tests, fuzz. SEED=n repeats a run, DURATION=5m, NODES=5, FAULTS=kill,loss
 	@scripts/build-released 0.2 >/dev/null # the test that upgrades from it has no network
 	FAULTS="$(FAULTS)" go test -count=1 -p=1 -v -timeout=3h -tags=faults $(if $(SEED),-run='^TestLongRuns$$') ./test/faults$(if $(SEED),,/...)
 	$(if $(SEED)$(FAULTS),,$(go_test) -timeout=2h -count=1 -tags=faults -run='^($(long_tests))$$' $(sort $(dir $(long_files))))
+	$(if $(SEED)$(FAULTS),,$(MAKE) test-machines RUN=TestVolumeFaults)
 	$(if $(SEED)$(FAULTS),,@FUZZTIME=$(or $(FUZZTIME),10s) scripts/fuzz)
 
 .PHONY: setup

@@ -1,3 +1,5 @@
+//go:build linux
+
 package main
 
 import (
@@ -5,161 +7,159 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
-	"slices"
+	"mime/multipart"
+	"net/http"
 	"strings"
 	"time"
 
 	"waypoint/api/databasepb"
-	"waypoint/test/dockerd"
+	"waypoint/api/volumepb"
 	"waypoint/test/harness"
+	"waypoint/test/hosts"
 )
 
-var (
-	// pageSummary matches the heading of the guestbook's page, and the number of its entries.
-	pageSummary = regexp.MustCompile(`<h1>.*</h1>\n<p>.*</p>`)
-	// buildNoise matches the lines of BuildKit, with or without the name of an app.
-	buildNoise = regexp.MustCompile(`^(\S+\s+\|\s*)?(#|$)`)
-)
+const guestbookURL = "http://web." + hosts.Domain + "/"
 
-func (d *demo) deployGuestbook(ctx context.Context) error {
-	if err := d.machines.User.Load(ctx, dockerd.Patroni()); err != nil {
+func (l *lab) deployGuestbook(ctx context.Context) error {
+	const volume = `/replicas/a volumes = ["pictures:/pictures"]`
+	if err := l.show(ctx, "sed", "-i", volume, "waypoint.hcl"); err != nil {
 		return err
 	}
-	if err := d.enterExample("guestbook"); err != nil {
+	if err := l.show(ctx, "waypoint", "up"); err != nil {
 		return err
 	}
-	if err := harness.BuildGuestbookByHook(d.cluster.WorkDir); err != nil {
+	if _, err := l.awaitSpares(ctx); err != nil {
 		return err
 	}
-	if err := d.showUp(ctx); err != nil {
-		return err
-	}
-	if err := harness.Until(ctx, 30*time.Second, func() error { return d.spread(ctx, 3) }); err != nil {
-		return err
-	}
-	_, err := d.show(ctx, "database", "status")
-	return err
+	return l.showData(ctx)
 }
 
-// showUp runs "waypoint up" and prints it with its output, except that of BuildKit.
-func (d *demo) showUp(ctx context.Context, flags ...string) error {
-	args := append([]string{"up", "-var=postgres=" + dockerd.PostgresMajor()}, flags...)
-	d.out.command(append([]string{"waypoint"}, args...)...)
-	text, err := d.cluster.Run(ctx, args...)
-	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); !buildNoise.MatchString(line) {
-			d.out.quote(line)
-		}
-	}
-	return err
-}
-
-func (d *demo) signGuestbook(ctx context.Context) error {
-	d.out.say("A guest signs it 20 times a second, and remembers which entries were confirmed.")
-	d.guest = harness.StartGuest(ctx, shopHost, d.cluster.Nodes...)
-	for _, n := range d.cluster.Nodes {
-		if err := d.guest.Await(ctx, 20, time.Minute); err != nil {
+// awaitSpares waits until the database and the volume can lose a machine, and moves the volume to the primary's
+// machine. It returns the name of that machine.
+func (l *lab) awaitSpares(ctx context.Context) (primary string, err error) {
+	err = harness.Until(ctx, 3*time.Minute, func() error {
+		var databases databasepb.ListDatabasesResponse
+		var volumes volumepb.ListResponse
+		err := errors.Join(l.query(ctx, &databases, "database", "status", "db"), l.query(ctx, &volumes, "volume", "list"))
+		if err != nil {
 			return err
 		}
-		if _, err := d.showPage(ctx, n); err != nil {
-			return err
+		primary = databases.GetDatabases()[0].With(databasepb.Role_ROLE_PRIMARY).GetMember().GetHost()
+		pictures := volumes.GetVolumes()[0].GetCopies()
+		if primary == "" || len(pictures.GetConfirmers()) < 2 {
+			return errors.New("the database has no primary, or the volume lacks a copy")
 		}
-	}
-	d.out.passed("every machine serves the URL")
-	return nil
-}
-
-// showPage prints and returns the top of the guestbook's page.
-func (d *demo) showPage(ctx context.Context, n *harness.Node) (top string, err error) {
-	d.out.command("curl", "-H", "Host: "+shopHost, "http://"+n.URL+"/")
-	err = harness.Until(ctx, 30*time.Second, func() error {
-		page, err := n.Get(ctx, shopHost)
-		top = strings.ReplaceAll(pageSummary.FindString(page), "\n", " ")
-		return err
+		if pictures.GetWriter() != primary {
+			err := l.show(ctx, "waypoint", "volume", "move", "pictures", "-to="+primary, "-auto-approve")
+			return errors.Join(err, errors.New("the volume is on another machine than the primary"))
+		}
+		return l.do(ctx, "laptop", "waypoint", "machine", "check")
 	})
-	d.out.quote(top)
-	return top, err
+	return primary, err
 }
 
-// killPrimary switches off the machine of the database's primary.
-func (d *demo) killPrimary(ctx context.Context) error {
-	var list databasepb.ListDatabasesResponse
-	if err := d.cluster.Query(ctx, &list, "database", "status", "db"); err != nil {
-		return err
-	}
-	host := list.GetDatabases()[0].With(databasepb.Role_ROLE_PRIMARY).GetMember().GetHost()
-	at := slices.IndexFunc(d.cluster.Nodes, func(n *harness.Node) bool { return n.Name == host })
-	if at < 0 {
-		return errors.New("the database has no primary")
-	}
-	d.guest.Mark()
-	if err := d.machines.Kill(d.cluster.Nodes[at]); err != nil {
-		return err
-	}
-	d.out.say("%s is off, with the primary, a server and a container of the app. Its lock has to expire ...", host)
-	if err := d.guest.Await(ctx, 40, 2*time.Minute); err != nil {
-		return err
-	}
-	pause, _, _ := d.guest.Result()
-	d.out.passed("entries are confirmed again, after a pause of %.1f s", pause.Seconds())
-	if err := harness.Until(ctx, 90*time.Second, func() error { return d.spread(ctx, 2) }); err != nil {
-		return err
-	}
-	if _, err := d.show(ctx, "database", "status"); err != nil {
-		return err
-	}
-	if err := d.checkEntries(ctx); err != nil {
-		return err
-	}
-	_, err := d.showPage(ctx, runningNode(d.cluster))
-	return err
+func (l *lab) showData(ctx context.Context) error {
+	return errors.Join(l.show(ctx, "waypoint", "database", "status"), l.show(ctx, "waypoint", "volume", "list"))
 }
 
-// runningNode returns a node that runs.
-func runningNode(c *harness.Cluster) *harness.Node {
-	return c.Nodes[slices.IndexFunc(c.Nodes, (*harness.Node).Running)]
-}
-
-func (d *demo) checkEntries(ctx context.Context) error {
-	confirmed := len(d.guest.Confirmed())
-	var missing []harness.Entry
-	err := harness.Until(ctx, 30*time.Second, func() (err error) {
-		missing, err = d.guest.Missing(ctx)
-		return err
-	})
+func (l *lab) cutPower(ctx context.Context) error {
+	machine, err := l.awaitSpares(ctx)
 	if err != nil {
 		return err
 	}
-	if len(missing) > 0 {
-		return fmt.Errorf("%d confirmed entries are missing, the first is %s", len(missing), missing[0].Name)
+	l.out.say("Three guests sign the guestbook all the time, each with a picture, and remember what was confirmed.")
+	stop := l.guests.Start(ctx, 200*time.Millisecond, hosts.Addr("a"), hosts.Addr("b"), hosts.Addr("c"))
+	defer stop()
+	if _, err := l.guests.Await(ctx, 50, time.Now(), time.Minute); err != nil {
+		return err
 	}
-	d.out.passed("%d entries were confirmed, 0 are missing", confirmed)
-	return nil
+	if err := l.do(ctx, "off", machine); err != nil {
+		return err
+	}
+	cut := time.Now()
+	l.out.say("%s has lost its power, with the app, its pictures, the primary and a server ...", machine)
+	first, err := l.guests.Await(ctx, 20, cut, 3*time.Minute)
+	if err != nil {
+		return err
+	}
+	l.out.passed("entries are confirmed again, after %.0f s", first.Sub(cut).Seconds())
+	return errors.Join(l.showData(ctx), l.checkEntries(ctx))
 }
 
-func (d *demo) deployWithout(ctx context.Context) error {
-	const from, to = "<h1>Guestbook", "<h1>Our guestbook"
-	path := filepath.Join(d.cluster.WorkDir, "main.go")
-	text, err := os.ReadFile(path)
+func (l *lab) checkEntries(ctx context.Context) error {
+	confirmed, err := l.guests.Verify(ctx)
 	if err == nil {
-		err = os.WriteFile(path, bytes.Replace(text, []byte(from), []byte(to), 1), 0o600)
+		l.out.passed("%d entries were confirmed, and each is there with its picture", confirmed)
 	}
+	return err
+}
+
+func (l *lab) deployWithout(ctx context.Context) error {
+	const from, to = "<h1>Guestbook", "<h1>Our guestbook"
+	if err := l.show(ctx, "sed", "-i", "s/"+from+"/"+to+"/", "main.go"); err != nil {
+		return err
+	}
+	if err := l.show(ctx, "waypoint", "up"); err != nil {
+		return err
+	}
+	if err := l.show(ctx, "sh", "-c", fmt.Sprintf("curl -s %s | grep %q", guestbookURL, to)); err != nil {
+		return err
+	}
+	return l.checkEntries(ctx)
+}
+
+// guestbook is the hosts.App in examples/guestbook. A record is an entry with a picture.
+type guestbook struct{}
+
+func (guestbook) Write(ctx context.Context, client *http.Client, name string) error {
+	var body bytes.Buffer
+	form := multipart.NewWriter(&body)
+	file, err := form.CreateFormFile("picture", "picture.png")
 	if err != nil {
 		return err
 	}
-	d.out.command("sed", "-i", "s/"+from+"/"+to+"/", "main.go")
-	if err := d.showUp(ctx, "-remote"); err != nil {
+	_, err = file.Write(hosts.Picture(name))
+	if err := errors.Join(err, form.WriteField("name", name), form.Close()); err != nil {
 		return err
 	}
-	if err := d.checkEntries(ctx); err != nil {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, guestbookURL, &body)
+	if err != nil {
 		return err
 	}
-	top, err := d.showPage(ctx, runningNode(d.cluster))
-	if err == nil && !strings.Contains(top, to) {
-		err = errors.New("the previous version still serves")
-	}
+	req.Header.Set("Content-Type", form.FormDataContentType())
+	_, err = hosts.Send(client, req, http.StatusSeeOther)
 	return err
+}
+
+func (guestbook) Missing(ctx context.Context, client *http.Client, names []string) (missing []string, err error) {
+	entries, err := get(ctx, client, "entries")
+	if err != nil {
+		return nil, err
+	}
+	ids := map[string]string{}
+	for line := range strings.Lines(entries) {
+		id, name, _ := strings.Cut(strings.TrimSpace(line), "\t")
+		ids[name] = id
+	}
+	for _, name := range names {
+		var picture string
+		if id, found := ids[name]; found {
+			picture, err = get(ctx, client, "pictures/"+id)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if picture != string(hosts.Picture(name)) {
+			missing = append(missing, name)
+		}
+	}
+	return missing, nil
+}
+
+func get(ctx context.Context, client *http.Client, path string) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, guestbookURL+path, nil)
+	if err != nil {
+		return "", err
+	}
+	return hosts.Send(client, req, http.StatusOK)
 }

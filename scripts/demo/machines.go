@@ -1,89 +1,108 @@
+//go:build linux
+
 package main
 
 import (
 	"context"
-	"fmt"
+	"errors"
+	"os"
+	"os/exec"
+	"regexp"
 	"strings"
-	"time"
+	"syscall"
 
-	"waypoint/test/harness"
-	"waypoint/test/machines"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/test/hosts"
 )
 
-// machineSteps returns the steps of "make demo-machines".
-func (d *demo) machineSteps() []step {
-	return []step{
-		{"Three machines with Docker", d.startMachines},
-		{"One cluster, one swarm", d.startSwarm},
-		{"Deploy a web app and its database", d.deployGuestbook},
-		{"Its page counts the entries in the database", d.signGuestbook},
-		{"Switch off the machine with the database's primary", d.killPrimary},
-		{"Deploy the next version with the two others", d.deployWithout},
-	}
+// buildNoise matches the lines of BuildKit, with or without the name of an app.
+var buildNoise = regexp.MustCompile(`^(\S+\s+\|\s*)?(#|$)`)
+
+// lab is the state that the steps of "make demo-machines" share. The script test/hosts/lab runs its machines.
+type lab struct {
+	dir    string
+	out    *screen
+	guests *hosts.Ledger
 }
 
-func (d *demo) startMachines(ctx context.Context) error {
-	d.out.say("Each machine has its own network, processes and Docker engine. There is no registry.")
-	var err error
-	if d.machines, err = machines.NewSwarm(ctx, d.cluster, 3); err != nil {
+// runOnMachines runs the steps of "make demo-machines" in a new lab, and takes that down.
+func runOnMachines(ctx context.Context, out *screen) error {
+	dir, err := os.MkdirTemp("", "waypoint-demo-")
+	if err != nil {
 		return err
 	}
-	for _, m := range d.machines.Machines {
-		d.out.passed("%s has the address %s", m.Name, m.Addr())
+	l := &lab{dir: dir, out: out, guests: hosts.NewLedger(guestbook{}, hosts.Dialer(dir))}
+
+	// The guard has a session of its own, so it survives Ctrl-C, and takes the lab down when its input ends.
+	guard := l.command(context.WithoutCancel(ctx), "guard")
+	guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	guard.Stderr = os.Stderr
+	alive, err := guard.StdinPipe()
+	if err != nil {
+		return err
 	}
-	return nil
+	if err := guard.Start(); err != nil {
+		return err
+	}
+
+	err = runSteps(ctx, out, []step{
+		{"Three machines with Debian", l.startMachines},
+		{"One command makes them a cluster", l.initCluster},
+		{"Deploy a web app with a database, and a volume for pictures", l.deployGuestbook},
+		{"Switch off the machine with the volume and the database's primary", l.cutPower},
+		{"Deploy the next version with the two others", l.deployWithout},
+	})
+	out.say("")
+	out.say("Stopping everything that the demo has started ...")
+	return errors.Join(err, alive.Close(), guard.Wait())
 }
 
-// startSwarm starts a server and a runner on each machine.
-func (d *demo) startSwarm(ctx context.Context) error {
-	for i, m := range d.machines.Machines {
-		start, how := d.cluster.JoinNext, "-join-token=..."
-		if i == 0 {
-			start, how = d.cluster.StartFirst, "-bootstrap"
+func (l *lab) command(ctx context.Context, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "test/hosts/lab", args...)
+	cmd.Env = append(os.Environ(), "LAB="+l.dir)
+	return cmd
+}
+
+func (l *lab) do(ctx context.Context, args ...string) error {
+	_, err := hosts.Output(l.command(ctx, args...))
+	return err
+}
+
+// show runs a command on the laptop, and prints it with its output, except that of BuildKit.
+func (l *lab) show(ctx context.Context, args ...string) error {
+	cmd := l.command(ctx, append([]string{"laptop"}, args...)...)
+	l.out.command(args...)
+	printed, err := cmd.CombinedOutput()
+	for line := range strings.Lines(string(printed)) {
+		if !buildNoise.MatchString(strings.TrimSpace(line)) {
+			l.out.quote(line)
 		}
-		d.out.commandOn(m.Name, "waypoint", "server", "run", how, "-data-dir=/var/lib/waypoint")
-		if err := start(ctx); err != nil {
+	}
+	return err
+}
+
+// query runs a command of waypoint with -json.
+func (l *lab) query(ctx context.Context, reply proto.Message, args ...string) error {
+	printed, err := hosts.Output(l.command(ctx, append(append([]string{"laptop", "waypoint"}, args...), "-json")...))
+	if err != nil {
+		return err
+	}
+	return protojson.Unmarshal([]byte(printed), reply)
+}
+
+func (l *lab) startMachines(ctx context.Context) error {
+	l.out.say("Each machine has its own network, disk, systemd, sshd and Docker engine. There is no registry.")
+	for _, command := range []string{"up bin", "new ready a b c", "on a b c"} {
+		if err := l.do(ctx, strings.Fields(command)...); err != nil {
 			return err
 		}
 	}
-	if err := harness.Until(ctx, time.Minute, func() error { return d.cluster.Voters(ctx, 3) }); err != nil {
-		return err
-	}
-	if err := d.cluster.Login(ctx); err != nil {
-		return err
-	}
-	for _, m := range d.machines.Machines {
-		d.out.commandOn(m.Name, "waypoint", "runner", "agent", "-swarm")
-		if err := d.machines.StartRunner(ctx, m); err != nil {
-			return err
-		}
-	}
-	if err := harness.Until(ctx, time.Minute, func() error { return d.machines.Managers(ctx, 3) }); err != nil {
-		return err
-	}
-	d.out.passed("the three engines have become one swarm")
+	l.out.passed("the laptop reaches a, b and c by SSH")
 	return nil
 }
 
-// spread shows where the containers run, once there are three on some machines.
-func (d *demo) spread(ctx context.Context, machines int) error {
-	total, used, where := 0, 0, ""
-	for _, m := range d.machines.Machines {
-		if !m.Running() {
-			continue
-		}
-		list, err := m.Docker(ctx, "ps", "--filter=label=waypoint.app=web", "--format={{.Names}}")
-		if err != nil {
-			return err
-		}
-		if count := len(strings.Fields(list)); count > 0 {
-			total, used = total+count, used+1
-			where += fmt.Sprintf(", %d on %s", count, m.Name)
-		}
-	}
-	if total != 3 || used != machines {
-		return fmt.Errorf("%d containers run on %d machines, want 3 on %d", total, used, machines)
-	}
-	d.out.passed("3 containers of the app run%s", where)
-	return nil
+func (l *lab) initCluster(ctx context.Context) error {
+	return l.show(ctx, "waypoint", "machine", "init", "root@a", "root@b", "root@c", "-domain="+hosts.Domain)
 }

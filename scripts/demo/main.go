@@ -3,9 +3,9 @@
 // step and stops everything that it started.
 //
 // "make demo" runs it in the root of the repository. "make demo-upgrade" upgrades the servers one after the other
-// instead of killing the leader. "make demo-machines" uses three machines with Docker, and switches off the machine
-// with the primary of a database. Nobody else could reach these machines, so that demo exits after the last step, with
-// code 0 if all steps succeeded. The other demos exit there only with DEMO=once. Otherwise they keep the cluster
+// instead of killing the leader. "make demo-machines" uses the machines of test/hosts, and switches off the one with a
+// volume and the primary of a database. Nobody else could reach these machines, so that demo exits after the last step,
+// with code 0 if all steps succeeded. The other demos exit there only with DEMO=once. Otherwise they keep the cluster
 // running until Ctrl-C.
 package main
 
@@ -21,24 +21,22 @@ import (
 	"time"
 
 	"waypoint/test/harness"
-	"waypoint/test/machines"
 )
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	out, which := newScreen(os.Stdout), strings.Join(os.Args[1:], " ")
-	start := func() int {
-		if err := run(ctx, out, os.Getenv("DEMO") == "once", which); err != nil {
-			out.fail(err)
-			return 1
-		}
-		return 0
-	}
+	var err error
 	if which == "machines" {
-		os.Exit(machines.Main(start))
+		err = runOnMachines(ctx, out)
+	} else {
+		err = run(ctx, out, os.Getenv("DEMO") == "once", which)
 	}
-	os.Exit(start())
+	if err != nil {
+		out.fail(err)
+		os.Exit(1)
+	}
 }
 
 // demo is the state that the steps share.
@@ -48,9 +46,6 @@ type demo struct {
 	cluster *harness.Cluster
 	logs    *harness.Follower
 	starts  map[string]uint32 // child starts per instance, before the leader is killed
-
-	machines *machines.Swarm // only for "machines"
-	guest    *harness.Guest
 
 	projects  []string // directories of the deployed projects
 	customers customers
@@ -69,28 +64,34 @@ func run(ctx context.Context, out *screen, once bool, which string) (err error) 
 	d := &demo{root: root, out: out, cluster: harness.New(filepath.Join(root, "bin"), dir), starts: map[string]uint32{}}
 	defer func() { err = errors.Join(err, d.cleanUp()) }()
 	steps := d.steps()
-	switch which {
-	case "upgrade":
+	if which == "upgrade" {
 		steps = d.upgradeSteps()
-	case "machines":
-		steps = d.machineSteps()
 	}
+	if err := runSteps(ctx, out, steps); err != nil {
+		d.showNodeLogs()
+		return err
+	}
+	if once || ctx.Err() != nil {
+		return nil
+	}
+	d.nextSteps()
+	return d.showUI(ctx)
+}
+
+// runSteps runs steps until one fails. An interrupt is no failure.
+func runSteps(ctx context.Context, out *screen, steps []step) error {
 	start := time.Now()
 	for i, s := range steps {
 		out.title(i+1, s.title)
-		if err := s.run(ctx); err != nil {
-			if ctx.Err() != nil {
-				return nil // interrupted: not a failure
-			}
-			d.showNodeLogs()
+		err := s.run(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
 			return fmt.Errorf("step %d (%s): %w", i+1, s.title, err)
 		}
 	}
 	out.done(time.Since(start))
-	if !once && d.machines == nil {
-		d.nextSteps()
-		return d.showUI(ctx)
-	}
 	return nil
 }
 
@@ -130,20 +131,13 @@ func (d *demo) cleanUp() error {
 	if d.customers.requests != nil {
 		d.customers.requests.Stop()
 	}
-	if d.guest != nil {
-		d.guest.Stop()
-	}
 	for _, dir := range d.projects {
 		d.cluster.WorkDir = dir
 		if _, err := d.cluster.Run(ctx, "destroy", "-auto-approve"); err != nil {
 			errs = append(errs, fmt.Errorf("destroy %s: %w", filepath.Base(dir), err))
 		}
 	}
-	if d.machines != nil {
-		errs = append(errs, d.machines.Close(ctx))
-	} else {
-		errs = append(errs, d.cluster.Close(ctx))
-	}
+	errs = append(errs, d.cluster.Close(ctx))
 	if err := errors.Join(errs...); err != nil {
 		d.out.say("Kept the demo's files in %s", d.cluster.Dir)
 		return err
@@ -153,10 +147,6 @@ func (d *demo) cleanUp() error {
 
 // showNodeLogs prints the end of each node's log after a failed step.
 func (d *demo) showNodeLogs() {
-	if d.machines != nil {
-		d.out.quote(d.machines.Logs(10))
-		return
-	}
 	for _, n := range d.cluster.Nodes {
 		d.out.say("Last log lines of %s:", n.Name)
 		d.out.quote(n.LastLog(10))

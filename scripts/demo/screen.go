@@ -59,11 +59,6 @@ func (s *screen) command(args ...string) {
 	s.printf("  %s %s\n", s.paint("1;33", "$"), s.paint("1", strings.Join(args, " ")))
 }
 
-// commandOn prints a command line for a machine.
-func (s *screen) commandOn(machine string, args ...string) {
-	s.printf("  %s%s %s\n", machine, s.paint("1;33", "$"), s.paint("1", strings.Join(args, " ")))
-}
-
 // quote prints the output of a command, indented.
 func (s *screen) quote(text string) {
 	sc := bufio.NewScanner(strings.NewReader(text))

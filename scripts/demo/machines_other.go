@@ -1,0 +1,10 @@
+//go:build !linux
+
+package main
+
+import (
+	"context"
+	"errors"
+)
+
+func runOnMachines(context.Context, *screen) error { return errors.New("this demo needs Linux") }
