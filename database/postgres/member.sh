@@ -225,9 +225,11 @@ shell() {
 case $1 in
 start | maintain | configure | switchover | alone | shell | archiving | flush | restore | import) "$@" ;;
 backup)
+	# A backup goes on when the server that has started it is drained or lost, so the next one may have to wait for it.
+	# lower_limits in parameters.sh takes this lock too.
 	exec 6>>/tmp/backup.lock
-	flock --shared 6 # see lower_limits in parameters.sh
-	backup "$2" >&2  # newer versions of pgBackRest print mistakes in options to standard output, which is not reported
+	flock 6
+	backup "$2" >&2 # newer versions of pgBackRest print mistakes in options to standard output, which is not reported
 	;;
 test) test_backups >&2 ;;
 pgbackrest-push) archive "$2" ;;
