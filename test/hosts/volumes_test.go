@@ -22,8 +22,6 @@ func TestVolumesWithCopies(t *testing.T) {
 }
 
 func testVolumes(l *Lab) {
-	subtest(l, "WordPress survives its machine", wordPressSurvivesItsMachine)
-	l.PowerOn("a", "b", "c")
 	subtest(l, "a move fails no request", moveFailsNoRequest)
 	subtest(l, "shared versions run side by side", sharedVersionsRunSideBySide)
 	subtest(l, "restore from before a deployment", restoreFromBeforeADeployment)
@@ -31,6 +29,8 @@ func testVolumes(l *Lab) {
 	subtest(l, "a plain volume is converted", plainVolumeIsConverted)
 	subtest(l, "a directory of a Compose file", directoryOfAComposeFile)
 	subtest(l, "reboots move the writer", rebootsMoveTheWriter)
+	// This is last, because a machine that is back from a power cut can make the swarm elect another leader.
+	subtest(l, "WordPress survives its machine", wordPressSurvivesItsMachine)
 }
 
 func wordPressSurvivesItsMachine(l *Lab) {
