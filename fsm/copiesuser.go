@@ -139,7 +139,7 @@ func checkRemovable(o *op, v *copiespb.Volume) error {
 	for _, d := range o.Deployments(&apppb.Ref{Project: v.GetProject(), Workspace: v.GetWorkspace()}, false, 0) {
 		if mounts(d, v.GetId()) {
 			return errs.New(errs.Conflict, "v%d of app %s mounts volume %s: destroy it first with "+
-				"\"waypoint deployment destroy\" or \"waypoint destroy\"",
+				"\"waypoint destroy -app=%[2]s -deployment=v%[1]d\"",
 				d.GetSequence(), d.GetApp().GetApp(), v.GetName())
 		}
 	}

@@ -138,6 +138,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	g.check(harness.RecordBackups(t.Context(), g.dial(0, g.Token).Conn(), &apppb.Ref{Project: "blog", App: "web", Workspace: "default"}))
 	g.check(harness.RecordSchedule(t.Context(), g.dial(0, g.Token).Conn(), &apppb.Ref{Project: "news", App: "web", Workspace: "default"}))
 	recordDatabase(g, g.dial(0, g.Token).Conn(), "blog")
+	g.recordCopies("news")
 	g.reportUsage(1)
 	document, err := os.ReadFile("../../docs/operations/monitoring.md")
 	g.check(err)
