@@ -62,8 +62,8 @@ func (s *Store) flush(path string) error {
 	return syncAll(s.top)
 }
 
-// flushSubvolume flushes one subvolume, without a commit. No call is made for that, but a request for a snapshot does it
-// before it finds that the snapshot's name is taken.
+// flushSubvolume flushes one subvolume, without a commit. The kernel has no call for that, but a request for a
+// snapshot does it before it finds that the snapshot's name is taken.
 func (s *Store) flushSubvolume(path string) error {
 	err := s.snapshot(path, path, true)
 	if errors.Is(err, fs.ErrExist) {
@@ -74,15 +74,21 @@ func (s *Store) flushSubvolume(path string) error {
 
 // canFlushOne tries whether flushSubvolume works, because no kernel promises that.
 func (s *Store) canFlushOne() bool {
-	path := filepath.Join(s.cfg.volumes(), unfinishedName())
-	works, err := s.tryFlush(path)
-	err = errors.Join(err, s.remove(path))
-	if !works {
-		s.cfg.Logger.Warn("a busy volume will slow down the others, since they are synced together", "error", err)
+	var failure error
+	// A trial shows nothing if another program syncs the file system in its middle.
+	for range 3 {
+		path := filepath.Join(s.cfg.volumes(), unfinishedName())
+		works, err := s.tryFlush(path)
+		failure = errors.Join(err, s.remove(path))
+		if works {
+			return true
+		}
 	}
-	return works
+	s.cfg.Logger.Warn("a busy volume will slow down the others, since they are synced together", "error", failure)
+	return false
 }
 
+// tryFlush writes to a new subvolume, and reports whether flushSubvolume is what makes btrfs note that.
 func (s *Store) tryFlush(path string) (bool, error) {
 	if err := s.create(path); err != nil {
 		return false, err

@@ -36,7 +36,8 @@ func TestAnImageLeavesRoomOnItsHost(t *testing.T) {
 }
 
 func TestVersionsAreCompared(t *testing.T) {
-	for text, want := range map[string]bool{"5.10.0-33-amd64": true, "5.4.0": false, "6.2\n": true, "4.18": false, "": false} {
+	cases := map[string]bool{"5.10.0-33-amd64": true, "5.4.0": false, "6.2\n": true, "4.18": false, "": false}
+	for text, want := range cases {
 		if got := isAtLeast(text, 5, 10); got != want {
 			t.Errorf("%q is at least 5.10: %v", text, got)
 		}

@@ -15,8 +15,9 @@ func (s *Store) PretendOldProgram() { s.punchesHoles = false }
 func StreamThatWrites(path, link, target string) []byte {
 	const cmdSymlink, attrTransaction, attrTarget = 8, 2, 17
 	id := uuid{1}
+	header := []attribute{{attrPath, []byte("s")}, {attrUUID, id[:]}, {attrTransaction, make([]byte, 8)}}
 	return encode(
-		command{cmdSubvolume, []attribute{{attrPath, []byte("s")}, {attrUUID, id[:]}, {attrTransaction, make([]byte, 8)}}},
+		command{cmdSubvolume, header},
 		command{cmdSymlink, []attribute{{attrPath, []byte(link)}, {attrTarget, []byte(target)}}},
 		writeCommand(path, 0, []byte("lost")),
 		command{kind: cmdEnd},

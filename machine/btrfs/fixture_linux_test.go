@@ -160,7 +160,8 @@ func filesIn(t *testing.T, dir string) map[string]string {
 		if err := errors.Join(err, unix.Lstat(path, &stat)); err != nil {
 			return err
 		}
-		text := fmt.Sprintf("mode %o owner %d:%d links %d device %d", stat.Mode, stat.Uid, stat.Gid, stat.Nlink, stat.Rdev)
+		text := fmt.Sprintf("mode %o owner %d:%d links %d device %d",
+			stat.Mode, stat.Uid, stat.Gid, stat.Nlink, stat.Rdev)
 		if entry.Type().IsRegular() {
 			data, err := os.ReadFile(path)
 			must.NoError(t, err)

@@ -159,7 +159,8 @@ func makeImage(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	format := exec.CommandContext(ctx, mkfs, "--quiet", "--nodiscard", "--metadata=single", "--label=waypoint", unfinished)
+	format := exec.CommandContext(ctx, mkfs,
+		"--quiet", "--nodiscard", "--metadata=single", "--label=waypoint", unfinished)
 	output, err := format.CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("mkfs.btrfs: %w: %s", err, bytes.TrimSpace(output))

@@ -67,7 +67,8 @@ type reception struct {
 func (in *reception) run(ctx context.Context, r io.Reader) error {
 	// With -m, the program keeps no descriptor of a directory outside of its chroot.
 	dir := in.volume.snapshots()
-	program := exec.CommandContext(ctx, in.volume.store.receiver, "--quiet", "receive", "-e", "--chroot", "-m", dir, dir)
+	program := exec.CommandContext(ctx, in.volume.store.receiver,
+		"--quiet", "receive", "-e", "--chroot", "-m", dir, dir)
 	output := headtail.New(maxComplaint)
 	program.Stderr = output
 	input, err := program.StdinPipe()
@@ -175,8 +176,8 @@ func (in *reception) findParent() error {
 		if candidate.original == in.parent {
 			return nil
 		}
-		// This machine took the parent itself, when it was the writer. Older programs look for the data that files share
-		// with a parent only in received snapshots, so they get a stand-in that is marked as one.
+		// This machine took the parent itself, when it was the writer. Older programs look for the data that files
+		// share with a parent only in received snapshots, so they get a stand-in that is marked as one.
 		in.standIn = in.volume.SnapshotPath(unfinishedName())
 		if err := in.volume.store.snapshot(path, in.standIn, false); err != nil {
 			return err

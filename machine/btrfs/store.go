@@ -37,6 +37,8 @@ const (
 	growInterval = 200 * time.Millisecond
 	// cleanInterval is how long deleted snapshots wait at most until the kernel is asked to free them.
 	cleanInterval = 2 * time.Second
+	// cleansAfterDelete is more than one, since what the cleaner has freed can be used only after the next commit.
+	cleansAfterDelete = 10
 )
 
 // Config says where a store is.
@@ -66,7 +68,7 @@ type Store struct {
 	// openedIn is the last transaction before the store was opened.
 	openedIn uint64
 
-	hasTrash atomic.Bool // whether a subvolume was deleted since the kernel was last asked to free them
+	cleansDue atomic.Int32 // how many more times clean has work
 
 	mu        sync.Mutex
 	growError error
@@ -188,9 +190,10 @@ func (s *Store) grow() {
 // clean wakes the kernel's cleaner. By itself that runs twice a minute, and the hundreds of deleted snapshots that
 // gather in this time slow down all rounds.
 func (s *Store) clean() {
-	if !s.hasTrash.Swap(false) {
+	if s.cleansDue.Load() == 0 {
 		return
 	}
+	s.cleansDue.Add(-1)
 	if err := wakeCleaner(s.top); err != nil {
 		s.cfg.Logger.Warn("cannot free deleted snapshots", "error", err)
 	}

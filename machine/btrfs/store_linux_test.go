@@ -138,7 +138,8 @@ func TestTheImageGrowsAndStaysAllocated(t *testing.T) {
 
 	command(t, "fstrim", cfg.Dir)
 	run(t, store)
-	wait.For(t, 30*time.Second, "the holes to be filled", func() bool { return statOf(t, cfg.File).Blocks*512 >= 512*mib })
+	isAllocated := func() bool { return statOf(t, cfg.File).Blocks*512 >= 512*mib }
+	wait.For(t, 30*time.Second, "the holes to be filled", isAllocated)
 }
 
 // fill takes all room for data, and returns the error that stopped it.
@@ -183,7 +184,11 @@ func TestAFullStoreRefusesWritesAndRecovers(t *testing.T) {
 	p.round()
 	must.NoError(t, p.writer.Delete(parent))
 	wait.For(t, time.Minute, "the room to be freed", func() bool { return full.Usage().Problem == "" })
-	must.NoError(t, incoming.copy.Receive(t.Context(), incoming.last, bytes.NewReader(stream)))
+	// Metadata can use that room only when the kernel has taken it back from data. A sender tries again too.
+	wait.For(t, time.Minute, "the large round to arrive", func() bool {
+		return incoming.copy.Receive(t.Context(), incoming.last, bytes.NewReader(stream)) == nil
+	})
+	wantSame(t, incoming.path(""), incoming.copy.SnapshotPath(incoming.last))
 }
 
 func TestLiveFilesAreSetAside(t *testing.T) {
@@ -201,8 +206,9 @@ func TestLiveFilesAreSetAside(t *testing.T) {
 	}
 	live, _ := v.Live()
 	asides, err := v.Asides()
-	if live != 0 || err != nil || len(asides) != 1 || asides[0].Generation != 1 || time.Since(asides[0].Since) > time.Hour {
-		t.Fatalf("generation %d is live, and the asides are %v, %v", live, asides, err)
+	must.NoError(t, err)
+	if live != 0 || len(asides) != 1 || asides[0].Generation != 1 || time.Since(asides[0].Since) > time.Hour {
+		t.Fatalf("generation %d is live, and the asides are %v", live, asides)
 	}
 	file := filepath.Join(asides[0].Path, "file")
 	if data, _ := os.ReadFile(file); string(data) != "text" || !errors.Is(os.Remove(file), unix.EROFS) {

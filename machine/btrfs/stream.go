@@ -16,8 +16,8 @@ import (
 const (
 	streamHeader = "btrfs-stream\x00\x01\x00\x00\x00"
 
-	// A command begins with the length of its attributes, its kind and a checksum. An attribute begins with its kind and
-	// its length.
+	// A command begins with the length of its attributes, its kind and a checksum. An attribute begins with its
+	// kind and its length.
 	commandHeaderSize   = 10
 	attributeHeaderSize = 4
 	maxCommandSize      = 64 << 10

@@ -66,7 +66,8 @@ func (v *Volume) prepare() error {
 	if _, err := os.Lstat(v.snapshots()); err == nil {
 		return nil
 	}
-	if err := os.MkdirAll(v.Dir(), 0o700); err != nil {
+	makeDir := func() error { return os.MkdirAll(v.Dir(), 0o700) }
+	if err := v.store.withRoom(makeDir); err != nil {
 		return err
 	}
 	if err := v.store.create(v.snapshots()); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -160,8 +161,9 @@ func (v *Volume) Snapshot(generation uint64, name string) error {
 		return err
 	}
 	if nested {
-		return errs.New(errs.Conflict, "an app has made a btrfs subvolume in the volume, whose files cannot be copied: "+
-			`find it with "btrfs subvolume list -o %s", and replace it by a directory`, live)
+		return errs.New(errs.Conflict,
+			"an app has made a btrfs subvolume in the volume, whose files cannot be copied: "+
+				`find it with "btrfs subvolume list -o %s", and replace it by a directory`, live)
 	}
 	return v.store.snapshot(live, v.SnapshotPath(name), true)
 }
@@ -198,7 +200,8 @@ func (v *Volume) SetAside(generation uint64) error {
 	}
 	// The name changes first, so that a power cut cannot leave a live subvolume that is read-only.
 	path := filepath.Join(v.Dir(), fmt.Sprintf(asideFormat, generation, clock.Now().Unix()))
-	if err := os.Rename(v.LivePath(generation), path); err != nil {
+	rename := func() error { return os.Rename(v.LivePath(generation), path) }
+	if err := v.store.withRoom(rename); err != nil {
 		return err
 	}
 	if err := inDir(path, func(dir *os.File) error { return setReadOnly(dir, true) }); err != nil {

@@ -30,7 +30,7 @@ func New(t testing.TB) btrfs.Config {
 		Logger: hclog.NewNullLogger(),
 	}
 	t.Cleanup(func() {
-		// This fails if the test has not opened the store. If the mount stays, the removal of the folder fails the test.
+		// This fails if the test has not opened the store. A mount that stays fails the removal of the folder.
 		_ = exec.Command("umount", "--lazy", cfg.Dir).Run()
 	})
 	return cfg
