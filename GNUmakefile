@@ -230,7 +230,7 @@ long_tests = $(shell grep -hoP '^func \KTest\w+' $(long_files) | paste -sd'|')
 faults: export FAULTS_SEED := $(SEED)
 faults: export FAULTS_DURATION := $(DURATION)
 faults: export FAULTS_NODES := $(NODES)
-faults: setup-test setup-internet setup-hosts build ## as root, for two and a half hours: inject faults, run long tests, fuzz. SEED=n repeats a run, DURATION=5m, NODES=5, FAULTS=kill,loss
+faults: setup-test setup-internet setup-hosts setup-faults build ## as root, for two and a half hours: inject faults, run long tests, fuzz. SEED=n repeats a run, DURATION=5m, NODES=5, FAULTS=kill,loss
 	@scripts/build-released 0.2 >/dev/null # the test that upgrades from it has no network
 	FAULTS="$(FAULTS)" go test -count=1 -p=1 -v -timeout=3h -tags=faults $(if $(SEED),-run='^TestLongRuns$$') ./test/faults$(if $(SEED),,/...)
 	$(if $(SEED)$(FAULTS),,$(go_test) -timeout=2h -count=1 -tags=faults -run='^($(long_tests))$$' $(sort $(dir $(long_files))))

@@ -1,0 +1,270 @@
+//go:build faults
+
+package btrfs_test
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"waypoint/internal/task"
+	"waypoint/internal/wait"
+	"waypoint/machine/btrfs"
+	"waypoint/machine/btrfs/btrfstest"
+	"waypoint/test/must"
+)
+
+var (
+	mostFiles = flag.Int("files", 100_000, "the files of the largest volume")
+	largeFile = flag.Int("large", 3, "the size of the large file, in GiB")
+	writing   = flag.Duration("writing", 2*time.Minute, "how long MariaDB writes")
+)
+
+// growing returns a running store that grows as that of a machine does.
+func growing(t *testing.T) (*btrfs.Store, btrfs.Config) {
+	cfg := btrfstest.New(t)
+	cfg.Limit = 0
+	store := open(t, cfg)
+	run(t, store)
+	return store, cfg
+}
+
+// timedRound does what the writer and a copy do in a round, and returns how long an answer would wait for it.
+func (p *pair) timedRound() time.Duration {
+	p.t.Helper()
+	start := time.Now()
+	if p.last != "" {
+		p.wantChanged(true, "a write")
+	}
+	parent := p.snapshot()
+	r, w := io.Pipe()
+	must.NoError(p.t, task.Run(p.t.Context(),
+		func(ctx context.Context) error {
+			defer w.Close()
+			return p.writer.Send(ctx, p.last, parent, w)
+		},
+		func(ctx context.Context) error {
+			err := p.copy.Receive(ctx, p.last, r)
+			r.CloseWithError(err)
+			return err
+		},
+	))
+	took := time.Since(start)
+	if parent != "" {
+		must.NoError(p.t, errors.Join(p.writer.Delete(parent), p.copy.Delete(parent)))
+	}
+	return took
+}
+
+func median(times []time.Duration) time.Duration {
+	return slices.Sorted(slices.Values(times))[len(times)/2].Round(100 * time.Microsecond)
+}
+
+// uploads returns the median time of rounds with one new file each.
+func (p *pair) uploads() time.Duration {
+	var times []time.Duration
+	for range 31 {
+		p.write(fmt.Sprintf("uploads/%d", p.rounds), noise(300*kib))
+		times = append(times, p.timedRound())
+	}
+	return median(times)
+}
+
+func TestARoundFollowsTheChangeNotTheVolume(t *testing.T) {
+	writer, _ := growing(t)
+	copy, _ := growing(t)
+	p := pairOf(t, writer, copy, "v")
+	var files int
+	var times []time.Duration
+	for _, want := range []int{*mostFiles / 100, *mostFiles / 10, *mostFiles} {
+		for ; files < want; files++ {
+			p.write(fmt.Sprintf("tree/%d/%d", files/1000, files), noise(200))
+		}
+		first := p.timedRound()
+		times = append(times, p.uploads())
+		t.Logf("%d files: copied in %v; then a round with one upload takes %v",
+			files, first.Round(time.Millisecond), times[len(times)-1])
+	}
+	p.shell(`mv tree renamed`)
+	times = append(times, p.timedRound())
+	t.Logf("a round that renames all of them takes %v", times[3].Round(time.Millisecond))
+	if times[2] > 2*times[0] || times[3] > 10*times[0] {
+		t.Error("the time of a round depends on the number of files")
+	}
+	wantSame(t, p.path(""), p.copy.SnapshotPath(p.last))
+}
+
+func TestALargeFileDoesNotHoldUpOtherVolumes(t *testing.T) {
+	writer, cfg := growing(t)
+	copy, _ := growing(t)
+	large, small := pairOf(t, writer, copy, "large"), pairOf(t, writer, copy, "small")
+	small.timedRound()
+	t.Logf("alone, a round of the small volume takes %v", small.uploads())
+
+	// The image must grow as quickly as this writes.
+	file, piece, start := large.open("file", 0), noise(mib), time.Now()
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		for i := 0; i < *largeFile<<10 && err == nil; i++ {
+			_, err = file.Write(piece)
+		}
+		t.Logf("%d GiB were written in %v", *largeFile, time.Since(start).Round(time.Millisecond))
+		r, w := io.Pipe()
+		done <- errors.Join(err, large.writer.Snapshot(1, "first"), task.Run(t.Context(),
+			func(ctx context.Context) error { return w.CloseWithError(large.writer.Send(ctx, "first", "", w)) },
+			func(ctx context.Context) error { defer r.Close(); return large.copy.Receive(ctx, "first", r) },
+		))
+	}()
+	var times []time.Duration
+	for len(done) == 0 {
+		small.write("file", noise(kib))
+		times = append(times, small.timedRound())
+		must.NoError(t, task.Sleep(t.Context(), 100*time.Millisecond))
+	}
+	must.NoError(t, <-done)
+	t.Logf("they were in the copy after %v; meanwhile a round of the small volume took %v, and %v at worst",
+		time.Since(start).Round(time.Millisecond), median(times), slices.Max(times).Round(time.Millisecond))
+	if slices.Max(times) > 5*time.Second {
+		t.Error("a copy of the small volume would have been dropped as late")
+	}
+	wantAllocated(t, cfg.File)
+
+	large.last, times = "first", nil
+	for range 31 {
+		writeAt(t, file, noise(16*kib), rand.Int64N(int64(*largeFile)<<30))
+		times = append(times, large.timedRound())
+	}
+	t.Logf("a round with one page of the large file takes %v", median(times))
+	command(t, "cmp", large.path("file"), large.copy.SnapshotPath(large.last)+"/file")
+}
+
+func TestManyRandomChangesArrive(t *testing.T) {
+	for range 10 {
+		seed := rand.Uint64()
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { changeRandomly(newPair(t), seed, 50) })
+	}
+}
+
+// Changed and Snapshot must see a write that has returned, also while the kernel is busy with earlier ones.
+func TestNoWriteSlipsPastARound(t *testing.T) {
+	store, _ := growing(t)
+	p := pairOf(t, store, store, "v")
+	for _, name := range []string{"plain", "mapped", "direct"} {
+		p.write(name, make([]byte, mib))
+	}
+	plain, direct := p.open("plain", 0), p.open("direct", unix.O_DIRECT)
+	memory, block := mapped(t, p.open("mapped", 0), mib), mapped(t, nil, 256*kib)
+	p.snapshot()
+	for i := range 3000 {
+		mark, name := byte(i%255+1), []string{"plain", "mapped", "direct"}[i%3]
+		block[0] = mark
+		switch name {
+		case "plain":
+			writeAt(t, plain, block, 0)
+			if i%2 == 0 {
+				must.NoError(t, unix.SyncFileRange(int(plain.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE))
+			}
+		case "mapped":
+			memory[0] = mark
+		case "direct":
+			writeAt(t, direct, block, 0)
+		}
+		if i%5 != 0 {
+			p.wantChanged(true, "a write to "+name)
+		}
+		must.NoError(t, p.writer.Delete(p.snapshot()))
+		data, err := os.ReadFile(p.writer.SnapshotPath(p.last) + "/" + name)
+		if err != nil || data[0] != mark {
+			t.Fatalf("snapshot %d lacks the write to %s: %v", i, name, err)
+		}
+		p.wantChanged(false, "a snapshot")
+	}
+}
+
+// mariaDB starts a server with its defaults, and returns a function that runs statements and returns a line of output.
+func mariaDB(t *testing.T, dir string) func(statements string) string {
+	socket := t.TempDir() + "/socket"
+	start := func(program *exec.Cmd) {
+		must.NoError(t, program.Start())
+		t.Cleanup(func() { _ = program.Wait() })
+	}
+	start(exec.CommandContext(t.Context(), "/usr/sbin/mariadbd", "--no-defaults", "--user=root", "--skip-networking",
+		"--datadir="+dir, "--socket="+socket))
+	options := []string{"--no-defaults", "--socket=" + socket, "--batch", "--unbuffered", "--skip-column-names"}
+	answers := func() bool { return exec.Command("mariadb", options...).Run() == nil }
+	wait.For(t, 2*time.Minute, "MariaDB to start", answers)
+	client := exec.CommandContext(t.Context(), "mariadb", options...)
+	input, err := client.StdinPipe()
+	must.NoError(t, err)
+	output, err := client.StdoutPipe()
+	must.NoError(t, err)
+	start(client)
+	lines := bufio.NewReader(output)
+	return func(statements string) string {
+		t.Helper()
+		fmt.Fprintln(input, statements)
+		line, err := lines.ReadString('\n')
+		must.NoError(t, err)
+		return strings.TrimSpace(line)
+	}
+}
+
+func TestRoundsStayQuickAndSmallWhileMariaDBWrites(t *testing.T) {
+	writer, writerCfg := growing(t)
+	copy, copyCfg := growing(t)
+	p := pairOf(t, writer, copy, "v")
+	command(t, "mariadb-install-db", "--no-defaults", "--user=root", "--datadir="+p.path("db"), "--skip-test-db")
+	query := mariaDB(t, p.path("db"))
+	query(`create database w; create table w.t(i int auto_increment primary key, b blob, k int, key(k)); select 1;`)
+	p.timedRound()
+
+	// This is about what 32 writers cause: ten rounds a second, with new rows and a changed one in each.
+	const rowsInRound = 25
+	statements := strings.Repeat("insert into w.t(b, k) values (random_bytes(500), rand()*1e9);", rowsInRound) +
+		"set @i = floor(rand()*last_insert_id()); update w.t set b = random_bytes(500) where i = @i; select 1;"
+	var times []time.Duration
+	var largest int64
+	ticker := time.NewTicker(100 * time.Millisecond)
+	defer ticker.Stop()
+	for start := time.Now(); time.Since(start) < *writing; <-ticker.C {
+		query(statements)
+		times = append(times, p.timedRound())
+		largest = max(largest, used(t, copyCfg))
+	}
+	var tenths []time.Duration
+	for i := range 10 {
+		tenths = append(tenths, median(times[i*len(times)/10:(i+1)*len(times)/10]))
+	}
+	size, err := p.writer.Size(t.Context(), p.last)
+	must.NoError(t, err)
+	t.Logf("%d rounds in %v; the median of each tenth: %v; the worst: %v",
+		len(times), *writing, tenths, slices.Max(times).Round(time.Millisecond))
+	t.Logf("the volume has %d MiB; the writer's store uses %d MiB, and the copy's %d MiB (%d MiB at most)",
+		size/mib, used(t, writerCfg)/mib, used(t, copyCfg)/mib, largest/mib)
+	if tenths[9] > tenths[0]*3/2 {
+		t.Error("rounds have become slower")
+	}
+	if uint64(largest) > 2*size {
+		t.Error("the copy has needed more than twice the volume's space")
+	}
+
+	must.NoError(t, p.copy.MakeLive(2, p.last))
+	query = mariaDB(t, p.copy.LivePath(2)+"/db")
+	rows, check := query("select count(*) from w.t;"), query("check table w.t extended;")
+	if rows != fmt.Sprint(rowsInRound*len(times)) || !strings.HasSuffix(check, "OK") {
+		t.Errorf("the copy has %s rows of %d, and its check says %q", rows, rowsInRound*len(times), check)
+	}
+}
