@@ -99,6 +99,8 @@ func packageComments(t *testing.T, all []source) {
 			continue // as the toolchain's own commands do it
 		case name == "main":
 			start = "Command " + base + " "
+		case path == "api/linkpb":
+			start = "Package machinelink " // Its comment says why it is not below the module's name.
 		case below(path, "api"):
 			start = "Package " + module + "."
 		}
