@@ -210,8 +210,8 @@ func (r *trial) fillStore(m *Machine) {
 			for i in {1..200}; do fallocate --length=$size $size-$i 2>/dev/null || break; done
 		done`)
 	r.Until(time.Minute, func() error {
-		printed, _ := r.Laptop("waypoint", "status").CombinedOutput() // It may fail for the very problem.
-		if !strings.Contains(string(printed), "store") {
+		printed, _ := r.Laptop("waypoint", "status", "-project=notes").CombinedOutput() // It fails for this problem.
+		if !strings.Contains(string(printed), "the store on "+m.Name) {
 			return fmt.Errorf("the status does not mention the full store:\n%s", printed)
 		}
 		return nil
