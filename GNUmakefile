@@ -197,11 +197,14 @@ bench-%: setup-bench build bench-tools
 bench-data: setup-machines build
 	$(bench) data
 
-# It needs machines with their own systemd, and no peer.
+# It needs machines with their own systemd, and no peer. MariaDB writes for WRITING.
+WRITING ?= 1h
 .PHONY: bench-volume
-bench-volume: setup-hosts
+bench-volume: setup-hosts setup-faults
 	@test/hosts/setup
 	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfCopies$$' ./test/hosts
+	go test -vet=off -count=1 -v -timeout=0 -tags=faults -run='ARoundFollows|ALargeFile|RoundsStayQuick' ./machine/btrfs \
+		-writing=$(WRITING)
 
 # It needs DNS servers and a browser, and no peer.
 .PHONY: bench-visitor

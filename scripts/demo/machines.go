@@ -77,7 +77,7 @@ func (l *lab) show(ctx context.Context, args ...string) error {
 	printed, err := cmd.CombinedOutput()
 	for line := range strings.Lines(string(printed)) {
 		if !buildNoise.MatchString(strings.TrimSpace(line)) {
-			l.out.quote(line)
+			l.out.quote(strings.ReplaceAll(line, l.dir+"/home", "~"))
 		}
 	}
 	return err
