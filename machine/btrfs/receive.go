@@ -62,6 +62,9 @@ type reception struct {
 	isRepeated       bool // whether the volume has the snapshot already
 	identity, parent uuid
 	unchecked        uint64 // the bytes since the store's room was checked
+
+	openPath   string // the path under which the program has opened a file for writing
+	hasRenamed bool   // whether that path may lead to another file by now
 }
 
 func (in *reception) run(ctx context.Context, r io.Reader) error {
@@ -215,7 +218,24 @@ func (in *reception) write(c command) error {
 			return errs.New(errs.Exhausted, "the store in %s is full: make room on its disk", in.volume.store.cfg.Dir)
 		}
 	}
-	return in.out.write(c)
+	return in.out.write(in.reopening(c))
+}
+
+// reopening returns a command for which the program opens the right file. The program keeps the file of the last write
+// open, and uses it for the next write to the same path, even if another file has got that path meanwhile. Another
+// spelling of the path makes it look again.
+func (in *reception) reopening(c command) command {
+	switch c.kind {
+	case cmdRename, cmdUnlink:
+		in.hasRenamed = true
+	case cmdWrite, cmdClone, cmdFallocate:
+		if in.hasRenamed && c.text(attrPath) == in.openPath {
+			c = c.with(attrPath, []byte("./"+in.openPath))
+		}
+		in.openPath = c.text(attrPath)
+		in.hasRenamed = false
+	}
+	return c
 }
 
 func (in *reception) cleanUp() {

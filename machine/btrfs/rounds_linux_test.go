@@ -182,9 +182,8 @@ func TestARenamedTreeIsNotSentAgain(t *testing.T) {
 // The paths in a stream are those of a moment between two snapshots, and the data must come from the right files.
 func TestRandomChangesArrive(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	changeRandomly(newPair(t), seed, 15)
+	// With this seed, round 14 writes to two files that have the same path one after the other.
+	changeRandomly(newPair(t), 3474897542491948006, 15)
 }
 
 func changeRandomly(p *pair, seed uint64, rounds int) {
