@@ -63,7 +63,7 @@ func (s *machineSettings) load(env *cli.Env) (*machineSettings, error) {
 func MachineAgentCommand() *cli.Command {
 	given := newMachineSettings()
 	return &cli.Command{
-		Synopsis: "Run the machine service, which keeps a machine's network and volumes",
+		Synopsis: "Run the service that keeps a machine's network and volumes",
 		Help: `It keeps the WireGuard mesh between the machines, closes the swarm's ports to everybody else, keeps
 volumes with copies, reports facts about this machine, and reboots the machine once "waypoint machine reboot" has
 drained it. It needs Linux, root, the program nft and the token of this machine. Copies need btrfs and rsync.
