@@ -85,6 +85,10 @@ func (r *removal) replace(ctx context.Context, add *addOptions, destination stri
 	if err != nil {
 		return err
 	}
+	// Until the successor is a manager too, the swarm cannot bear the loss of another machine.
+	if err := addition.ChooseManagers(ctx); err != nil {
+		return fmt.Errorf("%s is replaced, but the swarm may still lack a manager: %w", name, err)
+	}
 	// A server that ran when its successor joined is gone by now, and needs no DNS record.
 	isOld := func(n *clusterpb.Node) bool { return n.GetId() == r.plan.Server.GetId() }
 	result.Nodes = slices.DeleteFunc(result.Nodes, isOld)

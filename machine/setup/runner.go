@@ -60,7 +60,7 @@ func (s *Setup) startRunners(ctx context.Context) (err error) {
 	if !s.Plan.swarm {
 		return nil
 	}
-	return s.chooseManagers(ctx)
+	return s.ChooseManagers(ctx)
 }
 
 func (s *Setup) startRunner(ctx context.Context, m *Machine) error {
@@ -165,8 +165,9 @@ func (s *Setup) runSwarmJob(ctx context.Context, host string) error {
 	return nil
 }
 
-// chooseManagers speeds up what the runners do anyway: a manager promotes workers, which then notice their new role.
-func (s *Setup) chooseManagers(ctx context.Context) error {
+// ChooseManagers speeds up what the runners do anyway: a manager promotes workers, which then notice their new role.
+// It waits for a limited time. Apply calls it, and a caller that removes a manager afterward calls it again.
+func (s *Setup) ChooseManagers(ctx context.Context) error {
 	deadline := time.Now().Add(managersTimeout)
 	for round := 0; ; round++ {
 		status, err := s.session.readStatus(ctx)

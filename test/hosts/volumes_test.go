@@ -188,3 +188,33 @@ func rebootsMoveTheWriter(l *Lab) {
 		l.t.Errorf("the volume must have moved, without a takeover: %v", after)
 	}
 }
+
+func TestAWriterIsReplaced(t *testing.T) {
+	l := Start(t, Ready)
+	l.Init()
+	app := deployNotes(l, "notes", "", "")
+	first := awaitVolumes(l, app.project, isWhole)
+	verify := visitAll(l, app)
+
+	t.Log("the writer still runs")
+	l.Add(Ready, "d")
+	l.Waypoint("machine", "replace", first.GetWriter(), "root@d", approve)
+	second := awaitVolumes(l, app.project, func(v *copiespb.Volume) bool {
+		return isWhole(v) && v.Holder("d") != nil && v.Holder(first.GetWriter()) == nil
+	})
+	if second.GetWholeSince() != first.GetWholeSince() {
+		t.Errorf("the volume must have moved, without a takeover: %v", second)
+	}
+	l.PowerOff(first.GetWriter())
+	awaitWrites(l, app)
+
+	t.Log("the next writer is gone, and its successor has its name")
+	gone := second.GetWriter()
+	l.PowerOff(gone)
+	awaitWrites(l, app)
+	l.Until(2*time.Minute, func() error { return l.wantOutput(gone+` .* dead`, "operator", "members") })
+	l.Wipe(Ready, gone)
+	l.Waypoint("machine", "replace", gone, "root@"+gone, approve)
+	moveTo(l, app.project, gone)
+	verify()
+}
