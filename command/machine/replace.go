@@ -43,6 +43,10 @@ handed over or moved through new backups, so that nothing is lost.
 	}
 }
 
+// forgetJoinAddress restarts an engine that has no containers yet. Until a restart, a worker that is promoted asks only
+// the manager through which it has joined the swarm, and that may be the very machine that it replaces.
+const forgetJoinAddress = `[ -n "$(docker ps --quiet)" ] || systemctl restart docker`
+
 func (r *removal) replace(ctx context.Context, add *addOptions, destination string) error {
 	c, err := r.readAll(ctx)
 	if err != nil {
@@ -76,6 +80,11 @@ func (r *removal) replace(ctx context.Context, add *addOptions, destination stri
 	err = r.carryOut(ctx, func() (err error) {
 		if result, err = addition.Apply(ctx); err != nil {
 			return err
+		}
+		if r.plan.Alive {
+			if _, err := successor.Conn.Run(ctx, forgetJoinAddress); err != nil {
+				return fmt.Errorf("restart Docker on %s: %w", successor.System.Name, err)
+			}
 		}
 		if err := r.redial(withAddrs(slices.Clone(r.addrs), result.Addrs)); err != nil {
 			return err
