@@ -39,14 +39,14 @@ func (t Task) watchMachines(ctx context.Context, term leader.Term) error {
 	known := map[string]*signs{}
 	for ctx.Err() == nil {
 		tx := t.Store.Read()
-		verdict := &commandpb.CopiesAdvance{}
+		advance := &commandpb.CopiesAdvance{}
 		hasVolumes := tx.HasCopies()
 		if hasVolumes {
 			t.look(ctx, tx, known)
-			verdict = judge(tx.Machines(), known, t.isBooting(tx), t.Now())
+			advance = judge(tx.Machines(), known, t.isBooting(tx), t.Now())
 		}
-		if isNews(tx.Machines(), verdict) && ctx.Err() == nil {
-			t.record(ctx, term, verdict)
+		if isNews(tx.Machines(), advance) && ctx.Err() == nil {
+			t.record(ctx, term, advance)
 		} else if !hasVolumes {
 			clear(known)
 			t.awaitVolumes(ctx)
@@ -63,9 +63,9 @@ func (t Task) awaitVolumes(ctx context.Context) {
 	}
 }
 
-func (t Task) record(ctx context.Context, term leader.Term, verdict *commandpb.CopiesAdvance) {
-	t.Logger.Info("the contact with machines has changed", "down", verdict.GetDown(), "lost", verdict.GetLost())
-	_, err := term.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_CopiesAdvance{CopiesAdvance: verdict}})
+func (t Task) record(ctx context.Context, term leader.Term, advance *commandpb.CopiesAdvance) {
+	t.Logger.Info("the contact with machines has changed", "down", advance.GetDown(), "lost", advance.GetLost())
+	_, err := term.Apply(ctx, &commandpb.Command{Kind: &commandpb.Command_CopiesAdvance{CopiesAdvance: advance}})
 	if err != nil && ctx.Err() == nil {
 		t.Logger.Warn("cannot record which machines are down, retrying", "error", err)
 	}
@@ -124,26 +124,26 @@ func (t Task) isBooting(tx *state.Tx) bool {
 func judge(
 	machines []*machinepb.Machine, known map[string]*signs, isBooting bool, now time.Time,
 ) *commandpb.CopiesAdvance {
-	verdict := &commandpb.CopiesAdvance{}
+	advance := &commandpb.CopiesAdvance{}
 	for _, m := range machines {
 		s := known[m.GetTokenId()]
 		silence := now.Sub(s.lastAt)
 		if silence >= downAfter {
-			verdict.Down = append(verdict.Down, m.GetName())
+			advance.Down = append(advance.Down, m.GetName())
 		}
 		mayBeBooting := isBooting && !s.isReal && !m.GetLost()
 		if silence >= lostAfter && !mayBeBooting {
-			verdict.Lost = append(verdict.Lost, m.GetName())
+			advance.Lost = append(advance.Lost, m.GetName())
 		}
 	}
-	return verdict
+	return advance
 }
 
-// isNews reports whether the rows of the machines differ from a verdict.
-func isNews(machines []*machinepb.Machine, verdict *commandpb.CopiesAdvance) bool {
+// isNews reports whether the rows of the machines differ from what a command records.
+func isNews(machines []*machinepb.Machine, advance *commandpb.CopiesAdvance) bool {
 	return slices.ContainsFunc(machines, func(m *machinepb.Machine) bool {
-		isDown := slices.Contains(verdict.GetDown(), m.GetName())
-		isLost := slices.Contains(verdict.GetLost(), m.GetName())
+		isDown := slices.Contains(advance.GetDown(), m.GetName())
+		isLost := slices.Contains(advance.GetLost(), m.GetName())
 		return isDown != (m.GetDownSince() != nil) || isLost != m.GetLost()
 	})
 }
