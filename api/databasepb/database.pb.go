@@ -331,6 +331,7 @@ type Spec struct {
 	// wanted_members is how many members the project file asks for, or 0 if it does not say. It is unset if a release
 	// before 0.3 has recorded the spec.
 	WantedMembers *uint32 `protobuf:"varint,260,opt,name=wanted_members,json=wantedMembers,proto3,oneof" json:"wanted_members,omitempty"`
+	Login         *Login  `protobuf:"bytes,340,opt,name=login,proto3" json:"login,omitempty"` // unset: the engine's defaults. Since node version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -456,6 +457,90 @@ func (x *Spec) GetWantedMembers() uint32 {
 	return 0
 }
 
+func (x *Spec) GetLogin() *Login {
+	if x != nil {
+		return x.Login
+	}
+	return nil
+}
+
+// Login is how apps log in, if the project file says so.
+type Login struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`                                         // empty: the engine's default
+	Database      string                 `protobuf:"bytes,2,opt,name=database,proto3" json:"database,omitempty"`                                 // likewise
+	Superuser     bool                   `protobuf:"varint,3,opt,name=superuser,proto3" json:"superuser,omitempty"`                              // the user may do everything
+	GivenPassword bool                   `protobuf:"varint,4,opt,name=given_password,json=givenPassword,proto3" json:"given_password,omitempty"` // the password of apps is from the project file
+	NoPassword    bool                   `protobuf:"varint,5,opt,name=no_password,json=noPassword,proto3" json:"no_password,omitempty"`          // apps need none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Login) Reset() {
+	*x = Login{}
+	mi := &file_api_databasepb_database_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Login) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Login) ProtoMessage() {}
+
+func (x *Login) ProtoReflect() protoreflect.Message {
+	mi := &file_api_databasepb_database_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Login.ProtoReflect.Descriptor instead.
+func (*Login) Descriptor() ([]byte, []int) {
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Login) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Login) GetDatabase() string {
+	if x != nil {
+		return x.Database
+	}
+	return ""
+}
+
+func (x *Login) GetSuperuser() bool {
+	if x != nil {
+		return x.Superuser
+	}
+	return false
+}
+
+func (x *Login) GetGivenPassword() bool {
+	if x != nil {
+		return x.GivenPassword
+	}
+	return false
+}
+
+func (x *Login) GetNoPassword() bool {
+	if x != nil {
+		return x.NoPassword
+	}
+	return false
+}
+
 // Placement says where the members run and how apps reach them.
 type Placement struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -470,7 +555,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_api_databasepb_database_proto_msgTypes[3]
+	mi := &file_api_databasepb_database_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -482,7 +567,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[3]
+	mi := &file_api_databasepb_database_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -495,7 +580,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{3}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Placement) GetSwarm() string {
@@ -544,7 +629,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_api_databasepb_database_proto_msgTypes[4]
+	mi := &file_api_databasepb_database_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -556,7 +641,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[4]
+	mi := &file_api_databasepb_database_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -569,7 +654,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{4}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Member) GetName() string {
@@ -606,7 +691,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_api_databasepb_database_proto_msgTypes[5]
+	mi := &file_api_databasepb_database_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -618,7 +703,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[5]
+	mi := &file_api_databasepb_database_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -631,7 +716,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{5}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Origin) GetName() string {
@@ -676,7 +761,7 @@ type Secrets struct {
 
 func (x *Secrets) Reset() {
 	*x = Secrets{}
-	mi := &file_api_databasepb_database_proto_msgTypes[6]
+	mi := &file_api_databasepb_database_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -688,7 +773,7 @@ func (x *Secrets) String() string {
 func (*Secrets) ProtoMessage() {}
 
 func (x *Secrets) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[6]
+	mi := &file_api_databasepb_database_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -701,7 +786,7 @@ func (x *Secrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secrets.ProtoReflect.Descriptor instead.
 func (*Secrets) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{6}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Secrets) GetEntrypointToken() string {
@@ -762,7 +847,7 @@ type Backups struct {
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_api_databasepb_database_proto_msgTypes[7]
+	mi := &file_api_databasepb_database_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -774,7 +859,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[7]
+	mi := &file_api_databasepb_database_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -787,7 +872,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{7}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Backups) GetStatus() *backuppb.Status {
@@ -857,7 +942,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_api_databasepb_database_proto_msgTypes[8]
+	mi := &file_api_databasepb_database_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -869,7 +954,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[8]
+	mi := &file_api_databasepb_database_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -882,7 +967,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{8}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *MemberStatus) GetMember() *Member {
@@ -969,7 +1054,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_api_databasepb_database_proto_msgTypes[9]
+	mi := &file_api_databasepb_database_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -981,7 +1066,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[9]
+	mi := &file_api_databasepb_database_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -994,7 +1079,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{9}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Status) GetDatabase() *Database {
@@ -1050,7 +1135,7 @@ type ListDatabasesRequest struct {
 
 func (x *ListDatabasesRequest) Reset() {
 	*x = ListDatabasesRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[10]
+	mi := &file_api_databasepb_database_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1062,7 +1147,7 @@ func (x *ListDatabasesRequest) String() string {
 func (*ListDatabasesRequest) ProtoMessage() {}
 
 func (x *ListDatabasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[10]
+	mi := &file_api_databasepb_database_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1075,7 +1160,7 @@ func (x *ListDatabasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDatabasesRequest.ProtoReflect.Descriptor instead.
 func (*ListDatabasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{10}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListDatabasesRequest) GetApp() *apppb.Ref {
@@ -1109,7 +1194,7 @@ type ListDatabasesResponse struct {
 
 func (x *ListDatabasesResponse) Reset() {
 	*x = ListDatabasesResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[11]
+	mi := &file_api_databasepb_database_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1121,7 +1206,7 @@ func (x *ListDatabasesResponse) String() string {
 func (*ListDatabasesResponse) ProtoMessage() {}
 
 func (x *ListDatabasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[11]
+	mi := &file_api_databasepb_database_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1134,7 +1219,7 @@ func (x *ListDatabasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDatabasesResponse.ProtoReflect.Descriptor instead.
 func (*ListDatabasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{11}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListDatabasesResponse) GetDatabases() []*Status {
@@ -1166,7 +1251,7 @@ type ApplyDatabaseRequest struct {
 
 func (x *ApplyDatabaseRequest) Reset() {
 	*x = ApplyDatabaseRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[12]
+	mi := &file_api_databasepb_database_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1178,7 +1263,7 @@ func (x *ApplyDatabaseRequest) String() string {
 func (*ApplyDatabaseRequest) ProtoMessage() {}
 
 func (x *ApplyDatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[12]
+	mi := &file_api_databasepb_database_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1191,7 +1276,7 @@ func (x *ApplyDatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyDatabaseRequest.ProtoReflect.Descriptor instead.
 func (*ApplyDatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{12}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ApplyDatabaseRequest) GetFence() *deploymentpb.Fence {
@@ -1256,7 +1341,7 @@ type ApplyDatabaseResponse struct {
 
 func (x *ApplyDatabaseResponse) Reset() {
 	*x = ApplyDatabaseResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[13]
+	mi := &file_api_databasepb_database_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1353,7 @@ func (x *ApplyDatabaseResponse) String() string {
 func (*ApplyDatabaseResponse) ProtoMessage() {}
 
 func (x *ApplyDatabaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[13]
+	mi := &file_api_databasepb_database_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1366,7 @@ func (x *ApplyDatabaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyDatabaseResponse.ProtoReflect.Descriptor instead.
 func (*ApplyDatabaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{13}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ApplyDatabaseResponse) GetServerAddrs() []string {
@@ -1315,7 +1400,7 @@ type DeleteDatabaseRequest struct {
 
 func (x *DeleteDatabaseRequest) Reset() {
 	*x = DeleteDatabaseRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[14]
+	mi := &file_api_databasepb_database_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1412,7 @@ func (x *DeleteDatabaseRequest) String() string {
 func (*DeleteDatabaseRequest) ProtoMessage() {}
 
 func (x *DeleteDatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[14]
+	mi := &file_api_databasepb_database_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1425,7 @@ func (x *DeleteDatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDatabaseRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{14}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteDatabaseRequest) GetFence() *deploymentpb.Fence {
@@ -1365,7 +1450,7 @@ type DeleteDatabaseResponse struct {
 
 func (x *DeleteDatabaseResponse) Reset() {
 	*x = DeleteDatabaseResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[15]
+	mi := &file_api_databasepb_database_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1462,7 @@ func (x *DeleteDatabaseResponse) String() string {
 func (*DeleteDatabaseResponse) ProtoMessage() {}
 
 func (x *DeleteDatabaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[15]
+	mi := &file_api_databasepb_database_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1475,7 @@ func (x *DeleteDatabaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDatabaseResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDatabaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{15}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{16}
 }
 
 type ReplaceDatabaseRequest struct {
@@ -1406,7 +1491,7 @@ type ReplaceDatabaseRequest struct {
 
 func (x *ReplaceDatabaseRequest) Reset() {
 	*x = ReplaceDatabaseRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[16]
+	mi := &file_api_databasepb_database_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1418,7 +1503,7 @@ func (x *ReplaceDatabaseRequest) String() string {
 func (*ReplaceDatabaseRequest) ProtoMessage() {}
 
 func (x *ReplaceDatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[16]
+	mi := &file_api_databasepb_database_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1431,7 +1516,7 @@ func (x *ReplaceDatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDatabaseRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceDatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{16}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReplaceDatabaseRequest) GetFence() *deploymentpb.Fence {
@@ -1477,7 +1562,7 @@ type ReplaceDatabaseResponse struct {
 
 func (x *ReplaceDatabaseResponse) Reset() {
 	*x = ReplaceDatabaseResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[17]
+	mi := &file_api_databasepb_database_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1489,7 +1574,7 @@ func (x *ReplaceDatabaseResponse) String() string {
 func (*ReplaceDatabaseResponse) ProtoMessage() {}
 
 func (x *ReplaceDatabaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[17]
+	mi := &file_api_databasepb_database_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1502,7 +1587,7 @@ func (x *ReplaceDatabaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDatabaseResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceDatabaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{17}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{18}
 }
 
 type GetUsesRequest struct {
@@ -1514,7 +1599,7 @@ type GetUsesRequest struct {
 
 func (x *GetUsesRequest) Reset() {
 	*x = GetUsesRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[18]
+	mi := &file_api_databasepb_database_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1526,7 +1611,7 @@ func (x *GetUsesRequest) String() string {
 func (*GetUsesRequest) ProtoMessage() {}
 
 func (x *GetUsesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[18]
+	mi := &file_api_databasepb_database_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1539,7 +1624,7 @@ func (x *GetUsesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsesRequest.ProtoReflect.Descriptor instead.
 func (*GetUsesRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{18}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetUsesRequest) GetDeploymentId() string {
@@ -1558,7 +1643,7 @@ type GetUsesResponse struct {
 
 func (x *GetUsesResponse) Reset() {
 	*x = GetUsesResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[19]
+	mi := &file_api_databasepb_database_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1570,7 +1655,7 @@ func (x *GetUsesResponse) String() string {
 func (*GetUsesResponse) ProtoMessage() {}
 
 func (x *GetUsesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[19]
+	mi := &file_api_databasepb_database_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1583,7 +1668,7 @@ func (x *GetUsesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsesResponse.ProtoReflect.Descriptor instead.
 func (*GetUsesResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{19}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetUsesResponse) GetUses() []*Use {
@@ -1605,7 +1690,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_api_databasepb_database_proto_msgTypes[20]
+	mi := &file_api_databasepb_database_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1617,7 +1702,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[20]
+	mi := &file_api_databasepb_database_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1630,7 +1715,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{20}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Use) GetVariable() string {
@@ -1663,7 +1748,7 @@ type GetSecretsRequest struct {
 
 func (x *GetSecretsRequest) Reset() {
 	*x = GetSecretsRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[21]
+	mi := &file_api_databasepb_database_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1675,7 +1760,7 @@ func (x *GetSecretsRequest) String() string {
 func (*GetSecretsRequest) ProtoMessage() {}
 
 func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[21]
+	mi := &file_api_databasepb_database_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1688,7 +1773,7 @@ func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsRequest.ProtoReflect.Descriptor instead.
 func (*GetSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{21}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetSecretsRequest) GetId() string {
@@ -1707,7 +1792,7 @@ type GetSecretsResponse struct {
 
 func (x *GetSecretsResponse) Reset() {
 	*x = GetSecretsResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[22]
+	mi := &file_api_databasepb_database_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1719,7 +1804,7 @@ func (x *GetSecretsResponse) String() string {
 func (*GetSecretsResponse) ProtoMessage() {}
 
 func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[22]
+	mi := &file_api_databasepb_database_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1732,7 +1817,7 @@ func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsResponse.ProtoReflect.Descriptor instead.
 func (*GetSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{22}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetSecretsResponse) GetSecrets() *Secrets {
@@ -1751,7 +1836,7 @@ type GetURLRequest struct {
 
 func (x *GetURLRequest) Reset() {
 	*x = GetURLRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[23]
+	mi := &file_api_databasepb_database_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1763,7 +1848,7 @@ func (x *GetURLRequest) String() string {
 func (*GetURLRequest) ProtoMessage() {}
 
 func (x *GetURLRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[23]
+	mi := &file_api_databasepb_database_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1776,7 +1861,7 @@ func (x *GetURLRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetURLRequest.ProtoReflect.Descriptor instead.
 func (*GetURLRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{23}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetURLRequest) GetId() string {
@@ -1795,7 +1880,7 @@ type GetURLResponse struct {
 
 func (x *GetURLResponse) Reset() {
 	*x = GetURLResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[24]
+	mi := &file_api_databasepb_database_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1807,7 +1892,7 @@ func (x *GetURLResponse) String() string {
 func (*GetURLResponse) ProtoMessage() {}
 
 func (x *GetURLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[24]
+	mi := &file_api_databasepb_database_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1820,7 +1905,7 @@ func (x *GetURLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetURLResponse.ProtoReflect.Descriptor instead.
 func (*GetURLResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{24}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetURLResponse) GetUrl() string {
@@ -1840,7 +1925,7 @@ type RequestBackupRequest struct {
 
 func (x *RequestBackupRequest) Reset() {
 	*x = RequestBackupRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[25]
+	mi := &file_api_databasepb_database_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1852,7 +1937,7 @@ func (x *RequestBackupRequest) String() string {
 func (*RequestBackupRequest) ProtoMessage() {}
 
 func (x *RequestBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[25]
+	mi := &file_api_databasepb_database_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1865,7 +1950,7 @@ func (x *RequestBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestBackupRequest.ProtoReflect.Descriptor instead.
 func (*RequestBackupRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{25}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RequestBackupRequest) GetId() string {
@@ -1891,7 +1976,7 @@ type RequestBackupResponse struct {
 
 func (x *RequestBackupResponse) Reset() {
 	*x = RequestBackupResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[26]
+	mi := &file_api_databasepb_database_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1903,7 +1988,7 @@ func (x *RequestBackupResponse) String() string {
 func (*RequestBackupResponse) ProtoMessage() {}
 
 func (x *RequestBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[26]
+	mi := &file_api_databasepb_database_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1916,7 +2001,7 @@ func (x *RequestBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestBackupResponse.ProtoReflect.Descriptor instead.
 func (*RequestBackupResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{26}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RequestBackupResponse) GetBackups() *Backups {
@@ -1936,7 +2021,7 @@ type ReportContainerRequest struct {
 
 func (x *ReportContainerRequest) Reset() {
 	*x = ReportContainerRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[27]
+	mi := &file_api_databasepb_database_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1948,7 +2033,7 @@ func (x *ReportContainerRequest) String() string {
 func (*ReportContainerRequest) ProtoMessage() {}
 
 func (x *ReportContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[27]
+	mi := &file_api_databasepb_database_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1961,7 +2046,7 @@ func (x *ReportContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportContainerRequest.ProtoReflect.Descriptor instead.
 func (*ReportContainerRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{27}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReportContainerRequest) GetId() string {
@@ -1987,7 +2072,7 @@ type ReportContainerResponse struct {
 
 func (x *ReportContainerResponse) Reset() {
 	*x = ReportContainerResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[28]
+	mi := &file_api_databasepb_database_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1999,7 +2084,7 @@ func (x *ReportContainerResponse) String() string {
 func (*ReportContainerResponse) ProtoMessage() {}
 
 func (x *ReportContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[28]
+	mi := &file_api_databasepb_database_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2012,7 +2097,7 @@ func (x *ReportContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportContainerResponse.ProtoReflect.Descriptor instead.
 func (*ReportContainerResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{28}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReportContainerResponse) GetDestroyed() bool {
@@ -2044,7 +2129,7 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\rprevious_name\x18\x02 \x01(\tR\fpreviousName\x12\x1d\n" +
 	"\n" +
 	"partner_id\x18\x03 \x01(\tR\tpartnerId\x12\x18\n" +
-	"\apending\x18\x04 \x01(\bR\apending\"\x96\x06\n" +
+	"\apending\x18\x04 \x01(\bR\apending\"\xc7\x06\n" +
 	"\x04Spec\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12$\n" +
 	"\n" +
@@ -2066,14 +2151,22 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\n" +
 	"extensions\x18\xd2\x01 \x03(\tB\x05\x80\xe1\x18\x80\x01R\n" +
 	"extensions\x12+\n" +
-	"\x0ewanted_members\x18\x84\x02 \x01(\rH\x00R\rwantedMembers\x88\x01\x01\x1a=\n" +
+	"\x0ewanted_members\x18\x84\x02 \x01(\rH\x00R\rwantedMembers\x88\x01\x01\x12/\n" +
+	"\x05login\x18\xd4\x02 \x01(\v2\x18.waypoint.database.LoginR\x05login\x1a=\n" +
 	"\x0fParametersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
-	"\x0f_wanted_members\"\xb5\x01\n" +
+	"\x0f_wanted_members\"\x9d\x01\n" +
+	"\x05Login\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1a\n" +
+	"\bdatabase\x18\x02 \x01(\tR\bdatabase\x12\x1c\n" +
+	"\tsuperuser\x18\x03 \x01(\bR\tsuperuser\x12%\n" +
+	"\x0egiven_password\x18\x04 \x01(\bR\rgivenPassword\x12\x1f\n" +
+	"\vno_password\x18\x05 \x01(\bR\n" +
+	"noPassword\"\xb5\x01\n" +
 	"\tPlacement\x12\x14\n" +
 	"\x05swarm\x18\x01 \x01(\tR\x05swarm\x12\x1f\n" +
 	"\vrunner_host\x18\x02 \x01(\tR\n" +
@@ -2229,108 +2322,110 @@ func file_api_databasepb_database_proto_rawDescGZIP() []byte {
 }
 
 var file_api_databasepb_database_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_api_databasepb_database_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_api_databasepb_database_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_api_databasepb_database_proto_goTypes = []any{
 	(State)(0),                      // 0: waypoint.database.State
 	(Role)(0),                       // 1: waypoint.database.Role
 	(*Database)(nil),                // 2: waypoint.database.Database
 	(*Rename)(nil),                  // 3: waypoint.database.Rename
 	(*Spec)(nil),                    // 4: waypoint.database.Spec
-	(*Placement)(nil),               // 5: waypoint.database.Placement
-	(*Member)(nil),                  // 6: waypoint.database.Member
-	(*Origin)(nil),                  // 7: waypoint.database.Origin
-	(*Secrets)(nil),                 // 8: waypoint.database.Secrets
-	(*Backups)(nil),                 // 9: waypoint.database.Backups
-	(*MemberStatus)(nil),            // 10: waypoint.database.MemberStatus
-	(*Status)(nil),                  // 11: waypoint.database.Status
-	(*ListDatabasesRequest)(nil),    // 12: waypoint.database.ListDatabasesRequest
-	(*ListDatabasesResponse)(nil),   // 13: waypoint.database.ListDatabasesResponse
-	(*ApplyDatabaseRequest)(nil),    // 14: waypoint.database.ApplyDatabaseRequest
-	(*ApplyDatabaseResponse)(nil),   // 15: waypoint.database.ApplyDatabaseResponse
-	(*DeleteDatabaseRequest)(nil),   // 16: waypoint.database.DeleteDatabaseRequest
-	(*DeleteDatabaseResponse)(nil),  // 17: waypoint.database.DeleteDatabaseResponse
-	(*ReplaceDatabaseRequest)(nil),  // 18: waypoint.database.ReplaceDatabaseRequest
-	(*ReplaceDatabaseResponse)(nil), // 19: waypoint.database.ReplaceDatabaseResponse
-	(*GetUsesRequest)(nil),          // 20: waypoint.database.GetUsesRequest
-	(*GetUsesResponse)(nil),         // 21: waypoint.database.GetUsesResponse
-	(*Use)(nil),                     // 22: waypoint.database.Use
-	(*GetSecretsRequest)(nil),       // 23: waypoint.database.GetSecretsRequest
-	(*GetSecretsResponse)(nil),      // 24: waypoint.database.GetSecretsResponse
-	(*GetURLRequest)(nil),           // 25: waypoint.database.GetURLRequest
-	(*GetURLResponse)(nil),          // 26: waypoint.database.GetURLResponse
-	(*RequestBackupRequest)(nil),    // 27: waypoint.database.RequestBackupRequest
-	(*RequestBackupResponse)(nil),   // 28: waypoint.database.RequestBackupResponse
-	(*ReportContainerRequest)(nil),  // 29: waypoint.database.ReportContainerRequest
-	(*ReportContainerResponse)(nil), // 30: waypoint.database.ReportContainerResponse
-	nil,                             // 31: waypoint.database.Spec.ParametersEntry
-	nil,                             // 32: waypoint.database.Spec.ResourcesEntry
-	(*apppb.Ref)(nil),               // 33: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),   // 34: google.protobuf.Timestamp
-	(*backuppb.Store)(nil),          // 35: waypoint.backup.Store
-	(*durationpb.Duration)(nil),     // 36: google.protobuf.Duration
-	(*backuppb.Status)(nil),         // 37: waypoint.backup.Status
-	(*deploymentpb.Fence)(nil),      // 38: waypoint.deployment.Fence
+	(*Login)(nil),                   // 5: waypoint.database.Login
+	(*Placement)(nil),               // 6: waypoint.database.Placement
+	(*Member)(nil),                  // 7: waypoint.database.Member
+	(*Origin)(nil),                  // 8: waypoint.database.Origin
+	(*Secrets)(nil),                 // 9: waypoint.database.Secrets
+	(*Backups)(nil),                 // 10: waypoint.database.Backups
+	(*MemberStatus)(nil),            // 11: waypoint.database.MemberStatus
+	(*Status)(nil),                  // 12: waypoint.database.Status
+	(*ListDatabasesRequest)(nil),    // 13: waypoint.database.ListDatabasesRequest
+	(*ListDatabasesResponse)(nil),   // 14: waypoint.database.ListDatabasesResponse
+	(*ApplyDatabaseRequest)(nil),    // 15: waypoint.database.ApplyDatabaseRequest
+	(*ApplyDatabaseResponse)(nil),   // 16: waypoint.database.ApplyDatabaseResponse
+	(*DeleteDatabaseRequest)(nil),   // 17: waypoint.database.DeleteDatabaseRequest
+	(*DeleteDatabaseResponse)(nil),  // 18: waypoint.database.DeleteDatabaseResponse
+	(*ReplaceDatabaseRequest)(nil),  // 19: waypoint.database.ReplaceDatabaseRequest
+	(*ReplaceDatabaseResponse)(nil), // 20: waypoint.database.ReplaceDatabaseResponse
+	(*GetUsesRequest)(nil),          // 21: waypoint.database.GetUsesRequest
+	(*GetUsesResponse)(nil),         // 22: waypoint.database.GetUsesResponse
+	(*Use)(nil),                     // 23: waypoint.database.Use
+	(*GetSecretsRequest)(nil),       // 24: waypoint.database.GetSecretsRequest
+	(*GetSecretsResponse)(nil),      // 25: waypoint.database.GetSecretsResponse
+	(*GetURLRequest)(nil),           // 26: waypoint.database.GetURLRequest
+	(*GetURLResponse)(nil),          // 27: waypoint.database.GetURLResponse
+	(*RequestBackupRequest)(nil),    // 28: waypoint.database.RequestBackupRequest
+	(*RequestBackupResponse)(nil),   // 29: waypoint.database.RequestBackupResponse
+	(*ReportContainerRequest)(nil),  // 30: waypoint.database.ReportContainerRequest
+	(*ReportContainerResponse)(nil), // 31: waypoint.database.ReportContainerResponse
+	nil,                             // 32: waypoint.database.Spec.ParametersEntry
+	nil,                             // 33: waypoint.database.Spec.ResourcesEntry
+	(*apppb.Ref)(nil),               // 34: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),   // 35: google.protobuf.Timestamp
+	(*backuppb.Store)(nil),          // 36: waypoint.backup.Store
+	(*durationpb.Duration)(nil),     // 37: google.protobuf.Duration
+	(*backuppb.Status)(nil),         // 38: waypoint.backup.Status
+	(*deploymentpb.Fence)(nil),      // 39: waypoint.deployment.Fence
 }
 var file_api_databasepb_database_proto_depIdxs = []int32{
-	33, // 0: waypoint.database.Database.app:type_name -> waypoint.app.Ref
+	34, // 0: waypoint.database.Database.app:type_name -> waypoint.app.Ref
 	4,  // 1: waypoint.database.Database.spec:type_name -> waypoint.database.Spec
 	0,  // 2: waypoint.database.Database.state:type_name -> waypoint.database.State
-	9,  // 3: waypoint.database.Database.backups:type_name -> waypoint.database.Backups
-	34, // 4: waypoint.database.Database.created_at:type_name -> google.protobuf.Timestamp
+	10, // 3: waypoint.database.Database.backups:type_name -> waypoint.database.Backups
+	35, // 4: waypoint.database.Database.created_at:type_name -> google.protobuf.Timestamp
 	3,  // 5: waypoint.database.Database.rename:type_name -> waypoint.database.Rename
-	31, // 6: waypoint.database.Spec.parameters:type_name -> waypoint.database.Spec.ParametersEntry
-	32, // 7: waypoint.database.Spec.resources:type_name -> waypoint.database.Spec.ResourcesEntry
-	35, // 8: waypoint.database.Spec.store:type_name -> waypoint.backup.Store
-	36, // 9: waypoint.database.Spec.backup_every:type_name -> google.protobuf.Duration
-	36, // 10: waypoint.database.Spec.backup_keep:type_name -> google.protobuf.Duration
-	5,  // 11: waypoint.database.Spec.placement:type_name -> waypoint.database.Placement
-	7,  // 12: waypoint.database.Spec.origin:type_name -> waypoint.database.Origin
-	6,  // 13: waypoint.database.Placement.members:type_name -> waypoint.database.Member
-	35, // 14: waypoint.database.Origin.store:type_name -> waypoint.backup.Store
-	34, // 15: waypoint.database.Origin.at:type_name -> google.protobuf.Timestamp
-	35, // 16: waypoint.database.Secrets.store:type_name -> waypoint.backup.Store
-	37, // 17: waypoint.database.Backups.status:type_name -> waypoint.backup.Status
-	34, // 18: waypoint.database.Backups.full_at:type_name -> google.protobuf.Timestamp
-	6,  // 19: waypoint.database.MemberStatus.member:type_name -> waypoint.database.Member
-	1,  // 20: waypoint.database.MemberStatus.role:type_name -> waypoint.database.Role
-	2,  // 21: waypoint.database.Status.database:type_name -> waypoint.database.Database
-	10, // 22: waypoint.database.Status.members:type_name -> waypoint.database.MemberStatus
-	33, // 23: waypoint.database.ListDatabasesRequest.app:type_name -> waypoint.app.Ref
-	11, // 24: waypoint.database.ListDatabasesResponse.databases:type_name -> waypoint.database.Status
-	38, // 25: waypoint.database.ApplyDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	33, // 26: waypoint.database.ApplyDatabaseRequest.app:type_name -> waypoint.app.Ref
-	4,  // 27: waypoint.database.ApplyDatabaseRequest.spec:type_name -> waypoint.database.Spec
-	0,  // 28: waypoint.database.ApplyDatabaseRequest.state:type_name -> waypoint.database.State
-	8,  // 29: waypoint.database.ApplyDatabaseRequest.secrets:type_name -> waypoint.database.Secrets
-	3,  // 30: waypoint.database.ApplyDatabaseRequest.rename:type_name -> waypoint.database.Rename
-	38, // 31: waypoint.database.DeleteDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	38, // 32: waypoint.database.ReplaceDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	22, // 33: waypoint.database.GetUsesResponse.uses:type_name -> waypoint.database.Use
-	8,  // 34: waypoint.database.GetSecretsResponse.secrets:type_name -> waypoint.database.Secrets
-	9,  // 35: waypoint.database.RequestBackupResponse.backups:type_name -> waypoint.database.Backups
-	12, // 36: waypoint.database.DatabaseService.ListDatabases:input_type -> waypoint.database.ListDatabasesRequest
-	14, // 37: waypoint.database.DatabaseService.ApplyDatabase:input_type -> waypoint.database.ApplyDatabaseRequest
-	16, // 38: waypoint.database.DatabaseService.DeleteDatabase:input_type -> waypoint.database.DeleteDatabaseRequest
-	18, // 39: waypoint.database.DatabaseService.ReplaceDatabase:input_type -> waypoint.database.ReplaceDatabaseRequest
-	20, // 40: waypoint.database.DatabaseService.GetUses:input_type -> waypoint.database.GetUsesRequest
-	23, // 41: waypoint.database.DatabaseService.GetSecrets:input_type -> waypoint.database.GetSecretsRequest
-	25, // 42: waypoint.database.DatabaseService.GetURL:input_type -> waypoint.database.GetURLRequest
-	27, // 43: waypoint.database.DatabaseService.RequestBackup:input_type -> waypoint.database.RequestBackupRequest
-	29, // 44: waypoint.database.DatabaseService.ReportContainer:input_type -> waypoint.database.ReportContainerRequest
-	13, // 45: waypoint.database.DatabaseService.ListDatabases:output_type -> waypoint.database.ListDatabasesResponse
-	15, // 46: waypoint.database.DatabaseService.ApplyDatabase:output_type -> waypoint.database.ApplyDatabaseResponse
-	17, // 47: waypoint.database.DatabaseService.DeleteDatabase:output_type -> waypoint.database.DeleteDatabaseResponse
-	19, // 48: waypoint.database.DatabaseService.ReplaceDatabase:output_type -> waypoint.database.ReplaceDatabaseResponse
-	21, // 49: waypoint.database.DatabaseService.GetUses:output_type -> waypoint.database.GetUsesResponse
-	24, // 50: waypoint.database.DatabaseService.GetSecrets:output_type -> waypoint.database.GetSecretsResponse
-	26, // 51: waypoint.database.DatabaseService.GetURL:output_type -> waypoint.database.GetURLResponse
-	28, // 52: waypoint.database.DatabaseService.RequestBackup:output_type -> waypoint.database.RequestBackupResponse
-	30, // 53: waypoint.database.DatabaseService.ReportContainer:output_type -> waypoint.database.ReportContainerResponse
-	45, // [45:54] is the sub-list for method output_type
-	36, // [36:45] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	32, // 6: waypoint.database.Spec.parameters:type_name -> waypoint.database.Spec.ParametersEntry
+	33, // 7: waypoint.database.Spec.resources:type_name -> waypoint.database.Spec.ResourcesEntry
+	36, // 8: waypoint.database.Spec.store:type_name -> waypoint.backup.Store
+	37, // 9: waypoint.database.Spec.backup_every:type_name -> google.protobuf.Duration
+	37, // 10: waypoint.database.Spec.backup_keep:type_name -> google.protobuf.Duration
+	6,  // 11: waypoint.database.Spec.placement:type_name -> waypoint.database.Placement
+	8,  // 12: waypoint.database.Spec.origin:type_name -> waypoint.database.Origin
+	5,  // 13: waypoint.database.Spec.login:type_name -> waypoint.database.Login
+	7,  // 14: waypoint.database.Placement.members:type_name -> waypoint.database.Member
+	36, // 15: waypoint.database.Origin.store:type_name -> waypoint.backup.Store
+	35, // 16: waypoint.database.Origin.at:type_name -> google.protobuf.Timestamp
+	36, // 17: waypoint.database.Secrets.store:type_name -> waypoint.backup.Store
+	38, // 18: waypoint.database.Backups.status:type_name -> waypoint.backup.Status
+	35, // 19: waypoint.database.Backups.full_at:type_name -> google.protobuf.Timestamp
+	7,  // 20: waypoint.database.MemberStatus.member:type_name -> waypoint.database.Member
+	1,  // 21: waypoint.database.MemberStatus.role:type_name -> waypoint.database.Role
+	2,  // 22: waypoint.database.Status.database:type_name -> waypoint.database.Database
+	11, // 23: waypoint.database.Status.members:type_name -> waypoint.database.MemberStatus
+	34, // 24: waypoint.database.ListDatabasesRequest.app:type_name -> waypoint.app.Ref
+	12, // 25: waypoint.database.ListDatabasesResponse.databases:type_name -> waypoint.database.Status
+	39, // 26: waypoint.database.ApplyDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	34, // 27: waypoint.database.ApplyDatabaseRequest.app:type_name -> waypoint.app.Ref
+	4,  // 28: waypoint.database.ApplyDatabaseRequest.spec:type_name -> waypoint.database.Spec
+	0,  // 29: waypoint.database.ApplyDatabaseRequest.state:type_name -> waypoint.database.State
+	9,  // 30: waypoint.database.ApplyDatabaseRequest.secrets:type_name -> waypoint.database.Secrets
+	3,  // 31: waypoint.database.ApplyDatabaseRequest.rename:type_name -> waypoint.database.Rename
+	39, // 32: waypoint.database.DeleteDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	39, // 33: waypoint.database.ReplaceDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	23, // 34: waypoint.database.GetUsesResponse.uses:type_name -> waypoint.database.Use
+	9,  // 35: waypoint.database.GetSecretsResponse.secrets:type_name -> waypoint.database.Secrets
+	10, // 36: waypoint.database.RequestBackupResponse.backups:type_name -> waypoint.database.Backups
+	13, // 37: waypoint.database.DatabaseService.ListDatabases:input_type -> waypoint.database.ListDatabasesRequest
+	15, // 38: waypoint.database.DatabaseService.ApplyDatabase:input_type -> waypoint.database.ApplyDatabaseRequest
+	17, // 39: waypoint.database.DatabaseService.DeleteDatabase:input_type -> waypoint.database.DeleteDatabaseRequest
+	19, // 40: waypoint.database.DatabaseService.ReplaceDatabase:input_type -> waypoint.database.ReplaceDatabaseRequest
+	21, // 41: waypoint.database.DatabaseService.GetUses:input_type -> waypoint.database.GetUsesRequest
+	24, // 42: waypoint.database.DatabaseService.GetSecrets:input_type -> waypoint.database.GetSecretsRequest
+	26, // 43: waypoint.database.DatabaseService.GetURL:input_type -> waypoint.database.GetURLRequest
+	28, // 44: waypoint.database.DatabaseService.RequestBackup:input_type -> waypoint.database.RequestBackupRequest
+	30, // 45: waypoint.database.DatabaseService.ReportContainer:input_type -> waypoint.database.ReportContainerRequest
+	14, // 46: waypoint.database.DatabaseService.ListDatabases:output_type -> waypoint.database.ListDatabasesResponse
+	16, // 47: waypoint.database.DatabaseService.ApplyDatabase:output_type -> waypoint.database.ApplyDatabaseResponse
+	18, // 48: waypoint.database.DatabaseService.DeleteDatabase:output_type -> waypoint.database.DeleteDatabaseResponse
+	20, // 49: waypoint.database.DatabaseService.ReplaceDatabase:output_type -> waypoint.database.ReplaceDatabaseResponse
+	22, // 50: waypoint.database.DatabaseService.GetUses:output_type -> waypoint.database.GetUsesResponse
+	25, // 51: waypoint.database.DatabaseService.GetSecrets:output_type -> waypoint.database.GetSecretsResponse
+	27, // 52: waypoint.database.DatabaseService.GetURL:output_type -> waypoint.database.GetURLResponse
+	29, // 53: waypoint.database.DatabaseService.RequestBackup:output_type -> waypoint.database.RequestBackupResponse
+	31, // 54: waypoint.database.DatabaseService.ReportContainer:output_type -> waypoint.database.ReportContainerResponse
+	46, // [46:55] is the sub-list for method output_type
+	37, // [37:46] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_api_databasepb_database_proto_init() }
@@ -2345,7 +2440,7 @@ func file_api_databasepb_database_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_databasepb_database_proto_rawDesc), len(file_api_databasepb_database_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -494,6 +494,254 @@ func (x *LeftVolume) GetGeneration() uint32 {
 	return 0
 }
 
+// GeneratedSecret has the values of a variable with "generate" in one workspace. It outlives its project, as volumes
+// do, and is inherited with them. Since node version 5.
+type GeneratedSecret struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace     string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`              // of the variable
+	Generation    uint32                 `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"` // of the project that made it, see Predecessor
+	Version       uint64                 `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"`       // counts changes of this object from 1 up
+	Values        []*SecretValue         `protobuf:"bytes,6,rep,name=values,proto3" json:"values,omitempty"`          // oldest first; the last one is in use
+	Renew         bool                   `protobuf:"varint,7,opt,name=renew,proto3" json:"renew,omitempty"`           // a user has asked that the next job generates a value
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GeneratedSecret) Reset() {
+	*x = GeneratedSecret{}
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GeneratedSecret) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GeneratedSecret) ProtoMessage() {}
+
+func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GeneratedSecret.ProtoReflect.Descriptor instead.
+func (*GeneratedSecret) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *GeneratedSecret) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *GeneratedSecret) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *GeneratedSecret) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *GeneratedSecret) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *GeneratedSecret) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *GeneratedSecret) GetValues() []*SecretValue {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *GeneratedSecret) GetRenew() bool {
+	if x != nil {
+		return x.Renew
+	}
+	return false
+}
+
+// SecretValue is a value that jobs have used.
+type SecretValue struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // counts the values of a secret from 1 up
+	Recipe        string                 `protobuf:"bytes,2,opt,name=recipe,proto3" json:"recipe,omitempty"`  // how it was generated: "password of length 32"; empty: a user has given it
+	Sealed        []byte                 `protobuf:"bytes,3,opt,name=sealed,proto3" json:"sealed,omitempty"`  // only in the state
+	Text          string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`      // only in answers of GetSecrets
+	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SecretValue) Reset() {
+	*x = SecretValue{}
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SecretValue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SecretValue) ProtoMessage() {}
+
+func (x *SecretValue) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
+func (*SecretValue) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *SecretValue) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *SecretValue) GetRecipe() string {
+	if x != nil {
+		return x.Recipe
+	}
+	return ""
+}
+
+func (x *SecretValue) GetSealed() []byte {
+	if x != nil {
+		return x.Sealed
+	}
+	return nil
+}
+
+func (x *SecretValue) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *SecretValue) GetCreatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CreatedAt
+	}
+	return nil
+}
+
+// SecretUpdate gives a secret its next value.
+type SecretUpdate struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	IfVersion     uint64                 `protobuf:"varint,2,opt,name=if_version,json=ifVersion,proto3" json:"if_version,omitempty"` // of the secret; 0: it must not exist
+	Recipe        string                 `protobuf:"bytes,3,opt,name=recipe,proto3" json:"recipe,omitempty"`
+	Text          string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`     // only in requests
+	Sealed        []byte                 `protobuf:"bytes,5,opt,name=sealed,proto3" json:"sealed,omitempty"` // only in commands
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SecretUpdate) Reset() {
+	*x = SecretUpdate{}
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SecretUpdate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SecretUpdate) ProtoMessage() {}
+
+func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SecretUpdate.ProtoReflect.Descriptor instead.
+func (*SecretUpdate) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *SecretUpdate) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SecretUpdate) GetIfVersion() uint64 {
+	if x != nil {
+		return x.IfVersion
+	}
+	return 0
+}
+
+func (x *SecretUpdate) GetRecipe() string {
+	if x != nil {
+		return x.Recipe
+	}
+	return ""
+}
+
+func (x *SecretUpdate) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *SecretUpdate) GetSealed() []byte {
+	if x != nil {
+		return x.Sealed
+	}
+	return nil
+}
+
 // Workspace is a label under which something was done to a project.
 type Workspace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -506,7 +754,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -518,7 +766,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -531,7 +779,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Workspace) GetName() string {
@@ -575,7 +823,7 @@ type ApplyProjectRequest struct {
 
 func (x *ApplyProjectRequest) Reset() {
 	*x = ApplyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -587,7 +835,7 @@ func (x *ApplyProjectRequest) String() string {
 func (*ApplyProjectRequest) ProtoMessage() {}
 
 func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -600,7 +848,7 @@ func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectRequest.ProtoReflect.Descriptor instead.
 func (*ApplyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ApplyProjectRequest) GetName() string {
@@ -670,7 +918,7 @@ type ApplyProjectResponse struct {
 
 func (x *ApplyProjectResponse) Reset() {
 	*x = ApplyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -682,7 +930,7 @@ func (x *ApplyProjectResponse) String() string {
 func (*ApplyProjectResponse) ProtoMessage() {}
 
 func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -695,7 +943,7 @@ func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectResponse.ProtoReflect.Descriptor instead.
 func (*ApplyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ApplyProjectResponse) GetProject() *Project {
@@ -728,7 +976,7 @@ type GetProjectRequest struct {
 
 func (x *GetProjectRequest) Reset() {
 	*x = GetProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -740,7 +988,7 @@ func (x *GetProjectRequest) String() string {
 func (*GetProjectRequest) ProtoMessage() {}
 
 func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -753,7 +1001,7 @@ func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectRequest.ProtoReflect.Descriptor instead.
 func (*GetProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetProjectRequest) GetName() string {
@@ -773,7 +1021,7 @@ type GetProjectResponse struct {
 
 func (x *GetProjectResponse) Reset() {
 	*x = GetProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -785,7 +1033,7 @@ func (x *GetProjectResponse) String() string {
 func (*GetProjectResponse) ProtoMessage() {}
 
 func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -798,7 +1046,7 @@ func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectResponse.ProtoReflect.Descriptor instead.
 func (*GetProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetProjectResponse) GetProject() *Project {
@@ -825,7 +1073,7 @@ type ListProjectsRequest struct {
 
 func (x *ListProjectsRequest) Reset() {
 	*x = ListProjectsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -837,7 +1085,7 @@ func (x *ListProjectsRequest) String() string {
 func (*ListProjectsRequest) ProtoMessage() {}
 
 func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -850,7 +1098,7 @@ func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsRequest.ProtoReflect.Descriptor instead.
 func (*ListProjectsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListProjectsRequest) GetPageSize() uint32 {
@@ -877,7 +1125,7 @@ type ListProjectsResponse struct {
 
 func (x *ListProjectsResponse) Reset() {
 	*x = ListProjectsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -889,7 +1137,7 @@ func (x *ListProjectsResponse) String() string {
 func (*ListProjectsResponse) ProtoMessage() {}
 
 func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -902,7 +1150,7 @@ func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsResponse.ProtoReflect.Descriptor instead.
 func (*ListProjectsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListProjectsResponse) GetProjects() []*Project {
@@ -928,7 +1176,7 @@ type DestroyProjectRequest struct {
 
 func (x *DestroyProjectRequest) Reset() {
 	*x = DestroyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1188,7 @@ func (x *DestroyProjectRequest) String() string {
 func (*DestroyProjectRequest) ProtoMessage() {}
 
 func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1201,7 @@ func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectRequest.ProtoReflect.Descriptor instead.
 func (*DestroyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DestroyProjectRequest) GetName() string {
@@ -972,7 +1220,7 @@ type DestroyProjectResponse struct {
 
 func (x *DestroyProjectResponse) Reset() {
 	*x = DestroyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -984,7 +1232,7 @@ func (x *DestroyProjectResponse) String() string {
 func (*DestroyProjectResponse) ProtoMessage() {}
 
 func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -997,7 +1245,7 @@ func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectResponse.ProtoReflect.Descriptor instead.
 func (*DestroyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DestroyProjectResponse) GetPredecessor() *Predecessor {
@@ -1017,7 +1265,7 @@ type DestroyAppRequest struct {
 
 func (x *DestroyAppRequest) Reset() {
 	*x = DestroyAppRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1029,7 +1277,7 @@ func (x *DestroyAppRequest) String() string {
 func (*DestroyAppRequest) ProtoMessage() {}
 
 func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1042,7 +1290,7 @@ func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppRequest.ProtoReflect.Descriptor instead.
 func (*DestroyAppRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DestroyAppRequest) GetProject() string {
@@ -1067,7 +1315,7 @@ type DestroyAppResponse struct {
 
 func (x *DestroyAppResponse) Reset() {
 	*x = DestroyAppResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1079,7 +1327,7 @@ func (x *DestroyAppResponse) String() string {
 func (*DestroyAppResponse) ProtoMessage() {}
 
 func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1092,7 +1340,7 @@ func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppResponse.ProtoReflect.Descriptor instead.
 func (*DestroyAppResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
 }
 
 type ListWorkspacesRequest struct {
@@ -1106,7 +1354,7 @@ type ListWorkspacesRequest struct {
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1118,7 +1366,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1131,7 +1379,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListWorkspacesRequest) GetProject() string {
@@ -1165,7 +1413,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1177,7 +1425,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1190,7 +1438,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -1205,6 +1453,343 @@ func (x *ListWorkspacesResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+type GetSecretsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace     string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"` // empty: all
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetSecretsRequest) Reset() {
+	*x = GetSecretsRequest{}
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetSecretsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetSecretsRequest) ProtoMessage() {}
+
+func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetSecretsRequest.ProtoReflect.Descriptor instead.
+func (*GetSecretsRequest) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *GetSecretsRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *GetSecretsRequest) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *GetSecretsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type GetSecretsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Secrets       []*GeneratedSecret     `protobuf:"bytes,1,rep,name=secrets,proto3" json:"secrets,omitempty"`                 // sorted by name
+	Left          []string               `protobuf:"bytes,2,rep,name=left,proto3" json:"left,omitempty"`                       // names of the secrets of destroyed projects that this one has not inherited
+	HasData       bool                   `protobuf:"varint,3,opt,name=has_data,json=hasData,proto3" json:"has_data,omitempty"` // the workspace has volumes or databases, or has had a deployment
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetSecretsResponse) Reset() {
+	*x = GetSecretsResponse{}
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetSecretsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetSecretsResponse) ProtoMessage() {}
+
+func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetSecretsResponse.ProtoReflect.Descriptor instead.
+func (*GetSecretsResponse) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *GetSecretsResponse) GetSecrets() []*GeneratedSecret {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+func (x *GetSecretsResponse) GetLeft() []string {
+	if x != nil {
+		return x.Left
+	}
+	return nil
+}
+
+func (x *GetSecretsResponse) GetHasData() bool {
+	if x != nil {
+		return x.HasData
+	}
+	return false
+}
+
+type UpdateSecretsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace     string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Updates       []*SecretUpdate        `protobuf:"bytes,3,rep,name=updates,proto3" json:"updates,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateSecretsRequest) Reset() {
+	*x = UpdateSecretsRequest{}
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateSecretsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateSecretsRequest) ProtoMessage() {}
+
+func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateSecretsRequest.ProtoReflect.Descriptor instead.
+func (*UpdateSecretsRequest) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *UpdateSecretsRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *UpdateSecretsRequest) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *UpdateSecretsRequest) GetUpdates() []*SecretUpdate {
+	if x != nil {
+		return x.Updates
+	}
+	return nil
+}
+
+type UpdateSecretsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateSecretsResponse) Reset() {
+	*x = UpdateSecretsResponse{}
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateSecretsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateSecretsResponse) ProtoMessage() {}
+
+func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateSecretsResponse.ProtoReflect.Descriptor instead.
+func (*UpdateSecretsResponse) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
+}
+
+// ChangeSecretsRequest has exactly one of renew, delete and rename_to.
+type ChangeSecretsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace     string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Names         []string               `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
+	Renew         bool                   `protobuf:"varint,4,opt,name=renew,proto3" json:"renew,omitempty"` // the secrets need not exist
+	Delete        bool                   `protobuf:"varint,5,opt,name=delete,proto3" json:"delete,omitempty"`
+	RenameTo      string                 `protobuf:"bytes,6,opt,name=rename_to,json=renameTo,proto3" json:"rename_to,omitempty"` // for one name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeSecretsRequest) Reset() {
+	*x = ChangeSecretsRequest{}
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeSecretsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeSecretsRequest) ProtoMessage() {}
+
+func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeSecretsRequest.ProtoReflect.Descriptor instead.
+func (*ChangeSecretsRequest) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *ChangeSecretsRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *ChangeSecretsRequest) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *ChangeSecretsRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *ChangeSecretsRequest) GetRenew() bool {
+	if x != nil {
+		return x.Renew
+	}
+	return false
+}
+
+func (x *ChangeSecretsRequest) GetDelete() bool {
+	if x != nil {
+		return x.Delete
+	}
+	return false
+}
+
+func (x *ChangeSecretsRequest) GetRenameTo() string {
+	if x != nil {
+		return x.RenameTo
+	}
+	return ""
+}
+
+type ChangeSecretsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeSecretsResponse) Reset() {
+	*x = ChangeSecretsResponse{}
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeSecretsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeSecretsResponse) ProtoMessage() {}
+
+func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeSecretsResponse.ProtoReflect.Descriptor instead.
+func (*ChangeSecretsResponse) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
 }
 
 var File_api_projectpb_project_proto protoreflect.FileDescriptor
@@ -1259,7 +1844,31 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x06volume\x18\x01 \x01(\v2\x1b.waypoint.deployment.VolumeR\x06volume\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
-	"generation\"t\n" +
+	"generation\"\xe4\x01\n" +
+	"\x0fGeneratedSecret\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x04 \x01(\rR\n" +
+	"generation\x12\x18\n" +
+	"\aversion\x18\x05 \x01(\x04R\aversion\x125\n" +
+	"\x06values\x18\x06 \x03(\v2\x1d.waypoint.project.SecretValueR\x06values\x12\x14\n" +
+	"\x05renew\x18\a \x01(\bR\x05renew\"\xa4\x01\n" +
+	"\vSecretValue\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\x12\x16\n" +
+	"\x06recipe\x18\x02 \x01(\tR\x06recipe\x12\x16\n" +
+	"\x06sealed\x18\x03 \x01(\fR\x06sealed\x12\x12\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\x129\n" +
+	"\n" +
+	"created_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"\x95\x01\n" +
+	"\fSecretUpdate\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"if_version\x18\x02 \x01(\x04R\tifVersion\x12\x16\n" +
+	"\x06recipe\x18\x03 \x01(\tR\x06recipe\x12\x1a\n" +
+	"\x04text\x18\x04 \x01(\tB\x06\xf8\xe0\x18\x80\x80\x04R\x04text\x12\x1e\n" +
+	"\x06sealed\x18\x05 \x01(\fB\x06\xf8\xe0\x18\x80\x80\bR\x06sealed\"t\n" +
 	"\tWorkspace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bprojects\x18\x02 \x03(\tR\bprojects\x127\n" +
@@ -1309,7 +1918,28 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x1b.waypoint.project.WorkspaceR\n" +
 	"workspaces\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken2\xa2\x05\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"_\n" +
+	"\x11GetSecretsRequest\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"\x80\x01\n" +
+	"\x12GetSecretsResponse\x12;\n" +
+	"\asecrets\x18\x01 \x03(\v2!.waypoint.project.GeneratedSecretR\asecrets\x12\x12\n" +
+	"\x04left\x18\x02 \x03(\tR\x04left\x12\x19\n" +
+	"\bhas_data\x18\x03 \x01(\bR\ahasData\"\x8f\x01\n" +
+	"\x14UpdateSecretsRequest\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12?\n" +
+	"\aupdates\x18\x03 \x03(\v2\x1e.waypoint.project.SecretUpdateB\x05\x80\xe1\x18\x80\x02R\aupdates\"\x17\n" +
+	"\x15UpdateSecretsResponse\"\xb6\x01\n" +
+	"\x14ChangeSecretsRequest\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x1b\n" +
+	"\x05names\x18\x03 \x03(\tB\x05\x80\xe1\x18\x80\x02R\x05names\x12\x14\n" +
+	"\x05renew\x18\x04 \x01(\bR\x05renew\x12\x16\n" +
+	"\x06delete\x18\x05 \x01(\bR\x06delete\x12\x1b\n" +
+	"\trename_to\x18\x06 \x01(\tR\brenameTo\"\x17\n" +
+	"\x15ChangeSecretsResponse2\xd5\b\n" +
 	"\x0eProjectService\x12k\n" +
 	"\fApplyProject\x12%.waypoint.project.ApplyProjectRequest\x1a&.waypoint.project.ApplyProjectResponse\"\f\xea\xe0\x18\b\n" +
 	"\x02\x02\x06\x10\x02(\x04\x12g\n" +
@@ -1327,7 +1957,17 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x01\x02\x10\x02(\x04\x12s\n" +
 	"\x0eListWorkspaces\x12'.waypoint.project.ListWorkspacesRequest\x1a(.waypoint.project.ListWorkspacesResponse\"\x0e\xea\xe0\x18\n" +
 	"\n" +
-	"\x02\x02\x06\x10\x02\x18\x01(\x01B\x1d\xf0\xe0\x18\x80\x02Z\x16waypoint/api/projectpbb\x06proto3"
+	"\x02\x02\x06\x10\x02\x18\x01(\x01\x12h\n" +
+	"\vListSecrets\x12#.waypoint.project.GetSecretsRequest\x1a$.waypoint.project.GetSecretsResponse\"\x0e\xea\xe0\x18\n" +
+	"\n" +
+	"\x02\x02\x06\x10\x02\x18\x01(\x01\x12i\n" +
+	"\n" +
+	"GetSecrets\x12#.waypoint.project.GetSecretsRequest\x1a$.waypoint.project.GetSecretsResponse\"\x10\xea\xe0\x18\f\n" +
+	"\x02\x02\x06\x10\x02\x18\x01 \x01(\x02\x12m\n" +
+	"\rUpdateSecrets\x12&.waypoint.project.UpdateSecretsRequest\x1a'.waypoint.project.UpdateSecretsResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x06\x10\x02(\x04\x12m\n" +
+	"\rChangeSecrets\x12&.waypoint.project.ChangeSecretsRequest\x1a'.waypoint.project.ChangeSecretsResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x02\x10\x02(\x04B\x1d\xf0\xe0\x18\x80\x02Z\x16waypoint/api/projectpbb\x06proto3"
 
 var (
 	file_api_projectpb_project_proto_rawDescOnce sync.Once
@@ -1341,7 +1981,7 @@ func file_api_projectpb_project_proto_rawDescGZIP() []byte {
 	return file_api_projectpb_project_proto_rawDescData
 }
 
-var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_api_projectpb_project_proto_goTypes = []any{
 	(*Project)(nil),                // 0: waypoint.project.Project
 	(*Variable)(nil),               // 1: waypoint.project.Variable
@@ -1349,72 +1989,93 @@ var file_api_projectpb_project_proto_goTypes = []any{
 	(*Predecessor)(nil),            // 3: waypoint.project.Predecessor
 	(*Inheritance)(nil),            // 4: waypoint.project.Inheritance
 	(*LeftVolume)(nil),             // 5: waypoint.project.LeftVolume
-	(*Workspace)(nil),              // 6: waypoint.project.Workspace
-	(*ApplyProjectRequest)(nil),    // 7: waypoint.project.ApplyProjectRequest
-	(*ApplyProjectResponse)(nil),   // 8: waypoint.project.ApplyProjectResponse
-	(*GetProjectRequest)(nil),      // 9: waypoint.project.GetProjectRequest
-	(*GetProjectResponse)(nil),     // 10: waypoint.project.GetProjectResponse
-	(*ListProjectsRequest)(nil),    // 11: waypoint.project.ListProjectsRequest
-	(*ListProjectsResponse)(nil),   // 12: waypoint.project.ListProjectsResponse
-	(*DestroyProjectRequest)(nil),  // 13: waypoint.project.DestroyProjectRequest
-	(*DestroyProjectResponse)(nil), // 14: waypoint.project.DestroyProjectResponse
-	(*DestroyAppRequest)(nil),      // 15: waypoint.project.DestroyAppRequest
-	(*DestroyAppResponse)(nil),     // 16: waypoint.project.DestroyAppResponse
-	(*ListWorkspacesRequest)(nil),  // 17: waypoint.project.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil), // 18: waypoint.project.ListWorkspacesResponse
-	nil,                            // 19: waypoint.project.ApplyProjectRequest.VariablesEntry
-	(*timestamppb.Timestamp)(nil),  // 20: google.protobuf.Timestamp
-	(*gitpb.Source)(nil),           // 21: waypoint.git.Source
-	(*deploymentpb.Volume)(nil),    // 22: waypoint.deployment.Volume
-	(*volumepb.Backups)(nil),       // 23: waypoint.volume.Backups
-	(*configpb.Policy)(nil),        // 24: waypoint.config.Policy
-	(*actorpb.Actor)(nil),          // 25: waypoint.actor.Actor
+	(*GeneratedSecret)(nil),        // 6: waypoint.project.GeneratedSecret
+	(*SecretValue)(nil),            // 7: waypoint.project.SecretValue
+	(*SecretUpdate)(nil),           // 8: waypoint.project.SecretUpdate
+	(*Workspace)(nil),              // 9: waypoint.project.Workspace
+	(*ApplyProjectRequest)(nil),    // 10: waypoint.project.ApplyProjectRequest
+	(*ApplyProjectResponse)(nil),   // 11: waypoint.project.ApplyProjectResponse
+	(*GetProjectRequest)(nil),      // 12: waypoint.project.GetProjectRequest
+	(*GetProjectResponse)(nil),     // 13: waypoint.project.GetProjectResponse
+	(*ListProjectsRequest)(nil),    // 14: waypoint.project.ListProjectsRequest
+	(*ListProjectsResponse)(nil),   // 15: waypoint.project.ListProjectsResponse
+	(*DestroyProjectRequest)(nil),  // 16: waypoint.project.DestroyProjectRequest
+	(*DestroyProjectResponse)(nil), // 17: waypoint.project.DestroyProjectResponse
+	(*DestroyAppRequest)(nil),      // 18: waypoint.project.DestroyAppRequest
+	(*DestroyAppResponse)(nil),     // 19: waypoint.project.DestroyAppResponse
+	(*ListWorkspacesRequest)(nil),  // 20: waypoint.project.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil), // 21: waypoint.project.ListWorkspacesResponse
+	(*GetSecretsRequest)(nil),      // 22: waypoint.project.GetSecretsRequest
+	(*GetSecretsResponse)(nil),     // 23: waypoint.project.GetSecretsResponse
+	(*UpdateSecretsRequest)(nil),   // 24: waypoint.project.UpdateSecretsRequest
+	(*UpdateSecretsResponse)(nil),  // 25: waypoint.project.UpdateSecretsResponse
+	(*ChangeSecretsRequest)(nil),   // 26: waypoint.project.ChangeSecretsRequest
+	(*ChangeSecretsResponse)(nil),  // 27: waypoint.project.ChangeSecretsResponse
+	nil,                            // 28: waypoint.project.ApplyProjectRequest.VariablesEntry
+	(*timestamppb.Timestamp)(nil),  // 29: google.protobuf.Timestamp
+	(*gitpb.Source)(nil),           // 30: waypoint.git.Source
+	(*deploymentpb.Volume)(nil),    // 31: waypoint.deployment.Volume
+	(*volumepb.Backups)(nil),       // 32: waypoint.volume.Backups
+	(*configpb.Policy)(nil),        // 33: waypoint.config.Policy
+	(*actorpb.Actor)(nil),          // 34: waypoint.actor.Actor
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
-	20, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
-	20, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
+	29, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
+	29, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
 	2,  // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
 	1,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
-	21, // 4: waypoint.project.Project.source:type_name -> waypoint.git.Source
-	22, // 5: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
-	23, // 6: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
-	20, // 7: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	20, // 8: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	24, // 9: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	20, // 10: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	20, // 11: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	25, // 12: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	30, // 4: waypoint.project.Project.source:type_name -> waypoint.git.Source
+	31, // 5: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
+	32, // 6: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
+	29, // 7: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	29, // 8: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	33, // 9: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	29, // 10: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	29, // 11: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	34, // 12: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
 	4,  // 13: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
 	4,  // 14: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
 	5,  // 15: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	22, // 16: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	20, // 17: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	19, // 18: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	21, // 19: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	0,  // 20: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	3,  // 21: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 22: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	3,  // 23: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 24: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	3,  // 25: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	6,  // 26: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	7,  // 27: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	9,  // 28: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	11, // 29: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	13, // 30: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	15, // 31: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	17, // 32: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	8,  // 33: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	10, // 34: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	12, // 35: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	14, // 36: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	16, // 37: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	18, // 38: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	33, // [33:39] is the sub-list for method output_type
-	27, // [27:33] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	31, // 16: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	7,  // 17: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	29, // 18: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	29, // 19: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	28, // 20: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	30, // 21: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	0,  // 22: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	3,  // 23: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 24: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	3,  // 25: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 26: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	3,  // 27: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	9,  // 28: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	6,  // 29: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	8,  // 30: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	10, // 31: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	12, // 32: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	14, // 33: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	16, // 34: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	18, // 35: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	20, // 36: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	22, // 37: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	22, // 38: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	24, // 39: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	26, // 40: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	11, // 41: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	13, // 42: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	15, // 43: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	17, // 44: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	19, // 45: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	21, // 46: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	23, // 47: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	23, // 48: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	25, // 49: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	27, // 50: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	41, // [41:51] is the sub-list for method output_type
+	31, // [31:41] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }
@@ -1428,7 +2089,7 @@ func file_api_projectpb_project_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_projectpb_project_proto_rawDesc), len(file_api_projectpb_project_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -28,6 +28,10 @@ const (
 	ProjectService_DestroyProject_FullMethodName = "/waypoint.project.ProjectService/DestroyProject"
 	ProjectService_DestroyApp_FullMethodName     = "/waypoint.project.ProjectService/DestroyApp"
 	ProjectService_ListWorkspaces_FullMethodName = "/waypoint.project.ProjectService/ListWorkspaces"
+	ProjectService_ListSecrets_FullMethodName    = "/waypoint.project.ProjectService/ListSecrets"
+	ProjectService_GetSecrets_FullMethodName     = "/waypoint.project.ProjectService/GetSecrets"
+	ProjectService_UpdateSecrets_FullMethodName  = "/waypoint.project.ProjectService/UpdateSecrets"
+	ProjectService_ChangeSecrets_FullMethodName  = "/waypoint.project.ProjectService/ChangeSecrets"
 )
 
 // ProjectServiceClient is the client API for ProjectService service.
@@ -44,6 +48,13 @@ type ProjectServiceClient interface {
 	// is not destroyed.
 	DestroyApp(ctx context.Context, in *DestroyAppRequest, opts ...grpc.CallOption) (*DestroyAppResponse, error)
 	ListWorkspaces(ctx context.Context, in *ListWorkspacesRequest, opts ...grpc.CallOption) (*ListWorkspacesResponse, error)
+	// ListSecrets returns what GetSecrets does, without the texts of the values.
+	ListSecrets(ctx context.Context, in *GetSecretsRequest, opts ...grpc.CallOption) (*GetSecretsResponse, error)
+	// GetSecrets returns the generated secrets of a workspace.
+	GetSecrets(ctx context.Context, in *GetSecretsRequest, opts ...grpc.CallOption) (*GetSecretsResponse, error)
+	// UpdateSecrets makes all updates or none. It fails with a conflict if a secret has another version.
+	UpdateSecrets(ctx context.Context, in *UpdateSecretsRequest, opts ...grpc.CallOption) (*UpdateSecretsResponse, error)
+	ChangeSecrets(ctx context.Context, in *ChangeSecretsRequest, opts ...grpc.CallOption) (*ChangeSecretsResponse, error)
 }
 
 type projectServiceClient struct {
@@ -114,6 +125,46 @@ func (c *projectServiceClient) ListWorkspaces(ctx context.Context, in *ListWorks
 	return out, nil
 }
 
+func (c *projectServiceClient) ListSecrets(ctx context.Context, in *GetSecretsRequest, opts ...grpc.CallOption) (*GetSecretsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetSecretsResponse)
+	err := c.cc.Invoke(ctx, ProjectService_ListSecrets_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *projectServiceClient) GetSecrets(ctx context.Context, in *GetSecretsRequest, opts ...grpc.CallOption) (*GetSecretsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetSecretsResponse)
+	err := c.cc.Invoke(ctx, ProjectService_GetSecrets_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *projectServiceClient) UpdateSecrets(ctx context.Context, in *UpdateSecretsRequest, opts ...grpc.CallOption) (*UpdateSecretsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UpdateSecretsResponse)
+	err := c.cc.Invoke(ctx, ProjectService_UpdateSecrets_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *projectServiceClient) ChangeSecrets(ctx context.Context, in *ChangeSecretsRequest, opts ...grpc.CallOption) (*ChangeSecretsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeSecretsResponse)
+	err := c.cc.Invoke(ctx, ProjectService_ChangeSecrets_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ProjectServiceServer is the server API for ProjectService service.
 // All implementations must embed UnimplementedProjectServiceServer
 // for forward compatibility.
@@ -128,6 +179,13 @@ type ProjectServiceServer interface {
 	// is not destroyed.
 	DestroyApp(context.Context, *DestroyAppRequest) (*DestroyAppResponse, error)
 	ListWorkspaces(context.Context, *ListWorkspacesRequest) (*ListWorkspacesResponse, error)
+	// ListSecrets returns what GetSecrets does, without the texts of the values.
+	ListSecrets(context.Context, *GetSecretsRequest) (*GetSecretsResponse, error)
+	// GetSecrets returns the generated secrets of a workspace.
+	GetSecrets(context.Context, *GetSecretsRequest) (*GetSecretsResponse, error)
+	// UpdateSecrets makes all updates or none. It fails with a conflict if a secret has another version.
+	UpdateSecrets(context.Context, *UpdateSecretsRequest) (*UpdateSecretsResponse, error)
+	ChangeSecrets(context.Context, *ChangeSecretsRequest) (*ChangeSecretsResponse, error)
 	mustEmbedUnimplementedProjectServiceServer()
 }
 
@@ -155,6 +213,18 @@ func (UnimplementedProjectServiceServer) DestroyApp(context.Context, *DestroyApp
 }
 func (UnimplementedProjectServiceServer) ListWorkspaces(context.Context, *ListWorkspacesRequest) (*ListWorkspacesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListWorkspaces not implemented")
+}
+func (UnimplementedProjectServiceServer) ListSecrets(context.Context, *GetSecretsRequest) (*GetSecretsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListSecrets not implemented")
+}
+func (UnimplementedProjectServiceServer) GetSecrets(context.Context, *GetSecretsRequest) (*GetSecretsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetSecrets not implemented")
+}
+func (UnimplementedProjectServiceServer) UpdateSecrets(context.Context, *UpdateSecretsRequest) (*UpdateSecretsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UpdateSecrets not implemented")
+}
+func (UnimplementedProjectServiceServer) ChangeSecrets(context.Context, *ChangeSecretsRequest) (*ChangeSecretsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChangeSecrets not implemented")
 }
 func (UnimplementedProjectServiceServer) mustEmbedUnimplementedProjectServiceServer() {}
 func (UnimplementedProjectServiceServer) testEmbeddedByValue()                        {}
@@ -285,6 +355,78 @@ func _ProjectService_ListWorkspaces_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ProjectService_ListSecrets_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetSecretsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ProjectServiceServer).ListSecrets(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ProjectService_ListSecrets_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ProjectServiceServer).ListSecrets(ctx, req.(*GetSecretsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ProjectService_GetSecrets_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetSecretsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ProjectServiceServer).GetSecrets(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ProjectService_GetSecrets_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ProjectServiceServer).GetSecrets(ctx, req.(*GetSecretsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ProjectService_UpdateSecrets_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UpdateSecretsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ProjectServiceServer).UpdateSecrets(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ProjectService_UpdateSecrets_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ProjectServiceServer).UpdateSecrets(ctx, req.(*UpdateSecretsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ProjectService_ChangeSecrets_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeSecretsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ProjectServiceServer).ChangeSecrets(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ProjectService_ChangeSecrets_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ProjectServiceServer).ChangeSecrets(ctx, req.(*ChangeSecretsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ProjectService_ServiceDesc is the grpc.ServiceDesc for ProjectService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -315,6 +457,22 @@ var ProjectService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListWorkspaces",
 			Handler:    _ProjectService_ListWorkspaces_Handler,
+		},
+		{
+			MethodName: "ListSecrets",
+			Handler:    _ProjectService_ListSecrets_Handler,
+		},
+		{
+			MethodName: "GetSecrets",
+			Handler:    _ProjectService_GetSecrets_Handler,
+		},
+		{
+			MethodName: "UpdateSecrets",
+			Handler:    _ProjectService_UpdateSecrets_Handler,
+		},
+		{
+			MethodName: "ChangeSecrets",
+			Handler:    _ProjectService_ChangeSecrets_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

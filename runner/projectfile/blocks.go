@@ -65,6 +65,21 @@ type variableBlock struct {
 	// EnvFile is the path of a `.env` file, which need not exist. If the runner's environment gives no value, the
 	// names in `env` and then the variable's own name are looked up in this file. By default, no file is read.
 	EnvFile string `hcl:"env_file,optional"`
+	// Generate makes a value once for each workspace, which the cluster then keeps. The kinds of values are
+	// `"password"`, `"password_symbols"`, `"user"`, `"hex"`, `"base64"`, `"uuid"`, `"port"`, `"timestamp"` and `"jwt"`.
+	// See [generated secrets](../guides/secrets.md#generate-a-secret). By default, nothing is generated.
+	Generate string `hcl:"generate,optional"`
+	// Length is the number of characters of a generated value, or the number of random bytes for `"base64"`. It is at
+	// most 4096. The default is 16 for `"user"`, 64 for `"hex"`, and otherwise 32.
+	Length *int `hcl:"length,optional"`
+	// SignedWith names the variable whose value signs a generated `"jwt"`. By default, the key is random and not kept.
+	SignedWith string `hcl:"signed_with,optional"`
+	// Claims is an object with the claims of a generated `"jwt"`. By default, the token has only `iat` and `exp`, and
+	// is valid for 100 years.
+	Claims *hcl.Attribute `hcl:"claims,optional"`
+	// Command is a program with its arguments, whose output is the value if no other source gives one. See
+	// [secrets from other programs](../guides/secrets.md#read-a-secret-from-another-program). By default, none is run.
+	Command *hcl.Attribute `hcl:"command,optional"`
 }
 
 // appHeader is the part of an app's block that is decoded first, before any expression is evaluated.
