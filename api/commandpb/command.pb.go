@@ -264,6 +264,8 @@ type Command struct {
 	//	*Command_CopiesRestore
 	//	*Command_CopiesRemove
 	//	*Command_CopiesAdvance
+	//	*Command_ProjectAllow
+	//	*Command_MachineLabel
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1263,6 +1265,24 @@ func (x *Command) GetCopiesAdvance() *CopiesAdvance {
 	return nil
 }
 
+func (x *Command) GetProjectAllow() *ProjectAllow {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ProjectAllow); ok {
+			return x.ProjectAllow
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetMachineLabel() *MachineLabel {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MachineLabel); ok {
+			return x.MachineLabel
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1683,6 +1703,14 @@ type Command_CopiesAdvance struct {
 	CopiesAdvance *CopiesAdvance `protobuf:"bytes,278,opt,name=copies_advance,json=copiesAdvance,proto3,oneof"` // 5
 }
 
+type Command_ProjectAllow struct {
+	ProjectAllow *ProjectAllow `protobuf:"bytes,320,opt,name=project_allow,json=projectAllow,proto3,oneof"` // 5
+}
+
+type Command_MachineLabel struct {
+	MachineLabel *MachineLabel `protobuf:"bytes,321,opt,name=machine_label,json=machineLabel,proto3,oneof"` // 5
+}
+
 func (*Command_Bootstrap) isCommand_Kind() {}
 
 func (*Command_Noop) isCommand_Kind() {}
@@ -1890,6 +1918,10 @@ func (*Command_CopiesRestore) isCommand_Kind() {}
 func (*Command_CopiesRemove) isCommand_Kind() {}
 
 func (*Command_CopiesAdvance) isCommand_Kind() {}
+
+func (*Command_ProjectAllow) isCommand_Kind() {}
+
+func (*Command_MachineLabel) isCommand_Kind() {}
 
 // Result is the outcome of a command. The state remembers it for retries,
 // without index and rows: it holds ids and numbers, never secrets.
@@ -4399,6 +4431,51 @@ func (x *SecretsChange) GetRequest() *projectpb.ChangeSecretsRequest {
 	return nil
 }
 
+// ProjectAllow changes the allowances of a project.
+type ProjectAllow struct {
+	state         protoimpl.MessageState  `protogen:"open.v1"`
+	Request       *projectpb.AllowRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProjectAllow) Reset() {
+	*x = ProjectAllow{}
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProjectAllow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProjectAllow) ProtoMessage() {}
+
+func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProjectAllow.ProtoReflect.Descriptor instead.
+func (*ProjectAllow) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *ProjectAllow) GetRequest() *projectpb.AllowRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
 type ProjectDestroy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -4408,7 +4485,7 @@ type ProjectDestroy struct {
 
 func (x *ProjectDestroy) Reset() {
 	*x = ProjectDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4420,7 +4497,7 @@ func (x *ProjectDestroy) String() string {
 func (*ProjectDestroy) ProtoMessage() {}
 
 func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4433,7 +4510,7 @@ func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectDestroy.ProtoReflect.Descriptor instead.
 func (*ProjectDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ProjectDestroy) GetName() string {
@@ -4454,7 +4531,7 @@ type AppDestroy struct {
 
 func (x *AppDestroy) Reset() {
 	*x = AppDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4466,7 +4543,7 @@ func (x *AppDestroy) String() string {
 func (*AppDestroy) ProtoMessage() {}
 
 func (x *AppDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4479,7 +4556,7 @@ func (x *AppDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppDestroy.ProtoReflect.Descriptor instead.
 func (*AppDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AppDestroy) GetProject() string {
@@ -4507,7 +4584,7 @@ type SourceReport struct {
 
 func (x *SourceReport) Reset() {
 	*x = SourceReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4519,7 +4596,7 @@ func (x *SourceReport) String() string {
 func (*SourceReport) ProtoMessage() {}
 
 func (x *SourceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4532,7 +4609,7 @@ func (x *SourceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReport.ProtoReflect.Descriptor instead.
 func (*SourceReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SourceReport) GetReport() *gitpb.Report {
@@ -4552,7 +4629,7 @@ type SourceAsk struct {
 
 func (x *SourceAsk) Reset() {
 	*x = SourceAsk{}
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4564,7 +4641,7 @@ func (x *SourceAsk) String() string {
 func (*SourceAsk) ProtoMessage() {}
 
 func (x *SourceAsk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4577,7 +4654,7 @@ func (x *SourceAsk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceAsk.ProtoReflect.Descriptor instead.
 func (*SourceAsk) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SourceAsk) GetProject() string {
@@ -4596,7 +4673,7 @@ type ConfigSet struct {
 
 func (x *ConfigSet) Reset() {
 	*x = ConfigSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4608,7 +4685,7 @@ func (x *ConfigSet) String() string {
 func (*ConfigSet) ProtoMessage() {}
 
 func (x *ConfigSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4621,7 +4698,7 @@ func (x *ConfigSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSet.ProtoReflect.Descriptor instead.
 func (*ConfigSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ConfigSet) GetChanges() []*configpb.Change {
@@ -4643,7 +4720,7 @@ type ConfigPolicySet struct {
 
 func (x *ConfigPolicySet) Reset() {
 	*x = ConfigPolicySet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4655,7 +4732,7 @@ func (x *ConfigPolicySet) String() string {
 func (*ConfigPolicySet) ProtoMessage() {}
 
 func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4668,7 +4745,7 @@ func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigPolicySet.ProtoReflect.Descriptor instead.
 func (*ConfigPolicySet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ConfigPolicySet) GetProject() string {
@@ -4701,7 +4778,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4713,7 +4790,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4726,7 +4803,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -4748,7 +4825,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4760,7 +4837,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4773,7 +4850,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -4814,7 +4891,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4826,7 +4903,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4839,7 +4916,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -4868,7 +4945,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4880,7 +4957,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4893,7 +4970,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -4934,7 +5011,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4946,7 +5023,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4959,7 +5036,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -4986,7 +5063,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4998,7 +5075,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5011,7 +5088,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -5033,7 +5110,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5045,7 +5122,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5058,7 +5135,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -5091,7 +5168,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5103,7 +5180,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5116,7 +5193,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -5139,7 +5216,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5151,7 +5228,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5164,7 +5241,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -5213,7 +5290,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5225,7 +5302,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5238,7 +5315,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -5272,7 +5349,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5284,7 +5361,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5297,7 +5374,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -5417,7 +5494,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5429,7 +5506,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5442,7 +5519,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -5472,7 +5549,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5484,7 +5561,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5497,7 +5574,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -5528,7 +5605,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5540,7 +5617,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5553,7 +5630,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -5593,7 +5670,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5605,7 +5682,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5618,7 +5695,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -5641,7 +5718,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5653,7 +5730,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5666,7 +5743,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -5716,7 +5793,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5728,7 +5805,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5741,7 +5818,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -5769,7 +5846,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5781,7 +5858,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5794,7 +5871,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -5831,7 +5908,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5843,7 +5920,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5856,7 +5933,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *JobAssign) GetId() string {
@@ -5890,7 +5967,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5902,7 +5979,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5915,7 +5992,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -5947,7 +6024,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5959,7 +6036,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5972,7 +6049,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -6034,7 +6111,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6046,7 +6123,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6059,7 +6136,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *JobCancel) GetId() string {
@@ -6083,7 +6160,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6095,7 +6172,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6108,7 +6185,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -6156,7 +6233,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6168,7 +6245,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6181,7 +6258,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -6237,7 +6314,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6249,7 +6326,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6262,7 +6339,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -6281,7 +6358,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6293,7 +6370,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6306,7 +6383,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -6326,7 +6403,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6338,7 +6415,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6351,7 +6428,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -6373,7 +6450,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6385,7 +6462,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6398,7 +6475,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -6432,7 +6509,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6444,7 +6521,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6457,7 +6534,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -6487,7 +6564,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6499,7 +6576,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6512,7 +6589,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -6554,7 +6631,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6566,7 +6643,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6579,7 +6656,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -6611,7 +6688,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6623,7 +6700,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6636,7 +6713,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -6693,7 +6770,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6705,7 +6782,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6718,7 +6795,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -6753,7 +6830,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6765,7 +6842,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6778,7 +6855,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -6807,7 +6884,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6819,7 +6896,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6832,7 +6909,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -6872,7 +6949,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6884,7 +6961,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6897,7 +6974,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -6951,7 +7028,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6963,7 +7040,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6976,7 +7053,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -6995,7 +7072,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7007,7 +7084,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7020,7 +7097,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -7039,7 +7116,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7051,7 +7128,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7064,7 +7141,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -7084,7 +7161,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7096,7 +7173,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7109,7 +7186,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -7129,7 +7206,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7141,7 +7218,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7154,7 +7231,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -7173,7 +7250,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7185,7 +7262,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7198,7 +7275,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -7219,7 +7296,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7231,7 +7308,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7244,7 +7321,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -7272,7 +7349,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7284,7 +7361,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7297,7 +7374,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -7328,7 +7405,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7340,7 +7417,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7353,7 +7430,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -7398,7 +7475,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7410,7 +7487,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7423,7 +7500,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -7471,7 +7548,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7483,7 +7560,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7496,7 +7573,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -7517,7 +7594,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7529,7 +7606,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7542,7 +7619,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -7569,7 +7646,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7581,7 +7658,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7594,7 +7671,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -7614,7 +7691,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7626,7 +7703,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7639,7 +7716,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -7663,7 +7740,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7675,7 +7752,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7688,7 +7765,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Request) GetTokenId() string {
@@ -7741,7 +7818,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7753,7 +7830,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7766,7 +7843,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -7825,7 +7902,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7837,7 +7914,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7850,7 +7927,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -7898,7 +7975,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7910,7 +7987,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7923,7 +8000,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -7943,7 +8020,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7955,7 +8032,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7968,7 +8045,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *TableRows) GetTable() string {
@@ -7995,7 +8072,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8007,7 +8084,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8020,7 +8097,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -8042,7 +8119,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8054,7 +8131,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8067,7 +8144,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -8094,7 +8171,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8106,7 +8183,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8119,7 +8196,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -8127,6 +8204,51 @@ func (x *MachineRemove) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+// MachineLabel changes the labels of a machine.
+type MachineLabel struct {
+	state         protoimpl.MessageState  `protogen:"open.v1"`
+	Request       *machinepb.LabelRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MachineLabel) Reset() {
+	*x = MachineLabel{}
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MachineLabel) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MachineLabel) ProtoMessage() {}
+
+func (x *MachineLabel) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
+func (*MachineLabel) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+}
+
+func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
 }
 
 // MachineReport records the facts of the machine whose token the command has.
@@ -8139,7 +8261,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8151,7 +8273,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8164,7 +8286,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -8188,7 +8310,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8200,7 +8322,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8213,7 +8335,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -8254,7 +8376,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8266,7 +8388,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8279,7 +8401,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *MachineResume) GetName() string {
@@ -8309,7 +8431,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8321,7 +8443,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8334,7 +8456,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -8398,7 +8520,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8410,7 +8532,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8423,7 +8545,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -8450,7 +8572,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8462,7 +8584,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8475,7 +8597,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -8495,7 +8617,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8507,7 +8629,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8520,7 +8642,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -8540,7 +8662,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8552,7 +8674,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8565,7 +8687,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -8585,7 +8707,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8597,7 +8719,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8610,7 +8732,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -8630,7 +8752,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8642,7 +8764,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8655,7 +8777,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -8677,7 +8799,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8689,7 +8811,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8702,7 +8824,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -8729,7 +8851,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8741,7 +8863,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8754,7 +8876,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -8780,7 +8902,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8792,7 +8914,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8805,7 +8927,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -8847,7 +8969,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8859,7 +8981,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8872,7 +8994,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -8903,7 +9025,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xa9:\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xb9;\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -9032,7 +9154,9 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"copiesMove\x12I\n" +
 	"\x0ecopies_restore\x18\x94\x02 \x01(\v2\x1f.waypoint.command.CopiesRestoreH\x00R\rcopiesRestore\x12F\n" +
 	"\rcopies_remove\x18\x95\x02 \x01(\v2\x1e.waypoint.command.CopiesRemoveH\x00R\fcopiesRemove\x12I\n" +
-	"\x0ecopies_advance\x18\x96\x02 \x01(\v2\x1f.waypoint.command.CopiesAdvanceH\x00R\rcopiesAdvanceB\x06\n" +
+	"\x0ecopies_advance\x18\x96\x02 \x01(\v2\x1f.waypoint.command.CopiesAdvanceH\x00R\rcopiesAdvance\x12F\n" +
+	"\rproject_allow\x18\xc0\x02 \x01(\v2\x1e.waypoint.command.ProjectAllowH\x00R\fprojectAllow\x12F\n" +
+	"\rmachine_label\x18\xc1\x02 \x01(\v2\x1e.waypoint.command.MachineLabelH\x00R\fmachineLabelB\x06\n" +
 	"\x04kind\"\x9f\x02\n" +
 	"\x06Result\x12)\n" +
 	"\x05error\x18\x01 \x01(\v2\x13.waypoint.err.ErrorR\x05error\x12\x10\n" +
@@ -9228,7 +9352,9 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x128\n" +
 	"\aupdates\x18\x03 \x03(\v2\x1e.waypoint.project.SecretUpdateR\aupdates\"Q\n" +
 	"\rSecretsChange\x12@\n" +
-	"\arequest\x18\x01 \x01(\v2&.waypoint.project.ChangeSecretsRequestR\arequest\"$\n" +
+	"\arequest\x18\x01 \x01(\v2&.waypoint.project.ChangeSecretsRequestR\arequest\"H\n" +
+	"\fProjectAllow\x128\n" +
+	"\arequest\x18\x01 \x01(\v2\x1e.waypoint.project.AllowRequestR\arequest\"$\n" +
 	"\x0eProjectDestroy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"8\n" +
 	"\n" +
@@ -9496,7 +9622,9 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\amachine\x18\x01 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x12*\n" +
 	"\x05token\x18\x02 \x01(\v2\x14.waypoint.auth.TokenR\x05token\"#\n" +
 	"\rMachineRemove\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\">\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"H\n" +
+	"\fMachineLabel\x128\n" +
+	"\arequest\x18\x01 \x01(\v2\x1e.waypoint.machine.LabelRequestR\arequest\">\n" +
 	"\rMachineReport\x12-\n" +
 	"\x05facts\x18\x01 \x01(\v2\x17.waypoint.machine.FactsR\x05facts\"\x80\x01\n" +
 	"\fMachineDrain\x12\x12\n" +
@@ -9553,7 +9681,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 120)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 122)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                          // 1: waypoint.command.Entry
@@ -9597,152 +9725,156 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*ProjectApply)(nil),                   // 39: waypoint.command.ProjectApply
 	(*SecretsUpdate)(nil),                  // 40: waypoint.command.SecretsUpdate
 	(*SecretsChange)(nil),                  // 41: waypoint.command.SecretsChange
-	(*ProjectDestroy)(nil),                 // 42: waypoint.command.ProjectDestroy
-	(*AppDestroy)(nil),                     // 43: waypoint.command.AppDestroy
-	(*SourceReport)(nil),                   // 44: waypoint.command.SourceReport
-	(*SourceAsk)(nil),                      // 45: waypoint.command.SourceAsk
-	(*ConfigSet)(nil),                      // 46: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),                // 47: waypoint.command.ConfigPolicySet
-	(*BuildCreate)(nil),                    // 48: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                    // 49: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),               // 50: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),               // 51: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),              // 52: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),              // 53: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                // 54: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                  // 55: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                  // 56: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                 // 57: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                 // 58: waypoint.command.InstanceUpdate
-	(*RestartGrant)(nil),                   // 59: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                      // 60: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                        // 61: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                   // 62: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                   // 63: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                       // 64: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                      // 65: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                      // 66: waypoint.command.JobAssign
-	(*JobStage)(nil),                       // 67: waypoint.command.JobStage
-	(*JobFinish)(nil),                      // 68: waypoint.command.JobFinish
-	(*JobCancel)(nil),                      // 69: waypoint.command.JobCancel
-	(*JobExpire)(nil),                      // 70: waypoint.command.JobExpire
-	(*Prune)(nil),                          // 71: waypoint.command.Prune
-	(*HostnameAdd)(nil),                    // 72: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                 // 73: waypoint.command.HostnameDelete
-	(*HostnameRedirect)(nil),               // 74: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                        // 75: waypoint.command.PathAdd
-	(*PathDelete)(nil),                     // 76: waypoint.command.PathDelete
-	(*RulesSet)(nil),                       // 77: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                 // 78: waypoint.command.MaintenanceSet
-	(*ScheduleDue)(nil),                    // 79: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                  // 80: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                   // 81: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                  // 82: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                 // 83: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                 // 84: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                 // 85: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),              // 86: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                   // 87: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                      // 88: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                   // 89: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                     // 90: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                   // 91: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                  // 92: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                   // 93: waypoint.command.NotifyReport
-	(*LockTxn)(nil),                        // 94: waypoint.command.LockTxn
-	(*LockGrant)(nil),                      // 95: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                     // 96: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                     // 97: waypoint.command.LockExpire
-	(*Request)(nil),                        // 98: waypoint.command.Request
-	(*Meta)(nil),                           // 99: waypoint.command.Meta
-	(*Counters)(nil),                       // 100: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                    // 101: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                      // 102: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),             // 103: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                // 104: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                  // 105: waypoint.command.MachineRemove
-	(*MachineReport)(nil),                  // 106: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                   // 107: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                  // 108: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                // 109: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                  // 110: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                   // 111: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),               // 112: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                 // 113: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                   // 114: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                     // 115: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                  // 116: waypoint.command.CopiesRestore
-	(*CopiesRemove)(nil),                   // 117: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                  // 118: waypoint.command.CopiesAdvance
-	nil,                                    // 119: waypoint.command.SSOLogin.GenerationsEntry
-	(*RestartGrant_Instance)(nil),          // 120: waypoint.command.RestartGrant.Instance
-	(*errpb.Error)(nil),                    // 121: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),             // 122: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                   // 123: waypoint.auth.Token
-	(*projectpb.Project)(nil),              // 124: waypoint.project.Project
-	(*configpb.Variable)(nil),              // 125: waypoint.config.Variable
-	(*configpb.Policy)(nil),                // 126: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),             // 127: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),          // 128: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),        // 129: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),           // 130: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                      // 131: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),            // 132: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),            // 133: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),             // 134: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                 // 135: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                // 136: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),          // 137: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),              // 138: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),             // 139: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                // 140: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),             // 141: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),            // 142: waypoint.database.Database
-	(*apppb.Ref)(nil),                      // 143: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),              // 144: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),         // 145: waypoint.volume.ReportRequest
-	(*volumepb.ObserveRequest)(nil),        // 146: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                 // 147: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),          // 148: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                // 149: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),         // 150: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),      // 151: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),             // 152: waypoint.project.Variable
-	(*gitpb.Source)(nil),                   // 153: waypoint.git.Source
-	(*projectpb.SecretUpdate)(nil),         // 154: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil), // 155: waypoint.project.ChangeSecretsRequest
-	(*gitpb.Report)(nil),                   // 156: waypoint.git.Report
-	(*deploymentpb.Instance)(nil),          // 157: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),        // 158: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                // 159: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                 // 160: waypoint.exec.Session
-	(*execpb.Exit)(nil),                    // 161: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                // 162: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                     // 163: waypoint.job.Spec
-	(*jobpb.Credential)(nil),               // 164: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                    // 165: waypoint.job.Stage
-	(jobpb.State)(0),                       // 166: waypoint.job.State
-	(*durationpb.Duration)(nil),            // 167: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),               // 168: waypoint.hostname.Rules
-	(schedulepb.State)(0),                  // 169: waypoint.schedule.State
-	(*schedulepb.Output)(nil),              // 170: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),           // 171: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                 // 172: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                 // 173: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),              // 174: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                   // 175: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),   // 176: waypoint.machine.SetSettingsRequest
-	(*machinepb.Facts)(nil),                // 177: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),            // 178: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),             // 179: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),        // 180: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),         // 181: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),  // 182: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),   // 183: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),         // 184: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),           // 185: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),        // 186: waypoint.copies.RestoreRequest
-	(*copiespb.RemoveRequest)(nil),         // 187: waypoint.copies.RemoveRequest
+	(*ProjectAllow)(nil),                   // 42: waypoint.command.ProjectAllow
+	(*ProjectDestroy)(nil),                 // 43: waypoint.command.ProjectDestroy
+	(*AppDestroy)(nil),                     // 44: waypoint.command.AppDestroy
+	(*SourceReport)(nil),                   // 45: waypoint.command.SourceReport
+	(*SourceAsk)(nil),                      // 46: waypoint.command.SourceAsk
+	(*ConfigSet)(nil),                      // 47: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),                // 48: waypoint.command.ConfigPolicySet
+	(*BuildCreate)(nil),                    // 49: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                    // 50: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),               // 51: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),               // 52: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),              // 53: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),              // 54: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                // 55: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                  // 56: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                  // 57: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                 // 58: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                 // 59: waypoint.command.InstanceUpdate
+	(*RestartGrant)(nil),                   // 60: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                      // 61: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                        // 62: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                   // 63: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                   // 64: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                       // 65: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                      // 66: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                      // 67: waypoint.command.JobAssign
+	(*JobStage)(nil),                       // 68: waypoint.command.JobStage
+	(*JobFinish)(nil),                      // 69: waypoint.command.JobFinish
+	(*JobCancel)(nil),                      // 70: waypoint.command.JobCancel
+	(*JobExpire)(nil),                      // 71: waypoint.command.JobExpire
+	(*Prune)(nil),                          // 72: waypoint.command.Prune
+	(*HostnameAdd)(nil),                    // 73: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                 // 74: waypoint.command.HostnameDelete
+	(*HostnameRedirect)(nil),               // 75: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                        // 76: waypoint.command.PathAdd
+	(*PathDelete)(nil),                     // 77: waypoint.command.PathDelete
+	(*RulesSet)(nil),                       // 78: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                 // 79: waypoint.command.MaintenanceSet
+	(*ScheduleDue)(nil),                    // 80: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                  // 81: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                   // 82: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                  // 83: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                 // 84: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                 // 85: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                 // 86: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),              // 87: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                   // 88: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                      // 89: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                   // 90: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                     // 91: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                   // 92: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                  // 93: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                   // 94: waypoint.command.NotifyReport
+	(*LockTxn)(nil),                        // 95: waypoint.command.LockTxn
+	(*LockGrant)(nil),                      // 96: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                     // 97: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                     // 98: waypoint.command.LockExpire
+	(*Request)(nil),                        // 99: waypoint.command.Request
+	(*Meta)(nil),                           // 100: waypoint.command.Meta
+	(*Counters)(nil),                       // 101: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                    // 102: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                      // 103: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),             // 104: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                // 105: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                  // 106: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                   // 107: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                  // 108: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                   // 109: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                  // 110: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                // 111: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                  // 112: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                   // 113: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),               // 114: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                 // 115: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                   // 116: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                     // 117: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                  // 118: waypoint.command.CopiesRestore
+	(*CopiesRemove)(nil),                   // 119: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                  // 120: waypoint.command.CopiesAdvance
+	nil,                                    // 121: waypoint.command.SSOLogin.GenerationsEntry
+	(*RestartGrant_Instance)(nil),          // 122: waypoint.command.RestartGrant.Instance
+	(*errpb.Error)(nil),                    // 123: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),             // 124: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                   // 125: waypoint.auth.Token
+	(*projectpb.Project)(nil),              // 126: waypoint.project.Project
+	(*configpb.Variable)(nil),              // 127: waypoint.config.Variable
+	(*configpb.Policy)(nil),                // 128: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),             // 129: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),          // 130: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),        // 131: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),           // 132: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                      // 133: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),            // 134: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),            // 135: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),             // 136: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                 // 137: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                // 138: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),          // 139: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),              // 140: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),             // 141: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                // 142: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),             // 143: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),            // 144: waypoint.database.Database
+	(*apppb.Ref)(nil),                      // 145: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),              // 146: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),         // 147: waypoint.volume.ReportRequest
+	(*volumepb.ObserveRequest)(nil),        // 148: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                 // 149: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),          // 150: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                // 151: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),         // 152: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),      // 153: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),             // 154: waypoint.project.Variable
+	(*gitpb.Source)(nil),                   // 155: waypoint.git.Source
+	(*projectpb.SecretUpdate)(nil),         // 156: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil), // 157: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),         // 158: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                   // 159: waypoint.git.Report
+	(*deploymentpb.Instance)(nil),          // 160: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),        // 161: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                // 162: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                 // 163: waypoint.exec.Session
+	(*execpb.Exit)(nil),                    // 164: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                // 165: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                     // 166: waypoint.job.Spec
+	(*jobpb.Credential)(nil),               // 167: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                    // 168: waypoint.job.Stage
+	(jobpb.State)(0),                       // 169: waypoint.job.State
+	(*durationpb.Duration)(nil),            // 170: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),               // 171: waypoint.hostname.Rules
+	(schedulepb.State)(0),                  // 172: waypoint.schedule.State
+	(*schedulepb.Output)(nil),              // 173: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),           // 174: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                 // 175: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                 // 176: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),              // 177: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                   // 178: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),   // 179: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),         // 180: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                // 181: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),            // 182: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),             // 183: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),        // 184: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),         // 185: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),  // 186: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),   // 187: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),         // 188: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),           // 189: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),        // 190: waypoint.copies.RestoreRequest
+	(*copiespb.RemoveRequest)(nil),         // 191: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -9767,233 +9899,237 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	36,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
 	37,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
 	39,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
-	42,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
-	43,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
+	43,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
+	44,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
 	40,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
 	41,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
-	44,  // 26: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
-	45,  // 27: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
-	46,  // 28: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	47,  // 29: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	48,  // 30: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	49,  // 31: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	50,  // 32: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	51,  // 33: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	52,  // 34: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	55,  // 35: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	56,  // 36: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	53,  // 37: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	54,  // 38: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	57,  // 39: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	58,  // 40: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	59,  // 41: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	60,  // 42: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	61,  // 43: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	62,  // 44: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	63,  // 45: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	64,  // 46: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	65,  // 47: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	66,  // 48: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	67,  // 49: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	68,  // 50: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	69,  // 51: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	70,  // 52: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	71,  // 53: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	72,  // 54: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	73,  // 55: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	84,  // 56: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	85,  // 57: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	86,  // 58: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	87,  // 59: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	45,  // 26: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
+	46,  // 27: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
+	47,  // 28: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	48,  // 29: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	49,  // 30: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	50,  // 31: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	51,  // 32: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	52,  // 33: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	53,  // 34: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	56,  // 35: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	57,  // 36: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	54,  // 37: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	55,  // 38: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	58,  // 39: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	59,  // 40: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	60,  // 41: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	61,  // 42: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	62,  // 43: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	63,  // 44: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	64,  // 45: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	65,  // 46: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	66,  // 47: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	67,  // 48: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	68,  // 49: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	69,  // 50: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	70,  // 51: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	71,  // 52: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	72,  // 53: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	73,  // 54: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	74,  // 55: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	85,  // 56: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	86,  // 57: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	87,  // 58: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	88,  // 59: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
 	11,  // 60: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
 	13,  // 61: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
 	14,  // 62: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	94,  // 63: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	95,  // 64: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	96,  // 65: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	97,  // 66: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	95,  // 63: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	96,  // 64: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	97,  // 65: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	98,  // 66: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
 	5,   // 67: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
 	6,   // 68: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
 	8,   // 69: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
 	9,   // 70: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
 	10,  // 71: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
 	7,   // 72: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	74,  // 73: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	75,  // 74: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	76,  // 75: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	77,  // 76: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	78,  // 77: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	79,  // 78: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	80,  // 79: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	81,  // 80: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	82,  // 81: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	83,  // 82: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	88,  // 83: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	89,  // 84: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	90,  // 85: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	91,  // 86: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	92,  // 87: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	93,  // 88: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	103, // 89: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	104, // 90: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	105, // 91: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	106, // 92: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	107, // 93: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	108, // 94: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	109, // 95: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	110, // 96: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	111, // 97: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	112, // 98: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	113, // 99: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	114, // 100: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	115, // 101: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	116, // 102: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	117, // 103: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	118, // 104: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	121, // 105: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	4,   // 106: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	122, // 107: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	123, // 108: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	124, // 109: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	125, // 110: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	126, // 111: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	127, // 112: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	128, // 113: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	129, // 114: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	130, // 115: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	131, // 116: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	132, // 117: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	133, // 118: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	134, // 119: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	135, // 120: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	136, // 121: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	137, // 122: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	138, // 123: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	139, // 124: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	140, // 125: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	141, // 126: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	142, // 127: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	123, // 128: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	123, // 129: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	141, // 130: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	141, // 131: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	143, // 132: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	141, // 133: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	12,  // 134: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	144, // 135: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	145, // 136: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	146, // 137: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	147, // 138: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	20,  // 139: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	123, // 140: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	17,  // 141: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	17,  // 142: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	17,  // 143: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	17,  // 144: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	148, // 145: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 146: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	17,  // 147: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	23,  // 148: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	147, // 149: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	124, // 150: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	133, // 151: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	132, // 152: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	149, // 153: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	150, // 154: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	100, // 155: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	127, // 156: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	128, // 157: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	151, // 158: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	147, // 159: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	123, // 160: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	123, // 161: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	119, // 162: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	147, // 163: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	152, // 164: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	153, // 165: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	154, // 166: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	155, // 167: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	156, // 168: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	149, // 169: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	126, // 170: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	127, // 171: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	141, // 172: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	128, // 173: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	129, // 174: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	123, // 175: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	141, // 176: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	141, // 177: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	141, // 178: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	130, // 179: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	141, // 180: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	157, // 181: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	158, // 182: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	159, // 183: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	120, // 184: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	160, // 185: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	148, // 186: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	161, // 187: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	162, // 188: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	141, // 189: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	163, // 190: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	164, // 191: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	141, // 192: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	165, // 193: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	141, // 194: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	166, // 195: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	141, // 196: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	167, // 197: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	143, // 198: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	132, // 199: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	132, // 200: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	143, // 201: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	143, // 202: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	141, // 203: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	168, // 204: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	143, // 205: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	167, // 206: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	143, // 207: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	148, // 208: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	148, // 209: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	143, // 210: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	143, // 211: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	169, // 212: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	170, // 213: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	133, // 214: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	150, // 215: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	171, // 216: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	136, // 217: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	172, // 218: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	173, // 219: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	148, // 220: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	148, // 221: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	148, // 222: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	174, // 223: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	175, // 224: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 225: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	148, // 226: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	143, // 227: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	148, // 228: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	102, // 229: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	176, // 230: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	138, // 231: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	123, // 232: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	177, // 233: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	178, // 234: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	179, // 235: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	180, // 236: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	181, // 237: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	182, // 238: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	183, // 239: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	184, // 240: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	185, // 241: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	186, // 242: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	187, // 243: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	244, // [244:244] is the sub-list for method output_type
-	244, // [244:244] is the sub-list for method input_type
-	244, // [244:244] is the sub-list for extension type_name
-	244, // [244:244] is the sub-list for extension extendee
-	0,   // [0:244] is the sub-list for field type_name
+	75,  // 73: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	76,  // 74: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	77,  // 75: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	78,  // 76: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	79,  // 77: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	80,  // 78: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	81,  // 79: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	82,  // 80: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	83,  // 81: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	84,  // 82: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	89,  // 83: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	90,  // 84: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	91,  // 85: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	92,  // 86: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	93,  // 87: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	94,  // 88: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	104, // 89: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	105, // 90: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	106, // 91: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	108, // 92: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	109, // 93: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	110, // 94: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	111, // 95: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	112, // 96: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	113, // 97: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	114, // 98: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	115, // 99: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	116, // 100: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	117, // 101: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	118, // 102: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	119, // 103: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	120, // 104: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	42,  // 105: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	107, // 106: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	123, // 107: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	4,   // 108: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	124, // 109: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	125, // 110: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	126, // 111: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	127, // 112: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	128, // 113: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	129, // 114: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	130, // 115: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	131, // 116: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	132, // 117: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	133, // 118: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	134, // 119: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	135, // 120: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	136, // 121: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	137, // 122: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	138, // 123: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	139, // 124: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	140, // 125: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	141, // 126: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	142, // 127: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	143, // 128: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	144, // 129: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	125, // 130: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	125, // 131: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	143, // 132: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	143, // 133: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	145, // 134: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	143, // 135: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	12,  // 136: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	146, // 137: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	147, // 138: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	148, // 139: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	149, // 140: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	20,  // 141: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	125, // 142: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	17,  // 143: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	17,  // 144: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	17,  // 145: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	17,  // 146: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	150, // 147: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 148: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	17,  // 149: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	23,  // 150: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	149, // 151: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	126, // 152: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	135, // 153: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	134, // 154: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	151, // 155: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	152, // 156: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	101, // 157: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	129, // 158: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	130, // 159: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	153, // 160: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	149, // 161: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	125, // 162: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	125, // 163: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	121, // 164: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	149, // 165: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	154, // 166: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	155, // 167: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	156, // 168: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	157, // 169: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	158, // 170: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	159, // 171: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	151, // 172: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	128, // 173: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	129, // 174: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	143, // 175: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	130, // 176: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	131, // 177: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	125, // 178: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	143, // 179: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	143, // 180: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	143, // 181: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	132, // 182: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	143, // 183: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	160, // 184: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	161, // 185: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	162, // 186: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	122, // 187: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	163, // 188: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	150, // 189: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	164, // 190: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	165, // 191: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	143, // 192: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	166, // 193: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	167, // 194: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	143, // 195: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	168, // 196: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	143, // 197: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	169, // 198: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	143, // 199: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	170, // 200: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	145, // 201: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	134, // 202: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	134, // 203: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	145, // 204: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	145, // 205: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	143, // 206: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	171, // 207: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	145, // 208: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	170, // 209: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	145, // 210: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	150, // 211: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	150, // 212: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	145, // 213: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	145, // 214: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	172, // 215: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	173, // 216: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	135, // 217: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	152, // 218: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	174, // 219: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	138, // 220: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	175, // 221: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	176, // 222: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	150, // 223: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	150, // 224: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	150, // 225: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	177, // 226: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	178, // 227: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 228: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	150, // 229: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	145, // 230: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	150, // 231: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	103, // 232: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	179, // 233: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	140, // 234: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	125, // 235: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	180, // 236: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	181, // 237: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	182, // 238: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	183, // 239: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	184, // 240: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	185, // 241: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	186, // 242: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	187, // 243: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	188, // 244: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	189, // 245: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	190, // 246: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	191, // 247: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	248, // [248:248] is the sub-list for method output_type
+	248, // [248:248] is the sub-list for method input_type
+	248, // [248:248] is the sub-list for extension type_name
+	248, // [248:248] is the sub-list for extension extendee
+	0,   // [0:248] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -10106,15 +10242,17 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_CopiesRestore)(nil),
 		(*Command_CopiesRemove)(nil),
 		(*Command_CopiesAdvance)(nil),
+		(*Command_ProjectAllow)(nil),
+		(*Command_MachineLabel)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[82].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[83].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   120,
+			NumMessages:   122,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1463,7 +1463,9 @@ type ProvideRequest struct {
 	// has not ended, the call starts the next pass.
 	FillSource string `protobuf:"bytes,5,opt,name=fill_source,json=fillSource,proto3" json:"fill_source,omitempty"`
 	// end_fill ends a fill whose last pass is complete. The volume then takes the plain one's place in the project.
-	EndFill       bool `protobuf:"varint,6,opt,name=end_fill,json=endFill,proto3" json:"end_fill,omitempty"`
+	EndFill bool `protobuf:"varint,6,opt,name=end_fill,json=endFill,proto3" json:"end_fill,omitempty"`
+	// placement has the rules that the writer of a new volume must match.
+	Placement     []string `protobuf:"bytes,7,rep,name=placement,proto3" json:"placement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1538,6 +1540,13 @@ func (x *ProvideRequest) GetEndFill() bool {
 		return x.EndFill
 	}
 	return false
+}
+
+func (x *ProvideRequest) GetPlacement() []string {
+	if x != nil {
+		return x.Placement
+	}
+	return nil
 }
 
 // TakeSnapshotRequest does not wait for the writer. Only the last few snapshots of each kind are kept.
@@ -2182,7 +2191,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x12confirmers_version\x18\x03 \x01(\x04R\x11confirmersVersion\x12$\n" +
 	"\n" +
 	"confirmers\x18\x04 \x03(\tB\x04\x80\xe1\x18\x10R\n" +
-	"confirmers\"\xde\x01\n" +
+	"confirmers\"\x82\x02\n" +
 	"\x0eProvideRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
@@ -2190,7 +2199,8 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x06writer\x18\x04 \x01(\tR\x06writer\x12\x1f\n" +
 	"\vfill_source\x18\x05 \x01(\tR\n" +
 	"fillSource\x12\x19\n" +
-	"\bend_fill\x18\x06 \x01(\bR\aendFill\"\x8e\x01\n" +
+	"\bend_fill\x18\x06 \x01(\bR\aendFill\x12\"\n" +
+	"\tplacement\x18\a \x03(\tB\x04\x80\xe1\x18 R\tplacement\"\x8e\x01\n" +
 	"\x13TakeSnapshotRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x125\n" +

@@ -912,6 +912,7 @@ type Deployment struct {
 	Schedules     []*ScheduleSpec        `protobuf:"bytes,30,rep,name=schedules,proto3" json:"schedules,omitempty"` // they run while it serves
 	Actor         *actorpb.Actor         `protobuf:"bytes,40,opt,name=actor,proto3" json:"actor,omitempty"`
 	DestroyedBy   *actorpb.Actor         `protobuf:"bytes,41,opt,name=destroyed_by,json=destroyedBy,proto3" json:"destroyed_by,omitempty"`
+	Demands       *Demands               `protobuf:"bytes,280,opt,name=demands,proto3" json:"demands,omitempty"` // unset: it has none, or is older than node version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1110,6 +1111,13 @@ func (x *Deployment) GetActor() *actorpb.Actor {
 func (x *Deployment) GetDestroyedBy() *actorpb.Actor {
 	if x != nil {
 		return x.DestroyedBy
+	}
+	return nil
+}
+
+func (x *Deployment) GetDemands() *Demands {
+	if x != nil {
+		return x.Demands
 	}
 	return nil
 }
@@ -2405,6 +2413,59 @@ func (x *GetArtifactResponse) GetArtifact() *Artifact {
 	return nil
 }
 
+// Demands are what the instances of a deployment need of their machines.
+type Demands struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Placement     []string               `protobuf:"bytes,1,rep,name=placement,proto3" json:"placement,omitempty"`   // rules that a machine must match, such as "disk == ssd"
+	Allowances    []string               `protobuf:"bytes,2,rep,name=allowances,proto3" json:"allowances,omitempty"` // see waypoint.project.Allowances
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Demands) Reset() {
+	*x = Demands{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Demands) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Demands) ProtoMessage() {}
+
+func (x *Demands) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Demands.ProtoReflect.Descriptor instead.
+func (*Demands) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Demands) GetPlacement() []string {
+	if x != nil {
+		return x.Placement
+	}
+	return nil
+}
+
+func (x *Demands) GetAllowances() []string {
+	if x != nil {
+		return x.Allowances
+	}
+	return nil
+}
+
 type CreateDeploymentRequest struct {
 	state                protoimpl.MessageState `protogen:"open.v1"`
 	App                  *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
@@ -2419,13 +2480,14 @@ type CreateDeploymentRequest struct {
 	EntrypointSecretHash []byte                 `protobuf:"bytes,10,opt,name=entrypoint_secret_hash,json=entrypointSecretHash,proto3" json:"entrypoint_secret_hash,omitempty"` // with entrypoint: SHA-256 of the secret in their token
 	Storage              *Storage               `protobuf:"bytes,11,opt,name=storage,proto3" json:"storage,omitempty"`                                                         // always set since release 0.2
 	Schedules            []*ScheduleSpec        `protobuf:"bytes,20,rep,name=schedules,proto3" json:"schedules,omitempty"`                                                     // before node protocol 4, the deployment does not get them
+	Demands              *Demands               `protobuf:"bytes,280,opt,name=demands,proto3" json:"demands,omitempty"`                                                        // before node protocol 5, the deployment does not get them
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
 
 func (x *CreateDeploymentRequest) Reset() {
 	*x = CreateDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2499,7 @@ func (x *CreateDeploymentRequest) String() string {
 func (*CreateDeploymentRequest) ProtoMessage() {}
 
 func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2512,7 @@ func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CreateDeploymentRequest) GetApp() *apppb.Ref {
@@ -2537,6 +2599,13 @@ func (x *CreateDeploymentRequest) GetSchedules() []*ScheduleSpec {
 	return nil
 }
 
+func (x *CreateDeploymentRequest) GetDemands() *Demands {
+	if x != nil {
+		return x.Demands
+	}
+	return nil
+}
+
 type CreateDeploymentResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Deployment *Deployment            `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
@@ -2551,7 +2620,7 @@ type CreateDeploymentResponse struct {
 
 func (x *CreateDeploymentResponse) Reset() {
 	*x = CreateDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2563,7 +2632,7 @@ func (x *CreateDeploymentResponse) String() string {
 func (*CreateDeploymentResponse) ProtoMessage() {}
 
 func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2576,7 +2645,7 @@ func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CreateDeploymentResponse) GetDeployment() *Deployment {
@@ -2626,7 +2695,7 @@ type FinishDeploymentRequest struct {
 
 func (x *FinishDeploymentRequest) Reset() {
 	*x = FinishDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2638,7 +2707,7 @@ func (x *FinishDeploymentRequest) String() string {
 func (*FinishDeploymentRequest) ProtoMessage() {}
 
 func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2651,7 +2720,7 @@ func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FinishDeploymentRequest) GetId() string {
@@ -2691,7 +2760,7 @@ type FinishDeploymentResponse struct {
 
 func (x *FinishDeploymentResponse) Reset() {
 	*x = FinishDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2703,7 +2772,7 @@ func (x *FinishDeploymentResponse) String() string {
 func (*FinishDeploymentResponse) ProtoMessage() {}
 
 func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2716,7 +2785,7 @@ func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FinishDeploymentResponse) GetDeployment() *Deployment {
@@ -2738,7 +2807,7 @@ type DestroyDeploymentRequest struct {
 
 func (x *DestroyDeploymentRequest) Reset() {
 	*x = DestroyDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2750,7 +2819,7 @@ func (x *DestroyDeploymentRequest) String() string {
 func (*DestroyDeploymentRequest) ProtoMessage() {}
 
 func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2763,7 +2832,7 @@ func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DestroyDeploymentRequest) GetId() string {
@@ -2789,7 +2858,7 @@ type DestroyDeploymentResponse struct {
 
 func (x *DestroyDeploymentResponse) Reset() {
 	*x = DestroyDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2801,7 +2870,7 @@ func (x *DestroyDeploymentResponse) String() string {
 func (*DestroyDeploymentResponse) ProtoMessage() {}
 
 func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2814,7 +2883,7 @@ func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DestroyDeploymentResponse) GetDeployment() *Deployment {
@@ -2833,7 +2902,7 @@ type GetDeploymentRequest struct {
 
 func (x *GetDeploymentRequest) Reset() {
 	*x = GetDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +2914,7 @@ func (x *GetDeploymentRequest) String() string {
 func (*GetDeploymentRequest) ProtoMessage() {}
 
 func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +2927,7 @@ func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*GetDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetDeploymentRequest) GetId() string {
@@ -2879,7 +2948,7 @@ type GetDeploymentResponse struct {
 
 func (x *GetDeploymentResponse) Reset() {
 	*x = GetDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2891,7 +2960,7 @@ func (x *GetDeploymentResponse) String() string {
 func (*GetDeploymentResponse) ProtoMessage() {}
 
 func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2904,7 +2973,7 @@ func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*GetDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetDeploymentResponse) GetDeployment() *Deployment {
@@ -2940,7 +3009,7 @@ type ListDeploymentsRequest struct {
 
 func (x *ListDeploymentsRequest) Reset() {
 	*x = ListDeploymentsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2952,7 +3021,7 @@ func (x *ListDeploymentsRequest) String() string {
 func (*ListDeploymentsRequest) ProtoMessage() {}
 
 func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2965,7 +3034,7 @@ func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListDeploymentsRequest) GetApp() *apppb.Ref {
@@ -3007,7 +3076,7 @@ type ListDeploymentsResponse struct {
 
 func (x *ListDeploymentsResponse) Reset() {
 	*x = ListDeploymentsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3019,7 +3088,7 @@ func (x *ListDeploymentsResponse) String() string {
 func (*ListDeploymentsResponse) ProtoMessage() {}
 
 func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3032,7 +3101,7 @@ func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListDeploymentsResponse) GetDeployments() []*Deployment {
@@ -3068,7 +3137,7 @@ type CreateReleaseRequest struct {
 
 func (x *CreateReleaseRequest) Reset() {
 	*x = CreateReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3080,7 +3149,7 @@ func (x *CreateReleaseRequest) String() string {
 func (*CreateReleaseRequest) ProtoMessage() {}
 
 func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3093,7 +3162,7 @@ func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseRequest.ProtoReflect.Descriptor instead.
 func (*CreateReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CreateReleaseRequest) GetApp() *apppb.Ref {
@@ -3133,7 +3202,7 @@ type CreateReleaseResponse struct {
 
 func (x *CreateReleaseResponse) Reset() {
 	*x = CreateReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3145,7 +3214,7 @@ func (x *CreateReleaseResponse) String() string {
 func (*CreateReleaseResponse) ProtoMessage() {}
 
 func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3158,7 +3227,7 @@ func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseResponse.ProtoReflect.Descriptor instead.
 func (*CreateReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CreateReleaseResponse) GetRelease() *Release {
@@ -3182,7 +3251,7 @@ type FinishReleaseRequest struct {
 
 func (x *FinishReleaseRequest) Reset() {
 	*x = FinishReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3194,7 +3263,7 @@ func (x *FinishReleaseRequest) String() string {
 func (*FinishReleaseRequest) ProtoMessage() {}
 
 func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3207,7 +3276,7 @@ func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseRequest.ProtoReflect.Descriptor instead.
 func (*FinishReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FinishReleaseRequest) GetId() string {
@@ -3254,7 +3323,7 @@ type FinishReleaseResponse struct {
 
 func (x *FinishReleaseResponse) Reset() {
 	*x = FinishReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3266,7 +3335,7 @@ func (x *FinishReleaseResponse) String() string {
 func (*FinishReleaseResponse) ProtoMessage() {}
 
 func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3279,7 +3348,7 @@ func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseResponse.ProtoReflect.Descriptor instead.
 func (*FinishReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *FinishReleaseResponse) GetRelease() *Release {
@@ -3300,7 +3369,7 @@ type ListReleasesRequest struct {
 
 func (x *ListReleasesRequest) Reset() {
 	*x = ListReleasesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3312,7 +3381,7 @@ func (x *ListReleasesRequest) String() string {
 func (*ListReleasesRequest) ProtoMessage() {}
 
 func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3325,7 +3394,7 @@ func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesRequest.ProtoReflect.Descriptor instead.
 func (*ListReleasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListReleasesRequest) GetApp() *apppb.Ref {
@@ -3359,7 +3428,7 @@ type ListReleasesResponse struct {
 
 func (x *ListReleasesResponse) Reset() {
 	*x = ListReleasesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3371,7 +3440,7 @@ func (x *ListReleasesResponse) String() string {
 func (*ListReleasesResponse) ProtoMessage() {}
 
 func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3384,7 +3453,7 @@ func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesResponse.ProtoReflect.Descriptor instead.
 func (*ListReleasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListReleasesResponse) GetReleases() []*Release {
@@ -3414,7 +3483,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3426,7 +3495,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3439,7 +3508,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListInstancesRequest) GetApp() *apppb.Ref {
@@ -3487,7 +3556,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3499,7 +3568,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3512,7 +3581,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -3541,7 +3610,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3553,7 +3622,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3566,7 +3635,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *StatusRequest) GetApp() *apppb.Ref {
@@ -3620,7 +3689,7 @@ type AppStatus struct {
 
 func (x *AppStatus) Reset() {
 	*x = AppStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3632,7 +3701,7 @@ func (x *AppStatus) String() string {
 func (*AppStatus) ProtoMessage() {}
 
 func (x *AppStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3645,7 +3714,7 @@ func (x *AppStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppStatus.ProtoReflect.Descriptor instead.
 func (*AppStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AppStatus) GetApp() *apppb.Ref {
@@ -3761,7 +3830,7 @@ type SiteStatus struct {
 
 func (x *SiteStatus) Reset() {
 	*x = SiteStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3773,7 +3842,7 @@ func (x *SiteStatus) String() string {
 func (*SiteStatus) ProtoMessage() {}
 
 func (x *SiteStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3786,7 +3855,7 @@ func (x *SiteStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteStatus.ProtoReflect.Descriptor instead.
 func (*SiteStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SiteStatus) GetPassword() bool {
@@ -3844,7 +3913,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3856,7 +3925,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3869,7 +3938,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *StatusResponse) GetApps() []*AppStatus {
@@ -3904,7 +3973,7 @@ type MachineCheck struct {
 
 func (x *MachineCheck) Reset() {
 	*x = MachineCheck{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3916,7 +3985,7 @@ func (x *MachineCheck) String() string {
 func (*MachineCheck) ProtoMessage() {}
 
 func (x *MachineCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3929,7 +3998,7 @@ func (x *MachineCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineCheck.ProtoReflect.Descriptor instead.
 func (*MachineCheck) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *MachineCheck) GetSafe() bool {
@@ -3957,7 +4026,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3969,7 +4038,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3982,7 +4051,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *WatchRequest) GetApp() *apppb.Ref {
@@ -4012,7 +4081,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4024,7 +4093,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4037,7 +4106,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *WatchResponse) GetEpoch() string {
@@ -4072,7 +4141,7 @@ type RestartRequest struct {
 
 func (x *RestartRequest) Reset() {
 	*x = RestartRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4084,7 +4153,7 @@ func (x *RestartRequest) String() string {
 func (*RestartRequest) ProtoMessage() {}
 
 func (x *RestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4097,7 +4166,7 @@ func (x *RestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartRequest.ProtoReflect.Descriptor instead.
 func (*RestartRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RestartRequest) GetDeploymentId() string {
@@ -4116,7 +4185,7 @@ type RestartResponse struct {
 
 func (x *RestartResponse) Reset() {
 	*x = RestartResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4128,7 +4197,7 @@ func (x *RestartResponse) String() string {
 func (*RestartResponse) ProtoMessage() {}
 
 func (x *RestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4141,7 +4210,7 @@ func (x *RestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartResponse.ProtoReflect.Descriptor instead.
 func (*RestartResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RestartResponse) GetDeployment() *Deployment {
@@ -4163,7 +4232,7 @@ type ScaleRequest struct {
 
 func (x *ScaleRequest) Reset() {
 	*x = ScaleRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4175,7 +4244,7 @@ func (x *ScaleRequest) String() string {
 func (*ScaleRequest) ProtoMessage() {}
 
 func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4188,7 +4257,7 @@ func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleRequest.ProtoReflect.Descriptor instead.
 func (*ScaleRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ScaleRequest) GetDeploymentId() string {
@@ -4221,7 +4290,7 @@ type ScaleResponse struct {
 
 func (x *ScaleResponse) Reset() {
 	*x = ScaleResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4233,7 +4302,7 @@ func (x *ScaleResponse) String() string {
 func (*ScaleResponse) ProtoMessage() {}
 
 func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4246,7 +4315,7 @@ func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleResponse.ProtoReflect.Descriptor instead.
 func (*ScaleResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ScaleResponse) GetDeployment() *Deployment {
@@ -4322,7 +4391,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x125\n" +
 	"\binterval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\xa7\a\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\xe0\a\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
@@ -4353,7 +4422,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\bdatabase\x18\x19 \x01(\bR\bdatabase\x12?\n" +
 	"\tschedules\x18\x1e \x03(\v2!.waypoint.deployment.ScheduleSpecR\tschedules\x12+\n" +
 	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\x128\n" +
-	"\fdestroyed_by\x18) \x01(\v2\x15.waypoint.actor.ActorR\vdestroyedBy\"\xa4\x02\n" +
+	"\fdestroyed_by\x18) \x01(\v2\x15.waypoint.actor.ActorR\vdestroyedBy\x127\n" +
+	"\ademands\x18\x98\x02 \x01(\v2\x1c.waypoint.deployment.DemandsR\ademands\"\xa4\x02\n" +
 	"\fScheduleSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
@@ -4480,7 +4550,12 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\"P\n" +
 	"\x13GetArtifactResponse\x129\n" +
-	"\bartifact\x18\x01 \x01(\v2\x1d.waypoint.deployment.ArtifactR\bartifact\"\x8a\x04\n" +
+	"\bartifact\x18\x01 \x01(\v2\x1d.waypoint.deployment.ArtifactR\bartifact\"S\n" +
+	"\aDemands\x12\"\n" +
+	"\tplacement\x18\x01 \x03(\tB\x04\x80\xe1\x18 R\tplacement\x12$\n" +
+	"\n" +
+	"allowances\x18\x02 \x03(\tB\x04\x80\xe1\x18\x10R\n" +
+	"allowances\"\xc3\x04\n" +
 	"\x17CreateDeploymentRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x1f\n" +
@@ -4497,7 +4572,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x16entrypoint_secret_hash\x18\n" +
 	" \x01(\fB\x04\xf8\xe0\x18 R\x14entrypointSecretHash\x126\n" +
 	"\astorage\x18\v \x01(\v2\x1c.waypoint.deployment.StorageR\astorage\x12E\n" +
-	"\tschedules\x18\x14 \x03(\v2!.waypoint.deployment.ScheduleSpecB\x04\x80\xe1\x18 R\tschedules\"\xe3\x01\n" +
+	"\tschedules\x18\x14 \x03(\v2!.waypoint.deployment.ScheduleSpecB\x04\x80\xe1\x18 R\tschedules\x127\n" +
+	"\ademands\x18\x98\x02 \x01(\v2\x1c.waypoint.deployment.DemandsR\ademands\"\xe3\x01\n" +
 	"\x18CreateDeploymentResponse\x12?\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x1f.waypoint.deployment.DeploymentR\n" +
@@ -4717,7 +4793,7 @@ func file_api_deploymentpb_deployment_proto_rawDescGZIP() []byte {
 }
 
 var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(Status)(0),                       // 0: waypoint.deployment.Status
 	(Overlap)(0),                      // 1: waypoint.deployment.Overlap
@@ -4746,183 +4822,186 @@ var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(*ListBuildsResponse)(nil),        // 24: waypoint.deployment.ListBuildsResponse
 	(*GetArtifactRequest)(nil),        // 25: waypoint.deployment.GetArtifactRequest
 	(*GetArtifactResponse)(nil),       // 26: waypoint.deployment.GetArtifactResponse
-	(*CreateDeploymentRequest)(nil),   // 27: waypoint.deployment.CreateDeploymentRequest
-	(*CreateDeploymentResponse)(nil),  // 28: waypoint.deployment.CreateDeploymentResponse
-	(*FinishDeploymentRequest)(nil),   // 29: waypoint.deployment.FinishDeploymentRequest
-	(*FinishDeploymentResponse)(nil),  // 30: waypoint.deployment.FinishDeploymentResponse
-	(*DestroyDeploymentRequest)(nil),  // 31: waypoint.deployment.DestroyDeploymentRequest
-	(*DestroyDeploymentResponse)(nil), // 32: waypoint.deployment.DestroyDeploymentResponse
-	(*GetDeploymentRequest)(nil),      // 33: waypoint.deployment.GetDeploymentRequest
-	(*GetDeploymentResponse)(nil),     // 34: waypoint.deployment.GetDeploymentResponse
-	(*ListDeploymentsRequest)(nil),    // 35: waypoint.deployment.ListDeploymentsRequest
-	(*ListDeploymentsResponse)(nil),   // 36: waypoint.deployment.ListDeploymentsResponse
-	(*CreateReleaseRequest)(nil),      // 37: waypoint.deployment.CreateReleaseRequest
-	(*CreateReleaseResponse)(nil),     // 38: waypoint.deployment.CreateReleaseResponse
-	(*FinishReleaseRequest)(nil),      // 39: waypoint.deployment.FinishReleaseRequest
-	(*FinishReleaseResponse)(nil),     // 40: waypoint.deployment.FinishReleaseResponse
-	(*ListReleasesRequest)(nil),       // 41: waypoint.deployment.ListReleasesRequest
-	(*ListReleasesResponse)(nil),      // 42: waypoint.deployment.ListReleasesResponse
-	(*ListInstancesRequest)(nil),      // 43: waypoint.deployment.ListInstancesRequest
-	(*ListInstancesResponse)(nil),     // 44: waypoint.deployment.ListInstancesResponse
-	(*StatusRequest)(nil),             // 45: waypoint.deployment.StatusRequest
-	(*AppStatus)(nil),                 // 46: waypoint.deployment.AppStatus
-	(*SiteStatus)(nil),                // 47: waypoint.deployment.SiteStatus
-	(*StatusResponse)(nil),            // 48: waypoint.deployment.StatusResponse
-	(*MachineCheck)(nil),              // 49: waypoint.deployment.MachineCheck
-	(*WatchRequest)(nil),              // 50: waypoint.deployment.WatchRequest
-	(*WatchResponse)(nil),             // 51: waypoint.deployment.WatchResponse
-	(*RestartRequest)(nil),            // 52: waypoint.deployment.RestartRequest
-	(*RestartResponse)(nil),           // 53: waypoint.deployment.RestartResponse
-	(*ScaleRequest)(nil),              // 54: waypoint.deployment.ScaleRequest
-	(*ScaleResponse)(nil),             // 55: waypoint.deployment.ScaleResponse
-	(*apppb.Ref)(nil),                 // 56: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 57: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),             // 58: waypoint.actor.Actor
-	(*durationpb.Duration)(nil),       // 59: google.protobuf.Duration
-	(*versionpb.Build)(nil),           // 60: waypoint.version.Build
+	(*Demands)(nil),                   // 27: waypoint.deployment.Demands
+	(*CreateDeploymentRequest)(nil),   // 28: waypoint.deployment.CreateDeploymentRequest
+	(*CreateDeploymentResponse)(nil),  // 29: waypoint.deployment.CreateDeploymentResponse
+	(*FinishDeploymentRequest)(nil),   // 30: waypoint.deployment.FinishDeploymentRequest
+	(*FinishDeploymentResponse)(nil),  // 31: waypoint.deployment.FinishDeploymentResponse
+	(*DestroyDeploymentRequest)(nil),  // 32: waypoint.deployment.DestroyDeploymentRequest
+	(*DestroyDeploymentResponse)(nil), // 33: waypoint.deployment.DestroyDeploymentResponse
+	(*GetDeploymentRequest)(nil),      // 34: waypoint.deployment.GetDeploymentRequest
+	(*GetDeploymentResponse)(nil),     // 35: waypoint.deployment.GetDeploymentResponse
+	(*ListDeploymentsRequest)(nil),    // 36: waypoint.deployment.ListDeploymentsRequest
+	(*ListDeploymentsResponse)(nil),   // 37: waypoint.deployment.ListDeploymentsResponse
+	(*CreateReleaseRequest)(nil),      // 38: waypoint.deployment.CreateReleaseRequest
+	(*CreateReleaseResponse)(nil),     // 39: waypoint.deployment.CreateReleaseResponse
+	(*FinishReleaseRequest)(nil),      // 40: waypoint.deployment.FinishReleaseRequest
+	(*FinishReleaseResponse)(nil),     // 41: waypoint.deployment.FinishReleaseResponse
+	(*ListReleasesRequest)(nil),       // 42: waypoint.deployment.ListReleasesRequest
+	(*ListReleasesResponse)(nil),      // 43: waypoint.deployment.ListReleasesResponse
+	(*ListInstancesRequest)(nil),      // 44: waypoint.deployment.ListInstancesRequest
+	(*ListInstancesResponse)(nil),     // 45: waypoint.deployment.ListInstancesResponse
+	(*StatusRequest)(nil),             // 46: waypoint.deployment.StatusRequest
+	(*AppStatus)(nil),                 // 47: waypoint.deployment.AppStatus
+	(*SiteStatus)(nil),                // 48: waypoint.deployment.SiteStatus
+	(*StatusResponse)(nil),            // 49: waypoint.deployment.StatusResponse
+	(*MachineCheck)(nil),              // 50: waypoint.deployment.MachineCheck
+	(*WatchRequest)(nil),              // 51: waypoint.deployment.WatchRequest
+	(*WatchResponse)(nil),             // 52: waypoint.deployment.WatchResponse
+	(*RestartRequest)(nil),            // 53: waypoint.deployment.RestartRequest
+	(*RestartResponse)(nil),           // 54: waypoint.deployment.RestartResponse
+	(*ScaleRequest)(nil),              // 55: waypoint.deployment.ScaleRequest
+	(*ScaleResponse)(nil),             // 56: waypoint.deployment.ScaleResponse
+	(*apppb.Ref)(nil),                 // 57: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 58: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),             // 59: waypoint.actor.Actor
+	(*durationpb.Duration)(nil),       // 60: google.protobuf.Duration
+	(*versionpb.Build)(nil),           // 61: waypoint.version.Build
 }
 var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
-	56,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
+	57,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
 	4,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
 	0,   // 2: waypoint.deployment.Build.status:type_name -> waypoint.deployment.Status
-	57,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
-	57,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
+	58,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
+	58,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
 	6,   // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
-	58,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
-	56,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
-	57,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
+	59,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
+	57,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
+	58,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
 	8,   // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
 	10,  // 10: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
-	59,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
-	59,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	59,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	56,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	60,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
+	60,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	60,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	57,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
 	4,   // 15: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
 	0,   // 16: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	57,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	57,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	57,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	58,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	58,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	58,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
 	9,   // 20: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
 	13,  // 21: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
 	12,  // 22: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	58,  // 23: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	58,  // 24: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
-	1,   // 25: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	59,  // 26: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	59,  // 27: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
-	14,  // 28: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	57,  // 29: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	57,  // 30: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	56,  // 31: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
-	4,   // 32: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
-	0,   // 33: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	57,  // 34: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	57,  // 35: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	58,  // 36: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	56,  // 37: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
-	2,   // 38: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	60,  // 39: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	57,  // 40: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	57,  // 41: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	57,  // 42: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	57,  // 43: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
-	18,  // 44: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
-	3,   // 45: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	57,  // 46: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
-	17,  // 47: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
-	14,  // 48: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	57,  // 49: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	57,  // 50: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	56,  // 51: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
-	4,   // 52: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	6,   // 53: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
-	5,   // 54: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
-	4,   // 55: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	7,   // 56: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
-	5,   // 57: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
-	7,   // 58: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	56,  // 59: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
-	5,   // 60: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	56,  // 61: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
-	7,   // 62: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	56,  // 63: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
-	4,   // 64: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	9,   // 65: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
-	13,  // 66: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
-	12,  // 67: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	11,  // 68: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	4,   // 69: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 70: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	4,   // 71: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 72: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	11,  // 73: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	7,   // 74: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
-	5,   // 75: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	56,  // 76: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
-	11,  // 77: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	56,  // 78: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
-	4,   // 79: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	15,  // 80: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
-	4,   // 81: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	15,  // 82: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	56,  // 83: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
-	15,  // 84: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	56,  // 85: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
-	16,  // 86: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	56,  // 87: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	56,  // 88: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
-	5,   // 89: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
-	11,  // 90: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
-	15,  // 91: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
-	11,  // 92: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	47,  // 93: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	14,  // 94: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	57,  // 95: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	46,  // 96: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	49,  // 97: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	56,  // 98: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	11,  // 99: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	4,   // 100: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 101: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	19,  // 102: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	21,  // 103: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	23,  // 104: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	25,  // 105: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	27,  // 106: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	29,  // 107: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	31,  // 108: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	33,  // 109: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	35,  // 110: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	37,  // 111: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	39,  // 112: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	41,  // 113: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	43,  // 114: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	45,  // 115: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	54,  // 116: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	52,  // 117: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	50,  // 118: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	20,  // 119: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	22,  // 120: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	24,  // 121: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	26,  // 122: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	28,  // 123: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	30,  // 124: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	32,  // 125: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	34,  // 126: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	36,  // 127: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	38,  // 128: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	40,  // 129: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	42,  // 130: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	44,  // 131: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	48,  // 132: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	55,  // 133: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	53,  // 134: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	51,  // 135: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	119, // [119:136] is the sub-list for method output_type
-	102, // [102:119] is the sub-list for method input_type
-	102, // [102:102] is the sub-list for extension type_name
-	102, // [102:102] is the sub-list for extension extendee
-	0,   // [0:102] is the sub-list for field type_name
+	59,  // 23: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	59,  // 24: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	27,  // 25: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
+	1,   // 26: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
+	60,  // 27: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	60,  // 28: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	14,  // 29: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
+	58,  // 30: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	58,  // 31: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	57,  // 32: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	4,   // 33: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
+	0,   // 34: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
+	58,  // 35: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	58,  // 36: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	59,  // 37: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	57,  // 38: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	2,   // 39: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
+	61,  // 40: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	58,  // 41: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	58,  // 42: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	58,  // 43: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	58,  // 44: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	18,  // 45: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
+	3,   // 46: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
+	58,  // 47: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	17,  // 48: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
+	14,  // 49: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
+	58,  // 50: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	58,  // 51: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	57,  // 52: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	4,   // 53: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	6,   // 54: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
+	5,   // 55: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
+	4,   // 56: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	7,   // 57: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
+	5,   // 58: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
+	7,   // 59: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
+	57,  // 60: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	5,   // 61: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
+	57,  // 62: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	7,   // 63: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
+	57,  // 64: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	4,   // 65: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	9,   // 66: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
+	13,  // 67: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
+	12,  // 68: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	27,  // 69: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
+	11,  // 70: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	4,   // 71: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 72: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	4,   // 73: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 74: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	11,  // 75: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	7,   // 76: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
+	5,   // 77: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
+	57,  // 78: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	11,  // 79: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
+	57,  // 80: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	4,   // 81: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	15,  // 82: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
+	4,   // 83: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	15,  // 84: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
+	57,  // 85: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	15,  // 86: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
+	57,  // 87: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	16,  // 88: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
+	57,  // 89: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	57,  // 90: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	5,   // 91: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
+	11,  // 92: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
+	15,  // 93: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
+	11,  // 94: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
+	48,  // 95: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	14,  // 96: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	58,  // 97: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	47,  // 98: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	50,  // 99: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	57,  // 100: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	11,  // 101: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	4,   // 102: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 103: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	19,  // 104: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	21,  // 105: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	23,  // 106: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	25,  // 107: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	28,  // 108: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	30,  // 109: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	32,  // 110: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	34,  // 111: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	36,  // 112: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	38,  // 113: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	40,  // 114: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	42,  // 115: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	44,  // 116: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	46,  // 117: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	55,  // 118: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	53,  // 119: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	51,  // 120: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	20,  // 121: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	22,  // 122: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	24,  // 123: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	26,  // 124: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	29,  // 125: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	31,  // 126: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	33,  // 127: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	35,  // 128: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	37,  // 129: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	39,  // 130: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	41,  // 131: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	43,  // 132: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	45,  // 133: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	49,  // 134: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	56,  // 135: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	54,  // 136: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	52,  // 137: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	121, // [121:138] is the sub-list for method output_type
+	104, // [104:121] is the sub-list for method input_type
+	104, // [104:104] is the sub-list for extension type_name
+	104, // [104:104] is the sub-list for extension extendee
+	0,   // [0:104] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }
@@ -4936,7 +5015,7 @@ func file_api_deploymentpb_deployment_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_deploymentpb_deployment_proto_rawDesc), len(file_api_deploymentpb_deployment_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

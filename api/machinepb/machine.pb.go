@@ -234,7 +234,7 @@ func (x Finding_Effect) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Finding_Effect.Descriptor instead.
 func (Finding_Effect) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{6, 0}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{7, 0}
 }
 
 // Machine is a computer of the cluster. It has a runner, a Docker engine and a machine service, and may have a server.
@@ -722,7 +722,9 @@ type Settings struct {
 	// servers is how many servers the cluster should have. Further machines become workers.
 	Servers uint32 `protobuf:"varint,5,opt,name=servers,proto3" json:"servers,omitempty"`
 	// volume_copies is how many machines keep a new volume whose block does not say. With 0 or 1, it is a plain volume.
-	VolumeCopies  uint32 `protobuf:"varint,6,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`
+	VolumeCopies uint32 `protobuf:"varint,6,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`
+	// labels has the machines that have labels, sorted by name. They are here because a machine need not be registered.
+	Labels        []*Labels `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -799,6 +801,66 @@ func (x *Settings) GetVolumeCopies() uint32 {
 	return 0
 }
 
+func (x *Settings) GetLabels() []*Labels {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+// Labels are what an admin says about a machine, for the placement of apps.
+type Labels struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Machine       string                 `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
+	Values        map[string]string      `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Labels) Reset() {
+	*x = Labels{}
+	mi := &file_api_machinepb_machine_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Labels) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Labels) ProtoMessage() {}
+
+func (x *Labels) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_machine_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Labels.ProtoReflect.Descriptor instead.
+func (*Labels) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Labels) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
+}
+
+func (x *Labels) GetValues() map[string]string {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
 // Status is a machine with what runs on it.
 type Status struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -814,14 +876,15 @@ type Status struct {
 	Releases  map[string]string `protobuf:"bytes,5,rep,name=releases,proto3" json:"releases,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Workloads []*Workload       `protobuf:"bytes,6,rep,name=workloads,proto3" json:"workloads,omitempty"`
 	// problems lists for display what needs attention, such as a runner that is not connected.
-	Problems      []string `protobuf:"bytes,7,rep,name=problems,proto3" json:"problems,omitempty"`
+	Problems      []string          `protobuf:"bytes,7,rep,name=problems,proto3" json:"problems,omitempty"`
+	Labels        map[string]string `protobuf:"bytes,8,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[4]
+	mi := &file_api_machinepb_machine_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -833,7 +896,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[4]
+	mi := &file_api_machinepb_machine_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -846,7 +909,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{4}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Status) GetMachine() *Machine {
@@ -898,6 +961,13 @@ func (x *Status) GetProblems() []string {
 	return nil
 }
 
+func (x *Status) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
 // Workload is something that runs or is stored on a machine.
 type Workload struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -914,7 +984,7 @@ type Workload struct {
 
 func (x *Workload) Reset() {
 	*x = Workload{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[5]
+	mi := &file_api_machinepb_machine_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -926,7 +996,7 @@ func (x *Workload) String() string {
 func (*Workload) ProtoMessage() {}
 
 func (x *Workload) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[5]
+	mi := &file_api_machinepb_machine_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -939,7 +1009,7 @@ func (x *Workload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workload.ProtoReflect.Descriptor instead.
 func (*Workload) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{5}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Workload) GetKind() string {
@@ -987,7 +1057,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[6]
+	mi := &file_api_machinepb_machine_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -999,7 +1069,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[6]
+	mi := &file_api_machinepb_machine_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1012,7 +1082,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{6}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Finding) GetEffect() Finding_Effect {
@@ -1068,7 +1138,7 @@ type Check struct {
 
 func (x *Check) Reset() {
 	*x = Check{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[7]
+	mi := &file_api_machinepb_machine_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1080,7 +1150,7 @@ func (x *Check) String() string {
 func (*Check) ProtoMessage() {}
 
 func (x *Check) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[7]
+	mi := &file_api_machinepb_machine_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1093,7 +1163,7 @@ func (x *Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Check.ProtoReflect.Descriptor instead.
 func (*Check) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{7}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Check) GetMachine() string {
@@ -1118,7 +1188,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[8]
+	mi := &file_api_machinepb_machine_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1130,7 +1200,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[8]
+	mi := &file_api_machinepb_machine_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1143,7 +1213,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{8}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{9}
 }
 
 type GetSettingsResponse struct {
@@ -1155,7 +1225,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[9]
+	mi := &file_api_machinepb_machine_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1167,7 +1237,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[9]
+	mi := &file_api_machinepb_machine_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1180,7 +1250,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{9}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetSettingsResponse) GetSettings() *Settings {
@@ -1205,7 +1275,7 @@ type SetSettingsRequest struct {
 
 func (x *SetSettingsRequest) Reset() {
 	*x = SetSettingsRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[10]
+	mi := &file_api_machinepb_machine_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1287,7 @@ func (x *SetSettingsRequest) String() string {
 func (*SetSettingsRequest) ProtoMessage() {}
 
 func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[10]
+	mi := &file_api_machinepb_machine_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1300,7 @@ func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{10}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SetSettingsRequest) GetRemote() bool {
@@ -1284,7 +1354,7 @@ type SetSettingsResponse struct {
 
 func (x *SetSettingsResponse) Reset() {
 	*x = SetSettingsResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[11]
+	mi := &file_api_machinepb_machine_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1296,7 +1366,7 @@ func (x *SetSettingsResponse) String() string {
 func (*SetSettingsResponse) ProtoMessage() {}
 
 func (x *SetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[11]
+	mi := &file_api_machinepb_machine_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1309,7 +1379,7 @@ func (x *SetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*SetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{11}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SetSettingsResponse) GetSettings() *Settings {
@@ -1332,7 +1402,7 @@ type RegisterRequest struct {
 
 func (x *RegisterRequest) Reset() {
 	*x = RegisterRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[12]
+	mi := &file_api_machinepb_machine_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1344,7 +1414,7 @@ func (x *RegisterRequest) String() string {
 func (*RegisterRequest) ProtoMessage() {}
 
 func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[12]
+	mi := &file_api_machinepb_machine_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1357,7 +1427,7 @@ func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterRequest.ProtoReflect.Descriptor instead.
 func (*RegisterRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{12}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RegisterRequest) GetMachine() *Machine {
@@ -1383,7 +1453,7 @@ type RegisterResponse struct {
 
 func (x *RegisterResponse) Reset() {
 	*x = RegisterResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[13]
+	mi := &file_api_machinepb_machine_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1395,7 +1465,7 @@ func (x *RegisterResponse) String() string {
 func (*RegisterResponse) ProtoMessage() {}
 
 func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[13]
+	mi := &file_api_machinepb_machine_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1408,7 +1478,7 @@ func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterResponse.ProtoReflect.Descriptor instead.
 func (*RegisterResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{13}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RegisterResponse) GetMachine() *Machine {
@@ -1427,7 +1497,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[14]
+	mi := &file_api_machinepb_machine_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1439,7 +1509,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[14]
+	mi := &file_api_machinepb_machine_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1452,7 +1522,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{14}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -1470,7 +1540,7 @@ type RemoveResponse struct {
 
 func (x *RemoveResponse) Reset() {
 	*x = RemoveResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[15]
+	mi := &file_api_machinepb_machine_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1482,7 +1552,7 @@ func (x *RemoveResponse) String() string {
 func (*RemoveResponse) ProtoMessage() {}
 
 func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[15]
+	mi := &file_api_machinepb_machine_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1495,7 +1565,120 @@ func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveResponse.ProtoReflect.Descriptor instead.
 func (*RemoveResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{15}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{16}
+}
+
+type LabelRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Set    map[string]string      `protobuf:"bytes,2,rep,name=set,proto3" json:"set,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Delete []string               `protobuf:"bytes,3,rep,name=delete,proto3" json:"delete,omitempty"`
+	// force changes the labels although an app could then no longer run.
+	Force         bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LabelRequest) Reset() {
+	*x = LabelRequest{}
+	mi := &file_api_machinepb_machine_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LabelRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LabelRequest) ProtoMessage() {}
+
+func (x *LabelRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_machine_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LabelRequest.ProtoReflect.Descriptor instead.
+func (*LabelRequest) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *LabelRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LabelRequest) GetSet() map[string]string {
+	if x != nil {
+		return x.Set
+	}
+	return nil
+}
+
+func (x *LabelRequest) GetDelete() []string {
+	if x != nil {
+		return x.Delete
+	}
+	return nil
+}
+
+func (x *LabelRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+type LabelResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Labels        *Labels                `protobuf:"bytes,1,opt,name=labels,proto3" json:"labels,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LabelResponse) Reset() {
+	*x = LabelResponse{}
+	mi := &file_api_machinepb_machine_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LabelResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LabelResponse) ProtoMessage() {}
+
+func (x *LabelResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_machine_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LabelResponse.ProtoReflect.Descriptor instead.
+func (*LabelResponse) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *LabelResponse) GetLabels() *Labels {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
 }
 
 type ListRequest struct {
@@ -1506,7 +1689,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[16]
+	mi := &file_api_machinepb_machine_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1701,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[16]
+	mi := &file_api_machinepb_machine_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1714,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{16}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{19}
 }
 
 type ListResponse struct {
@@ -1545,7 +1728,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[17]
+	mi := &file_api_machinepb_machine_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1740,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[17]
+	mi := &file_api_machinepb_machine_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1753,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{17}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListResponse) GetMachines() []*Status {
@@ -1595,7 +1778,7 @@ type CheckRequest struct {
 
 func (x *CheckRequest) Reset() {
 	*x = CheckRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[18]
+	mi := &file_api_machinepb_machine_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1607,7 +1790,7 @@ func (x *CheckRequest) String() string {
 func (*CheckRequest) ProtoMessage() {}
 
 func (x *CheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[18]
+	mi := &file_api_machinepb_machine_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1620,7 +1803,7 @@ func (x *CheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRequest.ProtoReflect.Descriptor instead.
 func (*CheckRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{18}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{21}
 }
 
 type CheckResponse struct {
@@ -1639,7 +1822,7 @@ type CheckResponse struct {
 
 func (x *CheckResponse) Reset() {
 	*x = CheckResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[19]
+	mi := &file_api_machinepb_machine_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1651,7 +1834,7 @@ func (x *CheckResponse) String() string {
 func (*CheckResponse) ProtoMessage() {}
 
 func (x *CheckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[19]
+	mi := &file_api_machinepb_machine_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1664,7 +1847,7 @@ func (x *CheckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckResponse.ProtoReflect.Descriptor instead.
 func (*CheckResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{19}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CheckResponse) GetMachines() []*Check {
@@ -1709,7 +1892,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[20]
+	mi := &file_api_machinepb_machine_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1721,7 +1904,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[20]
+	mi := &file_api_machinepb_machine_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1734,7 +1917,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{20}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DrainRequest) GetName() string {
@@ -1767,7 +1950,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[21]
+	mi := &file_api_machinepb_machine_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +1962,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[21]
+	mi := &file_api_machinepb_machine_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +1975,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{21}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DrainResponse) GetMachine() *Machine {
@@ -1811,7 +1994,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[22]
+	mi := &file_api_machinepb_machine_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1823,7 +2006,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[22]
+	mi := &file_api_machinepb_machine_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1836,7 +2019,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{22}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ResumeRequest) GetName() string {
@@ -1855,7 +2038,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[23]
+	mi := &file_api_machinepb_machine_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1867,7 +2050,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[23]
+	mi := &file_api_machinepb_machine_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1880,7 +2063,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{23}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ResumeResponse) GetMachine() *Machine {
@@ -1899,7 +2082,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[24]
+	mi := &file_api_machinepb_machine_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +2094,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[24]
+	mi := &file_api_machinepb_machine_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +2107,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{24}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReportRequest) GetFacts() *Facts {
@@ -1942,7 +2125,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[25]
+	mi := &file_api_machinepb_machine_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1954,7 +2137,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[25]
+	mi := &file_api_machinepb_machine_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1967,7 +2150,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{25}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{28}
 }
 
 type WatchRequest struct {
@@ -1978,7 +2161,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[26]
+	mi := &file_api_machinepb_machine_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2173,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[26]
+	mi := &file_api_machinepb_machine_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2186,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{26}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{29}
 }
 
 // WatchResponse is all that a machine service needs to know. It is sent first, and again after each change.
@@ -2026,7 +2209,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[27]
+	mi := &file_api_machinepb_machine_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2038,7 +2221,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[27]
+	mi := &file_api_machinepb_machine_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2051,7 +2234,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{27}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WatchResponse) GetMachine() *Machine {
@@ -2123,7 +2306,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	mi := &file_api_machinepb_machine_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2135,7 +2318,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	mi := &file_api_machinepb_machine_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2148,7 +2331,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{28}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Peer) GetName() string {
@@ -2269,7 +2452,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePHASE_DRAINING\x10\x01\x12\x11\n" +
 	"\rPHASE_DRAINED\x10\x02\x12\x12\n" +
-	"\x0ePHASE_RESUMING\x10\x03\"\xd4\x01\n" +
+	"\x0ePHASE_RESUMING\x10\x03\"\x86\x02\n" +
 	"\bSettings\x12\x16\n" +
 	"\x06remote\x18\x01 \x01(\bR\x06remote\x123\n" +
 	"\anetwork\x18\x02 \x01(\x0e2\x19.waypoint.machine.NetworkR\anetwork\x12\x1f\n" +
@@ -2277,7 +2460,14 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"meshPrefix\x12\x1b\n" +
 	"\tmesh_port\x18\x04 \x01(\rR\bmeshPort\x12\x18\n" +
 	"\aservers\x18\x05 \x01(\rR\aservers\x12#\n" +
-	"\rvolume_copies\x18\x06 \x01(\rR\fvolumeCopies\"\xda\x02\n" +
+	"\rvolume_copies\x18\x06 \x01(\rR\fvolumeCopies\x120\n" +
+	"\x06labels\x18\a \x03(\v2\x18.waypoint.machine.LabelsR\x06labels\"\x9b\x01\n" +
+	"\x06Labels\x12\x18\n" +
+	"\amachine\x18\x01 \x01(\tR\amachine\x12<\n" +
+	"\x06values\x18\x02 \x03(\v2$.waypoint.machine.Labels.ValuesEntryR\x06values\x1a9\n" +
+	"\vValuesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd3\x03\n" +
 	"\x06Status\x123\n" +
 	"\amachine\x18\x01 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x12\x1e\n" +
 	"\n" +
@@ -2287,8 +2477,12 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x05roles\x18\x04 \x03(\tR\x05roles\x12B\n" +
 	"\breleases\x18\x05 \x03(\v2&.waypoint.machine.Status.ReleasesEntryR\breleases\x128\n" +
 	"\tworkloads\x18\x06 \x03(\v2\x1a.waypoint.machine.WorkloadR\tworkloads\x12\x1a\n" +
-	"\bproblems\x18\a \x03(\tR\bproblems\x1a;\n" +
+	"\bproblems\x18\a \x03(\tR\bproblems\x12<\n" +
+	"\x06labels\x18\b \x03(\v2$.waypoint.machine.Status.LabelsEntryR\x06labels\x1a;\n" +
 	"\rReleasesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"u\n" +
 	"\bWorkload\x12\x12\n" +
@@ -2333,7 +2527,17 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\amachine\x18\x01 \x01(\v2\x19.waypoint.machine.MachineR\amachine\"#\n" +
 	"\rRemoveRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x10\n" +
-	"\x0eRemoveResponse\"\r\n" +
+	"\x0eRemoveResponse\"\xcf\x01\n" +
+	"\fLabelRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12?\n" +
+	"\x03set\x18\x02 \x03(\v2'.waypoint.machine.LabelRequest.SetEntryB\x04\x80\xe1\x18@R\x03set\x12\x1c\n" +
+	"\x06delete\x18\x03 \x03(\tB\x04\x80\xe1\x18@R\x06delete\x12\x14\n" +
+	"\x05force\x18\x04 \x01(\bR\x05force\x1a6\n" +
+	"\bSetEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"A\n" +
+	"\rLabelResponse\x120\n" +
+	"\x06labels\x18\x01 \x01(\v2\x18.waypoint.machine.LabelsR\x06labels\"\r\n" +
 	"\vListRequest\"|\n" +
 	"\fListResponse\x124\n" +
 	"\bmachines\x18\x01 \x03(\v2\x18.waypoint.machine.StatusR\bmachines\x126\n" +
@@ -2378,7 +2582,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\aNetwork\x12\x17\n" +
 	"\x13NETWORK_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fNETWORK_NONE\x10\x01\x12\x10\n" +
-	"\fNETWORK_MESH\x10\x022\xb4\a\n" +
+	"\fNETWORK_MESH\x10\x022\x8b\b\n" +
 	"\x0eMachineService\x12i\n" +
 	"\vGetSettings\x12$.waypoint.machine.GetSettingsRequest\x1a%.waypoint.machine.GetSettingsResponse\"\r\xea\xe0\x18\t\n" +
 	"\x01\x02\x10\x02\x18\x01(\x01\x12g\n" +
@@ -2387,6 +2591,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\bRegister\x12!.waypoint.machine.RegisterRequest\x1a\".waypoint.machine.RegisterResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x05\x12X\n" +
 	"\x06Remove\x12\x1f.waypoint.machine.RemoveRequest\x1a .waypoint.machine.RemoveResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x02\x10\x02(\x05\x12U\n" +
+	"\x05Label\x12\x1e.waypoint.machine.LabelRequest\x1a\x1f.waypoint.machine.LabelResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x05\x12T\n" +
 	"\x04List\x12\x1d.waypoint.machine.ListRequest\x1a\x1e.waypoint.machine.ListResponse\"\r\xea\xe0\x18\t\n" +
 	"\x01\x02\x10\x02\x18\x01(\x01\x12W\n" +
@@ -2414,7 +2620,7 @@ func file_api_machinepb_machine_proto_rawDescGZIP() []byte {
 }
 
 var file_api_machinepb_machine_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_api_machinepb_machine_proto_goTypes = []any{
 	(Network)(0),                  // 0: waypoint.machine.Network
 	(Drain_Reason)(0),             // 1: waypoint.machine.Drain.Reason
@@ -2424,101 +2630,114 @@ var file_api_machinepb_machine_proto_goTypes = []any{
 	(*Facts)(nil),                 // 5: waypoint.machine.Facts
 	(*Drain)(nil),                 // 6: waypoint.machine.Drain
 	(*Settings)(nil),              // 7: waypoint.machine.Settings
-	(*Status)(nil),                // 8: waypoint.machine.Status
-	(*Workload)(nil),              // 9: waypoint.machine.Workload
-	(*Finding)(nil),               // 10: waypoint.machine.Finding
-	(*Check)(nil),                 // 11: waypoint.machine.Check
-	(*GetSettingsRequest)(nil),    // 12: waypoint.machine.GetSettingsRequest
-	(*GetSettingsResponse)(nil),   // 13: waypoint.machine.GetSettingsResponse
-	(*SetSettingsRequest)(nil),    // 14: waypoint.machine.SetSettingsRequest
-	(*SetSettingsResponse)(nil),   // 15: waypoint.machine.SetSettingsResponse
-	(*RegisterRequest)(nil),       // 16: waypoint.machine.RegisterRequest
-	(*RegisterResponse)(nil),      // 17: waypoint.machine.RegisterResponse
-	(*RemoveRequest)(nil),         // 18: waypoint.machine.RemoveRequest
-	(*RemoveResponse)(nil),        // 19: waypoint.machine.RemoveResponse
-	(*ListRequest)(nil),           // 20: waypoint.machine.ListRequest
-	(*ListResponse)(nil),          // 21: waypoint.machine.ListResponse
-	(*CheckRequest)(nil),          // 22: waypoint.machine.CheckRequest
-	(*CheckResponse)(nil),         // 23: waypoint.machine.CheckResponse
-	(*DrainRequest)(nil),          // 24: waypoint.machine.DrainRequest
-	(*DrainResponse)(nil),         // 25: waypoint.machine.DrainResponse
-	(*ResumeRequest)(nil),         // 26: waypoint.machine.ResumeRequest
-	(*ResumeResponse)(nil),        // 27: waypoint.machine.ResumeResponse
-	(*ReportRequest)(nil),         // 28: waypoint.machine.ReportRequest
-	(*ReportResponse)(nil),        // 29: waypoint.machine.ReportResponse
-	(*WatchRequest)(nil),          // 30: waypoint.machine.WatchRequest
-	(*WatchResponse)(nil),         // 31: waypoint.machine.WatchResponse
-	(*Peer)(nil),                  // 32: waypoint.machine.Peer
-	nil,                           // 33: waypoint.machine.Status.ReleasesEntry
-	(*timestamppb.Timestamp)(nil), // 34: google.protobuf.Timestamp
-	(*versionpb.Build)(nil),       // 35: waypoint.version.Build
-	(*copiespb.StoreFacts)(nil),   // 36: waypoint.copies.StoreFacts
-	(*apppb.Ref)(nil),             // 37: waypoint.app.Ref
-	(*copiespb.Volume)(nil),       // 38: waypoint.copies.Volume
+	(*Labels)(nil),                // 8: waypoint.machine.Labels
+	(*Status)(nil),                // 9: waypoint.machine.Status
+	(*Workload)(nil),              // 10: waypoint.machine.Workload
+	(*Finding)(nil),               // 11: waypoint.machine.Finding
+	(*Check)(nil),                 // 12: waypoint.machine.Check
+	(*GetSettingsRequest)(nil),    // 13: waypoint.machine.GetSettingsRequest
+	(*GetSettingsResponse)(nil),   // 14: waypoint.machine.GetSettingsResponse
+	(*SetSettingsRequest)(nil),    // 15: waypoint.machine.SetSettingsRequest
+	(*SetSettingsResponse)(nil),   // 16: waypoint.machine.SetSettingsResponse
+	(*RegisterRequest)(nil),       // 17: waypoint.machine.RegisterRequest
+	(*RegisterResponse)(nil),      // 18: waypoint.machine.RegisterResponse
+	(*RemoveRequest)(nil),         // 19: waypoint.machine.RemoveRequest
+	(*RemoveResponse)(nil),        // 20: waypoint.machine.RemoveResponse
+	(*LabelRequest)(nil),          // 21: waypoint.machine.LabelRequest
+	(*LabelResponse)(nil),         // 22: waypoint.machine.LabelResponse
+	(*ListRequest)(nil),           // 23: waypoint.machine.ListRequest
+	(*ListResponse)(nil),          // 24: waypoint.machine.ListResponse
+	(*CheckRequest)(nil),          // 25: waypoint.machine.CheckRequest
+	(*CheckResponse)(nil),         // 26: waypoint.machine.CheckResponse
+	(*DrainRequest)(nil),          // 27: waypoint.machine.DrainRequest
+	(*DrainResponse)(nil),         // 28: waypoint.machine.DrainResponse
+	(*ResumeRequest)(nil),         // 29: waypoint.machine.ResumeRequest
+	(*ResumeResponse)(nil),        // 30: waypoint.machine.ResumeResponse
+	(*ReportRequest)(nil),         // 31: waypoint.machine.ReportRequest
+	(*ReportResponse)(nil),        // 32: waypoint.machine.ReportResponse
+	(*WatchRequest)(nil),          // 33: waypoint.machine.WatchRequest
+	(*WatchResponse)(nil),         // 34: waypoint.machine.WatchResponse
+	(*Peer)(nil),                  // 35: waypoint.machine.Peer
+	nil,                           // 36: waypoint.machine.Labels.ValuesEntry
+	nil,                           // 37: waypoint.machine.Status.ReleasesEntry
+	nil,                           // 38: waypoint.machine.Status.LabelsEntry
+	nil,                           // 39: waypoint.machine.LabelRequest.SetEntry
+	(*timestamppb.Timestamp)(nil), // 40: google.protobuf.Timestamp
+	(*versionpb.Build)(nil),       // 41: waypoint.version.Build
+	(*copiespb.StoreFacts)(nil),   // 42: waypoint.copies.StoreFacts
+	(*apppb.Ref)(nil),             // 43: waypoint.app.Ref
+	(*copiespb.Volume)(nil),       // 44: waypoint.copies.Volume
 }
 var file_api_machinepb_machine_proto_depIdxs = []int32{
 	5,  // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
-	34, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
+	40, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
 	6,  // 2: waypoint.machine.Machine.drain:type_name -> waypoint.machine.Drain
-	34, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
-	34, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
-	34, // 5: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
-	35, // 6: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
-	36, // 7: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
+	40, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
+	40, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
+	40, // 5: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
+	41, // 6: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
+	42, // 7: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
 	1,  // 8: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
 	2,  // 9: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
-	34, // 10: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
-	34, // 11: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
+	40, // 10: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
+	40, // 11: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
 	0,  // 12: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
-	4,  // 13: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
-	33, // 14: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
-	9,  // 15: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
-	37, // 16: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
-	3,  // 17: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
-	37, // 18: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
-	10, // 19: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
-	7,  // 20: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	0,  // 21: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
-	7,  // 22: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	4,  // 23: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
-	4,  // 24: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
-	8,  // 25: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
-	7,  // 26: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
-	11, // 27: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
-	10, // 28: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
-	1,  // 29: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
-	4,  // 30: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
-	4,  // 31: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
-	5,  // 32: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
-	4,  // 33: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
-	7,  // 34: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
-	32, // 35: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
-	38, // 36: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
-	12, // 37: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
-	14, // 38: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
-	16, // 39: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
-	18, // 40: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
-	20, // 41: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
-	22, // 42: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
-	24, // 43: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
-	26, // 44: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
-	28, // 45: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
-	30, // 46: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
-	13, // 47: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
-	15, // 48: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
-	17, // 49: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
-	19, // 50: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
-	21, // 51: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
-	23, // 52: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
-	25, // 53: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
-	27, // 54: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
-	29, // 55: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
-	31, // 56: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
-	47, // [47:57] is the sub-list for method output_type
-	37, // [37:47] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	8,  // 13: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
+	36, // 14: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
+	4,  // 15: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
+	37, // 16: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
+	10, // 17: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
+	38, // 18: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
+	43, // 19: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
+	3,  // 20: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
+	43, // 21: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
+	11, // 22: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
+	7,  // 23: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	0,  // 24: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
+	7,  // 25: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	4,  // 26: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
+	4,  // 27: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
+	39, // 28: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
+	8,  // 29: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
+	9,  // 30: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
+	7,  // 31: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
+	12, // 32: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
+	11, // 33: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
+	1,  // 34: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
+	4,  // 35: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
+	4,  // 36: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
+	5,  // 37: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
+	4,  // 38: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
+	7,  // 39: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
+	35, // 40: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
+	44, // 41: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
+	13, // 42: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
+	15, // 43: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
+	17, // 44: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
+	19, // 45: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
+	21, // 46: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
+	23, // 47: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
+	25, // 48: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
+	27, // 49: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
+	29, // 50: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
+	31, // 51: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
+	33, // 52: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
+	14, // 53: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
+	16, // 54: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
+	18, // 55: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
+	20, // 56: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
+	22, // 57: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
+	24, // 58: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
+	26, // 59: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
+	28, // 60: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
+	30, // 61: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
+	32, // 62: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
+	34, // 63: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
+	53, // [53:64] is the sub-list for method output_type
+	42, // [42:53] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_api_machinepb_machine_proto_init() }
@@ -2526,14 +2745,14 @@ func file_api_machinepb_machine_proto_init() {
 	if File_api_machinepb_machine_proto != nil {
 		return
 	}
-	file_api_machinepb_machine_proto_msgTypes[10].OneofWrappers = []any{}
+	file_api_machinepb_machine_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_machinepb_machine_proto_rawDesc), len(file_api_machinepb_machine_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   30,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const (
 	MachineService_SetSettings_FullMethodName = "/waypoint.machine.MachineService/SetSettings"
 	MachineService_Register_FullMethodName    = "/waypoint.machine.MachineService/Register"
 	MachineService_Remove_FullMethodName      = "/waypoint.machine.MachineService/Remove"
+	MachineService_Label_FullMethodName       = "/waypoint.machine.MachineService/Label"
 	MachineService_List_FullMethodName        = "/waypoint.machine.MachineService/List"
 	MachineService_Check_FullMethodName       = "/waypoint.machine.MachineService/Check"
 	MachineService_Drain_FullMethodName       = "/waypoint.machine.MachineService/Drain"
@@ -43,6 +44,8 @@ type MachineServiceClient interface {
 	Register(ctx context.Context, in *RegisterRequest, opts ...grpc.CallOption) (*RegisterResponse, error)
 	// Remove forgets a machine, and revokes the tokens of its machine service and its runners.
 	Remove(ctx context.Context, in *RemoveRequest, opts ...grpc.CallOption) (*RemoveResponse, error)
+	// Label changes the labels of a machine.
+	Label(ctx context.Context, in *LabelRequest, opts ...grpc.CallOption) (*LabelResponse, error)
 	List(ctx context.Context, in *ListRequest, opts ...grpc.CallOption) (*ListResponse, error)
 	// Check says for each machine what stops, and what is lost, if the machine goes off now.
 	Check(ctx context.Context, in *CheckRequest, opts ...grpc.CallOption) (*CheckResponse, error)
@@ -98,6 +101,16 @@ func (c *machineServiceClient) Remove(ctx context.Context, in *RemoveRequest, op
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RemoveResponse)
 	err := c.cc.Invoke(ctx, MachineService_Remove_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *machineServiceClient) Label(ctx context.Context, in *LabelRequest, opts ...grpc.CallOption) (*LabelResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LabelResponse)
+	err := c.cc.Invoke(ctx, MachineService_Label_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -183,6 +196,8 @@ type MachineServiceServer interface {
 	Register(context.Context, *RegisterRequest) (*RegisterResponse, error)
 	// Remove forgets a machine, and revokes the tokens of its machine service and its runners.
 	Remove(context.Context, *RemoveRequest) (*RemoveResponse, error)
+	// Label changes the labels of a machine.
+	Label(context.Context, *LabelRequest) (*LabelResponse, error)
 	List(context.Context, *ListRequest) (*ListResponse, error)
 	// Check says for each machine what stops, and what is lost, if the machine goes off now.
 	Check(context.Context, *CheckRequest) (*CheckResponse, error)
@@ -215,6 +230,9 @@ func (UnimplementedMachineServiceServer) Register(context.Context, *RegisterRequ
 }
 func (UnimplementedMachineServiceServer) Remove(context.Context, *RemoveRequest) (*RemoveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Remove not implemented")
+}
+func (UnimplementedMachineServiceServer) Label(context.Context, *LabelRequest) (*LabelResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Label not implemented")
 }
 func (UnimplementedMachineServiceServer) List(context.Context, *ListRequest) (*ListResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method List not implemented")
@@ -323,6 +341,24 @@ func _MachineService_Remove_Handler(srv interface{}, ctx context.Context, dec fu
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MachineServiceServer).Remove(ctx, req.(*RemoveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MachineService_Label_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LabelRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MachineServiceServer).Label(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MachineService_Label_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MachineServiceServer).Label(ctx, req.(*LabelRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -450,6 +486,10 @@ var MachineService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Remove",
 			Handler:    _MachineService_Remove_Handler,
+		},
+		{
+			MethodName: "Label",
+			Handler:    _MachineService_Label_Handler,
 		},
 		{
 			MethodName: "List",

@@ -38,11 +38,12 @@ type Project struct {
 	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // counts changes of this object from 1 up
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UpdatedAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
-	Apps          []*App                 `protobuf:"bytes,5,rep,name=apps,proto3" json:"apps,omitempty"`           // sorted by name
-	Variables     []*Variable            `protobuf:"bytes,6,rep,name=variables,proto3" json:"variables,omitempty"` // sorted by name
-	Source        *gitpb.Source          `protobuf:"bytes,7,opt,name=source,proto3" json:"source,omitempty"`       // unset: users send the project's folder
-	Volumes       []*deploymentpb.Volume `protobuf:"bytes,8,rep,name=volumes,proto3" json:"volumes,omitempty"`     // sorted by workspace and name
-	Backups       []*volumepb.Backups    `protobuf:"bytes,20,rep,name=backups,proto3" json:"backups,omitempty"`    // of the volumes, only in the state
+	Apps          []*App                 `protobuf:"bytes,5,rep,name=apps,proto3" json:"apps,omitempty"`               // sorted by name
+	Variables     []*Variable            `protobuf:"bytes,6,rep,name=variables,proto3" json:"variables,omitempty"`     // sorted by name
+	Source        *gitpb.Source          `protobuf:"bytes,7,opt,name=source,proto3" json:"source,omitempty"`           // unset: users send the project's folder
+	Volumes       []*deploymentpb.Volume `protobuf:"bytes,8,rep,name=volumes,proto3" json:"volumes,omitempty"`         // sorted by workspace and name
+	Backups       []*volumepb.Backups    `protobuf:"bytes,20,rep,name=backups,proto3" json:"backups,omitempty"`        // of the volumes, only in the state
+	Allowances    *Allowances            `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"` // unset: the project is older than node version 5, and no admin has changed them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -140,6 +141,58 @@ func (x *Project) GetBackups() []*volumepb.Backups {
 	return nil
 }
 
+func (x *Project) GetAllowances() *Allowances {
+	if x != nil {
+		return x.Allowances
+	}
+	return nil
+}
+
+// Allowances are the kinds of power over their machines that an admin has given to the apps of a project.
+type Allowances struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"` // sorted, such as "docker-socket"
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Allowances) Reset() {
+	*x = Allowances{}
+	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Allowances) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Allowances) ProtoMessage() {}
+
+func (x *Allowances) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Allowances.ProtoReflect.Descriptor instead.
+func (*Allowances) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Allowances) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
 // Variable is a value of a variable of the project file. Only runners get it, with a job.
 type Variable struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -152,7 +205,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	mi := &file_api_projectpb_project_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -164,7 +217,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	mi := &file_api_projectpb_project_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -177,7 +230,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{1}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Variable) GetName() string {
@@ -213,7 +266,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	mi := &file_api_projectpb_project_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -225,7 +278,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	mi := &file_api_projectpb_project_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -238,7 +291,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *App) GetName() string {
@@ -283,7 +336,7 @@ type Predecessor struct {
 
 func (x *Predecessor) Reset() {
 	*x = Predecessor{}
-	mi := &file_api_projectpb_project_proto_msgTypes[3]
+	mi := &file_api_projectpb_project_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -295,7 +348,7 @@ func (x *Predecessor) String() string {
 func (*Predecessor) ProtoMessage() {}
 
 func (x *Predecessor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[3]
+	mi := &file_api_projectpb_project_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -308,7 +361,7 @@ func (x *Predecessor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Predecessor.ProtoReflect.Descriptor instead.
 func (*Predecessor) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Predecessor) GetName() string {
@@ -399,7 +452,7 @@ type Inheritance struct {
 
 func (x *Inheritance) Reset() {
 	*x = Inheritance{}
-	mi := &file_api_projectpb_project_proto_msgTypes[4]
+	mi := &file_api_projectpb_project_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -411,7 +464,7 @@ func (x *Inheritance) String() string {
 func (*Inheritance) ProtoMessage() {}
 
 func (x *Inheritance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[4]
+	mi := &file_api_projectpb_project_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -424,7 +477,7 @@ func (x *Inheritance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inheritance.ProtoReflect.Descriptor instead.
 func (*Inheritance) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{4}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Inheritance) GetTokensSince() uint32 {
@@ -452,7 +505,7 @@ type LeftVolume struct {
 
 func (x *LeftVolume) Reset() {
 	*x = LeftVolume{}
-	mi := &file_api_projectpb_project_proto_msgTypes[5]
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -464,7 +517,7 @@ func (x *LeftVolume) String() string {
 func (*LeftVolume) ProtoMessage() {}
 
 func (x *LeftVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[5]
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -477,7 +530,7 @@ func (x *LeftVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftVolume.ProtoReflect.Descriptor instead.
 func (*LeftVolume) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{5}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LeftVolume) GetVolume() *deploymentpb.Volume {
@@ -511,7 +564,7 @@ type GeneratedSecret struct {
 
 func (x *GeneratedSecret) Reset() {
 	*x = GeneratedSecret{}
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -523,7 +576,7 @@ func (x *GeneratedSecret) String() string {
 func (*GeneratedSecret) ProtoMessage() {}
 
 func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -536,7 +589,7 @@ func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GeneratedSecret.ProtoReflect.Descriptor instead.
 func (*GeneratedSecret) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GeneratedSecret) GetProject() string {
@@ -602,7 +655,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -614,7 +667,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -627,7 +680,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SecretValue) GetNumber() uint32 {
@@ -679,7 +732,7 @@ type SecretUpdate struct {
 
 func (x *SecretUpdate) Reset() {
 	*x = SecretUpdate{}
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -691,7 +744,7 @@ func (x *SecretUpdate) String() string {
 func (*SecretUpdate) ProtoMessage() {}
 
 func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -704,7 +757,7 @@ func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUpdate.ProtoReflect.Descriptor instead.
 func (*SecretUpdate) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SecretUpdate) GetName() string {
@@ -754,7 +807,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -766,7 +819,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -779,7 +832,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Workspace) GetName() string {
@@ -823,7 +876,7 @@ type ApplyProjectRequest struct {
 
 func (x *ApplyProjectRequest) Reset() {
 	*x = ApplyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -835,7 +888,7 @@ func (x *ApplyProjectRequest) String() string {
 func (*ApplyProjectRequest) ProtoMessage() {}
 
 func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -848,7 +901,7 @@ func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectRequest.ProtoReflect.Descriptor instead.
 func (*ApplyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ApplyProjectRequest) GetName() string {
@@ -918,7 +971,7 @@ type ApplyProjectResponse struct {
 
 func (x *ApplyProjectResponse) Reset() {
 	*x = ApplyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -930,7 +983,7 @@ func (x *ApplyProjectResponse) String() string {
 func (*ApplyProjectResponse) ProtoMessage() {}
 
 func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -943,7 +996,7 @@ func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectResponse.ProtoReflect.Descriptor instead.
 func (*ApplyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ApplyProjectResponse) GetProject() *Project {
@@ -976,7 +1029,7 @@ type GetProjectRequest struct {
 
 func (x *GetProjectRequest) Reset() {
 	*x = GetProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -988,7 +1041,7 @@ func (x *GetProjectRequest) String() string {
 func (*GetProjectRequest) ProtoMessage() {}
 
 func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1001,7 +1054,7 @@ func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectRequest.ProtoReflect.Descriptor instead.
 func (*GetProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetProjectRequest) GetName() string {
@@ -1021,7 +1074,7 @@ type GetProjectResponse struct {
 
 func (x *GetProjectResponse) Reset() {
 	*x = GetProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1033,7 +1086,7 @@ func (x *GetProjectResponse) String() string {
 func (*GetProjectResponse) ProtoMessage() {}
 
 func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1046,7 +1099,7 @@ func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectResponse.ProtoReflect.Descriptor instead.
 func (*GetProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetProjectResponse) GetProject() *Project {
@@ -1073,7 +1126,7 @@ type ListProjectsRequest struct {
 
 func (x *ListProjectsRequest) Reset() {
 	*x = ListProjectsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1085,7 +1138,7 @@ func (x *ListProjectsRequest) String() string {
 func (*ListProjectsRequest) ProtoMessage() {}
 
 func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1098,7 +1151,7 @@ func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsRequest.ProtoReflect.Descriptor instead.
 func (*ListProjectsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListProjectsRequest) GetPageSize() uint32 {
@@ -1125,7 +1178,7 @@ type ListProjectsResponse struct {
 
 func (x *ListProjectsResponse) Reset() {
 	*x = ListProjectsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1137,7 +1190,7 @@ func (x *ListProjectsResponse) String() string {
 func (*ListProjectsResponse) ProtoMessage() {}
 
 func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1150,7 +1203,7 @@ func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsResponse.ProtoReflect.Descriptor instead.
 func (*ListProjectsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListProjectsResponse) GetProjects() []*Project {
@@ -1176,7 +1229,7 @@ type DestroyProjectRequest struct {
 
 func (x *DestroyProjectRequest) Reset() {
 	*x = DestroyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1188,7 +1241,7 @@ func (x *DestroyProjectRequest) String() string {
 func (*DestroyProjectRequest) ProtoMessage() {}
 
 func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1201,7 +1254,7 @@ func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectRequest.ProtoReflect.Descriptor instead.
 func (*DestroyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DestroyProjectRequest) GetName() string {
@@ -1220,7 +1273,7 @@ type DestroyProjectResponse struct {
 
 func (x *DestroyProjectResponse) Reset() {
 	*x = DestroyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1232,7 +1285,7 @@ func (x *DestroyProjectResponse) String() string {
 func (*DestroyProjectResponse) ProtoMessage() {}
 
 func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1245,12 +1298,125 @@ func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectResponse.ProtoReflect.Descriptor instead.
 func (*DestroyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DestroyProjectResponse) GetPredecessor() *Predecessor {
 	if x != nil {
 		return x.Predecessor
+	}
+	return nil
+}
+
+type AllowRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Allow         []string               `protobuf:"bytes,2,rep,name=allow,proto3" json:"allow,omitempty"` // names of allowances to add
+	Deny          []string               `protobuf:"bytes,3,rep,name=deny,proto3" json:"deny,omitempty"`   // names of allowances to take away
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AllowRequest) Reset() {
+	*x = AllowRequest{}
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AllowRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AllowRequest) ProtoMessage() {}
+
+func (x *AllowRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AllowRequest.ProtoReflect.Descriptor instead.
+func (*AllowRequest) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *AllowRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *AllowRequest) GetAllow() []string {
+	if x != nil {
+		return x.Allow
+	}
+	return nil
+}
+
+func (x *AllowRequest) GetDeny() []string {
+	if x != nil {
+		return x.Deny
+	}
+	return nil
+}
+
+type AllowResponse struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Project *Project               `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	// exceeding are the serving deployments that use what the project is not allowed. They keep running.
+	Exceeding     []*deploymentpb.Deployment `protobuf:"bytes,2,rep,name=exceeding,proto3" json:"exceeding,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AllowResponse) Reset() {
+	*x = AllowResponse{}
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AllowResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AllowResponse) ProtoMessage() {}
+
+func (x *AllowResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AllowResponse.ProtoReflect.Descriptor instead.
+func (*AllowResponse) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *AllowResponse) GetProject() *Project {
+	if x != nil {
+		return x.Project
+	}
+	return nil
+}
+
+func (x *AllowResponse) GetExceeding() []*deploymentpb.Deployment {
+	if x != nil {
+		return x.Exceeding
 	}
 	return nil
 }
@@ -1265,7 +1431,7 @@ type DestroyAppRequest struct {
 
 func (x *DestroyAppRequest) Reset() {
 	*x = DestroyAppRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1277,7 +1443,7 @@ func (x *DestroyAppRequest) String() string {
 func (*DestroyAppRequest) ProtoMessage() {}
 
 func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1290,7 +1456,7 @@ func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppRequest.ProtoReflect.Descriptor instead.
 func (*DestroyAppRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DestroyAppRequest) GetProject() string {
@@ -1315,7 +1481,7 @@ type DestroyAppResponse struct {
 
 func (x *DestroyAppResponse) Reset() {
 	*x = DestroyAppResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1493,7 @@ func (x *DestroyAppResponse) String() string {
 func (*DestroyAppResponse) ProtoMessage() {}
 
 func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1506,7 @@ func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppResponse.ProtoReflect.Descriptor instead.
 func (*DestroyAppResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
 }
 
 type ListWorkspacesRequest struct {
@@ -1354,7 +1520,7 @@ type ListWorkspacesRequest struct {
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1366,7 +1532,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1379,7 +1545,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListWorkspacesRequest) GetProject() string {
@@ -1413,7 +1579,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1425,7 +1591,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1438,7 +1604,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -1466,7 +1632,7 @@ type GetSecretsRequest struct {
 
 func (x *GetSecretsRequest) Reset() {
 	*x = GetSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1478,7 +1644,7 @@ func (x *GetSecretsRequest) String() string {
 func (*GetSecretsRequest) ProtoMessage() {}
 
 func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1491,7 +1657,7 @@ func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsRequest.ProtoReflect.Descriptor instead.
 func (*GetSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetSecretsRequest) GetProject() string {
@@ -1526,7 +1692,7 @@ type GetSecretsResponse struct {
 
 func (x *GetSecretsResponse) Reset() {
 	*x = GetSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1538,7 +1704,7 @@ func (x *GetSecretsResponse) String() string {
 func (*GetSecretsResponse) ProtoMessage() {}
 
 func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1551,7 +1717,7 @@ func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsResponse.ProtoReflect.Descriptor instead.
 func (*GetSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetSecretsResponse) GetSecrets() []*GeneratedSecret {
@@ -1586,7 +1752,7 @@ type UpdateSecretsRequest struct {
 
 func (x *UpdateSecretsRequest) Reset() {
 	*x = UpdateSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1598,7 +1764,7 @@ func (x *UpdateSecretsRequest) String() string {
 func (*UpdateSecretsRequest) ProtoMessage() {}
 
 func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1611,7 +1777,7 @@ func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *UpdateSecretsRequest) GetProject() string {
@@ -1643,7 +1809,7 @@ type UpdateSecretsResponse struct {
 
 func (x *UpdateSecretsResponse) Reset() {
 	*x = UpdateSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1655,7 +1821,7 @@ func (x *UpdateSecretsResponse) String() string {
 func (*UpdateSecretsResponse) ProtoMessage() {}
 
 func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1668,7 +1834,7 @@ func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
 }
 
 // ChangeSecretsRequest has exactly one of renew, delete and rename_to.
@@ -1686,7 +1852,7 @@ type ChangeSecretsRequest struct {
 
 func (x *ChangeSecretsRequest) Reset() {
 	*x = ChangeSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1698,7 +1864,7 @@ func (x *ChangeSecretsRequest) String() string {
 func (*ChangeSecretsRequest) ProtoMessage() {}
 
 func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1711,7 +1877,7 @@ func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ChangeSecretsRequest) GetProject() string {
@@ -1764,7 +1930,7 @@ type ChangeSecretsResponse struct {
 
 func (x *ChangeSecretsResponse) Reset() {
 	*x = ChangeSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1776,7 +1942,7 @@ func (x *ChangeSecretsResponse) String() string {
 func (*ChangeSecretsResponse) ProtoMessage() {}
 
 func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1789,14 +1955,14 @@ func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
 }
 
 var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xab\x03\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xea\x03\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -1808,7 +1974,13 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\tvariables\x18\x06 \x03(\v2\x1a.waypoint.project.VariableR\tvariables\x12,\n" +
 	"\x06source\x18\a \x01(\v2\x14.waypoint.git.SourceR\x06source\x125\n" +
 	"\avolumes\x18\b \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x122\n" +
-	"\abackups\x18\x14 \x03(\v2\x18.waypoint.volume.BackupsR\abackups\"q\n" +
+	"\abackups\x18\x14 \x03(\v2\x18.waypoint.volume.BackupsR\abackups\x12=\n" +
+	"\n" +
+	"allowances\x18\x98\x02 \x01(\v2\x1c.waypoint.project.AllowancesR\n" +
+	"allowances\"\"\n" +
+	"\n" +
+	"Allowances\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"q\n" +
 	"\bVariable\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x129\n" +
@@ -1904,7 +2076,14 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x15DestroyProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"Y\n" +
 	"\x16DestroyProjectResponse\x12?\n" +
-	"\vpredecessor\x18\x01 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\"?\n" +
+	"\vpredecessor\x18\x01 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\"^\n" +
+	"\fAllowRequest\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1a\n" +
+	"\x05allow\x18\x02 \x03(\tB\x04\x80\xe1\x18\x10R\x05allow\x12\x18\n" +
+	"\x04deny\x18\x03 \x03(\tB\x04\x80\xe1\x18\x10R\x04deny\"\x83\x01\n" +
+	"\rAllowResponse\x123\n" +
+	"\aproject\x18\x01 \x01(\v2\x19.waypoint.project.ProjectR\aproject\x12=\n" +
+	"\texceeding\x18\x02 \x03(\v2\x1f.waypoint.deployment.DeploymentR\texceeding\"?\n" +
 	"\x11DestroyAppRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x10\n" +
 	"\x03app\x18\x02 \x01(\tR\x03app\"\x14\n" +
@@ -1939,7 +2118,7 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x05renew\x18\x04 \x01(\bR\x05renew\x12\x16\n" +
 	"\x06delete\x18\x05 \x01(\bR\x06delete\x12\x1b\n" +
 	"\trename_to\x18\x06 \x01(\tR\brenameTo\"\x17\n" +
-	"\x15ChangeSecretsResponse2\xd5\b\n" +
+	"\x15ChangeSecretsResponse2\xac\t\n" +
 	"\x0eProjectService\x12k\n" +
 	"\fApplyProject\x12%.waypoint.project.ApplyProjectRequest\x1a&.waypoint.project.ApplyProjectResponse\"\f\xea\xe0\x18\b\n" +
 	"\x02\x02\x06\x10\x02(\x04\x12g\n" +
@@ -1954,7 +2133,9 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x01\x02\x10\x02(\x04\x12d\n" +
 	"\n" +
 	"DestroyApp\x12#.waypoint.project.DestroyAppRequest\x1a$.waypoint.project.DestroyAppResponse\"\v\xea\xe0\x18\a\n" +
-	"\x01\x02\x10\x02(\x04\x12s\n" +
+	"\x01\x02\x10\x02(\x04\x12U\n" +
+	"\x05Allow\x12\x1e.waypoint.project.AllowRequest\x1a\x1f.waypoint.project.AllowResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x02\x10\x02(\x05\x12s\n" +
 	"\x0eListWorkspaces\x12'.waypoint.project.ListWorkspacesRequest\x1a(.waypoint.project.ListWorkspacesResponse\"\x0e\xea\xe0\x18\n" +
 	"\n" +
 	"\x02\x02\x06\x10\x02\x18\x01(\x01\x12h\n" +
@@ -1981,101 +2162,110 @@ func file_api_projectpb_project_proto_rawDescGZIP() []byte {
 	return file_api_projectpb_project_proto_rawDescData
 }
 
-var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_api_projectpb_project_proto_goTypes = []any{
-	(*Project)(nil),                // 0: waypoint.project.Project
-	(*Variable)(nil),               // 1: waypoint.project.Variable
-	(*App)(nil),                    // 2: waypoint.project.App
-	(*Predecessor)(nil),            // 3: waypoint.project.Predecessor
-	(*Inheritance)(nil),            // 4: waypoint.project.Inheritance
-	(*LeftVolume)(nil),             // 5: waypoint.project.LeftVolume
-	(*GeneratedSecret)(nil),        // 6: waypoint.project.GeneratedSecret
-	(*SecretValue)(nil),            // 7: waypoint.project.SecretValue
-	(*SecretUpdate)(nil),           // 8: waypoint.project.SecretUpdate
-	(*Workspace)(nil),              // 9: waypoint.project.Workspace
-	(*ApplyProjectRequest)(nil),    // 10: waypoint.project.ApplyProjectRequest
-	(*ApplyProjectResponse)(nil),   // 11: waypoint.project.ApplyProjectResponse
-	(*GetProjectRequest)(nil),      // 12: waypoint.project.GetProjectRequest
-	(*GetProjectResponse)(nil),     // 13: waypoint.project.GetProjectResponse
-	(*ListProjectsRequest)(nil),    // 14: waypoint.project.ListProjectsRequest
-	(*ListProjectsResponse)(nil),   // 15: waypoint.project.ListProjectsResponse
-	(*DestroyProjectRequest)(nil),  // 16: waypoint.project.DestroyProjectRequest
-	(*DestroyProjectResponse)(nil), // 17: waypoint.project.DestroyProjectResponse
-	(*DestroyAppRequest)(nil),      // 18: waypoint.project.DestroyAppRequest
-	(*DestroyAppResponse)(nil),     // 19: waypoint.project.DestroyAppResponse
-	(*ListWorkspacesRequest)(nil),  // 20: waypoint.project.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil), // 21: waypoint.project.ListWorkspacesResponse
-	(*GetSecretsRequest)(nil),      // 22: waypoint.project.GetSecretsRequest
-	(*GetSecretsResponse)(nil),     // 23: waypoint.project.GetSecretsResponse
-	(*UpdateSecretsRequest)(nil),   // 24: waypoint.project.UpdateSecretsRequest
-	(*UpdateSecretsResponse)(nil),  // 25: waypoint.project.UpdateSecretsResponse
-	(*ChangeSecretsRequest)(nil),   // 26: waypoint.project.ChangeSecretsRequest
-	(*ChangeSecretsResponse)(nil),  // 27: waypoint.project.ChangeSecretsResponse
-	nil,                            // 28: waypoint.project.ApplyProjectRequest.VariablesEntry
-	(*timestamppb.Timestamp)(nil),  // 29: google.protobuf.Timestamp
-	(*gitpb.Source)(nil),           // 30: waypoint.git.Source
-	(*deploymentpb.Volume)(nil),    // 31: waypoint.deployment.Volume
-	(*volumepb.Backups)(nil),       // 32: waypoint.volume.Backups
-	(*configpb.Policy)(nil),        // 33: waypoint.config.Policy
-	(*actorpb.Actor)(nil),          // 34: waypoint.actor.Actor
+	(*Project)(nil),                 // 0: waypoint.project.Project
+	(*Allowances)(nil),              // 1: waypoint.project.Allowances
+	(*Variable)(nil),                // 2: waypoint.project.Variable
+	(*App)(nil),                     // 3: waypoint.project.App
+	(*Predecessor)(nil),             // 4: waypoint.project.Predecessor
+	(*Inheritance)(nil),             // 5: waypoint.project.Inheritance
+	(*LeftVolume)(nil),              // 6: waypoint.project.LeftVolume
+	(*GeneratedSecret)(nil),         // 7: waypoint.project.GeneratedSecret
+	(*SecretValue)(nil),             // 8: waypoint.project.SecretValue
+	(*SecretUpdate)(nil),            // 9: waypoint.project.SecretUpdate
+	(*Workspace)(nil),               // 10: waypoint.project.Workspace
+	(*ApplyProjectRequest)(nil),     // 11: waypoint.project.ApplyProjectRequest
+	(*ApplyProjectResponse)(nil),    // 12: waypoint.project.ApplyProjectResponse
+	(*GetProjectRequest)(nil),       // 13: waypoint.project.GetProjectRequest
+	(*GetProjectResponse)(nil),      // 14: waypoint.project.GetProjectResponse
+	(*ListProjectsRequest)(nil),     // 15: waypoint.project.ListProjectsRequest
+	(*ListProjectsResponse)(nil),    // 16: waypoint.project.ListProjectsResponse
+	(*DestroyProjectRequest)(nil),   // 17: waypoint.project.DestroyProjectRequest
+	(*DestroyProjectResponse)(nil),  // 18: waypoint.project.DestroyProjectResponse
+	(*AllowRequest)(nil),            // 19: waypoint.project.AllowRequest
+	(*AllowResponse)(nil),           // 20: waypoint.project.AllowResponse
+	(*DestroyAppRequest)(nil),       // 21: waypoint.project.DestroyAppRequest
+	(*DestroyAppResponse)(nil),      // 22: waypoint.project.DestroyAppResponse
+	(*ListWorkspacesRequest)(nil),   // 23: waypoint.project.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil),  // 24: waypoint.project.ListWorkspacesResponse
+	(*GetSecretsRequest)(nil),       // 25: waypoint.project.GetSecretsRequest
+	(*GetSecretsResponse)(nil),      // 26: waypoint.project.GetSecretsResponse
+	(*UpdateSecretsRequest)(nil),    // 27: waypoint.project.UpdateSecretsRequest
+	(*UpdateSecretsResponse)(nil),   // 28: waypoint.project.UpdateSecretsResponse
+	(*ChangeSecretsRequest)(nil),    // 29: waypoint.project.ChangeSecretsRequest
+	(*ChangeSecretsResponse)(nil),   // 30: waypoint.project.ChangeSecretsResponse
+	nil,                             // 31: waypoint.project.ApplyProjectRequest.VariablesEntry
+	(*timestamppb.Timestamp)(nil),   // 32: google.protobuf.Timestamp
+	(*gitpb.Source)(nil),            // 33: waypoint.git.Source
+	(*deploymentpb.Volume)(nil),     // 34: waypoint.deployment.Volume
+	(*volumepb.Backups)(nil),        // 35: waypoint.volume.Backups
+	(*configpb.Policy)(nil),         // 36: waypoint.config.Policy
+	(*actorpb.Actor)(nil),           // 37: waypoint.actor.Actor
+	(*deploymentpb.Deployment)(nil), // 38: waypoint.deployment.Deployment
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
-	29, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
-	29, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
-	2,  // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
-	1,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
-	30, // 4: waypoint.project.Project.source:type_name -> waypoint.git.Source
-	31, // 5: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
-	32, // 6: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
-	29, // 7: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	29, // 8: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	33, // 9: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	29, // 10: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	29, // 11: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	34, // 12: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	4,  // 13: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	4,  // 14: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	5,  // 15: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	31, // 16: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	7,  // 17: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	29, // 18: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	29, // 19: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	28, // 20: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	30, // 21: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	0,  // 22: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	3,  // 23: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 24: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	3,  // 25: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 26: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	3,  // 27: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	9,  // 28: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	6,  // 29: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	8,  // 30: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	10, // 31: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	12, // 32: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	14, // 33: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	16, // 34: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	18, // 35: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	20, // 36: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	22, // 37: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	22, // 38: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	24, // 39: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	26, // 40: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	11, // 41: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	13, // 42: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	15, // 43: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	17, // 44: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	19, // 45: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	21, // 46: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	23, // 47: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	23, // 48: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	25, // 49: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	27, // 50: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	41, // [41:51] is the sub-list for method output_type
-	31, // [31:41] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	32, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
+	32, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
+	3,  // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
+	2,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
+	33, // 4: waypoint.project.Project.source:type_name -> waypoint.git.Source
+	34, // 5: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
+	35, // 6: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
+	1,  // 7: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
+	32, // 8: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	32, // 9: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	36, // 10: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	32, // 11: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	32, // 12: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	37, // 13: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	5,  // 14: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	5,  // 15: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	6,  // 16: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	34, // 17: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	8,  // 18: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	32, // 19: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	32, // 20: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	31, // 21: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	33, // 22: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	0,  // 23: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	4,  // 24: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 25: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	4,  // 26: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 27: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	4,  // 28: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 29: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	38, // 30: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	10, // 31: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	7,  // 32: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	9,  // 33: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	11, // 34: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	13, // 35: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	15, // 36: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	17, // 37: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	21, // 38: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	19, // 39: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	23, // 40: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	25, // 41: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	25, // 42: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	27, // 43: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	29, // 44: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	12, // 45: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	14, // 46: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	16, // 47: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	18, // 48: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	22, // 49: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	20, // 50: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	24, // 51: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	26, // 52: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	26, // 53: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	28, // 54: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	30, // 55: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	45, // [45:56] is the sub-list for method output_type
+	34, // [34:45] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }
@@ -2089,7 +2279,7 @@ func file_api_projectpb_project_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_projectpb_project_proto_rawDesc), len(file_api_projectpb_project_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

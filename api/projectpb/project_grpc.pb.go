@@ -27,6 +27,7 @@ const (
 	ProjectService_ListProjects_FullMethodName   = "/waypoint.project.ProjectService/ListProjects"
 	ProjectService_DestroyProject_FullMethodName = "/waypoint.project.ProjectService/DestroyProject"
 	ProjectService_DestroyApp_FullMethodName     = "/waypoint.project.ProjectService/DestroyApp"
+	ProjectService_Allow_FullMethodName          = "/waypoint.project.ProjectService/Allow"
 	ProjectService_ListWorkspaces_FullMethodName = "/waypoint.project.ProjectService/ListWorkspaces"
 	ProjectService_ListSecrets_FullMethodName    = "/waypoint.project.ProjectService/ListSecrets"
 	ProjectService_GetSecrets_FullMethodName     = "/waypoint.project.ProjectService/GetSecrets"
@@ -47,6 +48,8 @@ type ProjectServiceClient interface {
 	// DestroyApp forgets an app of a project. It is refused while a deployment of it
 	// is not destroyed.
 	DestroyApp(ctx context.Context, in *DestroyAppRequest, opts ...grpc.CallOption) (*DestroyAppResponse, error)
+	// Allow changes the allowances of a project.
+	Allow(ctx context.Context, in *AllowRequest, opts ...grpc.CallOption) (*AllowResponse, error)
 	ListWorkspaces(ctx context.Context, in *ListWorkspacesRequest, opts ...grpc.CallOption) (*ListWorkspacesResponse, error)
 	// ListSecrets returns what GetSecrets does, without the texts of the values.
 	ListSecrets(ctx context.Context, in *GetSecretsRequest, opts ...grpc.CallOption) (*GetSecretsResponse, error)
@@ -109,6 +112,16 @@ func (c *projectServiceClient) DestroyApp(ctx context.Context, in *DestroyAppReq
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DestroyAppResponse)
 	err := c.cc.Invoke(ctx, ProjectService_DestroyApp_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *projectServiceClient) Allow(ctx context.Context, in *AllowRequest, opts ...grpc.CallOption) (*AllowResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AllowResponse)
+	err := c.cc.Invoke(ctx, ProjectService_Allow_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -178,6 +191,8 @@ type ProjectServiceServer interface {
 	// DestroyApp forgets an app of a project. It is refused while a deployment of it
 	// is not destroyed.
 	DestroyApp(context.Context, *DestroyAppRequest) (*DestroyAppResponse, error)
+	// Allow changes the allowances of a project.
+	Allow(context.Context, *AllowRequest) (*AllowResponse, error)
 	ListWorkspaces(context.Context, *ListWorkspacesRequest) (*ListWorkspacesResponse, error)
 	// ListSecrets returns what GetSecrets does, without the texts of the values.
 	ListSecrets(context.Context, *GetSecretsRequest) (*GetSecretsResponse, error)
@@ -210,6 +225,9 @@ func (UnimplementedProjectServiceServer) DestroyProject(context.Context, *Destro
 }
 func (UnimplementedProjectServiceServer) DestroyApp(context.Context, *DestroyAppRequest) (*DestroyAppResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DestroyApp not implemented")
+}
+func (UnimplementedProjectServiceServer) Allow(context.Context, *AllowRequest) (*AllowResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Allow not implemented")
 }
 func (UnimplementedProjectServiceServer) ListWorkspaces(context.Context, *ListWorkspacesRequest) (*ListWorkspacesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListWorkspaces not implemented")
@@ -337,6 +355,24 @@ func _ProjectService_DestroyApp_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ProjectService_Allow_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AllowRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ProjectServiceServer).Allow(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ProjectService_Allow_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ProjectServiceServer).Allow(ctx, req.(*AllowRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ProjectService_ListWorkspaces_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListWorkspacesRequest)
 	if err := dec(in); err != nil {
@@ -453,6 +489,10 @@ var ProjectService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DestroyApp",
 			Handler:    _ProjectService_DestroyApp_Handler,
+		},
+		{
+			MethodName: "Allow",
+			Handler:    _ProjectService_Allow_Handler,
 		},
 		{
 			MethodName: "ListWorkspaces",

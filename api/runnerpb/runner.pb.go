@@ -20,6 +20,7 @@ import (
 	deploymentpb "waypoint/api/deploymentpb"
 	gitpb "waypoint/api/gitpb"
 	jobpb "waypoint/api/jobpb"
+	machinepb "waypoint/api/machinepb"
 	_ "waypoint/api/policypb"
 	projectpb "waypoint/api/projectpb"
 	versionpb "waypoint/api/versionpb"
@@ -422,6 +423,7 @@ type GetSwarmResponse struct {
 	Swarm         *Swarm                 `protobuf:"bytes,1,opt,name=swarm,proto3" json:"swarm,omitempty"`       // unset: there is none yet
 	Servers       uint32                 `protobuf:"varint,2,opt,name=servers,proto3" json:"servers,omitempty"`  // members of the cluster
 	Managers      []string               `protobuf:"bytes,3,rep,name=managers,proto3" json:"managers,omitempty"` // hosts of the connected runners whose engines manage the swarm
+	Labels        []*machinepb.Labels    `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty"`     // of the machines that have some
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -473,6 +475,13 @@ func (x *GetSwarmResponse) GetServers() uint32 {
 func (x *GetSwarmResponse) GetManagers() []string {
 	if x != nil {
 		return x.Managers
+	}
+	return nil
+}
+
+func (x *GetSwarmResponse) GetLabels() []*machinepb.Labels {
+	if x != nil {
+		return x.Labels
 	}
 	return nil
 }
@@ -1817,6 +1826,7 @@ type Registration struct {
 	Predecessor      *projectpb.Predecessor `protobuf:"bytes,250,opt,name=predecessor,proto3" json:"predecessor,omitempty"`                                      // unset: no project of this name was destroyed
 	Deployed         *Deployed              `protobuf:"bytes,251,opt,name=deployed,proto3" json:"deployed,omitempty"`                                            // nodes before release 0.3 send none
 	VolumeCopies     uint32                 `protobuf:"varint,270,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`               // of the machines' settings: how many machines keep a new volume whose block does not say
+	Allowances       *projectpb.Allowances  `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                        // of the project
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1905,6 +1915,13 @@ func (x *Registration) GetVolumeCopies() uint32 {
 		return x.VolumeCopies
 	}
 	return 0
+}
+
+func (x *Registration) GetAllowances() *projectpb.Allowances {
+	if x != nil {
+		return x.Allowances
+	}
+	return nil
 }
 
 // Deployed is what a project runs in the workspace of a job.
@@ -2241,7 +2258,7 @@ var File_api_runnerpb_runner_proto protoreflect.FileDescriptor
 
 const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/runnerpb/runner.proto\x12\x0fwaypoint.runner\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x13api/jobpb/job.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfb\x04\n" +
+	"\x19api/runnerpb/runner.proto\x12\x0fwaypoint.runner\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfb\x04\n" +
 	"\x06Runner\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2275,11 +2292,12 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"join_token\x18\x03 \x01(\tR\tjoinToken\x12,\n" +
 	"\x0fjoin_token_hash\x18\x04 \x01(\fB\x04\xf8\xe0\x18@R\rjoinTokenHash\"C\n" +
 	"\x0fGetSwarmRequest\x120\n" +
-	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\"v\n" +
+	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\"\xa8\x01\n" +
 	"\x10GetSwarmResponse\x12,\n" +
 	"\x05swarm\x18\x01 \x01(\v2\x16.waypoint.runner.SwarmR\x05swarm\x12\x18\n" +
 	"\aservers\x18\x02 \x01(\rR\aservers\x12\x1a\n" +
-	"\bmanagers\x18\x03 \x03(\tR\bmanagers\"q\n" +
+	"\bmanagers\x18\x03 \x03(\tR\bmanagers\x120\n" +
+	"\x06labels\x18\x04 \x03(\v2\x18.waypoint.machine.LabelsR\x06labels\"q\n" +
 	"\x0fSetSwarmRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12,\n" +
 	"\x05swarm\x18\x02 \x01(\v2\x16.waypoint.runner.SwarmR\x05swarm\"\x12\n" +
@@ -2366,7 +2384,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\fregistration\x18\x06 \x01(\v2\x1d.waypoint.runner.RegistrationR\fregistration\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x81\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc0\x03\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
 	"\avolumes\x18\x02 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12'\n" +
@@ -2376,7 +2394,10 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	" \x03(\v2\x11.waypoint.app.RefR\bbackedUp\x12@\n" +
 	"\vpredecessor\x18\xfa\x01 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\x126\n" +
 	"\bdeployed\x18\xfb\x01 \x01(\v2\x19.waypoint.runner.DeployedR\bdeployed\x12$\n" +
-	"\rvolume_copies\x18\x8e\x02 \x01(\rR\fvolumeCopies\"Z\n" +
+	"\rvolume_copies\x18\x8e\x02 \x01(\rR\fvolumeCopies\x12=\n" +
+	"\n" +
+	"allowances\x18\x98\x02 \x01(\v2\x1c.waypoint.project.AllowancesR\n" +
+	"allowances\"Z\n" +
 	"\bDeployed\x120\n" +
 	"\x04apps\x18\x01 \x03(\v2\x1c.waypoint.runner.DeployedAppR\x04apps\x12\x1c\n" +
 	"\tdatabases\x18\x02 \x03(\tR\tdatabases\"Y\n" +
@@ -2471,14 +2492,16 @@ var file_api_runnerpb_runner_proto_goTypes = []any{
 	(*versionpb.Build)(nil),       // 34: waypoint.version.Build
 	(*timestamppb.Timestamp)(nil), // 35: google.protobuf.Timestamp
 	(*deploymentpb.Fence)(nil),    // 36: waypoint.deployment.Fence
-	(*jobpb.Stage)(nil),           // 37: waypoint.job.Stage
-	(jobpb.State)(0),              // 38: waypoint.job.State
-	(*jobpb.Job)(nil),             // 39: waypoint.job.Job
-	(*durationpb.Duration)(nil),   // 40: google.protobuf.Duration
-	(*gitpb.Source)(nil),          // 41: waypoint.git.Source
-	(*deploymentpb.Volume)(nil),   // 42: waypoint.deployment.Volume
-	(*apppb.Ref)(nil),             // 43: waypoint.app.Ref
-	(*projectpb.Predecessor)(nil), // 44: waypoint.project.Predecessor
+	(*machinepb.Labels)(nil),      // 37: waypoint.machine.Labels
+	(*jobpb.Stage)(nil),           // 38: waypoint.job.Stage
+	(jobpb.State)(0),              // 39: waypoint.job.State
+	(*jobpb.Job)(nil),             // 40: waypoint.job.Job
+	(*durationpb.Duration)(nil),   // 41: google.protobuf.Duration
+	(*gitpb.Source)(nil),          // 42: waypoint.git.Source
+	(*deploymentpb.Volume)(nil),   // 43: waypoint.deployment.Volume
+	(*apppb.Ref)(nil),             // 44: waypoint.app.Ref
+	(*projectpb.Predecessor)(nil), // 45: waypoint.project.Predecessor
+	(*projectpb.Allowances)(nil),  // 46: waypoint.project.Allowances
 }
 var file_api_runnerpb_runner_proto_depIdxs = []int32{
 	32, // 0: waypoint.runner.Runner.labels:type_name -> waypoint.runner.Runner.LabelsEntry
@@ -2489,62 +2512,64 @@ var file_api_runnerpb_runner_proto_depIdxs = []int32{
 	1,  // 5: waypoint.runner.Runner.swarm_role:type_name -> waypoint.runner.SwarmRole
 	36, // 6: waypoint.runner.GetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
 	3,  // 7: waypoint.runner.GetSwarmResponse.swarm:type_name -> waypoint.runner.Swarm
-	36, // 8: waypoint.runner.SetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
-	3,  // 9: waypoint.runner.SetSwarmRequest.swarm:type_name -> waypoint.runner.Swarm
-	2,  // 10: waypoint.runner.ListResponse.runners:type_name -> waypoint.runner.Runner
-	11, // 11: waypoint.runner.Up.hello:type_name -> waypoint.runner.Hello
-	13, // 12: waypoint.runner.Up.output:type_name -> waypoint.runner.Output
-	14, // 13: waypoint.runner.Up.renew:type_name -> waypoint.runner.Renew
-	15, // 14: waypoint.runner.Up.stage:type_name -> waypoint.runner.Stage
-	16, // 15: waypoint.runner.Up.finish:type_name -> waypoint.runner.Finish
-	17, // 16: waypoint.runner.Up.goodbye:type_name -> waypoint.runner.Goodbye
-	18, // 17: waypoint.runner.Up.disks:type_name -> waypoint.runner.Disks
-	2,  // 18: waypoint.runner.Hello.runner:type_name -> waypoint.runner.Runner
-	12, // 19: waypoint.runner.Hello.work:type_name -> waypoint.runner.Work
-	36, // 20: waypoint.runner.Work.fence:type_name -> waypoint.deployment.Fence
-	36, // 21: waypoint.runner.Output.fence:type_name -> waypoint.deployment.Fence
-	36, // 22: waypoint.runner.Renew.fences:type_name -> waypoint.deployment.Fence
-	36, // 23: waypoint.runner.Stage.fence:type_name -> waypoint.deployment.Fence
-	37, // 24: waypoint.runner.Stage.stage:type_name -> waypoint.job.Stage
-	36, // 25: waypoint.runner.Finish.fence:type_name -> waypoint.deployment.Fence
-	38, // 26: waypoint.runner.Finish.state:type_name -> waypoint.job.State
-	19, // 27: waypoint.runner.Disks.disks:type_name -> waypoint.runner.Disk
-	22, // 28: waypoint.runner.Down.welcome:type_name -> waypoint.runner.Welcome
-	24, // 29: waypoint.runner.Down.assign:type_name -> waypoint.runner.Assign
-	28, // 30: waypoint.runner.Down.cancel:type_name -> waypoint.runner.Cancel
-	29, // 31: waypoint.runner.Down.renewed:type_name -> waypoint.runner.Renewed
-	30, // 32: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
-	31, // 33: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
-	21, // 34: waypoint.runner.Down.keep:type_name -> waypoint.runner.Keep
-	23, // 35: waypoint.runner.Welcome.resume:type_name -> waypoint.runner.Resume
-	36, // 36: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
-	39, // 37: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
-	40, // 38: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
-	33, // 39: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
-	41, // 40: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
-	25, // 41: waypoint.runner.Assign.registration:type_name -> waypoint.runner.Registration
-	42, // 42: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
-	43, // 43: waypoint.runner.Registration.backed_up:type_name -> waypoint.app.Ref
-	44, // 44: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
-	26, // 45: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
-	27, // 46: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
-	36, // 47: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
-	36, // 48: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
-	36, // 49: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
-	36, // 50: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
-	8,  // 51: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
-	4,  // 52: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
-	6,  // 53: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
-	10, // 54: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
-	9,  // 55: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
-	5,  // 56: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
-	7,  // 57: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
-	20, // 58: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
-	55, // [55:59] is the sub-list for method output_type
-	51, // [51:55] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	37, // 8: waypoint.runner.GetSwarmResponse.labels:type_name -> waypoint.machine.Labels
+	36, // 9: waypoint.runner.SetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
+	3,  // 10: waypoint.runner.SetSwarmRequest.swarm:type_name -> waypoint.runner.Swarm
+	2,  // 11: waypoint.runner.ListResponse.runners:type_name -> waypoint.runner.Runner
+	11, // 12: waypoint.runner.Up.hello:type_name -> waypoint.runner.Hello
+	13, // 13: waypoint.runner.Up.output:type_name -> waypoint.runner.Output
+	14, // 14: waypoint.runner.Up.renew:type_name -> waypoint.runner.Renew
+	15, // 15: waypoint.runner.Up.stage:type_name -> waypoint.runner.Stage
+	16, // 16: waypoint.runner.Up.finish:type_name -> waypoint.runner.Finish
+	17, // 17: waypoint.runner.Up.goodbye:type_name -> waypoint.runner.Goodbye
+	18, // 18: waypoint.runner.Up.disks:type_name -> waypoint.runner.Disks
+	2,  // 19: waypoint.runner.Hello.runner:type_name -> waypoint.runner.Runner
+	12, // 20: waypoint.runner.Hello.work:type_name -> waypoint.runner.Work
+	36, // 21: waypoint.runner.Work.fence:type_name -> waypoint.deployment.Fence
+	36, // 22: waypoint.runner.Output.fence:type_name -> waypoint.deployment.Fence
+	36, // 23: waypoint.runner.Renew.fences:type_name -> waypoint.deployment.Fence
+	36, // 24: waypoint.runner.Stage.fence:type_name -> waypoint.deployment.Fence
+	38, // 25: waypoint.runner.Stage.stage:type_name -> waypoint.job.Stage
+	36, // 26: waypoint.runner.Finish.fence:type_name -> waypoint.deployment.Fence
+	39, // 27: waypoint.runner.Finish.state:type_name -> waypoint.job.State
+	19, // 28: waypoint.runner.Disks.disks:type_name -> waypoint.runner.Disk
+	22, // 29: waypoint.runner.Down.welcome:type_name -> waypoint.runner.Welcome
+	24, // 30: waypoint.runner.Down.assign:type_name -> waypoint.runner.Assign
+	28, // 31: waypoint.runner.Down.cancel:type_name -> waypoint.runner.Cancel
+	29, // 32: waypoint.runner.Down.renewed:type_name -> waypoint.runner.Renewed
+	30, // 33: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
+	31, // 34: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
+	21, // 35: waypoint.runner.Down.keep:type_name -> waypoint.runner.Keep
+	23, // 36: waypoint.runner.Welcome.resume:type_name -> waypoint.runner.Resume
+	36, // 37: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
+	40, // 38: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
+	41, // 39: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
+	33, // 40: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
+	42, // 41: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
+	25, // 42: waypoint.runner.Assign.registration:type_name -> waypoint.runner.Registration
+	43, // 43: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
+	44, // 44: waypoint.runner.Registration.backed_up:type_name -> waypoint.app.Ref
+	45, // 45: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
+	26, // 46: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
+	46, // 47: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
+	27, // 48: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
+	36, // 49: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
+	36, // 50: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
+	36, // 51: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
+	36, // 52: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
+	8,  // 53: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
+	4,  // 54: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
+	6,  // 55: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
+	10, // 56: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
+	9,  // 57: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
+	5,  // 58: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
+	7,  // 59: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
+	20, // 60: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
+	57, // [57:61] is the sub-list for method output_type
+	53, // [53:57] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_api_runnerpb_runner_proto_init() }
